@@ -105,7 +105,8 @@ def lookup_us(folder, member):
     """Median and 99th percentile of a guest's lookups. Without a member: in lunatic's registry."""
     wasm = folder / "measure.wasm"
     if member is None:
-        done = clusters.run(lunatic_node.program(), "run", wasm, timeout=60)
+        # With RUST_BACKTRACE=1, our crate causes a backtrace in each local lookup.
+        done = clusters.run("env", "RUST_BACKTRACE=0", lunatic_node.program(), "run", wasm)
         found = [int(line.split()[1]) for line in done.stdout.splitlines() if "us " in line]
     else:
         node = lunatic_node.Node(folder, "measure", f"http://{member.endpoint}/", wasm)
