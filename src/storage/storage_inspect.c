@@ -203,7 +203,7 @@ enum err storage_inspect(const char *path, FILE *out)
     }
     print_pair(out, recovery_ballot_file(dir, NULL), ballot_labels, 2);
     print_pair(out, recovery_mark_file(dir, NULL), mark_labels, 3);
-    n = scandirat(dir, ".", &names, NULL, alphasort);
+    n = scandir(path, &names, NULL, alphasort);
     for (int i = 0; i < n; i++) {
         print_file(out, dir, names[i]->d_name);
         free(names[i]);
