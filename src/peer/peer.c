@@ -219,7 +219,6 @@ static void flush(struct peers *p)
 
 static void on_prepare(uv_prepare_t *prepare)
 {
-    peer_in_turn(prepare->data);
     flush(prepare->data);
 }
 

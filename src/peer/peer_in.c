@@ -10,9 +10,12 @@
  *             STRANGER  too old, or the oldest of too many -> closed
  *             UP        replaced, silent, closed by the peer -> on_inbound(down)
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/log.h"
@@ -362,15 +365,14 @@ static void make_room(struct peers *p)
     peer_link_close(oldest, "too many strangers at once");
 }
 
-static void accept_one(struct peer_port *port)
+/* Takes ownership of `fd`. */
+static void add_stranger(struct peers *p, int fd)
 {
-    struct peers *p = port->peers;
     struct peer_link *l;
 
     make_room(p);
     l = peer_link_new(p->loop, &in_events, &stranger_limits);
     p->handles++;
-    p->accepts++;
     l->data = p;
     l->phase = PEER_STRANGER;
     l->since_ms = now(p);
@@ -378,7 +380,8 @@ static void accept_one(struct peer_port *port)
     l->bytes_out = &p->stats.bytes_out;
     list_push_back(&p->strangers, &l->list);
     p->strangers_count++;
-    if (uv_accept((uv_stream_t *)&port->tcp, (uv_stream_t *)&l->tcp) != 0) {
+    if (uv_tcp_open(&l->tcp, fd) != 0) {
+        (void)close(fd);
         peer_link_close(l, "accepting failed");
         return;
     }
@@ -398,9 +401,9 @@ static void on_port_closed(uv_handle_t *handle)
 
 static void close_port(struct peer_port *port)
 {
-    port->accept_waits = false;
-    if (port->open && !uv_is_closing((uv_handle_t *)&port->tcp)) {
-        uv_close((uv_handle_t *)&port->tcp, on_port_closed);
+    if (port->open && !uv_is_closing((uv_handle_t *)&port->poll)) {
+        uv_close((uv_handle_t *)&port->poll, on_port_closed);
+        (void)close(port->fd);
     }
 }
 
@@ -411,38 +414,52 @@ void peer_in_stop(struct peers *p)
     }
 }
 
-static void on_connection(uv_stream_t *listener, int status)
+/* The socket stays readable after an error, so the loop would spin if the port remained open. */
+static void suspend_port(struct peer_port *port, int uv_error)
 {
-    struct peer_port *port = listener->data;
     struct peers *p = port->peers;
 
-    if (status < 0) {
-        /* Otherwise libuv would call accept() again in an endless loop. */
-        if (peer_may_complain(p, &p->port_complained_ms)) {
-            log_event(
-                LOG_ERROR, "peer_port_closed", "why=%s action=%s", LOG_Q(uv_strerror(status)),
-                LOG_Q("raise the limit of open files; the port is opened again automatically"));
+    if (peer_may_complain(p, &p->port_complained_ms)) {
+        log_event(LOG_ERROR, "peer_port_closed", "why=%s action=%s", LOG_Q(uv_strerror(uv_error)),
+                  LOG_Q("raise the limit of open files; the port is opened again automatically"));
+    }
+    port->open_at_ms = now(p) + LISTEN_AGAIN_MS;
+    close_port(port);
+}
+
+/* Not uv_listen(): since 1.45, libuv does not report errors of accept(), and retries forever. */
+static void on_connections(uv_poll_t *poll, int status, int events)
+{
+    struct peer_port *port = poll->data;
+
+    (void)events;
+    for (unsigned i = 0; status == 0 && i < ACCEPTS_PER_TURN; i++) {
+        int fd = accept4(port->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+
+        if (fd >= 0) {
+            add_stranger(port->peers, fd);
+        } else if (errno == EAGAIN) {
+            return;
+        } else if (errno != ECONNABORTED && errno != EINTR) {
+            status = uv_translate_sys_error(errno);
         }
-        port->open_at_ms = now(p) + LISTEN_AGAIN_MS;
-        close_port(port);
-    } else if (p->accepts < ACCEPTS_PER_TURN) {
-        accept_one(port);
-    } else {
-        port->accept_waits = true; /* libuv accepts no other connection before this one is taken */
+    }
+    if (status < 0) {
+        suspend_port(port, status);
     }
 }
 
-/* Accepts connections from a listening socket. */
+/* Accepts connections from a listening socket, and takes ownership of it. */
 static void open_port(struct peers *p, struct peer_port *port, int fd)
 {
     CHECK(!port->open);
-    CHECK(uv_tcp_init(p->loop, &port->tcp) == 0);
-    port->tcp.data = port;
+    CHECK(uv_poll_init(p->loop, &port->poll, fd) == 0);
+    port->poll.data = port;
+    port->fd = fd;
     port->peers = p;
     port->open = true;
     p->handles++;
-    CHECK(uv_tcp_open(&port->tcp, fd) == 0);
-    CHECK(uv_listen((uv_stream_t *)&port->tcp, BACKLOG, on_connection) == 0);
+    CHECK(uv_poll_start(&port->poll, UV_READABLE, on_connections) == 0);
 }
 
 enum err peer_in_start(struct peers *p, const char *address)
@@ -477,17 +494,6 @@ static void open_again(struct peers *p)
             open_port(p, port, fd);
         } else {
             port->open_at_ms = now(p) + LISTEN_AGAIN_MS;
-        }
-    }
-}
-
-void peer_in_turn(struct peers *p)
-{
-    p->accepts = 0;
-    for (unsigned i = 0; i < p->listen.count; i++) {
-        if (p->ports[i].accept_waits) {
-            p->ports[i].accept_waits = false;
-            accept_one(&p->ports[i]);
         }
     }
 }

@@ -53,9 +53,9 @@ struct peer {
 /* Listens on one address. */
 struct peer_port {
     struct peers *peers;
-    uv_tcp_t tcp;
+    uv_poll_t poll;
+    int fd;
     bool open;           /* or closing */
-    bool accept_waits;   /* a connection waits for the next turn */
     uint64_t open_at_ms; /* when to open it again, if it is closed */
 };
 
@@ -75,7 +75,6 @@ struct peers {
     unsigned strangers_count;
     struct listen listen;
     struct peer_port ports[LISTEN_MAX];
-    unsigned accepts; /* in this turn */
     uv_timer_t timer;
     uv_prepare_t prepare;
     uv_check_t check;
@@ -135,8 +134,7 @@ void peer_identity_changed(struct peer *q, struct peer_link *l, const struct fra
 enum err peer_in_start(struct peers *p, const char *address);
 /* Closes the ports that are open. */
 void peer_in_stop(struct peers *p);
-/* Once per turn of the loop, and with the timer. */
-void peer_in_turn(struct peers *p);
+/* With the timer. */
 void peer_in_tick(struct peers *p);
 
 #endif

@@ -100,7 +100,11 @@ const uint8_t *rig_cluster_id(void)
 
 static void on_tick(uv_timer_t *timer)
 {
-    (void)timer; /* that the loop turned is what matters */
+    struct rig *r = timer->data;
+    uint64_t passed_ms = uv_now(&r->loop) - r->ticked_ms;
+
+    r->ticked_ms += passed_ms;
+    r->running_ms += passed_ms < 3 * TICK_MS ? passed_ms : 3 * TICK_MS;
 }
 
 void rig_init(struct rig *r)
@@ -108,6 +112,7 @@ void rig_init(struct rig *r)
     memset(r, 0, sizeof *r);
     assert_int_equal(uv_loop_init(&r->loop), 0);
     assert_int_equal(uv_timer_init(&r->loop, &r->tick), 0);
+    r->tick.data = r;
     assert_int_equal(uv_timer_start(&r->tick, on_tick, TICK_MS, TICK_MS), 0);
 }
 

@@ -47,6 +47,9 @@ struct peertls;
 struct rig {
     uv_loop_t loop;
     uv_timer_t tick; /* makes uv_run return */
+    /* The clock for upper limits on time. It stands still while the process is not scheduled. */
+    uint64_t running_ms;
+    uint64_t ticked_ms;
     struct rig_end ends[RIG_ENDS];
     struct peertls *tls[RIG_ENDS]; /* of the ends, set before they start; NULL: without TLS */
 };

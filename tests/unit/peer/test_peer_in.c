@@ -158,14 +158,14 @@ static void test_first_frame_is_no_hello(void **state)
 /* At once, and not for want of a HELLO. */
 static void send_bytes_and_expect_end(struct rig *r, const void *bytes, size_t n)
 {
-    uint64_t began_ms = rig_now_ms();
+    uint64_t began_ms = r->running_ms;
     struct raw w;
 
     raw_dial(&w, r, rig_address(1));
     raw_send(&w, bytes, n);
     raw_expect_end(&w);
     raw_close(&w);
-    assert_true(rig_now_ms() - began_ms < PEER_HANDSHAKE_MS / 2);
+    assert_true(r->running_ms - began_ms < PEER_HANDSHAKE_MS / 2);
 }
 
 static void test_garbage(void **state)
@@ -305,10 +305,10 @@ static void test_flood_of_strangers(void **state)
             uv_run(&r.loop, UV_RUN_NOWAIT);
         }
     }
-    began_ms = rig_now_ms();
+    began_ms = r.running_ms;
     raw_join(&peer, &r, 3, 1);
     assert_true(r.ends[0].inbound[3]);
-    assert_true(rig_now_ms() - began_ms < 2500); /* SYN may have to be sent again */
+    assert_true(r.running_ms - began_ms < 2500); /* SYN may have to be sent again */
     rig_run_ms(&r, 200);
     for (unsigned i = 0; i < FLOOD; i++) {
         ended += !raw_read(&flood[i], 1);
@@ -342,6 +342,7 @@ static void test_flood_is_taken_in_portions(void **state)
         ended += !raw_read(&flood[i], 1);
     }
     assert_int_equal(ended, 0);
+    RIG_WAIT(&r, refused(&r.ends[0]) >= FLOOD - PEER_STRANGERS_MAX);
     rig_run_ms(&r, 100);
     for (unsigned i = 0; i < FLOOD; i++) {
         ended += !raw_read(&flood[i], 1);
@@ -366,7 +367,7 @@ static void test_out_of_descriptors(void **state)
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
     raw_dial(&w, &r, rig_address(1));
     none = limit;
-    none.rlim_cur = 3; /* not even the descriptor that libuv keeps in reserve */
+    none.rlim_cur = 3;
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &none), 0);
     began = clock();
     rig_run_ms(&r, 1500); /* tries once more to listen meanwhile */

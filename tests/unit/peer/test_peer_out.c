@@ -319,7 +319,7 @@ static void test_connecting_times_out(void **state)
         raw_close(&fill[i]);
     }
     /* A new attempt, not the first one, whose next SYN comes seconds later. */
-    began_ms = rig_now_ms();
+    began_ms = r.running_ms;
     while (!e->link[2]) {
         struct frame f;
         struct buf b;
@@ -335,7 +335,7 @@ static void test_connecting_times_out(void **state)
             raw_close(&w); /* one of the fillers */
         }
     }
-    assert_true(rig_now_ms() - began_ms < 3000);
+    assert_true(r.running_ms - began_ms < 3000);
     raw_close(&w);
     tear_down(&r, listener);
 }

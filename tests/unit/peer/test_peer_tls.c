@@ -433,11 +433,11 @@ static void test_bad_hellos(void **state)
 /* It ends at once; all that ever comes back is an alert. */
 static void expect_end(struct raw *w)
 {
-    uint64_t began_ms = rig_now_ms();
+    uint64_t began_ms = w->rig->running_ms;
 
     raw_expect_end(w);
     assert_true(w->in.len < 16);
-    assert_true(rig_now_ms() - began_ms < PEER_HANDSHAKE_MS / 2);
+    assert_true(w->rig->running_ms - began_ms < PEER_HANDSHAKE_MS / 2);
     raw_close(w);
 }
 

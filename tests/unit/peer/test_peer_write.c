@@ -271,11 +271,11 @@ static void test_dials_back(void **state)
     raw_expect_end(&out);
     raw_close(&out);
     rig_run_ms(&r, 20);
-    since_ms = rig_now_ms();
+    since_ms = r.running_ms;
     raw_join(&in, &r, 2, 1);
     raw_welcome(&out, &r, listener);
     RIG_WAIT(&r, e->link[2]);
-    assert_true(rig_now_ms() - since_ms < 300);
+    assert_true(r.running_ms - since_ms < 300);
     close(listener);
     raw_close(&out);
     raw_close(&in);
