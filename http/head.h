@@ -18,6 +18,8 @@
 
 #include "base/err.h"
 
+#define HEAD_NO_HOST "a request in HTTP/1.1 needs the header Host"
+
 enum {
     HEAD_REQUEST_ID_MAX = 128, /* bytes of X-Request-Id; a longer one is ignored */
     HEAD_TRACE_ID_BYTES = 32,  /* hexadecimal digits of a trace id */

@@ -300,11 +300,18 @@ static enum MHD_Result on_header(void *cls, enum MHD_ValueKind kind, const char 
     return MHD_YES;
 }
 
+static void read_head(struct exchange *x)
+{
+    MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_header, &x->head);
+    head_end(&x->head);
+}
+
 void request_on_refusal(struct exchange_host *h, unsigned status)
 {
     struct exchange *x = request_answer_unparsed(h);
 
     if (x != NULL) {
+        read_head(x);
         request_answer_refused(x, status);
         x->closes = true;
         (void)send_answer(x);
@@ -347,15 +354,14 @@ static enum MHD_Result begin(struct exchange *x, const char *method, const char 
     enum err err;
 
     x->is_head = strcmp(method, "HEAD") == 0;
-    MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_header, head);
-    head_end(head);
+    read_head(x);
     err = request_target_check_sizes(x, method, version);
     if (head->err != ERR_OK) {
         exchange_refuse(x, head->err, head->detail);
     } else if (err != ERR_OK) {
         exchange_refuse(x, err, NULL);
     } else if (head->host == NULL && strcmp(version, "HTTP/1.0") != 0) {
-        exchange_refuse(x, ERR_BAD_HEADER, "a request in HTTP/1.1 needs the header Host");
+        exchange_refuse(x, ERR_BAD_HEADER, HEAD_NO_HOST);
         head->broken = true;
     } else if (request_target_has_nul(x, version)) {
         exchange_refuse(x, ERR_BAD_REQUEST, "the request target is malformed");

@@ -62,8 +62,8 @@ void request_on_completed(void *cls, struct MHD_Connection *connection, void **c
                           enum MHD_RequestTerminationCode code);
 
 /* libmicrohttpd is about to refuse the current request with `status`. If that is because of its
- * headers, answers it and ends the sending side: version 0.9 would send an answer with two heads.
- */
+ * complete headers, answers it and ends the sending side: version 0.9 would send an answer with two
+ * heads, and 1.0 an HTML page. */
 void request_on_refusal(struct exchange_host *h, unsigned status);
 
 /* libmicrohttpd is done with the request; for connections that close without

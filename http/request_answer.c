@@ -67,8 +67,10 @@ void request_answer_refused(struct exchange *x, unsigned status)
         exchange_refuse(x, ERR_HEADERS_TOO_LARGE, NULL);
     } else if (status == MHD_HTTP_CONTENT_TOO_LARGE) {
         exchange_refuse(x, ERR_BODY_TOO_LARGE, NULL);
+    } else if (x->head.err != ERR_OK) {
+        exchange_refuse(x, x->head.err, x->head.detail);
     } else {
-        exchange_refuse(x, ERR_BAD_HEADER, "Content-Length is not a number");
+        exchange_refuse(x, ERR_BAD_HEADER, x->head.host == NULL ? HEAD_NO_HOST : NULL);
     }
 }
 

@@ -16,9 +16,8 @@ void request_answer_late(struct exchange *x);
 /* There was no memory for the answer in time. The core was not asked. */
 void request_answer_no_room(struct exchange *x);
 
-/* libmicrohttpd refuses the headers with that status: a length, or cookies that need too much
- * memory.
- */
+/* libmicrohttpd refuses the headers with that status: a length, cookies that need too much memory,
+ * and in version 1.0 also a transfer coding or a missing Host. x->head must have been read. */
 void request_answer_refused(struct exchange *x, unsigned status);
 
 /* The exchange whose headers libmicrohttpd has received and checks now, before the first call of

@@ -10,21 +10,17 @@
 #include "http/uri.h"
 #include "http/write.h"
 
-/* libmicrohttpd 0.9 parses the query after this callback and uses some 70 bytes of the connection's
- * memory for each parameter. When that memory is exhausted, it queues an answer, loses track of it,
- * and the connection hangs. We parse the query ourselves, so it is cut off after the '?', in the
- * buffer that libmicrohttpd is about to modify. */
+/* libmicrohttpd parses the query after this callback and uses some 70 bytes of the connection's
+ * memory for each parameter. When that memory is exhausted, version 1.0 refuses the request; 0.9
+ * queues an answer, loses track of it, and the connection hangs. We parse the query ourselves, so
+ * it is cut off after the '?', in the buffer that libmicrohttpd is about to modify. */
 void request_target_hide_query(const char *uri)
 {
-#if MHD_VERSION < 0x01000000
     char *question = strchr(uri, '?');
 
     if (question != NULL && question[1] != '\0') {
         question[1] = '\0';
     }
-#else
-    (void)uri;
-#endif
 }
 
 enum err request_target_check_sizes(const struct exchange *x, const char *method,

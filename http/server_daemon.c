@@ -21,7 +21,7 @@ static void on_log(void *cls, const char *format, va_list args)
     char text[512];
     int n;
 
-    if (MHD_VERSION < 0x01000000 && strstr(format, "Error processing request") != NULL) {
+    if (strstr(format, "Error processing request") != NULL) {
         va_list copy;
 
         va_copy(copy, args);
@@ -68,6 +68,7 @@ struct MHD_Daemon *server_daemon_start(struct exchange_host *h, int listen_fd)
         per_client, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)EXCHANGE_CONNECTION_BYTES,
         MHD_OPTION_CONNECTION_TIMEOUT, idle_timeout_s, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
 #if MHD_VERSION >= 0x01000000
+        /* At level 0, version 1.0.1 would misread a chunk with an extension, not refuse it. */
         MHD_OPTION_CLIENT_DISCIPLINE_LVL, 1,
 #else
         /* Otherwise it answers a request without Host with two heads. request.c checks it. */

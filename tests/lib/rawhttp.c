@@ -14,8 +14,7 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/mem.h"
-
-enum { TIMEOUT_MS = 10000 };
+#include "tests/lib/wait.h"
 
 struct rawhttp *rawhttp_try_open(uint16_t port)
 {
@@ -208,7 +207,7 @@ void rawhttp_once(uint16_t port, const char *text, struct rawhttp_answer *ret_an
     struct rawhttp *c = rawhttp_open(port);
 
     rawhttp_send_text(c, text);
-    rawhttp_read(c, strncmp(text, "HEAD ", 5) == 0, TIMEOUT_MS, ret_answer);
+    rawhttp_read(c, strncmp(text, "HEAD ", 5) == 0, WAIT_MS, ret_answer);
     rawhttp_close(c);
 }
 

@@ -11,8 +11,9 @@
 #include <cmocka.h>
 
 #include "tests/lib/fakedns.h"
+#include "tests/lib/wait.h"
 
-enum { WAIT_MS = 20000, PORT = 7101 };
+enum { PORT = 7101 };
 
 /* Address number i as text; "": there is none. */
 static const char *address(struct resolver *r, unsigned i)

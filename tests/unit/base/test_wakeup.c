@@ -1,4 +1,5 @@
 #include "base/wakeup.h"
+#include "tests/lib/wait.h"
 
 #include <poll.h>
 #include <pthread.h>
@@ -9,7 +10,7 @@
 
 #include <cmocka.h>
 
-enum { WAIT_MS = 10000, ROUNDS = 1000 };
+enum { ROUNDS = 1000 };
 
 static bool is_readable(const struct wakeup *w, int timeout_ms)
 {

@@ -1,6 +1,5 @@
 /* Event streams and long polls over real HTTP. */
 #include <errno.h>
-#include <linux/filter.h>
 #include <netinet/in.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,8 +14,9 @@
 #include <cmocka.h>
 
 #include "tests/lib/httpfixture.h"
+#include "tests/lib/wait.h"
 
-enum { WAIT_MS = 10000, TEXT_BYTES = 16384 };
+enum { TEXT_BYTES = 16384 };
 
 static struct rawhttp_answer answer;
 static char text[TEXT_BYTES];
@@ -482,14 +482,13 @@ static void there_is_a_limit(void **state)
     httpfixture_stop(&own.f, 1000);
 }
 
-/* The client's machine is gone, without a word: nothing reaches its socket any more. */
+/* The client's machine is gone, without a word: its socket drops every packet, because none has
+ * such a high TTL. A socket filter would need root on some kernels. */
 static void vanish(const struct rawhttp *c)
 {
-    struct sock_filter drop_all = BPF_STMT(BPF_RET | BPF_K, 0);
-    struct sock_fprog program = {.len = 1, .filter = &drop_all};
+    const int ttl = 255;
 
-    assert_return_code(setsockopt(c->fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof(program)),
-                       errno);
+    assert_return_code(setsockopt(c->fd, IPPROTO_IP, IP_MINTTL, &ttl, sizeof(ttl)), errno);
 }
 
 static void a_stream_ends_with_its_machine(void **state)

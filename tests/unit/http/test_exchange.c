@@ -8,9 +8,11 @@
 #include <string.h>
 
 #include <cmocka.h>
+#include <microhttpd.h>
 
 #include "base/buf.h"
 #include "tests/lib/httpfixture.h"
+#include "tests/lib/wait.h"
 
 #define H     "Host: x\r\n"
 #define BODY  "{\"name\":\"b\",\"node_id\":1,\"process_id\":1}"
@@ -18,7 +20,8 @@
 #define CLOSE true
 #define OPEN  false
 
-enum { WAIT_MS = 5000 };
+/* Where the versions of libmicrohttpd differ: 1.0 refuses more messages before we see them. */
+#define BY_VERSION(of_0_9, of_1_0) (MHD_VERSION < 0x01000000 ? (of_0_9) : (of_1_0))
 
 static struct rawhttp_answer answer;
 
@@ -90,10 +93,10 @@ static const struct message messages[] = {
      400, "bad_header", CLOSE},
     {"a space before the colon of a coding",
      BYTES("POST /api/registry HTTP/1.1\r\n" H "Transfer-Encoding : chunked\r\n\r\n0\r\n\r\n" EVIL),
-     400, "bad_header", CLOSE},
+     400, BY_VERSION("bad_header", NULL), CLOSE},
     {"a space before the colon of a length",
      BYTES("POST /api/registry HTTP/1.1\r\n" H "Content-Length : 4\r\n\r\nABCD" EVIL), 400,
-     "bad_header", CLOSE},
+     BY_VERSION("bad_header", NULL), CLOSE},
     {"a chunk of 2^64",
      BYTES("POST /api/registry HTTP/1.1\r\n" H
            "Transfer-Encoding: chunked\r\n\r\n10000000000000000\r\nAAAA"),
@@ -102,9 +105,10 @@ static const struct message messages[] = {
      BYTES("POST /api/registry HTTP/1.1\r\n" H
            "Transfer-Encoding: chunked\r\n\r\nzz;a=b\r\nAAAA\r\n0\r\n\r\n"),
      400, NULL, CLOSE},
-    {"a NUL in the path", BYTES("GET /livez\0b HTTP/1.1\r\n" H "\r\n"), 400, "bad_request", CLOSE},
-    {"a NUL in the name", BYTES("DELETE /api/registry/evil\0b HTTP/1.1\r\n" H "\r\n"), 400,
-     "bad_request", CLOSE},
+    {"a NUL in the path", BYTES("GET /livez\0b HTTP/1.1\r\n" H "\r\n"), BY_VERSION(400, 0),
+     BY_VERSION("bad_request", NULL), CLOSE},
+    {"a NUL in the name", BYTES("DELETE /api/registry/evil\0b HTTP/1.1\r\n" H "\r\n"),
+     BY_VERSION(400, 0), BY_VERSION("bad_request", NULL), CLOSE},
     {"%00 in the name", BYTES("GET /api/registry/a%00b HTTP/1.1\r\n" H "\r\n"), 400, "bad_name",
      OPEN},
     {"dots", BYTES("GET /livez/%2e%2e%2fx%2Fy HTTP/1.1\r\n" H "\r\n"), 404, "route_not_found",
@@ -114,8 +118,8 @@ static const struct message messages[] = {
     {"a relative target", BYTES("GET livez HTTP/1.1\r\n" H "\r\n"), 400, "bad_request", OPEN},
     {"invalid UTF-8", BYTES("GET /api/registry/\xff\xfe HTTP/1.1\r\n" H "\r\n"), 400, "bad_name",
      OPEN},
-    {"a space in the target", BYTES("GET /livez x HTTP/1.1\r\n" H "\r\n"), 400, "bad_request",
-     OPEN},
+    {"a space in the target", BYTES("GET /livez x HTTP/1.1\r\n" H "\r\n"), 400,
+     BY_VERSION("bad_request", NULL), BY_VERSION(OPEN, CLOSE)},
     {"a tab in the target", BYTES("GET /livez\tx HTTP/1.1\r\n" H "\r\n"), 400, "bad_request", OPEN},
     {"HTTP/1.0", BYTES("GET /livez HTTP/1.0\r\n\r\n"), 200, NULL, CLOSE},
     {"HTTP/9.9", BYTES("GET /livez HTTP/9.9\r\n" H "\r\n"), 505, NULL, CLOSE},
@@ -132,14 +136,17 @@ static const struct message messages[] = {
     {"a multipart boundary of NULs",
      BYTES("POST /api/registry HTTP/1.1\r\n" H
            "Content-Type: multipart/form-data; boundary=\"\0\0\"\r\nContent-Length: 4\r\n\r\nABCD"),
-     400, "bad_json", OPEN},
+     400, BY_VERSION("bad_json", NULL), BY_VERSION(OPEN, CLOSE)},
     /* What follows libmicrohttpd 0.9.75 takes, and nobody behind it can tell. */
-    {"bare line feeds", BYTES("GET /livez HTTP/1.1\nHost: x\n\n"), -1, NULL, OPEN},
-    {"a folded header", BYTES("GET /livez HTTP/1.1\r\n" H "X: a\r\n b\r\n\r\n"), -1, NULL, OPEN},
-    {"a NUL in a value", BYTES("GET /livez HTTP/1.1\r\n" H "X: a\0b\r\n\r\n"), -1, NULL, OPEN},
+    {"bare line feeds", BYTES("GET /livez HTTP/1.1\nHost: x\n\n"), BY_VERSION(-1, 400), NULL,
+     CLOSE},
+    {"a folded header", BYTES("GET /livez HTTP/1.1\r\n" H "X: a\r\n b\r\n\r\n"),
+     BY_VERSION(-1, 400), NULL, CLOSE},
+    {"a NUL in a value", BYTES("GET /livez HTTP/1.1\r\n" H "X: a\0b\r\n\r\n"), BY_VERSION(-1, 400),
+     NULL, CLOSE},
     {"chunks with bare line feeds",
      BYTES("POST /api/registry HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\n\r\n4\nAAAA\n0\n\n"),
-     -1, NULL, OPEN},
+     BY_VERSION(-1, 400), NULL, CLOSE},
     {"no route", BYTES("GET /no HTTP/1.1\r\n" H "\r\n"), 404, "route_not_found", OPEN},
     {"bytes behind a GET", BYTES("GET /livez HTTP/1.1\r\n" H "Content-Length: 3\r\n\r\nabc"), 200,
      NULL, OPEN},
@@ -244,9 +251,13 @@ static void lines_headers_and_bodies_have_limits(void **state)
     expect_long(state, make_long("GET /livez HTTP/1.1\r\n" H "X: ", "a", 60 * 1024, "\r\n\r\n"),
                 431);
     expect_long(state, make_long(get, "X: 1\r\n", 5000, "\r\n"), 431);
-    expect_long(state, make_long("GET /livez HTTP/1.1\r\n" H "Cookie: ", "a;", 4000, "\r\n\r\n"),
+    expect_long(state,
+                make_long("GET /livez HTTP/1.1\r\n" H "Cookie: ", "a=b; ", 1600, "a=b\r\n\r\n"),
                 431);
     assert_int_equal(answer.body[0], '{');
+    /* Version 1.0 stops parsing at the first malformed cookie. */
+    expect_long(state, make_long("GET /livez HTTP/1.1\r\n" H "Cookie: ", "a;", 4000, "\r\n\r\n"),
+                BY_VERSION(431, 200));
     expect_long(state, make_long("GET /livez HTTP/1.1\r\n" H "Cookie: ", "a", 30000, "\r\n\r\n"),
                 431);
     expect_long(state,
@@ -291,10 +302,27 @@ static void chunked_bodies_work(void **state)
 {
     rawhttp_once(port_of(state),
                  "POST /api/registry HTTP/1.1\r\n" H "Transfer-Encoding: Chunked\r\n\r\n"
-                 "5;ext=1\r\n{\"nam\r\n19\r\ne\":\"chunk\",\"node_id\":1,\"p\r\n"
+                 "5\r\n{\"nam\r\n19\r\ne\":\"chunk\",\"node_id\":1,\"p\r\n"
                  "f\r\nrocess_id\":1}  \r\n0\r\nTrailer: x\r\n\r\n",
                  &answer);
     assert_int_equal(answer.status, 201);
+}
+
+/* libmicrohttpd 1.0.1 takes the line feed after an extension for the first byte of the chunk. The
+ * request must be refused then. */
+static void a_chunk_extension_is_never_misread(void **state)
+{
+    bool refused;
+
+    rawhttp_once(port_of(state),
+                 "PUT /api/registry/extended HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\n\r\n"
+                 "1b;ext=1\r\n{\"node_id\":1,\"process_id\":7\r\n2\r\n7}\r\n0\r\n\r\n",
+                 &answer);
+    refused = BY_VERSION(false, answer.status == 400);
+    assert_int_equal(answer.status, refused ? 400 : 201);
+    rawhttp_once(port_of(state), "GET /api/registry/extended HTTP/1.1\r\n" H "\r\n", &answer);
+    assert_int_equal(answer.status, refused ? 404 : 200);
+    assert_true(refused || strstr(answer.body, "\"process_id\":77") != NULL);
 }
 
 static void every_byte_may_come_alone(void **state)
@@ -434,6 +462,7 @@ int main(void)
         cmocka_unit_test(lines_headers_and_bodies_have_limits),
         cmocka_unit_test(chunked_bodies_have_the_same_limit),
         cmocka_unit_test(chunked_bodies_work),
+        cmocka_unit_test(a_chunk_extension_is_never_misread),
         cmocka_unit_test(every_byte_may_come_alone),
         cmocka_unit_test(a_client_may_ask_before_it_sends),
         cmocka_unit_test(pipelined_requests_are_answered_in_order),

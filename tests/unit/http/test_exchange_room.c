@@ -12,13 +12,13 @@
 #include "base/buf.h"
 #include "command.h"
 #include "tests/lib/httpfixture.h"
+#include "tests/lib/wait.h"
 
 #define H       "Host: x\r\n"
 #define NO_ROOM "there is no memory for the answer"
 #define LIST    "GET /api/registry?limit=1000 HTTP/1.1\r\n" H "\r\n"
 
 enum {
-    WAIT_MS = 8000,
     ROOM = 1640 * 1024, /* answers may take two pages of 1000 entries, and not three */
     FIT = 2,
     COUNT = 6,

@@ -20,11 +20,11 @@
 #include "http/exchange_core.h"
 #include "http/watch/presence.h"
 #include "tests/lib/httpfixture.h"
+#include "tests/lib/wait.h"
 
 #define H "Host: x\r\n"
 
 enum {
-    WAIT_MS = 8000,
     NAMES = 1000,
     LISTS = 96,
     READ_EVERY = LISTS / 2,

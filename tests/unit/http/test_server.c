@@ -15,14 +15,13 @@
 #include "service.h"
 #include "tests/lib/fakedns.h"
 #include "tests/lib/httpfixture.h"
+#include "tests/lib/wait.h"
 
 #define H "Host: x\r\n"
 #define PUT_X                                                                                      \
     "PUT /api/registry/x HTTP/1.1\r\n" H "Content-Length: 28\r\n\r\n"                              \
     "{\"node_id\":1,\"process_id\":1}"
 #define GET_X "GET /api/registry/x HTTP/1.1\r\n" H "\r\n"
-
-enum { WAIT_MS = 8000 };
 
 static struct rawhttp_answer answer;
 
@@ -159,24 +158,36 @@ static void a_refusal_has_one_head(void **state)
 
 /* --- Slow and many clients ------------------------------------------------------ */
 
-/* Sends `start`, then one 'a' every 50 ms; returns after how long it was cut. */
+/* Sends `start`, then one 'a' every 50 ms until it is cut; returns after how long. */
 static uint64_t drip(uint16_t port, const char *start)
 {
-    struct rawhttp *c = rawhttp_open(port);
     uint64_t begin = now_ms();
+    struct rawhttp *c = rawhttp_open(port);
 
     rawhttp_send_text(c, start);
-    while (!rawhttp_ends(c, 50) && now_ms() - begin < WAIT_MS) {
+    while (!rawhttp_ends(c, 50)) {
+        assert_in_range(now_ms() - begin, 0, WAIT_MS);
         rawhttp_send_text(c, "a");
     }
     rawhttp_close(c);
     return now_ms() - begin;
 }
 
+/* Returns a connection whose first request was answered. */
+static struct rawhttp *open_idle(uint16_t port)
+{
+    struct rawhttp *c = rawhttp_open(port);
+
+    rawhttp_send_text(c, "GET /livez HTTP/1.1\r\n" H "\r\n");
+    rawhttp_read(c, false, WAIT_MS, &answer);
+    assert_int_equal(answer.status, 200);
+    return c;
+}
+
+/* The idle timeout is never reached, so it cannot be the reason. */
 static void slow_requests_are_cut(void **state)
 {
-    /* Far apart, so that a busy machine does not matter. */
-    enum { HEADER_MS = 500, IDLE_MS = 6000 };
+    enum { HEADER_MS = 500 };
     static const char *const slow[] = {"GET /li", "GET /livez HTTP/1.1\r\nX: ",
                                        "POST /api/registry HTTP/1.1\r\n" H
                                        "Content-Length: 60000\r\n\r\n"};
@@ -187,26 +198,39 @@ static void slow_requests_are_cut(void **state)
 
     (void)state;
     config.header_timeout_ms = HEADER_MS;
-    config.idle_timeout_ms = IDLE_MS;
+    config.idle_timeout_ms = 20 * WAIT_MS;
     httpfixture_start(&f, &config);
+    idle = open_idle(f.port);
+    begin = now_ms();
     silent = rawhttp_open(f.port);
-    begin = now_ms();
     assert_true(rawhttp_ends(silent, WAIT_MS));
-    assert_in_range(now_ms() - begin, HEADER_MS - 50, IDLE_MS - 100);
+    assert_true(now_ms() - begin >= HEADER_MS - 50);
     rawhttp_close(silent);
-    idle = rawhttp_open(f.port);
-    rawhttp_send_text(idle, "GET /livez HTTP/1.1\r\n" H "\r\n");
-    rawhttp_read(idle, false, WAIT_MS, &answer);
-    assert_int_equal(answer.status, 200);
-    begin = now_ms();
     for (size_t i = 0; i < sizeof(slow) / sizeof(slow[0]); i++) {
-        assert_in_range(drip(f.port, slow[i]), HEADER_MS - 50, IDLE_MS - 100);
+        assert_true(drip(f.port, slow[i]) >= HEADER_MS - 50);
     }
-    /* One that was of use and sends nothing is left alone, up to the idle timeout. */
-    assert_true(rawhttp_ends(idle, WAIT_MS));
-    assert_true(now_ms() - begin >= IDLE_MS - 100);
+    assert_false(rawhttp_ends(idle, 1));
     rawhttp_close(idle);
     expect_ok(f.port);
+    httpfixture_stop(&f, 1000);
+}
+
+static void idle_connections_stay_until_the_idle_timeout(void **state)
+{
+    struct http_config config = httpfixture_config();
+    struct httpfixture f;
+    struct rawhttp *idle;
+    uint64_t begin;
+
+    (void)state;
+    config.header_timeout_ms = 500;
+    config.idle_timeout_ms = 3000;
+    httpfixture_start(&f, &config);
+    begin = now_ms();
+    idle = open_idle(f.port);
+    assert_true(rawhttp_ends(idle, WAIT_MS));
+    assert_true(now_ms() - begin >= config.idle_timeout_ms - 100);
+    rawhttp_close(idle);
     httpfixture_stop(&f, 1000);
 }
 
@@ -243,7 +267,6 @@ static void slow_clients_do_not_delay_others(void **state)
     struct http_config config = httpfixture_config();
     static struct rawhttp *slow[SLOW];
     struct httpfixture f;
-    uint64_t begin;
 
     (void)state;
     config.header_timeout_ms = 5000;
@@ -252,9 +275,8 @@ static void slow_clients_do_not_delay_others(void **state)
         slow[i] = rawhttp_open(f.port);
         rawhttp_send_text(slow[i], "GET /livez HTTP/1.1\r\nX: ");
     }
-    begin = now_ms();
     expect_ok(f.port);
-    assert_in_range(now_ms() - begin, 0, config.header_timeout_ms - 100);
+    assert_false(rawhttp_ends(slow[0], 1)); /* the answer came before the first one was cut */
     for (int i = 0; i < SLOW; i++) {
         assert_true(rawhttp_ends(slow[i], WAIT_MS));
         rawhttp_close(slow[i]);
@@ -712,6 +734,7 @@ int main(void)
         cmocka_unit_test(all_addresses_of_a_name_work),
         cmocka_unit_test(a_refusal_has_one_head),
         cmocka_unit_test(slow_requests_are_cut),
+        cmocka_unit_test(idle_connections_stay_until_the_idle_timeout),
         cmocka_unit_test(clients_that_do_not_read_are_cut),
         cmocka_unit_test(slow_clients_do_not_delay_others),
         cmocka_unit_test(connections_are_capped),
