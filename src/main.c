@@ -118,7 +118,7 @@ static void raise_file_limit(struct front *f)
     f->watch_streams_max = (unsigned)(room * config->watch_streams / open) + 1;
     log_event(LOG_WARN, "file_limit_low",
               "files=%ju wanted=%ju http_connections=%u watch_streams=%u action=%s",
-              (uintmax_t)limit.rlim_cur, (uintmax_t)open + beside, f->connections_max,
+              (uintmax_t)limit.rlim_cur, (uintmax_t)(open + beside), f->connections_max,
               f->watch_streams_max,
               LOG_Q("raise the hard limit of open files or lower --http-connections and "
                     "--watch-streams"));

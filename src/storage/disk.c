@@ -161,10 +161,16 @@ int disk_open_direct(int dir, const char *name, int flags, int *ret_fd)
 
 bool disk_has_links(int fd)
 {
+#ifdef STATX_NLINK
     struct statx st;
 
     return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_NLINK, &st) != 0 ||
            (st.stx_mask & STATX_NLINK) == 0 || st.stx_nlink > 0;
+#else /* musl before 1.2.5 */
+    struct stat st;
+
+    return fstat(fd, &st) != 0 || st.st_nlink > 0;
+#endif
 }
 
 bool disk_is_linked(int dir, const char *name, int fd)
