@@ -292,26 +292,12 @@ void *request_on_uri(void *cls, const char *uri, struct MHD_Connection *connecti
     return x;
 }
 
-static enum MHD_Result on_header(void *cls, enum MHD_ValueKind kind, const char *name,
-                                 const char *value)
-{
-    (void)kind;
-    head_add(cls, name, value != NULL ? value : "");
-    return MHD_YES;
-}
-
-static void read_head(struct exchange *x)
-{
-    MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_header, &x->head);
-    head_end(&x->head);
-}
-
 void request_on_refusal(struct exchange_host *h, unsigned status)
 {
     struct exchange *x = request_answer_unparsed(h);
 
     if (x != NULL) {
-        read_head(x);
+        request_target_read_headers(x);
         request_answer_refused(x, status);
         x->closes = true;
         (void)send_answer(x);
@@ -354,7 +340,7 @@ static enum MHD_Result begin(struct exchange *x, const char *method, const char 
     enum err err;
 
     x->is_head = strcmp(method, "HEAD") == 0;
-    read_head(x);
+    request_target_read_headers(x);
     err = request_target_check_sizes(x, method, version);
     if (head->err != ERR_OK) {
         exchange_refuse(x, head->err, head->detail);

@@ -23,6 +23,20 @@ void request_target_hide_query(const char *uri)
     }
 }
 
+static enum MHD_Result on_header(void *cls, enum MHD_ValueKind kind, const char *name,
+                                 const char *value)
+{
+    (void)kind;
+    head_add(cls, name, value != NULL ? value : "");
+    return MHD_YES;
+}
+
+void request_target_read_headers(struct exchange *x)
+{
+    MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_header, &x->head);
+    head_end(&x->head);
+}
+
 enum err request_target_check_sizes(const struct exchange *x, const char *method,
                                     const char *version)
 {

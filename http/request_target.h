@@ -14,6 +14,9 @@ struct exchange;
 /* Removes the query from `uri`, libmicrohttpd's own copy of the target. */
 void request_target_hide_query(const char *uri);
 
+/* Fills x->head from the headers that libmicrohttpd has received. Errors are in x->head.err. */
+void request_target_read_headers(struct exchange *x);
+
 /* Whether request line and headers are within their limits: ERR_URI_TOO_LONG,
  * ERR_HEADERS_TOO_LARGE. */
 enum err request_target_check_sizes(const struct exchange *x, const char *method,
