@@ -282,6 +282,7 @@ static bool open_connection(struct channel *ch, struct roundtrip *x, const char 
     if (connection_open(x->connection, endpoint, most_ms < left_ms ? most_ms : left_ms)) {
         return true;
     }
+    ch->answer.stalled = x->connection->stalled;
     ch->answer.untrusted = x->connection->untrusted;
     ch->answer.guarded = x->connection->guarded;
     x->why = x->connection->error;

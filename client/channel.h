@@ -93,6 +93,7 @@ struct channel_answer {
     uint64_t leader;             /* from an error; 0: not known */
     uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
     bool unwanted;               /* the sink ended the transfer */
+    bool stalled;                /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */
     bool untrusted;              /* CHANNEL_UNREACHABLE: TLS failed, or a certificate was refused */
     bool guarded; /* CHANNEL_UNREACHABLE: the token would have gone over http to another machine */
 };

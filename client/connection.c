@@ -101,8 +101,11 @@ static curl_socket_t on_open(void *data, curlsocktype purpose, struct curl_socka
 static int on_close(void *data, curl_socket_t fd)
 {
     struct connection *c = data;
+    struct sockaddr_storage peer;
+    socklen_t peer_len = sizeof(peer);
     int result;
 
+    c->accepted |= getpeername(fd, (struct sockaddr *)&peer, &peer_len) == 0;
     (void)pthread_mutex_lock(&c->lock);
     if (c->fd == fd) {
         c->fd = -1;
@@ -318,6 +321,7 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
     c->error[0] = '\0';
     c->guarded = false;
     c->tried = false;
+    c->accepted = false;
     c->certificate_end = 0;
     c->block_ms = 0;
     c->is_tls = strncmp(endpoint, "https:", 6) == 0;
@@ -334,6 +338,7 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
         }
         connection_close(c);
     }
+    c->stalled = code == CURLE_OPERATION_TIMEDOUT && c->accepted;
     return code == CURLE_OK;
 }
 

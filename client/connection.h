@@ -45,6 +45,8 @@ struct connection {
     uint64_t block_ms;          /* receive timeout of the socket; 0: none */
     bool untrusted;             /* the last attempt failed because of TLS */
     bool guarded;               /* the last attempt failed because of the token */
+    bool accepted;              /* a socket of the last attempt was connected when it was closed */
+    bool stalled;               /* the last attempt timed out in the TLS handshake */
     bool tried;                 /* an address of the last attempt may receive the token */
     bool keeps_certificate;     /* sets certificate_end of later connections */
     int64_t certificate_end;    /* expiry, in seconds since 1970; 0: not known */

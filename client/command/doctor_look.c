@@ -152,8 +152,7 @@ static enum doctor_reach explain_silence(const struct asking *a,
         return answer->untrusted ? DOCTOR_UNTRUSTED : DOCTOR_GUARDED;
     }
     if (!lost) { /* with https, an answer is needed to connect */
-        return strstr(a->look->why, "SSL connection timeout") != NULL ? DOCTOR_STUCK
-                                                                      : DOCTOR_SILENT;
+        return answer->stalled ? DOCTOR_STUCK : DOCTOR_SILENT;
     }
     return early ? DOCTOR_STRANGER : DOCTOR_STUCK;
 }
