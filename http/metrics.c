@@ -22,10 +22,9 @@ static const struct {
     size_t offset;
     const char *help;
 } core_metrics[] = {
-#define CORE(name, type, field, help)                                                              \
-    {                                                                                              \
-        name, type, offsetof(struct service_metrics, field), help                                  \
-    }
+/* clang-format off */
+#define CORE(name, type, field, help) {name, type, offsetof(struct service_metrics, field), help}
+    /* clang-format on */
     CORE("callsign_term", GAUGE, term, "Raft term of this replica."),
     CORE("callsign_commit_index", GAUGE, commit_index, "Log index known to be committed."),
     CORE("callsign_applied_index", GAUGE, applied_index, "Log index applied to the registry."),

@@ -15,7 +15,9 @@ struct list {
     struct list *prev;
 };
 
-#define LIST_ENTRY(link, type, member) ((type *)(void *)((char *)(link)-offsetof(type, member)))
+/* clang-format off */
+#define LIST_ENTRY(link, type, member) ((type *)(void *)((char *)(link) - offsetof(type, member)))
+/* clang-format on */
 
 static inline void list_init(struct list *l)
 {

@@ -92,7 +92,9 @@ uint64_t peek(uint32_t at)
     uint64_t value = 0;
 
     for (unsigned i = 0; i < 8; i++) {
-        value |= (uint64_t) * (volatile uint8_t *)(uintptr_t)(at + i) << (8 * i);
+        uint64_t byte = *(volatile uint8_t *)(uintptr_t)(at + i);
+
+        value |= byte << (8 * i);
     }
     return value;
 }

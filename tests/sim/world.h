@@ -43,8 +43,10 @@ enum {
     WORLD_OPS_SECONDS_MAX = 600, /* simulated time in which all requests are submitted */
 };
 
-#define MS(n)      ((uint64_t)(n)*1000)
-#define SECONDS(n) ((uint64_t)(n)*1000000)
+/* clang-format off */
+#define MS(n)      ((uint64_t)(n) * 1000)
+#define SECONDS(n) ((uint64_t)(n) * 1000000)
+/* clang-format on */
 
 struct world_options {
     uint64_t seed;

@@ -46,14 +46,10 @@ static const struct {
     enum callsign_result get;
     enum callsign_result put;
 } bad[] = {
-#define WHOLE(what, text)                                                                          \
-    {                                                                                              \
-        what, {STEP_ANSWER, text}, CALLSIGN_FAILED, CALLSIGN_UNKNOWN                               \
-    }
-#define HALF(what, kind, text)                                                                     \
-    {                                                                                              \
-        what, {kind, text}, CALLSIGN_UNAVAILABLE, CALLSIGN_UNKNOWN                                 \
-    }
+/* clang-format off */
+#define WHOLE(what, text)      {what, {STEP_ANSWER, text}, CALLSIGN_FAILED, CALLSIGN_UNKNOWN}
+#define HALF(what, kind, text) {what, {kind, text}, CALLSIGN_UNAVAILABLE, CALLSIGN_UNKNOWN}
+    /* clang-format on */
     /* no HTTP */
     HALF("another protocol", STEP_ANSWER, "SSH-2.0-OpenSSH_9.2\r\n"),
     HALF("garbage", STEP_ANSWER, "\x01\xff\xfe\x80garbage\r\n\r\n{}"),

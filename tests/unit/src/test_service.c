@@ -261,10 +261,9 @@ struct waker {
     bool woken, ended;
 };
 
-#define WAKER_INIT                                                                                 \
-    {                                                                                              \
-        PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, false, false                          \
-    }
+/* clang-format off */
+#define WAKER_INIT {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, false, false}
+/* clang-format on */
 
 static void wake(void *data)
 {

@@ -18,7 +18,8 @@ static char why[OPTIONS_WHY_MAX];
 static enum options_action parse(const char *line)
 {
     static char copy[512];
-    char *words[WORDS_MAX + 1] = {(char *)(uintptr_t) "callsign"};
+    static char program[] = "callsign";
+    char *words[WORDS_MAX + 1] = {program};
     char *save = NULL;
     int count = 1;
 
