@@ -1,5 +1,5 @@
 AC_PREREQ([2.71])
-AC_INIT([callsign], [0.2.0])
+AC_INIT([callsign], [0.3.0])
 AC_CONFIG_SRCDIR([src/base/err.def])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIRS([m4])
@@ -52,9 +52,7 @@ AC_DEFUN([CALLSIGN_NEEDS], [
 PKG_CHECK_MODULES([$1], [$2], [],
     [AC_MSG_ERROR([$2 is missing: install Debian's $3, or run tools/install-deps build])])
 ])
-CALLSIGN_NEEDS([RAFT], [raft >= 0.15], [libraft-dev])
-AC_DEFINE_UNQUOTED([CALLSIGN_RAFT_VERSION], ["`$PKG_CONFIG --modversion raft`"],
-    [version of libraft at build time])
+CALLSIGN_RAFT
 CALLSIGN_NEEDS([UV], [libuv >= 1.44], [libuv1-dev])
 CALLSIGN_NEEDS([MHD], [libmicrohttpd >= 0.9.75], [libmicrohttpd-dev])
 CALLSIGN_NEEDS([GNUTLS], [gnutls >= 3.7], [libgnutls28-dev])
@@ -157,5 +155,6 @@ AC_MSG_NOTICE([
     compiler    $CC $CFLAGS
     our flags   $CALLSIGN_CPPFLAGS$CALLSIGN_CFLAGS
     linker      $LDFLAGS$CALLSIGN_LDFLAGS
+    libraft     $raft_found
     sanitizers  ${sanitizers:-none}
     tests       $enable_tests, fuzz targets $enable_fuzz, coverage $enable_coverage])
