@@ -25,6 +25,7 @@ RUN apt-get update \
     && useradd --system --uid 65532 --home-dir /var/lib/callsignd --shell /usr/sbin/nologin callsignd \
     && install -d -o callsignd -g callsignd -m 0700 /var/lib/callsignd
 COPY --from=build /image/usr/ /usr/
+COPY deploy/container/hold-on-failure /usr/bin/hold-on-failure
 USER 65532
 ENV CALLSIGN_DATA_DIR=/var/lib/callsignd
 VOLUME /var/lib/callsignd

@@ -15,14 +15,15 @@
 # them. To renew the certificates: the two commands and chown again, and then
 # docker-compose restart callsign-1, after it callsign-2, and callsign-3. A
 # container that runs keeps the old files.
-version: "3.7"
 
+# No "image": services that build the same tag at the same time fail with "already exists".
 x-replica: &replica
-  image: callsign
   build:
     context: ../..
     dockerfile: deploy/container/Dockerfile
   restart: unless-stopped
+  # Prevents a restart after the exit statuses 2, 4 and 5, like the unit for systemd.
+  entrypoint: [hold-on-failure, callsignd]
   stop_grace_period: 20s
   read_only: true
   cap_drop: [ALL]

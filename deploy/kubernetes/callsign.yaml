@@ -1,8 +1,11 @@
-# Three replicas with TLS and tokens. First create their secrets:
+# Three replicas with TLS and tokens. First create their secrets, outside of the checkout. Keep
+# secrets/ca.key, which renews the certificates:
 #
+#   deploy=$PWD/deploy
 #   umask 077
-#   deploy/make-certificates secrets replica 1 2 3
-#   deploy/make-certificates secrets http callsign localhost '*.callsign-peers'
+#   mkdir -p ~/callsign-kubernetes && cd ~/callsign-kubernetes
+#   "$deploy"/make-certificates secrets replica 1 2 3
+#   "$deploy"/make-certificates secrets http callsign localhost '*.callsign-peers'
 #   callsignd token new secrets/tokens pods  admin   > secrets/pods.token
 #   callsignd token new secrets/tokens metrics metrics > secrets/metrics.token
 #   kubectl create secret generic callsign-peers --from-file=secrets/ca.crt \
@@ -12,7 +15,7 @@
 #   kubectl create secret generic callsign-http --from-file=secrets/ca.crt \
 #     --from-file=secrets/http.crt --from-file=secrets/http.key \
 #     --from-file=secrets/tokens --from-file=secrets/pods.token
-#   kubectl apply -f deploy/kubernetes/callsign.yaml
+#   kubectl apply -f "$deploy"/kubernetes/callsign.yaml
 #
 # cert-manager can make the certificates as well: one for each replica whose only
 # name is the URI spiffe://callsign/callsign/replica/ID, with both purposes.

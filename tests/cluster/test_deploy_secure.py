@@ -5,6 +5,7 @@ tree like that of the container."""
 import os
 import re
 import shlex
+import signal
 
 import pytest
 import yaml
@@ -15,6 +16,7 @@ import cluster as clusters
 
 DEPLOY = clusters.TOP / "deploy"
 COMPOSE = DEPLOY / "container/compose.yaml"
+HOLD = DEPLOY / "container/hold-on-failure"
 KUBERNETES = DEPLOY / "kubernetes/callsign.yaml"
 
 
@@ -125,6 +127,7 @@ def test_compose(three, folder):
                 keys.append(source)
         assert [k for k in keys if "replica-" in k and f"replica-{replica.id}." not in k] == []
         replica.env = {**service["environment"], "CALLSIGN_DATA_DIR": "/var/lib/callsignd"}
+        assert service["entrypoint"] == [HOLD.name, "callsignd"]
         replica.words = [str(clusters.DAEMON)]
     trust(three, folder / "secrets", "admin.token")
     three.start().wait_ready()
@@ -138,6 +141,41 @@ def test_compose(three, folder):
         assert stranger.request("GET", "/livez").status == 200
     assert three.leader().ask("POST", "/api/registry", {
         "name": "n", "node_id": 1, "process_id": 1}).status == 201
+
+
+def test_no_two_services_build_one_image():
+    services = yaml.safe_load(COMPOSE.read_text())["services"].values()
+    assert all("build" in service and "image" not in service for service in services)
+
+
+@pytest.fixture
+def held(folder):
+    """A replica that runs as under Compose."""
+    replica = clusters.Replica(folder, 1)
+    replica.wrapper = [HOLD]
+    replica.start()
+    replica.wait_ready()
+    yield replica
+    if replica.running:
+        os.killpg(replica.process.pid, signal.SIGKILL)
+
+
+def test_a_container_gets_signals(held):
+    held.signal(signal.SIGHUP)
+    clusters.eventually("it reloads", lambda: "event=http_reloaded" in held.log)
+    assert held.terminate() == 0
+
+
+def test_a_container_exits_after_a_crash(held):
+    os.kill(int((held.data_dir / "LOCK").read_text()), signal.SIGKILL)
+    assert held.wait_exit() == 128 + signal.SIGKILL
+
+
+def test_a_container_that_lost_its_data_is_not_restarted(held):
+    held.data_dir.rename(held.data_dir.with_name("moved"))
+    clusters.eventually("it says why", lambda: "status 5 and is not restarted" in held.log)
+    assert held.running and not held.is_ready()
+    assert held.terminate() == 5
 
 
 # --- Kubernetes --------------------------------------------------------------------
