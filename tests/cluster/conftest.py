@@ -34,16 +34,26 @@ def pytest_report_header():
 def pytest_configure(config):
     config.addinivalue_line("markers", "alone: measures how soon something happens, or uses "
                                        "all cores, so that nothing else may run beside it")
+    config.addinivalue_line("markers", "smoke: one of the quick tests that ./check fast runs")
+    config.addinivalue_line("markers", "released: uses the programs of a release (automatic)")
+    config.addinivalue_line("markers", "only_release(version): about what that release lacks; runs "
+                                       "only if CALLSIGN_RELEASE selects it")
     for program in (clusters.DAEMON, clusters.COMMAND):
         if not os.access(program, os.X_OK):
             pytest.exit(f"{program} is missing: build it, or set CALLSIGN_BUILDDIR", 2)
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the marks
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
     """With --dist loadgroup, tests that share the cluster of their module run in one process, one
     after the other. Each other test runs in the next free process."""
+    others = [item for item in items for mark in item.iter_markers("only_release")
+              if mark.args[0] != release.VERSION]
+    config.hook.pytest_deselected(items=others)
+    items[:] = [item for item in items if item not in others]
     for item in items:
+        if "released" in item.fixturenames:
+            item.add_marker(pytest.mark.released)
         fixtures = [f for found in item._fixtureinfo.name2fixturedefs.values() for f in found]
         if any(f.scope == "module" for f in fixtures):
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
@@ -91,8 +101,9 @@ def new_cluster(folder):
     """Creates clusters that are stopped after the test."""
     made = []
 
-    def make(count=3, flags=(), name="cluster"):
-        made.append(clusters.Cluster(folder / name if name != "cluster" else folder, count, flags))
+    def make(count=3, flags=(), name="cluster", calm=True):
+        path = folder / name if name != "cluster" else folder
+        made.append(clusters.Cluster(path, count, flags, calm))
         return made[-1]
 
     yield make
@@ -118,14 +129,14 @@ def name(request):
 @pytest.fixture
 def cluster(new_cluster):
     """Three replicas that are ready. Only this test uses them, so it may damage them."""
-    return new_cluster(flags=clusters.CALM).start().wait_ready()
+    return new_cluster().start().wait_ready()
 
 
 @pytest.fixture(scope="session")
 def released():
-    """Builds the programs of the last release. Skips the test where that is not possible."""
+    """The programs of a release. Skips the test where they cannot be built."""
     try:
-        release.build()
+        release.require()
     except release.Missing as why:
         pytest.skip(str(why))
     return release
@@ -148,7 +159,7 @@ def shared(request):
     """One cluster of three for all tests of a module. They must not stop or damage it."""
     path = _new_folder()
     failed_before = request.session.testsfailed
-    with clusters.Cluster(path, flags=clusters.CALM) as one:
+    with clusters.Cluster(path) as one:
         yield one.start().wait_ready()
     failed = request.session.testsfailed > failed_before
     if failed:

@@ -63,6 +63,7 @@ def test_put_get_remove(replica, name):
         check_problem(a.remove(name), 404, "process_not_found")
 
 
+@pytest.mark.smoke
 def test_written_anywhere_is_read_anywhere(shared, name):
     for i, (writer, reader) in enumerate(itertools.product(shared, shared)):
         with writer.api() as w, reader.api() as r:
@@ -107,6 +108,7 @@ def test_if_none_match(replica, name):
         check_problem(a.put(name, 1, 1, free), 412, "name_taken")
 
 
+@pytest.mark.smoke
 def test_if_match(replica, name):
     with replica.api() as a:
         check_problem(a.put(name, 1, 1, {"If-Match": '"1"'}), 412, "precondition_failed")
@@ -270,6 +272,7 @@ def test_the_three_calls_by_a_lunatic_node(replica, guest_name):
     assert call("DELETE", target).status == 404
 
 
+@pytest.mark.smoke
 def test_the_three_calls_by_curl(shared, name):
     """The commands of docs/api.md, with the headers that curl adds."""
     curl = shutil.which("curl")

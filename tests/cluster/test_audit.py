@@ -25,7 +25,7 @@ def guarded(tmp_path_factory):
     path = folder / "tokens"
     tokens = {name: certs.new_token(clusters.DAEMON, path, name, role) for name, role in
               (("alice", "admin"), ("bob", "admin"), ("node-3", "write"))}
-    with clusters.Cluster(folder, flags=[*clusters.CALM, "--tokens", str(path)]) as three:
+    with clusters.Cluster(folder, flags=["--tokens", str(path)]) as three:
         for replica in three:
             replica.access = api.Access(token=tokens["alice"])
         yield three.start().wait_ready(), tokens

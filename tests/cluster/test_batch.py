@@ -2,6 +2,8 @@
 
 import threading
 
+import pytest
+
 import cluster as clusters
 
 
@@ -13,6 +15,7 @@ def batch(a, *ops, headers=None):
     return a.request("POST", "/api/batch", {"ops": list(ops)}, headers)
 
 
+@pytest.mark.smoke
 def test_all_at_one_revision(replica, name):
     with replica.api() as a:
         done = batch(a, put(name, 1), put(name + "x", 2), {"op": "get", "name": name + "y"},
@@ -67,7 +70,7 @@ def test_the_largest(replica, name):
 def test_what_they_take_in_the_log_is_bounded(new_cluster):
     """The log is also kept in memory. So large entries cause a snapshot by their bytes, long before
     there are 16,384 entries."""
-    flags = [*clusters.CALM, "--snapshot-log-mib", "1"]
+    flags = ["--snapshot-log-mib", "1"]
     cluster = new_cluster(flags=flags).start().wait_ready()
     with cluster.leader().api() as a:
         for turn in range(40):

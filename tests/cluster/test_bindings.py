@@ -66,7 +66,7 @@ def theirs(tmp_path_factory):
     path = folder / "tokens"
     admin = new_token(path, "admin", "admin")
     tokens = {who: new_token(path, who.replace(" ", "-"), *words) for who, words in TOKENS.items()}
-    with clusters.Cluster(folder, flags=[*clusters.CALM, "--tokens", str(path)]) as cluster:
+    with clusters.Cluster(folder, flags=["--tokens", str(path)]) as cluster:
         for replica in cluster:
             replica.access = api.Access(token=admin)
         wait_switched(cluster.start().wait_ready())

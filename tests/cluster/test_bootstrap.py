@@ -64,7 +64,7 @@ def test_a_member(new_cluster, calls, when):
         victim.kill_group()
     victim.wrapper = []
     victim.start()
-    cluster.wait_ready(30)
+    cluster.wait_ready(clusters.LONG_WAIT_S)
     for replica in cluster:
         serves(replica)
     cluster.wait_same()

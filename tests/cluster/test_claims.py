@@ -152,6 +152,7 @@ def test_a_plain_put_beats_a_claim(shared, replica, name):
     assert end(replica, mine, "confirm").status == 404
 
 
+@pytest.mark.smoke
 def test_waiters_are_served_in_order_through_any_replica(cluster, name):
     def are_served_in_order():
         """Returns False if a client was passed over. This is correct if its replica did not answer

@@ -9,7 +9,7 @@ import time
 import pytest
 
 import api
-from cluster import CALM, eventually
+from cluster import eventually
 from test_claims import open_claims
 
 TTL_MS = 60000  # a claim blocks its name for this long unless the next client gets it
@@ -160,7 +160,7 @@ def test_a_client_that_returns_keeps_its_place(cluster, name):
 def test_a_replica_whose_clients_wait(new_cluster, name, role, how):
     """Several clients wait at this replica. It is killed, paused or stopped before the claim is
     offered to them."""
-    cluster = new_cluster(flags=CALM).start().wait_ready()
+    cluster = new_cluster().start().wait_ready()
     leader, follower = cluster.leader(), cluster.followers()[0]
     victim, other = (leader, follower) if role == "leader" else (follower, leader)
     first = claim(other, name)

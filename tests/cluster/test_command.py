@@ -69,6 +69,7 @@ def test_json_on_failure(shared, name):
     assert answer["current"]["process_id"] == 1
 
 
+@pytest.mark.smoke
 def test_list(shared):
     env = ("--env", "4711")
     empty = callsign("list", *env, endpoints=[shared[2]])
@@ -187,7 +188,7 @@ def test_a_kept_lease(shared, name):
         wait_renewed(shared[2], 78, times=4)  # a heartbeat is sent after a third of the lease
         assert callsign("get", name, endpoints=ask).returncode == DONE
         keeper.terminate()
-        assert keeper.wait(20) == DONE and keeper.stderr.read() == ""
+        assert keeper.wait(clusters.WAIT_S) == DONE and keeper.stderr.read() == ""
     assert callsign("get", name, endpoints=ask).returncode == NOT_FOUND
 
 
@@ -207,6 +208,7 @@ def test_usage():
     assert callsign("--version").stdout.startswith("callsign ")
 
 
+@pytest.mark.smoke
 def test_watch(shared, name):
     with subprocess.Popen([clusters.COMMAND, "watch", name, "--json", "--endpoint",
                            url(shared[1])], text=True, stdout=subprocess.PIPE) as watcher:
@@ -262,6 +264,7 @@ def test_no_replica_listens(folder):
             == "unavailable"
 
 
+@pytest.mark.smoke
 def test_next_endpoint_on_failure(cluster):
     assert callsign("put", "n", 1, 1, endpoints=cluster).returncode == DONE
     victim = cluster.leader()

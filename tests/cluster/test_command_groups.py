@@ -67,7 +67,7 @@ def test_waiting_for_names(shared, name):
             clusters.eventually("it waits", lambda: a.metric("callsign_watches") == 1)
             put = callsign("put", each, 3, i, endpoints=[shared[2]])
             assert waiting.stdout.readline() == put.stdout
-        assert waiting.wait(20) == DONE
+        assert waiting.wait(clusters.WAIT_S) == DONE
     late = callsign("get", name, f"{name}/3", "--wait", 0.1, endpoints=[shared[2]])
     assert late.returncode == NOT_FOUND and len(late.stdout.splitlines()) == 1
     assert f"{name}/3 is not registered" in late.stderr

@@ -74,7 +74,7 @@ def scene(folder):
     def run(*commands, program=clusters.COMMAND):
         commands = [(f"{program} {words}".split(), more) for words, more in commands]
         ran = clusters.run("unshare", "--net", "--mount", "python3", "-c", SCENE, folder / "hosts",
-                           json.dumps(commands), timeout=60)
+                           json.dumps(commands))
         assert ran.returncode == 0, ran.stderr
         return json.loads(ran.stdout)
 

@@ -12,7 +12,7 @@ from members import Grown, members, voters
 
 @pytest.fixture
 def three(tmp_path):
-    with Grown(tmp_path) as cluster:
+    with Grown(tmp_path, calm=False) as cluster:
         yield cluster.start().wait_ready()
 
 
@@ -57,7 +57,7 @@ def test_a_fourth_joins_and_goes(three):
     assert other.returncode == REFUSED and "member_exists" in other.stderr
     gone = callsign("member", "remove", 4, "--json", endpoints=ask)
     assert (gone.returncode, json.loads(gone.stdout)) == (DONE, {"outcome": "done"})
-    assert fourth.wait_exit(40) == 4
+    assert fourth.wait_exit(clusters.LONG_WAIT_S) == 4
     wait_members([1, 2, 3], ask)
     late = callsign("member", "remove", 4, "--json", endpoints=ask)
     assert late.returncode == NOT_FOUND
@@ -108,7 +108,7 @@ def test_the_leader_goes(three, through_itself):
     removed = callsign("member", "remove", leader.id, endpoints=[asked])
     # A replica that is removed may lose its connections before it learns this.
     assert removed.returncode in ([DONE, UNKNOWN] if through_itself else [DONE])
-    assert leader.wait_exit(40) == 4
+    assert leader.wait_exit(clusters.LONG_WAIT_S) == 4
     # The first endpoint is down, so the next one answers.
     wait_members([r.id for r in left], [leader, *left])
 

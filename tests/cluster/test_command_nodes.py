@@ -76,7 +76,7 @@ def test_a_node_that_is_kept(shared, ask, name):
         assert again > kept["incarnation"]
         later = begin(ask, 32)
         assert ask("put", name, 32, 2, "--incarnation", later).returncode == DONE
-        assert keeper.wait(20) == REFUSED
+        assert keeper.wait(clusters.WAIT_S) == REFUSED
         assert "another program has begun a later incarnation" in keeper.stderr.read()
     assert ask("get", name).returncode == DONE
 
@@ -121,7 +121,7 @@ def test_a_lost_lease_and_a_restore(new_cluster):
         assert cluster[1].ask("PUT", "/api/snapshot?replace=true", backup).status == 200
         assert int(keeper.stdout.readline() or 0) > begun, keeper.stderr.read()
         keeper.terminate()
-        assert keeper.wait(20) == DONE
+        assert keeper.wait(clusters.WAIT_S) == DONE
 
 
 def test_incarnations_on_a_terminal(shared):
@@ -171,7 +171,7 @@ def test_waiting_for_an_address(shared, ask, name):
         clusters.eventually("it waits", lambda: a.metric("callsign_watches") == 1)
         assert ask("put", name, 36, 1).returncode == DONE
         assert waiting.stdout.readline().endswith("\th:1\n")
-        assert waiting.wait(20) == DONE
+        assert waiting.wait(clusters.WAIT_S) == DONE
 
 
 @pytest.mark.parametrize("options, shown", [

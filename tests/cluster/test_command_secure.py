@@ -46,7 +46,7 @@ class Guarded:
 @pytest.fixture(scope="module")
 def guarded(tmp_path_factory):
     folder = tmp_path_factory.mktemp("guarded")
-    with clusters.Cluster(folder, flags=clusters.CALM).secure() as cluster:
+    with clusters.Cluster(folder).secure() as cluster:
         one = Guarded(folder, cluster)
         for words in (["admin"], ["read"], ["write"], ["metrics"], ["write", "env=7"]):
             one.token(*words)
@@ -139,7 +139,7 @@ def test_a_token_is_replaced_under_a_kept_lease(guarded):
         revoke_first(guarded.cluster, "keeper")
         wait_renewed(guarded.cluster[1], 79)  # with the new token
         revoke_first(guarded.cluster, "keeper")
-        assert keeper.wait(40) == USAGE
+        assert keeper.wait(clusters.LONG_WAIT_S) == USAGE
         told = keeper.stderr.read()
         assert "heartbeats are refused, so the lease will end: the token is" in told
         assert "the lease may have ended" in told

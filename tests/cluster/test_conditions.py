@@ -31,6 +31,7 @@ def reason(answer):
 
 
 @pytest.mark.parametrize("way", WAYS)
+@pytest.mark.smoke
 def test_they_protect_the_holder(replica, name, way):
     with replica.api() as a:
         assert way(a, name, **US, if_absent=True).status in (200, 201)

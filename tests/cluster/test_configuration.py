@@ -34,6 +34,7 @@ def check(conf, *flags):
 # --- Quotes and comments --------------------------------------------------------
 
 
+@pytest.mark.only_release("0.1.0")
 def test_an_upgrade_finds_its_data(released, folder):
     """The last release read quotes and comments as part of the value."""
     literal = folder / "one   # the big disk"

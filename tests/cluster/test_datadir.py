@@ -161,7 +161,7 @@ def test_on_a_disk_that_fills_up(new_cluster, role):
             assert a.put("goes on", 1, 1).status == 201
         os.unlink(pathlib.Path(mount, "balloon"))
         assert clusters.run("mount", "-o", "remount,size=512m", mount).returncode == 0
-        victim.wait_ready(60)
+        victim.wait_ready(clusters.LONG_WAIT_S)
         cluster.wait_same(60)
         cluster.stop()
 
@@ -179,6 +179,7 @@ def data_end(path):
 
 
 @pytest.mark.parametrize("cut_at", ["header", "half", "last", "zeros"])
+@pytest.mark.smoke
 def test_torn_last_segment(folder, cut_at):
     """A file of the log is truncated. The replica either has all acknowledged writes, or reports
     the damaged file and does not start."""

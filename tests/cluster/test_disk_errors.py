@@ -84,7 +84,8 @@ def ended_or_went_on(replica, load):
         if not replica.running:
             return "ended"
         return "went on" if acknowledged() >= enough else None
-    return clusters.eventually("it ends, or goes on with writes", done, timeout=60)
+    return clusters.eventually("it ends, or goes on with writes", done,
+                               timeout=clusters.LONG_WAIT_S)
 
 
 def check_ending(replica, outcome, lives):
@@ -155,7 +156,7 @@ def test_writes_that_end_early(new_cluster, shim, role, word, aio):
 def ends_and_comes_back(cluster, victim, load, why):
     """The replica ends by itself and logs the reason. With a working disk it then has all
     acknowledged writes."""
-    assert victim.wait_exit(30) == CANNOT_GO_ON, victim.log[-500:]
+    assert victim.wait_exit(clusters.LONG_WAIT_S) == CANNOT_GO_ON, victim.log[-500:]
     ending = victim.log.splitlines()[-1]
     assert "writing the log failed" in ending and why in ending and "log segment" in ending
     victim.wrapper = []

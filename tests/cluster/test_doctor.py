@@ -27,7 +27,7 @@ def ask(*endpoints, more=(), form="--json", timeout_s=10):
     command = [clusters.COMMAND, "doctor", "--timeout", timeout_s, form, *more]
     for endpoint in endpoints:
         command += ["--endpoint", endpoint if isinstance(endpoint, str) else url(endpoint)]
-    asked = clusters.run(*command, timeout=60)
+    asked = clusters.run(*command)
     assert asked.stderr == "", asked.stderr
     shown = json.loads(asked.stdout)
     assert shown["verdict"] == {HEALTHY: "healthy", WARNING: "warning", BROKEN: "broken"}[
@@ -62,6 +62,7 @@ def test_a_healthy_cluster_gets_a_clean_bill(shared):
     assert (plain.returncode, plain.stdout, plain.stderr) == (HEALTHY, "", "")
 
 
+@pytest.mark.smoke
 def test_one_of_three_is_dead(cluster):
     dead, alive = cluster.followers()
     dead.kill()
@@ -225,4 +226,4 @@ def test_a_replica_that_was_started_and_never_added(folder):
         assert status == BROKEN and set(found) == {"no_leader"}
         assert found["no_leader"]["command"].startswith("callsign member add 4 ")
         assert put_member(cluster[1], new).status == 200
-        clusters.eventually("it is one", new.is_ready, 20)
+        clusters.eventually("it is one", new.is_ready)

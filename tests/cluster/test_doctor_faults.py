@@ -134,7 +134,7 @@ class Desk:
 
     def paste(self, command, status=0):
         """Runs the command in the folder and returns its output."""
-        done = clusters.run("bash", "-c", command, cwd=self.folder, env=self.env, timeout=60)
+        done = clusters.run("bash", "-c", command, cwd=self.folder, env=self.env)
         assert done.returncode == status, (command, done.stdout, done.stderr)
         return done.stdout + done.stderr
 
@@ -146,7 +146,7 @@ class Desk:
                       self.url(endpoint) if isinstance(endpoint, int) else endpoint]
         done = clusters.run(clusters.COMMAND, *words,
                             *(self.options if options is None else options),
-                            cwd=self.folder, env=self.env, timeout=60)
+                            cwd=self.folder, env=self.env)
         shown = json.loads(done.stdout)
         return done.returncode, {f["code"]: f for f in shown["findings"]}
 

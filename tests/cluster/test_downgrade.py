@@ -27,7 +27,7 @@ def go_back(replica, released):
 
 @pytest.fixture
 def upgraded(released_cluster):
-    """A cluster that uses features which the last release does not know."""
+    """A cluster of the release that now uses all features of this version."""
     cluster = released_cluster().start().wait_ready()
     cluster.contents = Contents(cluster)
     for replica in cluster:
@@ -54,6 +54,14 @@ def test_before_all_are_upgraded(released, released_cluster, who):
         check_all(cluster)
 
 
+@pytest.mark.only_release("0.2.0")
+def test_all_go_back_to_the_same_level(released, upgraded):
+    for replica in upgraded:
+        go_back(replica, released)
+        check_all(upgraded)
+
+
+@pytest.mark.only_release("0.1.0")
 def test_after_all_are_upgraded(released, upgraded):
     leader, (replica, other) = upgraded.leader(), upgraded.followers()
     term = leader.state()["term"]
@@ -102,6 +110,7 @@ def test_while_the_last_one_is_upgraded(released, released_cluster, rng):
     check_all(cluster)
 
 
+@pytest.mark.only_release("0.1.0")
 def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
     """The command of the last release can save and read the backups. Replicas of the last release
     refuse to restore them, and keep their names."""

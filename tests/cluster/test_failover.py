@@ -21,7 +21,7 @@ STALE = "/api/registry/key?consistency=stale"
 @pytest.fixture
 def cluster(new_cluster):
     """With the default timeouts, because these tests are about elections."""
-    return new_cluster().start().wait_ready()
+    return new_cluster(calm=False).start().wait_ready()
 
 
 def try_request(replica, method, target, body=None):
@@ -42,6 +42,7 @@ def put_until_done(replica, name, process_id):
     return clusters.eventually(f"{name} is registered", done)
 
 
+@pytest.mark.smoke
 def test_leader_killed_with_writes_in_flight(cluster):
     with writers.Writers(cluster) as load:
         for _ in range(3):
@@ -65,7 +66,7 @@ def test_no_replica_waits_for_an_election_timeout(new_cluster):
     stopped transfers its leadership first."""
     timeout_ms = 10000
     flags = ["--election-timeout-ms", str(timeout_ms), "--heartbeat-ms", "50"]
-    cluster = new_cluster(flags=flags).start().wait_ready(60)
+    cluster = new_cluster(flags=flags).start().wait_ready(clusters.LONG_WAIT_S)
     for end in ("kill", "terminate", "terminate", "kill"):
         leader = cluster.leader()
         with writers.Writers(cluster, per_replica=1) as load:
@@ -95,7 +96,8 @@ def test_every_replica_killed_in_turn_under_load(cluster, rng):
 
 
 def test_all_killed_and_restarted(new_cluster):
-    cluster = new_cluster(flags=["--snapshot-threshold", "300", "--snapshot-trailing", "50"])
+    cluster = new_cluster(flags=["--snapshot-threshold", "300", "--snapshot-trailing", "50"],
+                          calm=False)
     cluster.start().wait_ready()
     with writers.Writers(cluster) as load:
         for _ in range(3):
@@ -116,7 +118,7 @@ def test_all_killed_and_restarted(new_cluster):
 
 
 def test_follower_comes_back_by_snapshot(new_cluster):
-    flags = [*clusters.CALM, "--snapshot-threshold", "200", "--snapshot-trailing", "20"]
+    flags = ["--snapshot-threshold", "200", "--snapshot-trailing", "20"]
     cluster = new_cluster(flags=flags).start().wait_ready()
     victim = cluster.followers()[0]
     put_until_done(victim, "before", 1)
@@ -145,6 +147,7 @@ def test_follower_comes_back_by_snapshot(new_cluster):
     put_until_done(victim, "after", 2)
 
 
+@pytest.mark.smoke
 def test_two_of_three_dead(cluster):
     survivor = cluster.followers()[0]
     put_until_done(survivor, "known", 7)
@@ -168,7 +171,7 @@ def test_two_of_three_dead(cluster):
         assert answer.headers["Retry-After"]
         assert answer.code == "no_leader"
         return len(tried) >= 3
-    clusters.eventually("writes are refused", refused, 40)
+    clusters.eventually("writes are refused", refused, clusters.LONG_WAIT_S)
 
     with survivor.api() as a:
         stale = a.get("known", "consistency=stale")
@@ -405,6 +408,7 @@ def test_stale_reads_after_a_restart(cluster):
     assert statuses <= {200, 503}
 
 
+@pytest.mark.smoke
 def test_a_wiped_replica_joins_again(cluster):
     """A replica that lost its disk does not vote until it has caught up."""
     for i in range(50):
@@ -424,7 +428,7 @@ def test_a_wiped_replica_joins_again(cluster):
 
 
 def test_five_replicas_survive_two(new_cluster):
-    cluster = new_cluster(count=5).start().wait_ready()
+    cluster = new_cluster(count=5, calm=False).start().wait_ready()
     for _ in range(2):
         cluster.leader().kill()
         put_until_done(cluster.running()[0], "key", len(cluster.running()))

@@ -12,7 +12,7 @@ import cluster as clusters
 import writers
 
 MIB = 1 << 20
-FLAGS = [*clusters.CALM, "--disk-low-mib", "1"]
+FLAGS = ["--disk-low-mib", "1"]
 
 # The command that creates the file system in an image, and the options for mounting it.
 IMAGES = {
@@ -153,7 +153,7 @@ class Filler(threading.Thread):
 
     def __enter__(self):
         self.start()
-        assert self._is_full.wait(60)
+        assert self._is_full.wait(clusters.LONG_WAIT_S)
         return self
 
     def __exit__(self, *_):
@@ -197,7 +197,7 @@ def test_a_full_disk_and_a_dead_leader(small_disk):
         clusters.eventually("it is noticed", lambda: "event=disk_space" in victim.log)
         for round_ in range(3):
             lose_the_leader(cluster, victim, f"full/{round_}")
-    victim.wait_ready(60)
+    victim.wait_ready(clusters.LONG_WAIT_S)
     cluster.wait_same()
 
 
@@ -235,7 +235,7 @@ def test_a_full_disk_that_has_a_copy_of_the_log(new_cluster, folder):
                 filler.stop()
                 clusters.eventually("it is noticed", lambda: "event=disk_space" in victim.log)
                 lose_the_leader(cluster, victim, "full")
-            victim.wait_ready(60)
+            victim.wait_ready(clusters.LONG_WAIT_S)
             cluster.wait_same()
         finally:
             cluster.stop()

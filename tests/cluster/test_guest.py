@@ -11,7 +11,9 @@ import api
 import cluster as clusters
 
 GUEST = clusters.TOP / "tests" / "guest"
-RUNTIME = pathlib.Path("/usr/share/wabt/wasm2c")
+RUNTIME = pathlib.Path("/usr/src/wasm2c")
+if not (RUNTIME / "wasm-rt-impl.c").exists():
+    RUNTIME = pathlib.Path("/usr/share/wabt/wasm2c")  # Debian 12
 LIBRARY = clusters.BUILD / ".libs" / "libcallsign.a"
 NAME = "my_app::Counter/lunatic::serializer::bincode::Bincode/ProcessRef/hello"
 ENV = 7
@@ -29,9 +31,8 @@ def wabt_version():
     return clusters.run("wasm2c", "--version").stdout.strip()
 
 
-# Later versions use other names in the generated code.
-pytestmark = pytest.mark.skipif(wabt_version() != "1.0.32",
-                                reason="wabt 1.0.32, clang, wasm-ld and g++ are needed")
+pytestmark = pytest.mark.skipif(wabt_version() is None,
+                                reason="wabt, clang, wasm-ld and g++ are needed")
 
 
 @pytest.fixture(scope="module")
@@ -54,8 +55,9 @@ def hosts(tmp_path_factory):
             clusters.TOP / "src" / "base" / "utf8.c", GUEST / "host.c"]
     build("gcc", "-c", *sanitized, *includes, *ours)
     objects = [folder / f"{source.stem}.o" for source in ours]
-    build("gcc", *sanitized, *includes, "guest_wasm.c", GUEST / "engine_wasm2c.c",
-          RUNTIME / "wasm-rt-impl.c", *objects, LIBRARY, *libraries, "-lm", "-o", "host-wasm2c")
+    build("gcc", *sanitized, *includes, f"-DWABT_{wabt_version().replace('.', '_')}",
+          "guest_wasm.c", GUEST / "engine_wasm2c.c", *RUNTIME.glob("wasm-rt*-impl.c"), *objects,
+          LIBRARY, *libraries, "-lm", "-o", "host-wasm2c")
     build("g++", "-std=c++17", *sanitized, *includes, GUEST / "engine_wabt.cc", *objects, LIBRARY,
           *libraries, "-lwabt", "-lcrypto", "-o", "host-wabt")
     return {"wasm2c": folder / "host-wasm2c", "wabt": folder / "host-wabt", "guest": wasm}
@@ -79,7 +81,7 @@ class Guest:
         return int(line[6:]) if line.startswith("value ") else line
 
     def end(self):
-        _, errors = self.process.communicate(timeout=30)
+        _, errors = self.process.communicate(timeout=clusters.LONG_WAIT_S)
         assert self.process.returncode == 0 and errors == "", errors
 
     def poke(self, at, data):

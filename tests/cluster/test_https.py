@@ -40,6 +40,7 @@ def serial(replica, folder):
         return sock.getpeercert()["serialNumber"]
 
 
+@pytest.mark.smoke
 def test_what_works_without_works_with(secure):
     replica, _ = secure
     with replica.api() as a:

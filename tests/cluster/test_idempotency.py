@@ -5,8 +5,10 @@ import threading
 import time
 import uuid
 
+import pytest
+
 import api
-from cluster import CALM, eventually
+from cluster import eventually
 from test_tokens import bearer, new_token
 from test_upgrade import upgrade, wait_switched
 
@@ -20,6 +22,7 @@ def same(a, b):
         (b.status, b.body, b.headers["ETag"], b.revision)
 
 
+@pytest.mark.smoke
 def test_any_replica_answers_as_the_first(shared, name):
     headers = key()
     with shared[1].api() as a:
@@ -75,7 +78,7 @@ def test_one_of_many_copies_is_applied(shared, name):
 
 
 def test_over_failover_snapshot_and_restart(new_cluster, name):
-    cluster = new_cluster(flags=[*CALM, "--snapshot-threshold", "64", "--snapshot-trailing", "16"])
+    cluster = new_cluster(flags=["--snapshot-threshold", "64", "--snapshot-trailing", "16"])
     cluster.start().wait_ready()
     headers, batch = key(), key()
     ops = {"ops": [{"op": "put", "name": f"{name}/{i}", "node_id": 1, "process_id": i}

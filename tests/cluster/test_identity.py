@@ -21,7 +21,8 @@ class Two:
 
     def __init__(self, new_cluster):
         self.production, self.staging = (
-            new_cluster(name=name).start().wait_ready() for name in ("production", "staging"))
+            new_cluster(name=name, calm=False).start().wait_ready()
+        for name in ("production", "staging"))
         self.contents = [(c, Contents(c)) for c in (self.production, self.staging)]
         states = [self.production[1].state(), self.staging[1].state()]
         assert states[0]["cluster_id"] == states[1]["cluster_id"]
@@ -131,7 +132,8 @@ def test_an_empty_replica_between_two_clusters(two):
     two.check()
 
 
-def test_a_new_member_of_the_last_release(folder, released):
+@pytest.mark.only_release("0.1.0")
+def test_a_new_member_of_the_first_release(folder, released):
     """It is too old for the cluster, and both sides log this. Then it is started with the new
     program."""
     with Grown(folder) as cluster:
@@ -160,6 +162,7 @@ def test_doctor_reports_both(two):
         assert f"http://{api.HOST}:{replica.http_port}" in found["two_clusters"]["command"]
 
 
+@pytest.mark.only_release("0.1.0")
 def test_doctor_names_the_replica_that_prevents_the_upgrade(released_cluster):
     cluster = released_cluster().start().wait_ready()
     status, found, _ = ask(cluster[1])

@@ -3,6 +3,8 @@ ends, and late requests of that run are refused, by every replica."""
 
 import uuid
 
+import pytest
+
 import cluster as clusters
 import watch
 from test_claims import claim, end
@@ -130,6 +132,7 @@ def test_restarts_and_restores(new_cluster):
         assert beat(replica, 5, latest).code == "node_not_found"
 
 
+@pytest.mark.only_release("0.1.0")
 def test_an_upgrade(released_cluster):
     """During the upgrade, no replica treats the request as one without an incarnation."""
     cluster = released_cluster().start().wait_ready()

@@ -104,6 +104,7 @@ def holder(replica, name):
 
 
 @pytest.mark.parametrize("incarnation", ("none", "new"))
+@pytest.mark.smoke
 def test_names_that_a_backup_does_not_have(cluster, program, incarnation):
     """They are registered again. Those that were removed on purpose are not, and one that the
     backup gives to another node is reported."""
@@ -133,7 +134,7 @@ def test_names_that_a_backup_does_not_have(cluster, program, incarnation):
         assert holder(two, "taken") == RIVAL
         keeper.do("put later 3")
         process.stdin.close()
-        assert process.wait(20) == 0
+        assert process.wait(clusters.WAIT_S) == 0
         assert process.stderr.read() == ""
 
 

@@ -48,7 +48,8 @@ def dies_while_written_to(replica, load):
             return "died"
         written = replica.is_ready() and load.acked_count() >= enough
         return "lives" if written else None
-    return clusters.eventually("it dies or has written enough", done, timeout=60) == "died"
+    return clusters.eventually("it dies or has written enough", done,
+                               timeout=clusters.LONG_WAIT_S) == "died"
 
 
 @pytest.fixture(autouse=True)

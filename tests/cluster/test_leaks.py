@@ -73,7 +73,7 @@ def test_nothing_is_lost(new_cluster):
 def test_nothing_grows(new_cluster):
     """Uses the same names repeatedly, with snapshots: after some time, the memory does not grow any
     more."""
-    cluster = new_cluster(flags=[*clusters.CALM, "--snapshot-threshold", "500",
+    cluster = new_cluster(flags=["--snapshot-threshold", "500",
                                  "--snapshot-trailing", "100"]).start().wait_ready()
     churn(cluster, SECONDS / 2)
     cluster.wait_same()

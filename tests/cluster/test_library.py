@@ -131,7 +131,8 @@ def test_a_documented_program_without_one_line(installed, folder, text):
     compiled = 0
     for i in range(len(lines)):
         (folder / "page.c").write_text("".join(lines[:i] + lines[i + 1:]))
-        built = clusters.run("cc", "-w", folder / "page.c", "-o", folder / "page", *flags.split())
+        built = clusters.run("cc", "-w", "-Wno-implicit-function-declaration", folder / "page.c",
+                             "-o", folder / "page", *flags.split())
         if built.returncode == 0:
             compiled += 1
             assert clusters.run(folder / "page", env=installed[1]).returncode >= 0, lines[i]
@@ -156,7 +157,7 @@ def test_a_name_server_that_is_silent(folder):
     (folder / "resolv.conf").write_text("nameserver 127.0.0.1\noptions timeout:30 attempts:2\n")
     ran = clusters.run("unshare", "--net", "--mount", "python3", "-c", SILENT_RESOLVER,
                        folder / "resolv.conf", clusters.COMMAND, "put", "n", 1, 2,
-                       "--timeout", "0.5", "--endpoint", "http://nowhere.example:80", timeout=60)
+                       "--timeout", "0.5", "--endpoint", "http://nowhere.example:80")
     assert ran.returncode == 0, ran.stderr
     status, took = ran.stdout.split()
     assert int(status) == UNAVAILABLE and 0.4 < float(took) < 20, ran.stdout + ran.stderr
@@ -167,6 +168,7 @@ def example(name, *arguments, timeout=40):
 
 
 @needs_check
+@pytest.mark.smoke
 def test_examples(cluster):
     all_urls = urls(cluster)
     assert example("lookup", "one", *all_urls).returncode == 1
@@ -210,7 +212,7 @@ def test_follow(cluster):
             assert follower.stdout.readline() == "5 6\n"
             assert a.request("DELETE", "/api/registry/one").status == 200
         assert follower.stdout.readline() == "nobody\n"
-        assert follower.wait(20) == 0
+        assert follower.wait(clusters.WAIT_S) == 0
 
 
 @needs_check
@@ -226,7 +228,7 @@ def test_follow_across_restores(new_cluster):
             assert follower.stdout.readline() == "3 42\n"
             for backup in same, empty:
                 assert a.request("PUT", "/api/snapshot?replace=true", backup).status == 200
-            assert follower.communicate(timeout=40)[0] == "nobody\n"
+            assert follower.communicate(timeout=clusters.LONG_WAIT_S)[0] == "nobody\n"
 
 
 @needs_check
@@ -239,7 +241,7 @@ def test_worker(cluster):
     with subprocess.Popen([EXAMPLES / "where", "one", *all_urls], text=True,
                           stdout=subprocess.PIPE) as seeker, \
             subprocess.Popen(command, **pipes) as first:
-        assert seeker.communicate(timeout=40)[0] == "10.0.0.3:4000\n"
+        assert seeker.communicate(timeout=clusters.LONG_WAIT_S)[0] == "10.0.0.3:4000\n"
         with cluster.leader().api() as a:
             assert a.request("DELETE", "/api/nodes/3").status == 200
         assert first.stderr.readline() == "one: event 1\n"
@@ -247,9 +249,9 @@ def test_worker(cluster):
         assert example("lookup", "one", *all_urls).stdout == "3 1\n"
         with subprocess.Popen(command, **pipes) as second:
             assert first.stderr.readline() == "one: event 7\n"
-            assert first.wait(20) == 3
+            assert first.wait(clusters.WAIT_S) == 3
             assert example("where", "one", *all_urls).stdout == "10.0.0.3:4000\n"
-            second.communicate(timeout=40)
+            second.communicate(timeout=clusters.LONG_WAIT_S)
             assert second.returncode == 0
     assert example("lookup", "one", *all_urls).returncode == 1
 
@@ -261,7 +263,7 @@ def test_spawn(cluster):
     spawners = [subprocess.Popen([EXAMPLES / "spawn", "one", str(i), *all_urls], text=True,
                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE)
                 for i in range(12)]
-    ended = [p.communicate(timeout=40) + (p.returncode,) for p in spawners]
+    ended = [p.communicate(timeout=clusters.LONG_WAIT_S) + (p.returncode,) for p in spawners]
     assert [status for *_, status in ended] == [0] * 12, ended
     spawned = [out for out, *_ in ended if out.startswith("spawned ")]
     assert len(spawned) == 1
@@ -275,7 +277,7 @@ def test_local_mode_gives_the_same_answers(new_cluster):
     # An election would change the revisions.
     calm = ["--election-timeout-ms", "3000", "--heartbeat-ms", "200"]
     cluster = new_cluster(flags=calm).start().wait_ready()
-    live = clusters.run(ANSWERS, *urls([cluster.leader(), *cluster.followers()]), timeout=60)
+    live = clusters.run(ANSWERS, *urls([cluster.leader(), *cluster.followers()]))
     local = clusters.run(ANSWERS)
     assert live.returncode == local.returncode == 0, live.stderr + local.stderr
     assert local.stdout.splitlines() == live.stdout.splitlines()
@@ -303,7 +305,7 @@ def test_leaders_die(cluster):
             dead = cluster.leader()
             dead.kill()
             kills += 1
-        out, errors = hammer.communicate(timeout=60)
+        out, errors = hammer.communicate(timeout=clusters.LONG_WAIT_S)
     print(f"{kills} leaders killed: {out}")
     assert hammer.returncode == 0, errors + out
     shown = json.loads(out)

@@ -51,6 +51,7 @@ def test_every_name_once_in_order(filled, replica_id):
 
 
 @pytest.mark.parametrize("replica_id", [1, 2, 3])
+@pytest.mark.smoke
 def test_prefix_and_node(filled, replica_id):
     replica = filled[replica_id]
     assert names(pages(replica, env_id=ENV, prefix="w/011", limit=7)) == \

@@ -208,7 +208,7 @@ def test_the_life_of_a_log_is_no_loss(new_cluster):
         names = [f"fill/{padding}/{next(serial) % 5000}" for _ in range(2000)]
         writers.bulk(cluster.running(), [api.post_bytes(name, 1, 1) for name in names])
         return not any(path.exists() for path in first.values())
-    clusters.eventually("the first segments are gone", turned_over, 60)
+    clusters.eventually("the first segments are gone", turned_over, clusters.LONG_WAIT_S)
     late.start()
     cluster.wait_ready()
     cluster.wait_same()

@@ -18,6 +18,7 @@ REGISTRATIONS = [lunatic.RECORDED["LUNATIC_REGISTRATION"],
                  lunatic.RECORDED["LUNATIC_REGISTRATION_OTHER"]]
 
 
+@pytest.mark.smoke
 def test_two_nodes_join_through_different_replicas_and_see_each_other(shared):
     one = lunatic.Node(shared[1], REGISTRATIONS[0])
     other = lunatic.Node(shared[2], REGISTRATIONS[1])
@@ -252,6 +253,7 @@ def test_a_node_that_was_unreachable_gets_its_lease_back(shared, folder):
     node.stop(shared[1])
 
 
+@pytest.mark.only_release("0.1.0")
 def test_nodes_join_when_all_replicas_are_upgraded(released_cluster, folder):
     cluster = released_cluster()
     cluster[1].daemon = cluster[2].daemon = clusters.DAEMON

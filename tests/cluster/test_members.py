@@ -16,12 +16,11 @@ from members import Grown, join, members, put_member, remove_member, voters
 
 
 LOAD_PER_S = 1000
-GAP_MAX_S = 0.3
 
 
 @pytest.fixture
 def three(tmp_path):
-    with Grown(tmp_path) as cluster:
+    with Grown(tmp_path, calm=False) as cluster:
         yield cluster.start().wait_ready()
 
 
@@ -49,19 +48,19 @@ def test_a_fourth_joins_and_goes(three):
     fourth.wait_ready()
     gone = follower.ask("DELETE", "/api/cluster/members/4")
     assert (gone.status, gone.json()) == (200, {"id": 4})
-    assert fourth.wait_exit(40) == 4
+    assert fourth.wait_exit(clusters.LONG_WAIT_S) == 4
     assert "event=removed" in fourth.log
     again = follower.ask("DELETE", "/api/cluster/members/4")
     assert (again.status, again.code) == (404, "member_not_found")
     # With its old disk it is not a member any more, and does not disturb the others.
     term = three[1].state()["term"]
     fourth.start()
-    assert fourth.wait_exit(40) == 4
+    assert fourth.wait_exit(clusters.LONG_WAIT_S) == 4
     assert three[1].state()["term"] == term
     # When it is added again, it can use its old data.
     assert put_member(follower, fourth).status == 200
     fourth.start()
-    eventually("the fourth votes again", lambda: voters(three[1]) == [1, 2, 3, 4], 20)
+    eventually("the fourth votes again", lambda: voters(three[1]) == [1, 2, 3, 4])
     fourth.wait_ready()
     three.wait_same()
 
@@ -97,7 +96,7 @@ def test_no_two_members_have_an_address_in_common(three):
     # The address of a removed member can be used again.
     remove_member(three[1], 9)
     remove_member(three[1], 4)
-    assert fourth.wait_exit(40) == 4
+    assert fourth.wait_exit(clusters.LONG_WAIT_S) == 4
     assert three[1].ask("POST", "/api/cluster/members",
                         {"id": 9, "peer_address": fourth.peer_address,
                          "http_address": f"{api.HOST}:{fourth.http_port}"}).status == 200
@@ -116,7 +115,7 @@ def test_one_named_member_is_enough(three):
 
 
 def test_with_certificates_and_tokens(tmp_path):
-    with Grown(tmp_path) as cluster:
+    with Grown(tmp_path, calm=False) as cluster:
         cluster.secure()
         certs.make(cluster.certs, "replica", 4)
         cluster.start().wait_ready()
@@ -126,7 +125,7 @@ def test_with_certificates_and_tokens(tmp_path):
         fourth.access = cluster[1].access
         join(cluster, fourth, cluster[2])
         remove_member(cluster[2], 4)
-        assert fourth.wait_exit(40) == 4
+        assert fourth.wait_exit(clusters.LONG_WAIT_S) == 4
 
 
 def test_leadership_is_handed_over(three):
@@ -140,11 +139,12 @@ def test_leadership_is_handed_over(three):
     assert (refused.status, refused.code) == (409, "not_a_voter")
 
 
+@pytest.mark.smoke
 def test_a_leader_is_removed(three):
     leader = three.leader()
     other = three.followers()[0]
     remove_member(other, leader.id)
-    assert leader.wait_exit(40) == 4
+    assert leader.wait_exit(clusters.LONG_WAIT_S) == 4
     left = [r for r in three if r is not leader]
     assert all(eventually("it is gone", lambda r=r: members(r) == sorted(x.id for x in left))
                for r in left)
@@ -156,7 +156,7 @@ def test_a_leader_removes_itself(three):
     leader = three.leader()
     removed = leader.ask("DELETE", f"/api/cluster/members/{leader.id}")
     assert removed.status == 200, removed
-    assert leader.wait_exit(40) == 4
+    assert leader.wait_exit(clusters.LONG_WAIT_S) == 4
 
 
 def test_what_would_lose_the_quorum_is_refused(three):
@@ -220,7 +220,7 @@ def test_a_lost_majority_is_recovered(three):
 
 @pytest.fixture(scope="module")
 def calm(tmp_path_factory):
-    with Grown(tmp_path_factory.mktemp("calm"), flags=clusters.CALM) as cluster:
+    with Grown(tmp_path_factory.mktemp("calm")) as cluster:
         yield cluster.start().wait_ready()
 
 
@@ -257,7 +257,7 @@ class Load:
     def __exit__(self, *_):
         self._stop.set()
         for t in self._threads:
-            t.join(30)
+            t.join(clusters.LONG_WAIT_S)
 
     def _connect(self, at):
         running = self.cluster.running()
@@ -312,20 +312,26 @@ class Load:
             assert found.get(name) == process_id, name
 
 
-@pytest.mark.alone
-def test_rolling_restart(three, record_property):
-    with Load(three) as load:
-        time.sleep(1)
-        for replica in list(three):
-            assert replica.terminate() == 0
-            replica.start()
-            replica.wait_ready()
-            three.wait_ready()
-        time.sleep(1)
-    gap = load.longest_gap()
-    print(f"rolling restart: {len(load.acked)} writes, longest gap {gap * 1000:.0f} ms")
-    load.check()
-    assert gap <= GAP_MAX_S
+def test_rolling_restart(folder):
+    """Writes continue without waiting for an election timeout. `./bench gap` measures the pause."""
+    timeout_s = 10
+    flags = ["--election-timeout-ms", str(timeout_s * 1000), "--heartbeat-ms", "50"]
+    with Grown(folder, flags=flags) as three:
+        three.start().wait_ready(clusters.LONG_WAIT_S)
+        with Load(three) as load:
+            def wait_progress():
+                before = len(load.acked)
+                eventually("writes continue", lambda: len(load.acked) >= before + 200)
+
+            for replica in list(three):
+                wait_progress()
+                assert replica.terminate() == 0
+                wait_progress()
+                replica.start()
+                three.wait_ready()
+            wait_progress()
+        load.check()
+        assert load.longest_gap() < timeout_s / 2
 
 
 def move(cluster, replica):
@@ -359,7 +365,7 @@ def test_rolling_replacement(three):
             through = next(r for r in three.running() if r is not old)
             join(three, new, through)
             remove_member(through, old.id)
-            assert old.wait_exit(40) == 4
+            assert old.wait_exit(clusters.LONG_WAIT_S) == 4
     print(f"rolling replacement: {len(load.acked)} writes, longest gap "
           f"{load.longest_gap() * 1000:.0f} ms")
     assert voters(three[11]) == [11, 12, 13]
@@ -378,7 +384,7 @@ def test_a_founder_that_lost_its_disk(tmp_path, beyond_loopback):
     """The replica founded its cluster alone and is started with the same flags, which name no other
     replica. So it founds another cluster, until the members of the first one contact it. If it
     listens on more than loopback, it waits for them first."""
-    with Grown(tmp_path, count=1) as cluster:
+    with Grown(tmp_path, count=1, calm=False) as cluster:
         founder = cluster[1]
         cluster.start().wait_ready()
         others = [cluster.another(i, [founder]) for i in (2, 3)]
@@ -407,7 +413,7 @@ def test_a_founder_that_lost_its_disk(tmp_path, beyond_loopback):
         founder.flags = ["--cluster-id", others[0].state()["cluster_id"], "--join",
                          ",".join(f"{r.id}={r.peer_address}" for r in others)]
         founder.start()
-        founder.wait_ready(20)
+        founder.wait_ready(clusters.WAIT_S)
         eventually("it votes again", lambda: "event=votes" in founder.log.split("joining")[-1])
         with founder.api() as a:
             assert a.get("n").status == 200
@@ -418,7 +424,7 @@ def test_one_disk_of_two_voters_is_lost(tmp_path, lost_id):
     """The cluster grows from one replica to three. While there are two voters, one of them loses
     its disk, either one, and the other one is restarted too. The third replica has just been added.
     """
-    with Grown(tmp_path, count=1) as cluster:
+    with Grown(tmp_path, count=1, calm=False) as cluster:
         cluster.start().wait_ready()
         second = cluster.another(2, list(cluster))
         join(cluster, second, cluster[1])
@@ -441,7 +447,7 @@ def test_one_disk_of_two_voters_is_lost(tmp_path, lost_id):
         eventually("it says whom it waits for", lambda: lost.state().get("why", "").endswith(
             f"waiting once for replica {third.id}"))
         third.start()
-        eventually("all three vote", lambda: voters(other) == [1, 2, 3], 30)
+        eventually("all three vote", lambda: voters(other) == [1, 2, 3], clusters.LONG_WAIT_S)
         for replica in cluster:
             replica.wait_ready()
             for n in range(50):
@@ -454,12 +460,12 @@ def test_one_disk_of_two_voters_is_lost(tmp_path, lost_id):
 
 
 def test_of_two_voters_one_is_removed(tmp_path):
-    with Grown(tmp_path, count=2) as cluster:
+    with Grown(tmp_path, count=2, calm=False) as cluster:
         cluster.start().wait_ready()
         leader = cluster.leader()
         other = cluster[3 - leader.id]
         remove_member(leader, other.id)
-        assert other.wait_exit(40) == 4
+        assert other.wait_exit(clusters.LONG_WAIT_S) == 4
         assert leader.ask("PUT", "/api/registry/alone",
                           {"node_id": 1, "process_id": 1}).status == 201
 
@@ -467,7 +473,7 @@ def test_of_two_voters_one_is_removed(tmp_path):
 def test_two_processes_with_one_id(new_cluster):
     """Replica 2 is started on a second machine while it runs. The second process does not disturb
     the cluster and does not vote."""
-    three = new_cluster(flags=clusters.CALM).start().wait_ready()
+    three = new_cluster().start().wait_ready()
     twin = clusters.Replica(three.folder / "twin", 2)
     twin.folder.mkdir()
     twin.members = three[1].members.replace(three[2].peer_address, twin.peer_address)

@@ -33,6 +33,7 @@ def test_each_part_of_the_work_has_its_metrics(shared, part):
         assert f"\n{name} " in page or f"\n{name}{{" in page, name
 
 
+@pytest.mark.smoke
 def test_they_move_with_the_work(folder):
     """Log entries and a snapshot are counted and timed. After a restart, the index of the snapshot
     is known."""

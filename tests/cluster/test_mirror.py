@@ -38,7 +38,7 @@ def test_keeps_its_promises_while_replicas_die(cluster):
     with subprocess.Popen([str(MIRRORED), str(SECONDS), *urls(cluster)], text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         turns = disturb(cluster, process)
-        out, errors = process.communicate(timeout=60)
+        out, errors = process.communicate(timeout=clusters.LONG_WAIT_S)
     print(f"{turns} disturbances: {out}")
     assert process.returncode == 0, errors + out
     shown = json.loads(out)

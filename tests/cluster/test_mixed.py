@@ -7,11 +7,11 @@ import pytest
 import cluster as clusters
 from contents import Contents
 from members import Grown, join, members, remove_member
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import check_not_switched, upgrade, wait_switched
 from writers import Writers
 
 # So that a replica that was down needs a snapshot.
-FLAGS = [*clusters.CALM, "--snapshot-threshold", "64", "--snapshot-trailing", "16"]
+FLAGS = ["--snapshot-threshold", "64", "--snapshot-trailing", "16"]
 
 
 @pytest.fixture
@@ -103,7 +103,7 @@ def test_one_replica_is_down_during_the_upgrade(released_cluster):
         away.wait_ready()
     writers.check(cluster)
     cluster.wait_same()
-    assert {r.state().get("identity") for r in cluster} == {None}
+    check_not_switched(cluster)
     upgrade(away)
     wait_switched(cluster)
     for replica in cluster:

@@ -100,6 +100,7 @@ def wait_gone(replicas, name, timeout):
     return gone
 
 
+@pytest.mark.smoke
 def test_the_life_of_a_node(shared):
     one, two, three = list(shared)
     answer = one.ask("PUT", "/api/nodes/70", {"ttl_ms": 60000, "address": "10.0.0.7:4000",
@@ -217,7 +218,7 @@ def test_names_go_when_the_heart_stops(cluster):
     # Not always: this machine may delay the replicas.
     ids = itertools.count(10)
     clusters.eventually("names are removed soon",
-                        lambda: removal_delay(cluster, next(ids)) <= AFTER_S, 60)
+                        lambda: removal_delay(cluster, next(ids)) <= AFTER_S, clusters.LONG_WAIT_S)
     cluster.wait_same()
 
 
@@ -251,7 +252,7 @@ def test_a_change_of_leader_ends_no_lease(cluster, fault):
 
 
 def test_a_pause_of_the_only_replica_is_added_to_leases(new_cluster):
-    cluster = new_cluster(1).start().wait_ready()
+    cluster = new_cluster(1, calm=False).start().wait_ready()
     one = cluster[1]
     put_node(one, 7)
     put_names(one, 7, 1)

@@ -43,7 +43,7 @@ JUNK = ["", "*", "-1", "1.5", "1e3", str(2**64), "007", "null", "true", "\0", "a
 @pytest.fixture(scope="module")
 def three(tmp_path_factory):
     """With a short timeout, because many requests wait for a revision in the far future."""
-    flags = [*clusters.CALM, "--request-timeout-ms", "200"]
+    flags = ["--request-timeout-ms", "200"]
     with clusters.Cluster(tmp_path_factory.mktemp("openapi"), flags=flags) as cluster:
         yield cluster.start().wait_ready()
 

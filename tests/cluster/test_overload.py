@@ -362,7 +362,8 @@ def test_a_slow_watch_gives_its_view_back(full, is_history_lost):
             copy.take(next(stream))
         change_both_ends(a, 10)
         clusters.eventually("its view is released",
-                            lambda: a.metric("callsign_watch_releases_total") > before, 30)
+                            lambda: a.metric("callsign_watch_releases_total") > before,
+                            clusters.LONG_WAIT_S)
         change_both_ends(a, 20)
         if is_history_lost:
             put_all(leader, 1)

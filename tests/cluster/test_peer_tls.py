@@ -21,11 +21,12 @@ from stranger import ENDS_S, all_of
 
 @pytest.fixture(scope="module")
 def three(tmp_path_factory):
-    with clusters.Cluster(tmp_path_factory.mktemp("peer-tls"), flags=clusters.CALM) as cluster:
+    with clusters.Cluster(tmp_path_factory.mktemp("peer-tls")) as cluster:
         yield cluster.secure().start().wait_ready()
         assert [r.id for r in cluster.running()] == [1, 2, 3]
 
 
+@pytest.mark.smoke
 def test_failover(new_cluster):
     """A cluster with TLS does everything that one without does: writes through every replica, a
     leader that is killed under load, and a replica that returns."""
@@ -188,7 +189,7 @@ def expiry(replica):
 def test_certificates_are_renewed_under_load(new_cluster):
     """First the certificate of each replica is replaced, and then the authority: for some time both
     authorities are trusted, then only the new one. No write is lost, and there is no election."""
-    cluster = new_cluster(flags=clusters.CALM)
+    cluster = new_cluster()
     cluster.secure().start().wait_ready()
     folder, before = cluster.certs, leadership(cluster)
 

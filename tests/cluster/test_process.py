@@ -163,7 +163,7 @@ def test_no_flag_at_all(folder):
     probe = clusters.run("unshare", "--net", "ip", "link", "set", "lo", "up")
     if probe.returncode != 0:
         pytest.skip("no network namespaces here: needs root")
-    shown = clusters.run("unshare", "--net", "sh", "-c", script, cwd=folder, timeout=60,
+    shown = clusters.run("unshare", "--net", "sh", "-c", script, cwd=folder,
                          env={**os.environ, "DAEMON": str(clusters.DAEMON),
                               "COMMAND": str(clusters.COMMAND)})
     assert shown.returncode == 0, shown.stderr + (folder / "log").read_text()
@@ -191,6 +191,7 @@ def test_an_address_in_use_is_a_clear_message(folder):
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.smoke
 def test_a_signal_ends_it_normally(cluster, number):
     with cluster[1].api() as a:
         revision = a.put("n", 1, 2).revision
@@ -209,7 +210,7 @@ def test_stopping_the_leader_hands_over(new_cluster):
     timeout, which is long here."""
     timeout_s = 10
     flags = ["--election-timeout-ms", str(timeout_s * 1000), "--heartbeat-ms", "100"]
-    cluster = new_cluster(flags=flags).start().wait_ready(60)
+    cluster = new_cluster(flags=flags).start().wait_ready(clusters.LONG_WAIT_S)
     leader = cluster.leader()
     others = [r for r in cluster if r is not leader]
     leader.signal(signal.SIGTERM)

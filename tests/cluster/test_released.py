@@ -1,5 +1,5 @@
-"""Programs of the last release and of this version work together. Runs the tests of the last
-release without changes."""
+"""Programs of a release and of this version work together. Runs the tests of the release without
+changes."""
 
 import os
 
@@ -9,7 +9,7 @@ import cluster as clusters
 
 MODULES = ("api", "batch", "claims", "command", "command_batch", "idempotency", "library", "list",
            "names", "nodes", "restore", "snapshot", "watch")
-# Tests that fail because this version intentionally behaves differently -> the reason.
+# Tests of 0.1.0 that fail because this version intentionally behaves differently -> the reason.
 CHANGED = {
     **{fr"test_api.py::test_malformed_bodies[{replica}-\xef\xbb\xbf":
            "a byte-order mark before JSON is accepted" for replica in (1, 2, 3)},
@@ -22,7 +22,8 @@ CHANGED = {
 }
 # These install the programs of a build, but here the build folder has links to two builds.
 INSTALLS = ("test_library.py::test_ten_lines", "test_library.py::test_only_our_names_are_exported")
-# These fail on a busy machine, although both versions are right.
+INSTALLS_OF_0_2_0 = ("test_library.py::test_a_documented_program",)
+# Tests of 0.1.0 that fail on a busy machine, although both versions are right.
 RACES = (
     # reads a line of the log that may be written a moment later
     "test_restore.py::test_only_an_admin_may",
@@ -52,10 +53,17 @@ LONG = (
     "test_watch.py::test_who_never_reads_costs_the_others_nothing",
     "test_watch.py::test_who_takes_too_long_begins_anew",
 )
+LONG_OF_0_2_0 = (
+    "test_command.py::test_a_paused_replica",
+    "test_nodes.py::test_a_pause_of_the_only_replica_is_added_to_leases",
+    "test_restore.py::test_the_replica_that_restores_dies",
+)
+LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG),
+            "0.2.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
 
 
 def judge(released, folder, daemon, command, modules):
-    """Runs the tests of the last release. Its programs that use the library get the library of this
+    """Runs the tests of the release. Its programs that use the library get the library of this
     version."""
     libraries = clusters.BUILD.resolve() / ".libs"
     assert (libraries / "libcallsign.so.0").exists(), "make has not built libcallsign"
@@ -65,7 +73,7 @@ def judge(released, folder, daemon, command, modules):
         (folder / name).symlink_to(target.resolve())
     (folder / "client").mkdir()
     (folder / "client" / "examples").symlink_to(released.BUILD / "client" / "examples" / ".libs")
-    skipped = [f"--deselect=tests/cluster/{t}" for t in (*CHANGED, *INSTALLS, *RACES, *LONG)]
+    skipped = [f"--deselect=tests/cluster/{t}" for t in LEFT_OUT[released.VERSION]]
     env = {**os.environ, "CALLSIGN_BUILDDIR": str(folder), "PYTHONDONTWRITEBYTECODE": "1",
            "CALLSIGN_HAMMER_SECONDS": "7", "LD_LIBRARY_PATH": str(libraries),
            # Some of these tests send "Host: a". Replicas of this version accept only host names
@@ -74,9 +82,9 @@ def judge(released, folder, daemon, command, modules):
     # Variables of the test run that started this test.
     env = {k: v for k, v in env.items() if not k.startswith("PYTEST_")}
     done = clusters.run("/usr/bin/python3", "-m", "pytest", "-p", "no:cacheprovider", "-q",
-                        "-m", "not alone", "-n", os.cpu_count() + 1, "--dist", "loadscope",
+                        "-m", "not alone", "-n", os.cpu_count() * 2, "--dist", "loadscope",
                         *skipped, *(f"tests/cluster/test_{m}.py" for m in modules),
-                        cwd=released.SOURCES, env=env, timeout=280)
+                        cwd=released.SOURCES, env=env, timeout=800)
     print(done.stdout[-20000:], done.stderr)
     assert done.returncode == 0
 

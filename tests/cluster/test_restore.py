@@ -107,6 +107,7 @@ def test_everything_comes_back_through_any_replica(cluster):
     assert after.json()["revision"] == answer.revision + 1
 
 
+@pytest.mark.only_release("0.1.0")
 def test_identity_and_level_stay(released_cluster, new_cluster, tmp_path):
     """The cluster keeps its own identity and feature level, whether the backup has others or none.
     """
@@ -128,6 +129,7 @@ def test_identity_and_level_stay(released_cluster, new_cluster, tmp_path):
         assert (after["identity"], after["level"]) == (before["identity"], before["level"])
 
 
+@pytest.mark.smoke
 def test_into_a_new_cluster_by_the_command(new_cluster, tmp_path):
     old = new_cluster(1).start().wait_ready()
     register(old[1], 2000)

@@ -49,6 +49,7 @@ def test_the_command_holds_the_name(shared, name):
     assert killed.returncode == 128 + signal.SIGKILL
 
 
+@pytest.mark.smoke
 def test_one_after_the_other(shared, name):
     with start(shared[1], name, STARTED + "cat") as first:
         revision = int(first.stdout.readline())
@@ -57,8 +58,8 @@ def test_one_after_the_other(shared, name):
         with start(shared[3], name, STARTED) as second:
             first.stdin.close()
             assert int(second.stdout.readline()) > revision
-            assert second.wait(20) == DONE
-        assert first.wait(20) == DONE
+            assert second.wait(clusters.WAIT_S) == DONE
+        assert first.wait(clusters.WAIT_S) == DONE
 
 
 def test_the_leader_fails_together_with_a_replica(cluster, name):
@@ -91,7 +92,7 @@ def test_signals_reach_the_command(shared, name):
     with start(shared[1], name, script) as running:
         running.stdout.readline()
         running.terminate()
-        assert running.wait(20) == 3
+        assert running.wait(clusters.WAIT_S) == 3
     assert callsign("get", name, endpoints=[shared[2]]).returncode == NOT_FOUND
 
 
@@ -105,7 +106,7 @@ def test_ignored_signals_stay_ignored(shared, name):
         running.send_signal(signal.SIGHUP)
         running.stdin.write("still here")
         running.stdin.close()
-        assert (running.stdout.read(), running.wait(20)) == ("still here", DONE)
+        assert (running.stdout.read(), running.wait(clusters.WAIT_S)) == ("still here", DONE)
 
 
 def test_a_job_that_is_stopped(shared, name):
@@ -124,7 +125,7 @@ def test_a_job_that_is_stopped(shared, name):
         done = run(shared[2], name, "--", "true")
         running.send_signal(signal.SIGCONT)
         assert (stopped, done.returncode) == ("T", DONE)
-        assert running.wait(20) == UNAVAILABLE
+        assert running.wait(clusters.WAIT_S) == UNAVAILABLE
         assert "others may get the name" in running.stderr.read()
 
 
@@ -179,7 +180,7 @@ def test_a_name_that_is_taken_away(shared, name):
     with start(shared[1], name, f'trap "" TERM; {STARTED} while :; do sleep 0.01; done') as running:
         running.stdout.readline()
         assert callsign("put", name, 1, 1, endpoints=[shared[2]]).returncode == DONE
-        assert running.wait(20) == UNAVAILABLE
+        assert running.wait(clusters.WAIT_S) == UNAVAILABLE
         assert "others may get the name" in running.stderr.read()
     assert callsign("remove", name, "--if-owner", "1:1", endpoints=[shared[3]]).returncode == DONE
 
@@ -242,7 +243,7 @@ def test_a_reader_of_messages_that_is_stuck(shared, name):
         assert entry.returncode == DONE
         assert callsign("put", name, 1, 1, endpoints=[shared[2]]).returncode == DONE
         try:
-            assert running.wait(20) == UNAVAILABLE
+            assert running.wait(clusters.WAIT_S) == UNAVAILABLE
         finally:
             running.kill()
     assert callsign("remove", name, "--if-owner", "1:1", endpoints=[shared[3]]).returncode == DONE
@@ -339,7 +340,7 @@ class Candidate:
 def test_a_restore_while_the_leader_is_cut_off(new_cluster):
     """The backup has neither its name nor the node of the second candidate. That one begins when
     the first one has surely ended, and holds the name with a lease."""
-    cluster = new_cluster().start().wait_ready()
+    cluster = new_cluster(calm=False).start().wait_ready()
     backup = cluster[1].ask("GET", "/api/snapshot").body
     journal = Journal(cluster.folder / "journal")
     first, second = (Candidate(i, cluster, journal) for i in (1, 2))
@@ -391,7 +392,8 @@ class Lab:
 
     def await_holder(self, after):
         """Waits until a candidate has the name with a later revision."""
-        clusters.eventually("there is a new holder", lambda: self.journal.last()[0] > after, 40)
+        clusters.eventually("there is a new holder", lambda: self.journal.last()[0] > after,
+                            clusters.LONG_WAIT_S)
 
     def revive(self):
         """Restarts the candidates that have ended, as a service manager does."""
@@ -478,7 +480,7 @@ class Lab:
 
 @pytest.mark.alone
 def test_never_two_at_a_time(new_cluster, rng):
-    lab = Lab(new_cluster(), rng)
+    lab = Lab(new_cluster(calm=False), rng)
     strikes = [lab.killed, lab.paused, lab.cut_off, lab.without_majority]
     try:
         lab.start()

@@ -42,6 +42,7 @@ def test_what_is_saved_is_whole_and_the_same_everywhere(shared, tmp_path):
     assert {f"identity\t{said['identity']}", f"level\t{said['level']}"} <= set(plain)
 
 
+@pytest.mark.smoke
 def test_a_backup_has_what_was_answered_before(shared):
     """Also immediately after another backup or the start of a watch."""
     for i in range(10):

@@ -189,7 +189,7 @@ def killed_with_a_doubtful_write(replica, others=()):
         loads.append(load)
         return faults.damage_last_write(replica)
 
-    clusters.eventually("the last write is beyond the mark", done, timeout=60)
+    clusters.eventually("the last write is beyond the mark", done, timeout=clusters.LONG_WAIT_S)
     return loads
 
 
@@ -244,7 +244,7 @@ def grown(cluster):
         clusters.eventually(f"replica {replica_id} votes", lambda r=replica: (
             votes(r) and r.is_ready()
             and {"id": r.id, "role": "voter"}.items()
-            <= next(m for m in first.state()["members"] if m["id"] == r.id).items()), 20)
+            <= next(m for m in first.state()["members"] if m["id"] == r.id).items()))
 
 
 def test_a_founder_in_doubt(new_cluster):
@@ -289,7 +289,8 @@ def all_killed_with_doubtful_writes(cluster):
         loads.append(load)
         return all(beyond_mark(replica) for replica in cluster)
 
-    clusters.eventually("three last writes are beyond their marks", done, timeout=60)
+    clusters.eventually("three last writes are beyond their marks", done,
+                        timeout=clusters.LONG_WAIT_S)
     return loads
 
 

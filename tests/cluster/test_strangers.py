@@ -27,13 +27,13 @@ def claim(replica, sender, context=None, **more):
 
 def test_the_last_voter_does_not_believe_a_removed_replica(folder):
     """The cluster was reduced to one replica, which has all names."""
-    with Grown(folder, count=2) as cluster:
+    with Grown(folder, count=2, calm=False) as cluster:
         cluster.secure().start().wait_ready()
         kept = cluster.leader()
         removed = cluster[3 - kept.id]
         assert kept.ask("PUT", "/api/registry/n", {"node_id": 1, "process_id": 1}).status == 201
         remove_member(kept, removed.id)
-        assert removed.wait_exit(40) == 4
+        assert removed.wait_exit(clusters.LONG_WAIT_S) == 4
         context = certs.client(cluster.certs, f"replica-{removed.id}")
         for _ in range(2):
             for of_cluster in None, "ab" * 16, "":
@@ -51,7 +51,7 @@ def test_the_last_voter_does_not_believe_a_removed_replica(folder):
 
 @pytest.fixture
 def alone(new_cluster):
-    return new_cluster(count=1).start().wait_ready()[1]
+    return new_cluster(count=1, calm=False).start().wait_ready()[1]
 
 
 def test_a_new_cluster_holds_off_and_keeps_its_names(alone):
@@ -80,7 +80,7 @@ def test_a_new_cluster_holds_off_and_keeps_its_names(alone):
 
 def test_an_old_copy_of_a_founder_holds_off(folder):
     """The cluster has grown since the copy was made, and both have the same cluster identity."""
-    with Grown(folder, count=1) as cluster:
+    with Grown(folder, count=1, calm=False) as cluster:
         founder = cluster[1]
         cluster.start().wait_ready()
         assert founder.ask("PUT", "/api/registry/n", {"node_id": 1, "process_id": 1}).status == 201
@@ -119,7 +119,7 @@ def stays_out(kept, removed, context=None):
 
 def test_one_voter_cannot_say_that_another_was_removed(folder):
     """The replica that says so may have been removed itself while the third one was away."""
-    with Grown(folder) as cluster:
+    with Grown(folder, calm=False) as cluster:
         cluster.start().wait_ready()
         kept, dead, liar = cluster
         identity = kept.state()["identity"]
@@ -138,11 +138,11 @@ def test_one_voter_cannot_say_that_another_was_removed(folder):
 def test_a_removed_replica_is_no_leader(folder):
     """Without a leader, a replica accepts members that it does not know, because its log may be
     old. The removed replica is still in its flags, but is refused."""
-    with Grown(folder) as cluster:
+    with Grown(folder, calm=False) as cluster:
         cluster.secure().start().wait_ready()
         kept, dead, removed = cluster
         remove_member(kept, removed.id)
-        assert removed.wait_exit(40) == 4
+        assert removed.wait_exit(clusters.LONG_WAIT_S) == 4
         eventually("it is known", lambda: voters(kept) == [1, 2])
         dead.kill()
         stays_out(kept, removed, certs.client(cluster.certs, f"replica-{removed.id}"))
@@ -154,24 +154,25 @@ def test_a_removed_replica_is_no_leader(folder):
 
 def test_a_member_is_let_in_on_the_word_of_another(folder):
     """Replica 3 was away while most of the others were replaced. It knows only one of them."""
-    with Grown(folder) as cluster:
+    with Grown(folder, calm=False) as cluster:
         cluster.start().wait_ready()
         first, second, away = cluster
         remove_member(second, away.id)
-        assert away.wait_exit(40) == 4
+        assert away.wait_exit(clusters.LONG_WAIT_S) == 4
         new = [cluster.another(i, [first, second]) for i in (4, 5)]
         for replica in new:
             join(cluster, replica, second)
         remove_member(second, 1)
-        assert first.wait_exit(40) == 4
+        assert first.wait_exit(clusters.LONG_WAIT_S) == 4
         cluster.lead(new[0])
         assert put_member(second, away).status == 200
         away.start()
-        eventually("it votes", lambda: voters(second) == [2, 3, 4, 5] and away.is_ready(), 30)
+        eventually("it votes", lambda: voters(second) == [2, 3, 4, 5] and away.is_ready(),
+                   clusters.LONG_WAIT_S)
         # What others have said about members no longer counts when the log has them. Replica 4 is
         # removed now, and is refused although the other members are down.
         remove_member(second, 4)
-        assert new[0].wait_exit(40) == 4
+        assert new[0].wait_exit(clusters.LONG_WAIT_S) == 4
         eventually("it is known", lambda: voters(away) == [2, 3, 5])
         second.kill()
         new[1].kill()

@@ -75,6 +75,7 @@ def test_a_stranger_changes_nothing(guarded):
     assert replica.ask("GET", "/livez").status == replica.ask("GET", "/readyz").status == 200
 
 
+@pytest.mark.smoke
 def test_tokens_are_read_again(guarded):
     """A token that was added is accepted, and one that was removed is refused. An invalid file
     changes nothing. No connection is lost."""

@@ -1,10 +1,11 @@
-"""A cluster of the last release is upgraded to this version, without losing anything."""
+"""A cluster of a release is upgraded to this version, without losing anything."""
 
 import json
 
 import pytest
 
 import cluster as clusters
+import release
 import watch
 from command import DONE, callsign
 from contents import Contents, names
@@ -34,6 +35,13 @@ def wait_switched(cluster):
         identities = {s.get("identity") for s in states}
         return used == understood and min(used) > 1 and len(identities) == 1 and identities.pop()
     return clusters.eventually("all use the new level, and know one identity", switched)
+
+
+def check_not_switched(cluster):
+    """The cluster uses no feature that the release lacks. Level 1 has no identity."""
+    for state in (r.state() for r in cluster):
+        assert state.get("level", 1) <= release.LEVEL
+        assert release.LEVEL > 1 or state.get("identity") is None
 
 
 class Load:
@@ -98,7 +106,7 @@ class Load:
         assert not any(c.told or c.entry or c.error for c in self.claimants)
         assert end(self.cluster[3], self.held, "abort").status == 200
         for claimant in self.claimants:
-            claimant.join(20)
+            claimant.join(clusters.WAIT_S)
             assert claimant.error is None and claimant.entry, claimant.error
         told = [c.node_id for c in self.claimants if c.told]
         assert len(told) == 1 and {c.entry["node_id"] for c in self.claimants} == set(told)
@@ -122,7 +130,7 @@ def test_under_load(released_cluster, rng, first):
         leader, followers = cluster.leader(), cluster.followers()
         for replica in [leader, *followers] if first == "leader" else [*followers, leader]:
             load.wait_progress()
-            assert all(r.state().get("identity") is None for r in cluster)
+            check_not_switched(cluster)
             upgrade(replica)
             if first == "leader":
                 # A leader with the new version, and followers with the last release.
@@ -191,6 +199,7 @@ def test_backups(released, released_cluster, new_cluster, tmp_path):
         contents.check_names(replica, json.loads(done.stdout)["revision"])
 
 
+@pytest.mark.only_release("0.1.0")
 def test_a_full_disk_keeps_no_replica_from_serving(released, folder):
     """The replica learns the identity of its cluster from the log, but cannot store it in its
     directory until there is space."""

@@ -58,12 +58,13 @@ class Load:
 
     def wait(self, count):
         wanted = self.done + count
-        clusters.eventually(f"{count} writes more", lambda: self.done >= wanted, 30)
+        clusters.eventually(f"{count} writes more", lambda: self.done >= wanted,
+                            clusters.LONG_WAIT_S)
 
     def stop(self):
         self._stopping = True
         for thread in self._threads:
-            thread.join(20)
+            thread.join(clusters.WAIT_S)
             assert not thread.is_alive()
 
 
@@ -88,7 +89,7 @@ def check(followers, cluster):
         assert follower.copy.names == there
         follower.stop()
     for follower in followers:
-        follower.join(30)
+        follower.join(clusters.LONG_WAIT_S)
         assert follower.error is None, follower.error
 
 
@@ -143,6 +144,7 @@ def metric(replica, name):
         return -1
 
 
+@pytest.mark.smoke
 def test_resumed_anywhere(cluster):
     """A stream that began at one replica can continue at any other, also without a quorum."""
     for i in range(10):
@@ -211,7 +213,7 @@ def test_a_poll_is_answered_by_any_replica(cluster):
         clusters.eventually("the poll waits", lambda r=replica: metric(r, "callsign_watches") == 1)
     assert cluster[1].ask("PUT", "/api/registry/a", {"node_id": 2, "process_id": 1}).status == 200
     for thread in threads:
-        thread.join(20)
+        thread.join(clusters.WAIT_S)
     for replica in cluster:
         assert answers[replica.id].status == 200
         assert answers[replica.id].json()["node_id"] == 2
@@ -233,7 +235,7 @@ def test_a_poll_waits_for_a_registration(cluster):
         clusters.eventually("the poll waits", lambda r=replica: metric(r, "callsign_watches") == 1)
     put = cluster[2].ask("PUT", "/api/registry/b", {"node_id": 2, "process_id": 1})
     for thread in threads:
-        thread.join(20)
+        thread.join(clusters.WAIT_S)
     for replica in cluster:
         assert (answers[replica.id].status, answers[replica.id].revision) == (200, put.revision)
     assert cluster[3].ask("GET", "/api/registry/none?wait=1").status == 404
@@ -257,7 +259,7 @@ def test_a_poll_knows_that_nothing_is_new(cluster):
 
 def test_a_poll_outlives_a_snapshot(new_cluster, rng):
     """The replica restores a snapshot from the leader, so the history that the poll reads ends."""
-    cluster = new_cluster(flags=[*clusters.CALM, *FLAGS]).start().wait_ready()
+    cluster = new_cluster(flags=FLAGS).start().wait_ready()
     leader, away, answers = cluster.leader(), cluster.followers()[0], {}
     for name in ("moves", "stays"):
         put = cluster[1].ask("PUT", f"/api/registry/{name}", {"node_id": 901, "process_id": 1})

@@ -1,22 +1,38 @@
-/* The guest as C, made by wabt 1.0.32's wasm2c, whose names this file uses. */
+/* The guest as C, made by wabt's wasm2c. */
 #include <guest_wasm.h>
 #include <string.h>
 #include <wasm-rt-impl.h>
 
 #include "host.h"
 
+/* The names in the generated code have changed after wabt 1.0.32. */
+#ifdef WABT_1_0_32
+#define EXPORT(name)     Z_guestZ_##name
+#define IMPORT(name)     Z_lunaticZ3AZ3AregistryZ_##name
+#define IMPORTS          Z_lunaticZ3AZ3Aregistry_instance_t
+#define INSTANCE         Z_guest_instance_t
+#define INSTANTIATE(...) (Z_guest_init_module(), Z_guest_instantiate(__VA_ARGS__))
+#else
+#include <wasm-rt-exceptions.h>
+#define EXPORT(name)     w2c_guest_##name
+#define IMPORT(name)     w2c_lunatic0x3A0x3Aregistry_##name
+#define IMPORTS          w2c_lunatic0x3A0x3Aregistry
+#define INSTANCE         w2c_guest
+#define INSTANTIATE(...) wasm2c_guest_instantiate(__VA_ARGS__)
+#endif
+
 /* What the module's imports get: ours to define. */
-struct Z_lunaticZ3AZ3Aregistry_instance_t {
+struct IMPORTS {
     struct callsign_guest *guest;
 };
 
-static struct Z_lunaticZ3AZ3Aregistry_instance_t imports;
-static Z_guest_instance_t instance;
+static struct IMPORTS imports;
+static INSTANCE instance;
 
 /* Asked anew at each call: the memory may have moved. */
 static wasm_rt_memory_t *memory(void)
 {
-    return Z_guestZ_memory(&instance);
+    return EXPORT(memory)(&instance);
 }
 
 static void check(enum callsign_trap trap)
@@ -27,15 +43,13 @@ static void check(enum callsign_trap trap)
     }
 }
 
-void Z_lunaticZ3AZ3AregistryZ_put(struct Z_lunaticZ3AZ3Aregistry_instance_t *i, u32 name_ptr,
-                                  u32 name_len, u64 node_id, u64 process_id)
+void IMPORT(put)(struct IMPORTS *i, u32 name_ptr, u32 name_len, u64 node_id, u64 process_id)
 {
     check(callsign_guest_put(i->guest, memory()->data, memory()->size, name_ptr, name_len, node_id,
                              process_id));
 }
 
-u32 Z_lunaticZ3AZ3AregistryZ_get(struct Z_lunaticZ3AZ3Aregistry_instance_t *i, u32 name_ptr,
-                                 u32 name_len, u32 node_id_ptr, u32 process_id_ptr)
+u32 IMPORT(get)(struct IMPORTS *i, u32 name_ptr, u32 name_len, u32 node_id_ptr, u32 process_id_ptr)
 {
     u32 result = 0;
 
@@ -44,8 +58,7 @@ u32 Z_lunaticZ3AZ3AregistryZ_get(struct Z_lunaticZ3AZ3Aregistry_instance_t *i, u
     return result;
 }
 
-void Z_lunaticZ3AZ3AregistryZ_remove(struct Z_lunaticZ3AZ3Aregistry_instance_t *i, u32 name_ptr,
-                                     u32 name_len)
+void IMPORT(remove)(struct IMPORTS *i, u32 name_ptr, u32 name_len)
 {
     check(callsign_guest_remove(i->guest, memory()->data, memory()->size, name_ptr, name_len));
 }
@@ -55,35 +68,34 @@ bool engine_open(const char *path, struct callsign_guest *guest)
     (void)path; /* the module is in this program */
     imports.guest = guest;
     wasm_rt_init();
-    Z_guest_init_module();
-    Z_guest_instantiate(&instance, &imports);
+    INSTANTIATE(&instance, &imports);
     return true;
 }
 
 static u64 dispatch(const char *function, const uint64_t *a)
 {
     if (strcmp(function, "register") == 0) {
-        Z_guestZ_register(&instance, a[0], a[1]);
+        EXPORT(register)(&instance, a[0], a[1]);
     } else if (strcmp(function, "lookup") == 0) {
-        return Z_guestZ_lookup(&instance);
+        return EXPORT(lookup)(&instance);
     } else if (strcmp(function, "found_node") == 0) {
-        return Z_guestZ_found_node(&instance);
+        return EXPORT(found_node)(&instance);
     } else if (strcmp(function, "found_process") == 0) {
-        return Z_guestZ_found_process(&instance);
+        return EXPORT(found_process)(&instance);
     } else if (strcmp(function, "unregister") == 0) {
-        Z_guestZ_unregister(&instance);
+        EXPORT(unregister)(&instance);
     } else if (strcmp(function, "put") == 0) {
-        Z_guestZ_put(&instance, (u32)a[0], (u32)a[1], a[2], a[3]);
+        EXPORT(put)(&instance, (u32)a[0], (u32)a[1], a[2], a[3]);
     } else if (strcmp(function, "get") == 0) {
-        return Z_guestZ_get(&instance, (u32)a[0], (u32)a[1], (u32)a[2], (u32)a[3]);
+        return EXPORT(get)(&instance, (u32)a[0], (u32)a[1], (u32)a[2], (u32)a[3]);
     } else if (strcmp(function, "remove") == 0) {
-        Z_guestZ_remove(&instance, (u32)a[0], (u32)a[1]);
+        EXPORT(remove)(&instance, (u32)a[0], (u32)a[1]);
     } else if (strcmp(function, "grow") == 0) {
-        return Z_guestZ_grow(&instance, (u32)a[0]);
+        return EXPORT(grow)(&instance, (u32)a[0]);
     } else if (strcmp(function, "poke") == 0) {
-        Z_guestZ_poke(&instance, (u32)a[0], (u32)a[1]);
+        EXPORT(poke)(&instance, (u32)a[0], (u32)a[1]);
     } else if (strcmp(function, "peek") == 0) {
-        return Z_guestZ_peek(&instance, (u32)a[0]);
+        return EXPORT(peek)(&instance, (u32)a[0]);
     }
     return 0;
 }

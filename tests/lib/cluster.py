@@ -21,7 +21,9 @@ BUILD = pathlib.Path(os.environ.get("CALLSIGN_BUILDDIR", TOP / "build" / "check-
 DAEMON = BUILD / "callsignd"
 COMMAND = BUILD / "callsign"
 
-WAIT_S = 20  # limit for conditions that take a second on an idle machine
+# How long tests wait for an event before they fail.
+WAIT_S = 20  # it takes a second on an idle machine; leases and claims of tests last longer
+LONG_WAIT_S = 60  # it follows timeouts of the daemon, or much work
 
 # Long timeouts, so that a busy machine causes no elections.
 CALM = ["--election-timeout-ms", "1500", "--heartbeat-ms", "100"]
@@ -201,9 +203,14 @@ class Replica:
 
 
 class Cluster:
-    """`count` replicas. As a context manager it stops them and checks their logs."""
+    """`count` replicas. As a context manager it stops them and checks their logs.
 
-    def __init__(self, folder, count=3, flags=()):
+    Unless `flags` set an election timeout, it is that of CALM. Tests of elections pass calm=False
+    to get the daemon's own."""
+
+    def __init__(self, folder, count=3, flags=(), calm=True):
+        if calm and "--election-timeout-ms" not in flags:
+            flags = [*CALM, *flags]
         self.folder = pathlib.Path(folder)
         self.folder.mkdir(parents=True, exist_ok=True)
         self.flags = list(flags)
@@ -299,10 +306,10 @@ class Cluster:
     def check_logs(self):
         for replica in self.replicas:
             found = FATAL.search(replica.log)
-            assert found is None, f"{found.group()!r} is in {replica.log_path}"
+            assert found is None, f"{replica.log_path}: {found.string[found.start():][:5000]}"
 
 
-def run(*command, timeout=30, input=None, **more):
+def run(*command, timeout=LONG_WAIT_S, input=None, **more):
     """Runs a command to its end. `input` is its standard input; its output is text."""
     stdin = {"stdin": subprocess.DEVNULL} if input is None else {"input": input}
     return subprocess.run([str(c) for c in command], capture_output=True, text=True,

@@ -47,6 +47,6 @@ def on_terminal(replica, *arguments, status=DONE):
                 shown += chunk
         except OSError:  # the command has closed the terminal, and everything was read
             pass
-        assert process.wait(20) == status
+        assert process.wait(clusters.WAIT_S) == status
     os.close(parent)
     return shown.decode().splitlines()

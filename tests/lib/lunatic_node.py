@@ -103,7 +103,7 @@ class Node:
     @functools.cached_property
     def id(self):
         """The id of the node. Waits until the guest has printed it."""
-        return int(self.wait_for(r"node (\d+)", timeout=60))
+        return int(self.wait_for(r"node (\d+)", timeout=clusters.LONG_WAIT_S))
 
     def interrupt(self):
         """Ends the node as Ctrl-C does: it sends /stopped to its control server. Returns the exit

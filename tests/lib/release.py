@@ -1,55 +1,79 @@
-"""Builds the last release from the git history, once for all tests.
+"""The programs of a release, built from the git history once for all checkouts.
 
-As a program, it prints the folder with `callsignd` and `callsign`. If they cannot be built, it
-prints the reason and exits with 77.
+CALLSIGN_RELEASE selects the release; the default is the last one. As a program, this builds it and
+prints the folder with `callsignd` and `callsign`. If that is not possible, it prints the reason and
+exits with 77.
 """
 
 import fcntl
 import os
 import pathlib
+import platform
 import shutil
 import subprocess
 import sys
 
-COMMIT = "7c9d336798976a2467054ec3695a43d8c972ca32"
+COMMITS = {"0.1.0": "7c9d336798976a2467054ec3695a43d8c972ca32",
+           "0.2.0": "71e0c16215e9e474b5554fcedbb6e407d55e29e9"}
+VERSION = os.environ.get("CALLSIGN_RELEASE", list(COMMITS)[-1])
+COMMIT = COMMITS[VERSION]
+LEVEL = {"0.1.0": 1, "0.2.0": 6}[VERSION]  # the highest feature level that it knows
 TOP = pathlib.Path(__file__).resolve().parents[2]
-SOURCES = TOP / "build" / f"release-{COMMIT[:7]}"
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "callsign")
+
+
+def sources(version):
+    # The programs need the libraries of the system on which they were built.
+    return CACHE / f"release-{version}-{platform.freedesktop_os_release().get('VERSION_ID')}"
+
+
+SOURCES = sources(VERSION)
 BUILD = SOURCES / "build" / "work"
 DAEMON = BUILD / "callsignd"
 COMMAND = BUILD / "callsign"
 # Programs that use its libcallsign.
-CLIENTS = ("client/examples/follow", "client/examples/lookup", "client/examples/singleton",
-           "client/examples/spawn", "tests/client/compare", "tests/client/hammer")
-_DONE = SOURCES / "build" / "complete"  # written last: an interrupted build starts again
+CLIENTS = {"0.1.0": "client/examples/follow client/examples/lookup client/examples/singleton "
+                    "client/examples/spawn tests/client/compare tests/client/hammer",
+           "0.2.0": "cluster-programs"}[VERSION]
+_DONE = "build/complete"  # written last: an interrupted build starts again
 
 
 class Missing(Exception):
     """The release cannot be built on this machine; the text says why."""
 
 
+def require(version=VERSION):
+    """For tests, which compile nothing. Raises Missing if the release cannot be built here, and
+    fails if it was not built yet."""
+    if not (sources(version) / _DONE).exists():
+        _find_commit(COMMITS[version])
+        raise AssertionError(f"build the release first: CALLSIGN_RELEASE={version} "
+                             "python3 tests/lib/release.py")
+
+
 def build():
     """Returns when the programs exist. If several processes call this at the same time, one builds
     and the others wait. Raises Missing if git does not have the commit, as in a release archive or
     a shallow clone."""
-    if _DONE.exists():
+    if (SOURCES / _DONE).exists():
         return
-    _find_commit()
-    SOURCES.parent.mkdir(exist_ok=True)
+    _find_commit(COMMIT)
+    CACHE.mkdir(parents=True, exist_ok=True)
     with open(f"{SOURCES}.lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not _DONE.exists():
+        if not (SOURCES / _DONE).exists():
             _build()
 
 
-def _find_commit():
+def _find_commit(commit):
     try:
-        found = subprocess.run(["git", "-C", TOP, "cat-file", "-e", f"{COMMIT}^{{commit}}"],
+        found = subprocess.run(["git", "-C", TOP, "cat-file", "-e", f"{commit}^{{commit}}"],
                                capture_output=True, text=True, check=False)
     except FileNotFoundError:
-        raise Missing("git is missing, and the last release is built from its history") from None
+        raise Missing("git is missing, and releases are built from its history") from None
     if found.returncode != 0:
         why = (found.stderr.strip().splitlines() or ["no such commit"])[0]
-        raise Missing(f"the last release is built from the git history: {why}")
+        raise Missing(f"releases are built from the git history: {why}")
 
 
 def _build():
@@ -57,19 +81,24 @@ def _build():
     BUILD.mkdir(parents=True)
     # The make that runs the tests must not share its job server with this one.
     env = {k: v for k, v in os.environ.items() if k not in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL")}
+    # The releases accept any libraft that pkg-config finds, but work only with 0.15.
     steps = f"""
         git -C '{TOP}' archive --output='{SOURCES}/release.tar' {COMMIT}
         tar --extract --file=release.tar
+        if ! pkg-config --exists 'raft >= 0.15' 'raft < 0.16'; then
+            cp -R "${{RAFT_DIR:-$('{TOP}/tools/get-libraft')}}" build/libraft
+            export PKG_CONFIG_PATH="$PWD/build/libraft/lib/pkgconfig"
+        fi
         ./autogen.sh
         cd build/work
         ../../configure --disable-tests
-        make -j{os.cpu_count()} callsignd callsign {' '.join(CLIENTS)}
+        make -j{os.cpu_count()} callsignd callsign libcallsign.la {CLIENTS}
     """
     with open(SOURCES / "build" / "log", "w", encoding="utf-8") as log:
         done = subprocess.run(["sh", "-ex"], input=steps, text=True, cwd=SOURCES, env=env,
                               stdout=log, stderr=log, check=False)
-    assert done.returncode == 0, f"the last release does not build: {log.name}"
-    _DONE.touch()
+    assert done.returncode == 0, f"release {VERSION} does not build: {log.name}"
+    (SOURCES / _DONE).touch()
 
 
 if __name__ == "__main__":

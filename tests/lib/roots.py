@@ -1,19 +1,35 @@
-"""Root directories with a new Debian, to install packages and run their programs with chroot."""
+"""Root directories with a new Debian, to install packages and run their programs with chroot.
+
+As a program, `roots.py SUITE` prints the path of an archive with that Debian release.
+"""
 
 import os
+import platform
 import shutil
 import signal
 import subprocess
+import sys
+import time
+
+import release
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+AGE_MAX_S = 7 * 86400  # older package lists name files that the mirrors no longer have
 
 
-def bare(archive):
-    """Creates an archive with a minimal Debian 12, unless it exists. Returns its path."""
-    if not archive.exists():
-        part = archive.with_suffix(".part")
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--format=tar", "bookworm",
-                        part], check=True, stdin=subprocess.DEVNULL)
+def this_suite():
+    """The name of the Debian release of this machine."""
+    return platform.freedesktop_os_release()["VERSION_CODENAME"]
+
+
+def bare(suite):
+    """Returns the path of an archive with a minimal Debian, which is created if necessary."""
+    archive = release.CACHE / "systems" / f"{suite}.tar"
+    if not archive.exists() or time.time() - archive.stat().st_mtime > AGE_MAX_S:
+        archive.parent.mkdir(parents=True, exist_ok=True)
+        part = archive.with_suffix(f".{os.getpid()}")
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--format=tar", suite, part],
+                       check=True, stdin=subprocess.DEVNULL)
         part.rename(archive)
     return archive
 
@@ -72,3 +88,7 @@ class Root:
                 os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
         shutil.rmtree(self.path)
+
+
+if __name__ == "__main__":
+    print(bare(sys.argv[1]))

@@ -76,7 +76,7 @@ class Writers:
         for writer in self.all:
             writer.stop()
         for writer in self.all:
-            writer.join(30)
+            writer.join(clusters.LONG_WAIT_S)
             assert not writer.is_alive(), f"a request at replica {writer.replica.id} hangs"
 
     def through(self, replica):
@@ -162,7 +162,7 @@ class Register:
     def __exit__(self, *_):
         self._stopping.set()
         for thread in self._threads:
-            thread.join(30)
+            thread.join(clusters.LONG_WAIT_S)
 
     def wait_progress(self, count):
         target = self.acked + count

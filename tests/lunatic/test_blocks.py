@@ -1,6 +1,7 @@
 """The host functions that only lunatic with callsign's crate has, called by real guests."""
 
 import pathlib
+import shutil
 import subprocess
 
 import api
@@ -35,9 +36,9 @@ def test_a_leader_that_is_cut_off_ends_before_the_next_one(cluster, proxy, new_n
 
 def test_names_return_when_a_node_was_cut_off(cluster, proxy, new_node):
     holder = new_node("hold", f"http://{api.HOST}:{cluster[1].http_port}/")
-    place = holder.wait_for(r"holds (\d+/\d+)", timeout=60)
+    place = holder.wait_for(r"holds (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
     seeker = new_node("seek", proxy)
-    seeker.wait_for(f"found {place}", timeout=60)
+    seeker.wait_for(f"found {place}", timeout=clusters.LONG_WAIT_S)
     cluster[1].pause()
     seeker.wait_for_state("absent 0/0", 60)
     cluster[1].resume()
@@ -48,15 +49,16 @@ def test_one_of_two_spawned_processes_is_killed(cluster, proxy, new_node):
     """A node that is cut off has one, and another node spawns the second one."""
     url = f"http://{api.HOST}:{cluster[1].http_port}/"
     cut_off = new_node("single", url, {"RUST_LOG": "warn"})
-    first = cut_off.wait_for(r"single (\d+/\d+)", timeout=60)
+    first = cut_off.wait_for(r"single (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
     other = new_node("single", proxy)
-    other.wait_for(f"got {first}", timeout=60)
+    other.wait_for(f"got {first}", timeout=clusters.LONG_WAIT_S)
     cluster[1].pause()
-    second = other.wait_for(r"single (\d+/\d+)", timeout=60)
+    second = other.wait_for(r"single (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
     cluster[1].resume()
     cut_off.wait_for(f".*Process {first.partition('/')[2]} was killed.*")
     # The guest of the first node may have ended: its request had no answer for 20 s.
-    assert new_node("single", url).wait_for(r"got (\d+/\d+)", timeout=60) == second
+    assert new_node("single", url).wait_for(r"got (\d+/\d+)",
+                                            timeout=clusters.LONG_WAIT_S) == second
 
 
 def test_a_leader_in_a_cluster_with_tokens(secure_cluster, new_node):
@@ -69,11 +71,12 @@ def test_an_outage_is_no_answer(cluster, proxy, new_node):
     node = new_node("probe", proxy)
     expected = {"wait 0", "locate 0", "members 1"}
     for line in expected:
-        node.wait_for(line, timeout=60)
+        node.wait_for(line, timeout=clusters.LONG_WAIT_S)
     for replica in cluster:
         replica.pause()
     for function in ("wait", "locate", "members"):
-        node.wait_for(f".*lunatic::registry::{function}: callsign does not answer.*", timeout=60)
+        node.wait_for(f".*lunatic::registry::{function}: callsign does not answer.*",
+                      timeout=clusters.LONG_WAIT_S)
     for replica in cluster:
         replica.resume()
     for line in expected:
@@ -85,7 +88,7 @@ def test_a_process_waits_for_another_and_gets_its_address(cluster, proxy, new_no
     waiting = new_node("meet", proxy)
     assert waiting.id
     holder = new_node("hold", proxy)
-    place = holder.wait_for(r"holds (\d+/\d+)", timeout=60)
+    place = holder.wait_for(r"holds (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
     assert waiting.wait_for(r"met (\d+/\d+)") == place
     assert waiting.wait_for(r"at (.+)") == f"{api.HOST}:{holder.port}"
 
@@ -99,7 +102,7 @@ def test_a_group_has_the_processes_that_joined(cluster, proxy, new_node):
 
 
 def test_the_names_of_an_ended_process_are_removed(cluster, proxy, new_node):
-    assert new_node("retire", proxy).wait_for(r"kept (\d)", timeout=60) == "0"
+    assert new_node("retire", proxy).wait_for(r"kept (\d)", timeout=clusters.LONG_WAIT_S) == "0"
 
 
 def test_one_node_without_callsign(runtime, folder):
@@ -115,7 +118,8 @@ def test_one_node_without_callsign(runtime, folder):
 
 def rustc():
     """A compiler for guests, and the name that it has for their target."""
-    for program in ("rustc", "/usr/bin/rustc"):
+    for program in filter(shutil.which, ("rustc", "/usr/bin/rustc",
+                                         clusters.TOP / "build/tools/rustc")):
         for target in ("wasm32-wasip1", "wasm32-wasi"):
             done = subprocess.run([program, "--print", "target-libdir", "--target", target],
                                   capture_output=True, text=True, check=False)
@@ -133,7 +137,8 @@ def test_the_example(cluster, proxy, new_node, folder):
     assert done.returncode == 0, done.stderr
     nodes = [new_node("scheduler", proxy), new_node("scheduler", proxy)]
     runs = r"job 1 with token (\d+)"
-    clusters.eventually("one runs", lambda: any(node.printed(runs) for node in nodes), 60)
+    clusters.eventually("one runs", lambda: any(node.printed(runs) for node in nodes),
+                        clusters.LONG_WAIT_S)
     first, second = sorted(nodes, key=lambda node: not node.printed(runs))
     first.interrupt()
-    assert int(second.wait_for(runs, timeout=60)) > int(first.printed(runs)[0])
+    assert int(second.wait_for(runs, timeout=clusters.LONG_WAIT_S)) > int(first.printed(runs)[0])

@@ -65,8 +65,8 @@ def test_nodes_outlive_every_replica(cluster, proxy, new_node):
 
 def test_a_killed_node_and_its_names_are_gone(cluster, proxy, new_node):
     holder, seeker = new_node("hold", proxy), new_node("seek", proxy)
-    place = holder.wait_for(r"holds (\d+/\d+)", timeout=60)
-    seeker.wait_for(f"found {place}", timeout=60)
+    place = holder.wait_for(r"holds (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
+    seeker.wait_for(f"found {place}", timeout=clusters.LONG_WAIT_S)
     killed = time.monotonic()
     holder.kill()
     seeker.wait_for_state("absent 0/0", GONE_S)
@@ -76,7 +76,8 @@ def test_a_killed_node_and_its_names_are_gone(cluster, proxy, new_node):
 
 def test_ctrl_c_ends_a_node_immediately(cluster, proxy, new_node):
     holder, seeker = new_node("hold", proxy), new_node("seek", proxy)
-    seeker.wait_for(f"found {holder.wait_for(r'holds (.*)', timeout=60)}", timeout=60)
+    place = holder.wait_for(r"holds (.*)", timeout=clusters.LONG_WAIT_S)
+    seeker.wait_for(f"found {place}", timeout=clusters.LONG_WAIT_S)
     assert holder.interrupt() == 0
     assert record(cluster[1], holder).get("state") != "up"
     seeker.wait_for_state("absent 0/0")
@@ -90,11 +91,12 @@ def test_names_are_looked_up_in_memory(cluster, proxy, new_node):
         return sum(int(line.split()[-1]) for line in lines if line.startswith(
             'callsign_http_requests_total{route="/api/registry",method="GET"'))
     before = requests()
-    look_ups = int(new_node("measure", proxy).wait_for(r"measured (\d+)", timeout=60))
+    look_ups = int(new_node("measure", proxy).wait_for(r"measured (\d+)",
+                                                       timeout=clusters.LONG_WAIT_S))
     assert requests() - before < look_ups / 2
     # A look-up never returns what the node has replaced before.
     node = new_node("renew", proxy)
-    node.wait_for(r"renewed \d+", timeout=60)
+    node.wait_for(r"renewed \d+", timeout=clusters.LONG_WAIT_S)
     assert not node.printed(r"stale (\d+)")
 
 
@@ -126,8 +128,9 @@ def test_a_cluster_with_tls_and_tokens(secure_cluster, new_proxy, new_node):
     trust = {"SSL_CERT_FILE": authority}
     visit_each_other([new_node("visit", direct, trust), new_node("visit", proxy)])
     # Their own tokens are valid for the registry.
-    place = new_node("hold", direct, trust).wait_for(r"holds (\d+/\d+)", timeout=60)
-    new_node("seek", proxy).wait_for(f"found {place}", timeout=60)
+    place = new_node("hold", direct, trust).wait_for(r"holds (\d+/\d+)",
+                                                     timeout=clusters.LONG_WAIT_S)
+    new_node("seek", proxy).wait_for(f"found {place}", timeout=clusters.LONG_WAIT_S)
 
 
 def test_no_node_joins_without_a_token(secure_cluster, new_proxy, new_node):
@@ -146,7 +149,7 @@ def singletons(nodes):
 def test_one_singleton_in_the_cluster(cluster, proxy, new_node):
     """Three nodes ask for it at the same time. When its node is killed, another one has it."""
     nodes = [new_node("single", proxy) for _ in range(3)]
-    first = {node.wait_for(r"got (\d+/\d+)", timeout=60) for node in nodes}
+    first = {node.wait_for(r"got (\d+/\d+)", timeout=clusters.LONG_WAIT_S) for node in nodes}
     assert len(first) == 1
     assert singletons(nodes) == list(first)
     owner = next(node for node in nodes if node.printed(r"single (\d+/\d+)"))

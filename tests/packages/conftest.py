@@ -25,19 +25,12 @@ def pytest_configure():
         pytest.exit("roots of their own can be made by root only", 5)
 
 
-@pytest.fixture(scope="session")
-def base():
-    """The archive of a bare Debian 12 as it comes; copied by who changes it."""
-    WORK.mkdir(parents=True, exist_ok=True)
-    return roots.bare(WORK / "bookworm.tar")
-
-
-def make_roots(base):
+def make_roots():
     """Yields a function that makes roots, which are removed afterwards."""
     made = []
 
-    def make(name):
-        made.append(roots.Root(WORK / name, base))
+    def make(name, suite="bookworm"):
+        made.append(roots.Root(WORK / name, roots.bare(suite)))
         return made[-1]
 
     yield make
@@ -46,15 +39,15 @@ def make_roots(base):
 
 
 @pytest.fixture
-def new_root(base):
-    yield from make_roots(base)
+def new_root():
+    yield from make_roots()
 
 
 @pytest.fixture(scope="session")
-def stages(base):
+def stages():
     """The stages of the Dockerfile: one with the sources and what they were compiled to, and the
     image."""
-    for new in make_roots(base):
+    for new in make_roots():
         yield images.build(new)
 
 
@@ -71,7 +64,14 @@ def debs():
     return found
 
 
-# The programs of the last release are there already: other tests use them too.
+# Since 0.2.0, deploy/build-deb writes this file.
+CHANGELOG = """callsign ({}-1) unstable; urgency=medium
+
+  * See CHANGELOG.md.
+
+ -- callsign maintainers <maintainers@callsign.invalid>  Thu, 17 Dec 2026 00:00:00 +0000
+"""
+# The programs of the releases are there already: other tests use them too.
 BUILT = """
 override_dh_autoreconf override_dh_auto_configure override_dh_auto_build override_dh_auto_test:
 \t@true
@@ -85,20 +85,23 @@ override_dh_builddeb:
 """
 
 
-@pytest.fixture(scope="session")
-def released():
-    """The packages `callsignd` and `callsign` of the last release."""
+@pytest.fixture(scope="session", params=release.COMMITS)
+def released(request):
+    """The version of a release, and its packages `callsignd` and `callsign`."""
     try:
-        release.build()
+        release.require(request.param)
     except release.Missing as missing:
         pytest.skip(str(missing))
-    folder = release.SOURCES / "debian"
+    sources = release.sources(request.param)
+    folder = sources / "debian"
     shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(release.SOURCES / "deploy/debian", folder)
+    shutil.copytree(sources / "deploy/debian", folder)
+    if not (folder / "changelog").exists():
+        (folder / "changelog").write_text(CHANGELOG.format(request.param))
     with open(folder / "rules", "a", encoding="utf-8") as rules:
         rules.write(BUILT)
-    built = subprocess.run([folder / "rules", "binary"], cwd=release.SOURCES, capture_output=True,
+    built = subprocess.run([folder / "rules", "binary"], cwd=sources, capture_output=True,
                            text=True, stdin=subprocess.DEVNULL, check=False,
                            env={**os.environ, "DH_OPTIONS": "-pcallsignd -pcallsign"})
     assert built.returncode == 0, (built.stdout + built.stderr)[-3000:]
-    return [path for path in folder.glob("*.deb") if "dbgsym" not in path.name]
+    return request.param, [path for path in folder.glob("*.deb") if "dbgsym" not in path.name]

@@ -1,10 +1,11 @@
-"""The Debian packages: built, checked by lintian, installed over the last release, used, purged."""
+"""The Debian packages: built, checked by lintian, installed over each release, used, purged."""
 
 import re
 import subprocess
 
 import api
 import cluster as clusters
+import roots
 from services import Services
 
 PACKAGES = ("callsignd", "callsign", "libcallsign0", "libcallsign-dev")
@@ -20,9 +21,26 @@ def test_lintian_finds_nothing(debs):
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
+def test_installed_on_debian_13(debs, new_root):
+    """Also if they were built on Debian 12, as after an upgrade of the system."""
+    root = new_root("trixie", "trixie")
+    for name in PACKAGES:
+        (root.path / "tmp" / debs[name].name).write_bytes(debs[name].read_bytes())
+    root.run("apt-get", "update", "--quiet=2")
+    root.run("apt-get", "install", "--yes", "--no-install-recommends",
+             *(f"/tmp/{debs[name].name}" for name in PACKAGES))
+    endpoint = f"{api.HOST}:{clusters.free_port()}"
+    root.start("callsignd", "--data-dir", "/var/lib/data", "--http", endpoint,
+               "--peer", f"{api.HOST}:{clusters.free_port()}")
+    root.run("callsign", "put", "on/13", "3", "42", "--endpoint", endpoint, "--timeout", "20")
+    assert "42" in root.run("callsign", "get", "on/13", "--endpoint", endpoint).stdout
+    assert "libraft" in (root.path / "usr/share/doc/callsignd/NOTICE").read_text()
+
+
 def test_upgraded_used_and_purged(released, debs, new_root):
-    """From the last release, in whose configuration an operator has changed something."""
-    root = new_root("debian")
+    """From a release, in whose configuration an operator has changed something."""
+    version, released = released
+    root = new_root("debian", roots.this_suite())
     services = Services(root)
     new = [debs[name] for name in PACKAGES]
     for path in released + new:
@@ -56,7 +74,7 @@ def test_upgraded_used_and_purged(released, debs, new_root):
     assert configuration.read_text() == configured
     clusters.eventually("the new daemon is ready", ready)
     shown = root.run("callsign", "version", env=endpoint).stdout
-    assert shown.count("0.1.0") == 0, shown
+    assert shown.count(version) == 0, shown
     assert "42" in root.run("callsign", "get", "from/a/package", env=endpoint).stdout
 
     services.stop()
@@ -69,7 +87,7 @@ def test_upgraded_used_and_purged(released, debs, new_root):
     assert refused.returncode != 0 and "a process still uses /var/lib/callsignd" in refused.stderr
     assert root.has("/var/lib/callsignd/identity")
     daemon.terminate()
-    assert daemon.wait(20) == 0
+    assert daemon.wait(clusters.WAIT_S) == 0
 
     root.run("apt-get", "purge", "--yes", *PACKAGES)
     for path in ("/var/lib/callsignd", "/etc/callsignd", "/usr/sbin/callsignd", "/usr/bin/callsign",

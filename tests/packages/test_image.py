@@ -27,5 +27,5 @@ def test_a_container_of_the_image(stages):
     image.root.run("callsign", "put", "in/a/container", "1", "2", user=user, env=env)
     assert image.root.has(image.settings["VOLUME"] + "/identity")
     process.terminate()
-    assert process.wait(20) == 0
+    assert process.wait(clusters.WAIT_S) == 0
     assert image.root.run(*check, user=user, env=env, check=False).returncode != 0
