@@ -1344,6 +1344,7 @@ endif
 # What more than one thread takes part in: run again under ThreadSanitizer.
 threaded_tests = \
 	tests/unit/base/test_log \
+	tests/unit/base/test_resolver \
 	tests/unit/base/test_wakeup \
 	tests/unit/client/test_callsign \
 	tests/unit/client/test_holdings \
@@ -1355,6 +1356,7 @@ threaded_tests = \
 	tests/unit/client/test_watch \
 	tests/unit/core/test_core_list \
 	tests/unit/http/test_api_registry \
+	tests/unit/http/test_api_snapshot \
 	tests/unit/http/test_api_watch \
 	tests/unit/http/test_auth \
 	tests/unit/http/test_exchange \
@@ -1367,6 +1369,7 @@ threaded_tests = \
 	tests/unit/storage/test_spare \
 	tests/unit/storage/test_storage \
 	tests/unit/storage/test_storage_model \
+	tests/unit/storage/test_writer \
 	$(NULL)
 
 # Tests find their data through the first and print numbers that reproduce
@@ -1437,15 +1440,17 @@ tests_bench_bench_peer_LDADD = libreplica.a libbase.a $(UV_LIBS) $(GNUTLS_LIBS)
 EXTRA_PROGRAMS += tests/bench/bench_registry
 tests_bench_bench_registry_LDADD = libfsm.a libbase.a
 EXTRA_PROGRAMS += tests/bench/bench_storage
-tests_bench_bench_storage_LDADD = libstorage.a libbase.a $(RAFT_LIBS) $(UV_LIBS)
+tests_bench_bench_storage_LDADD = libstorage.a libbase.a $(RAFT_LIBS) $(RAFT_UV_LIBS) \
+	$(UV_LIBS)
 
 # --- Targets of the house ----------------------------------------------------
 
 .PHONY: lint tidy format coverage check-threads cluster-programs
 
-# Format, include arrows, banned functions, sizes, headers alone, shellcheck.
+# Format, include arrows, banned functions, sizes, headers alone, shellcheck; other linters for new files.
 lint:
-	@CC='$(CC)' $(top_srcdir)/tools/lint
+	@CC='$(CC) $(RAFT_CFLAGS)' $(top_srcdir)/tools/lint
+	@$(top_srcdir)/tools/lint-new
 
 # clang-tidy over the product's sources, warnings as errors.
 tidy: build_config.h
@@ -1488,6 +1493,7 @@ zshcompletion_DATA = deploy/completions/_callsign
 
 # --- What an operator starts with ----------------------------------------------
 
+dist_doc_DATA = NOTICE
 toolsdir = $(datadir)/callsignd
 tools_SCRIPTS = deploy/make-certificates
 nodist_tools_DATA = callsignd.conf
@@ -1549,7 +1555,11 @@ EXTRA_DIST += \
 	tests/bench/systems.py \
 	tests/bench/wrk \
 	tests/bench/zkload.c \
+	tests/archives \
 	tests/cluster \
+	tests/expected-skips \
+	tests/systems \
+	tests/tsan-suppressions \
 	tests/chaos \
 	tests/fuzz/corpus \
 	tests/packages \
@@ -1573,26 +1583,36 @@ EXTRA_DIST += \
 	tests/lib/roots.py \
 	tests/lib/stranger.py \
 	tests/lib/suspendshim.c \
+	tests/lib/wait.h \
 	tests/lib/watch.py \
 	tests/lib/writers.py \
 	tests/unit/raft_fsm/testrandom.h \
 	tests/unit/raft_fsm/testsnapshot.h \
 	tools/check-dist \
 	tools/check-hardening \
+	tools/check-musl \
+	tools/check-steps.sh \
 	tools/install-deps \
 	tools/lint \
 	tools/lint-exceptions \
+	tools/lint-new \
+	tools/linters \
 	tools/tap-run \
 	tools/embed \
+	tools/get-libraft \
+	tools/get-linters \
 	tools/get-lunatic \
 	tools/get-promtool \
 	tools/tidy \
+	tools/unpack-program \
 	$(NULL)
 
-# Folders that no build writes to go in whole; what Python left in them does not. The script `check` is
-# copied here because in EXTRA_DIST its name would mean the target: each archive would run all tests.
+# Folders that no build writes to go in whole, except for keys and what Python and cargo left in them.
+# The script `check` is copied here because in EXTRA_DIST its name would mean the target: each archive
+# would run all tests.
 dist-hook:
 	cp -p $(srcdir)/check $(distdir)
-	find $(distdir) -name __pycache__ -prune -exec rm -rf {} +
+	find $(distdir) \( -name __pycache__ -o -name target -o -name secrets -o -name '*.key' \
+	    -o -name '*.token' \) -prune -exec rm -rf {} +
 
-AM_DISTCHECK_CONFIGURE_FLAGS = --enable-werror
+AM_DISTCHECK_CONFIGURE_FLAGS = --enable-werror RAFT_DIR='$(RAFT_PREFIX)'

@@ -1,0 +1,167 @@
+# shellcheck shell=bash
+# Runs the steps of ./check, and reports their failures, skips and totals.
+#
+# Each step has a log. If the caller has an array `wrapper`, the commands run under it.
+
+step_limit_s=5400 # ends a step that hangs; no step needs half of it on a busy machine
+log_tail_lines=40
+
+passed=0
+failed=0
+skipped=0
+unexpected_skips=0
+failed_steps=()
+wrapper=()
+declare -A once_status=()
+
+begin_steps() { # LOG-DIRECTORY
+    logs=$1
+    mkdir -p "$logs"
+}
+
+# Calls FUNCTION the first time, and returns the status of that call every time.
+once() { # FUNCTION ARGUMENT...
+    if [ -z "${once_status[$*]-}" ]; then
+        "$@"
+        once_status[$*]=$?
+    fi
+    return "${once_status[$*]}"
+}
+
+indent() {
+    cut -c 1-300 | sed 's/^/   /'
+}
+
+# Prints the skips on its standard input. Those that tests/expected-skips lacks fail in CI.
+report_skips() { # NAME
+    local line
+    while IFS= read -r line; do
+        if grep -qEf <(grep -vE '^(#|$)' tests/expected-skips) <<<"$line"; then
+            echo "   $line"
+            continue
+        fi
+        echo "   $line (not in tests/expected-skips)"
+        unexpected_skips=$((unexpected_skips + 1))
+        [ -z "${CI-}" ] || [[ " ${failed_steps[*]} " = *" $1 "* ]] || failed_steps+=("$1")
+    done
+}
+
+# Prints the names of the failed tests, and the end of the log of each.
+report_failure() { # LOG
+    local log=$1 directory program
+    grep -E '^(FAIL|ERROR|XPASS): |^(FAILED|ERROR) tests/' "$log" | sort -u | indent
+    if grep -qE '^(FAIL|ERROR|XPASS): ' "$log"; then # automake has a log for each program
+        directory=$(sed -n "s/^make.*: Entering directory '\(.*\)'$/\1/p" "$log" | tail -n 1)
+        awk '/^(FAIL|ERROR|XPASS): / && !seen[$2]++ { print $2 }' "$log" | while read -r program; do
+            echo "   --- $directory/$program.log"
+            # Later failures of a program often result from its first one.
+            grep -m 1 -A 4 '^not ok' "$directory/$program.log" | indent
+            echo "   ..."
+            tail -n $((log_tail_lines / 2)) "$directory/$program.log" | indent
+        done
+    elif grep -qE '^=+ (FAILURES|ERRORS) =+$' "$log"; then # pytest has a section for each test
+        awk -v lines="$log_tail_lines" '
+            function flush(i) {
+                for (i = n > lines ? n - lines : 0; i < n; i++) print kept[i]
+                n = 0
+            }
+            /^=+ .* =+$/ { flush(); inside = /FAILURES|ERRORS/; next }
+            !inside { next }
+            /^_+ .*[a-z].* _+$/ { flush(); print; next }
+            /^E  / { print; next }
+            { kept[n++] = $0 }' "$log" | head -n $((log_tail_lines * 10)) | indent
+    else
+        tail -n "$log_tail_lines" "$log" | indent
+    fi
+}
+
+# Runs COMMAND with its output in a log. Status 77 is a skip, whose reason is the last line.
+step() { # NAME WHAT COMMAND...
+    local name=$1 log=$logs/$1.log status began=$SECONDS
+    echo "== $name: $2"
+    shift 2
+    timeout --kill-after=10 "$step_limit_s" "${wrapper[@]}" "$@" >"$log" 2>&1 </dev/null &
+    wait $!
+    status=$?
+    case $status in
+    0) echo "   done in $((SECONDS - began)) s" ;;
+    77)
+        skipped=$((skipped + 1))
+        report_skips "$name" <<<"SKIPPED $name: $(tail -n 1 "$log")"
+        ;;
+    *)
+        failed_steps+=("$name")
+        echo "   FAILED with status $status after $((SECONDS - began)) s; log: $log"
+        report_failure "$log"
+        ;;
+    esac
+    return "$status"
+}
+
+# A step that counts as one test. Prints the last lines of its log that match PATTERN.
+step_test() { # NAME WHAT PATTERN COMMAND...
+    local name=$1 what=$2 pattern=$3
+    shift 3
+    step "$name" "$what" "$@"
+    case $? in
+    0)
+        passed=$((passed + 1))
+        grep -E "$pattern" "$logs/$name.log" | tail -n 20 | indent
+        report_skips "$name" < <(grep -E '^chaos: SKIPPED ' "$logs/$name.log")
+        ;;
+    77) return 77 ;;
+    *) failed=$((failed + 1)) && return 1 ;;
+    esac
+}
+
+add_totals() { # NAME PASSED FAILED SKIPPED
+    echo "   $1: $2 passed, $3 failed, $4 skipped"
+    passed=$((passed + $2))
+    failed=$((failed + $3))
+    skipped=$((skipped + $4))
+}
+
+# A step that runs automake's tests.
+step_make() { # NAME WHAT DIRECTORY TARGET
+    local log=$logs/$1.log status
+    step "$1" "$2" make -C "$3" -j"${waiting:?}" "$4"
+    status=$?
+    report_skips "$1" < <(grep -E '^SKIP: ' "$log" | sort -u)
+    # shellcheck disable=SC2046 # three numbers
+    add_totals "$1" $(awk '$1 == "#" { n[$2] += $3 } END {
+        print n["PASS:"] + 0, n["FAIL:"] + n["ERROR:"] + n["XPASS:"], n["SKIP:"] + 0 }' "$log")
+    return "$status"
+}
+
+# A step that runs pytest. Debian's pytest needs Debian's python3, which may not be the first one
+# on the PATH.
+step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
+    local name=$1 what=$2 builddir=$3 log=$logs/$1.log status
+    shift 3
+    step "$name" "$what" env CALLSIGN_BUILDDIR="$builddir" PYTHONDONTWRITEBYTECODE=1 \
+        /usr/bin/python3 -m pytest -p no:cacheprovider -rfEs --tb=short --durations=50 \
+        --timeout=900 "$@"
+    status=$?
+    report_skips "$name" < <(grep -E '^SKIPPED ' "$log")
+    # shellcheck disable=SC2046 # three numbers
+    add_totals "$name" $(grep -E '^=+ .* in [0-9.]+s' "$log" | tail -n 1 | tr -d , | awk '
+        { for (i = 2; i <= NF; i++) n[$i] += $(i - 1) }
+        END { print n["passed"] + 0, n["failed"] + n["error"] + n["errors"], n["skipped"] + 0 }')
+    return "$status"
+}
+
+# Prints the totals, and exits with 1 if a step has failed.
+end_steps() {
+    echo "== $passed passed, $failed failed, $skipped skipped in $SECONDS s"
+    if [ "${#failed_steps[@]}" -ne 0 ]; then
+        echo "== check FAILED in: ${failed_steps[*]}; logs: $logs"
+        exit 1
+    elif [ "$unexpected_skips" -ne 0 ]; then
+        echo "== check passed, but is incomplete: CI does not accept $unexpected_skips of the skips"
+    else
+        echo "== check passed"
+    fi
+}
+
+# timeout(1) has a process group of its own, which Ctrl-C does not reach.
+trap 'kill $(jobs -p) 2>/dev/null; wait; exit 130' INT TERM
