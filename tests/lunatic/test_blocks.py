@@ -117,23 +117,21 @@ def test_one_node_without_callsign(runtime, folder):
 
 
 def rustc():
-    """A compiler for guests, and the name that it has for their target."""
-    for program in filter(shutil.which, ("rustc", "/usr/bin/rustc",
-                                         clusters.TOP / "build/tools/rustc")):
-        for target in ("wasm32-wasip1", "wasm32-wasi"):
-            done = subprocess.run([program, "--print", "target-libdir", "--target", target],
-                                  capture_output=True, text=True, check=False)
+    """A compiler for guests, with the option for their target."""
+    unpacked = [clusters.TOP / "build/tools/rustc", "--sysroot=/usr", "-Clinker=wasm-ld"]
+    for command in ["rustc"], ["/usr/bin/rustc"], unpacked:
+        for target in ("wasm32-wasip1", "wasm32-wasi") if shutil.which(command[0]) else ():
+            done = clusters.run(*command, "--print", "target-libdir", "--target", target)
             if done.returncode == 0 and pathlib.Path(done.stdout.strip()).exists():
-                return program, target
+                return [*command, "--target", target]
     pytest.skip("no rustc for guests: apt install rustc libstd-rust-dev-wasm32")
 
 
 def test_the_example(cluster, proxy, new_node, folder):
-    program, target = rustc()
     page = (clusters.TOP / "docs" / "lunatic.md").read_text()
     source = folder / "scheduler.rs"
     source.write_text(page.partition("```rust\n")[2].partition("```")[0])
-    done = clusters.run(program, "--target", target, "-O", source, "-o", folder / "scheduler.wasm")
+    done = clusters.run(*rustc(), "-O", source, "-o", folder / "scheduler.wasm")
     assert done.returncode == 0, done.stderr
     nodes = [new_node("scheduler", proxy), new_node("scheduler", proxy)]
     runs = r"job 1 with token (\d+)"
