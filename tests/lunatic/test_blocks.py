@@ -117,13 +117,13 @@ def test_one_node_without_callsign(runtime, folder):
 
 
 def rustc():
-    """A compiler for guests, with the option for their target."""
-    unpacked = [clusters.TOP / "build/tools/rustc", "--sysroot=/usr", "-Clinker=wasm-ld"]
+    """A compiler for guests, with the options for their target."""
+    unpacked = [clusters.TOP / "build/tools/rustc", "--sysroot=/usr"]
     for command in ["rustc"], ["/usr/bin/rustc"], unpacked:
         for target in ("wasm32-wasip1", "wasm32-wasi") if shutil.which(command[0]) else ():
             done = clusters.run(*command, "--print", "target-libdir", "--target", target)
             if done.returncode == 0 and pathlib.Path(done.stdout.strip()).exists():
-                return [*command, "--target", target]
+                return [*command, "--target", target, "-Clinker=wasm-ld"]
     pytest.skip("no rustc for guests: apt install rustc libstd-rust-dev-wasm32")
 
 
