@@ -19,7 +19,7 @@ static enum options_action parse(const char *line)
 {
     static char copy[512];
     static char program[] = "callsign";
-    char *words[WORDS_MAX + 1] = {program};
+    static char *words[WORDS_MAX + 1] = {program}; /* the options point into it */
     char *save = NULL;
     int count = 1;
 
@@ -28,6 +28,7 @@ static enum options_action parse(const char *line)
     for (char *word = strtok_r(copy, " ", &save); word != NULL; word = strtok_r(NULL, " ", &save)) {
         words[count++] = word;
     }
+    words[count] = NULL;
     return options_parse(count, words, &o, why);
 }
 
