@@ -1447,7 +1447,7 @@ tests_bench_bench_storage_LDADD = libstorage.a libbase.a $(RAFT_LIBS) $(RAFT_UV_
 
 .PHONY: lint tidy format coverage check-threads cluster-programs
 
-# Format, include arrows, banned functions, sizes, headers alone, shellcheck; other linters for new files.
+# Format, include arrows, banned functions, sizes, headers alone, shellcheck; linters for new files.
 lint:
 	@CC='$(CC) $(RAFT_CFLAGS)' $(top_srcdir)/tools/lint
 	@$(top_srcdir)/tools/lint-new
