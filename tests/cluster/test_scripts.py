@@ -17,7 +17,8 @@ def scripts():
     """All that can be run in these folders, but for the makefile of the Debian packages."""
     for folder in ("", "deploy", "tools"):
         for path in sorted((clusters.TOP / folder).iterdir()):
-            if path.is_file() and os.access(path, os.X_OK) and path.name != "configure":
+            generated = path.name in ("configure", "configure~")  # after a second autogen.sh
+            if path.is_file() and os.access(path, os.X_OK) and not generated:
                 yield str(path.relative_to(clusters.TOP))
 
 
