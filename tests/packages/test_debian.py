@@ -32,7 +32,9 @@ def test_installed_on_debian_13(debs, new_root):
     endpoint = f"{api.HOST}:{clusters.free_port()}"
     root.start("callsignd", "--data-dir", "/var/lib/data", "--http", endpoint,
                "--peer", f"{api.HOST}:{clusters.free_port()}")
-    root.run("callsign", "put", "on/13", "3", "42", "--endpoint", endpoint, "--timeout", "20")
+    clusters.eventually("the replica is ready", lambda: root.run(
+        "callsign", "health", "--endpoint", endpoint, check=False).returncode == 0)
+    root.run("callsign", "put", "on/13", "3", "42", "--endpoint", endpoint)
     assert "42" in root.run("callsign", "get", "on/13", "--endpoint", endpoint).stdout
     assert "libraft" in (root.path / "usr/share/doc/callsignd/NOTICE").read_text()
 
