@@ -216,6 +216,7 @@ libreplica_a_SOURCES = \
 	src/core/core.h \
 	src/core/core_claims.c \
 	src/core/core_claims.h \
+	src/core/core_confirm.c \
 	src/core/core_cut.c \
 	src/core/core_cut.h \
 	src/core/core_fill.c \
@@ -441,10 +442,9 @@ libhttp_a_SOURCES = \
 	http/server_daemon.h \
 	http/server_listeners.c \
 	http/server_listeners.h \
-	http/server_files.c \
-	http/server_files.h \
 	http/server_thread.c \
 	http/server_thread.h \
+	http/server_thread_load.c \
 	http/site.c \
 	http/site.h \
 	http/tls.c \

@@ -53,9 +53,18 @@ static const struct json_member op_members[] = {
 static const struct json_schema op_schema = {op_members,
                                              sizeof(op_members) / sizeof(op_members[0])};
 
-static const struct json_member batch_members[] = {{"ops", JSON_LIST, 0}};
+struct batch_body {
+    struct json_list ops;
+    uint64_t incarnation;
+};
 
-static const struct json_schema batch_schema = {batch_members, 1};
+static const struct json_member batch_members[] = {
+    {"ops", JSON_LIST, offsetof(struct batch_body, ops)},
+    {"incarnation", JSON_ID, offsetof(struct batch_body, incarnation)},
+};
+
+static const struct json_schema batch_schema = {batch_members,
+                                                sizeof(batch_members) / sizeof(batch_members[0])};
 
 #define COUNT_FAULT "a batch takes 1 to 128 operations"
 
@@ -65,6 +74,7 @@ struct reading {
     struct op_body body;
     struct buf ops; /* encoded */
     unsigned count;
+    bool lacks_owner; /* an operation has no node_id and process_id */
 };
 
 /* --- Reading the operations ----------------------------------------------- */
@@ -156,6 +166,7 @@ static enum err read_op(struct reading *r, uint32_t seen, struct command *ret_op
         *ret_why = "with incarnation= it takes node_id and process_id";
         return ERR_BAD_JSON;
     }
+    r->lacks_owner |= (seen & OP_OWNER) == 0;
     op.flags |= body->if_absent ? COMMAND_IF_ABSENT : 0;
     if ((seen & OP_ENV_ID) != 0 && (query->seen & QUERY_ENV_ID) != 0 &&
         body->env_id != query->env_id) {
@@ -202,16 +213,17 @@ static enum err take_op(void *data, uint32_t seen, const char **ret_why)
 static bool read_body(struct reading *r)
 {
     struct exchange *x = r->x;
-    struct json_list ops = {&op_schema, &r->body, take_op, r};
+    struct batch_body body = {.ops = {&op_schema, &r->body, take_op, r}};
     struct json_result result;
-    enum err err = json_read((const char *)x->body.data, x->body.len, &batch_schema, &ops, &result);
+    enum err err =
+        json_read((const char *)x->body.data, x->body.len, &batch_schema, &body, &result);
 
     if (err != ERR_OK) {
         if (result.condition.raw != NULL) {
             result.why = result.list == NULL
                              ? "those of a batch stand in its operations"
                              : "the conditions are if_absent, if_revision and, of a remove or get, "
-                               "node_id with process_id";
+                               "node_id with process_id; incarnation is for the whole batch";
         }
         write_refuse_json(x, err, &result);
         return false;
@@ -220,7 +232,12 @@ static bool read_body(struct reading *r)
         exchange_refuse(x, ERR_BAD_JSON, COUNT_FAULT);
         return false;
     }
-    return true;
+    if (body.incarnation != 0 && r->lacks_owner) {
+        exchange_refuse(x, ERR_BAD_JSON,
+                        "with incarnation each operation takes node_id and process_id");
+        return false;
+    }
+    return write_add_incarnation(x, body.incarnation);
 }
 
 void api_batch_post(struct exchange *x)

@@ -26,6 +26,7 @@ struct claim_body {
     uint64_t env_id;
     uint64_t node_id;
     uint64_t ttl_ms;
+    uint64_t incarnation;
 };
 
 enum {
@@ -41,6 +42,7 @@ static const struct json_member claim_members[] = {
     {"env_id", JSON_ID, offsetof(struct claim_body, env_id)},
     {"node_id", JSON_ID, offsetof(struct claim_body, node_id)},
     {"ttl_ms", JSON_ID, offsetof(struct claim_body, ttl_ms)},
+    {"incarnation", JSON_ID, offsetof(struct claim_body, incarnation)},
 };
 
 static const struct json_schema claim_schema = {claim_members,
@@ -85,7 +87,7 @@ static bool read_claim(struct exchange *x)
     c->env_id = body.env_id;
     c->node_id = body.node_id;
     c->claim.ttl_ms = (uint32_t)body.ttl_ms;
-    return true;
+    return write_add_incarnation(x, body.incarnation);
 }
 
 void api_claims_post(struct exchange *x)

@@ -22,6 +22,7 @@ static const char *const troubles[SERVICE_TROUBLES] = {
     [SERVICE_CLUSTER_UNKNOWN] = "cluster_unknown",
     [SERVICE_DATA_LOST] = "data_lost",
     [SERVICE_SECOND_CLUSTER] = "second_cluster",
+    [SERVICE_STALE_STATE] = "stale",
 };
 
 static const char *const roles[] = {[SERVICE_ROLE_VOTER] = "voter",

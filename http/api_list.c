@@ -21,7 +21,7 @@ enum {
 
 static bool has_changed(const struct watch_filter *names, const struct history_change *c)
 {
-    return c->kind != HISTORY_NODE_UP && watchset_accepts(names, c);
+    return (!history_is_of_node(c) || c->kind == HISTORY_NODE_DOWN) && watchset_accepts(names, c);
 }
 
 /* Whether no name of the list has changed after the revision in after=, up to the one of the core's

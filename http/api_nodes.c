@@ -28,6 +28,7 @@ struct node_body {
     uint64_t ttl_ms;
     struct json_text address;
     struct json_map attributes;
+    uint64_t incarnation;
 };
 
 enum { NODE_TTL_MS = 1 << 0, NODE_ADDRESS = 1 << 1, NODE_ATTRIBUTES = 1 << 2 };
@@ -37,6 +38,7 @@ static const struct json_member node_members[] = {
     {"address", JSON_TEXT, offsetof(struct node_body, address)},
     {"attributes", JSON_MAP, offsetof(struct node_body, attributes)},
     {"revision", JSON_ANY, 0}, /* present if a node is sent back as it was read */
+    {"incarnation", JSON_ID, offsetof(struct node_body, incarnation)},
 };
 
 static const struct json_schema node_schema = {node_members,
@@ -94,7 +96,7 @@ void api_nodes_put(struct exchange *x)
     }
     c->op = COMMAND_NODE_UP;
     c->node.ttl_ms = (uint32_t)body.ttl_ms;
-    if (keep_texts(x, &body)) {
+    if (write_add_incarnation(x, body.incarnation) && keep_texts(x, &body)) {
         exchange_ask(x, SERVICE_WRITE);
     }
 }

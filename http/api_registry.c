@@ -21,6 +21,7 @@ struct put_body {
     uint64_t node_id;
     uint64_t process_id;
     uint64_t if_revision;
+    uint64_t incarnation;
     bool if_absent;
 };
 
@@ -43,6 +44,7 @@ static const struct json_member put_members[] = {
     {"if_revision", JSON_ID, offsetof(struct put_body, if_revision)},
     {"if_absent", JSON_BOOL, offsetof(struct put_body, if_absent)},
     {"revision", JSON_ANY, 0},
+    {"incarnation", JSON_ID, offsetof(struct put_body, incarnation)},
 };
 
 static const struct json_schema put_schema = {put_members,
@@ -268,7 +270,7 @@ static bool read_body(struct exchange *x)
     set_key(x, body.env_id);
     x->request.command.node_id = body.node_id;
     x->request.command.process_id = body.process_id;
-    return add_conditions(x, &body, result.seen);
+    return add_conditions(x, &body, result.seen) && write_add_incarnation(x, body.incarnation);
 }
 
 void api_registry_put(struct exchange *x)

@@ -56,6 +56,11 @@ void api_watch_get(struct exchange *x)
     }
     r->command.env_id = query_env_id(&x->query);
     r->consistency = r->resumes ? SERVICE_AT_LEAST : x->query.consistency;
+    if (r->consistency == SERVICE_AT_LEAST && x->query.consistency != SERVICE_STALE &&
+        hub_is_stale(x->host->hub)) {
+        exchange_refuse(x, HUB_STALE_ERR, HUB_STALE_DETAIL);
+        return;
+    }
     if (!r->resumes) {
         r->at_least = x->query.at_least;
     }
@@ -91,6 +96,9 @@ void api_watch_get_answer(struct exchange *x)
         .is_reset = (r->resumes || has_id(x)) && r->view != NULL,
         .ids_are_positions = x->query.ids_are_positions,
         .ids_are_strings = x->query.ids_are_strings,
+        .caller_id = x->caller_id,
+        .accepts_stale = x->query.consistency == SERVICE_STALE,
+        .pings = x->head.wants_pings,
     };
 
     if (!auth_renew(x)) {

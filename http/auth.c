@@ -109,6 +109,11 @@ bool auth_admit_caller(struct exchange *x)
     return judge_caller(x, find_caller(x, t->roster, &x->caller_id));
 }
 
+bool auth_node_is_removed(const struct exchange_host *h, uint64_t node_id)
+{
+    return caller_is_removed(h->control.roster, node_id);
+}
+
 static bool admit_node(struct exchange *x)
 {
     struct control_thread *t = &x->host->control;

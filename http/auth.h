@@ -44,6 +44,9 @@ bool auth_renew(struct exchange *x);
 const struct token *auth_renew_stream(const struct exchange_host *h, const struct token *token,
                                       uint64_t env_id);
 
+/* Whether the last roster of the host shows that the token of this lunatic node has ended. */
+bool auth_node_is_removed(const struct exchange_host *h, uint64_t node_id);
+
 /* Logs the request if its route needs an admin. Called when the answer is queued. */
 void auth_audit(struct exchange *x);
 

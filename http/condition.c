@@ -49,8 +49,9 @@ static void normalize(const struct json_text *key, char ret_name[NORMALIZED_MAX]
 
 bool condition_is_member(const struct json_text *key)
 {
-    static const char *const names[] = {"absent",  "revision", "ifabsent",   "ifrevision",
-                                        "ifowner", "ifmatch",  "ifnonematch"};
+    static const char *const names[] = {"absent",   "revision",      "incarnation",
+                                        "ifabsent", "ifrevision",    "ifowner",
+                                        "ifmatch",  "ifincarnation", "ifnonematch"};
     char name[NORMALIZED_MAX];
 
     if (begins_with_if(key)) {
@@ -65,7 +66,15 @@ bool condition_is_member(const struct json_text *key)
     return false;
 }
 
+static const char *skip_prefix(const char *name, const char *prefix)
+{
+    return strncasecmp(name, prefix, strlen(prefix)) == 0 ? name + strlen(prefix) : name;
+}
+
 bool condition_is_header(const char *name)
 {
-    return strncasecmp(name, "if", 2) == 0 && (name[2] == '\0' || name[2] == '-' || name[2] == '_');
+    name = skip_prefix(skip_prefix(name, "X-"), "Callsign-");
+    return strcasecmp(name, "Incarnation") == 0 ||
+           (strncasecmp(name, "if", 2) == 0 &&
+            (name[2] == '\0' || name[2] == '-' || name[2] == '_'));
 }

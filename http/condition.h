@@ -18,13 +18,13 @@
  * Whether the name of a JSON member looks like a condition:
  *   - "if", alone or before '_', '-' or a capital letter: if_match, if-absent, ifAbsent;
  *   - the name of a condition, with or without "if", in any case and with any separators:
- *     ifabsent, IF_REVISION, absent, Revision.
+ *     ifabsent, IF_REVISION, absent, Revision, incarnation.
  * Others, such as "iface", do not.
  */
 bool condition_is_member(const struct json_text *key);
 
-/* The same for the name of a header, which is a condition if it is "If" or begins with "If-" or
- * "If_". */
+/* The same for the name of a header, which is a condition if it is "Incarnation" or "If", or begins
+ * with "If-" or "If_"; also after "X-" and "Callsign-". */
 bool condition_is_header(const char *name);
 
 #endif

@@ -177,6 +177,8 @@ void head_add(struct head *h, const char *name, const char *value)
             refuse(h, ERR_BAD_HEADER,
                    "Callsign-Mark is not one mark, as an event or answer has it");
         }
+    } else if (strcasecmp(name, "Callsign-Ping") == 0) {
+        h->wants_pings = true;
     } else if (strcasecmp(name, "Idempotency-Key") == 0) {
         add_once(h, &h->idempotency_key, value, "Idempotency-Key appears twice");
     } else if (condition_is_header(name)) {

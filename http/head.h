@@ -34,6 +34,7 @@ struct head {
     bool chunked;
     bool expects_continue;
     bool accepts_events; /* Accept has text/event-stream, as browsers send it for an EventSource */
+    bool wants_pings;    /* Callsign-Ping */
     uint64_t content_length;
     const char *host;           /* NULL: absent */
     const char *origin;         /* of the page that sent the request; NULL: absent */

@@ -124,10 +124,10 @@ static bool refuse_condition(struct json_scan *s, const struct sink *sink,
     sink->result->condition = *name;
     for (unsigned i = 0; i < sink->schema->count; i++) {
         if (strncmp(sink->schema->members[i].key, "if_", 3) == 0) {
-            return json_scan_fail(s, "the conditions are if_absent and if_revision");
+            return json_scan_fail(s, "the conditions are if_absent, if_revision and incarnation");
         }
     }
-    return json_scan_fail(s, "this request takes none in its body");
+    return json_scan_fail(s, "this request does not take it in its body");
 }
 
 /* The member of the schema with that name, or NULL. */

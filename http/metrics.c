@@ -36,6 +36,8 @@ static const struct {
          "From this size on no more names are registered: --names-max-mib."),
     CORE("callsign_is_leader", GAUGE, is_leader, "1 while this replica leads."),
     CORE("callsign_has_leader", GAUGE, has_leader, "1 while this replica knows a leader."),
+    CORE("callsign_is_stale", GAUGE, is_stale,
+         "1 while this replica cannot know whether it is up to date."),
     CORE("callsign_leader_changes_total", COUNTER, leader_changes,
          "Times this replica learnt of another leader."),
     CORE("callsign_elections_total", COUNTER, elections,
@@ -70,8 +72,10 @@ static const struct {
          "1 while a backup is being restored; snapshots wait until it ends."),
     CORE("callsign_backups_restored_total", COUNTER, backups_restored, "Backups restored."),
     CORE("callsign_peer_certificate_expiry_seconds", GAUGE, peer_cert_not_after,
-         "When this replica's certificate for the links ends, in seconds since 1970; 0 without "
-         "TLS."),
+         "When this replica's certificate for the links ends, or one that signs it, in seconds "
+         "since 1970; 0 without TLS."),
+    CORE("callsign_peer_reload_failed", GAUGE, peer_reload_failed,
+         "1 if the last SIGHUP could not replace the certificates for the links."),
     CORE("callsign_history_changes", GAUGE, history_changes,
          "Changes kept for watches that resume."),
     CORE("callsign_history_begin", GAUGE, history_begin,
@@ -328,6 +332,24 @@ static void put_backup(struct buf *out, const struct metrics_http *const *thread
                (double)atomic_load_explicit(&last->backup_ms, memory_order_relaxed) / 1e3);
 }
 
+static void put_credentials(struct buf *out, const struct metrics_http *const *threads,
+                            unsigned count)
+{
+    put_head(out, "callsign_http_certificate_expiry_seconds", "gauge",
+             "When the first certificate in the chain of HTTPS ends, in seconds since 1970; 0 "
+             "without TLS.");
+    put_value(out, "callsign_http_certificate_expiry_seconds",
+              atomic_load_explicit(&threads[0]->cert_not_after, memory_order_relaxed));
+    put_head(out, "callsign_tokens_digest", "gauge",
+             "The same number on replicas that accept the same tokens; 0 without tokens.");
+    put_value(out, "callsign_tokens_digest",
+              atomic_load_explicit(&threads[0]->tokens_digest, memory_order_relaxed));
+    put_head(out, "callsign_http_reload_failed", "gauge",
+             "1 if the last SIGHUP could not replace the tokens, the certificate of HTTPS or the "
+             "key for lunatic nodes.");
+    put_value(out, "callsign_http_reload_failed", SUM(reload_failed) > 0);
+}
+
 void metrics_put(struct buf *out, const struct service_metrics *core,
                  const struct metrics_http *const *threads, unsigned count)
 {
@@ -353,10 +375,7 @@ void metrics_put(struct buf *out, const struct service_metrics *core,
     put_head(out, "callsign_http_held_bytes", "gauge",
              "Bytes of requests and answers that are kept for clients now.");
     put_value(out, "callsign_http_held_bytes", SUM(held));
-    put_head(out, "callsign_http_certificate_expiry_seconds", "gauge",
-             "When the certificate of HTTPS ends, in seconds since 1970; 0 without TLS.");
-    put_value(out, "callsign_http_certificate_expiry_seconds",
-              atomic_load_explicit(&threads[0]->cert_not_after, memory_order_relaxed));
+    put_credentials(out, threads, count);
     put_head(out, "callsign_http_connections", "gauge", "Open HTTP connections.");
     put_value(out, "callsign_http_connections", SUM(connections));
     put_head(out, "callsign_http_requests_waiting", "gauge",

@@ -32,6 +32,8 @@ struct metrics_http {
     atomic_uint_fast64_t held;           /* bytes of bodies and answers in memory now */
     atomic_uint_fast64_t cut;            /* connections cut by the sweeper */
     atomic_uint_fast64_t cert_not_after; /* seconds since 1970; 0: no TLS */
+    atomic_uint_fast64_t tokens_digest;  /* tokens_digest(); 0: there are no tokens */
+    atomic_uint_fast64_t reload_failed;  /* 1: a file could not be read again */
     atomic_uint_fast64_t connections;    /* open now */
     atomic_uint_fast64_t watches;        /* streams and long polls now */
     atomic_uint_fast64_t watch_events;   /* changes handed to streams */

@@ -207,9 +207,12 @@ static enum err read_pair(struct uri_pair *pair, unsigned taken, struct query *q
     return ERR_OK;
 }
 
-/* consistency=, at_least= and after= exclude each other. */
-static enum err check_consistency(struct query *q, const char **ret_why)
+/* consistency=, at_least= and after= exclude each other, except that a stream of stale data can
+ * resume. */
+static enum err check_consistency(struct query *q, unsigned taken, const char **ret_why)
 {
+    const bool is_stale_stream = (taken & QUERY_EVENT_IDS) != 0 && q->consistency == SERVICE_STALE;
+
     if (q->seen & QUERY_AT_LEAST) {
         if (q->seen & QUERY_CONSISTENCY) {
             *ret_why = "consistency= and at_least= exclude each other";
@@ -217,7 +220,8 @@ static enum err check_consistency(struct query *q, const char **ret_why)
         }
         q->consistency = SERVICE_AT_LEAST;
     }
-    if ((q->seen & QUERY_AFTER) != 0 && (q->seen & (QUERY_CONSISTENCY | QUERY_AT_LEAST)) != 0) {
+    if ((q->seen & QUERY_AFTER) != 0 && (q->seen & (QUERY_CONSISTENCY | QUERY_AT_LEAST)) != 0 &&
+        !is_stale_stream) {
         *ret_why = "after= says already what the answer has to reflect: neither consistency= nor "
                    "at_least= goes with it";
         return ERR_BAD_QUERY;
@@ -240,7 +244,7 @@ enum err query_read(struct uri *uri, unsigned taken, struct query *ret_query, co
         }
     }
     if (err == ERR_OK) {
-        err = check_consistency(&q, ret_why);
+        err = check_consistency(&q, taken, ret_why);
     }
     if (err == ERR_OK) {
         *ret_query = q;

@@ -157,6 +157,9 @@ static void add_headers(struct exchange *x, struct MHD_Response *r)
     if (x->stream != NULL) {
         add(r, "X-Accel-Buffering", "no"); /* a proxy must not buffer events */
     }
+    if (x->stream != NULL && x->stream->pings) {
+        add(r, "Callsign-Ping", "1");
+    }
     if (x->challenge != NULL) {
         add(r, "WWW-Authenticate", x->challenge);
     }

@@ -12,7 +12,6 @@
 #include "base/listen.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "http/server_files.h"
 #include "http/server_thread.h"
 
 enum { BACKLOG = 4096 }; /* a connection beyond this is retried by its client a second later */
@@ -131,19 +130,9 @@ static enum err check_policy(const struct http_config *config, char *errmsg, siz
 
 enum err http_server_check(const struct http_config *config, char *errmsg, size_t errmsg_len)
 {
-    struct server_files files;
     enum err err = check_policy(config, errmsg, errmsg_len);
 
-    if (err == ERR_OK) {
-        err = server_files_load(config, errmsg, errmsg_len, &files);
-    }
-    if (err == ERR_OK) {
-        const char *fault = tls_fault(files.identity);
-
-        (void)snprintf(errmsg, errmsg_len, "%s", fault != NULL ? fault : "");
-        server_files_free(&files);
-    }
-    return err;
+    return err == ERR_OK ? server_thread_check(config, errmsg, errmsg_len) : err;
 }
 
 enum err http_server_start(struct service *service, const struct http_config *config, char *errmsg,

@@ -16,11 +16,9 @@
 
 #include "base/check.h"
 #include "base/log.h"
-#include "http/control/sign.h"
 #include "http/request.h"
 #include "http/server.h"
 #include "http/server_daemon.h"
-#include "http/server_files.h"
 #include "http/watch/watches.h"
 
 enum {
@@ -257,7 +255,7 @@ static void on_wake(uv_poll_t *wake, int status, int events)
 /* Logs success once for all threads, and failures for each. */
 static void reload(struct server_thread *t)
 {
-    char why[512] = "";
+    char why[1024] = "";
 
     if (server_thread_load(t, why, sizeof(why)) != ERR_OK) {
         log_event(
@@ -452,42 +450,6 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
     CHECK(uv_timer_start(&t->sweep, on_sweep, period_ms, period_ms) == 0);
     /* The listening socket joins the epoll set in the first run. */
     t->runnable = true;
-    return ERR_OK;
-}
-
-/* Ends the watches whose token was removed or may do less now. */
-static void replace_tokens(struct server_thread *t, struct tokens *tokens)
-{
-    struct tokens *before = t->host.tokens;
-    unsigned ended;
-
-    t->host.tokens = tokens;
-    ended = before != NULL ? watches_renew(&t->hub) : 0;
-    tokens_release(before);
-    if (ended > 0) {
-        log_event(LOG_INFO, "watches_revoked", "watches=%u", ended);
-    }
-}
-
-enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len)
-{
-    struct server_files files;
-    enum err err = server_files_load(t->host.config, errmsg, errmsg_len, &files);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    err = tls_store_judge(&t->tls, files.identity, errmsg, errmsg_len);
-    if (err != ERR_OK) {
-        server_files_free(&files);
-        return err;
-    }
-    sign_authority_free(t->host.control.file);
-    t->host.control.file = files.authority;
-    tls_store_replace(&t->tls, files.identity, t->host.conns.now_ms);
-    metrics_set(&t->host.metrics.cert_not_after,
-                files.identity == NULL ? 0 : (uint64_t)tls_not_after(files.identity));
-    replace_tokens(t, files.tokens);
     return ERR_OK;
 }
 

@@ -84,10 +84,11 @@ struct server_thread {
 enum err server_thread_open(struct server_thread *t, struct service *service,
                             const struct http_config *config, const struct listen *l);
 
-/* Reads the files that the configuration names. What was read before is given
- * up only when all of them are good. On the thread, or before it runs.
- * ERR_CONFIG; errmsg says why. */
+/* Reads the files that the configuration names. Each replaces what was read from it before, if it
+ * is good. On the thread, or before it runs. ERR_CONFIG: one is not; errmsg says why. */
 enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len);
+/* The same without a thread. With ERR_OK, errmsg has tls_fault() or is empty. */
+enum err server_thread_check(const struct http_config *config, char *errmsg, size_t errmsg_len);
 
 /* Undoes server_thread_open(), or frees everything after the thread has ended. */
 void server_thread_close(struct server_thread *t);

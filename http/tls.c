@@ -15,7 +15,8 @@
 struct tls_identity {
     struct tls_identity *next; /* retired earlier */
     uint64_t retired_ms;
-    int64_t not_before, not_after;
+    int64_t not_before, not_after; /* of the first certificate */
+    int64_t chain_end;
     bool is_weak; /* signed with an algorithm that clients refuse */
     gnutls_privkey_t key;
     unsigned chain_len;
@@ -71,7 +72,11 @@ static enum err load_chain(struct tls_identity *id, const char *path, char *errm
     id->not_before = gnutls_x509_crt_get_activation_time(certs[0]);
     id->not_after = gnutls_x509_crt_get_expiration_time(certs[0]);
     id->is_weak = is_weak(certs[0]);
+    id->chain_end = id->not_after;
     for (unsigned i = 0; i < count; i++) {
+        const int64_t end = gnutls_x509_crt_get_expiration_time(certs[i]);
+
+        id->chain_end = end < id->chain_end ? end : id->chain_end;
         rv = rv < 0 ? rv : gnutls_pcert_import_x509(&id->chain[i], certs[i], 0);
         id->chain_len += rv >= 0;
         gnutls_x509_crt_deinit(certs[i]);
@@ -169,7 +174,7 @@ void tls_free(struct tls_identity *identity)
 
 int64_t tls_not_after(const struct tls_identity *identity)
 {
-    return identity->not_after;
+    return identity->chain_end;
 }
 
 const char *tls_fault(const struct tls_identity *identity)

@@ -36,7 +36,7 @@ enum err tls_load(const char *cert_file, const char *key_file, char *errmsg, siz
 /* NULL-safe. */
 void tls_free(struct tls_identity *identity);
 
-/* When the first certificate of the chain expires, in seconds since 1970. */
+/* The earliest time at which a certificate of the chain expires, in seconds since 1970. */
 int64_t tls_not_after(const struct tls_identity *identity);
 
 /* Why clients refuse the certificate now, as a sentence; NULL: they accept it, or there is none. */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <gnutls/crypto.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -20,7 +21,8 @@
 
 enum {
     SECRET_BYTES = 32,
-    WORDS_MAX = 7, /* name, role, hash, four bindings */
+    WORDS_MAX = 7,    /* name, role, hash, four bindings */
+    DIGEST_BITS = 48, /* of tokens_digest(): exact in the floating-point numbers of Prometheus */
 };
 
 /* People and scanners recognize tokens by it. */
@@ -302,6 +304,37 @@ void tokens_release(struct tokens *t)
 size_t tokens_count(const struct tokens *t)
 {
     return t->count;
+}
+
+static uint64_t digest_of(const struct token *t)
+{
+    uint64_t sum = 0;
+    uint8_t digest[TOKEN_DIGEST_LEN];
+    struct buf text;
+
+    buf_init(&text, TOKEN_LINE_MAX);
+    buf_put(&text, t->digest, sizeof(t->digest));
+    buf_printf(&text, "%s %d %" PRIu64 " %" PRIu64 " %d", roles[t->role], t->node_bound, t->node_id,
+               t->names_max, t->leases);
+    for (unsigned i = 0; i < t->envs_count; i++) {
+        buf_printf(&text, " %" PRIu64, t->envs[i]);
+    }
+    hash((const char *)text.data, text.len, digest);
+    buf_fini(&text);
+    for (unsigned i = 0; i < DIGEST_BITS / 8; i++) {
+        sum = sum << 8 | digest[i];
+    }
+    return sum;
+}
+
+uint64_t tokens_digest(const struct tokens *t)
+{
+    uint64_t digest = 0;
+
+    for (size_t i = 0; i < t->count; i++) {
+        digest ^= digest_of(&t->at[i]);
+    }
+    return digest + 1;
 }
 
 /* --- Looking one up --------------------------------------------------------- */

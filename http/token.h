@@ -82,6 +82,9 @@ struct tokens *tokens_hold(struct tokens *t);
 void tokens_release(struct tokens *t);
 
 size_t tokens_count(const struct tokens *t);
+/* A number from 1 to 2^48 that is the same for files that permit the same, whatever their order,
+ * names and comments. */
+uint64_t tokens_digest(const struct tokens *t);
 
 /* Returns the token with this text, or NULL; valid while `t` is held. */
 const struct token *tokens_find(const struct tokens *t, const char *text, size_t len);

@@ -92,6 +92,22 @@ bool write_take_incarnation(struct exchange *x)
     return true;
 }
 
+bool write_add_incarnation(struct exchange *x, uint64_t incarnation)
+{
+    struct command *c = &x->request.command;
+
+    if (incarnation == 0) {
+        return true;
+    }
+    if ((c->flags & COMMAND_INCARNATION) != 0 && c->incarnation != incarnation) {
+        exchange_refuse(x, ERR_BAD_REQUEST, "incarnation in the body is not the one in the query");
+        return false;
+    }
+    c->flags |= COMMAND_INCARNATION;
+    c->incarnation = incarnation;
+    return true;
+}
+
 bool write_check_headers(struct exchange *x)
 {
     const char *name = head_unused_condition(&x->head);
@@ -102,7 +118,7 @@ bool write_check_headers(struct exchange *x)
     }
     snprintf(detail, sizeof(detail),
              "%.64s is not supported by writes: the conditions are If-Match, with a revision, "
-             "and If-None-Match: *",
+             "If-None-Match: *, and incarnation= in the query",
              name);
     exchange_refuse(x, ERR_BAD_HEADER, detail);
     return false;

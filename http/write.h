@@ -9,6 +9,7 @@
 #define CALLSIGN_HTTP_WRITE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "base/err.h"
 
@@ -30,6 +31,9 @@ bool write_check_headers(struct exchange *x);
 
 /* Copies incarnation= into the command. */
 bool write_take_incarnation(struct exchange *x);
+
+/* Adds the member "incarnation" of a body, which means the same. 0 is none. */
+bool write_add_incarnation(struct exchange *x, uint64_t incarnation);
 
 /* Refuses a body that the route does not accept. */
 void write_refuse_json(struct exchange *x, enum err err, const struct json_result *result);

@@ -21,7 +21,7 @@
 struct item {
     uint64_t revision;
     uint64_t env_id;
-    uint64_t node_id; /* PUT: the owner; NODE_DOWN, NODE_UP: the node */
+    uint64_t node_id; /* PUT: the owner; changes of a node: that node */
     uint64_t process_id;
     struct owner previous; /* NODE_DOWN: its process_id is the number of names */
     uint16_t name_len;
@@ -235,6 +235,17 @@ void history_node_up(struct history *h, uint64_t node_id, uint64_t revision)
     const struct item item = {.revision = revision, .node_id = node_id, .kind = HISTORY_NODE_UP};
 
     append(h, &item, "");
+}
+
+void history_node_changed(struct history *h, uint64_t node_id, const char *address,
+                          size_t address_len, uint64_t revision)
+{
+    const struct item item = {.revision = revision,
+                              .node_id = node_id,
+                              .name_len = (uint16_t)address_len,
+                              .kind = HISTORY_NODE_CHANGED};
+
+    append(h, &item, address_len > 0 ? address : "");
 }
 
 /* Relaxed: history_commit() or history_restart() follows with a release. */

@@ -43,6 +43,8 @@ enum history_kind {
     HISTORY_NODE_DOWN, /* all names of `node_id` are removed, in all environments */
     HISTORY_NODE_UP,   /* `node_id` has taken a lease and holds no names of its last one; only with
                           FEATURE_INCARNATIONS */
+    HISTORY_NODE_CHANGED, /* `node_id` has another address or other attributes, and keeps its names;
+                             the name of `entry` is the address */
 };
 
 struct history_change {
@@ -53,7 +55,7 @@ struct history_change {
     struct entry entry; /* PUT; REMOVE: without an owner. The name lives as long as the
                            cursor stays in place */
     struct owner previous;
-    uint64_t node_id;       /* NODE_DOWN, NODE_UP */
+    uint64_t node_id;       /* of changes of a node */
     uint64_t names_removed; /* NODE_DOWN: number of removed names */
 };
 
@@ -65,7 +67,7 @@ void history_free(struct history *h);
 /* Whether it is about a node and not about a name. */
 static inline bool history_is_of_node(const struct history_change *c)
 {
-    return c->kind == HISTORY_NODE_DOWN || c->kind == HISTORY_NODE_UP;
+    return c->kind != HISTORY_PUT && c->kind != HISTORY_REMOVE;
 }
 
 /* --- The thread that applies ------------------------------------------- */
@@ -77,6 +79,8 @@ void history_remove(struct history *h, const struct entry *e, uint64_t revision)
 void history_node_down(struct history *h, uint64_t node_id, uint64_t names_removed,
                        uint64_t revision);
 void history_node_up(struct history *h, uint64_t node_id, uint64_t revision);
+void history_node_changed(struct history *h, uint64_t node_id, const char *address,
+                          size_t address_len, uint64_t revision);
 
 /* Sets the mark (marks.h) that belongs to the next commit or restart. */
 void history_set_mark(struct history *h, uint64_t mark);

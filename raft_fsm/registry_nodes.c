@@ -1,5 +1,7 @@
 #include "registry_nodes.h"
 
+#include <string.h>
+
 #include "base/check.h"
 #include "command.h"
 #include "history.h"
@@ -65,6 +67,24 @@ static void end_incarnation(struct registry *r, struct node *node, uint64_t node
     }
 }
 
+static bool differ(const void *a, size_t a_len, const void *b, size_t b_len)
+{
+    return a_len != b_len || (a_len > 0 && memcmp(a, b, a_len) != 0);
+}
+
+/* Tells watches if a node that is up gets another address or other attributes. The history is not
+ * replicated, so this needs no feature level. */
+static void report_texts(struct registry *r, const struct node *node, const struct nodes_terms *t)
+{
+    const struct nodes_terms before = nodes_terms_of(node->lease);
+
+    if (r->history != NULL &&
+        (differ(before.address, before.address_len, t->address, t->address_len) ||
+         differ(before.attributes, before.attributes_len, t->attributes, t->attributes_len))) {
+        history_node_changed(r->history, t->node_id, t->address, t->address_len, t->revision);
+    }
+}
+
 /* Takes or replaces the lease. */
 static void node_up(struct registry *r, const struct command *c, struct verdict *v)
 {
@@ -107,7 +127,9 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         end_incarnation(r, node, c->node_id, v);
     }
     v->created = begins || !was_up;
-    if (v->created && r->history != NULL && registry_has(r, FEATURE_INCARNATIONS)) {
+    if (!v->created) {
+        report_texts(r, node, &terms);
+    } else if (r->history != NULL && registry_has(r, FEATURE_INCARNATIONS)) {
         history_node_up(r->history, c->node_id, terms.revision);
     }
     nodes_set_lease(&r->nodes, &terms);

@@ -41,6 +41,7 @@ struct service {
     service_wake_cb wake_core;
     void *data;
     atomic_uint_fast64_t beat_ms;
+    atomic_uint_fast64_t confirmed_ms, stale_from_ms;
     atomic_bool draining;
     struct list answered; /* ports with answers to publish; used only by the core */
     struct history *history;
@@ -207,6 +208,16 @@ uint64_t service_core_beat_ms(const struct service *s)
     return atomic_load_explicit(&s->beat_ms, memory_order_relaxed);
 }
 
+uint64_t service_confirmed_ms(const struct service *s)
+{
+    return atomic_load_explicit(&s->confirmed_ms, memory_order_acquire);
+}
+
+uint64_t service_stale_from_ms(const struct service *s)
+{
+    return atomic_load_explicit(&s->stale_from_ms, memory_order_relaxed);
+}
+
 bool service_draining(const struct service *s)
 {
     return atomic_load_explicit(&s->draining, memory_order_acquire);
@@ -266,6 +277,12 @@ void service_publish(struct service *s)
 void service_beat(struct service *s, uint64_t now_ms)
 {
     atomic_store_explicit(&s->beat_ms, now_ms, memory_order_relaxed);
+}
+
+void service_confirm(struct service *s, uint64_t confirmed_ms, uint64_t stale_from_ms)
+{
+    atomic_store_explicit(&s->confirmed_ms, confirmed_ms, memory_order_release);
+    atomic_store_explicit(&s->stale_from_ms, stale_from_ms, memory_order_relaxed);
 }
 
 void service_set_draining(struct service *s)

@@ -214,6 +214,7 @@ enum service_trouble {
     SERVICE_CLUSTER_UNKNOWN,    /* no replica that was asked belongs to a cluster */
     SERVICE_DATA_LOST,          /* too many replicas lost data: an operator has to decide */
     SERVICE_SECOND_CLUSTER, /* another cluster may own this replica: an operator has to decide */
+    SERVICE_STALE_STATE,    /* it knows a leader, but not whether it is up to date */
     SERVICE_TROUBLES
 };
 
@@ -281,7 +282,7 @@ struct service_metrics {
     uint64_t term, commit_index, applied_index, revision, names;
     uint64_t names_bytes, names_bytes_max;
     uint64_t keys, claims, claims_expired;
-    uint64_t is_leader, has_leader, leader_changes, elections;
+    uint64_t is_leader, has_leader, is_stale, leader_changes, elections;
     uint64_t commands_applied, entries_proposed, commands_proposed, commands_forwarded;
     uint64_t reads_linearizable, reads_local, read_confirmations;
     uint64_t outcomes_unknown, refused_no_leader, refused_overloaded;
@@ -290,6 +291,7 @@ struct service_metrics {
     uint64_t restoring, backups_restored;
     uint64_t guard_hits[18];      /* by rule number, R1 is [1] */
     uint64_t peer_cert_not_after; /* seconds since 1970; 0: links without TLS */
+    uint64_t peer_reload_failed;
     uint64_t peers_connected, peer_bytes_in, peer_bytes_out, peer_frames_dropped;
     uint64_t loop_stall_max_us; /* longest turn of the core loop */
     uint64_t loop_cpu_max_us;   /* most CPU time of one turn */
@@ -342,8 +344,8 @@ struct service_request {
     uint64_t revision;      /* that the answer reflects; 0: none */
     bool is_foreign;        /* READ, LIST, WATCH, NODES: at_least belongs to the history of another
                              * cluster; the answer is then as recent as a linearizable one */
-    uint64_t staleness_ms;  /* READ, LIST, WATCH, NODES: time since this replica had contact with a
-                             * leader; UINT64_MAX: never */
+    uint64_t staleness_ms;  /* READ, LIST, WATCH, NODES: how old the state may be
+                             * (core_staleness_ms()); UINT64_MAX: unknown */
     uint64_t proposed_ms;   /* WRITE: it was not applied before this time, of clock.h; 0: unknown */
     uint64_t leader_id;     /* the leader that this replica knows; 0: none */
     struct service_cluster *cluster; /* CLUSTER: heap, the caller frees with free() */
@@ -401,6 +403,10 @@ void service_follow(struct service_port *p, bool on);
 uint64_t service_replica_id(const struct service *s);
 /* When the core loop began its last turn, in ms of CLOCK_MONOTONIC. For /livez. */
 uint64_t service_core_beat_ms(const struct service *s);
+/* The history has every change that was committed before this time, of clock.h. 0: unknown. */
+uint64_t service_confirmed_ms(const struct service *s);
+/* From this time on, the replica cannot know whether it is up to date. */
+uint64_t service_stale_from_ms(const struct service *s);
 /* Whether the replica is stopping. New reads and writes are then answered with ERR_SHUTTING_DOWN;
  * CLUSTER and METRICS still work. */
 bool service_draining(const struct service *s);
@@ -433,6 +439,7 @@ void service_answer(struct service_request *r);
 /* Delivers all answers since the last call, with one wake-up for each port. */
 void service_publish(struct service *s);
 void service_beat(struct service *s, uint64_t now_ms);
+void service_confirm(struct service *s, uint64_t confirmed_ms, uint64_t stale_from_ms);
 /* To be called before a port follows the history. The history is borrowed until the last port is
  * detached. */
 void service_set_history(struct service *s, struct history *h);

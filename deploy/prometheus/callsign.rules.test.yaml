@@ -21,6 +21,39 @@ tests:
                 down with "callsign status" against each, and docs/operations.md.
       - {eval_time: 3m, alertname: CallsignReplicaWithoutLeader, exp_alerts: []}
 
+  - name: one replica is stale, and has missed a reload
+    interval: 10s
+    input_series:
+      - {series: 'callsign_has_leader{job="callsign", instance="a"}', values: '1x60'}
+      - {series: 'callsign_is_stale{job="callsign", instance="a"}', values: '0x5 1x55'}
+      - {series: 'callsign_http_reload_failed{job="callsign", instance="a"}', values: '0x5 1x55'}
+      - {series: 'callsign_tokens_digest{job="callsign", instance="a"}', values: '7x60'}
+      - {series: 'callsign_tokens_digest{job="callsign", instance="b"}', values: '7x5 9x55'}
+    alert_rule_test:
+      - {eval_time: 50s, alertname: CallsignReplicaStale, exp_alerts: []}
+      - {eval_time: 5m, alertname: CallsignTokensDiffer, exp_alerts: []}
+      - eval_time: 3m
+        alertname: CallsignReplicaStale
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign, instance: a}
+            exp_annotations:
+              summary: Replica a has a leader, but is not up to date.
+              action: Check its disk and its link to the leader.
+      - eval_time: 8m
+        alertname: CallsignReloadFailed
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign, instance: a}
+            exp_annotations:
+              summary: Replica a still uses old certificates or tokens.
+              action: Correct the file that its log names, and send SIGHUP again.
+      - eval_time: 8m
+        alertname: CallsignTokensDiffer
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign}
+            exp_annotations:
+              summary: The replicas of callsign accept different tokens.
+              action: Copy the right file to all replicas, and send them SIGHUP.
+
   - name: one replica cut off is a ticket
     interval: 10s
     input_series:

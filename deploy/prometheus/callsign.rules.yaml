@@ -38,6 +38,13 @@ groups:
         annotations:
           summary: Replica {{ $labels.instance }} knows no leader, but others do.
           action: It has no connection to the others, or lost its data and is catching up. "callsign status" with its address shows the reason.
+      - alert: CallsignReplicaStale
+        expr: callsign_is_stale == 1 and callsign_has_leader == 1
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} has a leader, but is not up to date.
+          action: Check its disk and its link to the leader.
       - alert: CallsignPeersMissing
         expr: callsign_peers_connected < on (job) group_left () (count by (job) (up{job="callsign"}) - 1)
         for: 2m
@@ -153,6 +160,20 @@ groups:
         annotations:
           summary: A certificate of {{ $labels.instance }} ends within two weeks.
           action: Replace the file and send SIGHUP to the replica.
+      - alert: CallsignReloadFailed
+        expr: callsign_http_reload_failed == 1 or callsign_peer_reload_failed == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} still uses old certificates or tokens.
+          action: Correct the file that its log names, and send SIGHUP again.
+      - alert: CallsignTokensDiffer
+        expr: max by (job) (callsign_tokens_digest) != min by (job) (callsign_tokens_digest)
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The replicas of {{ $labels.job }} accept different tokens.
+          action: Copy the right file to all replicas, and send them SIGHUP.
       - alert: CallsignLogLost
         expr: increase(callsign_log_lines_dropped_total[10m]) > 0
         labels: {severity: ticket}

@@ -41,8 +41,8 @@ function withQuery(path, query) {
   return `${path}?${new URLSearchParams({...query, ids: "string"})}`;
 }
 
-// What this replica knows, also without a majority; `age_ms` is how long ago it
-// heard from a leader.
+// What this replica knows, also without a majority; `age_ms` is how old that
+// may be.
 export async function getStale(path, query, signal) {
   const answer = await ask(withQuery(path, {...query, consistency: "stale"}), signal);
   const age_ms = Number(answer.headers.get("Callsign-Staleness-Ms"));

@@ -12,7 +12,7 @@ const PERIOD_MS = 1000;
 const TIMEOUT_MS = 5000;
 const OLD_MS = 3000;
 
-let heard; // when this replica heard from a leader; -Infinity: never since it started
+let heard; // when this replica was last known to be up to date; -Infinity: never since it started
 
 // The parts of the page besides the cluster and the names. `show` returns what to
 // say about the part; `every`: asked for in each such turn.
@@ -68,7 +68,7 @@ async function poll(turn) {
     for (const part of parts.filter((p) => turn % p.every === 0 && !p.denied)) {
       await refresh(part);
     }
-    showAge("This replica has no leader.");
+    showAge("This replica may not be up to date.");
   } catch (error) {
     if (isDenied(error)) {
       askForToken(error);

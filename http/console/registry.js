@@ -172,7 +172,8 @@ async function follow(signal) {
   const after = await findBeginning(signal);
   const {env, prefix, name} = wanted;
   byId("stream").textContent = "watching";
-  await stream({env_id: env, after, ...(name === null ? {prefix} : {name})}, signal, onEvent);
+  await stream({env_id: env, after, consistency: "stale", ...(name === null ? {prefix} : {name})},
+    signal, onEvent);
 }
 
 // Begins again after each failure, until something else is wanted.

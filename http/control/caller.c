@@ -41,10 +41,16 @@ static enum err find_new(const struct roster *r, const char *text, size_t len, c
                                                                                 : ERR_UNAUTHORIZED;
 }
 
+bool caller_is_removed(const struct roster *r, uint64_t node_id)
+{
+    const struct roster_node *node = roster_find(r, node_id);
+
+    return node_id <= r->revision && (node == NULL || node->runtime.state == RUNTIME_REMOVED);
+}
+
 enum err caller_find(const struct roster *r, const char *text, size_t len, const char *name,
                      uint64_t *ret_node_id)
 {
-    const struct roster_node *node;
     uint64_t id;
 
     if (!read_id(text, len, &id)) {
@@ -53,9 +59,9 @@ enum err caller_find(const struct roster *r, const char *text, size_t len, const
     if (id > r->revision) {
         return find_new(r, text, len, name, ret_node_id);
     }
-    node = roster_find(r, id);
-    if (node == NULL || node->runtime.state == RUNTIME_REMOVED ||
-        !node_token_check(r->authority.secret, node->runtime.uuid, text, len, ret_node_id)) {
+    if (caller_is_removed(r, id) ||
+        !node_token_check(r->authority.secret, roster_find(r, id)->runtime.uuid, text, len,
+                          ret_node_id)) {
         return ERR_UNAUTHORIZED;
     }
     return ERR_OK;

@@ -29,4 +29,7 @@ bool caller_is_node(const char *text, size_t len);
 enum err caller_find(const struct roster *r, const char *text, size_t len, const char *name,
                      uint64_t *ret_node_id);
 
+/* False also if the node has registered after the roster was made. */
+bool caller_is_removed(const struct roster *r, uint64_t node_id);
+
 #endif

@@ -11,6 +11,7 @@
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/position.h"
+#include "http/problem.h"
 
 static struct event *make(const struct buf *text, uint64_t revision, uint64_t mark)
 {
@@ -88,6 +89,12 @@ struct event *event_of_change(struct buf *scratch, const struct history_change *
         put_number(scratch, "event: node_up\ndata: {\"node_id\":", c->node_id);
         put_number(scratch, ",\"revision\":", c->revision);
         break;
+    case HISTORY_NODE_CHANGED:
+        put_number(scratch, "event: node_changed\ndata: {\"node_id\":", c->node_id);
+        buf_put_string(scratch, ",\"address\":");
+        json_put_text(scratch, c->entry.name, c->entry.name_len);
+        put_number(scratch, ",\"revision\":", c->revision);
+        break;
     }
     if (c->has_previous) {
         put_previous(scratch, &c->previous);
@@ -122,6 +129,16 @@ struct event *event_of_retry(struct buf *scratch, unsigned retry_ms)
     buf_reset(scratch);
     put_number(scratch, "retry: ", retry_ms);
     buf_put_char(scratch, '\n');
+    return make(scratch, 0, 0);
+}
+
+struct event *event_of_problem(struct buf *scratch, enum err err, const char *detail)
+{
+    const struct problem problem = {.err = err, .detail = detail};
+
+    buf_reset(scratch);
+    buf_put_string(scratch, "event: unavailable\ndata: ");
+    problem_put(scratch, &problem);
     return make(scratch, 0, 0);
 }
 

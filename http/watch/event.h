@@ -17,6 +17,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/err.h"
+
 struct buf;
 struct entry;
 struct history_change;
@@ -39,6 +41,8 @@ struct event *event_of_entry(struct buf *scratch, const struct entry *e);
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at);
 /* How long a client waits before it reconnects; for clients this is not an event. */
 struct event *event_of_retry(struct buf *scratch, unsigned retry_ms);
+/* The event `unavailable`. */
+struct event *event_of_problem(struct buf *scratch, enum err err, const char *detail);
 /* A comment, which clients ignore. */
 struct event *event_of_nothing(struct buf *scratch);
 

@@ -40,6 +40,11 @@ bool hub_has_room(const struct hub *h)
     return h->watchers < h->watchers_max;
 }
 
+bool hub_is_stale(const struct hub *h)
+{
+    return h->host->conns.now_ms >= service_stale_from_ms(h->host->service);
+}
+
 void hub_seek_present(struct hub *h)
 {
     do {

@@ -25,7 +25,7 @@ struct hub {
     unsigned watchers;     /* streams and polls in all states */
     unsigned watchers_max; /* a limit for new ones */
     unsigned streams_count;
-    struct list streams; /* the least recently active first */
+    struct list streams;
     struct list polls;
     struct list todo;    /* watchers that read on in the next turn */
     struct list touched; /* watchers that got a change of the current revision */
@@ -36,8 +36,9 @@ struct hub {
 
     bool follows; /* the cursor is open, and the core wakes this thread when the history grows */
     struct history_cursor cursor;
-    uint64_t seen;   /* all changes up to this revision were handed on */
-    unsigned slices; /* that streams may read for libmicrohttpd before the next turn */
+    uint64_t seen;         /* all changes up to this revision were handed on */
+    uint64_t confirmed_ms; /* ... which include all that were committed before this time */
+    unsigned slices;       /* that streams may read for libmicrohttpd before the next turn */
 
     struct service_request request; /* for a view */
     bool asked;                     /* the core has it */
@@ -51,6 +52,13 @@ void hub_fini(struct hub *h);
 
 /* Whether one more watcher may begin. */
 bool hub_has_room(const struct hub *h);
+
+/* Whether this replica cannot know if it is up to date (core_confirm.c). Then only clients that
+ * have asked for stale data may watch; the others get HUB_STALE_ERR and HUB_STALE_DETAIL. */
+bool hub_is_stale(const struct hub *h);
+
+#define HUB_STALE_ERR    ERR_NOT_CAUGHT_UP
+#define HUB_STALE_DETAIL "this replica cannot know whether it is up to date: ask another one"
 
 /* Whether a stream may read a slice of entries or history now. Otherwise it reads on in a later
  * turn. */

@@ -63,19 +63,22 @@ static bool is_over(const struct exchange *x)
     return x->host->conns.now_ms >= x->poll_end_ms;
 }
 
+/* "No change" needs a linearizable read that began when the wait was over. */
 static void expire(struct longpoll *p)
 {
     struct exchange *x = p->exchange;
+    uint64_t revision = p->watcher.position;
 
-    if (p->awaits) {
-        longpoll_lose(p); /* without a majority, the name may be registered by now */
+    if (p->watcher.state == WATCHER_LIVE && revision < p->watcher.hub->seen) {
+        revision = p->watcher.hub->seen;
+    }
+    if (p->awaits || (x->query.wait > 0 && x->request.since_ms < x->poll_end_ms)) {
+        x->query.after_revision = revision; /* the history may have lost what came before */
+        longpoll_lose(p);
         return;
     }
     x->has_revision = true;
-    x->revision = p->watcher.position;
-    if (p->watcher.state == WATCHER_LIVE && x->revision < p->watcher.hub->seen) {
-        x->revision = p->watcher.hub->seen;
-    }
+    x->revision = revision;
     if (p->held) {
         p->found(x, MHD_HTTP_NOT_MODIFIED, &x->request.found); /* with the headers of 200 */
     } else {
@@ -84,11 +87,18 @@ static void expire(struct longpoll *p)
     finish(p);
 }
 
-void longpoll_sweep(struct longpoll *p)
+void longpoll_sweep(struct longpoll *p, bool is_stale)
 {
-    /* A watcher in another state ends in read_on(). */
-    if (p->watcher.state == WATCHER_LIVE && is_over(p->exchange)) {
-        expire(p);
+    struct exchange *x = p->exchange;
+
+    if (x->caller_id != 0 && auth_node_is_removed(x->host, x->caller_id)) {
+        exchange_refuse(x, ERR_UNAUTHORIZED, "the lunatic node was removed");
+        finish(p);
+    } else if (is_stale && x->query.consistency != SERVICE_STALE) {
+        exchange_refuse(x, HUB_STALE_ERR, HUB_STALE_DETAIL);
+        finish(p);
+    } else if (p->watcher.state == WATCHER_LIVE && is_over(x)) {
+        expire(p); /* a watcher in another state ends in read_on() */
     }
 }
 
@@ -96,9 +106,9 @@ void longpoll_lose(struct longpoll *p)
 {
     struct exchange *x = p->exchange;
 
-    /* With after=, this replica has a newer state than the one that the poll began with. */
-    x->request.consistency = p->awaits ? x->query.consistency : SERVICE_AT_LEAST;
-    x->request.at_least = p->awaits ? x->query.at_least : 0;
+    x->request.consistency =
+        x->query.consistency == SERVICE_STALE ? SERVICE_STALE : SERVICE_LINEARIZABLE;
+    x->request.at_least = x->query.at_least;
     longpoll_drop(p);
     x->poll = NULL;
     exchange_core_ask(x);

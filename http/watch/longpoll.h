@@ -49,8 +49,9 @@ void longpoll_drop(struct longpoll *p);
 
 /* --- For watches.c -------------------------------------------------------------- */
 
-/* If the time of the poll is over, answers 304, or without after= asks the core again. */
-void longpoll_sweep(struct longpoll *p);
+/* Ends the poll if its time is over, if its lunatic node was removed, or if it needs a replica that
+ * is up to date and this one is stale. */
+void longpoll_sweep(struct longpoll *p, bool is_stale);
 /* The history that it reads is gone: asks the core for the name again. The exchange is answered
  * with the result, or continues to wait if the name did not change (longpoll_begin). */
 void longpoll_lose(struct longpoll *p);

@@ -28,7 +28,8 @@
 #include "http/watch/hub.h"
 
 enum {
-    RETRY_MS = 1000, /* how long a client waits before it reconnects */
+    RETRY_MS = 1000,  /* how long a client waits before it reconnects */
+    COMMENT_MS = 900, /* a second, because the sweep comes every 500 ms */
     /* Bytes of entries or history that are queued at a time, and entries read for that. */
     SLICE_BYTES = 32 * 1024,
     SLICE_ENTRIES = 5000,
@@ -105,8 +106,6 @@ void stream_cut(struct stream *s)
 static void touch(struct stream *s)
 {
     s->active_ms = hub_of(s)->host->conns.now_ms;
-    list_remove(&s->link);
-    list_push_back(&hub_of(s)->streams, &s->link);
 }
 
 /* Whether the queue can be written past libmicrohttpd. Only for LIVE streams: the others read on
@@ -144,6 +143,7 @@ static void push(struct stream *s, struct event *e, bool with_id)
         e = event_quote_ids(&hub_of(s)->scratch, e);
     }
     stream_queue_push(&s->queue, e, with_id);
+    s->event_ms = hub_of(s)->host->conns.now_ms;
 }
 
 /* --- Changes -------------------------------------------------------------------- */
@@ -207,16 +207,18 @@ static void push_place(struct stream *s, const char *type, uint64_t revision, bo
 void stream_keep_alive(struct stream *s)
 {
     struct hub *h = hub_of(s);
+    const uint64_t bookmark_ms = h->host->config->bookmark_ms;
 
-    if (s->watcher.state != WATCHER_LIVE) {
-        push(s, event_of_nothing(&h->scratch), false);
-    } else {
+    if (s->watcher.state == WATCHER_LIVE && h->confirmed_ms >= s->event_ms + bookmark_ms) {
         if (s->watcher.position < h->seen) {
             s->watcher.position = h->seen;
         }
         push_place(s, "bookmark", s->watcher.position, true);
+        wake(s);
+    } else if (h->host->conns.now_ms - s->active_ms >= COMMENT_MS + (s->pings ? 0 : bookmark_ms)) {
+        stream_queue_push(&s->queue, event_of_nothing(&h->scratch), false);
+        wake(s);
     }
-    wake(s);
 }
 
 /* --- Entries -------------------------------------------------------------------- */
@@ -500,6 +502,9 @@ struct stream *stream_new(struct hub *h, const struct stream_start *start)
     list_init(&s->ready);
     list_init(&s->viewing);
     s->token = start->token;
+    s->caller_id = start->caller_id;
+    s->accepts_stale = start->accepts_stale;
+    s->pings = start->pings;
     s->queue.ids_are_positions = start->ids_are_positions;
     s->ids_are_strings = start->ids_are_strings;
     list_push_back(&h->streams, &s->link);
@@ -552,6 +557,22 @@ void stream_finish(struct stream *s)
     }
 }
 
+void stream_refuse(struct stream *s, enum err err, const char *detail)
+{
+    if (s->watcher.state != WATCHER_ENDED) {
+        finish(s);
+        push(s, event_of_problem(&hub_of(s)->scratch, err, detail), false);
+    }
+}
+
+void stream_revoke(struct stream *s)
+{
+    if (s->watcher.state != WATCHER_ENDED) {
+        stream_queue_drop_untouched(&s->queue);
+        finish(s);
+    }
+}
+
 bool stream_renew(struct stream *s)
 {
     const struct watch_filter *f = s->watcher.member.filter;
@@ -561,10 +582,8 @@ bool stream_renew(struct stream *s)
         return true;
     }
     s->token = auth_renew_stream(hub_of(s)->host, s->token, f->env_id);
-    if (s->token != NULL) {
-        return true;
+    if (s->token == NULL) {
+        stream_revoke(s);
     }
-    stream_queue_drop_untouched(&s->queue);
-    finish(s);
-    return false;
+    return s->token != NULL;
 }

@@ -30,6 +30,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/err.h"
 #include "http/watch/stream_queue.h"
 #include "http/watch/watcher.h"
 
@@ -46,6 +47,8 @@ struct stream {
     struct conn *conn;
     const struct token *token; /* one of the host's tokens; NULL: there are none */
     uint64_t active_ms;        /* when the client last read something */
+    uint64_t event_ms;         /* when the last event was queued */
+    uint64_t caller_id;        /* the lunatic node whose token it is; 0: none */
     uint32_t window;           /* see direct_window(); 0: libmicrohttpd sends everything */
     struct list ready;         /* in hub->ready: suspended, and has something to send */
     bool suspended;
@@ -53,6 +56,7 @@ struct stream {
     bool overflown; /* too much is unsent: it will be cut */
     bool cut;       /* its connection is closing */
     bool ids_are_strings;
+    bool accepts_stale, pings; /* see stream_start */
 
     struct registry_view *view; /* ENTRIES; NULL: it was released, and a newer one is needed */
     struct list viewing;        /* in hub->viewing while it holds a view */
@@ -77,6 +81,9 @@ struct stream_start {
     bool ids_are_positions;    /* of the events; else revisions */
     bool ids_are_strings;      /* in their data; else numbers */
     const struct token *token; /* of the client; one of the host's tokens, or NULL */
+    uint64_t caller_id;        /* the lunatic node whose token it is; 0: none */
+    bool accepts_stale;        /* it continues while the replica is not up to date */
+    bool pings;                /* the client wants at least a comment every second */
 };
 
 struct stream *stream_new(struct hub *h, const struct stream_start *start);
@@ -105,13 +112,17 @@ void stream_release_view(struct stream *s);
 /* Sends what is queued. Call after removing it from hub->ready. */
 void stream_flush(struct stream *s);
 
-/* Sends a bookmark or, if the stream is not up to date, a comment: a connection on which nothing
- * arrives may be taken for dead. */
+/* Sends a bookmark if one is due and confirmed (watches.h, invariant 3). Otherwise sends a comment
+ * after some silence: a connection on which nothing arrives may be taken for dead. */
 void stream_keep_alive(struct stream *s);
 /* Sends what is queued and a hint to reconnect, and ends. */
 void stream_finish(struct stream *s);
-/* The host has new tokens (invariant 4). False: the stream ends. An event that was sent in part is
- * completed; the rest of the queue is dropped. */
+/* The same, with the event `unavailable` at the end. */
+void stream_refuse(struct stream *s, enum err err, const char *detail);
+/* The client may not read any more. Completes an event that was sent in part, drops the rest of the
+ * queue, and ends. */
+void stream_revoke(struct stream *s);
+/* The host has new tokens (invariant 4). False: the stream was revoked. */
 bool stream_renew(struct stream *s);
 /* Closes the connection. */
 void stream_cut(struct stream *s);

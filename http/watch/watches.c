@@ -2,6 +2,7 @@
 
 #include <sys/epoll.h>
 
+#include "http/auth.h"
 #include "http/exchange.h"
 #include "http/watch/event.h"
 #include "http/watch/hub.h"
@@ -18,6 +19,7 @@ enum {
     SLICE_WATCHERS = 4,
     VIEW_MS = 5000, /* how long a stream holds a view: fast clients read a million names */
     GONE_MAX = 64,
+    RECONFIRM_MS = 400, /* after a pause of the process, the core has this long to confirm again */
 };
 
 /* --- Following the history ----------------------------------------------------- */
@@ -180,13 +182,30 @@ void watches_on_view(struct hub *h)
 
 /* --- The clock ------------------------------------------------------------------- */
 
-static void sweep_stream(struct hub *h, struct stream *s)
+static void sweep_stream(struct hub *h, struct stream *s, bool is_stale)
 {
+    if (is_stale && !s->accepts_stale) {
+        stream_refuse(s, HUB_STALE_ERR, HUB_STALE_DETAIL);
+    }
+    if (s->caller_id != 0 && auth_node_is_removed(h->host, s->caller_id)) {
+        stream_revoke(s);
+    }
     if (s->suspended) {
         stream_keep_alive(s);
     } else if (!s->cut && h->host->conns.now_ms - s->active_ms > h->host->config->idle_timeout_ms) {
         metrics_add(&h->host->metrics.watch_drops, 1);
         stream_cut(s);
+    }
+}
+
+/* The confirmation is read first: the changes that it covers are then in the history. */
+static void take_confirmation(struct hub *h)
+{
+    const uint64_t confirmed_ms = service_confirmed_ms(h->host->service);
+    const uint64_t now_ms = h->host->conns.now_ms;
+
+    if (h->follows && !hand_on(h)) {
+        h->confirmed_ms = confirmed_ms < now_ms ? confirmed_ms : now_ms;
     }
 }
 
@@ -205,22 +224,21 @@ static void release_views(struct hub *h)
 
 void watches_sweep(struct hub *h)
 {
-    uint64_t now_ms = h->host->conns.now_ms;
+    const struct conn_table *conns = &h->host->conns;
+    const bool is_stale = hub_is_stale(h) && conns->now_ms - conns->woken_ms >= RECONFIRM_MS;
     struct list *link, *next;
 
     release_views(h);
-    for (link = h->streams.next; link != &h->streams; link = next) {
-        struct stream *s = LIST_ENTRY(link, struct stream, link);
-
-        next = link->next;
-        if (now_ms - s->active_ms < h->host->config->bookmark_ms) {
-            break;
-        }
-        sweep_stream(h, s);
+    take_confirmation(h);
+    if (h->watchers > 0) {
+        (void)control_thread_refresh(&h->host->control, h->host->port);
+    }
+    for (link = h->streams.next; link != &h->streams; link = link->next) {
+        sweep_stream(h, LIST_ENTRY(link, struct stream, link), is_stale);
     }
     for (link = h->polls.next; link != &h->polls; link = next) {
         next = link->next;
-        longpoll_sweep(LIST_ENTRY(link, struct longpoll, link));
+        longpoll_sweep(LIST_ENTRY(link, struct longpoll, link), is_stale);
     }
     hub_ask_for_view(h);
 }

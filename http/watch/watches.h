@@ -10,6 +10,7 @@
  *   1. A watcher gets every change that its filter accepts after the revision at which it began,
  *      in order and once, or begins again with `reset`.
  *   2. A LIVE watcher has got all changes that concern it up to hub->seen.
+ *   3. A bookmark is sent only after a confirmation that was requested when it was due, or later.
  *
  * Threads: the HTTP thread of the hub's host. Memory: hub->watchers_max watchers, and what streams
  * hold (stream.h).
@@ -28,7 +29,9 @@ bool watches_turn(struct hub *h);
 /* Whether a watcher reads on in the next turn. */
 bool watches_have_work(const struct hub *h);
 
-/* Sends bookmarks, cuts clients that do not read, and ends polls whose time is over. */
+/* Sends bookmarks, cuts clients that do not read, and ends polls whose time is over. Ends the
+ * watches of removed lunatic nodes, and all that need a replica that is up to date if this one is
+ * not. */
 void watches_sweep(struct hub *h);
 
 /* hub->gone_fd is readable. */

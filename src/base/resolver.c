@@ -4,7 +4,6 @@
 #include <netdb.h>
 #include <pthread.h>
 #include <resolv.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -125,20 +124,15 @@ static void *look_up(void *data)
     return NULL;
 }
 
-/* The thread takes no signals: those are for the program. */
 static int start_thread(struct resolver *r)
 {
     pthread_attr_t attributes;
-    sigset_t all, before;
     pthread_t thread;
     int rv;
 
-    (void)sigfillset(&all);
     (void)pthread_attr_init(&attributes);
     (void)pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    rv = pthread_create(&thread, &attributes, look_up, r);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    rv = thread_create(&thread, &attributes, look_up, r);
     (void)pthread_attr_destroy(&attributes);
     return rv;
 }
@@ -213,6 +207,15 @@ void resolver_avoid(struct resolver *r, const struct sockaddr_storage *address)
     (void)pthread_mutex_lock(&r->lock);
     if (r->count > 0 && is_same(&r->at[r->preferred], address)) {
         r->preferred = (r->preferred + 1) % r->count;
+    }
+    (void)pthread_mutex_unlock(&r->lock);
+}
+
+void resolver_prefer(struct resolver *r, const struct sockaddr_storage *address)
+{
+    (void)pthread_mutex_lock(&r->lock);
+    for (unsigned i = 0; i < r->count; i++) {
+        r->preferred = is_same(&r->at[i], address) ? i : r->preferred;
     }
     (void)pthread_mutex_unlock(&r->lock);
 }

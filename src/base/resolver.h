@@ -38,6 +38,8 @@ unsigned resolver_count(struct resolver *r);
 bool resolver_get(struct resolver *r, unsigned i, struct sockaddr_storage *ret_address);
 /* `address` did not work: prefers the next one. */
 void resolver_avoid(struct resolver *r, const struct sockaddr_storage *address);
+/* Prefers `address`, if it is known. */
+void resolver_prefer(struct resolver *r, const struct sockaddr_storage *address);
 /* Adds an address from earlier, if none is known. */
 void resolver_remember(struct resolver *r, const struct sockaddr_storage *address);
 

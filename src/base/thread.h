@@ -5,9 +5,24 @@
 #define CALLSIGN_BASE_THREAD_H
 
 #include <pthread.h>
+#include <signal.h>
 #include <time.h>
 
-/* The thread takes no signals: those are for the main thread. */
+/* pthread_create() for a thread that takes no signals: those are for the threads of the program. */
+static inline int thread_create(pthread_t *ret_thread, const pthread_attr_t *attributes,
+                                void *(*run)(void *data), void *data)
+{
+    sigset_t all, before;
+    int rv;
+
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    rv = pthread_create(ret_thread, attributes, run, data);
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return rv;
+}
+
+/* The same, but a failure ends the process. */
 void thread_start(pthread_t *ret_thread, void *(*run)(void *data), void *data);
 
 /* For pthread_cond_timedwait() with times of CLOCK_MONOTONIC. These functions cannot fail with a

@@ -12,10 +12,6 @@
 #include "registry_nodes.h"
 #include "registry_room.h"
 
-/* A write waits for a leader until there has been none for this many election timeouts. An ordinary
- * election takes two. After a longer time the cluster has probably no quorum, and clients should
- * learn this. */
-enum { LEADER_PATIENCE = 5 };
 /* Deadlines are looked at this often. */
 enum { SCAN_MS = 20 };
 /* Requests whose deadlines are checked in one turn: about 0.2 ms. */
@@ -58,7 +54,7 @@ static void answer(struct core *c, struct service_request *r, enum err e)
 
 bool core_is_hopeless(const struct core *c)
 {
-    return now(c) - c->leader_seen_ms > (uint64_t)LEADER_PATIENCE * c->election_timeout_ms;
+    return now(c) - c->leader_seen_ms > (uint64_t)CORE_LEADER_PATIENCE * c->election_timeout_ms;
 }
 
 static void park(struct core *c, struct proposal *p)
@@ -227,10 +223,8 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
     struct core *c = data;
     struct service_request *r = LIST_ENTRY(w, struct service_request, waiter);
 
-    if (w == &c->caught_up) {
-        c->is_caught_up = true;
-        c->was_caught_up = true;
-        c->before_pause_ms = 0;
+    if (w == &c->confirm.waiter) {
+        core_confirm_passed(c);
         return;
     }
     if (w == &c->leases.waiter) {
@@ -355,7 +349,7 @@ static void scan_deadlines(struct core *c)
         c->unscanned--;
         list_push_back(&c->live, link);
         r = LIST_ENTRY(link, struct service_request, link);
-        if (is_over(r, now_ms) || waits_for_nothing(c, r)) {
+        if (is_over(r, now_ms) || waits_for_nothing(c, r) || core_claims_must_leave(c, r)) {
             expire(c, r, ERR_NO_LEADER);
         }
     }
@@ -366,25 +360,6 @@ static void scan_deadlines(struct core *c)
 static void on_members_answer(void *data, struct service_request *r)
 {
     answer(data, r, r->err);
-}
-
-/* Asks each new leader once up to which index this replica has to catch up. */
-static void watch_leader(struct core *c)
-{
-    uint64_t leader = consensus_leader(&c->consensus);
-
-    if (leader != 0) {
-        c->leader_seen_ms = now(c);
-    }
-    if (leader == c->seen_leader) {
-        return;
-    }
-    c->seen_leader = leader;
-    c->is_caught_up = false;
-    list_remove(&c->caught_up.link);
-    if (leader != 0) {
-        readgate_submit(&c->readgate, &c->caught_up);
-    }
 }
 
 void core_turn(struct core *c)
@@ -410,7 +385,7 @@ void core_turn(struct core *c)
     members_turn(&c->members);
     core_links_turn(c);
     preamble_turn(&c->preamble);
-    watch_leader(c);
+    core_confirm_turn(c);
     core_space_turn(c);
     reroute(c);
     core_lanes_run(c, CORE_LANE_NEW, begin);
@@ -463,7 +438,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     core_claims_init(&c->claims, config->life);
     core_runtimes_init(&c->runtimes);
     list_init(&c->catching);
-    list_init(&c->caught_up.link);
+    list_init(&c->confirm.waiter.link);
     e = consensus_init(&c->consensus, &config->consensus, &cenv, errmsg, errmsg_len);
     if (e != ERR_OK) {
         return e;
@@ -536,7 +511,7 @@ void core_close(struct core *c, void (*closed)(void *data))
         link = link->next;
         expire(c, r, ERR_SHUTTING_DOWN);
     }
-    list_remove(&c->caught_up.link);
+    list_remove(&c->confirm.waiter.link);
     core_cut_drop(&c->cut);
     leases_close(&c->leases);
     consensus_close(&c->consensus, closed);
@@ -556,10 +531,4 @@ void core_fini(struct core *c)
 void core_answer(struct core *c, struct service_request *r, enum err e)
 {
     answer(c, r, e);
-}
-
-bool core_ready(struct core *c)
-{
-    return probation_over(&c->probation) && c->seen_leader != 0 && c->is_caught_up &&
-           !c->draining && !c->short_of_space;
 }

@@ -91,6 +91,16 @@ struct core_heard {
     bool broken; /* a connection with it has ended since */
 };
 
+/* The confirmations that this replica is up to date (core_confirm.c). */
+struct core_confirm {
+    struct readgate_waiter waiter;
+    uint64_t asked_ms;
+    uint64_t confirmed_ms;   /* the state has everything that was committed before; 0: unknown */
+    uint64_t woken_ms;       /* when the last pause of the process ended */
+    uint64_t level_until_ms; /* after this time it is ready at any feature level */
+    bool has_level;          /* it does not wait for the feature level any more */
+};
+
 struct core {
     struct consensus consensus;
     struct readgate readgate;
@@ -110,8 +120,8 @@ struct core {
     struct list parked;   /* proposals that wait for a leader */
     struct list catching; /* reads with at_least that wait for a revision */
     uint64_t seen_revision;
-    struct readgate_waiter caught_up; /* waits for the read gate, once for each new leader */
-    bool is_caught_up;
+    struct core_confirm confirm;
+    bool is_caught_up;  /* with the present leader */
     bool was_caught_up; /* with any leader since the start: stale reads may be answered */
     uint64_t seen_leader;
     struct core_heard heard[CONSENSUS_MEMBERS_MAX];
@@ -182,7 +192,11 @@ bool core_idle(const struct core *c);
 void core_close(struct core *c, void (*closed)(void *data));
 void core_fini(struct core *c);
 
-/* Whether this replica has caught up and knows a leader. */
+/* Until when the last confirmation counts. After that this replica cannot know whether its state is
+ * up to date. 0: there was none. */
+uint64_t core_confirmed_until_ms(const struct core *c);
+
+/* Whether this replica knows a leader, is up to date, and has the features of its cluster. */
 bool core_ready(struct core *c);
 
 #endif

@@ -219,7 +219,10 @@ void core_claims_withdrawn(struct core *c, struct service_request *r)
     } else if (r->verdict.err == ERR_OK && has_offers(c) && !is_gone(r)) {
         take(c, r); /* the same client took it before, through another replica */
     } else {
-        core_answer(c, r, r->verdict.err);
+        /* "Claimed" would say that the client has waited its whole time. */
+        const bool is_early = r->verdict.err == ERR_CLAIM_HELD && now(c) < r->wait_end_ms;
+
+        core_answer(c, r, is_early && c->draining ? ERR_SHUTTING_DOWN : r->verdict.err);
     }
 }
 
@@ -266,6 +269,12 @@ static bool is_deserted(const struct service_request *r)
     return is_gone(r) && !r->claim_wait.keyed;
 }
 
+bool core_claims_must_leave(const struct core *c, const struct service_request *r)
+{
+    return r->claim_state == CORE_CLAIM_WAITING &&
+           ((c->draining && r->claim_wait.keyed) || core_confirm_has_failed(c));
+}
+
 static void withdraw_late(struct core *c)
 {
     struct core_claims *k = &c->claims;
@@ -277,7 +286,7 @@ static void withdraw_late(struct core *c)
 
         next = at->next;
         if (r->claim_state == CORE_CLAIM_WAITING &&
-            (c->draining || now_ms >= r->wait_end_ms || is_deserted(r))) {
+            ((c->draining && !r->claim_wait.keyed) || now_ms >= r->wait_end_ms || is_deserted(r))) {
             withdraw(c, r);
         }
     }

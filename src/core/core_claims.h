@@ -59,6 +59,10 @@ void core_claims_taken(struct core *c, struct service_request *r);
 /* Whether the claim was taken is not known: finds out by taking it again. */
 void core_claims_retry(struct core *c, struct service_request *r);
 
+/* Whether the request has to end with an unknown outcome, so that its client repeats it on another
+ * replica, where it has the same place: this one stops, or would not see the ticket change. */
+bool core_claims_must_leave(const struct core *c, const struct service_request *r);
+
 /* Answers requests whose tickets changed, withdraws tickets of requests that waited long enough,
  * and as leader ends expired claims. Once per turn. */
 void core_claims_turn(struct core *c);

@@ -2,6 +2,7 @@
  * What a replica tells about itself: the state of the cluster as it sees it,
  * and its counters.
  */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/hex.h"
@@ -52,6 +53,20 @@ static unsigned level_of(const struct core *c, uint64_t id)
     return g == NULL ? 0 : g->level;
 }
 
+static void fill_unconfirmed(const struct core *c, struct service_cluster *ret_cluster)
+{
+    if (ret_cluster->trouble != SERVICE_NO_TROUBLE || ret_cluster->leader_id == 0 ||
+        !core_confirm_expired(c)) {
+        return;
+    }
+    ret_cluster->trouble = SERVICE_STALE_STATE;
+    snprintf(ret_cluster->why, sizeof ret_cluster->why,
+             "this replica may have missed the changes of the last %" PRIu64 " s: %s",
+             core_confirm_late_ms(c) / 1000,
+             list_empty(&c->readgate.applying) ? "no leader confirms that it is up to date"
+                                               : "it does not get, store or apply the log in time");
+}
+
 static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
 {
     const struct consensus *k = &c->consensus;
@@ -79,6 +94,7 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
         ret_cluster->trouble = SERVICE_SHORT_OF_SPACE;
         snprintf(ret_cluster->why, sizeof ret_cluster->why, "this replica is short of disk space");
     }
+    fill_unconfirmed(c, ret_cluster);
     for (unsigned i = 0; i < consensus_members(k) && i < SERVICE_MEMBERS_MAX; i++) {
         struct service_member *m = &ret_cluster->members[ret_cluster->members_count++];
 
@@ -110,6 +126,7 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     m->claims_expired = c->claims.expired;
     m->is_leader = consensus_leads_for_sure(k);
     m->has_leader = c->seen_leader != 0;
+    m->is_stale = core_confirm_expired(c);
     m->leader_changes = k->stats.leader_changes;
     m->elections = k->stats.elections;
     m->commands_applied = k->fsm.commands_applied;

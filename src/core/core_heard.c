@@ -36,12 +36,16 @@ static uint64_t majority_heard_ms(const struct core *c)
 
 uint64_t core_staleness_ms(const struct core *c)
 {
+    const uint64_t late_ms = core_confirm_late_ms(c);
     uint64_t contact_ms = c->leader_contact_ms;
 
     if (consensus_leads_for_sure(&c->consensus)) {
         contact_ms = majority_heard_ms(c);
     }
-    return contact_ms == 0 ? UINT64_MAX : now(c) - contact_ms;
+    if (contact_ms == 0) {
+        return UINT64_MAX;
+    }
+    return now(c) - contact_ms > late_ms ? now(c) - contact_ms : late_ms;
 }
 
 void core_note_leading(struct core *c)
@@ -65,6 +69,7 @@ bool core_note_turn(struct core *c)
 
     if (paused) {
         c->leader_seen_ms += now_ms - c->turned_ms; /* it could not look for a leader */
+        c->confirm.woken_ms = now_ms;
     }
     if (paused && c->before_pause_ms == 0) {
         c->before_pause_ms = c->turned_ms;

@@ -29,14 +29,32 @@ struct core_config;
 struct core_heard;
 struct service_request;
 
+/* A write waits for a leader until there has been none for this many election timeouts. An ordinary
+ * election takes two. After a longer time the cluster has probably no quorum, and clients should
+ * learn this. */
+enum { CORE_LEADER_PATIENCE = 5 };
+
 /* --- core.c --- */
 
-/* There has been no leader for LEADER_PATIENCE election timeouts. */
+/* There has been no leader for CORE_LEADER_PATIENCE election timeouts. */
 bool core_is_hopeless(const struct core *c);
 /* Sends the request's command to the leader, or keeps it until there is one. */
 void core_propose(struct core *c, struct service_request *r);
 /* Answers the request, which then belongs to its caller again. */
 void core_answer(struct core *c, struct service_request *r, enum err e);
+
+/* --- core_confirm.c --- */
+
+/* Notices a new leader, and asks for the next confirmation. Call it before readgate_turn(). */
+void core_confirm_turn(struct core *c);
+/* The read gate has let c->confirm.waiter through. */
+void core_confirm_passed(struct core *c);
+/* Whether the last confirmation is too old. False if there was none yet. */
+bool core_confirm_expired(const struct core *c);
+/* The same, unless this process was paused and had no time to get the next one. */
+bool core_confirm_has_failed(const struct core *c);
+/* The age of the last confirmation if the next one is overdue, otherwise 0. */
+uint64_t core_confirm_late_ms(const struct core *c);
 
 /* --- core_fill.c --- */
 
@@ -45,7 +63,8 @@ void core_fill(struct core *c, struct service_request *r);
 
 /* --- core_heard.c --- */
 
-/* Time since a leader was heard; on a leader, since a majority was heard. */
+/* Time since a leader was heard; on a leader, since a majority was heard. If confirmations are
+ * overdue, at least the age of the last one. */
 uint64_t core_staleness_ms(const struct core *c);
 /* Called regularly, so that a leader that is replaced knows until when its state was the newest. */
 void core_note_leading(struct core *c);

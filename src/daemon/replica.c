@@ -290,6 +290,8 @@ static void on_prepare(uv_prepare_t *handle)
     log_changes(r);
     replica_log_rivals(r);
     report_changes(r);
+    service_confirm(r->service, r->core.confirm.confirmed_ms,
+                    r->held_by == 0 ? core_confirmed_until_ms(&r->core) : 0);
     service_beat(r->service, uv_now(&r->loop));
     service_publish(r->service);
     measure_turn(r);

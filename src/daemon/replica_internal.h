@@ -93,6 +93,7 @@ struct replica {
     uint64_t turn_cpu_max_us;
     uint64_t nonsense_logged_ms;
     int64_t peer_cert_not_after; /* seconds since 1970; 0: no TLS */
+    bool peer_reload_failed;     /* the last time */
     struct {
         uv_work_t work;
         bool running, again; /* repeat when it is done */

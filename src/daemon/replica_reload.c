@@ -93,6 +93,7 @@ static void on_loaded(uv_work_t *work, int status)
 
     (void)status;
     r->reload.running = false;
+    r->peer_reload_failed = r->reload.err != ERR_OK;
     if (r->reload.err != ERR_OK) {
         log_event(
             LOG_ERROR, "peer_reload_failed", "why=%s action=%s", LOG_Q(r->reload.why),

@@ -101,6 +101,21 @@ unsigned preamble_level(const struct preamble *p)
                                                                   : level;
 }
 
+bool preamble_is_due(const struct preamble *p)
+{
+    const unsigned level = registry_origin(registry(p))->level;
+    int role;
+
+    for (unsigned i = 0; i < consensus_members(p->consensus); i++) {
+        const struct greeting *g = preamble_find(p, consensus_member(p->consensus, i, &role));
+
+        if (g == NULL || g->level <= level) {
+            return false;
+        }
+    }
+    return level < FEATURE_LEVEL_MAX;
+}
+
 /* --- Proposing ------------------------------------------------------------------------- */
 
 /* If the proposal failed, the next turn proposes it again if this replica still leads. */

@@ -57,6 +57,8 @@ void preamble_note(struct preamble *p, uint64_t id, const struct greeting *g);
 const struct greeting *preamble_find(const struct preamble *p, uint64_t id);
 /* The level that another replica must understand to connect. */
 unsigned preamble_level(const struct preamble *p);
+/* Whether all members understand a higher level than the one that is applied here. */
+bool preamble_is_due(const struct preamble *p);
 /* Proposes the commands that are missing. Call it in each turn of the core, before its queue is
  * flushed. */
 void preamble_turn(struct preamble *p);

@@ -250,6 +250,30 @@ static enum err load_ca(struct peertls *t, const char *path, char *errmsg, size_
     return rv > 0 ? ERR_OK : fail(path, "holds no certificate of an authority", errmsg, errmsg_len);
 }
 
+/* When the chain ends: with its earliest certificate, or with the last authority that signs it. */
+static int64_t find_chain_end(const struct peertls *t, const gnutls_x509_crt_t *chain,
+                              unsigned count)
+{
+    gnutls_x509_trust_list_iter_t next = NULL;
+    gnutls_x509_crt_t authority;
+    int64_t end = 0;
+
+    while (gnutls_x509_trust_list_iter_get_ca(t->trusted, &next, &authority) == 0) {
+        const int64_t own = gnutls_x509_crt_get_expiration_time(authority);
+
+        if (gnutls_x509_crt_check_issuer(chain[count - 1], authority) != 0 && own > end) {
+            end = own;
+        }
+        gnutls_x509_crt_deinit(authority);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        const int64_t own = gnutls_x509_crt_get_expiration_time(chain[i]);
+
+        end = end == 0 || own < end ? own : end;
+    }
+    return end;
+}
+
 /* Checks this replica's certificate in the same way as the other replicas will. One that is not
  * valid yet is accepted: the clock may not be set yet, see peertls_is_early(). */
 static enum err check_own(struct peertls *t, const char *path, char *errmsg, size_t errmsg_len)
@@ -266,7 +290,7 @@ static enum err check_own(struct peertls *t, const char *path, char *errmsg, siz
             CHECK(gnutls_x509_crt_export2(chain[i], GNUTLS_X509_FMT_DER, &raw[i]) == 0);
         }
         t->not_before = gnutls_x509_crt_get_activation_time(chain[0]);
-        t->not_after = gnutls_x509_crt_get_expiration_time(chain[0]);
+        t->not_after = find_chain_end(t, chain, count);
         t->verify_flags = peertls_is_early(t) ? GNUTLS_VERIFY_DISABLE_TIME_CHECKS : 0;
         as_client = judge(t, raw, count, GNUTLS_KP_TLS_WWW_CLIENT, &why);
         as_server = as_client == 0 ? 0 : judge(t, raw, count, GNUTLS_KP_TLS_WWW_SERVER, &why);

@@ -373,7 +373,7 @@ def test_without_a_quorum(browser, new_cluster):
         look_at(browser, three[1])
         clusters.eventually("the page says so", lambda: text(browser, "health") == "no quorum")
         for part in ("names-age", "nodes-age"):
-            clusters.eventually("and how old all is", lambda: "This replica has no leader. "
+            clusters.eventually("and how old all is", lambda: "This replica may not be up to date. "
                                 "What is below was so" in text(browser, part))  # noqa: B023
         clusters.eventually("the name is there", lambda: owners(browser) == [["known", "5", "1"]])
         assert [r[:2] for r in rows(browser, "nodes")] == [["5", "up"]]

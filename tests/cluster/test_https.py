@@ -174,5 +174,6 @@ def test_beyond_loopback_it_takes_both():
             assert word in refused.stderr
     accepted = check("--http-cert", "a", "--tokens", "b")
     assert "http = 0.0.0.0:8101\n" in accepted.stdout
-    assert accepted.stderr == "callsignd: a: No such file or directory\n"
+    assert accepted.stderr == ("callsignd: a: No such file or directory; "
+                               "b: No such file or directory\n")
     assert check("--insecure").returncode == 0

@@ -154,7 +154,9 @@ def contradicts_itself(request):
             or (query.get("incarnation") == "new" and "Idempotency-Key" not in headers)
             or ("incarnation" in query and method == "DELETE" and path.startswith("/api/registry")
                 and "node_id" not in query)
-            or ("incarnation" in query and any("node_id" not in op for op in body.get("ops", ())))
+            or ("incarnation" in query | body
+                and any("node_id" not in op for op in body.get("ops", ())))
+            or ("incarnation" in query and "incarnation" in body)
             or (path == "/api/registry" and query.get("node") == "true" and "name" not in query)
             or "csr_pem" in body  # random text is never a valid certificate request
             or {"at_least", "consistency"} <= query.keys()

@@ -215,7 +215,7 @@ class Disk:
 
 
 @contextlib.contextmanager
-def disks(replicas):
+def disks(replicas, mib=96):
     """Mounts a separate disk for each of these replicas, which must not run yet. Yields
     {replica id: Disk}."""
     if os.geteuid() != 0 or shutil.which("mkfs.ext4") is None:
@@ -223,7 +223,7 @@ def disks(replicas):
     made = {}
     try:
         for replica in replicas:
-            disk = Disk(replica.folder / f"disk-{replica.id}", replica.data_dir)
+            disk = Disk(replica.folder / f"disk-{replica.id}", replica.data_dir, mib)
             made[replica.id] = disk
             if not disk.mount():
                 pytest.skip("mounting loop devices is not allowed here")

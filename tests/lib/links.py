@@ -4,6 +4,10 @@ import contextlib
 import socket
 import threading
 
+import api
+
+BEHIND = "127.0.0.2"
+
 
 class Link:
     """Forwards TCP connections from one address to another. While the link is cut, no data arrives
@@ -59,3 +63,17 @@ class Link:
         for end in (source, target):
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
+
+
+@contextlib.contextmanager
+def interposed(cluster):
+    """Before the start of a cluster: gives {replica id: the link through which it receives}. The
+    replicas listen on BEHIND, and their links have the same ports on localhost."""
+    with contextlib.ExitStack() as stack:
+        links = {}
+        for replica in cluster:
+            replica.members = ",".join(f"{r.id}=localhost:{r.peer_port}" for r in cluster)
+            replica.flags += ["--peer", f"{BEHIND}:{replica.peer_port}"]
+            links[replica.id] = Link((api.HOST, replica.peer_port), (BEHIND, replica.peer_port))
+            stack.callback(links[replica.id].close)
+        yield links

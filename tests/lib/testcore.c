@@ -292,6 +292,7 @@ struct testcore *testcore_new(void)
     core->history = history_new(TESTCORE_HISTORY_MIN, HISTORY_ITEM_MAX);
     registry_set_history(core->registry, core->history);
     service_set_history(core->service, core->history);
+    testcore_set_confirmed(core, true);
     core->ready = true;
     core->beating = true;
     CHECK(pthread_mutex_init(&core->mutex, NULL) == 0);
@@ -355,6 +356,11 @@ void testcore_forget(struct testcore *core)
 void testcore_set_ready(struct testcore *core, bool ready)
 {
     SET(core, ready, ready);
+}
+
+void testcore_set_confirmed(struct testcore *core, bool confirmed)
+{
+    service_confirm(core->service, confirmed ? UINT64_MAX : 0, confirmed ? UINT64_MAX : 0);
 }
 
 void testcore_set_beating(struct testcore *core, bool beating)

@@ -42,6 +42,9 @@ void testcore_forget(struct testcore *core);
 /* Sets what /api/cluster and /readyz report. */
 void testcore_set_ready(struct testcore *core, bool ready);
 
+/* Sets whether the replica knows that it is up to date. */
+void testcore_set_confirmed(struct testcore *core, bool confirmed);
+
 /* While `beating` is false, the core does not call service_beat(), as if its loop were blocked. */
 void testcore_set_beating(struct testcore *core, bool beating);
 

@@ -32,10 +32,12 @@ class Stream:
     `bookmarks` it leaves out these: they come whenever nothing has happened for some seconds."""
 
     def __init__(self, port, query="", after=None, timeout=api.TIMEOUT_S, access=api.Access(),
-                 bookmarks=False):
+                 bookmarks=False, headers=None):
         self.bookmarks = bookmarks
+        self.comments = 0
         self.connection = access.connection(port, timeout)
-        headers = access.headers({} if after is None else {"Last-Event-ID": str(after)})
+        resume = {} if after is None else {"Last-Event-ID": str(after)}
+        headers = access.headers({**resume, **(headers or {})})
         try:
             self.connection.request("GET", f"/api/watch{query and '?' + query}", headers=headers)
             self.response = self.connection.getresponse()
@@ -68,7 +70,9 @@ class Stream:
             if not line:
                 raise StopIteration
             line = line.decode().rstrip("\n")
-            if line:
+            if line.startswith(":"):
+                self.comments += 1
+            elif line:
                 field, _, value = line.partition(": ")
                 assert field in ("event", "data", "id", "retry") and field not in fields, line
                 fields[field] = value
@@ -161,7 +165,7 @@ class Copy:
 
     def _change(self, event, check):
         data = event.data
-        if event.kind == "node_up":
+        if event.kind in ("node_up", "node_changed"):
             return
         if event.kind == "node_down":
             gone = [n for n, o in self.names.items() if o[0] == data["node_id"]]

@@ -35,7 +35,7 @@ enum cursor_next sim_cursor_next(struct sim_cursor *c, struct cursor_change *ret
     *ret = (struct cursor_change){
         .put = change.kind == HISTORY_PUT,
         .node_down = change.kind == HISTORY_NODE_DOWN,
-        .node_up = change.kind == HISTORY_NODE_UP,
+        .node_up = change.kind == HISTORY_NODE_UP || change.kind == HISTORY_NODE_CHANGED,
         .last = change.last,
         .has_previous = change.has_previous,
         .revision = change.revision,

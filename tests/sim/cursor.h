@@ -11,7 +11,7 @@
 #include "registry.h"
 
 struct cursor_change {
-    bool put, node_down, node_up; /* all false: the name was removed */
+    bool put, node_down, node_up; /* node_up: also a new address; all false: the name was removed */
     bool last, has_previous;
     uint64_t revision;
     struct entry entry; /* its name is valid until the next call */

@@ -275,9 +275,13 @@ static void an_event_is_a_chunk(void **state)
 
 static void what_is_malformed_is_refused(void **state)
 {
-    static const char *const queries[] = {
-        "after=x", "after=-1", "name=a&prefix=b",          "after=1&at_least=1",
-        "limit=1", "wait=1",   "after=1&consistency=stale"};
+    static const char *const queries[] = {"after=x",
+                                          "after=-1",
+                                          "name=a&prefix=b",
+                                          "after=1&at_least=1",
+                                          "limit=1",
+                                          "wait=1",
+                                          "after=1&consistency=linearizable"};
     char target[64];
 
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {

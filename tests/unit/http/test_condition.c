@@ -70,9 +70,11 @@ static void headers_are_recognized_by_their_beginning(void **state)
     assert_true(condition_is_header("If-Range"));
     assert_true(condition_is_header("IF-MODIFIED-SINCE"));
     assert_true(condition_is_header("if_match"));
+    assert_true(condition_is_header("X-If-Match"));
+    assert_true(condition_is_header("Callsign-Incarnation"));
     assert_false(condition_is_header("I"));
     assert_false(condition_is_header("Iffy"));
-    assert_false(condition_is_header("X-If-Match"));
+    assert_false(condition_is_header("X-Forwarded-For"));
     assert_false(condition_is_header("Revision"));
 }
 

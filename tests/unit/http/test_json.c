@@ -302,7 +302,7 @@ static void unknown_conditions_are_refused(void **state)
     assert_int_equal(json_read(alone, strlen(alone), &schema, &v, &result), ERR_BAD_JSON);
     assert_int_equal(result.condition.raw_len, strlen("i\\u0066Absent"));
     assert_memory_equal(result.condition.raw, "i\\u0066Absent", result.condition.raw_len);
-    assert_non_null(strstr(result.why, "takes none"));
+    assert_non_null(strstr(result.why, "does not take it"));
     assert_null(result.key);
 }
 
