@@ -560,12 +560,18 @@ libclient_la_SOURCES = \
 	client/callsign_mirror.c \
 	client/callsign_node.c \
 	client/callsign_watch.c \
+	client/cancel.c \
+	client/cancel.h \
 	client/connection.c \
 	client/connection.h \
+	client/rivals.c \
+	client/rivals.h \
 	client/roundtrip.c \
 	client/roundtrip.h \
 	client/guest.c \
 	client/guest.h \
+	client/hedge.c \
+	client/hedge.h \
 	client/holdings.c \
 	client/holdings.h \
 	client/host.c \
@@ -673,8 +679,11 @@ libcommand_a_SOURCES = \
 	client/command/command_node.c \
 	client/command/command_snapshot.c \
 	client/command/command_state.h \
+	client/command/descendants.c \
+	client/command/descendants.h \
 	client/command/doctor.h \
 	client/command/doctor_cluster.c \
+	client/command/doctor_credentials.c \
 	client/command/doctor_judge.c \
 	client/command/doctor_level.c \
 	client/command/doctor_link.c \
@@ -695,6 +704,8 @@ libcommand_a_SOURCES = \
 	client/command/print_table.h \
 	client/command/progress.c \
 	client/command/progress.h \
+	client/command/reaper.c \
+	client/command/reaper.h \
 	client/command/settings.c \
 	client/command/settings.h \
 	src/base/file_write.c \
@@ -702,7 +713,7 @@ libcommand_a_SOURCES = \
 
 bin_PROGRAMS += callsign
 callsign_SOURCES = client/command/main.c src/base/standard.c src/base/standard.h
-callsign_LDADD = libcommand.a libclient.la $(CLIENT_LIBS)
+callsign_LDADD = libcommand.a libclient.la $(CLIENT_LIBS) $(GNUTLS_LIBS)
 
 # --- What a test of each layer links -----------------------------------------
 
@@ -1088,6 +1099,7 @@ tests_unit_http_test_uri_LDADD = $(http_test_libs)
 
 client_tests = \
 	tests/unit/client/test_callsign \
+	tests/unit/client/test_cancel \
 	tests/unit/client/test_roundtrip \
 	tests/unit/client/test_guest \
 	tests/unit/client/test_holdings \
@@ -1115,7 +1127,9 @@ client_tests = \
 scripted_server = tests/unit/client/scripted_server.c tests/unit/client/scripted_server.h
 tests_unit_client_test_callsign_LDADD = $(client_test_libs)
 tests_unit_client_test_callsign_SOURCES = $(scripted_server) tests/unit/client/test_callsign.c
-tests_unit_client_command_test_doctor_LDADD = libcommand.a $(client_test_libs)
+tests_unit_client_test_cancel_LDADD = $(client_test_libs)
+tests_unit_client_test_cancel_SOURCES = $(scripted_server) tests/unit/client/test_cancel.c
+tests_unit_client_command_test_doctor_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
 tests_unit_client_test_roundtrip_LDADD = $(client_test_libs)
 tests_unit_client_test_roundtrip_SOURCES = $(scripted_server) tests/unit/client/test_roundtrip.c
 tests_unit_client_test_guest_LDADD = $(client_test_libs)
@@ -1129,8 +1143,8 @@ tests_unit_client_test_keeper_LDADD = $(client_test_libs)
 tests_unit_client_test_keeper_SOURCES = $(scripted_server) tests/unit/client/test_keeper.c
 tests_unit_client_test_lead_LDADD = $(client_test_libs)
 tests_unit_client_test_local_LDADD = $(client_test_libs)
-tests_unit_client_command_test_options_LDADD = libcommand.a $(client_test_libs)
-tests_unit_client_command_test_settings_LDADD = libcommand.a $(client_test_libs)
+tests_unit_client_command_test_options_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
+tests_unit_client_command_test_settings_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
 tests_unit_client_test_local_memory_LDADD = $(client_test_libs)
 tests_unit_client_test_local_memory_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=malloc -Wl,--wrap=calloc -Wl,--wrap=realloc
@@ -1150,7 +1164,7 @@ tests_unit_client_test_transport_LDADD = $(client_test_libs)
 tests_unit_client_test_transport_SOURCES = $(scripted_server) $(fakedns) tests/unit/client/test_transport.c
 tests_unit_client_test_watch_LDADD = $(client_test_libs)
 tests_unit_client_test_watch_SOURCES = $(scripted_server) tests/unit/client/test_watch.c
-tests_unit_tools_test_manual_LDADD = libcommand.a $(client_test_libs)
+tests_unit_tools_test_manual_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
 tests_unit_tools_test_manual_SOURCES = tests/unit/tools/test_manual.c tools/manual.c tools/manual.h
 
 # The examples see what a program outside sees: the installed headers' names and
@@ -1182,10 +1196,12 @@ client_examples_worker_LDADD = libcallsign.la
 # Programs of the tests on real daemons, which are no tests by themselves.
 cluster_programs = \
 	tests/client/answers \
+	tests/client/application \
 	tests/client/hammer \
 	tests/client/lookups \
 	tests/client/mirrored
 tests_client_answers_LDADD = libclient.la $(CLIENT_LIBS)
+tests_client_application_LDADD = libclient.la $(CLIENT_LIBS)
 tests_client_hammer_LDADD = libclient.la $(CLIENT_LIBS)
 tests_client_lookups_LDADD = libclient.la $(CLIENT_LIBS)
 tests_client_mirrored_LDADD = libclient.la $(CLIENT_LIBS)
@@ -1347,6 +1363,7 @@ threaded_tests = \
 	tests/unit/base/test_resolver \
 	tests/unit/base/test_wakeup \
 	tests/unit/client/test_callsign \
+	tests/unit/client/test_cancel \
 	tests/unit/client/test_holdings \
 	tests/unit/client/test_keeper \
 	tests/unit/client/test_lead \

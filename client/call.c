@@ -4,12 +4,52 @@
 #include <string.h>
 
 #include "base/utf8.h"
+#include "client/cancel.h"
 #include "client/local.h"
 #include "client/mark.h"
 #include "client/mirror.h"
 
 /* A replica checks twice a second whether a wait is over. */
 enum { WAIT_LATE_MS = 500 };
+
+/* --- Handles ----------------------------------------------------------------------- */
+
+/* A counter and not getpid(), because look-ups in a mirror make no system call. */
+static atomic_uint forks;
+
+static void on_fork(void)
+{
+    atomic_fetch_add(&forks, 1);
+}
+
+static void watch_forks(void)
+{
+    (void)pthread_atfork(NULL, NULL, on_fork);
+}
+
+unsigned call_count_forks(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, watch_forks);
+    return atomic_load(&forks);
+}
+
+bool call_is_inherited(const struct callsign *c)
+{
+    return c->forks != atomic_load_explicit(&forks, memory_order_relaxed);
+}
+
+struct callsign call_detach(const struct callsign *c, struct cancel *cancel)
+{
+    struct callsign copy = *c;
+
+    copy.cancel = cancel;
+    copy.until_ms = 0;
+    return copy;
+}
+
+/* --- Requests ---------------------------------------------------------------------- */
 
 enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result result,
                                  const char *code, const char *message)
@@ -20,9 +60,24 @@ enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result
     return result;
 }
 
-bool call_check(struct callsign_answer *a, const uint64_t *reserved, unsigned n)
+enum callsign_result call_finish_cancelled(struct callsign_answer *a)
+{
+    return call_finish(a, CALLSIGN_UNAVAILABLE, "cancelled", "the call was cancelled");
+}
+
+bool call_check(const struct callsign *c, struct callsign_answer *a, const uint64_t *reserved,
+                unsigned n)
 {
     memset(a, 0, sizeof(*a));
+    if (call_is_inherited(c)) {
+        (void)call_finish(a, CALLSIGN_INVALID, "forked",
+                          "the handle belongs to the parent process: make a new one after fork()");
+        return false;
+    }
+    if (cancel_is_set(c->cancel)) {
+        (void)call_finish_cancelled(a);
+        return false;
+    }
     for (unsigned i = 0; i < n; i++) {
         if (reserved[i] != 0) {
             (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
@@ -45,11 +100,18 @@ bool call_check_name(struct callsign_answer *a, const char *name)
     return true;
 }
 
-bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
-                struct callsign_answer *a)
+bool call_check_timeout(struct callsign_answer *a, uint32_t timeout_ms)
 {
     if (timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_request", "the timeout is longer than an hour");
+    }
+    return timeout_ms <= CALLSIGN_TIMEOUT_MAX_MS;
+}
+
+bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
+                struct callsign_answer *a)
+{
+    if (!call_check_timeout(a, timeout_ms)) {
         return false;
     }
     if (c->local != NULL) {
@@ -250,6 +312,9 @@ static enum callsign_result give_up(struct call *call, const struct transport_re
 {
     struct callsign_answer *a = call->answer;
 
+    if (cancel_is_set(call->c->cancel)) {
+        return call_finish_cancelled(a);
+    }
     if (sent->guarded) {
         return call_finish(a, CALLSIGN_INVALID, "insecure_token", sent->why);
     }
@@ -277,6 +342,10 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
     call->request.accept = accept;
     call->request.accept_data = call;
     call->request.kind = kind;
+    call->request.cancel = call->c->cancel;
+    if (call->c->until_ms != 0 && call->c->until_ms < call->request.deadline_ms) {
+        call->request.deadline_ms = call->c->until_ms;
+    }
     call->request.http.method = method;
     call->request.http.target = text_string(call->target);
     call->request.http.body = call->body->len > 0 ? text_string(call->body) : NULL;
@@ -379,7 +448,9 @@ enum callsign_result call_status(struct callsign *c, struct callsign_cluster *re
     struct seen_cluster *seen = &last;
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (c->local != NULL) {
         *ret_levels = (struct call_levels){.cluster = 0};
         return local_status(c->local, ret_cluster, ret_answer);

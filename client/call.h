@@ -20,14 +20,28 @@
 #include "client/callsign.h"
 #include "client/transport.h"
 
+struct cancel;
 struct local;
 
 struct callsign {
     struct transport *transport; /* NULL in local mode */
     struct local *local;         /* NULL except in local mode */
     uint32_t timeout_ms;
-    bool is_inner; /* a copy for requests whose answers the handle does not return */
+    bool is_inner;         /* a copy for requests whose answers the handle does not return */
+    bool is_branch;        /* does not own `transport` and `local` */
+    struct cancel *cancel; /* NULL: its calls cannot be cancelled */
+    uint64_t until_ms;     /* no request lasts longer; 0: no such limit */
+    unsigned forks;        /* call_count_forks() when it was made */
 };
+
+/* How many times fork() lies between the program that first called this and this process. */
+unsigned call_count_forks(void);
+/* Whether the handle was made by a parent process. Its connections, locks and threads are those of
+ * the parent then, and must not be touched. */
+bool call_is_inherited(const struct callsign *c);
+
+/* A copy of the handle for work in the background, which only `cancel` (or NULL) ends. */
+struct callsign call_detach(const struct callsign *c, struct cancel *cancel);
 
 struct call;
 
@@ -49,9 +63,11 @@ struct call {
     char condition[64]; /* room for a header line */
 };
 
-/* Clears the answer. False, with the answer finished, if one of the n words of `reserved` is not
- * zero. */
-bool call_check(struct callsign_answer *a, const uint64_t *reserved, unsigned n);
+/* Clears the answer. False, with the answer finished, if the handle is inherited or cancelled, or
+ * one of the n words of `reserved` is not zero. */
+bool call_check(const struct callsign *c, struct callsign_answer *a, const uint64_t *reserved,
+                unsigned n);
+bool call_check_timeout(struct callsign_answer *a, uint32_t timeout_ms);
 
 /* False, with the answer finished as INVALID, if `name` is not a valid name. */
 bool call_check_name(struct callsign_answer *a, const char *name);
@@ -80,6 +96,7 @@ enum callsign_result call_result_of(long status, const char *code);
 /* Finishes an answer without an entry. */
 enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result result,
                                  const char *code, const char *message);
+enum callsign_result call_finish_cancelled(struct callsign_answer *a);
 
 bool call_parse_entry(const struct json_doc *doc, unsigned node, struct callsign_entry *ret_entry);
 /* The same. False if the object has another environment or name. */

@@ -8,6 +8,7 @@
 
 #include "base/redact.h"
 #include "client/call.h"
+#include "client/cancel.h"
 #include "client/local.h"
 #include "client/node_doc.h"
 #include "client/token_file.h"
@@ -160,6 +161,26 @@ static enum callsign_result open_local(struct callsign *c, char *ret_why)
     return c->local != NULL ? CALLSIGN_DONE : fail(ret_why, CALLSIGN_FAILED, "out of memory");
 }
 
+/* A handle and its cancellation, in one allocation. */
+struct handle {
+    struct callsign c; /* must be the first member */
+    struct cancel cancel;
+};
+
+/* NULL without memory. */
+static struct callsign *new_handle(const struct callsign *like)
+{
+    struct handle *h = malloc(sizeof(*h));
+
+    if (h == NULL) {
+        return NULL;
+    }
+    cancel_init(&h->cancel, like->cancel);
+    h->c = *like;
+    h->c.cancel = &h->cancel;
+    return &h->c;
+}
+
 enum callsign_result callsign_new(const struct callsign_config *config, char *ret_why,
                                   struct callsign **ret_handle)
 {
@@ -173,27 +194,54 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
     if (cfg.timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
         return fail(ret_why, CALLSIGN_INVALID, "the timeout is 1 ms to 3600000 ms");
     }
-    c = calloc(1, sizeof(*c));
+    c = new_handle(&(struct callsign){.forks = call_count_forks()});
     if (c == NULL) {
         return fail(ret_why, CALLSIGN_FAILED, "out of memory");
     }
     c->timeout_ms = cfg.timeout_ms != 0 ? cfg.timeout_ms : CALLSIGN_TIMEOUT_DEFAULT_MS;
     result = cfg.endpoints_count == 0 ? open_local(c, ret_why) : open_transport(c, &cfg, ret_why);
     if (result != CALLSIGN_DONE) {
-        free(c);
+        callsign_free(c);
         return result;
     }
     *ret_handle = c;
     return CALLSIGN_DONE;
 }
 
+enum callsign_result callsign_branch(struct callsign *c, struct callsign **ret_branch)
+{
+    struct callsign *branch;
+
+    if (call_is_inherited(c)) {
+        return CALLSIGN_INVALID;
+    }
+    branch = new_handle(c);
+    if (branch == NULL) {
+        return CALLSIGN_FAILED;
+    }
+    branch->is_branch = true;
+    *ret_branch = branch;
+    return CALLSIGN_DONE;
+}
+
+void callsign_cancel(struct callsign *c)
+{
+    if (!call_is_inherited(c)) {
+        cancel_set(c->cancel);
+    }
+}
+
+/* Closing an inherited TLS connection would end it for the parent as well. */
 void callsign_free(struct callsign *c)
 {
-    if (c == NULL) {
+    if (c == NULL || call_is_inherited(c)) {
         return;
     }
-    transport_free(c->transport);
-    local_free(c->local);
+    if (!c->is_branch) {
+        transport_free(c->transport);
+        local_free(c->local);
+    }
+    cancel_fini(c->cancel);
     free(c);
 }
 
@@ -222,7 +270,7 @@ enum callsign_result callsign_put(struct callsign *c, const struct callsign_put 
 {
     struct call call;
 
-    if (!call_check(ret_answer, put->reserved, RESERVED_N) ||
+    if (!call_check(c, ret_answer, put->reserved, RESERVED_N) ||
         !call_check_name(ret_answer, put->name)) {
         return ret_answer->result;
     }
@@ -268,9 +316,10 @@ static bool take_get(struct call *call, const void *data)
                                 l->node->node_id == call->answer->entry.node_id));
 }
 
-static bool check_get(const struct callsign_get *get, struct callsign_answer *a)
+static bool check_get(const struct callsign *c, const struct callsign_get *get,
+                      struct callsign_answer *a)
 {
-    if (!call_check(a, get->reserved, RESERVED_N - 1) || !call_check_name(a, get->name)) {
+    if (!call_check(c, a, get->reserved, RESERVED_N - 1) || !call_check_name(a, get->name)) {
         return false;
     }
     if (get->wait_ms > CALLSIGN_WAIT_MAX_MS ||
@@ -288,11 +337,11 @@ static enum callsign_result look_up(struct callsign *c, const struct look_up *l,
     const struct callsign_get *get = l->get;
     struct call call;
 
-    if (!check_get(get, ret_answer)) {
+    if (!check_get(c, get, ret_answer)) {
         return ret_answer->result;
     }
     if (c->local != NULL) {
-        return local_get(c->local, get, l->node, ret_answer);
+        return local_get(c->local, c->cancel, get, l->node, ret_answer);
     }
     if (!call_begin(&call, c, get->timeout_ms, ret_answer)) {
         return ret_answer->result;
@@ -347,7 +396,7 @@ enum callsign_result callsign_remove(struct callsign *c, const struct callsign_r
 {
     struct call call;
 
-    if (!call_check(ret_answer, remove->reserved, RESERVED_N) ||
+    if (!call_check(c, ret_answer, remove->reserved, RESERVED_N) ||
         !call_check_name(ret_answer, remove->name)) {
         return ret_answer->result;
     }

@@ -18,7 +18,8 @@
  *      env_id of 0 is environment 0; CALLSIGN_ENV_DEFAULT is the default of the
  *      callsign command and the HTTP API.
  *   2. A call ends at its deadline: timeout_ms of the request or, if that is 0,
- *      of the handle. It covers all endpoints and all retries.
+ *      of the handle. It covers all endpoints and all retries. If an endpoint is
+ *      silent for about 200 ms, the next one is asked as well.
  *   3. A write is applied at most once. It is sent again only if the first
  *      attempt had no effect, or with the same Idempotency-Key, which the
  *      cluster remembers.
@@ -32,7 +33,10 @@
  *
  * Threads: any number may share a handle, in all calls except callsign_free().
  * Each call in progress has its own connection, which is kept for later calls.
- * After fork() the child must not use the handle; it makes its own.
+ * Threads of the library block all signals.
+ * After fork() the child makes its own handle. With an inherited handle, keeper,
+ * watcher or mirror, calls end with INVALID "forked", no time is left of leases,
+ * and the functions that free or stop them do nothing.
  * Memory: arguments are borrowed for the call; results belong to the caller.
  * A handle takes about 100 KiB for each thread that calls at the same time, and
  * more while an answer is large.
@@ -363,6 +367,20 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
 /* NULL-safe. No call may be in progress, and none may follow. */
 void callsign_free(struct callsign *c);
 
+/*
+ * Ends all calls of the handle and of its branches: those in progress, and all later ones. They
+ * return UNAVAILABLE "cancelled", or UNKNOWN if a write was sent. Any thread may call it, but not a
+ * signal handler.
+ *
+ * The threads of keepers, watchers and mirrors continue until they are stopped, and so does a
+ * leadership whose work has begun. callsign_keeper_leave() still works.
+ */
+void callsign_cancel(struct callsign *c);
+
+/* Makes a handle for the same registry and connections, which can be cancelled without `c`. Free it
+ * with callsign_free(), before `c`. DONE INVALID FAILED */
+enum callsign_result callsign_branch(struct callsign *c, struct callsign **ret_branch);
+
 /* --- Names ------------------------------------------------------------------- */
 
 /*
@@ -574,7 +592,8 @@ struct callsign_lead {
     const char *name;
     uint32_t ttl_ms;     /* of the lease: how long nobody leads after a crash; CALLSIGN_TTL_MIN_MS
                           * to CALLSIGN_TTL_MAX_MS */
-    uint32_t wait_ms;    /* for the name; 0: as long as necessary */
+    uint32_t wait_ms;    /* for the name; 0: as long as necessary. The first attempt is always
+                          * completed, so 1 tries once */
     uint32_t timeout_ms; /* of each request */
     const char *address; /* shown to other clients; NULL: none */
     /* Called once, by another thread, if the leadership is lost while `work` runs; NULL: it is
@@ -592,15 +611,18 @@ typedef void (*callsign_work_cb)(void *data, const struct callsign_leadership *l
  * DONE: `work` has returned. REFUSED, UNAVAILABLE, UNKNOWN: wait_ms is over, and the answer says
  * why; after UNKNOWN the name may be registered until the lease ends. INVALID FAILED
  *
- * At any time at most one candidate has time left. After a suspension of the machine, `work` runs
- * on for a moment until it notices: what must never be done twice also needs the fencing token.
+ * At most one candidate has time left, unless a client takes the name away. Then the time of the
+ * leader ends within ttl_ms, and a candidate that has seen this leader waits until its `work` has
+ * returned or its lease has expired; a new candidate cannot know of it. After a suspension of the
+ * machine, `work` runs on for a moment until it notices. So what must never be done twice also
+ * needs the fencing token.
  */
 enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
                                    callsign_work_cb work, void *data,
                                    struct callsign_answer *ret_answer);
 
-/* How long this process leads at least, by the clock of this machine. Grows with each heartbeat
- * that is answered. 0: others may lead; it stays 0. Any thread may ask. */
+/* How long this process leads at least, by the clock of this machine. Grows each time that both
+ * its lease and its name are confirmed. 0: others may lead; it stays 0. Any thread may ask. */
 uint64_t callsign_lead_left_ms(const struct callsign_leadership *l);
 
 /* The fencing token: the revision of the registration. Later leaders have higher ones. */
@@ -619,6 +641,7 @@ enum callsign_event_kind {
     /* Only with `last_event`: */
     CALLSIGN_EVENT_NODE_UP =
         8, /* node_id has a new lease, and none of the names that it had before */
+    CALLSIGN_EVENT_NODE_CHANGED = 9, /* node_id has another address or other attributes */
 };
 
 /* Valid during the callback. */
@@ -631,9 +654,10 @@ struct callsign_event {
     uint64_t previous_node_id;
     uint64_t previous_process_id;
     uint64_t previous_revision;
-    uint64_t node_id; /* NODE_DOWN, NODE_UP */
+    uint64_t node_id; /* NODE_DOWN, NODE_UP, NODE_CHANGED */
     uint64_t removed; /* NODE_DOWN: how many names */
     uint64_t mark;    /* identifies the history up to `revision`; 0: there is none */
+    char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the present one; "": none */
 };
 
 struct callsign_watch {
@@ -657,8 +681,9 @@ typedef bool (*callsign_event_cb)(void *data, const struct callsign_event *event
 
 /*
  * Reports every change, once and in order, even if replicas and connections are
- * lost. Blocks until the callback returns false (DONE), a replica refuses the
- * watch (INVALID), or no endpoint is a replica of callsign (FAILED).
+ * lost; within 5 s if a majority of them works and can be reached. Blocks until the
+ * callback returns false (DONE), the replicas refuse the watch (INVALID), no endpoint
+ * is a replica of callsign (FAILED), or the handle is cancelled (UNAVAILABLE).
  */
 enum callsign_result callsign_watch(struct callsign *c, const struct callsign_watch *watch,
                                     callsign_event_cb on_event, void *data,
@@ -749,7 +774,7 @@ enum callsign_result callsign_mirror_get(struct callsign_mirror *m, const char *
 enum callsign_result callsign_mirror_wait(struct callsign_mirror *m, uint64_t revision,
                                           uint32_t timeout_ms);
 
-/* Waits for a callback and a request in progress. No look-up may be in progress. NULL-safe. Call it
+/* Waits for a callback in progress. No look-up may be in progress. NULL-safe. Call it
  * before callsign_free(). */
 void callsign_mirror_stop(struct callsign_mirror *m);
 

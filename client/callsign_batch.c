@@ -27,9 +27,10 @@ static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
     return false;
 }
 
-static bool check(const struct callsign_batch *batch, struct callsign_answer *a)
+static bool check(const struct callsign *c, const struct callsign_batch *batch,
+                  struct callsign_answer *a)
 {
-    if (!call_check(a, batch->reserved, RESERVED_N - 1)) {
+    if (!call_check(c, a, batch->reserved, RESERVED_N - 1)) {
         return false;
     }
     if (batch->ops_count == 0 || batch->ops_count > CALLSIGN_BATCH_MAX) {
@@ -147,7 +148,7 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
 {
     struct call call;
 
-    if (!check(batch, ret_answer)) {
+    if (!check(c, batch, ret_answer)) {
         return ret_answer->result;
     }
     if (c->local != NULL) {

@@ -59,7 +59,7 @@ enum callsign_result callsign_claim(struct callsign *c, const struct callsign_cl
     const uint64_t begun_ms = transport_now_ms();
     struct call call;
 
-    if (!call_check(ret_answer, claim->reserved, RESERVED_N) ||
+    if (!call_check(c, ret_answer, claim->reserved, RESERVED_N) ||
         !call_check_name(ret_answer, claim->name)) {
         return ret_answer->result;
     }
@@ -69,7 +69,7 @@ enum callsign_result callsign_claim(struct callsign *c, const struct callsign_cl
                            "a claim lasts 1 s to 10 min, and a wait for it up to 30 s");
     }
     if (c->local != NULL) {
-        return local_claim(c->local, claim, ret_claimed, ret_answer);
+        return local_claim(c->local, c->cancel, claim, ret_claimed, ret_answer);
     }
     if (!call_begin(&call, c, claim->timeout_ms, ret_answer)) {
         return ret_answer->result;
@@ -121,7 +121,9 @@ enum callsign_result callsign_claim_confirm(struct callsign *c,
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (c->local != NULL) {
         return local_claim_confirm(c->local, claimed, process_id, ret_answer);
     }
@@ -140,7 +142,9 @@ enum callsign_result callsign_claim_abort(struct callsign *c,
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (c->local != NULL) {
         return local_claim_abort(c->local, claimed, ret_answer);
     }

@@ -28,7 +28,9 @@ enum callsign_result callsign_fetch(struct callsign *c, const char *path, callsi
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (!is_path(path)) {
         return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
                            "a path begins with / and is encoded");
@@ -48,7 +50,9 @@ enum callsign_result callsign_restore(struct callsign *c, const struct callsign_
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (!call_begin(&call, c, RESTORE_BEGIN_MS, ret_answer)) {
         return ret_answer->result;
     }

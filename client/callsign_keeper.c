@@ -24,9 +24,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/thread.h"
 #include "client/lease.h"
 
 enum {
+    HEARTBEATS_N = 3, /* in the time of a lease */
     RETRY_MS = 500,
     /* The clock of conditions stops while the machine is suspended, and the lease does not. So the
      * other clock is read this often. */
@@ -38,13 +40,13 @@ static bool is_known(const struct callsign_keeper *k, enum callsign_node_event e
 {
     uint64_t last = k->node.last_event != 0 ? k->node.last_event : CALLSIGN_NODE_HEARD;
 
-    return k->on_event != NULL && (event <= last || event >= CALLSIGN_NODE_REPLACED);
+    return k->owner.on_event != NULL && (event <= last || event >= CALLSIGN_NODE_REPLACED);
 }
 
 static void tell(struct callsign_keeper *k, enum callsign_node_event event)
 {
     if (is_known(k, event)) {
-        k->on_event(k->data, event);
+        k->owner.on_event(k->owner.data, event);
     }
 }
 
@@ -126,7 +128,7 @@ uint64_t callsign_keeper_left_ms(const struct callsign_keeper *k)
     uint64_t end_ms = atomic_load(&k->end_ms);
     uint64_t now_ms = transport_now_ms();
 
-    return now_ms < end_ms ? end_ms - now_ms : 0;
+    return now_ms < end_ms && !call_is_inherited(&k->steady) ? end_ms - now_ms : 0;
 }
 
 uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k)
@@ -148,7 +150,7 @@ static void notice_restore(struct callsign_keeper *k)
  * taken by a request that had to be repeated for long, as it may have ended since. */
 static uint64_t renew(struct callsign_keeper *k, uint64_t sent_ms)
 {
-    const uint64_t due_ms = sent_ms + k->node.ttl_ms / 3;
+    const uint64_t due_ms = sent_ms + k->node.ttl_ms / k->owner.heartbeats;
     const uint64_t now_ms = transport_now_ms();
     bool is_news = has_lease(k) && (k->silent || k->refused);
 
@@ -181,16 +183,19 @@ static uint64_t lose(struct callsign_keeper *k)
     return 0;
 }
 
+/* The pause counts from the beginning of the request, which may have waited for an election. */
 static uint64_t fail(struct callsign_keeper *k)
 {
-    uint32_t third_ms = k->node.ttl_ms / 3;
+    const uint32_t period_ms = k->node.ttl_ms / k->owner.heartbeats;
+    const uint64_t pause_ms = transport_jitter_ms(RETRY_MS < period_ms ? RETRY_MS : period_ms);
+    const uint64_t spent_ms = transport_now_ms() - k->asked_ms;
 
     k->tend_ms = UINT64_MAX; /* the next heartbeat must not wait for names */
     if (k->answer.result == CALLSIGN_INVALID && !k->refused && is_known(k, CALLSIGN_NODE_REFUSED)) {
         k->refused = true;
         tell(k, CALLSIGN_NODE_REFUSED);
     }
-    return transport_jitter_ms(RETRY_MS < third_ms ? RETRY_MS : third_ms);
+    return spent_ms < pause_ms ? pause_ms - spent_ms : 0;
 }
 
 static uint64_t give_up(struct callsign_keeper *k)
@@ -211,7 +216,13 @@ static uint32_t patience_ms(const struct callsign_keeper *k, uint64_t now_ms)
     if (now_ms < end_ms && end_ms - now_ms < most_ms) {
         most_ms = end_ms - now_ms;
     }
-    return k->c->timeout_ms < most_ms ? k->c->timeout_ms : (uint32_t)most_ms;
+    return k->steady.timeout_ms < most_ms ? k->steady.timeout_ms : (uint32_t)most_ms;
+}
+
+static bool owner_agrees(struct callsign_keeper *k)
+{
+    k->hurried.timeout_ms = patience_ms(k, transport_now_ms());
+    return k->owner.on_heartbeat == NULL || k->owner.on_heartbeat(k->owner.data, &k->hurried);
 }
 
 static uint64_t heartbeat(struct callsign_keeper *k)
@@ -221,7 +232,7 @@ static uint64_t heartbeat(struct callsign_keeper *k)
     k->hurried.timeout_ms = patience_ms(k, sent_ms);
     switch (lease_renew(&k->hurried, k->node.node_id, callsign_keeper_incarnation(k), &k->answer)) {
     case CALLSIGN_DONE:
-        return renew(k, sent_ms);
+        return owner_agrees(k) ? renew(k, sent_ms) : fail(k);
     case CALLSIGN_NOT_FOUND:
         return lose(k);
     case CALLSIGN_REFUSED:
@@ -233,7 +244,7 @@ static uint64_t heartbeat(struct callsign_keeper *k)
 
 /* Takes the lease. A request with a key is repeated, as it has begun an incarnation (may_begin).
  * The lease counts from the first request. */
-static enum callsign_result take_lease(struct callsign_keeper *k)
+static enum callsign_result take_lease(struct callsign_keeper *k, struct callsign *c)
 {
     const bool repeats = k->key[0] != '\0';
     enum callsign_result result;
@@ -242,7 +253,7 @@ static enum callsign_result take_lease(struct callsign_keeper *k)
         transport_make_key(k->key);
         k->begun_ms = transport_now_ms();
     }
-    result = lease_take(k->c, &k->node, k->node.incarnation != 0 ? k->key : NULL, &k->answer);
+    result = lease_take(c, &k->node, k->node.incarnation != 0 ? k->key : NULL, &k->answer);
     if (k->node.incarnation == 0 || result == CALLSIGN_DONE ||
         (!repeats && result != CALLSIGN_UNKNOWN)) {
         k->key[0] = '\0';
@@ -297,7 +308,7 @@ static uint64_t take_again(struct callsign_keeper *k)
     if (!may_begin(k)) {
         return k->answer.result == CALLSIGN_REFUSED ? give_up(k) : fail(k);
     }
-    return take_lease(k) == CALLSIGN_DONE ? renew(k, k->begun_ms) : fail(k);
+    return take_lease(k, &k->steady) == CALLSIGN_DONE ? renew(k, k->begun_ms) : fail(k);
 }
 
 /* --- The thread --------------------------------------------------------------------- */
@@ -333,8 +344,10 @@ static void *run(void *data)
     while (pause_keeper(k)) {
         tell_time(k);
         if (transport_now_ms() >= k->send_ms) {
-            uint64_t wait_ms = k->phase == KEEPER_LOST ? take_again(k) : heartbeat(k);
+            uint64_t wait_ms;
 
+            k->asked_ms = transport_now_ms();
+            wait_ms = k->phase == KEEPER_LOST ? take_again(k) : heartbeat(k);
             k->send_ms = wait_ms != UINT64_MAX ? transport_now_ms() + wait_ms : UINT64_MAX;
         } else if (transport_now_ms() >= k->tend_ms) {
             tend_names(k);
@@ -390,7 +403,8 @@ static bool copy_texts(struct callsign_keeper *k, const struct callsign_node *fr
     return true;
 }
 
-static struct callsign_keeper *new_keeper(struct callsign *c, const struct callsign_node *node)
+static struct callsign_keeper *new_keeper(struct callsign *c, const struct callsign_node *node,
+                                          const struct keeper_owner *owner)
 {
     struct callsign_keeper *k = calloc(1, sizeof(*k));
 
@@ -399,7 +413,9 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     }
     k->c = c;
     k->node = *node;
-    k->hurried = *c;
+    k->owner = *owner;
+    k->steady = call_detach(c, owner->cancel);
+    k->hurried = k->steady;
     k->together = CALLSIGN_BATCH_MAX;
     k->tend_ms = UINT64_MAX;
     holdings_init(&k->holdings);
@@ -412,47 +428,56 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     return k;
 }
 
-/* Takes the lease, and starts the thread. */
-static enum callsign_result start(struct callsign_keeper *k, struct callsign_keeper **ret_keeper)
+/* The lease was taken. False: there is no thread. */
+static bool start(struct callsign_keeper *k, struct callsign_keeper **ret_keeper)
 {
     bool started;
 
-    if (take_lease(k) != CALLSIGN_DONE) {
-        return k->answer.result;
-    }
     begin_lease(k, k->begun_ms);
     k->revision = k->answer.revision;
-    k->send_ms = k->begun_ms + k->node.ttl_ms / 3;
+    k->send_ms = k->begun_ms + k->node.ttl_ms / k->owner.heartbeats;
     (void)pthread_mutex_lock(&k->lock); /* the thread begins when *ret_keeper is set */
-    started = pthread_create(&k->thread, NULL, run, k) == 0;
+    started = thread_create(&k->thread, NULL, run, k) == 0;
     if (started) {
         *ret_keeper = k;
     }
     (void)pthread_mutex_unlock(&k->lock);
-    return started ? CALLSIGN_DONE : CALLSIGN_FAILED;
+    return started;
+}
+
+enum callsign_result keeper_start(struct callsign *c, const struct callsign_node *node,
+                                  const struct keeper_owner *owner,
+                                  struct callsign_keeper **ret_keeper,
+                                  struct callsign_answer *ret_answer)
+{
+    struct callsign_keeper *k = new_keeper(c, node, owner);
+
+    if (k == NULL) {
+        return call_finish(ret_answer, CALLSIGN_FAILED, "no_memory", "out of memory");
+    }
+    (void)take_lease(k, c);
+    *ret_answer = k->answer;
+    if (ret_answer->result == CALLSIGN_DONE && !start(k, ret_keeper)) {
+        (void)call_finish(ret_answer, CALLSIGN_FAILED, "no_memory", "a thread cannot be started");
+    }
+    if (ret_answer->result != CALLSIGN_DONE) {
+        free_keeper(k);
+    }
+    return ret_answer->result;
 }
 
 enum callsign_result callsign_keeper_start(struct callsign *c, const struct callsign_node *node,
                                            callsign_node_cb on_event, void *data,
                                            struct callsign_keeper **ret_keeper)
 {
-    struct callsign_keeper *k;
-    enum callsign_result result;
+    const struct keeper_owner owner = {
+        .on_event = on_event, .data = data, .heartbeats = HEARTBEATS_N};
+    struct callsign_answer a;
 
     if (node->incarnation != 0 && node->incarnation != CALLSIGN_INCARNATION_NEW) {
         return CALLSIGN_INVALID;
     }
-    k = new_keeper(c, node);
-    if (k == NULL) {
-        return CALLSIGN_FAILED;
-    }
-    k->on_event = on_event;
-    k->data = data;
-    result = start(k, ret_keeper);
-    if (result != CALLSIGN_DONE) {
-        free_keeper(k);
-    }
-    return result;
+    return keeper_start(c, node, &owner, ret_keeper, &a);
 }
 
 static void join(struct callsign_keeper *k)
@@ -466,7 +491,7 @@ static void join(struct callsign_keeper *k)
 
 void callsign_keeper_stop(struct callsign_keeper *k)
 {
-    if (k != NULL) {
+    if (k != NULL && !call_is_inherited(&k->steady)) {
         join(k);
         free_keeper(k);
     }
@@ -475,8 +500,11 @@ void callsign_keeper_stop(struct callsign_keeper *k)
 enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *ret_removed,
                                            struct callsign_answer *ret_answer)
 {
+    if (!call_check(&k->steady, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     join(k);
-    (void)lease_drop(k->c, k->node.node_id, callsign_keeper_incarnation(k), ret_removed,
+    (void)lease_drop(&k->steady, k->node.node_id, callsign_keeper_incarnation(k), ret_removed,
                      ret_answer);
     free_keeper(k);
     return ret_answer->result;

@@ -49,7 +49,7 @@ enum callsign_result callsign_keeper_put(struct callsign_keeper *k, const struct
     struct callsign_put own = *put;
     struct holding *i;
 
-    if (!call_check(ret_answer, NULL, 0) || !call_check_name(ret_answer, put->name)) {
+    if (!call_check(k->c, ret_answer, NULL, 0) || !call_check_name(ret_answer, put->name)) {
         return ret_answer->result;
     }
     i = holdings_take(&k->holdings, put->env_id, put->name);
@@ -80,7 +80,7 @@ enum callsign_result callsign_keeper_remove(struct callsign_keeper *k,
     enum holding_state state;
     struct holding *i;
 
-    if (!call_check(ret_answer, NULL, 0) || !call_check_name(ret_answer, remove->name)) {
+    if (!call_check(k->c, ret_answer, NULL, 0) || !call_check_name(ret_answer, remove->name)) {
         return ret_answer->result;
     }
     i = holdings_take(&k->holdings, remove->env_id, remove->name);
@@ -127,7 +127,9 @@ enum callsign_result callsign_keeper_end_process(struct callsign_keeper *k, uint
     struct holding *i;
     uint64_t removed = 0;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(k->c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     holdings_end(&k->holdings, process_id);
     while ((i = holdings_take_ended(&k->holdings, process_id)) != NULL) {
         if (!remove_ended(k, k->c, i, ret_answer)) {

@@ -1,39 +1,48 @@
 /*
  * Leaders: a name that is registered only while it is free, for a node with a lease.
  *
- *     compete    registers the name, or waits until it changes, and tries again
- *     guard      a watch of the name: it may be taken away although the lease lasts
- *     release    removes the node, and the name with it
+ *     take_node     a new node with a lease, and its keeper
+ *     compete       registers the name, or waits until it is free, and tries again
+ *     await_begin   waits until earlier holders have ended (rivals.h)
+ *     do_work       with a watch of the name, to notice quickly if it is taken away
+ *     release       removes the node, and the name with it
  *
- * Why there is never more than one: the registry frees the name at the end of the lease at the
- * earliest, which is ttl_ms after the last answered heartbeat was sent. By then
- * callsign_lead_left_ms() is 0, and STAGE_LOST keeps it so: a lease that begins again later belongs
- * to a leadership that has not begun.
+ * A leadership lasts until ttl_ms after a heartbeat was sent, if that was answered and a
+ * linearizable read then showed that the name is still ours (confirm_name). So
  *
- * Each leadership has a node of its own, with a random id. Otherwise it could renew the lease that
- * protects the name of another one, such as that of a program that has crashed.
+ *   - it ends before its lease does, which is when the registry frees the name;
+ *   - it ends at most ttl_ms after the name was taken away, whatever the watch reports.
  *
- * A restored backup may free the name although its leader, if it is cut off, continues until its
- * lease ends. It may also lack the lease of the next leader. So a leadership that begins across a
- * restore takes the lease again, and then waits as long as a lease lasts.
+ * STAGE_LOST keeps it ended, also if the keeper takes the lease again.
  *
- * If the name is already registered with our ids, by a request whose answer was lost, it is removed
- * first: each leadership needs a new fencing token.
+ * A node, whose id is random, holds the name at most once. If it may have held it without leading,
+ * it is released and the candidate begins again with another one. So other candidates can wait for
+ * the end of a holder's lease, and each leadership has a new fencing token.
+ *
+ * A restored backup or a rebuilt cluster may free the name although its leader, if it is cut off,
+ * continues until its lease ends. It may also lack the lease of the candidate. So a candidate that
+ * notices one begins again, and waits as long as a lease lasts.
  */
-#include <poll.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 
 #include "client/call.h"
+#include "client/cancel.h"
+#include "client/keeper.h"
 #include "client/lease.h"
+#include "client/rivals.h"
 
 enum {
     RESERVED_N = 4,
-    ID_BITS = 53,     /* more are misread by JavaScript */
-    LOOK_MS = 10,     /* whether the lease was renewed */
-    HEARTBEATS_N = 3, /* of a keeper, in the time of a lease */
+    ID_BITS = 53, /* more are misread by JavaScript */
+    LOOK_MS = 50, /* whether the leadership can begin */
+    /* In the time of a lease. Twice those of other keepers, because a leader has to begin to stop
+     * long before the end, and that should not happen during an election. */
+    HEARTBEATS_N = 6,
+    POLLS_N = 3,        /* in the time of a lease */
+    WITHDRAW_MS = 1000, /* to remove a node that has not led; otherwise its lease expires */
 };
 
 enum stage {
@@ -42,31 +51,36 @@ enum stage {
     STAGE_LOST,
 };
 
-struct callsign_leadership {
-    struct callsign *c;
+/* One call of callsign_lead(). */
+struct candidate {
+    struct callsign c; /* after the first attempt, its requests end at until_ms */
     struct callsign_lead lead;
+    uint64_t until_ms;
+    struct rivals rivals;
+    uint64_t revision;      /* of the registry, in the last answer; 0: there was none */
+    uint64_t others_end_ms; /* when leases from before a restore have ended; 0: there was none */
+};
+
+/* One node of the candidate. */
+struct callsign_leadership {
+    struct candidate *candidate;
     uint64_t node_id;
     uint64_t process_id;
     void *data;
     struct callsign_keeper *keeper;
-    struct callsign_entry entry;
-    uint64_t revision;      /* of the registry, in the last answer */
-    uint64_t others_end_ms; /* when leases from before a restore have ended; 0: there was none */
+    struct cancel ending;    /* of the requests of the keeper */
+    _Atomic(uint64_t) token; /* 0: the name is not won yet */
+    uint64_t mark;           /* of `token` */
     _Atomic(enum stage) stage;
     bool seen; /* for the watch: the name is ours in the state that is being sent */
 };
 
 static void lose(struct callsign_leadership *l)
 {
-    if (atomic_exchange(&l->stage, STAGE_LOST) == STAGE_WORKS && l->lead.on_lost != NULL) {
-        l->lead.on_lost(l->data);
-    }
-}
+    void (*on_lost)(void *data) = l->candidate->lead.on_lost;
 
-static void on_node(void *data, enum callsign_node_event event)
-{
-    if (event == CALLSIGN_NODE_LOST || event == CALLSIGN_NODE_EXPIRED) {
-        lose(data);
+    if (atomic_exchange(&l->stage, STAGE_LOST) == STAGE_WORKS && on_lost != NULL) {
+        on_lost(l->data);
     }
 }
 
@@ -77,43 +91,61 @@ static bool is_ours(const struct callsign_leadership *l, const struct callsign_e
 
 uint64_t callsign_lead_left_ms(const struct callsign_leadership *l)
 {
-    return atomic_load(&l->stage) == STAGE_LOST ? 0 : callsign_keeper_left_ms(l->keeper);
+    const uint64_t left_ms = callsign_keeper_left_ms(l->keeper);
+
+    return atomic_load(&l->stage) == STAGE_LOST ? 0 : left_ms;
 }
 
 uint64_t callsign_lead_token(const struct callsign_leadership *l)
 {
-    return l->entry.revision;
+    return atomic_load(&l->token);
+}
+
+/* Reads the name, and ends the leadership if it is not ours. False: that is not known. */
+static bool confirm_name(struct callsign_leadership *l, struct callsign *c,
+                         struct callsign_answer *a)
+{
+    const struct callsign_lead *lead = &l->candidate->lead;
+    const struct callsign_get get = {.env_id = lead->env_id, .name = lead->name};
+
+    if (callsign_get(c, &get, a) != CALLSIGN_DONE && a->result != CALLSIGN_NOT_FOUND) {
+        return false;
+    }
+    if (!a->has_entry || !is_ours(l, &a->entry) || a->entry.revision != callsign_lead_token(l)) {
+        lose(l);
+    }
+    return true;
+}
+
+/* --- The thread of the keeper -------------------------------------------------------- */
+
+static void on_node(void *data, enum callsign_node_event event)
+{
+    if (callsign_lead_token(data) != 0 &&
+        (event == CALLSIGN_NODE_LOST || event == CALLSIGN_NODE_EXPIRED)) {
+        lose(data);
+    }
+}
+
+/* The lease of a lost leadership is renewed until `work` has returned: successors wait for it. */
+static bool on_heartbeat(void *data, struct callsign *c)
+{
+    struct callsign_leadership *l = data;
+    struct callsign_answer a;
+
+    if (callsign_lead_token(l) == 0 || atomic_load(&l->stage) == STAGE_LOST) {
+        return true;
+    }
+    if (!confirm_name(l, c, &a)) {
+        return false;
+    }
+    if (callsign_keeper_left_ms(l->keeper) == 0) {
+        lose(l); /* the proof is too late */
+    }
+    return true;
 }
 
 /* --- The name ------------------------------------------------------------------------ */
-
-/* Returns when the name has changed, or after a while. False: immediately, as it cannot be read.
- *
- * The machine of the leader may fail together with the replica that is asked here, which then never
- * answers. So each request waits no longer than the time between two heartbeats, and another
- * replica is asked soon after the lease has ended. */
-static bool await_change(const struct callsign_leadership *l, uint64_t after, uint64_t left_ms)
-{
-    const uint64_t request_ms = l->lead.ttl_ms / HEARTBEATS_N;
-    struct callsign_get get = {.env_id = l->lead.env_id,
-                               .name = l->lead.name,
-                               .has_after = true,
-                               .after = after,
-                               .timeout_ms = l->lead.timeout_ms};
-    uint64_t now_ms = transport_now_ms();
-    const uint64_t until_ms =
-        now_ms + (left_ms < CALLSIGN_WAIT_MAX_MS ? left_ms : CALLSIGN_WAIT_MAX_MS);
-    struct callsign_answer a;
-
-    do {
-        left_ms = until_ms - now_ms;
-        get.wait_ms = (uint32_t)(left_ms < request_ms ? left_ms : request_ms);
-        (void)callsign_get(l->c, &get, &a);
-        now_ms = transport_now_ms();
-    } while (a.result == CALLSIGN_UNCHANGED && now_ms < until_ms);
-    return a.result == CALLSIGN_DONE || a.result == CALLSIGN_NOT_FOUND ||
-           a.result == CALLSIGN_UNCHANGED;
-}
 
 /* Whether the same request may succeed later. */
 static bool is_passing(const struct callsign_answer *a)
@@ -121,98 +153,128 @@ static bool is_passing(const struct callsign_answer *a)
     return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
 }
 
-/* Removes this registration with our ids. A request that arrives late must not end the next one. */
-static bool remove_own(const struct callsign_leadership *l, const struct callsign_entry *e)
+/* Whether the candidate may continue to wait. From now on, its requests end with its wait. */
+static bool may_wait(struct candidate *k)
 {
-    const struct callsign_remove remove = {.env_id = l->lead.env_id,
-                                           .name = l->lead.name,
-                                           .has_if_owner = true,
-                                           .if_node_id = l->node_id,
-                                           .if_process_id = l->process_id,
-                                           .has_if_revision = true,
-                                           .if_revision = e->revision,
-                                           .timeout_ms = l->lead.timeout_ms};
-    struct callsign_answer a;
-
-    return callsign_remove(l->c, &remove, &a) == CALLSIGN_DONE;
+    k->c.until_ms = k->until_ms;
+    return transport_now_ms() < k->until_ms && !cancel_is_set(k->c.cancel);
 }
 
-/* Waits until the name that has this entry may be free. False: it is not known. */
-static bool await_free(const struct callsign_leadership *l, const struct callsign_entry *e,
-                       uint64_t left_ms)
+/* False: the wait is over. */
+static bool pause_candidate(struct candidate *k, uint64_t ms)
 {
-    return is_ours(l, e) ? remove_own(l, e) : await_change(l, e->revision, left_ms);
+    const uint64_t now_ms = transport_now_ms();
+    const uint64_t left_ms = now_ms < k->until_ms ? k->until_ms - now_ms : 0;
+
+    return may_wait(k) && cancel_sleep(k->c.cancel, ms < left_ms ? ms : left_ms) && may_wait(k);
 }
 
-static struct callsign_node node_of(const struct callsign_leadership *l)
+/* Whether the answer to a write is of another history than the one before. */
+static bool saw_break(struct candidate *k, const struct callsign_answer *a)
 {
-    return (struct callsign_node){.node_id = l->node_id,
-                                  .ttl_ms = l->lead.ttl_ms,
-                                  .timeout_ms = l->lead.timeout_ms,
-                                  .address = l->lead.address,
-                                  .last_event = CALLSIGN_NODE_EXPIRED};
-}
+    const uint64_t before = k->revision;
+    const bool broke = (lease_saw_restore(a, &k->revision) || k->revision < before) && before != 0;
 
-/* After a restore, the name may be registered while this node has no lease. */
-static bool is_leased(const struct callsign_leadership *l)
-{
-    const struct callsign_node node = node_of(l);
-    struct callsign_answer a;
-
-    return transport_now_ms() >= l->others_end_ms ||
-           callsign_node_register(l->c, &node, &a) == CALLSIGN_DONE;
-}
-
-/* After an outage, the name may be registered when the lease has almost ended. Returns when at
- * least half of it is left and no other leader can be left from before a restore, or false when the
- * lease has ended. */
-static bool await_begin(const struct callsign_leadership *l)
-{
-    uint64_t left_ms;
-
-    while ((left_ms = callsign_lead_left_ms(l)) > 0 &&
-           (left_ms < l->lead.ttl_ms / 2 || transport_now_ms() < l->others_end_ms)) {
-        (void)poll(NULL, 0, LOOK_MS);
+    if (broke) {
+        k->others_end_ms = transport_now_ms() + k->lead.ttl_ms;
     }
-    return left_ms > 0;
+    return broke;
 }
 
-/* Registers the name. False: the answer says why not. */
-static bool compete(struct callsign_leadership *l, uint64_t until_ms, struct callsign_answer *a)
+/* Waits until the name may be free, and notes who has it meanwhile, also in *holder. False: it
+ * cannot be read, or the wait is over.
+ *
+ * Behind a load balancer, a replica that never answers is not noticed by a probe. So requests are
+ * short, and another replica is asked soon after the lease of the holder has ended. */
+static bool await_free(struct candidate *k, struct callsign_entry *holder)
 {
-    const struct callsign_put put = {.env_id = l->lead.env_id,
-                                     .name = l->lead.name,
-                                     .node_id = l->node_id,
-                                     .process_id = l->process_id,
-                                     .if_absent = true,
-                                     .timeout_ms = l->lead.timeout_ms};
+    struct callsign_get get = {.env_id = k->lead.env_id, .name = k->lead.name, .has_after = true};
+    struct callsign_answer a = {.result = CALLSIGN_DONE, .entry = *holder};
 
-    for (size_t failures = 0;; failures++) {
-        uint64_t now_ms;
+    while ((a.result == CALLSIGN_DONE || a.result == CALLSIGN_UNCHANGED) && may_wait(k)) {
+        uint64_t wait_ms = k->lead.ttl_ms / POLLS_N, now_ms;
 
-        atomic_store(&l->stage, STAGE_WAITS);
-        (void)callsign_put(l->c, &put, a);
-        if (lease_saw_restore(a, &l->revision)) {
-            l->others_end_ms = transport_now_ms() + l->lead.ttl_ms;
-        }
-        if (a->result == CALLSIGN_DONE) {
-            if (is_leased(l) && await_begin(l)) {
-                l->entry = a->entry;
-                return true;
-            }
-            (void)call_finish(a, CALLSIGN_UNAVAILABLE, "node_down", "the lease has ended");
+        if (a.result == CALLSIGN_DONE) {
+            *holder = a.entry;
+            get.after = holder->revision;
+            get.mark = rivals_note(&k->rivals, &k->c, holder->node_id);
         }
         now_ms = transport_now_ms();
-        if (!is_passing(a) || now_ms >= until_ms) {
+        if (now_ms + wait_ms > k->until_ms) {
+            wait_ms = now_ms < k->until_ms ? k->until_ms - now_ms : 0;
+        }
+        get.wait_ms = wait_ms < CALLSIGN_WAIT_MAX_MS ? (uint32_t)wait_ms : CALLSIGN_WAIT_MAX_MS;
+        (void)callsign_get(&k->c, &get, &a);
+    }
+    return a.result == CALLSIGN_NOT_FOUND && may_wait(k);
+}
+
+static bool give_up_node(struct callsign_answer *a, const char *why)
+{
+    a->has_entry = false;
+    (void)call_finish(a, CALLSIGN_UNAVAILABLE, "node_down", why);
+    return false;
+}
+
+/* Registers the name. False: this node cannot lead, and the answer says why. */
+static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
+{
+    struct candidate *k = l->candidate;
+    const struct callsign_put put = {.env_id = k->lead.env_id,
+                                     .name = k->lead.name,
+                                     .node_id = l->node_id,
+                                     .process_id = l->process_id,
+                                     .if_absent = true};
+
+    for (size_t failures = 0;; failures++) {
+        (void)callsign_put(&k->c, &put, a);
+        if (callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED && saw_break(k, a)) {
+            return give_up_node(a, "the cluster was restored or rebuilt");
+        }
+        if (a->result == CALLSIGN_DONE || a->result == CALLSIGN_UNKNOWN || !is_passing(a)) {
+            return a->result == CALLSIGN_DONE;
+        }
+        if (a->has_entry && is_ours(l, &a->entry)) {
+            return give_up_node(a, "the answer to the registration was lost");
+        }
+        if (a->has_entry && await_free(k, &a->entry)) {
+            failures = 0;
+        } else if (!pause_candidate(k, transport_pause_ms(failures))) {
             return false;
         }
-        if (a->result == CALLSIGN_REFUSED && a->has_entry &&
-            await_free(l, &a->entry, until_ms - now_ms)) {
-            failures = 0;
-        } else {
-            (void)poll(NULL, 0, (int)transport_pause_ms(failures));
-        }
     }
+}
+
+/* The name is won. Waits until it is confirmed, no earlier holder works, and at least half of the
+ * lease is left, which it may not be after an outage. False: as for compete(). */
+static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a)
+{
+    struct candidate *k = l->candidate;
+    const uint64_t won_ms = transport_now_ms();
+    struct callsign_answer read;
+    bool confirmed = false;
+
+    /* Heartbeats that do not see the token were sent before this confirmation. */
+    atomic_store(&l->token, a->entry.revision);
+    do {
+        confirmed = confirmed || confirm_name(l, &k->c, &read);
+        if (callsign_lead_left_ms(l) == 0) {
+            return give_up_node(a, "the name or the lease was lost before the work began");
+        }
+        if (confirmed && rivals_have_ended(&k->rivals, &k->c, won_ms) &&
+            transport_now_ms() >= k->others_end_ms &&
+            callsign_lead_left_ms(l) >= k->lead.ttl_ms / 2) {
+            l->mark = read.mark;
+            return true;
+        }
+    } while ((confirmed || is_passing(&read)) && pause_candidate(k, LOOK_MS));
+    if (!confirmed) {
+        *a = read;
+        return false;
+    }
+    a->has_entry = false;
+    (void)call_finish(a, CALLSIGN_REFUSED, "name_taken", "the last holder may still be working");
+    return false;
 }
 
 /* --- The watch ------------------------------------------------------------------------ */
@@ -248,17 +310,20 @@ static bool on_event(void *data, const struct callsign_event *event)
     return !gone;
 }
 
-/* NULL: without a watch the leadership lasts as long as the lease. */
+/* NULL: without a watch, the next heartbeat notices the loss. */
 static struct callsign_watcher *guard(struct callsign_leadership *l)
 {
-    const struct callsign_watch watch = {.env_id = l->lead.env_id,
-                                         .name = l->lead.name,
+    struct candidate *k = l->candidate;
+    const struct callsign_watch watch = {.env_id = k->lead.env_id,
+                                         .name = k->lead.name,
                                          .has_after = true,
-                                         .after = l->entry.revision};
+                                         .after = callsign_lead_token(l),
+                                         .mark = l->mark};
     struct callsign_watcher *w = NULL;
+    struct callsign c = call_detach(&k->c, NULL);
 
     l->seen = true;
-    (void)callsign_watcher_start(l->c, &watch, on_event, l, &w);
+    (void)callsign_watcher_start(&c, &watch, on_event, l, &w);
     return w;
 }
 
@@ -277,78 +342,108 @@ static uint64_t random_id(void)
     return id;
 }
 
-/* Waits for the cluster if necessary. */
-static bool keep_lease(struct callsign_leadership *l, uint64_t until_ms, struct callsign_answer *a)
+static bool take_node(struct callsign_leadership *l, struct callsign_answer *a)
 {
-    const struct callsign_node node = node_of(l);
+    static const char *const attributes[] = {RIVALS_ATTRIBUTE, "1", NULL};
+    struct candidate *k = l->candidate;
+    const struct callsign_node node = {.node_id = l->node_id,
+                                       .ttl_ms = k->lead.ttl_ms,
+                                       .address = k->lead.address,
+                                       .attributes = attributes,
+                                       .last_event = CALLSIGN_NODE_EXPIRED};
+    const struct keeper_owner owner = {.on_event = on_node,
+                                       .on_heartbeat = on_heartbeat,
+                                       .data = l,
+                                       .heartbeats = HEARTBEATS_N,
+                                       .cancel = &l->ending};
 
-    for (size_t failures = 0;; failures++) {
-        if (callsign_node_register(l->c, &node, a) == CALLSIGN_DONE) {
-            const enum callsign_result result =
-                callsign_keeper_start(l->c, &node, on_node, l, &l->keeper);
-
-            if (result == CALLSIGN_DONE) {
-                l->revision = a->has_revision ? a->revision : UINT64_MAX;
-                return true;
-            }
-            (void)call_finish(a, result, callsign_result_name(result),
-                              "the lease could not be renewed");
-        }
-        if (a->result == CALLSIGN_UNKNOWN) { /* but surely the name is not registered */
-            a->result = CALLSIGN_UNAVAILABLE;
-            (void)snprintf(a->code, sizeof(a->code), "unreachable");
-        }
-        if (!is_passing(a) || transport_now_ms() >= until_ms) {
-            return false;
-        }
-        (void)poll(NULL, 0, (int)transport_pause_ms(failures));
+    if (keeper_start(&k->c, &node, &owner, &l->keeper, a) == CALLSIGN_DONE) {
+        (void)saw_break(k, a);
+    } else if (a->result == CALLSIGN_UNKNOWN) { /* but surely the name is not registered */
+        a->result = CALLSIGN_UNAVAILABLE;
+        (void)snprintf(a->code, sizeof(a->code), "unreachable");
     }
+    return a->result == CALLSIGN_DONE;
 }
 
-/* After UNKNOWN the name may still be registered. Then the end of the lease removes it. */
-static void release(const struct callsign_leadership *l, enum callsign_result result)
+/* If this fails, the end of the lease removes the name. */
+static void release(struct callsign_leadership *l, struct callsign_answer *a)
 {
-    struct callsign_answer a;
+    struct callsign c = call_detach(&l->candidate->c, NULL);
+    struct callsign_answer removal;
     uint64_t removed;
 
-    if (result != CALLSIGN_UNKNOWN) {
-        (void)callsign_node_remove(l->c, l->node_id, &removed, &a);
+    if (call_is_inherited(&c)) {
+        return; /* `work` has returned in a child */
+    }
+    cancel_set(&l->ending);
+    callsign_keeper_stop(l->keeper);
+    if (a->result != CALLSIGN_DONE && c.timeout_ms > WITHDRAW_MS) {
+        c.timeout_ms = WITHDRAW_MS;
+    }
+    if (callsign_node_remove(&c, l->node_id, &removed, &removal) == CALLSIGN_DONE &&
+        a->result == CALLSIGN_UNKNOWN) {
+        (void)give_up_node(a, "the registration was not answered, and was withdrawn");
     }
 }
 
-/* False: the name was lost before. */
-static bool do_work(struct callsign_leadership *l, callsign_work_cb work)
+static void do_work(struct callsign_leadership *l, callsign_work_cb work, struct callsign_answer *a)
 {
     struct callsign_watcher *watcher = guard(l);
     enum stage stage = STAGE_WAITS;
-    const bool works = atomic_compare_exchange_strong(&l->stage, &stage, STAGE_WORKS);
 
-    if (works) {
+    if (atomic_compare_exchange_strong(&l->stage, &stage, STAGE_WORKS)) {
         work(l->data, l);
         atomic_store(&l->stage, STAGE_LOST); /* on_lost is not called any more */
+    } else {
+        (void)give_up_node(a, "the name was lost before the work began");
     }
     (void)callsign_watcher_stop(watcher);
-    return works;
+}
+
+/* Tries to lead with a new node. Returns whether the name was won; DONE: `work` has run. */
+static bool try_node(struct candidate *k, callsign_work_cb work, void *data,
+                     struct callsign_answer *a)
+{
+    struct callsign_leadership l = {
+        .candidate = k, .node_id = random_id(), .process_id = random_id(), .data = data};
+
+    cancel_init(&l.ending, NULL);
+    if (take_node(&l, a)) {
+        if (compete(&l, a) && await_begin(&l, a)) {
+            do_work(&l, work, a);
+        }
+        release(&l, a);
+    }
+    cancel_fini(&l.ending);
+    return callsign_lead_token(&l) != 0;
 }
 
 enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
                                    callsign_work_cb work, void *data,
                                    struct callsign_answer *ret_answer)
 {
-    struct callsign_leadership l = {
-        .c = c, .lead = *lead, .node_id = random_id(), .process_id = random_id(), .data = data};
-    const uint64_t until_ms = lead->wait_ms != 0 ? transport_now_ms() + lead->wait_ms : UINT64_MAX;
+    struct candidate k = {
+        .c = *c,
+        .lead = *lead,
+        .until_ms = lead->wait_ms != 0 ? transport_now_ms() + lead->wait_ms : UINT64_MAX,
+    };
+    size_t failures = 0;
 
-    if (!call_check(ret_answer, lead->reserved, RESERVED_N) ||
-        !call_check_name(ret_answer, lead->name)) {
+    if (!call_check(c, ret_answer, lead->reserved, RESERVED_N) ||
+        !call_check_name(ret_answer, lead->name) ||
+        !call_check_timeout(ret_answer, lead->timeout_ms)) {
         return ret_answer->result;
     }
-    if (!keep_lease(&l, until_ms, ret_answer)) {
-        return ret_answer->result;
+    k.c.timeout_ms = lead->timeout_ms != 0 ? lead->timeout_ms : c->timeout_ms;
+    do {
+        failures = try_node(&k, work, data, ret_answer) ? 0 : failures + 1;
+    } while (ret_answer->result != CALLSIGN_DONE && is_passing(ret_answer) &&
+             pause_candidate(&k, failures > 0 ? transport_pause_ms(failures - 1) : 0));
+    if (ret_answer->result != CALLSIGN_DONE && ret_answer->result != CALLSIGN_UNKNOWN &&
+        cancel_is_set(c->cancel)) {
+        ret_answer->has_entry = false;
+        return call_finish_cancelled(ret_answer);
     }
-    while (compete(&l, until_ms, ret_answer) && !do_work(&l, work)) {
-    }
-    callsign_keeper_stop(l.keeper);
-    release(&l, ret_answer->result);
     return ret_answer->result;
 }

@@ -107,7 +107,7 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
     struct call call;
 
     /* An empty prefix matches all names. */
-    if (!call_check(ret_answer, list->reserved, RESERVED_N) ||
+    if (!call_check(c, ret_answer, list->reserved, RESERVED_N) ||
         (list->prefix != NULL && list->prefix[0] != '\0' &&
          !call_check_name(ret_answer, list->prefix))) {
         return ret_answer->result;

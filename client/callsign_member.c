@@ -13,7 +13,7 @@ enum callsign_result callsign_member_add(struct callsign *c,
 {
     struct call call;
 
-    if (!call_check(ret_answer, member->reserved, RESERVED_N)) {
+    if (!call_check(c, ret_answer, member->reserved, RESERVED_N)) {
         return ret_answer->result;
     }
     if (member->peer_address == NULL || member->http_address == NULL ||
@@ -41,7 +41,9 @@ enum callsign_result callsign_member_remove(struct callsign *c, uint64_t id,
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (!call_begin(&call, c, 0, ret_answer)) {
         return ret_answer->result;
     }
@@ -55,7 +57,9 @@ enum callsign_result callsign_transfer_leader(struct callsign *c, uint64_t to,
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (!call_begin(&call, c, 0, ret_answer)) {
         return ret_answer->result;
     }

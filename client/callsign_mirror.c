@@ -22,7 +22,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/thread.h"
 #include "client/call.h"
+#include "client/cancel.h"
 #include "client/local_mirror.h"
 #include "client/mirror.h"
 #include "client/mirror_probe.h"
@@ -31,15 +33,17 @@ enum {
     RESERVED_N = 4,
     CATCH_UP_MS = 5, /* a look-up waits for an event this long */
     PAUSE_MIN_MS = 2,
-    LATE_MS = 100,       /* look-ups do not wait for a stream that has been late for so long, */
-    LATE_MAX_MS = 10000, /* and after this time another one begins */
-    PLAIN_N = 5,         /* probes without after= when one with it was not answered */
+    LATE_MS = 100,      /* look-ups do not wait for a stream that has been late for so long, */
+    LATE_MAX_MS = 3000, /* and after this time another one begins */
+    PLAIN_N = 5,        /* probes without after= when one with it was not answered */
 };
 
 struct callsign_mirror {
-    struct callsign inner;
-    struct mirror mirror; /* changed with `changing` held */
-    atomic_bool is_used;  /* since the last probe */
+    struct callsign inner;       /* for the threads of the mirror */
+    struct callsign for_callers; /* the same, but callsign_cancel() ends its calls */
+    struct cancel ending;        /* of `inner` */
+    struct mirror mirror;        /* changed with `changing` held */
+    atomic_bool is_used;         /* since the last probe */
 
     struct callsign_watch watch;
     char *prefix; /* the copy that watch.prefix points to, or NULL */
@@ -277,6 +281,7 @@ static void free_mirror(struct callsign_mirror *m)
     (void)pthread_cond_destroy(&m->wake);
     (void)pthread_mutex_destroy(&m->lock);
     (void)pthread_mutex_destroy(&m->changing);
+    cancel_fini(&m->ending);
     free(m->prefix);
     free(m);
 }
@@ -290,9 +295,11 @@ static struct callsign_mirror *new_mirror(struct callsign *c,
     if (m == NULL) {
         return NULL;
     }
-    m->inner = *c;
+    cancel_init(&m->ending, NULL);
+    m->inner = call_detach(c, &m->ending);
     m->inner.is_inner = true;
     m->inner.timeout_ms = mirroring->timeout_ms != 0 ? mirroring->timeout_ms : c->timeout_ms;
+    m->for_callers = call_detach(&m->inner, c->cancel);
     mirror_init(&m->mirror, c->local != NULL ? local_seen(c->local) : transport_seen(c->transport));
     m->mirror.has_node = mirroring->has_node;
     m->mirror.node_id = mirroring->node_id;
@@ -324,9 +331,9 @@ enum callsign_result callsign_mirror_start(struct callsign *c,
     struct callsign_mirror *m;
     enum callsign_result result;
 
-    if (!call_check(&a, mirroring->reserved, RESERVED_N) ||
-        mirroring->timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
-        return CALLSIGN_INVALID;
+    if (!call_check(c, &a, mirroring->reserved, RESERVED_N) ||
+        !call_check_timeout(&a, mirroring->timeout_ms)) {
+        return a.result;
     }
     m = new_mirror(c, mirroring);
     if (m == NULL) {
@@ -335,7 +342,7 @@ enum callsign_result callsign_mirror_start(struct callsign *c,
     m->data = data;
     (void)pthread_mutex_lock(&m->changing); /* the first event waits */
     result = start_watch(m);
-    if (result == CALLSIGN_DONE && pthread_create(&m->prober, NULL, run, m) != 0) {
+    if (result == CALLSIGN_DONE && thread_create(&m->prober, NULL, run, m) != 0) {
         result = CALLSIGN_FAILED;
     }
     if (result == CALLSIGN_DONE) {
@@ -352,9 +359,10 @@ enum callsign_result callsign_mirror_start(struct callsign *c,
 
 void callsign_mirror_stop(struct callsign_mirror *m)
 {
-    if (m == NULL) {
+    if (m == NULL || call_is_inherited(&m->inner)) {
         return;
     }
+    cancel_set(&m->ending);
     (void)pthread_mutex_lock(&m->lock);
     m->stopping = true;
     (void)pthread_cond_signal(&m->wake);
@@ -373,17 +381,31 @@ static bool has_reached(const struct callsign_mirror *m, uint64_t revision)
     return mirror_store_is_shown(s) && mirror_store_revision(s) >= revision;
 }
 
+static void on_cancel(void *data)
+{
+    struct callsign_mirror *m = data;
+
+    (void)pthread_mutex_lock(&m->lock);
+    tell_waiting(m);
+    (void)pthread_mutex_unlock(&m->lock);
+}
+
 enum callsign_result callsign_mirror_wait(struct callsign_mirror *m, uint64_t revision,
                                           uint32_t timeout_ms)
 {
     const uint64_t until_ms = transport_now_ms() + timeout_ms;
+    struct cancel_waiter waiter;
     bool is_reached;
 
+    if (call_is_inherited(&m->inner)) {
+        return CALLSIGN_INVALID;
+    }
+    cancel_enter(m->for_callers.cancel, &waiter, on_cancel, m);
     (void)pthread_mutex_lock(&m->lock);
     m->waiting++;
     for (;;) {
         is_reached = has_reached(m, revision) && mirror_store_fresh_ms(&m->mirror.store) != 0;
-        if (is_reached || transport_now_ms() >= until_ms) {
+        if (is_reached || transport_now_ms() >= until_ms || cancel_is_set(m->for_callers.cancel)) {
             break;
         }
         hurry(m);
@@ -391,6 +413,7 @@ enum callsign_result callsign_mirror_wait(struct callsign_mirror *m, uint64_t re
     }
     m->waiting--;
     (void)pthread_mutex_unlock(&m->lock);
+    cancel_leave(&waiter);
     return is_reached ? CALLSIGN_DONE : CALLSIGN_UNAVAILABLE;
 }
 
@@ -481,7 +504,7 @@ static enum callsign_result ask(struct callsign_mirror *m, const char *name,
     const struct callsign_get get = {.env_id = m->watch.env_id, .name = name};
 
     refresh(m);
-    (void)callsign_get(&m->inner, &get, a);
+    (void)callsign_get(&m->for_callers, &get, a);
     if (a->result == CALLSIGN_DONE || a->result == CALLSIGN_NOT_FOUND) {
         /* In this order, so that other look-ups do not wait for it. */
         catch_up(m, a->revision);
@@ -501,8 +524,14 @@ enum callsign_result callsign_mirror_get(struct callsign_mirror *m, const char *
                                          struct callsign_answer *ret_answer)
 {
     struct callsign_answer a;
-    enum use use = name != NULL ? find(m, name, age_max_ms, ret_found) : USE_CLUSTER;
+    enum use use;
 
+    ret_answer = ret_answer != NULL ? ret_answer : &a;
+    if (call_is_inherited(&m->inner)) {
+        (void)call_check(&m->inner, ret_answer, NULL, 0);
+        return ret_answer->result;
+    }
+    use = name != NULL ? find(m, name, age_max_ms, ret_found) : USE_CLUSTER;
     if (!atomic_load_explicit(&m->is_used, memory_order_relaxed)) {
         atomic_store(&m->is_used, true);
     }
@@ -513,5 +542,5 @@ enum callsign_result callsign_mirror_get(struct callsign_mirror *m, const char *
     if (use == USE_COPY) {
         return CALLSIGN_DONE;
     }
-    return ask(m, name, ret_found, ret_answer != NULL ? ret_answer : &a);
+    return ask(m, name, ret_found, ret_answer);
 }

@@ -64,7 +64,9 @@ enum callsign_result callsign_node_get(struct callsign *c, uint64_t node_id,
     struct sought_node *sought = &last;
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (c->local != NULL) {
         return local_node_get(c->local, node_id, ret_info, ret_answer);
     }
@@ -136,7 +138,9 @@ enum callsign_result callsign_node_list(struct callsign *c, callsign_node_info_c
     bool more = true;
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (c->local != NULL) {
         return local_node_list(c->local, visit, data, ret_answer);
     }

@@ -1,27 +1,39 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/thread.h"
+#include "client/call.h"
 #include "client/callsign.h"
+#include "client/cancel.h"
 #include "client/watch.h"
 
 enum callsign_result callsign_watch(struct callsign *c, const struct callsign_watch *watch,
                                     callsign_event_cb on_event, void *data,
                                     struct callsign_answer *ret_answer)
 {
+    struct cancel_waiter waiter;
     struct watch w;
 
-    if (!watch_check(watch, ret_answer)) {
+    if (!watch_check(c, watch, ret_answer)) {
         return ret_answer->result;
     }
     watch_init(&w, c, watch, ret_answer);
     w.on_event = on_event;
     w.data = data;
-    (void)watch_run(&w);
+    cancel_enter(c->cancel, &waiter, watch_stop, &w);
+    if (!cancel_is_set(c->cancel)) {
+        (void)watch_run(&w);
+    }
+    cancel_leave(&waiter);
+    if (ret_answer->result == CALLSIGN_DONE && cancel_is_set(c->cancel)) {
+        (void)call_finish_cancelled(ret_answer);
+    }
     watch_fini(&w);
     return ret_answer->result;
 }
 
 struct callsign_watcher {
+    struct callsign c;
     struct watch watch;
     struct callsign_watch wanted;
     char *text; /* the copy of the name or prefix, or NULL */
@@ -68,14 +80,15 @@ enum callsign_result callsign_watcher_start(struct callsign *c, const struct cal
     if (w == NULL) {
         return CALLSIGN_FAILED;
     }
-    watch_init(&w->watch, c, &w->wanted, &w->answer);
+    w->c = call_detach(c, NULL);
+    watch_init(&w->watch, &w->c, &w->wanted, &w->answer);
     w->watch.on_event = on_event;
     w->watch.data = data;
-    if (!watch_check(watch, &w->answer)) {
+    if (!watch_check(&w->c, watch, &w->answer)) {
         free_watcher(w);
         return CALLSIGN_INVALID;
     }
-    if (!keep(w, watch) || pthread_create(&w->thread, NULL, run, w) != 0) {
+    if (!keep(w, watch) || thread_create(&w->thread, NULL, run, w) != 0) {
         free_watcher(w);
         return CALLSIGN_FAILED;
     }
@@ -89,6 +102,9 @@ enum callsign_result callsign_watcher_stop(struct callsign_watcher *w)
 
     if (w == NULL) {
         return CALLSIGN_DONE;
+    }
+    if (call_is_inherited(&w->c)) {
+        return CALLSIGN_INVALID;
     }
     watch_stop(&w->watch);
     (void)pthread_join(w->thread, NULL);

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "client/connection.h"
+#include "client/host.h"
 #include "client/roundtrip.h"
 #include "client/token_file.h"
 #include "client/transport.h" /* the clock */
@@ -15,7 +16,6 @@
 enum {
     REQUEST_MAX = 1 << 20, /* a batch */
     HEADERS_MAX = 16 << 10,
-    STREAM_CONNECT_MS = 2000, /* then another endpoint may be better */
     STATUS_UNAUTHORIZED = 401,
     STATUS_REQUEST_TIMEOUT = 408,
     STATUS_TOO_EARLY = 425,
@@ -67,6 +67,11 @@ struct channel *channel_new(const struct channel_config *config)
     return ch;
 }
 
+struct channel *channel_new_like(const struct channel *ch)
+{
+    return channel_new(ch->config);
+}
+
 void channel_free(struct channel *ch)
 {
     if (ch == NULL) {
@@ -85,6 +90,27 @@ void channel_free(struct channel *ch)
 void channel_interrupt(struct channel *ch)
 {
     connection_interrupt(&ch->connection);
+}
+
+void channel_resume(struct channel *ch)
+{
+    connection_resume(&ch->connection);
+}
+
+void channel_steer(struct channel *ch, const struct channel *other, enum channel_course course)
+{
+    if (other->connection.host != NULL) {
+        ch->connection.hint = other->connection.to;
+        ch->connection.shuns_hint = course == CHANNEL_ELSEWHERE;
+    }
+}
+
+void channel_swap_answers(struct channel *a, struct channel *b)
+{
+    const struct channel_answer of_a = a->answer;
+
+    a->answer = b->answer;
+    b->answer = of_a;
 }
 
 const struct channel_answer *channel_answer(const struct channel *ch)
@@ -118,6 +144,11 @@ void channel_keep_certificate(struct channel *ch)
 int64_t channel_certificate_end(const struct channel *ch)
 {
     return ch->connection.certificate_end;
+}
+
+const char *channel_last_certificate(const struct channel *ch)
+{
+    return ch->connection.last_certificate;
 }
 
 /* --- The request ------------------------------------------------------------------ */
@@ -169,6 +200,7 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
     text_put(t, ch->common.data, ch->common.len);
     put_header(t, "", request->condition);
     put_header(t, "Idempotency-Key: ", request->key);
+    put_header(t, "Callsign-Ping: ", request->idle_ms != 0 ? "1" : NULL);
     if (request->body != NULL) {
         size_t n = strlen(request->body);
 
@@ -209,6 +241,7 @@ static void read_answer(struct channel_answer *a)
         (void)json_doc_string(&a->doc, 0, "code", a->code, sizeof(a->code));
         (void)json_doc_u64(&a->doc, 0, "leader", &a->leader);
     }
+    a->denied = strcmp(a->code, "unauthorized") == 0 || strcmp(a->code, "forbidden") == 0;
     if (a->status == CHANNEL_STATUS_LIMITED && a->code[0] == '\0') {
         (void)snprintf(a->code, sizeof(a->code), "too_many_requests");
     }
@@ -273,11 +306,8 @@ static bool open_connection(struct channel *ch, struct roundtrip *x, const char 
 {
     uint64_t now_ms = transport_now_ms();
     uint64_t left_ms = now_ms < x->until_ms ? x->until_ms - now_ms : 1;
-    uint64_t most_ms = x->request->connect_ms;
+    uint64_t most_ms = x->request->connect_ms != 0 ? x->request->connect_ms : left_ms;
 
-    if (most_ms == 0) {
-        most_ms = x->request->idle_ms != 0 ? STREAM_CONNECT_MS : left_ms;
-    }
     set_common(ch, endpoint);
     if (connection_open(x->connection, endpoint, most_ms < left_ms ? most_ms : left_ms)) {
         return true;
@@ -331,7 +361,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
                                  char *ret_why)
 {
     uint64_t now_ms = transport_now_ms();
-    uint64_t until_ms = now_ms + (request->idle_ms != 0 ? request->idle_ms : timeout_ms);
+    uint64_t until_ms = now_ms + timeout_ms;
     enum channel_attempt attempt;
     struct roundtrip x;
     bool answered;
@@ -346,6 +376,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
                                .out = &ch->out,
                                .answer = &ch->answer,
                                .until_ms = until_ms};
+        ch->connection.alarm = request->alarm;
         kept = connection_is_idle(&ch->connection, endpoint, now_ms) && !request->fresh;
         answered = send_request(ch, &x, endpoint, kept);
         sent = sent || x.sent;
@@ -354,6 +385,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
             answered = false;
         }
     } while (!answered && kept && ((x.ended && !x.heard) || has_old_token(ch, kept)));
+    ch->connection.alarm = NULL;
     if (ch->out.cap > CHANNEL_KEEP_MAX) {
         text_fini(&ch->out);
     }
@@ -366,7 +398,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     }
     read_answer(&ch->answer);
     attempt = judge(&ch->answer, endpoint, ret_why);
-    if (attempt != CHANNEL_ANSWERED) {
+    if (attempt != CHANNEL_ANSWERED || ch->answer.denied) {
         connection_avoid(&ch->connection);
     }
     return attempt;
@@ -375,4 +407,12 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
 unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t timeout_ms)
 {
     return connection_addresses(&ch->connection, endpoint, timeout_ms);
+}
+
+unsigned channel_known_addresses(struct channel *ch, const char *endpoint)
+{
+    struct resolver *host = host_find(&ch->connection.hosts, endpoint);
+    const unsigned count = host != NULL ? resolver_count(host) : 0;
+
+    return count > 0 ? count : 1;
 }

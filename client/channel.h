@@ -56,6 +56,14 @@ enum channel_attempt {
     CHANNEL_LOST,        /* sent, and the outcome is not known */
 };
 
+/* Rings, in the thread of the attempt, when no byte of an answer has arrived at at_ms. `ring` may
+ * set another time, and returns false to end the attempt. */
+struct channel_alarm {
+    uint64_t at_ms;
+    bool (*ring)(void *data);
+    void *data;
+};
+
 struct channel_request {
     const char *method;
     const char *target;    /* path and query, encoded */
@@ -73,10 +81,11 @@ struct channel_request {
      * call with NULL, 0. */
     size_t (*source)(void *data, char *bytes, size_t n);
     uint64_t source_bytes;
-    /* Not 0: a stream. It has no time limit, but ends after this long without a byte. If it does
-     * not begin within 5 s, another endpoint may be better. */
+    /* Not 0: a stream. The time limit is for its first byte. Then it ends after this long without
+     * one, or after 3 s if the replica has promised pings. */
     uint64_t idle_ms;
-    uint64_t connect_ms; /* limit for connecting; 0: that of the attempt, or 2 s for a stream */
+    uint64_t connect_ms;         /* limit for connecting; 0: that of the attempt */
+    struct channel_alarm *alarm; /* NULL: none */
 };
 
 /* Owned by the channel; valid until its next attempt. */
@@ -92,6 +101,8 @@ struct channel_answer {
     uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
     uint64_t leader;             /* from an error; 0: not known */
     uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
+    bool denied;                 /* this replica does not accept the token; others may */
+    bool pings;                  /* Callsign-Ping */
     bool unwanted;               /* the sink ended the transfer */
     bool stalled;                /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */
     bool untrusted;              /* CHANNEL_UNREACHABLE: TLS failed, or a certificate was refused */
@@ -102,10 +113,12 @@ struct channel;
 
 /* `config` is borrowed until channel_free(). NULL without memory. */
 struct channel *channel_new(const struct channel_config *config);
+/* The same, with the configuration of another one. */
+struct channel *channel_new_like(const struct channel *ch);
 void channel_free(struct channel *ch);
 
-/* Sends a request. timeout_ms is ignored for streams. If there is no valid answer, "endpoint:
- * reason" is appended to `ret_why` (CHANNEL_WHY_MAX bytes). */
+/* Sends a request. If there is no valid answer, "endpoint: reason" is
+ * appended to `ret_why` (CHANNEL_WHY_MAX bytes). */
 enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
                                  const struct channel_request *request, uint64_t timeout_ms,
                                  char *ret_why);
@@ -114,7 +127,17 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
  * Looks up a name that is not known yet, for at most timeout_ms. */
 unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t timeout_ms);
 
+/* The same without a look-up. */
+unsigned channel_known_addresses(struct channel *ch, const char *endpoint);
+
+enum channel_course { CHANNEL_SAME_ADDRESS, CHANNEL_ELSEWHERE };
+
+/* If the last endpoint of `other` has a host name: the next connection of `ch` begins with the
+ * address that `other` has used, or with the one after it. */
+void channel_steer(struct channel *ch, const struct channel *other, enum channel_course course);
+
 const struct channel_answer *channel_answer(const struct channel *ch);
+void channel_swap_answers(struct channel *a, struct channel *b);
 
 /* Whether the last answer has that media type; parameters are ignored. */
 bool channel_is_type(const struct channel *ch, const char *type);
@@ -124,12 +147,15 @@ void channel_explain(char *why, const char *endpoint, const char *reason, long s
 
 /* Records when the certificates of later connections expire. */
 void channel_keep_certificate(struct channel *ch);
-/* When the certificate of the last connection expires, even if it is not trusted, in seconds since
- * 1970; 0: not known. */
+/* The earliest expiry in the chain of the last connection, even if it is not trusted, in seconds
+ * since 1970; 0: not known. */
 int64_t channel_certificate_end(const struct channel *ch);
+/* The last certificate of that chain, PEM; borrowed until the next connection. NULL: not known. */
+const char *channel_last_certificate(const struct channel *ch);
 
-/* Ends the current attempt and all later ones. Any thread may call it. */
+/* Ends the current attempt, and all later ones until channel_resume(). Any thread may call it. */
 void channel_interrupt(struct channel *ch);
+void channel_resume(struct channel *ch);
 
 /* Two buffers in which the caller builds requests. */
 struct text_buf *channel_target(struct channel *ch);

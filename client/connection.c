@@ -40,13 +40,19 @@ void connection_fini(struct connection *c)
 {
     connection_close(c);
     host_free_all(&c->hosts);
+    free(c->last_certificate);
     (void)pthread_mutex_destroy(&c->lock);
 }
 
 void connection_close(struct connection *c)
 {
+    if (c->multi != NULL && c->curl != NULL) {
+        (void)curl_multi_remove_handle(c->multi, c->curl);
+    }
     curl_easy_cleanup(c->curl);
+    (void)curl_multi_cleanup(c->multi);
     c->curl = NULL;
+    c->multi = NULL;
     free(c->endpoint);
     c->endpoint = NULL;
 }
@@ -63,6 +69,42 @@ void connection_interrupt(struct connection *c)
         (void)shutdown(c->fd, SHUT_RDWR);
     }
     (void)pthread_mutex_unlock(&c->lock);
+}
+
+static bool is_interrupted(struct connection *c)
+{
+    bool interrupted;
+
+    (void)pthread_mutex_lock(&c->lock);
+    interrupted = c->interrupted;
+    (void)pthread_mutex_unlock(&c->lock);
+    return interrupted;
+}
+
+void connection_resume(struct connection *c)
+{
+    if (is_interrupted(c)) {
+        connection_close(c);
+        (void)pthread_mutex_lock(&c->lock);
+        c->interrupted = false;
+        (void)pthread_mutex_unlock(&c->lock);
+    }
+}
+
+bool connection_ring(struct connection *c, uint64_t now_ms, uint64_t *wait_ms)
+{
+    struct channel_alarm *alarm = c->alarm;
+
+    if (alarm == NULL) {
+        return true;
+    }
+    if (now_ms >= alarm->at_ms) {
+        alarm->at_ms = UINT64_MAX;
+        *wait_ms = 0; /* ringing takes time */
+        return alarm->ring(alarm->data);
+    }
+    *wait_ms = alarm->at_ms - now_ms < *wait_ms ? alarm->at_ms - now_ms : *wait_ms;
+    return true;
 }
 
 /* Sets the socket for connection_interrupt(). False if that was called before. */
@@ -132,21 +174,33 @@ static int64_t parse_end(const char *text)
     return 0;
 }
 
-static int64_t read_certificate_end(CURL *curl)
+static const char *find_field(const struct curl_slist *fields, const char *name)
 {
-    static const char name[] = "Expire date:";
-    struct curl_certinfo *certs = NULL;
-
-    if (curl_easy_getinfo(curl, CURLINFO_CERTINFO, &certs) != CURLE_OK || certs == NULL ||
-        certs->num_of_certs < 1) {
-        return 0;
-    }
-    for (const struct curl_slist *s = certs->certinfo[0]; s != NULL; s = s->next) {
-        if (strncasecmp(s->data, name, sizeof(name) - 1) == 0) {
-            return parse_end(s->data + sizeof(name) - 1);
+    for (; fields != NULL; fields = fields->next) {
+        if (strncasecmp(fields->data, name, strlen(name)) == 0) {
+            return fields->data + strlen(name);
         }
     }
-    return 0;
+    return "";
+}
+
+static void read_certificates(struct connection *c)
+{
+    struct curl_certinfo *certs = NULL;
+
+    c->certificate_end = 0;
+    if (curl_easy_getinfo(c->curl, CURLINFO_CERTINFO, &certs) != CURLE_OK || certs == NULL) {
+        return;
+    }
+    for (int i = 0; i < certs->num_of_certs; i++) {
+        const int64_t end = parse_end(find_field(certs->certinfo[i], "Expire date:"));
+
+        if (end != 0 && (c->certificate_end == 0 || end < c->certificate_end)) {
+            c->certificate_end = end;
+        }
+        free(c->last_certificate);
+        c->last_certificate = strdup(find_field(certs->certinfo[i], "Cert:"));
+    }
 }
 
 /* --- Connecting ----------------------------------------------------------------------- */
@@ -222,6 +276,31 @@ static struct curl_slist *redirect(const struct connection *c)
     return curl_slist_append(NULL, text);
 }
 
+/* As curl_easy_perform(), but the alarm can ring meanwhile. */
+static CURLcode perform(struct connection *c)
+{
+    const CURLMsg *done;
+    int running = 1;
+
+    c->multi = curl_multi_init();
+    if (c->multi == NULL || curl_multi_add_handle(c->multi, c->curl) != CURLM_OK) {
+        return CURLE_OUT_OF_MEMORY;
+    }
+    while (curl_multi_perform(c->multi, &running) == CURLM_OK && running > 0) {
+        uint64_t wait_ms = STEP_MS;
+
+        if (is_interrupted(c)) {
+            return CURLE_ABORTED_BY_CALLBACK;
+        }
+        if (!connection_ring(c, transport_now_ms(), &wait_ms)) {
+            return CURLE_OPERATION_TIMEDOUT;
+        }
+        (void)curl_multi_poll(c->multi, NULL, 0, (int)wait_ms, NULL);
+    }
+    done = curl_multi_info_read(c->multi, &running);
+    return done != NULL ? done->data.result : CURLE_OUT_OF_MEMORY;
+}
+
 /* Connects to one address. */
 static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
@@ -235,10 +314,10 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
     if (c->endpoint != NULL && c->curl != NULL && (c->host == NULL || address != NULL) &&
         curl_easy_setopt(c->curl, CURLOPT_CONNECT_TO, address) == CURLE_OK &&
         set_options(c, endpoint, timeout_ms)) {
-        code = curl_easy_perform(c->curl);
+        code = perform(c);
     }
     if (c->keeps_certificate && c->curl != NULL) {
-        c->certificate_end = read_certificate_end(c->curl);
+        read_certificates(c);
     }
     if (code == CURLE_OK) {
         code = take_socket(c);
@@ -248,16 +327,6 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
     }
     curl_slist_free_all(address);
     return code;
-}
-
-static bool is_interrupted(struct connection *c)
-{
-    bool interrupted;
-
-    (void)pthread_mutex_lock(&c->lock);
-    interrupted = c->interrupted;
-    (void)pthread_mutex_unlock(&c->lock);
-    return interrupted;
 }
 
 /* Looks a name up. While no name server answers, the addresses from earlier are used after a
@@ -298,6 +367,13 @@ static CURLcode connect_any(struct connection *c, const char *endpoint, uint64_t
 
     if (count == 0) {
         return explain_host(c);
+    }
+    if (c->hint.ss_family != 0) {
+        resolver_prefer(c->host, &c->hint);
+        if (c->shuns_hint) {
+            resolver_avoid(c->host, &c->hint);
+        }
+        c->hint.ss_family = 0;
     }
     for (unsigned i = 0; i < count && code != CURLE_OK && code != CURLE_ABORTED_BY_CALLBACK; i++) {
         uint64_t now_ms = transport_now_ms();

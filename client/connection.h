@@ -8,7 +8,8 @@
  *   3. If the configuration has a token, there is no connection without TLS to another machine,
  *      unless it allows that. Each address is checked before anything is sent to it.
  *   4. All addresses of a host name are tried, beginning with the one that worked last.
- *   5. After connection_interrupt() nothing is sent or received, and no connection is made.
+ *   5. After connection_interrupt() nothing is sent or received, and no connection is made,
+ *      until connection_resume().
  *
  * Threads: one at a time, except for connection_interrupt(). Memory: that of libcurl.
  */
@@ -23,6 +24,7 @@
 #include <sys/socket.h>
 #include <sys/types.h>
 
+struct channel_alarm;
 struct channel_config;
 struct host;
 struct resolver;
@@ -35,23 +37,28 @@ enum {
 
 struct connection {
     const struct channel_config *config;
-    CURL *curl;                 /* owns the connection; NULL: there is none */
-    char *endpoint;             /* its other end */
-    struct host *hosts;         /* of all endpoints so far */
-    struct resolver *host;      /* of the last endpoint; NULL: its host is an IP address */
-    struct sockaddr_storage to; /* the last address that was tried, if `host` is set */
-    uint64_t used_ms;           /* when the last request began */
-    bool is_tls;                /* libcurl has to read and write */
-    uint64_t block_ms;          /* receive timeout of the socket; 0: none */
-    bool untrusted;             /* the last attempt failed because of TLS */
-    bool guarded;               /* the last attempt failed because of the token */
-    bool accepted;              /* a socket of the last attempt was connected when it was closed */
-    bool stalled;               /* the last attempt timed out in the TLS handshake */
-    bool tried;                 /* an address of the last attempt may receive the token */
-    bool keeps_certificate;     /* sets certificate_end of later connections */
-    int64_t certificate_end;    /* expiry, in seconds since 1970; 0: not known */
-    pthread_mutex_t lock;       /* for the next two members */
-    int fd;                     /* -1: there is none */
+    CURL *curl;                   /* owns the connection; NULL: there is none */
+    CURLM *multi;                 /* runs `curl` */
+    struct channel_alarm *alarm;  /* of the present attempt, until a byte arrives; or NULL */
+    char *endpoint;               /* its other end */
+    struct host *hosts;           /* of all endpoints so far */
+    struct resolver *host;        /* of the last endpoint; NULL: its host is an IP address */
+    struct sockaddr_storage to;   /* the last address that was tried, if `host` is set */
+    struct sockaddr_storage hint; /* for the next connection; family 0: none */
+    bool shuns_hint;              /* it begins with the address after `hint`, not with `hint` */
+    uint64_t used_ms;             /* when the last request began */
+    bool is_tls;                  /* libcurl has to read and write */
+    uint64_t block_ms;            /* receive timeout of the socket; 0: none */
+    bool untrusted;               /* the last attempt failed because of TLS */
+    bool guarded;                 /* the last attempt failed because of the token */
+    bool accepted;           /* a socket of the last attempt was connected when it was closed */
+    bool stalled;            /* the last attempt timed out in the TLS handshake */
+    bool tried;              /* an address of the last attempt may receive the token */
+    bool keeps_certificate;  /* sets certificate_end of later connections */
+    int64_t certificate_end; /* earliest in the chain, in seconds since 1970; 0: not known */
+    char *last_certificate;  /* of that chain, PEM; NULL: not known */
+    pthread_mutex_t lock;    /* for the next two members */
+    int fd;                  /* -1: there is none */
     bool interrupted;
     char error[CURL_ERROR_SIZE]; /* why the last attempt failed */
 };
@@ -84,5 +91,11 @@ void connection_wait(const struct connection *c, uint64_t timeout_ms);
 
 /* Wakes the thread that waits. Any thread may call it. */
 void connection_interrupt(struct connection *c);
+/* Allows connections again after an interrupt. */
+void connection_resume(struct connection *c);
+
+/* Rings the alarm if it is due, and shortens *wait_ms to the time until it is due again. False: the
+ * attempt has to end. */
+bool connection_ring(struct connection *c, uint64_t now_ms, uint64_t *wait_ms);
 
 #endif

@@ -24,18 +24,30 @@ enum keeper_phase {
     KEEPER_REPLACED,
 };
 
+/* What a keeper does for the code that has started it. */
+struct keeper_owner {
+    callsign_node_cb on_event;
+    /* Called after each heartbeat that was answered, with a handle for short requests. The
+     * heartbeat counts only if it returns true. NULL: each one counts. */
+    bool (*on_heartbeat)(void *data, struct callsign *c);
+    void *data;
+    unsigned heartbeats;   /* in the time of a lease */
+    struct cancel *cancel; /* ends the requests of the thread; may be NULL */
+};
+
 struct callsign_keeper {
-    struct callsign *c;
-    struct callsign hurried;   /* the same, with the timeout of a heartbeat */
+    struct callsign *c;        /* for calls of the program */
+    struct callsign steady;    /* the same, but callsign_cancel() has no effect */
+    struct callsign hurried;   /* `steady`, with the timeout of a heartbeat */
     struct callsign_node node; /* `incarnation`: 0 or CALLSIGN_INCARNATION_NEW */
     void *texts;               /* copies that `node` points to */
-    callsign_node_cb on_event;
-    void *data;
+    struct keeper_owner owner;
     struct callsign_answer answer;
 
     enum keeper_phase phase;
     bool silent, expired, refused; /* these events were reported */
     uint64_t renewed_ms;           /* when the last heartbeat was sent that was answered */
+    uint64_t asked_ms;             /* when the last one was sent */
     uint64_t send_ms;              /* when the next heartbeat is due; UINT64_MAX: never */
     uint64_t tend_ms;              /* when to continue with names; UINT64_MAX: after a heartbeat */
     size_t together;               /* how many lost names the next request registers */
@@ -57,6 +69,12 @@ struct callsign_keeper {
     bool stopping;
     bool doubted; /* a request was refused because there is no lease */
 };
+
+/* As callsign_keeper_start(); *ret_answer is that of the request for the lease. */
+enum callsign_result keeper_start(struct callsign *c, const struct callsign_node *node,
+                                  const struct keeper_owner *owner,
+                                  struct callsign_keeper **ret_keeper,
+                                  struct callsign_answer *ret_answer);
 
 /* The next heartbeat is sent immediately if the answer says that there is no lease. Any thread. */
 void keeper_note(struct callsign_keeper *k, const struct callsign_answer *a);

@@ -8,9 +8,10 @@
 
 enum { RESERVED_N = 1, RESTORE_REVISIONS_MIN = 500000000 };
 
-static bool check(const struct callsign_node *node, struct callsign_answer *a)
+static bool check(const struct callsign *c, const struct callsign_node *node,
+                  struct callsign_answer *a)
 {
-    if (!call_check(a, node->reserved, RESERVED_N)) {
+    if (!call_check(c, a, node->reserved, RESERVED_N)) {
         return false;
     }
     if (node->ttl_ms < CALLSIGN_TTL_MIN_MS || node->ttl_ms > CALLSIGN_TTL_MAX_MS ||
@@ -79,7 +80,7 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     const bool begins = node->incarnation == CALLSIGN_INCARNATION_NEW;
     struct call call;
 
-    if (!check(node, ret_answer)) {
+    if (!check(c, node, ret_answer)) {
         return ret_answer->result;
     }
     if (c->local != NULL) {
@@ -96,8 +97,8 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     }
     call.request.http.key = key;
     put_body(call.body, node);
-    (void)call_send(&call, "PUT", begins ? TRANSPORT_KEYED : TRANSPORT_IDEMPOTENT, take_lease,
-                    &node->incarnation);
+    /* Always with a key: a late copy must not revive a node that was removed meanwhile. */
+    (void)call_send(&call, "PUT", TRANSPORT_KEYED, take_lease, &node->incarnation);
     return call_end(&call);
 }
 
@@ -106,7 +107,9 @@ enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t 
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (c->local != NULL) {
         return local_node_heartbeat(c->local, node_id, incarnation, ret_answer);
     }
@@ -134,7 +137,9 @@ enum callsign_result lease_drop(struct callsign *c, uint64_t node_id, uint64_t i
 {
     struct call call;
 
-    (void)call_check(ret_answer, NULL, 0);
+    if (!call_check(c, ret_answer, NULL, 0)) {
+        return ret_answer->result;
+    }
     if (c->local != NULL) {
         return local_node_remove(c->local, node_id, incarnation, ret_removed, ret_answer);
     }

@@ -18,7 +18,7 @@
 bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision);
 
 /* As callsign_node_register(). `key` is the Idempotency-Key (transport_make_key()): requests with
- * the same key begin an incarnation only once. NULL: a new key, if the node begins one. */
+ * the same key begin an incarnation only once. NULL: a new key. */
 enum callsign_result lease_take(struct callsign *c, const struct callsign_node *node,
                                 const char *key, struct callsign_answer *ret_answer);
 

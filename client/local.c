@@ -118,8 +118,10 @@ void local_wait(struct local *l, uint64_t until_ms)
     enter(l);
 }
 
-void local_wake(struct local *l)
+void local_wake(void *data)
 {
+    struct local *l = data;
+
     (void)pthread_mutex_lock(&l->lock);
     (void)pthread_cond_broadcast(&l->wake);
     local_unlock(l);

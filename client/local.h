@@ -18,6 +18,7 @@
 
 #include "client/callsign.h"
 
+struct cancel;
 struct local;
 struct watch;
 
@@ -28,8 +29,9 @@ void local_free(struct local *l);
 enum callsign_result local_put(struct local *l, const struct callsign_put *put,
                                struct callsign_answer *a);
 /* ret_node: as for callsign_locate(), or NULL. */
-enum callsign_result local_get(struct local *l, const struct callsign_get *get,
-                               struct callsign_node_info *ret_node, struct callsign_answer *a);
+enum callsign_result local_get(struct local *l, struct cancel *cancel,
+                               const struct callsign_get *get, struct callsign_node_info *ret_node,
+                               struct callsign_answer *a);
 enum callsign_result local_remove(struct local *l, const struct callsign_remove *remove,
                                   struct callsign_answer *a);
 enum callsign_result local_list(struct local *l, const struct callsign_list *list,
@@ -38,7 +40,8 @@ enum callsign_result local_batch(struct local *l, const struct callsign_batch *b
                                  struct callsign_op_result *ret_results, size_t *ret_refused_index,
                                  struct callsign_answer *a);
 
-enum callsign_result local_claim(struct local *l, const struct callsign_claim *claim,
+enum callsign_result local_claim(struct local *l, struct cancel *cancel,
+                                 const struct callsign_claim *claim,
                                  struct callsign_claimed *ret_claimed, struct callsign_answer *a);
 enum callsign_result local_claim_confirm(struct local *l, const struct callsign_claimed *claimed,
                                          uint64_t process_id, struct callsign_answer *a);
@@ -59,8 +62,8 @@ enum callsign_result local_node_list(struct local *l, callsign_node_info_cb visi
 
 /* Runs a watch until its callback or watch_stop() ends it. */
 enum callsign_result local_watch(struct local *l, struct watch *w);
-/* Wakes all waiting calls, so that they check their conditions again. */
-void local_wake(struct local *l);
+/* Wakes all waiting calls, so that they check their conditions again. `data` is the registry. */
+void local_wake(void *data);
 
 enum callsign_result local_status(struct local *l, struct callsign_cluster *ret_cluster,
                                   struct callsign_answer *a);

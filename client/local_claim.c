@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/call.h"
+#include "client/cancel.h"
 #include "client/local.h"
 #include "client/local_state.h"
 #include "registry_claims.h"
@@ -77,16 +78,20 @@ static struct verdict try_claim(struct local *l, const struct waiter *w)
     return (struct verdict){.err = ERR_CLAIM_HELD};
 }
 
-enum callsign_result local_claim(struct local *l, const struct callsign_claim *claim,
+enum callsign_result local_claim(struct local *l, struct cancel *cancel,
+                                 const struct callsign_claim *claim,
                                  struct callsign_claimed *ret_claimed, struct callsign_answer *a)
 {
     const uint64_t until = transport_now_ms() + claim->wait_ms;
     struct waiter self = {.claim = claim};
+    struct cancel_waiter waiter;
     struct verdict v;
 
+    cancel_enter(cancel, &waiter, local_wake, l);
     local_lock(l);
     list_push_back(&l->waiters, &self.link);
-    while ((v = try_claim(l, &self)).err == ERR_CLAIM_HELD && transport_now_ms() < until) {
+    while ((v = try_claim(l, &self)).err == ERR_CLAIM_HELD && transport_now_ms() < until &&
+           !cancel_is_set(cancel)) {
         local_wait(l, until);
     }
     list_remove(&self.link);
@@ -98,7 +103,9 @@ enum callsign_result local_claim(struct local *l, const struct callsign_claim *c
         ret_claimed->expires_in_ms = claim->ttl_ms;
         local_claim_expire(l, transport_now_ms()); /* sets the expiry of the new claim */
     }
-    return local_end(l, a, v.err);
+    (void)local_end(l, a, v.err);
+    cancel_leave(&waiter);
+    return v.err == ERR_CLAIM_HELD && cancel_is_set(cancel) ? call_finish_cancelled(a) : a->result;
 }
 
 /* Confirms or aborts the claim. */

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "client/call.h"
+#include "client/cancel.h"
 #include "client/local.h"
 #include "client/local_state.h"
 
@@ -64,7 +65,7 @@ static bool on_change(void *data, const struct history_change *c)
 
     if (c->kind == HISTORY_NODE_DOWN) {
         w->changed = !w->held; /* the node may have had the name */
-    } else {
+    } else if (!history_is_of_node(c)) {
         w->changed = e->env_id == w->get->env_id && e->name_len == strlen(w->get->name) &&
                      memcmp(e->name, w->get->name, e->name_len) == 0;
     }
@@ -86,8 +87,10 @@ static bool look(struct local *l, struct awaited *w)
            !local_walk_changes(l, &w->place, on_change, w) || w->changed;
 }
 
-enum callsign_result local_get(struct local *l, const struct callsign_get *get,
-                               struct callsign_node_info *ret_node, struct callsign_answer *a)
+static enum callsign_result await_name(struct local *l, const struct cancel *cancel,
+                                       const struct callsign_get *get,
+                                       struct callsign_node_info *ret_node,
+                                       struct callsign_answer *a)
 {
     const bool waits = get->wait_ms != 0 && (get->has_after || get->until_registered);
     const uint64_t until = waits ? transport_now_ms() + get->wait_ms : 0;
@@ -96,6 +99,10 @@ enum callsign_result local_get(struct local *l, const struct callsign_get *get,
 
     local_lock(l);
     while (!(over = look(l, &w)) && waits && transport_now_ms() < until) {
+        if (cancel_is_set(cancel)) {
+            (void)call_finish_cancelled(a);
+            return local_end(l, a, ERR_OK);
+        }
         local_wait(l, until);
     }
     if (!over && get->has_after) {
@@ -112,6 +119,18 @@ enum callsign_result local_get(struct local *l, const struct callsign_get *get,
         }
     }
     return local_end(l, a, w.held ? ERR_OK : ERR_PROCESS_NOT_FOUND);
+}
+
+enum callsign_result local_get(struct local *l, struct cancel *cancel,
+                               const struct callsign_get *get, struct callsign_node_info *ret_node,
+                               struct callsign_answer *a)
+{
+    struct cancel_waiter waiter;
+
+    cancel_enter(get->wait_ms != 0 ? cancel : NULL, &waiter, local_wake, l);
+    (void)await_name(l, cancel, get, ret_node, a);
+    cancel_leave(&waiter);
+    return a->result;
 }
 
 /* --- Lists ------------------------------------------------------------------------------------ */

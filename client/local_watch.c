@@ -117,6 +117,23 @@ static void copy_change(const struct history_change *c, struct callsign_event *e
     e->removed = 0;
 }
 
+static void copy_node_change(const struct history_change *c, struct callsign_event *e)
+{
+    static const enum callsign_event_kind kinds[] = {
+        [HISTORY_NODE_DOWN] = CALLSIGN_EVENT_NODE_DOWN,
+        [HISTORY_NODE_UP] = CALLSIGN_EVENT_NODE_UP,
+        [HISTORY_NODE_CHANGED] = CALLSIGN_EVENT_NODE_CHANGED,
+    };
+
+    *e = (struct callsign_event){.kind = kinds[c->kind],
+                                 .revision = c->revision,
+                                 .entry.node_id = c->node_id,
+                                 .entry.revision = c->revision,
+                                 .node_id = c->node_id,
+                                 .removed = c->names_removed};
+    (void)text_copy(e->address, sizeof(e->address), c->entry.name, c->entry.name_len);
+}
+
 static bool accepts(const struct callsign_watch *w, const struct callsign_event *e)
 {
     return watch_accepts_name(w, e->entry.env_id, e->entry.name) &&
@@ -129,16 +146,8 @@ static bool on_change(void *data, const struct history_change *c)
     struct following *f = data;
     const struct callsign_watch *w = f->watch->wanted;
 
-    if (c->kind == HISTORY_NODE_DOWN || c->kind == HISTORY_NODE_UP) {
-        const bool is_up = c->kind == HISTORY_NODE_UP;
-
-        f->event = (struct callsign_event){.kind = is_up ? CALLSIGN_EVENT_NODE_UP
-                                                         : CALLSIGN_EVENT_NODE_DOWN,
-                                           .revision = c->revision,
-                                           .entry.node_id = c->node_id,
-                                           .entry.revision = c->revision,
-                                           .node_id = c->node_id,
-                                           .removed = is_up ? 0 : c->names_removed};
+    if (history_is_of_node(c)) {
+        copy_node_change(c, &f->event);
         f->found = (!w->has_node || c->node_id == w->node_id) && watch_knows(w, f->event.kind);
     } else {
         copy_change(c, &f->event);

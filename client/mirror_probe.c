@@ -30,7 +30,7 @@ bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch, bo
         p->unchanged = local_is_unchanged(c->local, watch, p->after, &p->revision);
         return true;
     }
-    (void)call_check(&a, NULL, 0);
+    (void)call_check(c, &a, NULL, 0);
     if (!call_begin(&call, c, 0, &a)) {
         return false;
     }

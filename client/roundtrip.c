@@ -14,7 +14,7 @@ enum {
     SOURCE_BYTES = 16 << 10,
     HEADERS_MAX = 64 << 10, /* of an answer; a replica sends about 300 bytes */
     CONTINUE_MS = 1000,     /* then the body is sent to a server without "100 Continue" */
-    STREAM_BEGIN_MS = 5000, /* a replica begins a stream, or refuses it, within 3 s by default */
+    PINGS_MISSED_MS = 3000, /* a replica that promises pings sends one every second */
     /* Longer names and values are cut, because no header that is used is longer. */
     NAME_BYTES = 24,
     VALUE_BYTES = CHANNEL_TYPE_MAX - 1,
@@ -49,6 +49,7 @@ static void forget(struct channel_answer *a)
     a->has_revision = false;
     a->mark = 0;
     a->served_by = 0;
+    a->pings = false;
     a->retry_after_ms = 0;
     a->type[0] = '\0';
 }
@@ -95,6 +96,8 @@ static void take_header(struct talk *t)
         (void)mark_parse(t->value, t->value_len, &a->mark);
     } else if (is_name(t, "Callsign-Served-By")) {
         (void)text_to_u64(t->value, t->value_len, &a->served_by);
+    } else if (is_name(t, "Callsign-Ping")) {
+        a->pings = true;
     } else if (is_name(t, "Retry-After") && t->parser.status_code == CHANNEL_STATUS_LIMITED) {
         a->retry_after_ms = read_delay_ms(t->value, t->value_len);
     } else if (is_name(t, "Content-Type")) {
@@ -278,6 +281,10 @@ static bool receive_some(struct talk *t, uint64_t now_ms)
     if (t->source_ms > now_ms && t->source_ms < x->until_ms) {
         left_ms = t->source_ms - now_ms;
     }
+    if (!connection_ring(x->connection, now_ms, &left_ms)) {
+        x->why = "no answer, and none to a probe";
+        return false;
+    }
     n = connection_receive(x->connection, bytes, sizeof(bytes), sending ? 0 : left_ms);
     if (n == CONNECTION_LATER && sending) {
         connection_wait(x->connection, left_ms);
@@ -294,6 +301,7 @@ static bool receive_some(struct talk *t, uint64_t now_ms)
         return read_bytes(t, bytes, 0);
     default:
         x->heard = true;
+        x->connection->alarm = NULL;
         t->moved = true;
         return read_bytes(t, bytes, (size_t)n);
     }
@@ -304,14 +312,11 @@ static bool run(struct talk *t)
     struct roundtrip *x = t->x;
     uint64_t idle_ms = x->request->idle_ms;
 
-    if (idle_ms > STREAM_BEGIN_MS) {
-        x->until_ms = transport_now_ms() + STREAM_BEGIN_MS;
-    }
     while (!t->done) {
         uint64_t now_ms = transport_now_ms();
 
         if (x->heard && idle_ms != 0 && t->moved) {
-            x->until_ms = now_ms + idle_ms;
+            x->until_ms = now_ms + (x->answer->pings ? PINGS_MISSED_MS : idle_ms);
         }
         t->moved = false;
         if (now_ms >= x->until_ms) {

@@ -1,6 +1,5 @@
 #include "client/transport.h"
 
-#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -13,6 +12,8 @@
 #include "base/hex.h"
 #include "base/redact.h"
 #include "base/thread.h"
+#include "client/cancel.h"
+#include "client/hedge.h"
 #include "client/loopback.h"
 
 enum {
@@ -24,18 +25,19 @@ enum {
     PAUSE_MIN_MS = 50,
     PAUSES_N = 5,        /* before the longest one */
     PAUSE_MAX_MS = 1000, /* as in Retry-After */
+    PATIENCE_MIN_MS = 200,
+    PATIENCE_ROUND_TRIPS = 3,
+    SMOOTHING = 8, /* the last answer is this part of the usual round trip, as in TCP */
     KEY_BYTES = 16,
     TARGET_BYTES_MAX = 16 << 10, /* a name takes 3 KiB */
 };
 
-struct endpoint {
-    char *url;
-    _Atomic(uint64_t) replica; /* the last one that answered there; 0: not known */
-};
-
 struct transport {
     struct channel_config config;
-    struct endpoint endpoints[TRANSPORT_ENDPOINTS_MAX];
+    char *urls[TRANSPORT_ENDPOINTS_MAX];
+    /* The last replica that answered at each endpoint; 0: not known. */
+    _Atomic(uint64_t) replicas[TRANSPORT_ENDPOINTS_MAX];
+    _Atomic(uint64_t) round_trips_ms; /* SMOOTHING times the usual one; 0: not known */
     size_t count;
     atomic_size_t current; /* the endpoint to begin with */
     pthread_mutex_t lock;  /* of the idle channels */
@@ -116,7 +118,7 @@ static bool add_endpoint(struct transport *t, const char *endpoint, char *ret_wh
                        redact_url(endpoint, shown, sizeof(shown)));
         return false;
     }
-    t->endpoints[t->count++].url = url;
+    t->urls[t->count++] = url;
     /* The addresses of host names are checked when the connection is made. */
     if (channel_guards_token(&t->config, url) && loopback_judge_url(url) == LOOPBACK_NO) {
         channel_explain(ret_why, url, CHANNEL_GUARDED, 0);
@@ -182,7 +184,7 @@ void transport_free(struct transport *t)
         channel_free(t->idle[i]);
     }
     for (size_t i = 0; i < t->count; i++) {
-        free(t->endpoints[i].url);
+        free(t->urls[i]);
     }
     free_config(&t->config);
     (void)pthread_mutex_destroy(&t->lock);
@@ -221,7 +223,7 @@ void transport_give(struct transport *t, struct channel *ch)
 void transport_note_leader(struct transport *t, uint64_t id)
 {
     for (size_t i = 0; id != 0 && i < t->count; i++) {
-        if (atomic_load_explicit(&t->endpoints[i].replica, memory_order_relaxed) == id) {
+        if (atomic_load_explicit(&t->replicas[i], memory_order_relaxed) == id) {
             atomic_store_explicit(&t->current, i, memory_order_relaxed);
             return;
         }
@@ -245,18 +247,28 @@ size_t transport_endpoints(const struct transport *t)
 
 size_t transport_addresses(const struct transport *t, struct channel *ch, size_t index)
 {
-    return channel_addresses(ch, t->endpoints[index].url, 0);
+    return channel_addresses(ch, t->urls[index], 0);
 }
 
-enum channel_attempt transport_try(struct transport *t, struct channel *ch,
-                                   const struct channel_request *request, size_t *index,
-                                   char *ret_why)
+const char *transport_url(const struct transport *t, size_t index)
 {
-    enum channel_attempt attempt =
-        channel_try(ch, t->endpoints[*index % t->count].url, request, 0, ret_why);
+    return t->urls[index];
+}
 
-    *index = (*index + (attempt != CHANNEL_ANSWERED)) % t->count;
-    return attempt;
+uint64_t transport_patience_ms(const struct transport *t)
+{
+    const uint64_t ms = atomic_load_explicit(&t->round_trips_ms, memory_order_relaxed) *
+                        PATIENCE_ROUND_TRIPS / SMOOTHING;
+
+    return ms > PATIENCE_MIN_MS ? ms : PATIENCE_MIN_MS;
+}
+
+/* Threads may overwrite each other's samples. Only the average counts. */
+static void note_round_trip(struct transport *t, uint64_t ms)
+{
+    const uint64_t sum = atomic_load_explicit(&t->round_trips_ms, memory_order_relaxed);
+
+    atomic_store_explicit(&t->round_trips_ms, sum - sum / SMOOTHING + ms, memory_order_relaxed);
 }
 
 /* The attempts of one request. */
@@ -272,6 +284,11 @@ struct attempts {
     uint64_t lost_since_ms; /* time of the first lost attempt; 0: none */
     size_t guarded;         /* endpoints of this round that may not receive the token */
     uint64_t limited_ms;    /* after this time one of them may take requests again */
+    struct hedge hedge;
+    struct channel *denial; /* has the last 401 or 403; NULL: there was none */
+    size_t denied_by;       /* its endpoint */
+    unsigned denials[TRANSPORT_ENDPOINTS_MAX];
+    bool admitted; /* a replica has accepted the token */
 };
 
 static uint64_t time_left_ms(const struct attempts *j)
@@ -348,29 +365,28 @@ static bool may_repeat(const struct attempts *j, uint64_t now)
            now - j->lost_since_ms < TRANSPORT_REPEAT_MS;
 }
 
-/* Makes one attempt. If the answer is not one of callsign, the request may still have reached a
- * replica: this is CHANNEL_LOST, or CHANNEL_UNREACHABLE for a read or a status of at least 400,
- * which had no effect. */
-static enum channel_attempt try_endpoint(struct attempts *j, const char *url, uint64_t ms,
-                                         char *why)
+/* If the answer is not one of callsign, the request may still have reached a replica: this is
+ * CHANNEL_LOST, or CHANNEL_UNREACHABLE for a read or a status of at least 400, which had no
+ * effect. */
+static enum channel_attempt accept_answer(struct attempts *j, const struct hedge_result *r,
+                                          char *why)
 {
     const struct transport_request *wanted = j->wanted;
     const struct channel_answer *a = channel_answer(j->channel);
-    enum channel_attempt attempt = channel_try(j->channel, url, &j->request, ms, why);
 
     j->guarded += a->guarded;
-    j->result->endpoint = url;
-    j->result->strange = attempt == CHANNEL_ANSWERED && wanted->accept != NULL &&
+    j->result->endpoint = j->transport->urls[r->index];
+    j->result->strange = r->attempt == CHANNEL_ANSWERED && !a->denied && wanted->accept != NULL &&
                          !wanted->accept(wanted->accept_data);
     if (!j->result->strange) {
-        return attempt;
+        return r->attempt;
     }
-    channel_explain(why, url, "not an answer of callsign", a->status);
+    channel_explain(why, j->result->endpoint, "not an answer of callsign", a->status);
     return wanted->kind == TRANSPORT_READ || a->status >= 400 ? CHANNEL_UNREACHABLE : CHANNEL_LOST;
 }
 
 /* Remembers what the answer of the endpoint says about it. */
-static void note_answer(struct attempts *j, struct endpoint *e)
+static void note_answer(struct attempts *j, size_t index)
 {
     const struct channel_answer *a = channel_answer(j->channel);
 
@@ -378,59 +394,153 @@ static void note_answer(struct attempts *j, struct endpoint *e)
         j->limited_ms = a->retry_after_ms;
     }
     if (a->served_by != 0) {
-        atomic_store_explicit(&e->replica, a->served_by, memory_order_relaxed);
+        atomic_store_explicit(&j->transport->replicas[index], a->served_by, memory_order_relaxed);
+        j->admitted |= !a->denied;
     }
+}
+
+/* Keeps the answer, in case no other replica accepts the token. Returns whether the endpoint has
+ * other addresses to try. */
+static bool keep_denial(struct attempts *j, size_t index, char *why)
+{
+    const struct channel_answer *a = channel_answer(j->channel);
+    const char *url = j->transport->urls[index];
+
+    channel_explain(why, url, a->code, a->status);
+    if (j->denial == NULL) {
+        j->denial = channel_new_like(j->channel);
+    }
+    if (j->denial != NULL) {
+        channel_swap_answers(j->channel, j->denial);
+        j->denied_by = index;
+    }
+    return ++j->denials[index] < channel_known_addresses(j->channel, url);
+}
+
+/* What one attempt means for the round. */
+static enum round judge_attempt(struct attempts *j, const struct hedge_result *r, char *why)
+{
+    struct transport *t = j->transport;
+    const struct channel_answer *a = channel_answer(j->channel);
+    const enum channel_attempt attempt = accept_answer(j, r, why);
+
+    note_answer(j, r->index);
+    if (attempt == CHANNEL_ANSWERED && a->denied) {
+        return keep_denial(j, r->index, why) ? ROUND_REFUSED : ROUND_NOBODY;
+    }
+    if (attempt == CHANNEL_ANSWERED) {
+        if (j->hedge.kind == HEDGE_OTHERS) {
+            note_round_trip(t, r->took_ms);
+        }
+        atomic_store_explicit(&t->current, r->index, memory_order_relaxed);
+        j->result->outcome = TRANSPORT_ANSWERED;
+        return ROUND_OVER;
+    }
+    if (attempt == CHANNEL_LOST && j->lost_since_ms == 0) {
+        j->lost_since_ms = r->begun_ms;
+    }
+    if (a->unwanted || (attempt == CHANNEL_LOST && j->wanted->kind == TRANSPORT_ONCE)) {
+        return ROUND_OVER;
+    }
+    transport_note_leader(t, a->leader);
+    return attempt != CHANNEL_UNREACHABLE ? ROUND_REFUSED : ROUND_NOBODY;
+}
+
+/* Gets the result of the next attempt of the round. False: there is none. */
+static bool next_attempt(struct attempts *j, char *why, struct hedge_result *ret)
+{
+    uint64_t now_ms;
+    size_t index, left;
+
+    if (hedge_collect(&j->hedge, why, ret)) {
+        return true;
+    }
+    now_ms = transport_now_ms();
+    index = hedge_next(&j->hedge, &left);
+    if (left == 0 || (now_ms >= j->wanted->deadline_ms && why[0] != '\0') ||
+        !may_repeat(j, now_ms) || cancel_is_set(j->wanted->cancel)) {
+        return false;
+    }
+    shorten_wait(j);
+    hedge_try(&j->hedge, plan_attempt(j, j->transport->urls[index], left), why, ret);
+    return true;
 }
 
 static enum round try_round(struct attempts *j)
 {
-    struct transport *t = j->transport;
     enum round round = ROUND_NOBODY;
-    size_t first = atomic_load_explicit(&t->current, memory_order_relaxed);
+    struct hedge_result r;
     char why[CHANNEL_WHY_MAX];
+    uint64_t lost_ms;
 
     j->guarded = 0;
     j->limited_ms = UINT64_MAX;
     why[0] = '\0'; /* clearing all of it would take time in each call */
-    for (size_t i = 0; i < t->count; i++) {
-        size_t index = (first + i) % t->count;
-        struct endpoint *e = &t->endpoints[index];
-        uint64_t now = transport_now_ms();
-        const struct channel_answer *a = channel_answer(j->channel);
-        enum channel_attempt attempt;
+    hedge_begin_round(&j->hedge, transport_first(j->transport));
+    while (round != ROUND_OVER && next_attempt(j, why, &r)) {
+        const enum round of_attempt = judge_attempt(j, &r, why);
 
-        if ((now >= j->wanted->deadline_ms && why[0] != '\0') || !may_repeat(j, now)) {
-            break;
-        }
-        shorten_wait(j);
-        attempt = try_endpoint(j, e->url, plan_attempt(j, e->url, t->count - i), why);
-        note_answer(j, e);
-        if (attempt == CHANNEL_ANSWERED) {
-            atomic_store_explicit(&t->current, index, memory_order_relaxed);
-            j->result->outcome = TRANSPORT_ANSWERED;
-            return ROUND_OVER;
-        }
-        if (attempt == CHANNEL_LOST && j->lost_since_ms == 0) {
-            j->lost_since_ms = now;
-        }
-        if (attempt != CHANNEL_UNREACHABLE) {
-            round = ROUND_REFUSED;
-        }
-        if (a->unwanted) {
-            round = ROUND_OVER;
-            break;
-        }
-        if (attempt == CHANNEL_LOST && j->wanted->kind == TRANSPORT_ONCE) {
-            round = ROUND_OVER;
-            j->result->outcome = TRANSPORT_UNKNOWN;
-            break;
-        }
-        transport_note_leader(t, a->leader);
+        round = of_attempt != ROUND_NOBODY ? of_attempt : round;
     }
+    lost_ms = hedge_end_round(&j->hedge);
+    j->lost_since_ms = j->lost_since_ms != 0 ? j->lost_since_ms : lost_ms;
     if (why[0] != '\0') {
         (void)text_copy(j->result->why, sizeof(j->result->why), why, strlen(why));
     }
     return round;
+}
+
+static void try_rounds(struct attempts *j)
+{
+    const struct transport_request *wanted = j->wanted;
+    const uint64_t spare_ms = wanted->kind == TRANSPORT_READ ? 0 : WRITE_AGAIN_MIN_MS;
+
+    for (size_t rounds = 0;; rounds++) {
+        const enum round round = try_round(j);
+        uint64_t wait_ms, now_ms;
+
+        j->result->guarded = j->guarded >= j->transport->count;
+        if (round == ROUND_OVER || (round == ROUND_NOBODY && j->lost_since_ms == 0)) {
+            return;
+        }
+        wait_ms = transport_pause_ms(rounds);
+        if (j->limited_ms > wait_ms && j->limited_ms != UINT64_MAX) {
+            wait_ms = j->limited_ms;
+        }
+        now_ms = transport_now_ms();
+        if (now_ms + wait_ms + spare_ms >= wanted->deadline_ms || !may_repeat(j, now_ms) ||
+            !cancel_sleep(wanted->cancel, wait_ms)) {
+            return;
+        }
+    }
+}
+
+/* Sets the outcome if no replica has decided. */
+static void conclude(struct attempts *j)
+{
+    const struct transport_request *wanted = j->wanted;
+
+    if (j->lost_since_ms != 0 && wanted->kind != TRANSPORT_READ) {
+        j->result->outcome = TRANSPORT_UNKNOWN;
+    } else if (j->denial != NULL && !j->admitted && !cancel_is_set(wanted->cancel)) {
+        channel_swap_answers(j->channel, j->denial);
+        j->result->endpoint = j->transport->urls[j->denied_by];
+        j->result->strange = false;
+        j->result->outcome = TRANSPORT_ANSWERED;
+        if (wanted->accept != NULL) {
+            (void)wanted->accept(wanted->accept_data);
+        }
+    }
+}
+
+/* A second copy of a write without a key could take effect long after the first. Bytes for a sink
+ * or from a source belong to one attempt. */
+static enum hedge_kind choose_hedge(const struct transport_request *r)
+{
+    if (r->kind == TRANSPORT_ONCE || r->kind == TRANSPORT_IDEMPOTENT || r->http.source != NULL) {
+        return HEDGE_NONE;
+    }
+    return r->hold_ms != 0 || r->http.sink != NULL ? HEDGE_PROBE : HEDGE_OTHERS;
 }
 
 void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
@@ -442,10 +552,16 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
                          .wanted = request,
                          .result = ret_result,
                          .begun_ms = transport_now_ms(),
-                         .hold_ms = request->hold_ms};
+                         .hold_ms = request->hold_ms,
+                         .hedge = {.kind = choose_hedge(request),
+                                   .channel = ch,
+                                   .request = &j.request,
+                                   .urls = t->urls,
+                                   .count = t->count,
+                                   .patience_ms = transport_patience_ms(t),
+                                   .deadline_ms = request->deadline_ms}};
+    struct cancel_waiter waiter;
     char key[CHANNEL_KEY_MAX];
-    uint64_t spare_ms = request->kind == TRANSPORT_READ ? 0 : WRITE_AGAIN_MIN_MS;
-    enum round round;
 
     text_init(&j.target, TARGET_BYTES_MAX);
     ret_result->outcome = TRANSPORT_NOTHING_DONE;
@@ -458,29 +574,17 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
         transport_make_key(key);
         j.request.key = key;
     }
-    for (size_t rounds = 0;; rounds++) {
-        uint64_t now;
-        uint64_t wait;
-
-        round = try_round(&j);
-        ret_result->guarded = j.guarded == t->count;
-        if (round == ROUND_OVER || (round == ROUND_NOBODY && j.lost_since_ms == 0)) {
-            break;
-        }
-        wait = transport_pause_ms(rounds);
-        if (j.limited_ms > wait && j.limited_ms != UINT64_MAX) {
-            wait = j.limited_ms;
-        }
-        now = transport_now_ms();
-        if (now + wait + spare_ms >= request->deadline_ms || !may_repeat(&j, now)) {
-            break;
-        }
-        (void)poll(NULL, 0, (int)wait);
+    hedge_init(&j.hedge);
+    cancel_enter(request->cancel, &waiter, hedge_interrupt, &j.hedge);
+    try_rounds(&j);
+    cancel_leave(&waiter);
+    if (ret_result->outcome != TRANSPORT_ANSWERED) {
+        conclude(&j);
     }
-    text_fini(&j.target);
-    if (round == ROUND_OVER && ret_result->outcome == TRANSPORT_ANSWERED) {
+    if (ret_result->outcome == TRANSPORT_ANSWERED) {
         ret_result->why[0] = '\0';
-    } else if (j.lost_since_ms != 0 && request->kind != TRANSPORT_READ) {
-        ret_result->outcome = TRANSPORT_UNKNOWN;
     }
+    hedge_fini(&j.hedge);
+    channel_free(j.denial);
+    text_fini(&j.target);
 }

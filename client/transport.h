@@ -12,6 +12,7 @@
  *     sent, but no complete answer         next      next, lost  UNKNOWN
  *     504, or a 5xx not of callsign        next      next, lost  UNKNOWN
  *     another answer not of callsign       next      next, lost  UNKNOWN
+ *     401 or 403 of a replica              next      next        next
  *     any other answer                     ANSWERED  ANSWERED    ANSWERED
  *
  * "lost": the request may have taken effect, or may still. So the outcome is UNKNOWN unless
@@ -20,10 +21,14 @@
  * second. If no endpoint could be reached and no request was lost, there is no other round.
  * Attempts at an endpoint whose host name has several addresses go to one after the other.
  *
+ * Replicas may have different tokens, so 401 or 403 is the answer only if no other replica accepts
+ * the token. If an endpoint is silent, reads and writes with a key are sent to the next one as well
+ * (hedge.h).
+ *
  * Invariants
  *   1. A write is sent again only if the first attempt had no effect, or with the
  *      same Idempotency-Key within TRANSPORT_REPEAT_MS, or if it is idempotent.
- *   2. A request ends at its deadline.
+ *   2. A request ends at its deadline, or when it is cancelled.
  *
  * Threads: any number. Each call uses its own channel; up to TRANSPORT_IDLE_MAX
  * channels are kept for later calls. Memory: that of the channels.
@@ -38,6 +43,8 @@
 #include <stdint.h>
 
 #include "client/channel.h"
+
+struct cancel;
 
 enum {
     TRANSPORT_ENDPOINTS_MAX = 16,
@@ -63,6 +70,7 @@ enum transport_outcome {
 struct transport_request {
     enum transport_kind kind;
     struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
+    struct cancel *cancel;       /* may be NULL */
     uint64_t deadline_ms;        /* in the time of transport_now_ms() */
     /* How long the replica may wait; part of deadline_ms. A later attempt gets only the rest of the
      * seconds that the target has in "wait=". */
@@ -103,14 +111,12 @@ struct channel *transport_new_channel(struct transport *t);
 void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
                   struct transport_result *ret_result);
 
-/*
- * Makes one attempt at endpoint *index, for streams. If it is not answered, *index becomes
- * that of the next endpoint. Begin with transport_first(). For ret_why see channel_try().
- */
+/* For streams, which make their own attempts: the endpoint to begin with, and the URL of one. */
 size_t transport_first(const struct transport *t);
-enum channel_attempt transport_try(struct transport *t, struct channel *ch,
-                                   const struct channel_request *request, size_t *index,
-                                   char *ret_why);
+const char *transport_url(const struct transport *t, size_t index);
+/* After this long without a byte, another endpoint is probably faster: 200 ms, or three times as
+ * long as answers usually take. */
+uint64_t transport_patience_ms(const struct transport *t);
 size_t transport_endpoints(const struct transport *t);
 /* The number of addresses of endpoint `index`, as far as they are known; at least 1. An attempt
  * that is CHANNEL_UNREACHABLE has tried all of them, and every other attempt has tried one. */

@@ -7,6 +7,10 @@
  *     connecting -> connecting  no endpoint answers: pauses, and reports it once
  *     connecting -> over        no endpoint can serve the watch
  *
+ * A replica ends its streams if it is not up to date, and sends a ping every second otherwise. So a
+ * stream that is silent for 3 s is left (channel.h). The next replica gets only a short time to
+ * begin, which doubles after each pass over all addresses.
+ *
  * `place` is the id of the last event that had one, until a reset. Without a place, a new
  * stream begins with all current names again, after a reset. Changes are reported in the
  * order of their revisions: a change that is not after `place` is an error of the server.
@@ -29,7 +33,8 @@
 #include "client/sse.h"
 
 enum {
-    IDLE_MS = 30000, /* replicas send a bookmark every 10 s */
+    IDLE_MS = 15000,     /* replicas send a bookmark every 5 s; those of release 0.1.0 every 10 s */
+    BEGIN_MAX_MS = 4000, /* a replica begins a stream, or refuses it, within 3 s by default */
     RESERVED_N = 2,
 };
 
@@ -51,6 +56,9 @@ struct event_stream {
     bool malformed;    /* the stream had an invalid event */
     bool connected;    /* this connection sent an event */
     bool loss_told;
+    size_t failures; /* successive attempts without an event */
+    size_t denials;  /* of them, since a replica has accepted the token: those after a 401 or 403 */
+    struct callsign_answer denial;
     size_t lost;    /* successive addresses without an event */
     size_t strange; /* successive endpoints that are not replicas */
     size_t guarded; /* successive endpoints that may not receive the token */
@@ -70,9 +78,10 @@ void watch_fini(struct watch *w)
     (void)pthread_mutex_destroy(&w->lock);
 }
 
-bool watch_check(const struct callsign_watch *wanted, struct callsign_answer *answer)
+bool watch_check(const struct callsign *c, const struct callsign_watch *wanted,
+                 struct callsign_answer *answer)
 {
-    if (!call_check(answer, wanted->reserved, RESERVED_N)) {
+    if (!call_check(c, answer, wanted->reserved, RESERVED_N)) {
         return false;
     }
     if (wanted->mark != 0 && !wanted->has_after) {
@@ -108,8 +117,10 @@ bool watch_knows(const struct callsign_watch *wanted, enum callsign_event_kind k
     return kind <= CALLSIGN_EVENT_DISCONNECTED || kind <= wanted->last_event;
 }
 
-void watch_stop(struct watch *w)
+void watch_stop(void *data)
 {
+    struct watch *w = data;
+
     atomic_store(&w->stopping, true);
     (void)pthread_mutex_lock(&w->lock);
     if (w->channel != NULL) {
@@ -166,6 +177,7 @@ static enum callsign_event_kind kind_of(const char *type)
         {"remove", CALLSIGN_EVENT_REMOVE},
         {"node_down", CALLSIGN_EVENT_NODE_DOWN},
         {"node_up", CALLSIGN_EVENT_NODE_UP},
+        {"node_changed", CALLSIGN_EVENT_NODE_CHANGED},
         {"bookmark", CALLSIGN_EVENT_BOOKMARK},
         {"reset", CALLSIGN_EVENT_RESET},
         {"synced", CALLSIGN_EVENT_SYNCED},
@@ -220,6 +232,10 @@ static bool parse_event(struct event_stream *s)
     case CALLSIGN_EVENT_NODE_UP:
         e->removed = 0;
         return json_doc_u64(&s->doc, 0, "node_id", &e->node_id);
+    case CALLSIGN_EVENT_NODE_CHANGED:
+        e->removed = 0;
+        return json_doc_u64(&s->doc, 0, "node_id", &e->node_id) &&
+               json_doc_string(&s->doc, 0, "address", e->address, sizeof(e->address));
     default:
         return true;
     }
@@ -354,7 +370,7 @@ static bool is_refusal(const struct channel_answer *from)
            strcmp(from->code, "route_not_found") != 0;
 }
 
-static enum callsign_result refuse(struct watch *w, const struct channel_answer *from)
+static enum callsign_result refuse(struct callsign_answer *a, const struct channel_answer *from)
 {
     char message[CALLSIGN_MESSAGE_MAX] = "";
 
@@ -362,12 +378,34 @@ static enum callsign_result refuse(struct watch *w, const struct channel_answer 
         (void)snprintf(message, sizeof(message), "the replica answered with status %ld",
                        from->status);
     }
-    return call_finish(w->answer, CALLSIGN_INVALID, from->code, message);
+    return call_finish(a, CALLSIGN_INVALID, from->code, message);
+}
+
+/* The name of an endpoint may have an address for each replica. */
+static size_t count_addresses(const struct transport *t, struct channel *ch)
+{
+    size_t all = 0;
+
+    for (size_t i = 0; i < transport_endpoints(t); i++) {
+        all += transport_addresses(t, ch, i);
+    }
+    return all;
+}
+
+/* How long the next replica may take to begin its stream. */
+static uint64_t plan_begin(const struct event_stream *s, size_t addresses)
+{
+    uint64_t ms = 2 * transport_patience_ms(s->watch->c->transport);
+
+    for (size_t passes = s->failures / addresses; passes > 0 && ms < BEGIN_MAX_MS; passes--) {
+        ms *= 2;
+    }
+    return addresses > 1 && ms < BEGIN_MAX_MS ? ms : BEGIN_MAX_MS;
 }
 
 /* Reads the stream of one connection until it ends. */
 static enum channel_attempt follow_one(struct event_stream *s, struct channel *ch, size_t *index,
-                                       char *why)
+                                       uint64_t begin_ms, char *why)
 {
     struct transport *t = s->watch->c->transport;
     char header[MARK_HEADER_MAX];
@@ -387,11 +425,12 @@ static enum channel_attempt follow_one(struct event_stream *s, struct channel *c
     s->listing = !s->has_place;
     s->part_sent = 0;
     s->event_ms = transport_now_ms();
-    attempt = transport_try(t, ch, &request, index, why);
-    if (attempt == CHANNEL_ANSWERED && !channel_is_type(ch, "text/event-stream")) {
+    attempt = channel_try(ch, transport_url(t, *index), &request, begin_ms, why);
+    if (attempt == CHANNEL_ANSWERED && !channel_is_type(ch, "text/event-stream") &&
+        !channel_answer(ch)->denied) {
         s->malformed = true;
     }
-    if (attempt == CHANNEL_ANSWERED && !s->connected) {
+    if (attempt != CHANNEL_ANSWERED || !s->connected) {
         *index = (*index + 1) % transport_endpoints(t);
     }
     return attempt;
@@ -413,66 +452,89 @@ static bool is_hopeless(struct event_stream *s, const struct channel *ch, const 
     return s->strange == endpoints || s->guarded == endpoints;
 }
 
-/* Counts the addresses that have failed one after the other, the last time at endpoint `index`.
- * Returns whether these are all: the name of an endpoint may have one for each replica. */
-static bool has_lost_all(struct event_stream *s, struct channel *ch, enum channel_attempt attempt,
-                         size_t index)
+/* Whether the watch is refused; then the answer is finished. Replicas may have different tokens, so
+ * a 401 or 403 counts when all addresses were tried, and none has accepted the token. */
+static bool is_refused(struct event_stream *s, const struct channel *ch,
+                       enum channel_attempt attempt, size_t addresses)
 {
-    const struct transport *t = s->watch->c->transport;
-    size_t all = 0;
+    const struct channel_answer *from = channel_answer(ch);
 
-    for (size_t i = 0; i < transport_endpoints(t); i++) {
-        all += transport_addresses(t, ch, i);
+    if (from->denied) {
+        (void)refuse(&s->denial, from);
+    } else if (attempt == CHANNEL_ANSWERED && is_refusal(from)) {
+        (void)refuse(s->watch->answer, from);
+        return true;
     }
-    s->lost += attempt == CHANNEL_UNREACHABLE ? transport_addresses(t, ch, index) : 1;
-    return s->lost >= all;
+    if (from->denied || (s->denials > 0 && !s->connected && from->served_by == 0)) {
+        s->denials++;
+    } else {
+        s->denials = 0;
+    }
+    if (s->denials >= addresses) {
+        *s->watch->answer = s->denial;
+    }
+    return s->denials >= addresses;
+}
+
+/* Counts an attempt that has ended, and reports once that all addresses have failed. `failed`: how
+ * many this attempt has shown to be of no use. False: the callback has ended the watch. */
+static bool note_end(struct event_stream *s, size_t failed, size_t addresses)
+{
+    s->failures = s->connected && !s->malformed ? 0 : s->failures + 1;
+    s->lost = s->failures == 0 ? 0 : s->lost + failed;
+    if (s->lost < addresses || s->loss_told) {
+        return true;
+    }
+    s->loss_told = true;
+    return tell_kind(s, CALLSIGN_EVENT_DISCONNECTED);
+}
+
+/* Before the next attempt. It grows with each pass over all addresses. */
+static uint64_t plan_pause(const struct event_stream *s, const struct channel *ch, size_t addresses)
+{
+    const uint64_t ms = transport_pause_ms(s->failures / addresses);
+    const uint64_t wanted_ms = addresses == 1 ? channel_answer(ch)->retry_after_ms : 0;
+
+    if (s->failures == 0) {
+        return 0;
+    }
+    return wanted_ms > ms ? wanted_ms : ms / addresses;
 }
 
 /* Reads one stream after the other until the watch ends. */
-static enum callsign_result follow(struct event_stream *s, struct channel *ch)
+static void follow(struct event_stream *s, struct channel *ch)
 {
     struct watch *w = s->watch;
-    size_t endpoints = transport_endpoints(w->c->transport);
-    size_t index = transport_first(w->c->transport);
-    size_t failures = 0;
+    const struct transport *t = w->c->transport;
+    size_t index = transport_first(t);
 
     while (!atomic_load(&w->stopping)) {
         char why[CHANNEL_WHY_MAX] = "";
         const size_t tried = index;
+        const uint64_t begun_ms = transport_now_ms();
+        const uint64_t begin_ms = plan_begin(s, count_addresses(t, ch));
         enum channel_attempt attempt;
-        uint64_t wait_ms;
+        size_t addresses, failed;
 
         if (!s->has_place && s->told && !tell_kind(s, CALLSIGN_EVENT_RESET)) {
-            break;
+            return;
         }
         put_target(s, channel_target(ch));
-        attempt = follow_one(s, ch, &index, why);
-        if (s->ended) {
-            break;
+        attempt = follow_one(s, ch, &index, begin_ms, why);
+        addresses = count_addresses(t, ch);
+        if (s->ended || atomic_load(&w->stopping) || is_refused(s, ch, attempt, addresses) ||
+            is_hopeless(s, ch, why)) {
+            return;
         }
-        if (attempt == CHANNEL_ANSWERED && is_refusal(channel_answer(ch))) {
-            return refuse(w, channel_answer(ch));
+        failed = attempt == CHANNEL_UNREACHABLE ? transport_addresses(t, ch, tried) : 1;
+        if (s->failures < addresses && begin_ms < BEGIN_MAX_MS &&
+            transport_now_ms() - begun_ms >= begin_ms) {
+            failed = 0; /* it may only be slow */
         }
-        if (is_hopeless(s, ch, why)) {
-            return w->answer->result;
-        }
-        failures = s->connected && !s->malformed ? 0 : failures + 1;
-        s->lost = failures == 0 ? 0 : s->lost;
-        if (failures > 0 && has_lost_all(s, ch, attempt, tried) && !s->loss_told) {
-            s->loss_told = true;
-            if (!tell_kind(s, CALLSIGN_EVENT_DISCONNECTED)) {
-                break;
-            }
-        }
-        wait_ms = transport_pause_ms(failures);
-        if (endpoints == 1 && channel_answer(ch)->retry_after_ms > wait_ms) {
-            wait_ms = channel_answer(ch)->retry_after_ms;
-        }
-        if (failures > 0 && !pause_ms(w, wait_ms)) {
-            break;
+        if (!note_end(s, failed, addresses) || !pause_ms(w, plan_pause(s, ch, addresses))) {
+            return;
         }
     }
-    return CALLSIGN_DONE;
 }
 
 static void set_channel(struct watch *w, struct channel *ch)
@@ -503,7 +565,7 @@ enum callsign_result watch_run(struct watch *w)
     }
     sse_init(&s.sse, on_sse, &s);
     set_channel(w, ch);
-    (void)follow(&s, ch);
+    follow(&s, ch);
     set_channel(w, NULL);
     channel_free(ch);
     sse_fini(&s.sse);

@@ -34,7 +34,8 @@ void watch_init(struct watch *w, struct callsign *c, const struct callsign_watch
 void watch_fini(struct watch *w);
 
 /* False, with the answer finished, if the request is not valid. */
-bool watch_check(const struct callsign_watch *wanted, struct callsign_answer *answer);
+bool watch_check(const struct callsign *c, const struct callsign_watch *wanted,
+                 struct callsign_answer *answer);
 
 /* Whether the watch includes that name. */
 bool watch_accepts_name(const struct callsign_watch *wanted, uint64_t env_id, const char *name);
@@ -48,7 +49,7 @@ bool watch_tell(const struct watch *w, const struct callsign_event *event);
 /* Runs the watch until it ends, and returns the result of the answer. */
 enum callsign_result watch_run(struct watch *w);
 
-/* Ends the watch. Any thread may call it. */
-void watch_stop(struct watch *w);
+/* Ends the watch. Any thread may call it; `data` is the watch. */
+void watch_stop(void *data);
 
 #endif

@@ -13,7 +13,6 @@
 /* --- Failures --------------------------------------------------------------------- */
 
 enum {
-    BODY_BYTES_MAX = 4 << 20,
     CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* base64 of a name and some numbers */
     TARGET_BYTES_MAX = 16 << 10,            /* with a prefix and a cursor, percent-encoded */
 };
@@ -340,7 +339,7 @@ enum callsign_result command_watch(struct command_state *r)
                                      .has_after = o->has_after,
                                      .after = o->after,
                                      .mark = o->mark,
-                                     .last_event = CALLSIGN_EVENT_NODE_UP};
+                                     .last_event = CALLSIGN_EVENT_NODE_CHANGED};
 
     (void)callsign_watch(r->c, &w, on_event, r, &r->answer);
     return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
@@ -411,27 +410,22 @@ static enum callsign_result claim_abort(struct command_state *r)
 
 /* --- Answers in JSON -------------------------------------------------------------------- */
 
-static bool on_body(void *data, const char *bytes, size_t n)
-{
-    struct text_buf *text = data;
-
-    if (bytes == NULL) {
-        text_clear(text);
-        return true;
-    }
-    text_put(text, bytes, n);
-    return !text->failed;
-}
-
+/* Without a sink, so that another endpoint is asked if this one is silent. */
 bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body)
 {
-    text_init(&ret_body->text, BODY_BYTES_MAX);
+    struct call call;
+
+    text_init(&ret_body->text, CHANNEL_BODY_MAX);
     ret_body->doc = (struct json_doc){.count = 0};
-    if (callsign_fetch(r->c, path, on_body, &ret_body->text, &r->answer) != CALLSIGN_DONE) {
+    if (!call_check(r->c, &r->answer, NULL, 0) || !call_begin(&call, r->c, 0, &r->answer)) {
         return false;
     }
-    (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
-    return true;
+    text_put_string(call.target, path);
+    if (call_send(&call, "GET", TRANSPORT_READ, NULL, NULL) == CALLSIGN_DONE) {
+        text_put_string(&ret_body->text, text_string(&call.from->body));
+        (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
+    }
+    return call_end(&call) == CALLSIGN_DONE;
 }
 
 void command_free_body(struct command_body *body)

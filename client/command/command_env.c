@@ -75,7 +75,7 @@ static bool remove_some(struct command_state *r, uint64_t *removed)
     bool more = false;
     struct call call;
 
-    (void)call_check(&r->answer, NULL, 0);
+    (void)call_check(r->c, &r->answer, NULL, 0);
     if (!call_begin(&call, r->c, 0, &r->answer)) {
         return false;
     }

@@ -1,9 +1,10 @@
 /*
  * callsign run: runs a command while its name is registered.
  *
- * The command gets SIGTERM when a third of the lease is left, and SIGKILL when a tenth is:
- * the rest is for the kernel to end it. It runs in a process group, so that its children end as
- * well. If this program is killed, the kernel kills the command.
+ * The command and all its descendants get SIGTERM when a third of the lease is left, and SIGKILL
+ * when a tenth is: the rest is for the kernel to end them. Descendants that outlive the command get
+ * the same grace period. The name is released when the last one has ended. They are children of the
+ * reaper (reaper.h), which kills them if this program cannot.
  *
  * If the terminal stops the command, this program stops as well. So the shell notices it, and
  * others get the name if the shell does not continue both before the end of the lease.
@@ -13,17 +14,14 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdlib.h>
-#include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "client/call.h"
 #include "client/command/command_state.h"
+#include "client/command/reaper.h"
 
 enum {
     ASK_AT = 3,   /* SIGTERM when a third of the lease is left */
@@ -31,16 +29,20 @@ enum {
     /* The time of poll() stops while the machine is suspended, and the lease does not. So the time
      * that is left is read this often. */
     LOOK_MS = 500,
-    SHELL_NOT_FOUND = 127,
     SHELL_SIGNALED = 128,
 };
 
 struct job {
     const struct options *o;
-    pid_t pid;
-    int status;     /* as waitpid() gives it */
-    bool has_asked; /* the command to end */
+    struct reaper reaper;
+    pid_t pid;             /* of the command; 0: it was not started */
+    int status;            /* as waitpid() gives it */
+    bool has_ended;        /* the command; descendants may be left */
+    uint64_t grace_end_ms; /* of those */
+    bool has_terminated;   /* all have got SIGTERM */
+    bool has_asked;        /* them to end, because of the lease */
     bool has_killed;
+    bool is_lost; /* the command was ended because of the lease */
     int terminal; /* -1: there is none */
     bool wants_terminal;
     bool has_terminal;
@@ -72,18 +74,41 @@ static void on_lost(void *data)
     tell(0);
 }
 
-/* Waits for signals, up to `most_ms` or LOOK_MS, and passes them on to the command. */
+/* SIGCONT, because a stopped process would not end. */
+static void terminate_all(struct job *j)
+{
+    j->has_terminated = true;
+    reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+    reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
+}
+
+/* SIGTERM goes to all descendants, as with systemd. The signals of a terminal go to the process
+ * group, and the others only to the command: they would end its children. */
+static void forward_signal(struct job *j, int number)
+{
+    const bool of_terminal =
+        number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTSTP;
+
+    if (number == SIGTERM) {
+        terminate_all(j);
+    } else if (!j->has_ended) {
+        (void)kill(of_terminal ? -j->pid : j->pid, number);
+    }
+}
+
+/* Waits for signals and reports, up to `most_ms` or LOOK_MS, and passes signals on. */
 static void await_news(struct job *j, uint64_t most_ms)
 {
-    struct pollfd in = {.fd = news[0], .events = POLLIN};
+    struct pollfd in[] = {{.fd = news[0], .events = POLLIN},
+                          {.fd = j->reaper.fd, .events = POLLIN}};
     uint8_t what;
 
-    (void)poll(&in, 1, most_ms < LOOK_MS ? (int)most_ms : LOOK_MS);
+    (void)poll(in, 2, most_ms < LOOK_MS ? (int)most_ms : LOOK_MS);
     while (read(news[0], &what, 1) == 1) {
         if (what == SIGCONT) {
             j->continues = true;
         } else if (what != 0 && what != SIGCHLD) {
-            (void)kill(-j->pid, what);
+            forward_signal(j, what);
         }
     }
 }
@@ -100,61 +125,21 @@ static void catch_signal(int number)
     }
 }
 
-static const int caught[] = {SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP};
-
-enum { CAUGHT_N = sizeof(caught) / sizeof(caught[0]) };
-
-static bool catch_signals(void)
+/* All except those that are about this process itself, such as SIGSEGV and SIGXCPU. */
+static void catch_signals(void)
 {
-    if (pipe2(news, O_CLOEXEC | O_NONBLOCK) != 0) {
-        return false;
-    }
-    for (size_t i = 0; i < CAUGHT_N; i++) {
+    static const int caught[] = {SIGALRM, SIGCHLD, SIGCONT, SIGHUP,  SIGINT,  SIGPWR,
+                                 SIGQUIT, SIGTERM, SIGTSTP, SIGUSR1, SIGUSR2, SIGWINCH};
+
+    for (size_t i = 0; i < sizeof(caught) / sizeof(caught[0]); i++) {
         catch_signal(caught[i]);
     }
-    return true;
-}
-
-/* For the child: its signals are not news of this program. */
-static void release_signals(void)
-{
-    struct sigaction action;
-
-    for (size_t i = 0; i < CAUGHT_N; i++) {
-        if (sigaction(caught[i], NULL, &action) == 0 && action.sa_handler == on_signal) {
-            (void)signal(caught[i], SIG_DFL);
-        }
+    for (int number = SIGRTMIN; number <= SIGRTMAX; number++) {
+        catch_signal(number);
     }
 }
 
-/* --- The command ----------------------------------------------------------------------------- */
-
-/* In the child, with all signals blocked: waits for SIGCONT, which resume() sends when the terminal
- * is lent and the lease still lasts. `mask` has the signals that the command blocks. */
-static _Noreturn void become(char **words, pid_t parent, const sigset_t *mask)
-{
-    sigset_t begin;
-    int number;
-
-    (void)setpgid(0, 0);
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) { /* the parent died before prctl() */
-        _exit(SHELL_NOT_FOUND);
-    }
-    (void)sigemptyset(&begin);
-    (void)sigaddset(&begin, SIGCONT);
-    (void)sigaddset(&begin, SIGTSTP); /* it removes a SIGCONT that is still pending */
-    (void)sigwait(&begin, &number);
-    release_signals();
-    if (number == SIGTSTP) {
-        (void)raise(SIGTSTP); /* takes effect when it is no longer blocked */
-    }
-    (void)signal(SIGPIPE, SIG_DFL);
-    (void)pthread_sigmask(SIG_SETMASK, mask, NULL);
-    (void)execvp(words[0], words);
-    (void)fprintf(stderr, "callsign: %s: %s\n", words[0], strerror(errno));
-    _exit(SHELL_NOT_FOUND);
-}
+/* --- The terminal ---------------------------------------------------------------------------- */
 
 /* If this program has the terminal, gives it to the command. */
 static void lend_terminal(struct job *j)
@@ -188,10 +173,8 @@ static void take_terminal(struct job *j)
  *
  * This program does not stop if it was continued meanwhile. It cannot stop if there is no shell to
  * continue it, as with "ssh -t HOST callsign run" or in a container: there Ctrl-Z has no effect. */
-static void on_stop(struct job *j)
+static void on_stop(struct job *j, int number)
 {
-    const int number = WSTOPSIG(j->status);
-
     if ((number == SIGTTIN || number == SIGTTOU) && !j->has_terminal) {
         j->wants_terminal = true;
         lend_terminal(j);
@@ -219,42 +202,118 @@ static void resume(struct job *j)
     catch_signal(SIGTSTP);
     /* After a SIGSTOP, the shell has the terminal again. */
     j->has_terminal = j->has_terminal && tcgetpgrp(j->terminal) == j->pid;
-    if (!j->has_killed) {
+    if (!j->has_killed && !j->has_ended) {
         lend_terminal(j);
         (void)kill(-j->pid, SIGCONT);
     }
 }
 
-/* No signal reaches the child before it has given up the handlers of this program. */
-static pid_t fork_command(char **words)
-{
-    const pid_t parent = getpid();
-    sigset_t all, before;
-    pid_t pid;
+/* --- The command ----------------------------------------------------------------------------- */
 
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    pid = fork();
-    if (pid == 0) {
-        become(words, parent, &before);
+static void kill_all(struct job *j, const char *why)
+{
+    if (!j->has_killed) {
+        j->has_killed = true;
+        j->is_lost |= !j->has_ended;
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+        command_warn(why, j->has_ended ? "what the command left running was killed"
+                                       : "the command was killed");
     }
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return pid;
+}
+
+/* Ends the command in time. Returns after how many milliseconds to call this again. */
+static uint64_t enforce(struct job *j, const struct callsign_leadership *l)
+{
+    const uint64_t now_ms = transport_now_ms(); /* first, so that the deadline is not late */
+    const uint64_t left_ms = callsign_lead_left_ms(l);
+    const uint64_t ask_ms = j->o->ttl_ms / ASK_AT;
+    const uint64_t kill_ms = j->o->ttl_ms / KILL_AT;
+    uint64_t rest_ms;
+
+    if (left_ms <= kill_ms) {
+        kill_all(j, "others may get the name");
+        return UINT64_MAX;
+    }
+    reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - kill_ms);
+    if (left_ms <= ask_ms && !j->has_asked && !j->has_ended) {
+        j->has_asked = j->is_lost = true;
+        terminate_all(j);
+        command_warn("the lease cannot be renewed", "the command has to end");
+    }
+    /* The reaper has to get a later deadline long before this one. */
+    rest_ms = left_ms > ask_ms ? left_ms - ask_ms : (left_ms - kill_ms + 1) / 2;
+    if (!j->has_ended) {
+        return rest_ms;
+    }
+    if (now_ms >= j->grace_end_ms) {
+        kill_all(j, "the grace period is over");
+        return UINT64_MAX;
+    }
+    return j->grace_end_ms - now_ms < rest_ms ? j->grace_end_ms - now_ms : rest_ms;
+}
+
+static void on_status(struct job *j, int status)
+{
+    if (WIFSTOPPED(status)) {
+        on_stop(j, WSTOPSIG(status));
+        return;
+    }
+    j->status = status;
+    j->has_ended = true;
+    j->grace_end_ms = transport_now_ms() + j->o->ttl_ms / ASK_AT - j->o->ttl_ms / KILL_AT;
+    take_terminal(j);
+    if (!j->has_terminated) {
+        terminate_all(j);
+    }
+}
+
+/* Reaps the orphans that process 1 of a container gets, and continues the reaper if it was stopped.
+ * Its end is left to reaper_finish(). */
+static void tend_children(const struct job *j)
+{
+    siginfo_t child = {.si_pid = 0};
+
+    while (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0 &&
+           child.si_pid != j->reaper.pid) {
+        (void)waitpid(child.si_pid, NULL, 0);
+        child.si_pid = 0;
+    }
+    child.si_pid = 0;
+    if (waitid(P_PID, (id_t)j->reaper.pid, &child, WSTOPPED | WNOHANG) == 0 && child.si_pid != 0) {
+        (void)kill(j->reaper.pid, SIGCONT);
+    }
+}
+
+/* False: the reaper has ended. */
+static bool take_reports(struct job *j)
+{
+    struct reaper_message m;
+
+    while (reaper_receive(&j->reaper, false, &m)) {
+        if (m.word == REAPER_STATUS) {
+            on_status(j, (int)m.value);
+        } else if (m.word == REAPER_EXPIRED) {
+            kill_all(j, "others may get the name");
+        } else {
+            command_warn("a process of the command belongs to another user and cannot be killed",
+                         "waiting for its end");
+        }
+    }
+    return j->reaper.fd >= 0;
 }
 
 /* The command begins with the next resume(). */
-static bool start(struct job *j, uint64_t token)
+static bool start(struct job *j, const struct callsign_leadership *l)
 {
-    char text[sizeof("18446744073709551615")];
+    struct reaper_message m;
 
-    (void)snprintf(text, sizeof(text), "%" PRIu64, token);
-    (void)fflush(stdout);
-    if (setenv("CALLSIGN_REVISION", text, 1) != 0 || !catch_signals() ||
-        (j->pid = fork_command(j->o->names + 1)) < 0) {
-        perror("callsign: the command cannot be started");
+    catch_signals();
+    (void)enforce(j, l);
+    reaper_send(&j->reaper, REAPER_START, callsign_lead_token(l));
+    if (!reaper_receive(&j->reaper, true, &m)) {
         return false;
     }
-    (void)setpgid(j->pid, j->pid); /* the child does it too, because either may be the first */
+    j->pid = (pid_t)m.value;
     (void)signal(SIGTTOU, SIG_IGN);
     j->terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
     j->wants_terminal = is_alone();
@@ -262,81 +321,53 @@ static bool start(struct job *j, uint64_t token)
     return true;
 }
 
-/* Ends the command in time. Returns after how many milliseconds to call this again. */
-static uint64_t enforce(struct job *j, uint64_t left_ms)
-{
-    const uint64_t ask_ms = j->o->ttl_ms / ASK_AT;
-    const uint64_t kill_ms = j->o->ttl_ms / KILL_AT;
-
-    if (left_ms > ask_ms) {
-        return left_ms - ask_ms;
-    }
-    if (left_ms > kill_ms) {
-        if (!j->has_asked) {
-            (void)kill(-j->pid, SIGTERM);
-            (void)kill(-j->pid, SIGCONT);
-            command_warn("the lease cannot be renewed", "the command has to end");
-        }
-        j->has_asked = true;
-        return left_ms - kill_ms;
-    }
-    if (!j->has_killed) {
-        (void)kill(-j->pid, SIGKILL);
-        command_warn("others may get the name", "the command was killed");
-    }
-    j->has_killed = true;
-    return UINT64_MAX;
-}
-
-/* Whether the command runs or is stopped. */
-static bool is_alive(struct job *j)
-{
-    const pid_t changed = waitpid(j->pid, &j->status, WNOHANG | WUNTRACED);
-
-    if (changed > 0 && WIFSTOPPED(j->status)) {
-        on_stop(j);
-        return true;
-    }
-    return changed == 0;
-}
-
 static void work(void *data, const struct callsign_leadership *l)
 {
     struct job *j = data;
 
-    if (!start(j, callsign_lead_token(l))) {
+    if (!start(j, l)) {
         return;
     }
-    while (is_alive(j)) {
-        const uint64_t rest_ms = enforce(j, callsign_lead_left_ms(l));
+    while (take_reports(j)) {
+        const uint64_t rest_ms = enforce(j, l);
 
         if (j->continues) {
             resume(j);
         }
+        tend_children(j);
         await_news(j, rest_ms);
     }
-    (void)kill(-j->pid, SIGKILL); /* ends children of the command that still run */
+    if (!reaper_finish(&j->reaper) && !j->has_ended) {
+        j->status = SIGKILL;
+        command_warn("the process run-reaper was killed", "the command was killed as well");
+    }
     take_terminal(j);
 }
 
 enum callsign_result command_lead(struct command_state *r)
 {
     const struct options *o = r->o;
-    struct job j = {.o = o, .pid = -1};
+    struct job j = {.o = o};
     struct callsign_lead lead = {.env_id = o->env_id,
                                  .name = o->name,
                                  .ttl_ms = o->ttl_ms,
-                                 .wait_ms = (uint32_t)o->wait_ms,
+                                 .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost};
 
-    if (callsign_lead(r->c, &lead, work, &j, &r->answer) != CALLSIGN_DONE) {
-        return command_fail(r);
-    }
-    if (j.pid < 0) {
+    if (!reaper_start(&j.reaper, o->names + 1) || pipe2(news, O_CLOEXEC | O_NONBLOCK) != 0) {
+        perror("callsign: the command cannot be started");
         return CALLSIGN_FAILED;
     }
-    if (j.has_asked || j.has_killed) {
+    if (callsign_lead(r->c, &lead, work, &j, &r->answer) != CALLSIGN_DONE) {
+        (void)reaper_finish(&j.reaper);
+        return command_fail(r);
+    }
+    if (j.pid == 0) {
+        command_warn("the command was not started", "the process run-reaper has ended");
+        return CALLSIGN_FAILED;
+    }
+    if (j.is_lost) {
         return CALLSIGN_UNAVAILABLE;
     }
     /* The exit status is that of a shell: of the command, or 128 and the number of the signal. */

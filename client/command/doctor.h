@@ -57,6 +57,9 @@ enum doctor_metric {
     DOCTOR_OPEN_FILES,
     DOCTOR_MAX_FILES,
     DOCTOR_PEER_CERTIFICATE,
+    DOCTOR_HTTP_RELOAD,
+    DOCTOR_PEER_RELOAD,
+    DOCTOR_TOKENS_DIGEST,
     DOCTOR_APPLIED,
     DOCTOR_SNAPSHOT,
     DOCTOR_WRITES,
@@ -87,7 +90,7 @@ struct doctor_look {
     bool ready_known, ready;         /* from /readyz, which needs no token */
     char ready_why[256];
     bool open;               /* the state can be read without a token */
-    int64_t certificate_end; /* seconds since 1970; 0: there is none */
+    int64_t certificate_end; /* earliest in its chain, in seconds since 1970; 0: there is none */
     uint64_t unleased;       /* names without a lease; 0 also if it does not tell */
     struct doctor_state first, last;
     /* A replica of the cluster that it should be in, but is not; or NULL. */
@@ -140,6 +143,9 @@ void doctor_again(struct doctor *d, const struct channel_config *config, uint64_
 
 /* Reads the values from a page of metrics. */
 void doctor_read_metrics(const char *page, uint64_t ret_metrics[DOCTOR_METRICS_N]);
+/* When the authority in `ca_file` ends that has signed this certificate, in seconds since 1970; 0:
+ * not known, or one of them is NULL. */
+int64_t doctor_authority_end(const char *ca_file, const char *pem);
 /* The same URL with http in place of https, and the other way round. */
 void doctor_other_scheme(const char *url, char ret_url[DOCTOR_URL_MAX]);
 /* The URL of a member, with the scheme of `via`. False: its address is not known. */
@@ -201,6 +207,8 @@ bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint6
 unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v);
 /* Finds problems of one replica. */
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
+/* Finds problems of its certificates and tokens. */
+void doctor_judge_credentials(struct doctor *d, const struct doctor_look *l);
 /* Finds endpoints with http in place of https, or the other way round. */
 void doctor_judge_scheme(struct doctor *d);
 /* Finds replicas that refuse the token. */

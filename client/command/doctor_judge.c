@@ -128,6 +128,16 @@ static void judge_member(struct doctor *d, const struct doctor_view *v,
     judge_lag(d, v, m);
 }
 
+static void judge_stale(struct doctor *d, const struct doctor_look *l)
+{
+    struct doctor_finding *f = doctor_find(d, DOCTOR_WARNING, "replica_stale");
+
+    doctor_say(f->what, "%s is not up to date, and has ended its event streams", doctor_name(l));
+    doctor_say(f->why, "%s", l->first.cluster.why);
+    doctor_say(f->advice, "check its disk and its links to the leader, or restart it");
+    doctor_add_job(d, f->command, DOCTOR_LOAD, l->url);
+}
+
 /* A replica that is not ready, although there is a leader. */
 static void judge_readiness(struct doctor *d, const struct doctor_view *v,
                             const struct doctor_look *l)
@@ -141,6 +151,10 @@ static void judge_readiness(struct doctor *d, const struct doctor_view *v,
         return;
     }
     if (c->ready || !v->led || (l->first.counted && l->first.metrics[DOCTOR_STORAGE_SPACE] > 0)) {
+        return;
+    }
+    if (strcmp(l->first.trouble, "stale") == 0) {
+        judge_stale(d, l);
         return;
     }
     f = doctor_find(d, DOCTOR_WARNING, doubt ? "replica_in_doubt" : "replica_not_ready");

@@ -14,6 +14,9 @@ static const char *const metric_names[DOCTOR_METRICS_N] = {
     [DOCTOR_OPEN_FILES] = "process_open_fds",
     [DOCTOR_MAX_FILES] = "process_max_fds",
     [DOCTOR_PEER_CERTIFICATE] = "callsign_peer_certificate_expiry_seconds",
+    [DOCTOR_HTTP_RELOAD] = "callsign_http_reload_failed",
+    [DOCTOR_PEER_RELOAD] = "callsign_peer_reload_failed",
+    [DOCTOR_TOKENS_DIGEST] = "callsign_tokens_digest",
     [DOCTOR_APPLIED] = "callsign_applied_index",
     [DOCTOR_SNAPSHOT] = "callsign_snapshot_index",
     [DOCTOR_WRITES] = "callsign_storage_write_duration_seconds_count",
@@ -164,8 +167,13 @@ static void ask_whether_it_lives(const struct asking *a, const struct channel_co
     enum channel_attempt attempt;
     long status = ask(a, "/livez", l->why, &attempt);
     const struct channel_answer *answer = channel_answer(a->channel);
+    const int64_t authority_end =
+        doctor_authority_end(config->ca_file, channel_last_certificate(a->channel));
 
     l->certificate_end = channel_certificate_end(a->channel);
+    if (authority_end != 0 && authority_end < l->certificate_end) {
+        l->certificate_end = authority_end;
+    }
     if (status == 0) {
         l->reach = explain_silence(a, config, attempt, transport_now_ms() < until_ms);
     } else if (answer->served_by == 0) {

@@ -8,7 +8,6 @@
 
 enum {
     NAMES_N = 4,
-    CERTIFICATE_WARN_S = 14 * 86400,
     /* The same as in the alert: about twelve missing snapshots. */
     SNAPSHOT_OVERDUE = 200000,
     WRITES_MIN = 100, /* fewer are not significant */
@@ -65,7 +64,7 @@ static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
     struct doctor_finding *f;
 
     if (l->certificate_end != 0 && l->certificate_end <= d->now_s) {
-        return; /* judge_certificates() reports it */
+        return; /* doctor_judge_credentials() reports it */
     }
     for (const struct doctor_look *o = d->looks; o < l; o++) {
         if (o->reach == DOCTOR_UNTRUSTED && strcmp(o->why, l->why) == 0) {
@@ -304,42 +303,6 @@ void doctor_judge_exposure(struct doctor *d)
     judge_exposed(d, NO_TLS, "TLS");
 }
 
-/* --- Certificates ------------------------------------------------------------------- */
-
-static void judge_end(struct doctor *d, const struct doctor_look *l, int64_t end_s, bool of_links)
-{
-    int64_t left_s = end_s - d->now_s;
-    struct doctor_finding *f;
-
-    if (end_s == 0 || left_s > CERTIFICATE_WARN_S) {
-        return;
-    }
-    f = doctor_find(d, left_s > 0 ? DOCTOR_WARNING : DOCTOR_BROKEN,
-                    left_s > 0 ? "certificate_ends" : "certificate_ended");
-    if (left_s > 0) {
-        doctor_say(f->what, "the certificate of %s for %s ends in %" PRIi64 " days", doctor_name(l),
-                   of_links ? "the links" : "HTTPS", left_s / 86400);
-    } else {
-        doctor_say(f->what, "the certificate of %s for %s has expired", doctor_name(l),
-                   of_links ? "the links" : "HTTPS");
-    }
-    doctor_say(f->why, "%s",
-               of_links ? "without it the other replicas close their connections to this one"
-                        : "without it clients refuse to connect");
-    doctor_say(f->advice,
-               "make new certificates and copy them to the replicas (docs/operations.md, Renew "
-               "certificates); then let it read them");
-    doctor_add_job(d, f->command, DOCTOR_RELOAD, l->url);
-}
-
-static void judge_certificates(struct doctor *d, const struct doctor_look *l)
-{
-    judge_end(d, l, l->certificate_end, false);
-    if (l->first.counted) {
-        judge_end(d, l, (int64_t)l->first.metrics[DOCTOR_PEER_CERTIFICATE], true);
-    }
-}
-
 /* --- Metrics ------------------------------------------------------------------------ */
 
 /* The increase of a counter between the two states. */
@@ -434,7 +397,7 @@ void doctor_judge_replica(struct doctor *d, const struct doctor_look *l)
 {
     judge_reach(d, l);
     judge_access(d, l);
-    judge_certificates(d, l);
+    doctor_judge_credentials(d, l);
     if (l->first.counted) {
         judge_disk(d, l);
         judge_load(d, l);

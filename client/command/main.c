@@ -24,6 +24,8 @@
 #include "client/command/settings.h"
 #include "client/token_file.h"
 
+enum { SHELL_SIGNALED = 128 };
+
 static bool wants_colors(const struct options *o)
 {
     const char *terminal = getenv("TERM");
@@ -133,6 +135,26 @@ static int flush(int status, bool has_written)
     return has_written ? CALLSIGN_UNKNOWN : CALLSIGN_FAILED;
 }
 
+static void on_end(int number)
+{
+    _exit(SHELL_SIGNALED + number);
+}
+
+/* The kernel drops signals to process 1 of a container unless it has a handler, and makes it the
+ * parent of all orphans. */
+static void act_as_init(void)
+{
+    static const int ends[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+    const struct sigaction reaps = {.sa_handler = SIG_DFL, .sa_flags = SA_NOCLDWAIT};
+
+    for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
+        if (signal(ends[i], on_end) == SIG_IGN) {
+            (void)signal(ends[i], SIG_IGN);
+        }
+    }
+    (void)sigaction(SIGCHLD, &reaps, NULL);
+}
+
 int main(int argc, char **argv)
 {
     char why[OPTIONS_WHY_MAX] = "";
@@ -141,6 +163,9 @@ int main(int argc, char **argv)
     int status = CALLSIGN_DONE;
 
     standard_occupy();
+    if (getpid() == 1) {
+        act_as_init();
+    }
     /* libcurl writes to TLS sockets without MSG_NOSIGNAL. */
     (void)signal(SIGPIPE, SIG_IGN);
     action = options_parse(argc, argv, &options, why);

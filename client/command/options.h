@@ -134,6 +134,7 @@ struct options {
     uint64_t after;
     uint64_t mark; /* of `after`; 0: not given */
     uint32_t wait_ms;
+    bool has_wait;
     uint32_t ttl_ms;
     bool if_absent;
     bool replace;

@@ -231,7 +231,9 @@ static bool set_timeout(struct options *o, char *value)
 
 static bool set_wait(struct options *o, char *value)
 {
-    return to_ms(value, &o->wait_ms);
+    o->has_wait = true;
+    o->wait_ms = 0;
+    return strcmp(value, "0") == 0 || strcmp(value, "0s") == 0 || to_ms(value, &o->wait_ms);
 }
 
 static bool set_ttl(struct options *o, char *value)
@@ -291,7 +293,7 @@ const struct options_spec options_specs[] = {
     {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD), set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
-     "without a limit)"},
+     "without a limit);\n0 tries once"},
     {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 500ms, 2m"},
     {"chunk", NULL, ON(BATCH), NULL, TO(chunk),

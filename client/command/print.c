@@ -286,6 +286,7 @@ static const struct {
     [CALLSIGN_EVENT_SYNCED] = {"synced", ""},
     [CALLSIGN_EVENT_DISCONNECTED] = {"disconnected", YELLOW},
     [CALLSIGN_EVENT_NODE_UP] = {"node_up", GREEN},
+    [CALLSIGN_EVENT_NODE_CHANGED] = {"node_changed", YELLOW},
 };
 
 static void print_event_json(FILE *out, const struct callsign_event *e)
@@ -315,6 +316,10 @@ static void print_event_json(FILE *out, const struct callsign_event *e)
         call_put_number(&t, ",\"removed\":", e->removed);
     } else if (e->kind == CALLSIGN_EVENT_NODE_UP) {
         call_put_number(&t, ",\"node_id\":", e->node_id);
+    } else if (e->kind == CALLSIGN_EVENT_NODE_CHANGED) {
+        call_put_number(&t, ",\"node_id\":", e->node_id);
+        text_put_string(&t, ",\"address\":");
+        text_put_json(&t, e->address);
     }
     if (e->has_previous) {
         call_put_number(&t, ",\"previous\":{\"node_id\":", e->previous_node_id);
@@ -350,7 +355,8 @@ void print_event(FILE *out, enum print_form form, struct print_rows *rows,
     if (has_owner) {
         format_cell(&row, 2, e->entry.node_id);
         format_cell(&row, 3, e->entry.process_id);
-    } else if (e->kind == CALLSIGN_EVENT_NODE_DOWN || e->kind == CALLSIGN_EVENT_NODE_UP) {
+    } else if (e->kind == CALLSIGN_EVENT_NODE_DOWN || e->kind == CALLSIGN_EVENT_NODE_UP ||
+               e->kind == CALLSIGN_EVENT_NODE_CHANGED) {
         format_cell(&row, 2, e->node_id);
     }
     put_row(out, form, rows, &row);

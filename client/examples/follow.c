@@ -70,6 +70,7 @@ static bool on_event(void *data, const struct callsign_event *event)
         break;
     case CALLSIGN_EVENT_BOOKMARK:
     case CALLSIGN_EVENT_NODE_UP:
+    case CALLSIGN_EVENT_NODE_CHANGED:
         break;
     }
     return show_change(f);

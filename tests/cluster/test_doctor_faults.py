@@ -332,8 +332,9 @@ def test_refused_tokens(desk):
     metrics = d.new_token("metrics", "metrics")
     d.paste('kill -HUP "$(cat callsign-local/replica-1.pid)"')
     eventually("it is known to replica 1", lambda: "event=http_reloaded" in d.log("replica-1"))
-    d.paste(d.expect(BROKEN, "token_refused", "lacks the role read", endpoints=[1],
-                     options=[*d.trust, "--token-file", metrics]))
+    again = d.expect(BROKEN, "token_refused", "lacks the role read", endpoints=[1],
+                     options=[*d.trust, "--token-file", metrics])
+    assert "tokens_differ" in d.paste(again, WARNING)
     reader = d.new_token("reader", "read")
     d.paste('kill -HUP "$(cat callsign-local/replica-1.pid)"')
     options = [*d.trust, "--token-file", reader]

@@ -2,21 +2,18 @@
 links."""
 
 import contextlib
-import http.server
-import json
 import os
 import pathlib
 import pty
 import signal
 import subprocess
-import threading
 
 import pytest
 
 import api
 import cluster as clusters
 from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, callsign, url
-from links import Link
+from links import Link, interposed
 
 # The release was tested with 200.
 ROUNDS = int(os.environ.get("CALLSIGN_RUN_ROUNDS", "6"))
@@ -136,6 +133,7 @@ def test_a_terminal_without_a_shell(shared, name):
                "echo begun; read answer; echo got $answer; read more"]
     pid, terminal = pty.fork()
     if pid == 0:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell ignores it for jobs with "&"
         os.execv(command[0], command)
     shown = b""
     for keys, answer in ((b"", b"begun"), (b"\x1ayes\n", b"got yes"), (b"\x03", None)):
@@ -155,7 +153,8 @@ ANSWER = "read answer </dev/tty; echo got $answer"
     "echo | {run} -- sh -c '{answer}'",
     "{run} -- sh -c '{answer}'",
     "trap '' TTIN; {run} -- sh -c '{answer}' | cat",
-    "exec 2>/dev/null; {run} -- sh -c 'trap exit CONT; kill -STOP $PPID; "
+    "exec 2>/dev/null; {run} -- sh -c 'trap exit CONT; "
+    "kill -STOP $(cut -d \" \" -f 4 /proc/$PPID/stat); "
     "while :; do sleep 0.01; done'; bg; wait; {answer}",
 ], ids=("before", "behind", "alone", "ignored", "background"))
 def test_the_terminal_in_a_pipeline(shared, name, pipeline):
@@ -183,41 +182,6 @@ def test_a_name_that_is_taken_away(shared, name):
         assert running.wait(clusters.WAIT_S) == UNAVAILABLE
         assert "others may get the name" in running.stderr.read()
     assert callsign("remove", name, "--if-owner", "1:1", endpoints=[shared[3]]).returncode == DONE
-
-
-class Forgetful(http.server.BaseHTTPRequestHandler):
-    """Has the name of the candidate already, as after a registration whose answer was lost."""
-
-    def answer(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        status, answer = 200, {"ttl_ms": 10000, "removed": 1}
-        if self.path.startswith("/api/registry"):
-            if self.command == "DELETE":
-                self.server.conditions.append(self.headers["If-Match"])
-                answer = self.server.entry
-            else:
-                answer = self.server.entry = {**json.loads(body), "revision": 7}
-                if not self.server.conditions:
-                    status, answer = 412, {"code": "name_taken", "current": answer}
-        self.send_response(status)
-        self.end_headers()
-        self.wfile.write(json.dumps(answer).encode())
-
-    do_GET = do_PUT = do_POST = do_DELETE = answer
-
-    def log_message(self, *_):
-        pass
-
-
-def test_a_registration_whose_answer_was_lost():
-    """It is removed. If that request arrives late, it must not remove the next registration."""
-    with http.server.ThreadingHTTPServer((api.HOST, 0), Forgetful) as server:
-        server.conditions = []  # of the requests that remove the name
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        endpoint = f"http://{api.HOST}:{server.server_address[1]}"
-        assert callsign("run", "a", "--endpoint", endpoint, "--", "true").returncode == DONE
-        assert server.conditions == ['"7"']
-        server.shutdown()
 
 
 @contextlib.contextmanager
@@ -315,7 +279,11 @@ class Candidate:
         return found
 
     def works(self):
-        return any(pid != self.process.pid for pid in self.session())
+        """Whether there is a process besides callsign run and its reaper."""
+        def is_command(pid):
+            with contextlib.suppress(OSError):
+                return pathlib.Path(f"/proc/{pid}/exe").resolve(True) != clusters.COMMAND.resolve()
+        return any(map(is_command, self.session()))
 
     def signal_all(self, number):
         for pid in self.session():
@@ -370,17 +338,10 @@ def leased(replica):
 class Lab:
     """Three replicas, the links between them, and three candidates."""
 
-    BEHIND = "127.0.0.2"  # the replicas listen here; their links have the same ports on localhost
-
-    def __init__(self, cluster, rng):
+    def __init__(self, cluster, links, rng):
         self.cluster = cluster
+        self.links = links
         self.rng = rng
-        self.links = {}
-        for replica in cluster:
-            replica.members = ",".join(f"{r.id}=localhost:{r.peer_port}" for r in cluster)
-            replica.flags += ["--peer", f"{self.BEHIND}:{replica.peer_port}"]
-            self.links[replica.id] = Link((api.HOST, replica.peer_port),
-                                          (self.BEHIND, replica.peer_port))
         self.journal = Journal(cluster.folder / "journal")
         self.candidates = [Candidate(i, cluster, self.journal) for i in (1, 2, 3)]
 
@@ -406,8 +367,6 @@ class Lab:
     def close(self):
         for candidate in self.candidates:
             candidate.close()
-        for link in self.links.values():
-            link.close()
 
     # Faults of a replica.
 
@@ -480,12 +439,10 @@ class Lab:
 
 @pytest.mark.alone
 def test_never_two_at_a_time(new_cluster, rng):
-    lab = Lab(new_cluster(calm=False), rng)
-    strikes = [lab.killed, lab.paused, lab.cut_off, lab.without_majority]
-    try:
+    cluster = new_cluster(calm=False)
+    with interposed(cluster) as links, contextlib.closing(Lab(cluster, links, rng)) as lab:
+        strikes = [lab.killed, lab.paused, lab.cut_off, lab.without_majority]
         lab.start()
         for number in range(ROUNDS):
             lab.play(strikes[number % len(strikes)])
         lab.journal.judge()
-    finally:
-        lab.close()

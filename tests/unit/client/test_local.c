@@ -457,7 +457,10 @@ static void counts_the_time_of_a_suspension(void **state)
 
     (void)state;
     if (child == 0) {
-        _exit(callsign_get(client, &wait, &answer) == CALLSIGN_UNCHANGED ? 0 : 1);
+        const struct callsign_config config = {.size = sizeof(config)};
+
+        _exit(callsign_new(&config, NULL, &client) != CALLSIGN_DONE ||
+              callsign_get(client, &wait, &answer) != CALLSIGN_UNCHANGED);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);

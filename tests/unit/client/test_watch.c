@@ -359,7 +359,8 @@ static void ends_on_a_refusal(void **state)
         {STREAM "event: put\ndata: {\"no\":\"entry\"}\n\n", CALLSIGN_FAILED},
         {STREAM "event: put\ndata: no json\n\n", CALLSIGN_FAILED},
     };
-    struct callsign_watch watch = {.env_id = 1};
+    const struct callsign_watch watch = {.env_id = 1};
+    const struct callsign_watch both = {.env_id = 1, .name = "a", .prefix = "a"};
 
     (void)state;
     for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
@@ -368,15 +369,14 @@ static void ends_on_a_refusal(void **state)
         struct callsign *c = open_client(scripted_server_url(s), NULL);
 
         print_message("row %zu\n", i);
+        assert_int_equal(callsign_watch(c, &both, on_event, NULL, &answer), CALLSIGN_INVALID);
+        assert_int_equal(scripted_server_requests(s), 0);
         assert_int_equal(callsign_watch(c, &watch, on_event, NULL, &answer), table[i].result);
         assert_true(answer.message[0] != '\0');
         assert_int_equal(told.count, 0);
         callsign_free(c);
         scripted_server_stop(s);
     }
-    watch.name = "a";
-    watch.prefix = "a";
-    assert_int_equal(callsign_watch(NULL, &watch, on_event, NULL, &answer), CALLSIGN_INVALID);
 }
 
 /* One watcher waits in a stream without events, and the other one finds no replica. */

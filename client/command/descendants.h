@@ -1,0 +1,23 @@
+/*
+ * descendants.h - sends a signal to all descendants of this process, whatever their process group,
+ * session or user.
+ *
+ * They are found by their parents in /proc, so the process has to be a subreaper (prctl(2)):
+ * orphans would be lost otherwise. /proc may be that of an outer namespace, with other process ids.
+ *
+ * Threads: one. Memory: 12 bytes for each process of the machine, during the call.
+ */
+#ifndef CALLSIGN_CLIENT_DESCENDANTS_H
+#define CALLSIGN_CLIENT_DESCENDANTS_H
+
+enum descendants_result {
+    DESCENDANTS_SIGNALLED,
+    DESCENDANTS_DENIED, /* one belongs to another user, and this process is not privileged */
+    DESCENDANTS_HIDDEN, /* /proc cannot be read; no signal was sent */
+};
+
+/* A process that begins during the call may be missed. To kill all, repeat it until wait() finds
+ * no child. */
+enum descendants_result descendants_signal(int number);
+
+#endif

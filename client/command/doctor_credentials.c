@@ -1,0 +1,146 @@
+/* Finds certificates that end, failed reloads, and tokens that differ between replicas. */
+#include <gnutls/x509.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "client/command/doctor.h"
+
+enum { CERTIFICATE_WARN_S = 14 * 86400 };
+
+/* --- Certificates ------------------------------------------------------------------- */
+
+static int64_t find_issuer_end(gnutls_x509_trust_list_t trusted, gnutls_x509_crt_t certificate)
+{
+    gnutls_x509_trust_list_iter_t next = NULL;
+    gnutls_x509_crt_t authority;
+    int64_t end = 0;
+
+    while (gnutls_x509_trust_list_iter_get_ca(trusted, &next, &authority) == 0) {
+        if (gnutls_x509_crt_check_issuer(certificate, authority) != 0 &&
+            gnutls_x509_crt_get_expiration_time(authority) > end) {
+            end = gnutls_x509_crt_get_expiration_time(authority);
+        }
+        gnutls_x509_crt_deinit(authority);
+    }
+    return end;
+}
+
+int64_t doctor_authority_end(const char *ca_file, const char *pem)
+{
+    gnutls_x509_trust_list_t trusted = NULL;
+    gnutls_x509_crt_t certificate = NULL;
+    gnutls_datum_t text = {(unsigned char *)(uintptr_t)pem, 0};
+    int64_t end = 0;
+
+    if (ca_file == NULL || pem == NULL) {
+        return 0;
+    }
+    text.size = (unsigned)strlen(pem);
+    if (gnutls_x509_trust_list_init(&trusted, 0) == 0 && gnutls_x509_crt_init(&certificate) == 0 &&
+        gnutls_x509_crt_import(certificate, &text, GNUTLS_X509_FMT_PEM) == 0 &&
+        gnutls_x509_trust_list_add_trust_file(trusted, ca_file, NULL, GNUTLS_X509_FMT_PEM, 0, 0) >
+            0) {
+        end = find_issuer_end(trusted, certificate);
+    }
+    gnutls_x509_crt_deinit(certificate);
+    gnutls_x509_trust_list_deinit(trusted, 1);
+    return end;
+}
+
+static void judge_end(struct doctor *d, const struct doctor_look *l, int64_t end_s, bool of_links)
+{
+    int64_t left_s = end_s - d->now_s;
+    struct doctor_finding *f;
+
+    if (end_s == 0 || left_s > CERTIFICATE_WARN_S) {
+        return;
+    }
+    f = doctor_find(d, left_s > 0 ? DOCTOR_WARNING : DOCTOR_BROKEN,
+                    left_s > 0 ? "certificate_ends" : "certificate_ended");
+    if (left_s > 0) {
+        doctor_say(f->what, "the certificate of %s for %s ends in %" PRIi64 " days", doctor_name(l),
+                   of_links ? "the links" : "HTTPS", left_s / 86400);
+    } else {
+        doctor_say(f->what, "the certificate of %s for %s has expired", doctor_name(l),
+                   of_links ? "the links" : "HTTPS");
+    }
+    doctor_say(f->why, "this is the earliest end of it and the authorities that sign it; %s",
+               of_links ? "then the other replicas close their connections to this one"
+                        : "then clients refuse to connect");
+    doctor_say(f->advice,
+               "make new certificates and copy them to the replicas (docs/operations.md, Renew "
+               "certificates); then let it read them");
+    doctor_add_job(d, f->command, DOCTOR_RELOAD, l->url);
+}
+
+/* --- Reloads and tokens --------------------------------------------------------------- */
+
+static void judge_reload(struct doctor *d, const struct doctor_look *l)
+{
+    const uint64_t *m = l->first.metrics;
+    struct doctor_finding *f;
+
+    if (m[DOCTOR_HTTP_RELOAD] == 0 && m[DOCTOR_PEER_RELOAD] == 0) {
+        return;
+    }
+    f = doctor_find(d, DOCTOR_WARNING, "reload_failed");
+    doctor_say(f->what, "%s could not read a file again", doctor_name(l));
+    doctor_say(f->why, "it still uses the previous %s",
+               m[DOCTOR_HTTP_RELOAD] == 0
+                   ? "certificates for the links"
+                   : "tokens, certificate for HTTPS or key for lunatic nodes");
+    doctor_say(f->advice, "correct the file and send SIGHUP again; its log names the file");
+    doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
+}
+
+static uint64_t tokens_of(const struct doctor_look *l)
+{
+    return l->first.counted ? l->first.metrics[DOCTOR_TOKENS_DIGEST] : 0;
+}
+
+/* How many replicas of its cluster have the same tokens. */
+static unsigned count_alike(const struct doctor *d, const struct doctor_look *l)
+{
+    unsigned count = 0;
+
+    for (const struct doctor_look *o = d->looks; o < d->looks + d->looks_count; o++) {
+        count += tokens_of(o) == tokens_of(l) && doctor_same_cluster(d, l, o);
+    }
+    return count;
+}
+
+/* Compares a replica with the first one of those that most others agree with. Only the operator
+ * knows which file is right, so the command shows both. */
+static void judge_own_tokens(struct doctor *d, const struct doctor_look *l)
+{
+    const struct doctor_look *usual = NULL;
+    struct doctor_finding *f;
+
+    for (const struct doctor_look *o = d->looks; o < d->looks + d->looks_count; o++) {
+        if (tokens_of(o) != 0 && doctor_same_cluster(d, l, o) &&
+            (usual == NULL || count_alike(d, o) > count_alike(d, usual))) {
+            usual = o;
+        }
+    }
+    if (tokens_of(l) == 0 || usual == NULL || tokens_of(usual) == tokens_of(l)) {
+        return;
+    }
+    f = doctor_find(d, DOCTOR_WARNING, "tokens_differ");
+    doctor_say(f->what, "%s has other tokens than %s", doctor_name(l), doctor_name(usual));
+    doctor_say(f->why, "a revoked token may still be accepted, or a new one refused");
+    doctor_say(f->advice,
+               "copy the right file to all replicas, and send them SIGHUP; the two files "
+               "are shown by");
+    doctor_add_job(d, f->command, DOCTOR_TOKENS, l->url);
+    doctor_add_job(d, f->command, DOCTOR_TOKENS, usual->url);
+}
+
+void doctor_judge_credentials(struct doctor *d, const struct doctor_look *l)
+{
+    judge_end(d, l, l->certificate_end, false);
+    if (l->first.counted) {
+        judge_end(d, l, (int64_t)l->first.metrics[DOCTOR_PEER_CERTIFICATE], true);
+        judge_reload(d, l);
+        judge_own_tokens(d, l);
+    }
+}

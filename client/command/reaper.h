@@ -1,0 +1,57 @@
+/*
+ * reaper.h - the process between `callsign run` and its command.
+ *
+ *     callsign run --orders--> reaper --fork--> command --> its descendants
+ *                  <--reports--
+ *
+ * It is a subreaper, so all descendants of the command remain its own. It kills them if `callsign
+ * run` ends, or lets their deadline pass because it is stopped, and exits when none is left. It has
+ * a process group and a name of its own, so that a SIGKILL for `callsign run` misses it.
+ *
+ * It is started before the first connection or thread. So the command inherits only the descriptors
+ * that `callsign run` itself has inherited.
+ *
+ * Threads: one. Memory: see descendants.h.
+ */
+#ifndef CALLSIGN_CLIENT_REAPER_H
+#define CALLSIGN_CLIENT_REAPER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+enum reaper_word {
+    /* Orders */
+    REAPER_DEADLINE, /* kill all at this time of transport_now_ms(), unless another follows */
+    REAPER_START,    /* start the command with this fencing token; it begins with SIGCONT */
+    REAPER_SIGNAL,   /* send this signal to all descendants */
+    /* Reports */
+    REAPER_STARTED, /* the id of the command, which is also that of its process group */
+    REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */
+    REAPER_EXPIRED, /* the deadline has passed */
+    REAPER_DENIED,  /* a descendant cannot be killed */
+};
+
+struct reaper_message {
+    uint64_t word;
+    uint64_t value;
+};
+
+struct reaper {
+    pid_t pid;
+    int fd; /* a socket to it */
+};
+
+/* `words` is the command. The process must have one thread. False: errno has the reason. */
+bool reaper_start(struct reaper *r, char **words);
+
+void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value);
+/* Takes the next report; with `waits`, waits for it. False: there is none. Then r->fd is -1 if the
+ * reaper has ended. */
+bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret);
+
+/* Returns when the reaper and all descendants of the command have ended. If the reaper was killed,
+ * kills them itself, and returns false. */
+bool reaper_finish(struct reaper *r);
+
+#endif

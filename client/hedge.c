@@ -1,0 +1,285 @@
+#include "client/hedge.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/thread.h"
+
+/* A replica is probed after this long without a byte, and has as long to answer. */
+enum { PROBE_MS = 1500 };
+
+/* An attempt that is going on: that of the caller, or that of a helper. */
+struct hedge_flight {
+    struct list link; /* of a helper: in hedge.helpers */
+    struct hedge *hedge;
+    struct channel *channel;
+    struct hedge_result result;
+    unsigned address; /* how many attempts at the same endpoint are going on before it */
+    bool has_successor;
+    struct channel_alarm alarm;
+};
+
+struct helper {
+    struct hedge_flight flight;
+    pthread_t thread;
+    char why[CHANNEL_WHY_MAX];
+};
+
+void hedge_init(struct hedge *h)
+{
+    (void)pthread_mutex_init(&h->lock, NULL);
+    list_init(&h->helpers);
+}
+
+void hedge_fini(struct hedge *h)
+{
+    channel_free(h->probe);
+    (void)pthread_mutex_destroy(&h->lock);
+}
+
+void hedge_begin_round(struct hedge *h, size_t first)
+{
+    (void)pthread_mutex_lock(&h->lock);
+    h->first = first;
+    h->tried = 0;
+    h->helped = 0;
+    h->over = false;
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+size_t hedge_next(const struct hedge *h, size_t *ret_left)
+{
+    *ret_left = h->count - h->tried;
+    return (h->first + h->tried) % h->count;
+}
+
+void hedge_interrupt(void *data)
+{
+    struct hedge *h = data;
+
+    (void)pthread_mutex_lock(&h->lock);
+    h->over = true;
+    if (h->trying) {
+        channel_interrupt(h->channel);
+    }
+    if (h->probe != NULL) {
+        channel_interrupt(h->probe);
+    }
+    for (struct list *at = h->helpers.next; at != &h->helpers; at = at->next) {
+        channel_interrupt(LIST_ENTRY(at, struct hedge_flight, link)->channel);
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+/* --- Other addresses --------------------------------------------------------------- */
+
+static void *run_helper(void *data);
+
+/* With the lock held. Chooses the next endpoint or, if none is left, the next address of the host
+ * name of `before`. False: there is neither. */
+static bool choose_target(struct hedge *h, const struct hedge_flight *before,
+                          struct hedge_flight *f)
+{
+    const char *url = h->urls[before->result.index];
+    size_t left;
+
+    f->result.index = hedge_next(h, &left);
+    if (left > 0) {
+        return true;
+    }
+    f->result.index = before->result.index;
+    f->address = before->address + 1;
+    channel_steer(f->channel, before->channel, CHANNEL_ELSEWHERE);
+    return f->address < channel_known_addresses(before->channel, url);
+}
+
+/* Starts the helper that follows an attempt, in the thread of that attempt. Without memory or a
+ * thread, the caller tries the next endpoint later. */
+static void start_successor(struct hedge_flight *before)
+{
+    struct hedge *h = before->hedge;
+    struct helper *next = before->has_successor ? NULL : calloc(1, sizeof(*next));
+    bool started;
+
+    before->has_successor = true;
+    if (next == NULL) {
+        return;
+    }
+    next->flight = (struct hedge_flight){.hedge = h, .channel = channel_new_like(before->channel)};
+    (void)pthread_mutex_lock(&h->lock);
+    started = next->flight.channel != NULL && !h->over && h->helped < HEDGE_HELPERS_MAX &&
+              clock_now_ms() < h->deadline_ms && choose_target(h, before, &next->flight) &&
+              thread_create(&next->thread, NULL, run_helper, next) == 0;
+    if (started) {
+        h->tried += next->flight.address == 0;
+        h->helped++;
+        list_push_back(&h->helpers, &next->flight.link);
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+    if (!started) {
+        channel_free(next->flight.channel);
+        free(next);
+    }
+}
+
+static bool on_late(void *data)
+{
+    start_successor(data);
+    return true;
+}
+
+/* --- Probes -------------------------------------------------------------------------- */
+
+/* Any answer shows that the replica runs. It ends the request itself if it loses the others. */
+static bool on_silence(void *data)
+{
+    static const struct channel_request livez = {.method = "GET", .target = "/livez"};
+    struct hedge_flight *f = data;
+    struct hedge *h = f->hedge;
+    const uint64_t now_ms = clock_now_ms();
+    char why[CHANNEL_WHY_MAX] = "";
+    bool probes;
+
+    (void)pthread_mutex_lock(&h->lock);
+    if (h->probe == NULL) {
+        h->probe = channel_new_like(f->channel);
+    }
+    probes = h->probe != NULL && !h->over && now_ms + PROBE_MS < h->deadline_ms;
+    (void)pthread_mutex_unlock(&h->lock);
+    if (!probes) {
+        return true;
+    }
+    channel_steer(h->probe, f->channel, CHANNEL_SAME_ADDRESS);
+    (void)channel_try(h->probe, h->urls[f->result.index], &livez, PROBE_MS, why);
+    f->alarm.at_ms = clock_now_ms() + PROBE_MS;
+    return channel_answer(h->probe)->status != 0;
+}
+
+/* --- Attempts ------------------------------------------------------------------------ */
+
+static void fly(struct hedge_flight *f, uint64_t timeout_ms, char *ret_why)
+{
+    const struct hedge *h = f->hedge;
+    struct channel_request request = *h->request;
+    const bool probes = h->kind == HEDGE_PROBE;
+
+    f->result.begun_ms = clock_now_ms();
+    f->alarm = (struct channel_alarm){
+        .at_ms = f->result.begun_ms + (probes ? PROBE_MS : h->patience_ms),
+        .ring = probes ? on_silence : on_late,
+        .data = f,
+    };
+    request.alarm = h->kind != HEDGE_NONE ? &f->alarm : NULL;
+    f->result.attempt =
+        channel_try(f->channel, h->urls[f->result.index], &request, timeout_ms, ret_why);
+    f->result.took_ms = clock_now_ms() - f->result.begun_ms;
+}
+
+static void *run_helper(void *data)
+{
+    struct helper *helper = data;
+    struct hedge_flight *f = &helper->flight;
+    struct hedge *h = f->hedge;
+    const struct channel_answer *a = channel_answer(f->channel);
+    const uint64_t now_ms = clock_now_ms();
+    const uint64_t left_ms = now_ms < h->deadline_ms ? h->deadline_ms - now_ms : 1;
+
+    fly(f, left_ms < h->attempt_ms ? left_ms : h->attempt_ms, helper->why);
+    if (f->result.attempt == CHANNEL_ANSWERED && a->served_by != 0 && !a->denied) {
+        hedge_interrupt(h);
+    } else {
+        start_successor(f);
+    }
+    return NULL;
+}
+
+static void set_trying(struct hedge *h, bool trying)
+{
+    (void)pthread_mutex_lock(&h->lock);
+    h->trying = trying;
+    h->tried += trying;
+    if (trying && h->over) {
+        channel_interrupt(h->channel);
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge_result *ret)
+{
+    struct hedge_flight f = {.hedge = h, .channel = h->channel};
+    size_t left;
+
+    f.result.index = hedge_next(h, &left);
+    h->attempt_ms = timeout_ms;
+    set_trying(h, true);
+    fly(&f, timeout_ms, ret_why);
+    set_trying(h, false);
+    channel_resume(h->channel);
+    *ret = f.result;
+}
+
+/* Waits for the oldest helper, which the caller frees. NULL: there is none. */
+static struct helper *join_helper(struct hedge *h)
+{
+    struct helper *helper = NULL;
+
+    (void)pthread_mutex_lock(&h->lock);
+    if (!list_empty(&h->helpers)) {
+        helper = LIST_ENTRY(h->helpers.next, struct helper, flight.link);
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+    if (helper != NULL) {
+        (void)pthread_join(helper->thread, NULL);
+        (void)pthread_mutex_lock(&h->lock);
+        list_remove(&helper->flight.link);
+        (void)pthread_mutex_unlock(&h->lock);
+    }
+    return helper;
+}
+
+static void free_helper(struct helper *helper)
+{
+    channel_free(helper->flight.channel);
+    free(helper);
+}
+
+bool hedge_collect(struct hedge *h, char *ret_why, struct hedge_result *ret)
+{
+    struct helper *helper = join_helper(h);
+    size_t len = strlen(ret_why);
+
+    if (helper == NULL) {
+        return false;
+    }
+    *ret = helper->flight.result;
+    channel_swap_answers(h->channel, helper->flight.channel);
+    if (ret->attempt == CHANNEL_ANSWERED) {
+        channel_steer(h->channel, helper->flight.channel, CHANNEL_SAME_ADDRESS);
+    }
+    if (helper->why[0] != '\0') {
+        (void)snprintf(ret_why + len, CHANNEL_WHY_MAX - len, "%s%s", len > 0 ? "; " : "",
+                       helper->why);
+    }
+    free_helper(helper);
+    return true;
+}
+
+uint64_t hedge_end_round(struct hedge *h)
+{
+    uint64_t lost_ms = 0;
+    struct helper *helper;
+
+    hedge_interrupt(h);
+    while ((helper = join_helper(h)) != NULL) {
+        if (lost_ms == 0 && helper->flight.result.attempt != CHANNEL_UNREACHABLE) {
+            lost_ms = helper->flight.result.begun_ms;
+        }
+        free_helper(helper);
+    }
+    if (h->probe != NULL) {
+        channel_resume(h->probe);
+    }
+    return lost_ms;
+}
