@@ -5,31 +5,30 @@
 //! 2. A request is repeated until its deadline if the replica did not decide it. A write keeps its
 //!    Idempotency-Key, so it takes effect once.
 
-use std::time::{Duration, Instant};
+use std::{
+    future::Future,
+    time::{Duration, Instant},
+};
 
 use anyhow::{anyhow, bail, Context, Result};
-use reqwest::{
-    header::CONTENT_TYPE, redirect::Policy, Client, Method, RequestBuilder, StatusCode, Url,
-};
+use reqwest::{header::CONTENT_TYPE, Client, Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::{json, Value};
 
-use crate::mirror::{Mirrors, Position};
+use crate::{
+    attempts::{Attempts, Outcome},
+    mirror::{Mirrors, Position},
+};
 
-/// For one answer. A replica that hangs costs this much, then another one may be reached.
-pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
 /// For all attempts together: several elections.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
-/// Between attempts, doubled each time up to what `Retry-After` says.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How long one request waits for a name.
-pub(crate) const NAME_WAIT: Duration = Duration::from_secs(10);
+/// How long one request waits for a name. A replica that hangs is noticed only after this time.
+pub(crate) const NAME_WAIT: Duration = Duration::from_secs(3);
 
 /// How long a claim lasts. The process must be spawned and confirmed within this time.
 const CLAIM: Duration = Duration::from_secs(20);
 /// How long one request waits for the claim of another node.
-const CLAIM_WAIT: Duration = Duration::from_secs(10);
+const CLAIM_WAIT: Duration = NAME_WAIT;
 /// How long a claim is tried for: longer than a claim and the lease of a node that died with it.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(45);
 /// How long a name is cleaned up after its process was killed.
@@ -60,7 +59,7 @@ pub enum Claimed {
 }
 
 pub struct Callsign {
-    http: Client,
+    attempts: Attempts,
     api: Url,
     token: String,
     node_name: String,
@@ -79,7 +78,7 @@ pub(crate) struct Request<'a> {
     pub path: &'a str,
     pub query: Vec<(&'a str, String)>,
     pub body: Option<Value>,
-    /// How long the replica may hold the request, in addition to `ATTEMPT`.
+    /// How long the replica may hold the request.
     pub wait: Duration,
 }
 
@@ -88,13 +87,14 @@ impl Callsign {
     /// not callsign, whose `api_base` ends with `/api/`. Nodes themselves do not use that member.
     pub fn new(api_base: &str, token: &str, node_name: &str) -> Option<Self> {
         let api = Url::parse(api_base).ok().filter(|u| u.path().ends_with("/api/"))?;
-        // A redirected POST would arrive as GET and without its token.
-        let http = Client::builder()
-            .redirect(Policy::none())
-            .build()
-            .expect("the node made an HTTP client when it registered");
         let (token, node_name) = (token.into(), node_name.into());
-        Some(Self { http, api, token, node_name, mirrors: Mirrors::default() })
+        Some(Self { attempts: Attempts::new(), api, token, node_name, mirrors: Mirrors::default() })
+    }
+
+    /// Sends a request again if it is not answered within this time, instead of 200 ms.
+    pub fn late_after(mut self, time: Duration) -> Self {
+        self.attempts.late_min = time;
+        self
     }
 
     /// Registers the process. It replaces the one that has the name.
@@ -261,61 +261,43 @@ impl Callsign {
         patience: Duration,
     ) -> Result<Answer> {
         let key = uuid::Uuid::new_v4().to_string();
-        let deadline = Instant::now() + patience;
-        let mut pause = PAUSE_MIN;
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let error = match self.attempt(request, &key, left.min(ATTEMPT + request.wait)).await {
-                Ok(answer) if answer.is_decided() => return Ok(answer),
-                Ok(answer) => answer.error(),
-                Err(error) => error.into(),
-            };
-            if Instant::now() + pause >= deadline {
-                return Err(error.context(format!(
-                    "callsign does not answer at {}, so the state of the name is unknown",
-                    self.api
-                )));
+        let attempt = |client: &Client| {
+            let mut builder = self.request(client, request);
+            if request.method != Method::GET {
+                builder = builder.header("Idempotency-Key", &key);
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
-        }
+            async { Ok(Answer::read(builder.send().await?).await?.judge()) }
+        };
+        self.decide(request.wait, patience, attempt).await
     }
 
-    pub(crate) fn request(
+    pub(crate) async fn decide<T, F>(
         &self,
-        method: &Method,
-        path: &str,
-        query: &[(&str, String)],
-    ) -> RequestBuilder {
+        wait: Duration,
+        patience: Duration,
+        attempt: impl Fn(&Client) -> F,
+    ) -> Result<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = reqwest::Result<Outcome<T>>> + Send + 'static,
+    {
+        self.attempts.decide(wait, patience, attempt).await.with_context(|| {
+            format!("callsign does not answer at {}, so the state of the name is unknown", self.api)
+        })
+    }
+
+    pub(crate) fn request(&self, client: &Client, request: &Request<'_>) -> RequestBuilder {
         let mut url = self.api.clone();
-        url.set_path(&format!("{}{path}", self.api.path()));
-        self.http
-            .request(method.clone(), url)
-            .query(query)
+        url.set_path(&format!("{}{}", self.api.path(), request.path));
+        let builder = client
+            .request(request.method.clone(), url)
+            .query(&request.query)
             .bearer_auth(&self.token)
-            .header("x-lunatic-node-name", &self.node_name)
-    }
-
-    async fn attempt(
-        &self,
-        request: &Request<'_>,
-        key: &str,
-        timeout: Duration,
-    ) -> reqwest::Result<Answer> {
-        let mut builder =
-            self.request(&request.method, request.path, &request.query).timeout(timeout);
-        if request.method != Method::GET {
-            builder = builder.header("Idempotency-Key", key);
+            .header("x-lunatic-node-name", &self.node_name);
+        match &request.body {
+            Some(body) => builder.header(CONTENT_TYPE, "application/json").body(body.to_string()),
+            None => builder,
         }
-        if let Some(body) = &request.body {
-            builder = builder.header(CONTENT_TYPE, "application/json").body(body.to_string());
-        }
-        let response = builder.send().await?;
-        let status = response.status();
-        let position = Position::of(response.headers());
-        // A proxy may answer with a web page. It has no code, which `Answer` treats as unknown.
-        let body = serde_json::from_slice(&response.bytes().await?).unwrap_or(Value::Null);
-        Ok(Answer { status, position, body })
     }
 }
 
@@ -332,9 +314,21 @@ pub(crate) fn about(env: u64, name: &str) -> Vec<(&'static str, String)> {
 }
 
 impl Answer {
+    pub async fn read(response: Response) -> reqwest::Result<Self> {
+        let status = response.status();
+        let position = Position::of(response.headers());
+        // A proxy may answer with a web page. It has no code, which is treated as unknown.
+        let body = serde_json::from_slice(&response.bytes().await?).unwrap_or(Value::Null);
+        Ok(Self { status, position, body })
+    }
+
     /// 503: nothing was started. 502 and 504: the outcome is unknown. All can be repeated.
-    fn is_decided(&self) -> bool {
-        !matches!(self.status.as_u16(), 502..=504)
+    fn judge(self) -> Outcome<Self> {
+        match self.status.as_u16() {
+            401 => Outcome::Denied(self),
+            502..=504 => Outcome::Undecided(self.error()),
+            _ => Outcome::Decided(self),
+        }
     }
 
     pub fn is(&self, status: StatusCode, code: &str) -> bool {
@@ -356,7 +350,7 @@ impl Answer {
         Ok(self)
     }
 
-    fn error(&self) -> anyhow::Error {
+    pub fn error(&self) -> anyhow::Error {
         match (self.body["code"].as_str(), self.body["detail"].as_str()) {
             (Some(code), Some(detail)) => anyhow!("{detail} ({} {code})", self.status.as_u16()),
             _ => anyhow!("the answer is {}, without a code of callsign", self.status),

@@ -2,19 +2,26 @@
 
 use std::time::Duration;
 
-use anyhow::{ensure, Context, Result};
-use reqwest::{Method, Response};
+use anyhow::{bail, ensure, Context, Result};
+use reqwest::{Client, Method, Response};
 use tokio::time::timeout;
 
-use crate::callsign::{Callsign, PATIENCE};
+use crate::{
+    attempts::Outcome,
+    callsign::{Answer, Callsign, Request, PATIENCE},
+};
 
 /// It has no names, so all events are about nodes.
 const ENV_WITHOUT_NAMES: u64 = u64::MAX;
-/// Without any event for this long, the replica hangs. It sends one every 5 s.
-const SILENCE: Duration = Duration::from_secs(15);
+/// After this long without a byte, the replica hangs. With `PING` it sends something every second.
+const SILENCE: Duration = Duration::from_secs(3);
+/// The same for replicas before 0.3.0, which send something every 5 s.
+const SILENCE_WITHOUT_PINGS: Duration = Duration::from_secs(15);
+const PING: &str = "Callsign-Ping";
 
 pub struct Events {
     response: Response,
+    silence: Duration,
     /// Received text. What is before `read` was returned.
     text: Vec<u8>,
     read: usize,
@@ -51,10 +58,23 @@ impl Callsign {
         let mut query = vec![("env_id", env.to_string())];
         query.extend(only);
         query.extend(after.map(|after| ("after", after)));
-        let request = self.request(&Method::GET, "watch", &query);
-        let response = timeout(PATIENCE, request.send()).await??;
+        let request = Request::new(Method::GET, "watch", query);
+        let attempt = |client: &Client| {
+            let builder = self.request(client, &request).header(PING, "1");
+            async {
+                let response = builder.send().await?;
+                Ok(match response.status().as_u16() {
+                    401 => Outcome::Denied(response),
+                    502..=504 => Outcome::Undecided(Answer::read(response).await?.error()),
+                    _ => Outcome::Decided(response),
+                })
+            }
+        };
+        let response = self.decide(Duration::ZERO, PATIENCE, attempt).await?;
         ensure!(response.status().is_success(), "the stream is refused: {}", response.status());
-        Ok(Events { response, text: Vec::new(), read: 0 })
+        let has_pings = response.headers().contains_key(PING);
+        let silence = if has_pings { SILENCE } else { SILENCE_WITHOUT_PINGS };
+        Ok(Events { response, silence, text: Vec::new(), read: 0 })
     }
 }
 
@@ -70,6 +90,8 @@ impl Events {
                 event.data = data.into();
             } else if let Some(id) = line.strip_prefix("id: ") {
                 event.id = Some(id.parse()?);
+            } else if line.is_empty() && event.kind == "unavailable" {
+                bail!("the replica has ended the stream: {}", event.data);
             } else if line.is_empty() && event != Event::default() {
                 return Ok(event);
             }
@@ -86,7 +108,8 @@ impl Events {
             }
             self.text.drain(..self.read);
             self.read = 0;
-            let chunk = timeout(SILENCE, self.response.chunk()).await.context("no events")??;
+            let chunk =
+                timeout(self.silence, self.response.chunk()).await.context("no events")??;
             self.text.extend(chunk.context("the replica has ended the stream")?);
         }
     }

@@ -17,7 +17,8 @@ use lunatic_process::{env::Environment, Signal};
 use tokio::{sync::Mutex, time::sleep};
 
 use crate::{
-    callsign::{Callsign, Holder, PATIENCE, PAUSE_MAX},
+    attempts::PAUSE_MAX,
+    callsign::{Callsign, Holder, PATIENCE},
     lead::{Bid, Candidate},
 };
 
@@ -145,7 +146,7 @@ impl Keeper {
         match Bid::new(self.callsign.bid(&candidate, PATIENCE).await?, process)? {
             Bid::Won(_) => {}
             Bid::Open => bail!("'{}' is not decided yet", candidate.name),
-            Bid::Taken(_) => {
+            Bid::Taken(..) => {
                 log::error!("'{}' has another process since this node was cut off", candidate.name);
                 if *spawned {
                     environment.send(process.process, Signal::Kill);

@@ -4,6 +4,10 @@
 //! that, by the clock of this machine. A lease lasts at least its full time from when a heartbeat
 //! was sent, if that was answered. A name that the process has after the answer stays as long,
 //! unless a client removes or replaces it.
+//!
+//! A leader does not know immediately that its name was removed, and its node lives on. So each
+//! leader also has an entry in `ENV_OF_LEADERS` from before it begins until it has ended, or until
+//! the lease of its node has. A candidate does not begin while a holder that it saw has that entry.
 
 use std::time::Duration;
 
@@ -13,10 +17,17 @@ use rustix::time::{clock_gettime, ClockId};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use crate::callsign::{
-    about, holder, number, Answer, Callsign, Holder, Request, ATTEMPT, NAME_WAIT, PAUSE_MAX,
-    WITHDRAW_PATIENCE,
+use crate::{
+    attempts::{ATTEMPT, PAUSE_MAX},
+    callsign::{
+        about, holder, number, Answer, Callsign, Holder, Request, NAME_WAIT, WITHDRAW_PATIENCE,
+    },
 };
+
+/// Its names are `ENVIRONMENT/NODE/PROCESS/TOKEN`.
+const ENV_OF_LEADERS: u64 = u64::MAX - 1;
+/// How many holders a candidate remembers.
+const RIVALS_MAX: usize = 16;
 
 /// How often it is checked that the process runs, and that its time is not over.
 const TICK: Duration = Duration::from_millis(200);
@@ -45,7 +56,7 @@ struct Lease {
 /// With the revision of the entry.
 pub(crate) enum Bid {
     Won(u64),
-    Taken(u64),
+    Taken(Holder, u64),
     /// The node has no lease, or another one may spawn the process.
     Open,
 }
@@ -70,6 +81,7 @@ impl Callsign {
         is_running: impl Fn() -> bool,
     ) -> Result<Option<Leadership>> {
         let mut taken = None;
+        let mut rivals = Vec::new();
         while is_running() {
             if let Some(revision) = taken {
                 if self.is_unchanged(candidate, revision).await {
@@ -77,23 +89,38 @@ impl Callsign {
                 }
             }
             taken = None;
-            let sent = now();
             let Some(beat) = known(candidate, self.beat(candidate).await) else { continue };
             if is_lease_over(&beat) {
                 sleep(PAUSE_MAX).await; // the node takes a new one when it polls
                 continue;
             }
-            let lease = Lease::new(sent, beat)?;
+            beat.success()?;
             // One request until it is decided: one that was given up could still take effect after
             // `resign`.
             let bid = self.bid(candidate, WITHDRAW_PATIENCE).await;
             let Some(answer) = known(candidate, bid) else { continue };
             match Bid::new(answer, candidate.process)? {
-                Bid::Won(token) if now() < lease.stop => {
-                    return Ok(Some(Leadership { token, lease }))
+                Bid::Won(token) => {
+                    while !self.have_ended(&mut rivals).await {
+                        if !is_running() {
+                            return Ok(None);
+                        }
+                        sleep(TICK).await;
+                    }
+                    if let Some(lease) = self.begin(candidate, token).await? {
+                        return Ok(Some(Leadership { token, lease }));
+                    }
                 }
-                Bid::Won(_) => {}
-                Bid::Taken(revision) => taken = Some(revision),
+                Bid::Taken(rival, revision) => {
+                    taken = Some(revision);
+                    if rivals.len() == RIVALS_MAX {
+                        self.have_ended(&mut rivals).await;
+                    }
+                    if rivals.len() == RIVALS_MAX {
+                        rivals.remove(0);
+                    }
+                    rivals.push(leader_prefix(candidate.env, rival) + &revision.to_string());
+                }
                 Bid::Open => sleep(PAUSE_MAX).await,
             }
         }
@@ -126,7 +153,40 @@ impl Callsign {
     /// Frees the name if the candidate has it. The process must have ended.
     pub async fn resign(&self, candidate: &Candidate) -> Result<()> {
         let Candidate { env, name, process } = candidate;
+        let mut entries = Vec::new();
+        let only = ("prefix", leader_prefix(*env, *process));
+        let note = |entry: &str, _| entries.push(entry.to_owned());
+        self.list(ENV_OF_LEADERS, only, WITHDRAW_PATIENCE, note).await?;
+        for entry in entries {
+            self.remove_from(ENV_OF_LEADERS, &entry, *process, WITHDRAW_PATIENCE).await?;
+        }
         self.remove_from(*env, name, *process, WITHDRAW_PATIENCE).await
+    }
+
+    /// Whether none of these leaders works any more. Forgets those that have ended.
+    async fn have_ended(&self, rivals: &mut Vec<String>) -> bool {
+        for entry in std::mem::take(rivals) {
+            if !matches!(self.get(ENV_OF_LEADERS, &entry).await, Ok(None)) {
+                rivals.push(entry);
+            }
+        }
+        rivals.is_empty()
+    }
+
+    /// Makes the entry of a leader, and only then confirms its name: a candidate that has won the
+    /// name since, and found no entry, is the only one that begins. `None`: it does not lead.
+    async fn begin(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
+        let process = candidate.process;
+        let name = leader_prefix(candidate.env, process) + &token.to_string();
+        let entry = Candidate { env: ENV_OF_LEADERS, name, process };
+        if let Bid::Won(_) = Bid::new(self.bid(&entry, WITHDRAW_PATIENCE).await?, process)? {
+            let lease = self.prolong(candidate, token).await.ok().flatten();
+            if lease.as_ref().is_some_and(|lease| now() < lease.stop) {
+                return Ok(lease);
+            }
+        }
+        self.remove_from(entry.env, &entry.name, process, WITHDRAW_PATIENCE).await?;
+        Ok(None)
     }
 
     /// `None`: the process surely does not have the name any more.
@@ -185,7 +245,11 @@ impl Bid {
             let revision = number(entry, "revision")?;
             // It has the name already if the answer to an earlier request was lost.
             let won = holder(entry)? == process;
-            return Ok(if won { Self::Won(revision) } else { Self::Taken(revision) });
+            return Ok(if won {
+                Self::Won(revision)
+            } else {
+                Self::Taken(holder(entry)?, revision)
+            });
         }
         if answer.is(StatusCode::PRECONDITION_FAILED, "name_claimed")
             || answer.is(StatusCode::CONFLICT, "node_down")
@@ -201,6 +265,10 @@ impl Lease {
         let lasts = Duration::from_millis(beat.success()?.number("ttl_ms")?);
         Ok(Self { renew: sent + lasts / 4, stop: sent + lasts - lasts / 10 })
     }
+}
+
+fn leader_prefix(env: u64, process: Holder) -> String {
+    format!("{env}/{}/{}/", process.node, process.process)
 }
 
 fn is_lease_over(beat: &Answer) -> bool {

@@ -2,6 +2,7 @@
 //! through callsign, names are shared by all nodes. Elsewhere they belong to one process tree, as
 //! in lunatic itself.
 
+mod attempts;
 #[cfg(feature = "runtime")]
 mod blocks;
 pub mod callsign;

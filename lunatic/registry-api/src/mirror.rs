@@ -6,7 +6,7 @@
 //! 3. Readers see one complete revision.
 //!
 //! An open event stream does not show that the copy is fresh: a replica that has lost the others
-//! keeps it open. So a linearizable read is repeated. When the copy has reached the revision of its
+//! keeps it open for a while. So a linearizable read is repeated. When the copy has reached the revision of its
 //! answer, it is as fresh as the beginning of that read.
 //!
 //! A copy costs an event stream and five reads a second. So it is made when guests look names up more
@@ -32,7 +32,8 @@ use tokio::{
 };
 
 use crate::{
-    callsign::{holder, number, Callsign, Holder, Request, PATIENCE, PAUSE_MAX},
+    attempts::PAUSE_MAX,
+    callsign::{holder, number, Callsign, Holder, Request, PATIENCE},
     lead::now,
 };
 

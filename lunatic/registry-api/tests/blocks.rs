@@ -3,6 +3,7 @@
 mod replica;
 
 use std::{
+    cell::Cell,
     net::TcpListener,
     time::{Duration, Instant},
 };
@@ -160,6 +161,51 @@ async fn a_leader_ends_when_it_is_replaced() {
     assert_eq!(callsign.get(1, "leader").await.unwrap(), Some(SECOND));
 }
 
+/// The first leader does not know yet that its name is gone.
+#[tokio::test]
+async fn a_candidate_waits_for_the_end_of_a_removed_leader() {
+    let replica = Replica::start("removed");
+    let callsign = replica.client();
+    for node in [FIRST.node, SECOND.node] {
+        let body = json!({"ttl_ms": 600_000});
+        send(&replica, reqwest::Method::PUT, &format!("nodes/{node}"), Some(body)).await;
+    }
+    win(&replica, FIRST).await;
+    let (looks, has_resigned) = (Cell::new(0), Cell::new(false));
+    let second = async {
+        let is_running = || {
+            looks.set(looks.get() + 1);
+            true
+        };
+        callsign.win(&candidate(SECOND), is_running).await.unwrap().unwrap();
+        assert!(has_resigned.get());
+    };
+    let operator = async {
+        while looks.get() < 2 {
+            tokio::task::yield_now().await; // until the candidate has seen the leader
+        }
+        callsign.remove(1, "leader").await.unwrap();
+        assert_eq!(callsign.wait(1, "leader", Duration::MAX).await.unwrap(), Some(SECOND));
+        let before = looks.get();
+        while looks.get() < before + 2 {
+            tokio::task::yield_now().await;
+        }
+        has_resigned.set(true);
+        callsign.resign(&candidate(FIRST)).await.unwrap();
+    };
+    tokio::join!(second, operator);
+}
+
+#[tokio::test]
+async fn a_stream_ends_when_its_replica_cannot_know() {
+    let problem = r#"{"code":"not_caught_up"}"#;
+    let (port, server) =
+        answering(vec![http("200 OK", &format!("event: unavailable\ndata: {problem}\n\n"))]);
+    let mut events = client(port).lease_events(FIRST.node, None).await.unwrap();
+    assert!(events.next().await.unwrap_err().to_string().contains("not_caught_up"));
+    assert!(server.join().unwrap()[0].contains("callsign-ping: 1"));
+}
+
 #[tokio::test]
 async fn a_node_learns_that_its_lease_was_renewed_too_late() {
     let replica = Replica::start("events");
@@ -197,12 +243,21 @@ async fn nobody_leads_without_a_lease() {
     assert!(leadership.token > 0);
 }
 
-/// Without more writes than one for each leader.
+/// The answers to `FIRST` after it has won the name with revision 9.
+fn beginning() -> Vec<String> {
+    vec![
+        http("201 Created", r#"{"revision":10}"#),
+        http("200 OK", r#"{"ttl_ms":20000}"#),
+        http("200 OK", r#"{"node_id":3,"process_id":42,"revision":9}"#),
+    ]
+}
+
+/// Without a write for each wait.
 #[tokio::test]
 async fn a_candidate_waits_for_a_change() {
     let beat = http("200 OK", r#"{"ttl_ms":20000}"#);
     let taken = r#"{"code":"name_taken","current":{"node_id":4,"process_id":7,"revision":5}}"#;
-    let (port, server) = answering(vec![
+    let answers = vec![
         beat.clone(),
         http("412 Precondition Failed", taken),
         "HTTP/1.1 304 Not Modified\r\nConnection: close\r\n\r\n".into(),
@@ -210,7 +265,9 @@ async fn a_candidate_waits_for_a_change() {
         http("404 Not Found", r#"{"code":"process_not_found"}"#),
         beat,
         http("201 Created", r#"{"revision":9}"#),
-    ]);
+        http("404 Not Found", r#"{"code":"process_not_found"}"#), // the last leader has ended
+    ];
+    let (port, server) = answering([answers, beginning()].concat());
     let leadership = client(port).win(&candidate(FIRST), || true).await.unwrap().unwrap();
     assert_eq!(leadership.token, 9);
     let requests = server.join().unwrap();
@@ -227,7 +284,7 @@ async fn a_lost_answer_does_not_cost_the_name() {
         String::new(), // the connection breaks
         http("412 Precondition Failed", taken),
     ];
-    let (port, server) = answering(answers);
+    let (port, server) = answering([answers, beginning()].concat());
     let leadership = client(port).win(&candidate(FIRST), || true).await.unwrap().unwrap();
     assert_eq!(leadership.token, 9);
     server.join().unwrap();

@@ -2,10 +2,14 @@
 
 mod replica;
 
-use std::{io::Write, net::TcpListener, thread};
+use std::{
+    io::{Read, Write},
+    net::TcpListener,
+    thread,
+};
 
 use lunatic_registry_api::callsign::{Callsign, Claim, Claimed, Holder};
-use replica::{answering, client, http, read_request, Replica};
+use replica::{answering, client, hasty_client, http, read_request, Replica};
 
 const FIRST: Holder = Holder { node: 3, process: 42 };
 const SECOND: Holder = Holder { node: 4, process: 7 };
@@ -166,5 +170,35 @@ async fn a_replica_that_hangs_is_given_up() {
         drop(silent);
     });
     assert_eq!(client(port).get(1, "name").await.unwrap(), Some(FIRST));
+    server.join().unwrap();
+}
+
+/// The first attempt is still open when the second one arrives.
+#[tokio::test]
+async fn a_silent_replica_is_not_waited_for() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let server = thread::spawn(move || {
+        let mut silent = listener.accept().unwrap().0;
+        read_request(&mut silent);
+        let mut stream = listener.accept().unwrap().0;
+        read_request(&mut stream);
+        silent.set_nonblocking(true).unwrap();
+        let is_open = silent.read(&mut [0]).is_err();
+        stream.write_all(http("200 OK", r#"{"node_id":3,"process_id":42}"#).as_bytes()).unwrap();
+        (is_open, listener)
+    });
+    assert_eq!(hasty_client(port).get(1, "name").await.unwrap(), Some(FIRST));
+    assert!(server.join().unwrap().0);
+}
+
+#[tokio::test]
+async fn one_refusal_of_the_token_is_not_final() {
+    let refusal = http("401 Unauthorized", r#"{"code":"unauthorized","detail":"unknown token"}"#);
+    let entry = http("200 OK", r#"{"node_id":3,"process_id":42}"#);
+    let (port, server) = answering([vec![refusal.clone(), entry], vec![refusal; 3]].concat());
+    assert_eq!(client(port).get(1, "name").await.unwrap(), Some(FIRST));
+    let error = client(port).get(1, "name").await.unwrap_err();
+    assert!(format!("{error:#}").contains("401 unauthorized"), "{error:#}");
     server.join().unwrap();
 }

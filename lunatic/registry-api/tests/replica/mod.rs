@@ -51,7 +51,7 @@ impl Replica {
     }
 
     pub fn client(&self) -> Callsign {
-        client(self.port)
+        hasty_client(self.port)
     }
 }
 
@@ -67,7 +67,12 @@ pub fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
+/// For prepared answers: it makes one attempt at a time, also on a busy machine.
 pub fn client(port: u16) -> Callsign {
+    hasty_client(port).late_after(Duration::from_secs(3600))
+}
+
+pub fn hasty_client(port: u16) -> Callsign {
     Callsign::new(&format!("http://127.0.0.1:{port}/api/"), "token", "node").unwrap()
 }
 

@@ -1,0 +1,134 @@
+//! The attempts of one request. The URL usually belongs to a proxy, so each may reach another
+//! replica.
+//!
+//! An attempt that is silent for too long continues, and the next one begins beside it. The first
+//! decision ends the others. All requests of this crate can be repeated.
+
+use std::{future::Future, sync::Mutex, time::Duration};
+
+use anyhow::{anyhow, Error, Result};
+use reqwest::{redirect::Policy, Client};
+use tokio::{
+    task::JoinSet,
+    time::{sleep_until, timeout, Instant},
+};
+
+/// For one answer.
+pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
+/// After a failed attempt, doubled each time up to what `Retry-After` says.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// An attempt is late after this time, or after `LATE_ROUND_TRIPS` usual ones if that is longer.
+const LATE_MIN: Duration = Duration::from_millis(200);
+const LATE_ROUND_TRIPS: u32 = 3;
+/// The last answer is this part of the usual round trip, as in TCP.
+const SMOOTHING: u32 = 8;
+/// A replica may answer this long after the end of a wait.
+const WAIT_SLACK: Duration = Duration::from_secs(1);
+const AT_A_TIME_MAX: usize = 3;
+/// A refused token is the answer after this many refusals: one replica may not know it yet.
+const DENIALS_MAX: u32 = 3;
+/// Between two replacements of the kept connections, each of which loads the certificates.
+const REPLACE_MIN: Duration = Duration::from_secs(1);
+
+pub(crate) enum Outcome<T> {
+    Decided(T),
+    Denied(T),
+    Undecided(Error),
+}
+
+pub(crate) struct Attempts {
+    state: Mutex<State>,
+    /// For all attempts but the first. It keeps no connections, which may all lead to one replica.
+    fresh: Client,
+    pub late_min: Duration,
+}
+
+struct State {
+    kept: Client,
+    replaced: Instant,
+    round_trip: Duration,
+}
+
+fn new_client(idle_max: usize) -> Client {
+    // A redirected POST would arrive as GET and without its token.
+    Client::builder()
+        .redirect(Policy::none())
+        .pool_max_idle_per_host(idle_max)
+        .build()
+        .expect("the node made an HTTP client when it registered")
+}
+
+impl Attempts {
+    pub fn new() -> Self {
+        let kept = new_client(usize::MAX);
+        let state = State { kept, replaced: Instant::now(), round_trip: Duration::ZERO };
+        Self { state: Mutex::new(state), fresh: new_client(0), late_min: LATE_MIN }
+    }
+
+    /// The first decision within `patience`. A replica may hold each attempt for `wait`.
+    pub async fn decide<T, F>(
+        &self,
+        wait: Duration,
+        patience: Duration,
+        attempt: impl Fn(&Client) -> F,
+    ) -> Result<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = reqwest::Result<Outcome<T>>> + Send + 'static,
+    {
+        let deadline = Instant::now() + patience;
+        let held = if wait.is_zero() { wait } else { wait + WAIT_SLACK };
+        let (mut client, mut late) = self.begin();
+        let mut running = JoinSet::new();
+        let (mut next, mut pause, mut denials) = (Instant::now(), PAUSE_MIN, 0);
+        let mut error = anyhow!("no time is left");
+        let mut is_first = true;
+        loop {
+            let began = Instant::now();
+            if began >= next && began < deadline && running.len() < AT_A_TIME_MAX {
+                let answer = timeout((deadline - began).min(wait + ATTEMPT), attempt(&client));
+                running.spawn(async move { (is_first, began, answer.await) });
+                (client, next, late) = (self.fresh.clone(), began + held + late, late * 2);
+                is_first = false;
+            }
+            let may_begin = next.max(began) < deadline && running.len() < AT_A_TIME_MAX;
+            let (was_first, began, answer) = tokio::select! {
+                Some(ended) = running.join_next() => ended?,
+                () = sleep_until(next), if may_begin => continue,
+                else => return Err(error),
+            };
+            match answer {
+                Ok(Ok(Outcome::Decided(answer))) => {
+                    self.note(was_first, wait.is_zero().then(|| began.elapsed()));
+                    return Ok(answer);
+                }
+                Ok(Ok(Outcome::Denied(answer))) if denials + 1 == DENIALS_MAX => return Ok(answer),
+                Ok(Ok(Outcome::Denied(_))) => denials += 1,
+                Ok(Ok(Outcome::Undecided(why))) => error = why,
+                Ok(Err(why)) => error = why.into(),
+                Err(_) => error = anyhow!("no answer in time"),
+            }
+            next = Instant::now() + pause;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    /// The client of a first attempt, and when that is late.
+    fn begin(&self) -> (Client, Duration) {
+        let state = self.state.lock().unwrap();
+        (state.kept.clone(), self.late_min.max(state.round_trip * LATE_ROUND_TRIPS))
+    }
+
+    /// If only a later attempt was decided, the kept connections may lead to a bad replica.
+    fn note(&self, was_first: bool, round_trip: Option<Duration>) {
+        let mut state = self.state.lock().unwrap();
+        if let Some(last) = round_trip {
+            state.round_trip = (state.round_trip * (SMOOTHING - 1) + last) / SMOOTHING;
+        }
+        if !was_first && state.replaced.elapsed() >= REPLACE_MIN {
+            (state.kept, state.replaced) = (new_client(usize::MAX), Instant::now());
+        }
+    }
+}
