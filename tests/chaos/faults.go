@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// faults has every kind of fault, also those of faults_net.go and
-// faults_disk.go.
+// faults has every kind of fault, also those of the other faults_*.go.
 var faults []*fault
 
 func always(*run) string { return "" }
@@ -30,6 +29,7 @@ func init() {
 	)
 	faults = append(faults, netFaults()...)
 	faults = append(faults, diskFaults()...)
+	faults = append(faults, longFaults()...)
 }
 
 // Numbers of replicas that depend on the size of the cluster.
@@ -115,12 +115,7 @@ const (
 // fault waits until no other one is active, and blocks new ones until the
 // replica has caught up.
 func wipe(n *nemesis, rng *rand.Rand) (string, func(), error) {
-	for deadline := time.Now().Add(wipeCalm); !n.idle(); {
-		if time.Now().After(deadline) || !wait(n.ctx, 10*time.Millisecond) {
-			return "", nil, errNotNow
-		}
-	}
-	if _, err := n.run.watcher.awaitReady(n.ctx, wipeCalm); err != nil {
+	if !n.awaitCalm() {
 		return "", nil, errNotNow
 	}
 	r := n.reserve(rng, nil)

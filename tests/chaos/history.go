@@ -326,6 +326,8 @@ type ending struct {
 	Revision  uint64    `json:"final_revision"`    // of all replicas at the end; 0: unknown
 	Disturbed []span    `json:"unquiet,omitempty"` // when faults were active, or there was no leader
 	Streams   []*stream `json:"streams,omitempty"`
+
+	Applications *applications `json:"applications,omitempty"`
 }
 
 func saveHistory(path string, ops []*op, end ending) error {

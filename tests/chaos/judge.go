@@ -64,6 +64,7 @@ func judge(ops []*op, end ending, dir string) *verdict {
 	v := &verdict{}
 	judgeRevisions(v, ops, end)
 	judgeClaims(v, ops)
+	judgeApplications(v, ops, end.Applications)
 	judgeRooms(v, ops, inOrder(end.Disturbed), dir)
 	return v
 }

@@ -354,7 +354,8 @@ func judgeRevisionCount(v *verdict, ops []*op, end ending) {
 	if end.Revision == 0 {
 		return
 	}
-	var acknowledged, possible, high uint64
+	var acknowledged, high uint64
+	possible := end.Applications.changesAtMost(end.Streams)
 	for _, o := range ops {
 		switch {
 		case o.changed():

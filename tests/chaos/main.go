@@ -8,6 +8,7 @@
 //
 //   - the history of the requests is linearizable (porcupine),
 //   - the revisions in all answers agree with each other,
+//   - real applications do not lead at the same time, and do not fall behind,
 //   - all replicas have the same state at the end,
 //   - no process ended unless this program ended it.
 //
@@ -26,6 +27,7 @@
 //	workload.go   clients that read and write names; claimants.go: that claim
 //	              names; nodes.go: that have leases; streams.go: that watch;
 //	              mirrors.go: that look names up in memory
+//	applications.go  real programs that lead, watch and keep a lease
 //	history.go    the operations of all clients
 //	model.go      the registry as a state machine, for porcupine
 //	judge*.go     the checks
@@ -58,24 +60,25 @@ const (
 )
 
 type options struct {
-	bin      string
-	released string
-	mirror   string
-	replicas int
-	seconds  int
-	seed     int64
-	faults   string
-	dir      string
-	netns    string
-	selfTest bool
-	judge    string
-	verbose  bool
-	inside   bool
-	probe    bool
-	plant    plant
-	links    bool
-	scenario *linkScenario // with --links: the one that runs now
-	cutFor   time.Duration
+	bin          string
+	released     string
+	mirror       string
+	applications string
+	replicas     int
+	seconds      int
+	seed         int64
+	faults       string
+	dir          string
+	netns        string
+	selfTest     bool
+	judge        string
+	verbose      bool
+	inside       bool
+	probe        bool
+	plant        plant
+	links        bool
+	scenario     *linkScenario // with --links: the one that runs now
+	cutFor       time.Duration
 }
 
 func usage(format string, a ...interface{}) {
@@ -91,6 +94,8 @@ func parse() *options {
 			"downgraded during the run")
 	flag.StringVar(&o.mirror, "mirror", "",
 		"the program tests/client/lookups: some names are looked up with it, in the memory of a client")
+	flag.StringVar(&o.applications, "applications", "",
+		"the absolute path of a build folder: its callsign and tests/client/application are run too")
 	flag.IntVar(&o.replicas, "replicas", 3, "3 or 5")
 	flag.IntVar(&o.seconds, "seconds", 25, "how long faults happen")
 	flag.Int64Var(&o.seed, "seed", 0,
@@ -212,7 +217,7 @@ func enter(o *options) int {
 
 func runNamespaced(o *options, extra ...string) (int, error) {
 	args := []string{"--inside", "--netns=yes", "--bin", o.bin, "--dir", o.dir,
-		"--released=" + o.released, "--mirror=" + o.mirror,
+		"--released=" + o.released, "--mirror=" + o.mirror, "--applications=" + o.applications,
 		"--replicas", strconv.Itoa(o.replicas), "--seconds", strconv.Itoa(o.seconds),
 		"--seed", strconv.FormatInt(o.seed, 10), "--faults", o.faults,
 		"--self-test=" + strconv.FormatBool(o.selfTest), "--links=" + strconv.FormatBool(o.links),
@@ -268,7 +273,7 @@ func runInside(o *options) int {
 		return selfTest(ctx, o)
 	}
 	if o.links {
-		o.mirror = "" // look-ups in memory would change the rates, which are compared
+		o.mirror, o.applications = "", "" // they would change the rates, which are compared
 		return linkRun(ctx, o)
 	}
 	res, err := runOnce(ctx, o)

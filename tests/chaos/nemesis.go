@@ -21,7 +21,8 @@ type nemesis struct {
 	struck map[string]int
 	going  sync.WaitGroup
 
-	settled bool // all replicas run this version now, until the end of the run
+	lastLong time.Time // when the last long fault began
+	settled  bool      // all replicas run this version now, until the end of the run
 }
 
 func newNemesis(r *run) *nemesis { return &nemesis{run: r, struck: map[string]int{}} }

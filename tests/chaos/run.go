@@ -269,6 +269,9 @@ func (r *run) load(ctx context.Context, kinds []*fault) {
 		n := &nodeWorker{worker: r.newWorker(working, nodeClient+i, 0)}
 		begin(&nodes, func() { n.live(working, dying) })
 	}
+	if r.o.applications != "" {
+		begin(&busy, func() { r.runApplications(working) })
+	}
 	striking, stop := context.WithTimeout(ctx, r.length)
 	if r.o.scenario != nil {
 		r.strikeLink(striking)
@@ -367,6 +370,10 @@ func (r *run) features() map[string]int {
 	for _, s := range r.end.Streams {
 		n["events"] += len(s.Events)
 	}
+	if a := r.end.Applications; a != nil {
+		n["leaderships"], n["removals"] = len(a.Work), len(a.Removals)
+		n["ticks_judged"] = len(a.judgedTicks(a.healthOf(r.history.ops)))
+	}
 	return n
 }
 
@@ -379,6 +386,9 @@ func (r *run) judgeCoverage() {
 		if n[what] == 0 && r.o.seconds >= coverageSeconds {
 			r.find("harness", "this run had no %s", what)
 		}
+	}
+	if r.o.applications != "" && n["leaderships"] == 0 && r.o.seconds >= coverageSeconds {
+		r.find("harness", "no application has led")
 	}
 	if r.o.mirror != "" && r.tallies["from memory"] == 0 && r.o.seconds >= coverageSeconds {
 		r.find("harness", "no name was found in the memory of the mirror")
@@ -409,7 +419,7 @@ func (r *run) summary() string {
 	}
 	features := r.features()
 	for _, what := range []string{"batches", "claims", "keys_resolved", "replays", "leases_judged",
-		"events"} {
+		"events", "leaderships", "removals", "ticks_judged"} {
 		text += fmt.Sprintf(" %s=%d", what, features[what])
 	}
 	if n := r.tallies["from memory"]; n > 0 {

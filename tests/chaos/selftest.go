@@ -28,6 +28,8 @@ const (
 	lateExpiry       plant = "late-expiry"        // a lease continues without heartbeats
 	lostEvents       plant = "lost-events"        // a stream omits events
 	staleMirrors     plant = "stale-mirrors"      // a mirror reports an age of 0
+	deafLeaders      plant = "deaf-leaders"       // a leader does not notice that its name is gone
+	loyalWatchers    plant = "loyal-watchers"     // a watcher stays with its replica
 )
 
 // plants has all simulated bugs, with the kinds of findings that the judge has to
@@ -39,6 +41,7 @@ var plants = map[plant][]string{
 	// A heartbeat that is acknowledged after the lease has ended is not linearizable.
 	earlyExpiry: {"linearizability"},
 	lateExpiry:  {"lease"}, lostEvents: {"watch"}, staleMirrors: {"real-time"},
+	deafLeaders: {"overlap"}, loyalWatchers: {"behind"},
 }
 
 const (
@@ -179,6 +182,7 @@ func selfTest(ctx context.Context, o *options) int {
 		// Both fit into one run: secondSpawner never causes the finding that earlyExpiry needs.
 		{secondSpawner + "+" + earlyExpiry, "none", 4},
 		{halfBatches + "+" + lateExpiry + "+" + lostEvents, "none", 4},
+		{deafLeaders + "+" + loyalWatchers, "long-pause", 12},
 	}
 	status := exitPass
 	for i, s := range runs {

@@ -26,6 +26,8 @@ const (
 	eventRemove   = "remove"
 	eventNodeDown = "node_down"
 	eventNodeUp   = "node_up"
+	eventChanged  = "node_changed"
+	eventRefused  = "unavailable" // the last one of a stream
 	eventSynced   = "synced"
 	eventReset    = "reset"
 	eventBookmark = "bookmark"
@@ -162,8 +164,8 @@ func (s *stream) read(r *run, conn net.Conn, in *bufio.Reader, until time.Time) 
 // no event, such as `retry` alone.
 func readEvent(fields map[string]string, env uint64) (event, error) {
 	e := event{Type: fields["event"]}
-	if e.Type == "" {
-		return e, nil
+	if e.Type == "" || e.Type == eventRefused {
+		return event{}, nil
 	}
 	if text, ok := fields["id"]; ok {
 		id, err := strconv.ParseUint(text, 10, 64)
@@ -183,7 +185,7 @@ func readEvent(fields map[string]string, env uint64) (event, error) {
 			return e, fmt.Errorf("the event belongs to another environment")
 		}
 		e.Name = *data.Name
-	case eventNodeDown, eventNodeUp:
+	case eventNodeDown, eventNodeUp, eventChanged:
 		e.Node, e.Entry.Node = data.Node, 0
 	case eventSynced, eventReset, eventBookmark:
 	default:
