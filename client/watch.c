@@ -384,9 +384,9 @@ static enum callsign_result refuse(struct callsign_answer *a, const struct chann
 /* The name of an endpoint may have an address for each replica. */
 static size_t count_addresses(const struct transport *t, struct channel *ch)
 {
-    size_t all = 0;
+    size_t all = transport_addresses(t, ch, 0);
 
-    for (size_t i = 0; i < transport_endpoints(t); i++) {
+    for (size_t i = 1; i < transport_endpoints(t); i++) {
         all += transport_addresses(t, ch, i);
     }
     return all;

@@ -219,10 +219,11 @@ void core_claims_withdrawn(struct core *c, struct service_request *r)
     } else if (r->verdict.err == ERR_OK && has_offers(c) && !is_gone(r)) {
         take(c, r); /* the same client took it before, through another replica */
     } else {
-        /* "Claimed" would say that the client has waited its whole time. */
+        /* "Claimed" would say that the client has waited its whole time, and 503 that its
+         * request never reached the log (core.h, invariant 2). */
         const bool is_early = r->verdict.err == ERR_CLAIM_HELD && now(c) < r->wait_end_ms;
 
-        core_answer(c, r, is_early && c->draining ? ERR_SHUTTING_DOWN : r->verdict.err);
+        core_answer(c, r, is_early && c->draining ? ERR_OUTCOME_UNKNOWN : r->verdict.err);
     }
 }
 

@@ -187,14 +187,14 @@ def test_a_silent_endpoint_is_not_waited_for(cluster):
     assert silent.ask("GET", "/api/registry/a").revision == revision
 
 
-@pytest.mark.parametrize(("key", "status"), [({}, 503), ({"Idempotency-Key": "k"}, 504)])
-def test_a_replica_that_stops_does_not_refuse_a_claim(cluster, later, key, status):
+@pytest.mark.parametrize("key", [{}, {"Idempotency-Key": "k"}])
+def test_a_replica_that_stops_does_not_refuse_a_claim(cluster, later, key):
     stops, other = cluster.followers()
     first = other.ask("POST", "/api/claims", CLAIM).json()["claim_id"]
     claim = later(stops, "POST", "/api/claims?wait=30", CLAIM, key)
     eventually("the claim waits", lambda: stops.metric("callsign_claims") == 2)
     assert stops.terminate() == 0
-    assert claim.result().status == status
+    assert claim.result().status == 504
     again = later(other, "POST", "/api/claims?wait=30", CLAIM, key)
     assert other.ask("POST", f"/api/claims/{first}/abort").status == 200
     assert again.result().status == 201

@@ -62,7 +62,8 @@ static void never_works(void *data, const struct callsign_leadership *l)
 
 static void *make_call(void *data)
 {
-    const struct callsign_get wait = {.env_id = 1, .name = "b", .wait_ms = CALLSIGN_WAIT_MAX_MS};
+    const struct callsign_get wait = {
+        .env_id = 1, .name = "b", .until_registered = true, .wait_ms = CALLSIGN_WAIT_MAX_MS};
     const struct callsign_lead lead = {.env_id = 1, .name = "a", .ttl_ms = FOREVER_MS};
     const struct callsign_claim claim = {
         .env_id = 1, .name = "c", .ttl_ms = FOREVER_MS, .wait_ms = CALLSIGN_WAIT_MAX_MS};
