@@ -165,7 +165,7 @@ def test_damage_is_found_at_the_start(cluster):
     faults.flip(file_of(cluster[3], module), 5000)
     cluster[3].start()
     wait_file(cluster[3], module)
-    assert faults.events(cluster[3].log, "module_damaged")
+    clusters.eventually("it is logged", lambda: faults.events(cluster[3].log, "module_damaged"))
     assert cluster[3].metric("callsign_modules_damaged_total") == 1
 
 
@@ -273,5 +273,6 @@ def test_full_disks(new_cluster):
         module_id = add(cluster[3], module)
         assert loads(cluster[2], module_id, module)
         assert get(cluster[1], module_id).code == "module_failed"
-        assert faults.events(cluster[1].log, "module_not_written")
+        clusters.eventually("it is logged",
+                            lambda: faults.events(cluster[1].log, "module_not_written"))
     assert loads(cluster[1], module_id, module)

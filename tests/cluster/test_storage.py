@@ -256,6 +256,7 @@ def test_a_founder_in_doubt(new_cluster):
     before = len(founder.log)
     founder.start()
     founder.wait_ready()
+    clusters.eventually("its log says so", lambda: faults.events(founder.log[before:], "ready"))
     message = founder.log[before:]
     assert faults.events(message, "log_in_doubt"), message
     above = [int(n) for n in re.findall(r"event=votes above_term=(\d+)", message)]
