@@ -39,7 +39,7 @@
 
 #define JSON_CONTENT_TYPE "application/json"
 
-/* Lunatic nodes send a request every 5 s, which renews the lease. */
+/* Unless the node asks for another time. It sends a request every 5 s, which renews the lease. */
 enum { LEASE_MS = 20000 };
 
 /* --- All routes ------------------------------------------------------------------- */
@@ -263,7 +263,7 @@ static void start_started(struct exchange *x)
         exchange_refuse(x, ERR_BAD_JSON, ATTRIBUTES_RULE);
         return;
     }
-    node->ttl_ms = LEASE_MS;
+    node->ttl_ms = x->query.seen & QUERY_TTL ? (uint32_t)x->query.ttl_ms : LEASE_MS;
     node->address = (const char *)texts->data;
     node->address_len = strlen(start.address);
     node->attributes_len = texts->len - node->address_len;
@@ -391,11 +391,24 @@ static void take_back(struct exchange *x)
     propose(x, COMMAND_NODE_UP, on_taken_back);
 }
 
+static bool shows_change(const struct exchange *x, const struct roster *r)
+{
+    return r != x->call->roster;
+}
+
 static void on_beat(struct exchange *x)
 {
-    control_thread_refresh(&x->host->control, x->host->port);
+    struct control_thread *t = &x->host->control;
+    bool is_rapid = x->query.attributes_len == 0 &&
+                    control_thread_count_poll(t, x->caller_id, x->host->conns.now_ms);
+
+    control_thread_refresh(t, x->host->port);
     if (x->request.err == ERR_NODE_NOT_FOUND) {
         take_back(x);
+    } else if (is_rapid) {
+        /* A node with a message for one that is not in the list asks again without a pause. */
+        x->call->roster = roster_hold(t->roster);
+        exchange_call_wait(x, shows_change, answer_list);
     } else if (x->request.err == ERR_OK) {
         exchange_call_wait(x, shows_caller, answer_list);
     } else {

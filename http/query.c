@@ -44,6 +44,7 @@ static const struct param params[] = {
     {"after", QUERY_AFTER, ERR_BAD_QUERY, NUMBER(after_revision),
      "after= is neither a revision, an integer from 0 to 18446744073709551615, nor a position"},
     {"wait", QUERY_WAIT, ERR_BAD_QUERY, 0, "wait= is not an integer from 0 to 30"},
+    {"ttl_ms", QUERY_TTL, ERR_BAD_QUERY, 0, "ttl_ms= is not an integer from 1000 to 600000"},
     {"unleased", QUERY_UNLEASED, ERR_BAD_QUERY, 0, "unleased= is neither true nor false"},
     {"replace", QUERY_REPLACE, ERR_BAD_QUERY, 0, "replace= is neither true nor false"},
     {"authority", QUERY_AUTHORITY, ERR_BAD_QUERY, 0, "authority= is neither true nor false"},
@@ -145,6 +146,9 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
                q->limit <= SERVICE_PAGE_MAX;
     case QUERY_WAIT:
         return decimal_parse(value, len, &q->wait) && q->wait <= QUERY_WAIT_MAX;
+    case QUERY_TTL:
+        return decimal_parse(value, len, &q->ttl_ms) && q->ttl_ms >= COMMAND_TTL_MIN_MS &&
+               q->ttl_ms <= COMMAND_TTL_MAX_MS;
     case QUERY_CONSISTENCY:
         if (is(value, len, "stale")) {
             q->consistency = SERVICE_STALE;

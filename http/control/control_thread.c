@@ -52,6 +52,16 @@ struct nodelist *control_thread_list(struct control_thread *t)
     return nodelist_hold(t->list);
 }
 
+bool control_thread_count_poll(struct control_thread *t, uint64_t node_id, uint64_t now_ms)
+{
+    struct control_poller *p = &t->pollers[node_id % CONTROL_POLLERS];
+
+    if (p->node_id != node_id || now_ms - p->first_ms >= 1000) {
+        *p = (struct control_poller){.node_id = node_id, .first_ms = now_ms};
+    }
+    return ++p->count > CONTROL_POLLS_MAX;
+}
+
 enum err control_thread_load(const char *path, char *errmsg, size_t errmsg_len,
                              struct sign_authority **ret_authority)
 {

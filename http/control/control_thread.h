@@ -1,14 +1,16 @@
 /*
  * control_thread.h - what an HTTP thread keeps for the requests of lunatic nodes: the last roster,
- * the list of nodes made from it, and the authority that signs certificates.
+ * the list of nodes made from it, how often they ask for it, and the authority that signs
+ * certificates.
  *
- * Threads: one. Memory: the list, and some KiB for each authority.
+ * Threads: one. Memory: 6 KiB, the list, and some KiB for each authority.
  */
 #ifndef CALLSIGN_HTTP_CONTROL_CONTROL_THREAD_H
 #define CALLSIGN_HTTP_CONTROL_CONTROL_THREAD_H
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/err.h"
 #include "base/list.h"
@@ -18,6 +20,18 @@ struct roster;
 struct service_port;
 struct sign_authority;
 
+enum {
+    CONTROL_POLLS_MAX = 20, /* of one node in a second, before they count as rapid */
+    CONTROL_POLLERS = 256,
+};
+
+/* The polls of a node in the second that began with the first of them. */
+struct control_poller {
+    uint64_t node_id;
+    uint64_t first_ms;
+    unsigned count;
+};
+
 struct control_thread {
     struct roster *roster;            /* held; NULL: it was not needed yet */
     struct nodelist *list;            /* held: the nodes of `roster`; NULL: not made yet */
@@ -25,6 +39,8 @@ struct control_thread {
     struct sign_authority *file;      /* with the key of --node-ca-key; NULL: no such option */
     struct list asking;  /* exchanges with a call (node_call.h) that wait for the core */
     struct list waiting; /* ... and for a newer roster */
+    /* By id modulo their number. A node that takes the place of another begins a new count. */
+    struct control_poller pollers[CONTROL_POLLERS];
 };
 
 void control_thread_init(struct control_thread *t);
@@ -35,6 +51,9 @@ bool control_thread_refresh(struct control_thread *t, const struct service_port 
 
 /* The nodes of t->roster, held once for the caller. */
 struct nodelist *control_thread_list(struct control_thread *t);
+
+/* Counts a request of this node for the list. True: it asks rapidly. */
+bool control_thread_count_poll(struct control_thread *t, uint64_t node_id, uint64_t now_ms);
 
 /* Reads the key of --node-ca-key. ERR_CONFIG: it cannot be used; errmsg says why, and names the
  * file. */

@@ -47,7 +47,7 @@ struct node_call {
     uint64_t end_ms;                        /* on the clock of host->conns.now_ms */
     struct node_registration *registration; /* owned, or NULL */
     struct buf texts;                       /* what the command points to ... */
-    struct roster *roster;                  /* ... or held, for the same reason; or NULL */
+    struct roster *roster;                  /* held: ... or this, or what a poll saw; or NULL */
     struct nodelist *list;                  /* held: the answer; or NULL */
 };
 

@@ -16,7 +16,7 @@ import cluster as clusters
 import lunatic_node
 
 CLIENTS = 8
-COUNTS = (10, 100, 1000)  # of nodes
+COUNTS = (100, 1000)  # of nodes; fewer would poll so rapidly that the replicas delay them
 POLL_PERIOD_S = 5
 POLLS = 3000
 MODULE_MB = 45
@@ -105,8 +105,7 @@ def lookup_us(folder, member):
     """Median and 99th percentile of a guest's lookups. Without a member: in lunatic's registry."""
     wasm = folder / "measure.wasm"
     if member is None:
-        # With RUST_BACKTRACE=1, our crate causes a backtrace in each local lookup.
-        done = clusters.run("env", "RUST_BACKTRACE=0", lunatic_node.program(), "run", wasm)
+        done = clusters.run(lunatic_node.program(), "run", wasm)
         found = [int(line.split()[1]) for line in done.stdout.splitlines() if "us " in line]
     else:
         node = lunatic_node.Node(folder, "measure", f"http://{member.endpoint}/", wasm)

@@ -40,6 +40,34 @@ def test_two_nodes_join_through_different_replicas_and_see_each_other(shared):
     other.stop(shared[2])
 
 
+def test_a_node_chooses_its_lease(shared, folder):
+    node = lunatic.Node(shared[1], lunatic.new_registration(folder))
+    start = {"node_address": "127.0.0.1:21023", "attributes": {}}
+    for wrong in "999", "600001", "3s", "":
+        answer = node.ask(shared[1], "POST", f"/started?ttl_ms={wrong}", start)
+        assert (answer.status, answer.code) == (400, "bad_query"), answer
+    assert node.ask(shared[1], "POST", "/started?ttl_ms=1000", start).status == 200
+
+    def lease():
+        found = shared[1].ask("GET", f"/api/nodes/{node.id}").json()
+        return found["state"], found["ttl_ms"]
+    clusters.eventually("the lease has ended", lambda: lease()[0] == "down")
+    clusters.eventually("it has the same again",
+                        lambda: node.id in node.nodes(shared[2]) and lease() == ("up", 1000))
+    node.stop(shared[1])
+
+
+def test_rapid_polls_of_one_node_are_delayed(cluster, folder):
+    node = lunatic.Node(cluster[1], lunatic.new_registration(folder)).start(cluster[1])
+    with api.Api(cluster[1].http_port) as one:
+        assert one.request("GET", "/nodes", headers=node.headers).status == 200
+        began = time.monotonic()
+        for _ in range(65):
+            answer = one.request("GET", "/nodes", headers=node.headers)
+            assert [entry["id"] for entry in answer.json()["nodes"]] == [node.id]
+    assert time.monotonic() - began > 2
+
+
 # --- Who is let in -------------------------------------------------------------------
 
 
