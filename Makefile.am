@@ -1615,6 +1615,7 @@ EXTRA_DIST += \
 	tools/lint-new \
 	tools/linters \
 	tools/tap-run \
+	tools/build-guests \
 	tools/embed \
 	tools/get-libraft \
 	tools/get-linters \
