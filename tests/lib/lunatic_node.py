@@ -1,10 +1,11 @@
-"""Real lunatic nodes on loopback, with the guest of tests/lunatic."""
+"""Real lunatic nodes on loopback, with the guests of tests/lunatic."""
 
 import functools
 import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 
 import api
@@ -20,15 +21,20 @@ class Missing(Exception):
 
 
 @functools.cache
-def program():
-    """The path of lunatic with callsign's crate. The first call on a machine builds it, which takes
-    ten minutes or more."""
-    done = subprocess.run([clusters.TOP / "tools" / "get-lunatic"], stdin=subprocess.DEVNULL,
+def built(tool, *arguments):
+    """The path that a tool in tools/ prints after it has built something."""
+    done = subprocess.run([clusters.TOP / "tools" / tool, *arguments], stdin=subprocess.DEVNULL,
                           capture_output=True, text=True, check=False)
     if done.returncode == 77:
         raise Missing(done.stderr.strip())
     assert done.returncode == 0, done.stderr[-2000:]
     return pathlib.Path(done.stdout.strip())
+
+
+def program():
+    """The path of lunatic with callsign's crate. The first call on a machine builds it, which takes
+    ten minutes or more."""
+    return built("get-lunatic")
 
 
 def build_guest(folder):
@@ -56,15 +62,15 @@ def pad(wasm, size):
 class Node:
     """A node that runs a guest. Tests wait for lines that the guest prints to FOLDER/NAME.log."""
 
-    def __init__(self, folder, name, control_url, wasm, env=()):
+    def __init__(self, folder, name, control_url, wasm, env=(), port=None):
         self.log_path = folder / f"{name}.log"
-        self.port = clusters.free_port()
-        command = [program(), "node", control_url, "--bind-socket", f"{api.HOST}:{self.port}",
-                   "--wasm", wasm]
+        self.port = port or clusters.free_port()
+        address = f"{api.HOST}:{self.port}"  # UDP for the node, and TCP for a guest that listens
+        command = [program(), "node", control_url, "--bind-socket", address, "--wasm", wasm]
+        env = {**os.environ, "ADDRESS": address, **dict(env)}
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, env={**os.environ, **dict(env)},
-                                            cwd=folder, start_new_session=True)
+                                            stderr=log, env=env, cwd=folder, start_new_session=True)
 
     @property
     def log(self):
@@ -110,6 +116,23 @@ class Node:
         status."""
         self.process.send_signal(signal.SIGINT)
         return self.process.wait(clusters.WAIT_S)
+
+    def terminate(self):
+        self.process.terminate()
+        return self.process.wait(clusters.WAIT_S)
+
+    def pause(self):
+        self.process.send_signal(signal.SIGSTOP)
+
+    def resume(self):
+        self.process.send_signal(signal.SIGCONT)
+
+    def __call__(self, command):
+        """For the guest in tests/lunatic/puppet: its answer, or "died"."""
+        with socket.create_connection((api.HOST, self.port), clusters.LONG_WAIT_S) as connection:
+            connection.sendall(f"{command}\n".encode())
+            with connection.makefile() as lines:
+                return lines.readline().strip() or "died"
 
     def kill(self):
         if self.running:

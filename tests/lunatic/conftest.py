@@ -44,14 +44,43 @@ def new_node(runtime, folder):
     lunatic_node.build_guest(folder)
     nodes = []
 
-    def start(role, control_url, env=()):
+    def start(role, control_url, env=(), port=None):
         name = f"{role}-{len(nodes) + 1}"
-        nodes.append(lunatic_node.Node(folder, name, control_url, folder / f"{role}.wasm", env))
+        wasm = folder / f"{role}.wasm"
+        nodes.append(lunatic_node.Node(folder, name, control_url, wasm, env, port))
         return nodes[-1]
 
     yield start
     for node in nodes:
         node.kill()
+
+
+def copy_guests(package, names, folder):
+    """Skips the test where guests in Rust cannot be compiled."""
+    try:
+        compiled = lunatic_node.built("build-guests", clusters.TOP / package)
+    except lunatic_node.Missing as why:
+        pytest.skip(str(why))
+    for name in names:
+        shutil.copy(compiled / f"{name}.wasm", folder)
+
+
+@pytest.fixture
+def examples(folder):
+    """Makes "counter" and "scheduler" roles of `new_node`."""
+    copy_guests("lunatic/examples", ["counter", "scheduler"], folder)
+
+
+@pytest.fixture
+def new_puppet(new_node, proxy, folder):
+    """Starts a node with the guest in puppet/, and waits until it takes commands."""
+    copy_guests("tests/lunatic/puppet", ["puppet"], folder)
+
+    def start(port=None, **env):
+        node = new_node("puppet", proxy, env, port)
+        assert node.id
+        return node
+    return start
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@
  *           "rules until MS" every 50 ms, with the time of day
  *   meet    waits for the name, and prints "met NODE/PROCESS" and "at ADDRESS"
  *   crew    joins a group, and prints "crew N" when it has another number of members
- *   retire  ends a process that had two names, and prints "kept N"
+ *   retire  removes both names of another process, and prints "kept N"
  *   probe   asks for its own name and group every 500 ms, each time in a new process, and prints
  *           "wait 0", "locate 0" and "members 1", or what else it was told
  *
@@ -172,7 +172,7 @@ EXPORT("answer") void answer(uint64_t node, uint64_t process)
     send_to(node, process);
 }
 
-/* Each visit has its own process, because lunatic never stops trying to reach a dead node. */
+/* Each visit has its own process, because a spawn on a dead node waits for a long time. */
 EXPORT("visit") void visit(uint64_t node)
 {
     uint8_t params[2 * PARAM_BYTES];
@@ -356,6 +356,7 @@ EXPORT("work") void work(void)
 {
     registry_put("worker/1", 8, node_id(), process_id());
     registry_put("worker/2", 8, node_id(), process_id());
+    message_receive(NULL, 0, UINT64_MAX);
 }
 
 static void retire(void)

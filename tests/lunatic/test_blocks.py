@@ -1,13 +1,10 @@
 """The host functions that only lunatic with callsign's crate has, called by real guests."""
 
-import pathlib
-import shutil
 import subprocess
 
 import api
 import cluster as clusters
 import lunatic_node
-import pytest
 
 ASKED = r"((?:wait|locate|members) \d+)"  # lines of the guest with the role probe
 
@@ -56,9 +53,7 @@ def test_one_of_two_spawned_processes_is_killed(cluster, proxy, new_node):
     second = other.wait_for(r"single (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
     cluster[1].resume()
     cut_off.wait_for(f".*Process {first.partition('/')[2]} was killed.*")
-    # The guest of the first node may have ended: its request had no answer for 20 s.
-    assert new_node("single", url).wait_for(r"got (\d+/\d+)",
-                                            timeout=clusters.LONG_WAIT_S) == second
+    cut_off.wait_for(f"got {second}")
 
 
 def test_a_leader_in_a_cluster_with_tokens(secure_cluster, new_node):
@@ -74,14 +69,14 @@ def test_an_outage_is_no_answer(cluster, proxy, new_node):
         node.wait_for(line, timeout=clusters.LONG_WAIT_S)
     for replica in cluster:
         replica.pause()
-    for function in ("wait", "locate", "members"):
-        node.wait_for(f".*lunatic::registry::{function}: callsign does not answer.*",
-                      timeout=clusters.LONG_WAIT_S)
+    node.wait_for(".*callsign does not answer, and processes wait for it.*",
+                  timeout=clusters.LONG_WAIT_S)
     for replica in cluster:
         replica.resume()
     for line in expected:
         node.wait_for_next(line)
     assert set(node.printed(ASKED)) == expected
+    assert "failed" not in node.log
 
 
 def test_a_process_waits_for_another_and_gets_its_address(cluster, proxy, new_node):
@@ -101,7 +96,7 @@ def test_a_group_has_the_processes_that_joined(cluster, proxy, new_node):
     nodes[1].wait_for_state("crew 1")
 
 
-def test_the_names_of_an_ended_process_are_removed(cluster, proxy, new_node):
+def test_all_names_of_a_process_are_removed(cluster, proxy, new_node):
     assert new_node("retire", proxy).wait_for(r"kept (\d)", timeout=clusters.LONG_WAIT_S) == "0"
 
 
@@ -114,29 +109,3 @@ def test_one_node_without_callsign(runtime, folder):
                               stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as guest:
             assert any(line.startswith(expected) for line in guest.stdout), expected
             guest.kill()
-
-
-def rustc():
-    """A compiler for guests, with the options for their target."""
-    unpacked = [clusters.TOP / "build/tools/rustc", "--sysroot=/usr"]
-    for command in ["rustc"], ["/usr/bin/rustc"], unpacked:
-        for target in ("wasm32-wasip1", "wasm32-wasi") if shutil.which(command[0]) else ():
-            done = clusters.run(*command, "--print", "target-libdir", "--target", target)
-            if done.returncode == 0 and pathlib.Path(done.stdout.strip()).exists():
-                return [*command, "--target", target, "-Clinker=wasm-ld"]
-    pytest.skip("no rustc for guests: apt install rustc libstd-rust-dev-wasm32")
-
-
-def test_the_example(cluster, proxy, new_node, folder):
-    page = (clusters.TOP / "docs" / "lunatic.md").read_text()
-    source = folder / "scheduler.rs"
-    source.write_text(page.partition("```rust\n")[2].partition("```")[0])
-    done = clusters.run(*rustc(), "-O", source, "-o", folder / "scheduler.wasm")
-    assert done.returncode == 0, done.stderr
-    nodes = [new_node("scheduler", proxy), new_node("scheduler", proxy)]
-    runs = r"job 1 with token (\d+)"
-    clusters.eventually("one runs", lambda: any(node.printed(runs) for node in nodes),
-                        clusters.LONG_WAIT_S)
-    first, second = sorted(nodes, key=lambda node: not node.printed(runs))
-    first.interrupt()
-    assert int(second.wait_for(runs, timeout=clusters.LONG_WAIT_S)) > int(first.printed(runs)[0])

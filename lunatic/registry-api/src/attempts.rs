@@ -4,20 +4,28 @@
 //! An attempt that is silent for too long continues, and the next one begins beside it. The first
 //! decision ends the others. All requests of this crate can be repeated.
 
-use std::{future::Future, sync::Mutex, time::Duration};
+use std::{
+    future::Future,
+    sync::Mutex,
+    time::{Duration, SystemTime},
+};
 
 use anyhow::{anyhow, Error, Result};
-use reqwest::{redirect::Policy, Client};
+use reqwest::{header::RETRY_AFTER, redirect::Policy, Client, Response};
 use tokio::{
     task::JoinSet,
     time::{sleep_until, timeout, Instant},
 };
 
+use crate::callsign::{Answer, PATIENCE};
+
 /// For one answer.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
-/// After a failed attempt, doubled each time up to what `Retry-After` says.
+/// After a failed attempt, doubled each time up to the `Retry-After` of replicas.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// A gateway that asks for a longer pause gets this one.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
 /// An attempt is late after this time, or after `LATE_ROUND_TRIPS` usual ones if that is longer.
 const LATE_MIN: Duration = Duration::from_millis(200);
@@ -35,7 +43,34 @@ const REPLACE_MIN: Duration = Duration::from_secs(1);
 pub(crate) enum Outcome<T> {
     Decided(T),
     Denied(T),
-    Undecided(Error),
+    /// With the time that has to pass before the next attempt.
+    Undecided(Error, Duration),
+}
+
+impl<T> Outcome<T> {
+    /// 503, and 408, 425 and 429 of a gateway: nothing was started. 502 and 504: the outcome is
+    /// unknown. All can be repeated. `read` gets the other responses.
+    pub async fn of<F>(response: Response, read: fn(Response) -> F) -> reqwest::Result<Self>
+    where
+        F: Future<Output = reqwest::Result<T>>,
+    {
+        let pause = match response.status().as_u16() {
+            401 => return read(response).await.map(Self::Denied),
+            408 | 425 | 502..=504 => Duration::ZERO,
+            429 => retry_after(&response).unwrap_or_default().min(RETRY_AFTER_MAX),
+            _ => return read(response).await.map(Self::Decided),
+        };
+        Ok(Self::Undecided(Answer::read(response).await?.error(), pause))
+    }
+}
+
+/// The header has seconds or a date (RFC 9110, 10.2.3).
+fn retry_after(response: &Response) -> Option<Duration> {
+    let text = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
+    match text.parse() {
+        Ok(seconds) => Some(Duration::from_secs(seconds)),
+        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok(),
+    }
 }
 
 pub(crate) struct Attempts {
@@ -49,6 +84,7 @@ struct State {
     kept: Client,
     replaced: Instant,
     round_trip: Duration,
+    warned: Option<Instant>,
 }
 
 fn new_client(idle_max: usize) -> Client {
@@ -63,7 +99,8 @@ fn new_client(idle_max: usize) -> Client {
 impl Attempts {
     pub fn new() -> Self {
         let kept = new_client(usize::MAX);
-        let state = State { kept, replaced: Instant::now(), round_trip: Duration::ZERO };
+        let state =
+            State { kept, replaced: Instant::now(), round_trip: Duration::ZERO, warned: None };
         Self { state: Mutex::new(state), fresh: new_client(0), late_min: LATE_MIN }
     }
 
@@ -78,19 +115,20 @@ impl Attempts {
         T: Send + 'static,
         F: Future<Output = reqwest::Result<Outcome<T>>> + Send + 'static,
     {
-        let deadline = Instant::now() + patience;
+        let (deadline, overdue) = (Instant::now() + patience, Instant::now() + wait + PATIENCE);
         let held = if wait.is_zero() { wait } else { wait + WAIT_SLACK };
         let (mut client, mut late) = self.begin();
         let mut running = JoinSet::new();
         let (mut next, mut pause, mut denials) = (Instant::now(), PAUSE_MIN, 0);
         let mut error = anyhow!("no time is left");
-        let mut is_first = true;
+        let (mut is_first, mut not_before) = (true, next);
         loop {
             let began = Instant::now();
             if began >= next && began < deadline && running.len() < AT_A_TIME_MAX {
                 let answer = timeout((deadline - began).min(wait + ATTEMPT), attempt(&client));
                 running.spawn(async move { (is_first, began, answer.await) });
-                (client, next, late) = (self.fresh.clone(), began + held + late, late * 2);
+                (client, next) = (self.fresh.clone(), began + held + late);
+                late = late.max(ATTEMPT.min(late * 2));
                 is_first = false;
             }
             let may_begin = next.max(began) < deadline && running.len() < AT_A_TIME_MAX;
@@ -106,12 +144,26 @@ impl Attempts {
                 }
                 Ok(Ok(Outcome::Denied(answer))) if denials + 1 == DENIALS_MAX => return Ok(answer),
                 Ok(Ok(Outcome::Denied(_))) => denials += 1,
-                Ok(Ok(Outcome::Undecided(why))) => error = why,
+                Ok(Ok(Outcome::Undecided(why, wanted))) => {
+                    (error, not_before) = (why, not_before.max(Instant::now() + wanted));
+                }
                 Ok(Err(why)) => error = why.into(),
                 Err(_) => error = anyhow!("no answer in time"),
             }
-            next = Instant::now() + pause;
+            next = not_before.max(Instant::now() + pause);
             pause = (pause * 2).min(PAUSE_MAX);
+            if (overdue..deadline).contains(&next) {
+                self.warn(&error);
+            }
+        }
+    }
+
+    /// Once in `PATIENCE` for all requests.
+    fn warn(&self, error: &Error) {
+        let mut state = self.state.lock().unwrap();
+        if state.warned.is_none_or(|warned| warned.elapsed() >= PATIENCE) {
+            state.warned = Some(Instant::now());
+            log::warn!("callsign does not answer, and processes wait for it: {error:#}");
         }
     }
 

@@ -6,6 +6,7 @@
 //!    Idempotency-Key, so it takes effect once.
 
 use std::{
+    fmt,
     future::Future,
     time::{Duration, Instant},
 };
@@ -13,6 +14,7 @@ use std::{
 use anyhow::{anyhow, bail, Context, Result};
 use reqwest::{header::CONTENT_TYPE, Client, Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::{json, Value};
+use tokio::sync::Semaphore;
 
 use crate::{
     attempts::{Attempts, Outcome},
@@ -21,6 +23,11 @@ use crate::{
 
 /// For all attempts together: several elections.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+/// Longer than any outage.
+const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
+/// Requests of guests at a time. The others wait in memory, so that an outage does not use up the
+/// file descriptors of the node.
+const CALLS_MAX: usize = 128;
 
 /// How long one request waits for a name. A replica that hangs is noticed only after this time.
 pub(crate) const NAME_WAIT: Duration = Duration::from_secs(3);
@@ -31,7 +38,7 @@ const CLAIM: Duration = Duration::from_secs(20);
 const CLAIM_WAIT: Duration = NAME_WAIT;
 /// How long a claim is tried for: longer than a claim and the lease of a node that died with it.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(45);
-/// How long a name is cleaned up after its process was killed.
+/// How long the name of a leader is cleaned up after it has ended.
 pub(crate) const WITHDRAW_PATIENCE: Duration = Duration::from_secs(600);
 
 /// Where a process is: its node, and its id there.
@@ -46,10 +53,18 @@ pub struct Holder {
 pub struct Claim {
     id: String,
     env: u64,
-    pub(crate) name: String,
-    pub(crate) node: u64,
-    /// Until then no other client gets the claim.
-    ends: Instant,
+    name: String,
+    node: u64,
+}
+
+/// The error of a registration for a node whose lease has ended.
+#[derive(Debug)]
+pub struct NodeDown;
+
+impl fmt::Display for NodeDown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the node of the process has no lease")
+    }
 }
 
 #[derive(Debug)]
@@ -63,6 +78,9 @@ pub struct Callsign {
     api: Url,
     token: String,
     node_name: String,
+    /// For what guests ask.
+    pub(crate) patience: Duration,
+    calls: Semaphore,
     pub(crate) mirrors: Mirrors,
 }
 
@@ -83,12 +101,30 @@ pub(crate) struct Request<'a> {
 }
 
 impl Callsign {
-    /// `api_base` and `token` are from the registration of the node. `None`: the control server is
-    /// not callsign, whose `api_base` ends with `/api/`. Nodes themselves do not use that member.
+    /// `api_base` is from the registration of the node, which does not use it itself. `None`: the
+    /// control server is not callsign, whose `api_base` ends with `/api/`.
+    pub fn api(api_base: &str) -> Option<Url> {
+        Url::parse(api_base).ok().filter(|url| url.path().ends_with("/api/"))
+    }
+
+    /// `None`: as for `api`.
     pub fn new(api_base: &str, token: &str, node_name: &str) -> Option<Self> {
-        let api = Url::parse(api_base).ok().filter(|u| u.path().ends_with("/api/"))?;
-        let (token, node_name) = (token.into(), node_name.into());
-        Some(Self { attempts: Attempts::new(), api, token, node_name, mirrors: Mirrors::default() })
+        let api = Self::api(api_base)?;
+        Some(Self {
+            attempts: Attempts::new(),
+            api,
+            token: token.into(),
+            node_name: node_name.into(),
+            patience: PATIENCE,
+            calls: Semaphore::new(CALLS_MAX),
+            mirrors: Mirrors::default(),
+        })
+    }
+
+    /// Waits for the end of an outage, instead of failing after 10 s.
+    pub fn patient(mut self) -> Self {
+        self.patience = FOREVER;
+        self
     }
 
     /// Sends a request again if it is not answered within this time, instead of 200 ms.
@@ -97,14 +133,27 @@ impl Callsign {
         self
     }
 
-    /// Registers the process. It replaces the one that has the name.
-    pub async fn put(&self, env: u64, name: &str, holder: Holder) -> Result<()> {
-        let request = Request {
-            body: Some(json!({"name": name, "node_id": holder.node, "process_id": holder.process})),
-            ..Request::new(Method::POST, "registry", vec![("env_id", env.to_string())])
-        };
-        self.ask(&request, PATIENCE).await?.success()?;
-        Ok(())
+    /// Registers the process in place of the one that has the name. Returns the revision.
+    pub async fn put(&self, env: u64, name: &str, holder: Holder) -> Result<u64> {
+        self.ask_for_guest(&Request::put(env, name, holder)).await?.success()?.number("revision")
+    }
+
+    /// As `put`, if the name still has the entry with this revision. `None`: it has not.
+    pub async fn replace(
+        &self,
+        env: u64,
+        name: &str,
+        revision: u64,
+        process: Holder,
+    ) -> Result<Option<u64>> {
+        let request = Request::put(env, name, process).only("if_revision", revision.into());
+        let answer = self.ask_for_guest(&request).await?;
+        if answer.status != StatusCode::PRECONDITION_FAILED {
+            return answer.success()?.number("revision").map(Some);
+        }
+        // After a long outage, the key of an attempt that took effect is forgotten.
+        let entry = &answer.body["current"];
+        Ok(entry["revision"].as_u64().filter(|_| holder(entry).is_ok_and(|h| h == process)))
     }
 
     /// `None`: surely not registered.
@@ -141,22 +190,44 @@ impl Callsign {
         Ok(Some((holder(&body)?, address.to_owned())))
     }
 
-    pub(crate) async fn look_up(
+    async fn look_up(
         &self,
         mut query: Vec<(&'static str, String)>,
         wait: Duration,
     ) -> Result<Answer> {
-        if !wait.is_zero() {
-            query.push(("wait", wait.as_secs_f64().ceil().to_string()));
+        if wait.is_zero() {
+            return self.ask_for_guest(&Request::new(Method::GET, "registry", query)).await;
         }
+        query.push(("wait", wait.as_secs_f64().ceil().to_string()));
         let request = Request { wait, ..Request::new(Method::GET, "registry", query) };
-        self.ask(&request, wait + PATIENCE).await
+        self.ask(&request, wait + self.patience).await
+    }
+
+    /// Returns when this process does not have the name.
+    pub async fn wait_for_end(&self, env: u64, name: &str, process: Holder) -> Result<()> {
+        let mut query = about(env, name);
+        let mut wait = Duration::ZERO;
+        loop {
+            let answer = self.look_up(query.clone(), wait).await?;
+            if answer.status == StatusCode::NOT_MODIFIED {
+                continue;
+            }
+            if answer.is_free() {
+                return Ok(());
+            }
+            let entry = answer.success()?.body;
+            if holder(&entry)? != process {
+                return Ok(());
+            }
+            (query, wait) = (about(env, name), NAME_WAIT);
+            query.push(("after", number(&entry, "revision")?.to_string()));
+        }
     }
 
     /// A name that is not registered is no error.
     pub async fn remove(&self, env: u64, name: &str) -> Result<()> {
         let request = Request::new(Method::DELETE, "registry", about(env, name));
-        let answer = self.ask(&request, PATIENCE).await?;
+        let answer = self.ask_for_guest(&request).await?;
         if !answer.is_free() {
             answer.success()?;
         }
@@ -195,10 +266,9 @@ impl Callsign {
             )
         };
         loop {
-            // A repeated request can get the answer to the first one, so time counts from there.
-            let asked = Instant::now();
-            let answer = self.ask(&request, CLAIM_WAIT + PATIENCE).await?;
-            if answer.is(StatusCode::CONFLICT, "name_claimed") && began.elapsed() < CLAIM_PATIENCE {
+            let answer = self.ask_for_guest(&request).await?;
+            let may_wait = began.elapsed() < CLAIM_PATIENCE.max(self.patience);
+            if answer.is(StatusCode::CONFLICT, "name_claimed") && may_wait {
                 continue;
             }
             let answer = answer.success()?;
@@ -206,45 +276,42 @@ impl Callsign {
                 return holder(&answer.body).map(Claimed::Registered);
             }
             let id = answer.body["claim_id"].as_str().context("the answer has no claim_id")?;
-            let left = Duration::from_millis(answer.number("expires_in_ms")?);
-            let (id, name) = (id.to_owned(), name.to_owned());
-            return Ok(Claimed::Granted(Claim { id, env, name, node, ends: asked + left }));
+            return Ok(Claimed::Granted(Claim { id: id.into(), env, name: name.into(), node }));
         }
     }
 
-    /// Registers the spawned process. After an error another process may have the name: kill this
-    /// one, then call `withdraw`.
-    pub async fn confirm(&self, claim: &Claim, process: u64) -> Result<()> {
+    /// Registers the spawned process, and returns the revision. `None`: the claim has ended, and
+    /// the process does not have the name.
+    pub async fn confirm(&self, claim: &Claim, process: u64) -> Result<Option<u64>> {
         let path = format!("claims/{}/confirm", claim.id);
         let request = Request {
             body: Some(json!({ "process_id": process })),
             ..Request::new(Method::POST, &path, vec![])
         };
-        let left = claim.ends.saturating_duration_since(Instant::now());
-        self.ask(&request, left.min(PATIENCE)).await?.success()?;
-        Ok(())
+        // Not behind the requests of guests, which may all wait for this claim.
+        let answer = self.ask(&request, self.patience).await?;
+        if !answer.is(StatusCode::NOT_FOUND, "claim_not_found") {
+            return answer.success()?.number("revision").map(Some);
+        }
+        // After a long outage, the key of an attempt that took effect is forgotten.
+        let process = Holder { node: claim.node, process };
+        self.remove_from(claim.env, &claim.name, process, self.patience).await?;
+        Ok(None)
     }
 
     /// Gives the right to spawn back, so that the next client need not wait for its end.
     pub async fn abort(&self, claim: &Claim) -> Result<()> {
-        self.end_claim(claim, PATIENCE).await
-    }
-
-    /// Makes sure that a killed process does not keep the name, though its confirmation may have
-    /// been applied. First ends the claim: a late confirmation then has no effect.
-    pub async fn withdraw(&self, claim: &Claim, process: u64) -> Result<()> {
-        self.end_claim(claim, WITHDRAW_PATIENCE).await?;
-        let killed = Holder { node: claim.node, process };
-        self.remove_from(claim.env, &claim.name, killed, WITHDRAW_PATIENCE).await
-    }
-
-    async fn end_claim(&self, claim: &Claim, patience: Duration) -> Result<()> {
         let path = format!("claims/{}/abort", claim.id);
-        let answer = self.ask(&Request::new(Method::POST, &path, vec![]), patience).await?;
+        let answer = self.ask(&Request::new(Method::POST, &path, vec![]), PATIENCE).await?;
         if !answer.is(StatusCode::NOT_FOUND, "claim_not_found") {
             answer.success()?;
         }
         Ok(())
+    }
+
+    pub(crate) async fn ask_for_guest(&self, request: &Request<'_>) -> Result<Answer> {
+        let _call = self.calls.acquire().await?;
+        self.ask(request, request.wait + self.patience).await
     }
 
     /// The decision of a replica, whatever it is.
@@ -266,7 +333,7 @@ impl Callsign {
             if request.method != Method::GET {
                 builder = builder.header("Idempotency-Key", &key);
             }
-            async { Ok(Answer::read(builder.send().await?).await?.judge()) }
+            async { Outcome::of(builder.send().await?, Answer::read).await }
         };
         self.decide(request.wait, patience, attempt).await
     }
@@ -305,6 +372,19 @@ impl<'a> Request<'a> {
     pub fn new(method: Method, path: &'a str, query: Vec<(&'a str, String)>) -> Self {
         Self { method, path, query, body: None, wait: Duration::ZERO }
     }
+
+    pub fn put(env: u64, name: &str, holder: Holder) -> Self {
+        Self {
+            body: Some(json!({"name": name, "node_id": holder.node, "process_id": holder.process})),
+            ..Self::new(Method::POST, "registry", vec![("env_id", env.to_string())])
+        }
+    }
+
+    /// Adds a condition to the body.
+    pub fn only(mut self, condition: &str, value: Value) -> Self {
+        self.body.get_or_insert_default()[condition] = value;
+        self
+    }
 }
 
 /// The name is in the query and not in the path, where proxies and URL libraries change `..`, `//`
@@ -322,15 +402,6 @@ impl Answer {
         Ok(Self { status, position, body })
     }
 
-    /// 503: nothing was started. 502 and 504: the outcome is unknown. All can be repeated.
-    fn judge(self) -> Outcome<Self> {
-        match self.status.as_u16() {
-            401 => Outcome::Denied(self),
-            502..=504 => Outcome::Undecided(self.error()),
-            _ => Outcome::Decided(self),
-        }
-    }
-
     pub fn is(&self, status: StatusCode, code: &str) -> bool {
         self.status == status && self.body["code"] == code
     }
@@ -341,6 +412,9 @@ impl Answer {
     }
 
     pub fn success(self) -> Result<Self> {
+        if self.is(StatusCode::CONFLICT, "node_down") {
+            return Err(self.error().context(NodeDown));
+        }
         if !self.status.is_success() {
             return Err(self.error());
         }

@@ -1,6 +1,6 @@
 //! Event streams: of the lease of a node, and of the names of an environment.
 
-use std::time::Duration;
+use std::{future::ready, time::Duration};
 
 use anyhow::{bail, ensure, Context, Result};
 use reqwest::{Client, Method, Response};
@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::{
     attempts::Outcome,
-    callsign::{Answer, Callsign, Request, PATIENCE},
+    callsign::{Callsign, Request, PATIENCE},
 };
 
 /// It has no names, so all events are about nodes.
@@ -61,14 +61,7 @@ impl Callsign {
         let request = Request::new(Method::GET, "watch", query);
         let attempt = |client: &Client| {
             let builder = self.request(client, &request).header(PING, "1");
-            async {
-                let response = builder.send().await?;
-                Ok(match response.status().as_u16() {
-                    401 => Outcome::Denied(response),
-                    502..=504 => Outcome::Undecided(Answer::read(response).await?.error()),
-                    _ => Outcome::Decided(response),
-                })
-            }
+            async { Outcome::of(builder.send().await?, |response| ready(Ok(response))).await }
         };
         let response = self.decide(Duration::ZERO, PATIENCE, attempt).await?;
         ensure!(response.status().is_success(), "the stream is refused: {}", response.status());

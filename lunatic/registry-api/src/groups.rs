@@ -1,12 +1,10 @@
 //! Lists of names: the members of a group, which are the names that begin with `GROUP/`, and the
 //! names of one process.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use reqwest::Method;
 
-use crate::callsign::{holder, Callsign, Holder, Request, PATIENCE};
+use crate::callsign::{holder, Callsign, Holder, Request};
 
 /// Of a page.
 const ENTRIES_MAX: u64 = 1000;
@@ -20,8 +18,7 @@ impl Callsign {
     /// In the order of their names. A group without members is empty.
     pub async fn members(&self, env: u64, group: &str) -> Result<Vec<Holder>> {
         let mut members = Vec::new();
-        self.list(env, ("prefix", format!("{group}/")), PATIENCE, |_, member| members.push(member))
-            .await?;
+        self.list(env, ("prefix", format!("{group}/")), |_, member| members.push(member)).await?;
         Ok(members)
     }
 
@@ -29,14 +26,14 @@ impl Callsign {
     /// an error some names may be left.
     pub async fn remove_process(&self, env: u64, process: Holder) -> Result<()> {
         let mut names = Vec::new();
-        self.list(env, ("node_id", process.node.to_string()), PATIENCE, |name, holder| {
+        self.list(env, ("node_id", process.node.to_string()), |name, holder| {
             if holder == process {
                 names.push(name.to_owned());
             }
         })
         .await?;
         for name in names {
-            self.remove_from(env, &name, process, PATIENCE).await?;
+            self.remove_from(env, &name, process, self.patience).await?;
         }
         Ok(())
     }
@@ -45,14 +42,13 @@ impl Callsign {
         &self,
         env: u64,
         only: (&'static str, String),
-        patience: Duration,
         mut visit: impl FnMut(&str, Holder),
     ) -> Result<()> {
         let mut query = vec![("env_id", env.to_string()), ("limit", ENTRIES_MAX.to_string()), only];
         let pages_from = query.len();
         loop {
             let request = Request::new(Method::GET, "registry", query.clone());
-            let page = self.ask(&request, patience).await?.success()?.body;
+            let page = self.ask_for_guest(&request).await?.success()?.body;
             for entry in page["entries"].as_array().context("the answer has no entries")? {
                 visit(entry["name"].as_str().context("an entry has no name")?, holder(entry)?);
             }

@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use reqwest::{Method, StatusCode};
-use rustix::time::{clock_gettime, ClockId};
-use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::{
     attempts::{ATTEMPT, PAUSE_MAX},
     callsign::{
-        about, holder, number, Answer, Callsign, Holder, Request, NAME_WAIT, WITHDRAW_PATIENCE,
+        about, holder, number, Answer, Callsign, Holder, Request, NAME_WAIT, PATIENCE,
+        WITHDRAW_PATIENCE,
     },
+    lease::{is_lease_over, now, Lease},
 };
 
 /// Its names are `ENVIRONMENT/NODE/PROCESS/TOKEN`.
@@ -45,31 +45,12 @@ pub struct Leadership {
     lease: Lease,
 }
 
-/// Times are those of `now`.
-struct Lease {
-    /// When the next heartbeat is sent.
-    renew: Duration,
-    /// When the process has to end: a tenth of the lease before its end.
-    stop: Duration,
-}
-
 /// With the revision of the entry.
 pub(crate) enum Bid {
     Won(u64),
     Taken(Holder, u64),
     /// The node has no lease, or another one may spawn the process.
     Open,
-}
-
-/// The time since the machine started. It continues while the machine is suspended; `Instant` does
-/// not.
-pub(crate) fn now() -> Duration {
-    #[cfg(target_os = "linux")]
-    let clock = ClockId::Boottime;
-    #[cfg(not(target_os = "linux"))]
-    let clock = ClockId::Monotonic;
-    let time = clock_gettime(clock);
-    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 impl Callsign {
@@ -89,7 +70,10 @@ impl Callsign {
                 }
             }
             taken = None;
-            let Some(beat) = known(candidate, self.beat(candidate).await) else { continue };
+            let Some(beat) = known(candidate, self.beat(candidate.process.node, ATTEMPT).await)
+            else {
+                continue;
+            };
             if is_lease_over(&beat) {
                 sleep(PAUSE_MAX).await; // the node takes a new one when it polls
                 continue;
@@ -156,7 +140,7 @@ impl Callsign {
         let mut entries = Vec::new();
         let only = ("prefix", leader_prefix(*env, *process));
         let note = |entry: &str, _| entries.push(entry.to_owned());
-        self.list(ENV_OF_LEADERS, only, WITHDRAW_PATIENCE, note).await?;
+        self.list(ENV_OF_LEADERS, only, note).await?;
         for entry in entries {
             self.remove_from(ENV_OF_LEADERS, &entry, *process, WITHDRAW_PATIENCE).await?;
         }
@@ -192,12 +176,13 @@ impl Callsign {
     /// `None`: the process surely does not have the name any more.
     async fn prolong(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
         let sent = now();
-        let beat = self.beat(candidate).await?;
+        let beat = self.beat(candidate.process.node, ATTEMPT).await?;
         if is_lease_over(&beat) {
             return Ok(None);
         }
         let lease = Lease::new(sent, beat)?;
-        let answer = self.look_up(about(candidate.env, &candidate.name), Duration::ZERO).await?;
+        let request = Request::new(Method::GET, "registry", about(candidate.env, &candidate.name));
+        let answer = self.ask(&request, PATIENCE).await?;
         if answer.is_free() {
             return Ok(None);
         }
@@ -206,25 +191,10 @@ impl Callsign {
         Ok(leads.then_some(lease))
     }
 
-    async fn beat(&self, candidate: &Candidate) -> Result<Answer> {
-        let path = format!("nodes/{}/heartbeat", candidate.process.node);
-        self.ask(&Request::new(Method::POST, &path, vec![]), ATTEMPT).await
-    }
-
     /// Registers the process if the name is free: `Bid::new` has the outcome.
     pub(crate) async fn bid(&self, candidate: &Candidate, patience: Duration) -> Result<Answer> {
         let Candidate { env, name, process } = candidate;
-        let body = json!({
-            "name": name,
-            "node_id": process.node,
-            "process_id": process.process,
-            "if_absent": true,
-        });
-        let request = Request {
-            body: Some(body),
-            ..Request::new(Method::POST, "registry", vec![("env_id", env.to_string())])
-        };
-        self.ask(&request, patience).await
+        self.ask(&Request::put(*env, name, *process).only("if_absent", true.into()), patience).await
     }
 
     /// Waits for a change, but not for ever. An outage is no change.
@@ -260,19 +230,8 @@ impl Bid {
     }
 }
 
-impl Lease {
-    fn new(sent: Duration, beat: Answer) -> Result<Self> {
-        let lasts = Duration::from_millis(beat.success()?.number("ttl_ms")?);
-        Ok(Self { renew: sent + lasts / 4, stop: sent + lasts - lasts / 10 })
-    }
-}
-
 fn leader_prefix(env: u64, process: Holder) -> String {
     format!("{env}/{}/{}/", process.node, process.process)
-}
-
-fn is_lease_over(beat: &Answer) -> bool {
-    beat.is(StatusCode::NOT_FOUND, "node_not_found")
 }
 
 /// What a replica decided, if one did.

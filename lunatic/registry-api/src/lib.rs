@@ -1,23 +1,24 @@
 //! Takes the place of lunatic's `lunatic-registry-api` when lunatic is built. On nodes that joined
 //! through callsign, names are shared by all nodes. Elsewhere they belong to one process tree, as
 //! in lunatic itself.
+//!
+//! The patches in `lunatic/patches` call `node` and `register_last`. The crate itself needs none of
+//! them, so it also compiles with the published lunatic.
 
 mod attempts;
-#[cfg(feature = "runtime")]
-mod blocks;
 pub mod callsign;
 pub mod events;
-#[cfg(feature = "runtime")]
-mod functions;
 pub mod groups;
-#[cfg(feature = "runtime")]
-mod keeper;
 pub mod lead;
+pub mod lease;
 mod mirror;
-#[cfg(feature = "runtime")]
-mod names;
-#[cfg(feature = "runtime")]
-mod spawn;
+pub mod scope;
 
 #[cfg(feature = "runtime")]
-pub use functions::register;
+mod runtime;
+
+#[cfg(feature = "runtime")]
+pub use runtime::{
+    functions::{register, register_last},
+    node,
+};

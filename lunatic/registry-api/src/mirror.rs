@@ -34,11 +34,11 @@ use tokio::{
 use crate::{
     attempts::PAUSE_MAX,
     callsign::{holder, number, Callsign, Holder, Request, PATIENCE},
-    lead::now,
+    lease::now,
 };
 
 /// Older copies are not used.
-const AGE_MAX: Duration = Duration::from_millis(500);
+pub(crate) const AGE_MAX: Duration = Duration::from_millis(500);
 /// Between two reads that show that the copy is fresh.
 const REFRESH: Duration = Duration::from_millis(200);
 /// A copy is made after this many look-ups in a row with less than `REFRESH` between them.

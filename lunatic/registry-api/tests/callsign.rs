@@ -6,6 +6,7 @@ use std::{
     io::{Read, Write},
     net::TcpListener,
     thread,
+    time::{Duration, Instant, SystemTime},
 };
 
 use lunatic_registry_api::callsign::{Callsign, Claim, Claimed, Holder};
@@ -87,7 +88,7 @@ async fn one_of_two_nodes_spawns() {
     let other = replica.client();
     let (waited, confirmed) =
         tokio::join!(other.claim(1, "name", SECOND.node), callsign.confirm(&claim, FIRST.process));
-    confirmed.unwrap();
+    assert!(confirmed.unwrap().is_some());
     assert_eq!(registered(waited.unwrap()), FIRST);
 }
 
@@ -98,23 +99,35 @@ async fn an_aborted_claim_passes_on() {
     let claim = granted(callsign.claim(1, "name", FIRST.node).await.unwrap());
     callsign.abort(&claim).await.unwrap();
     granted(callsign.claim(1, "name", SECOND.node).await.unwrap());
-    let error = callsign.confirm(&claim, FIRST.process).await.unwrap_err();
-    assert!(format!("{error:#}").contains("claim_not_found"), "{error:#}");
+    assert_eq!(callsign.confirm(&claim, FIRST.process).await.unwrap(), None);
 }
 
-/// The confirmation was applied, but its answer was lost, so the node killed the process.
+/// As when the first confirmation was applied, but its answer was lost and its key is forgotten.
 #[tokio::test]
-async fn a_withdrawn_process_does_not_keep_the_name() {
-    let replica = Replica::start("withdraw");
+async fn a_process_without_a_claim_does_not_keep_the_name() {
+    let replica = Replica::start("unclaimed");
     let callsign = replica.client();
     let claim = granted(callsign.claim(1, "name", FIRST.node).await.unwrap());
     callsign.confirm(&claim, FIRST.process).await.unwrap();
-    callsign.withdraw(&claim, FIRST.process).await.unwrap();
+    assert_eq!(callsign.confirm(&claim, FIRST.process).await.unwrap(), None);
     assert_eq!(callsign.get(1, "name").await.unwrap(), None);
 
     callsign.put(1, "name", SECOND).await.unwrap();
-    callsign.withdraw(&claim, FIRST.process).await.unwrap();
+    assert_eq!(callsign.confirm(&claim, FIRST.process).await.unwrap(), None);
     assert_eq!(callsign.get(1, "name").await.unwrap(), Some(SECOND));
+}
+
+#[tokio::test]
+async fn only_the_known_entry_is_replaced() {
+    let replica = Replica::start("replace");
+    let callsign = replica.client();
+    let first = callsign.put(1, "name", FIRST).await.unwrap();
+    let second = callsign.replace(1, "name", first, SECOND).await.unwrap().unwrap();
+    assert_eq!(callsign.replace(1, "name", first, FIRST).await.unwrap(), None);
+    assert_eq!(callsign.replace(1, "name", first, SECOND).await.unwrap(), Some(second));
+    callsign.remove(1, "name").await.unwrap();
+    assert_eq!(callsign.replace(1, "name", second, FIRST).await.unwrap(), None);
+    assert_eq!(callsign.get(1, "name").await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -144,7 +157,10 @@ async fn a_write_is_repeated_with_its_key() {
         String::new(), // the connection breaks
         http("503 Service Unavailable", r#"{"code":"no_leader"}"#),
         http("504 Gateway Timeout", r#"{"code":"outcome_unknown"}"#),
-        http("201 Created", r#"{"node_id":3,"process_id":42}"#),
+        http("408 Request Timeout", ""),
+        http("425 Too Early", ""),
+        http("429 Too Many Requests", ""),
+        http("201 Created", r#"{"node_id":3,"process_id":42,"revision":1}"#),
     ];
     let (port, server) = answering(answers);
     client(port).put(1, "name", FIRST).await.unwrap();
@@ -153,8 +169,31 @@ async fn a_write_is_repeated_with_its_key() {
         let line = request.lines().find(|l| l.to_lowercase().starts_with("idempotency-key: "));
         line.expect("a key").to_owned()
     };
-    assert_eq!(requests.len(), 4);
+    assert_eq!(requests.len(), 7);
     assert!(requests.iter().all(|request| key(request) == key(&requests[0])));
+}
+
+#[tokio::test]
+async fn a_gateway_gets_the_pause_that_it_asks_for() {
+    let limited = |after: &str| http(&format!("429 Too Many Requests\r\nRetry-After: {after}"), "");
+    let entry = http("200 OK", r#"{"node_id":3,"process_id":42}"#);
+    let began = Instant::now();
+    let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(2));
+    let (port, server) = answering(vec![limited(&date), limited("2"), entry, limited("60")]);
+    assert_eq!(client(port).get(1, "name").await.unwrap(), Some(FIRST));
+    assert!(began.elapsed() >= Duration::from_secs(3));
+    // That is after its deadline.
+    let error = client(port).get(1, "name").await.unwrap_err();
+    assert!(format!("{error:#}").contains("429"), "{error:#}");
+    server.join().unwrap();
+}
+
+/// The clock of this test jumps to the end of each pause.
+#[tokio::test(start_paused = true)]
+async fn a_patient_client_waits_for_hours() {
+    let callsign = hasty_client(replica::free_port()).patient();
+    let wait = tokio::time::timeout(Duration::from_secs(2 * 3600), callsign.get(1, "name"));
+    assert!(wait.await.is_err());
 }
 
 /// The next attempt may reach another replica through the same address.

@@ -1,10 +1,10 @@
 //! The host functions `put`, `get` and `remove` of `lunatic::registry`, and what all host functions
 //! of this crate share.
 //!
-//! A function that cannot know the state of a name ends the guest's process with a trap: the guest
-//! has no other way to learn it, and would take any other result for an answer.
+//! A function that cannot know the state of a name waits until it can, because a guest would take
+//! any result for an answer. If callsign refuses a request, the guest's process ends with a trap.
 
-use std::{future::Future, sync::OnceLock, time::Duration};
+use std::{future::Future, time::Duration};
 
 use anyhow::{Context, Result};
 use lunatic_common_api::get_memory;
@@ -12,15 +12,12 @@ use lunatic_distributed::DistributedCtx;
 use lunatic_error_api::ErrorCtx;
 use lunatic_process::{env::Environment, state::ProcessState};
 use lunatic_process_api::{ProcessConfigCtx, ProcessCtx};
+use lunatic_timer_api::TimerCtx;
 use lunatic_wasi_api::LunaticWasiCtx;
 use wasmtime::{Caller, Linker, ResourceLimiter};
 
-use crate::{
-    blocks,
-    callsign::{Callsign, Holder},
-    names::Names,
-    spawn::get_or_spawn,
-};
+use super::{blocks, names::Names, processes, remote, spawn::get_or_spawn};
+use crate::callsign::Holder;
 
 /// What the functions need of the state of a process.
 pub trait State<E: Environment>:
@@ -29,6 +26,7 @@ pub trait State<E: Environment>:
     + DistributedCtx<E>
     + ErrorCtx
     + LunaticWasiCtx
+    + TimerCtx
     + ResourceLimiter
     + Send
     + Sync
@@ -42,6 +40,7 @@ impl<T, E: Environment> State<E> for T where
         + DistributedCtx<E>
         + ErrorCtx
         + LunaticWasiCtx
+        + TimerCtx
         + ResourceLimiter
         + Send
         + Sync
@@ -63,6 +62,16 @@ pub fn register<T: State<E>, E: Environment + 'static>(linker: &mut Linker<T>) -
     Ok(())
 }
 
+/// Replaces the functions of lunatic that go wrong between nodes. A patch calls it after all of
+/// them are registered.
+pub fn register_last<T: State<E>, E: Environment + 'static>(linker: &mut Linker<T>) -> Result<()> {
+    linker.allow_shadowing(true);
+    processes::register(linker)?;
+    remote::register(linker)?;
+    linker.allow_shadowing(false);
+    Ok(())
+}
+
 fn put<T: State<E>, E: Environment + 'static>(
     mut caller: Caller<'_, T>,
     name_at: u32,
@@ -72,7 +81,7 @@ fn put<T: State<E>, E: Environment + 'static>(
 ) -> Reply<'_, ()> {
     reply("lunatic::registry::put", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
-        Names::of(caller.data()).put(name, Holder { node, process }).await
+        Names::of(caller.data(), &name).put(&name, Holder { node, process }).await
     })
 }
 
@@ -86,7 +95,7 @@ fn get<T: State<E>, E: Environment + 'static>(
 ) -> Reply<'_, u32> {
     reply("lunatic::registry::get", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
-        let holder = Names::of(caller.data()).wait(&name, Duration::ZERO).await?;
+        let holder = Names::of(caller.data(), &name).wait(&name, Duration::ZERO).await?;
         write_holder(&mut caller, node_at, process_at, holder)
     })
 }
@@ -98,42 +107,25 @@ fn remove<T: State<E>, E: Environment + 'static>(
 ) -> Reply<'_, ()> {
     reply("lunatic::registry::remove", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
-        Names::of(caller.data()).remove(&name).await
+        Names::of(caller.data(), &name).remove(&name).await
     })
 }
 
-/// By default lunatic's log says that a process failed, but not why.
 pub(crate) fn reply<'a, R>(
     function: &'static str,
     work: impl Future<Output = Result<R>> + Send + 'a,
 ) -> Reply<'a, R> {
-    Box::new(async move {
-        let result = work.await.context(function);
-        if let Err(error) = &result {
-            log::error!("{error:#}");
-        }
-        result
-    })
+    Box::new(async move { report(function, work.await) })
 }
 
-/// The control server of this node, if it is callsign. A node has one for its whole life.
-pub(crate) fn callsign<T: State<E>, E: Environment>(state: &T) -> Option<&'static Callsign> {
-    static CALLSIGN: OnceLock<Option<Callsign>> = OnceLock::new();
-    let node = state.distributed().ok()?;
-    CALLSIGN
-        .get_or_init(|| {
-            let registration = node.control.reg();
-            Callsign::new(
-                &registration.urls.api_base,
-                &registration.authentication_token,
-                &registration.node_name.to_string(),
-            )
-        })
-        .as_ref()
+/// By default lunatic's log says that a process failed, but not why.
+pub(crate) fn report<R>(function: &'static str, result: Result<R>) -> Result<R> {
+    result.context(function).inspect_err(|error| log::error!("{error:#}"))
 }
 
-pub(crate) fn env_id<T: ProcessState + ProcessCtx<T>>(caller: &Caller<T>) -> u64 {
-    caller.data().environment().id()
+/// Whether the guest was written with lunatic-rs.
+pub(crate) fn is_lunatic_rs<T>(caller: &mut Caller<T>) -> bool {
+    caller.get_export("_lunatic_catch_trap").is_some()
 }
 
 pub(crate) fn read_bytes<T>(caller: &mut Caller<T>, at: u32, len: u32) -> Result<Vec<u8>> {

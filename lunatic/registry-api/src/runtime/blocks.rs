@@ -10,12 +10,17 @@ use lunatic_process::{env::Environment, Signal};
 use tokio::{sync::oneshot, time::sleep};
 use wasmtime::{Caller, Linker};
 
+use super::{
+    functions::{read_text, reply, write_bytes, write_holder, Reply, State},
+    local::{Local, LOCAL_PAUSE},
+    names::Names,
+    node::node_id,
+    shared::Shared,
+};
 use crate::{
     callsign::{Callsign, Holder},
-    functions::{read_text, reply, write_bytes, write_holder, Reply, State},
     groups::member_name,
     lead::Candidate,
-    names::{Local, Names, LOCAL_PAUSE},
 };
 
 pub(crate) fn register<T: State<E>, E: Environment + 'static>(
@@ -43,7 +48,7 @@ fn wait<T: State<E>, E: Environment + 'static>(
     reply("lunatic::registry::wait", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
         let time = Duration::from_millis(timeout_ms);
-        let holder = Names::of(caller.data()).wait(&name, time).await?;
+        let holder = Names::of(caller.data(), &name).wait(&name, time).await?;
         write_holder(&mut caller, node_at, process_at, holder)
     })
 }
@@ -60,26 +65,12 @@ fn locate<T: State<E>, E: Environment + 'static>(
 ) -> Reply<'_, u32> {
     reply("lunatic::registry::locate", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
-        let found = match Names::of(caller.data()) {
-            Names::Shared { callsign, environment, .. } => {
-                callsign.locate(environment.id(), &name).await?
-            }
-            names => {
-                let holder = names.wait(&name, Duration::ZERO).await?;
-                holder.map(|holder| (holder, local_address(caller.data(), holder.node)))
-            }
-        };
+        let found = Names::of(caller.data(), &name).locate(&name).await?;
         let Some((holder, address)) = found else { return Ok(1) };
         ensure!(address.len() < address_len as usize, "'{address}' is too long for the guest");
         write_bytes(&mut caller, address_at, format!("{address}\0").as_bytes())?;
         write_holder(&mut caller, node_at, process_at, Some(holder))
     })
-}
-
-/// Empty if the node is not one of a cluster.
-fn local_address<T: State<E>, E: Environment>(state: &T, node: u64) -> String {
-    let node = state.distributed().ok().and_then(|d| d.control.node_info(node));
-    node.map(|node| node.address.to_string()).unwrap_or_default()
 }
 
 fn join<T: State<E>, E: Environment + 'static>(
@@ -92,7 +83,7 @@ fn join<T: State<E>, E: Environment + 'static>(
     reply("lunatic::registry::join", async move {
         let group = read_text(&mut caller, group_at, group_len)?;
         let member = Holder { node, process };
-        Names::of(caller.data()).put(member_name(&group, member), member).await
+        Names::of(caller.data(), &group).put(&member_name(&group, member), member).await
     })
 }
 
@@ -106,7 +97,7 @@ fn leave<T: State<E>, E: Environment + 'static>(
     reply("lunatic::registry::leave", async move {
         let group = read_text(&mut caller, group_at, group_len)?;
         let name = member_name(&group, Holder { node, process });
-        Names::of(caller.data()).remove(&name).await
+        Names::of(caller.data(), &group).remove(&name).await
     })
 }
 
@@ -120,7 +111,7 @@ fn members<T: State<E>, E: Environment + 'static>(
 ) -> Reply<'_, u32> {
     reply("lunatic::registry::members", async move {
         let group = read_text(&mut caller, group_at, group_len)?;
-        let members = Names::of(caller.data()).members(&group).await?;
+        let members = Names::of(caller.data(), &group).members(&group).await?;
         let ids = members.iter().take(members_max as usize).flat_map(|m| [m.node, m.process]);
         let bytes: Vec<u8> = ids.flat_map(u64::to_le_bytes).collect();
         write_bytes(&mut caller, members_at, &bytes)?;
@@ -134,7 +125,7 @@ fn remove_process<T: State<E>, E: Environment + 'static>(
     process: u64,
 ) -> Reply<'_, ()> {
     reply("lunatic::registry::remove_process", async move {
-        Names::of(caller.data()).remove_process(Holder { node, process }).await
+        Names::remove_process(caller.data(), Holder { node, process }).await
     })
 }
 
@@ -147,14 +138,14 @@ fn lead<T: State<E>, E: Environment + 'static>(
     reply("lunatic::registry::lead", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
         let state = caller.data();
-        let node = state.distributed().map_or(0, |d| d.node_id());
-        let process = Holder { node, process: state.id() };
+        let process = Holder { node: node_id(state), process: state.id() };
         let (begins, begun) = oneshot::channel();
         // A task of its own, because the guest may be killed while this function waits.
-        match Names::of(state) {
-            Names::Shared { callsign, environment, .. } => {
+        match Names::of(state, &name) {
+            Names::Shared(Shared { node, environment, .. }) => {
+                let name = node.scope.qualify(&name);
                 let candidate = Candidate { env: environment.id(), name, process };
-                tokio::spawn(lead_shared(callsign, environment, candidate, begins));
+                tokio::spawn(lead_shared(&node.callsign, environment, candidate, begins));
             }
             Names::Local(names) => {
                 tokio::spawn(lead_local(names, state.environment(), name, process, begins));
@@ -193,24 +184,20 @@ async fn lead_local(
     names: Local,
     environment: Arc<dyn Environment>,
     name: String,
-    Holder { node, process }: Holder,
+    holder: Holder,
     begins: oneshot::Sender<Result<u64>>,
 ) {
-    let is_running = || environment.get_process(process).is_some();
-    let holder = (node, process);
-    while is_running() && *names.write().await.entry(name.clone()).or_insert(holder) != holder {
+    let is_running = || environment.get_process(holder.process).is_some();
+    while is_running() && !names.take(&name, holder).await {
         sleep(LOCAL_PAUSE).await;
     }
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let _ = begins.send(Ok(time.as_micros() as u64));
-    while is_running() && names.read().await.get(&name) == Some(&holder) {
+    while is_running() && names.get(&name).await == Some(holder) {
         sleep(LOCAL_PAUSE).await;
     }
-    end(&environment, process, &name).await;
-    let mut names = names.write().await;
-    if names.get(&name) == Some(&holder) {
-        names.remove(&name);
-    }
+    end(&environment, holder.process, &name).await;
+    names.remove_from(&name, holder).await;
 }
 
 /// Returns when the process does not run any more.

@@ -1,0 +1,199 @@
+//! The lunatic node that this program is. A patch of lunatic calls the public functions.
+
+use std::{
+    collections::{HashMap, HashSet},
+    env::{self, VarError},
+    ops::RangeInclusive,
+    process::exit,
+    sync::{Arc, Mutex, Once, OnceLock},
+    time::Duration,
+};
+
+use anyhow::{Context, Result};
+use lunatic_distributed::control::Client;
+use lunatic_process::env::Environment;
+
+pub use super::process_ids::process_ids;
+use super::{functions::State, keeper::Keeper, local::Local, restore, stop};
+use crate::{
+    callsign::{Callsign, Holder},
+    lease::{now, Tenure},
+    scope::{as_written, Scope},
+};
+
+const LEASE_MS: RangeInclusive<u64> = 2000..=600_000;
+/// What replicas give without `CALLSIGN_LEASE_MS`.
+const LEASE_DEFAULT: Duration = Duration::from_secs(20);
+/// A new leader of the cluster gives each lease its full time again.
+const LEASE_SLACK: Duration = Duration::from_secs(10);
+/// Names whose collision is logged.
+const COLLISIONS_MAX: usize = 16;
+
+/// Set by `start`, or without the patches by the first host function. `None`: the program is not a
+/// node. That is remembered, because lunatic's way to say it captures a backtrace.
+static CONTROL: OnceLock<Option<Client>> = OnceLock::new();
+/// `None`: the control server is not callsign.
+static NODE: OnceLock<Option<Node>> = OnceLock::new();
+
+pub(crate) struct Node {
+    pub id: u64,
+    pub callsign: Callsign,
+    pub scope: Scope,
+    pub keeper: Keeper,
+    pub tenure: Tenure,
+    /// Until then, an earlier run of this node may have its lease.
+    settled: Duration,
+    /// By environment.
+    local: Mutex<HashMap<u64, Local>>,
+    collisions: Mutex<HashSet<String>>,
+    keeps_lease: Once,
+}
+
+/// Call it after the registration, with its URLs. Checks the settings, and asks for the lease.
+pub fn prepare(api_base: &str, started_url: &mut String) -> Result<()> {
+    if Callsign::api(api_base).is_some() {
+        scope()?;
+        if let Some(lease) = lease()? {
+            started_url.push_str(&format!("?ttl_ms={}", lease.as_millis()));
+        }
+    }
+    Ok(())
+}
+
+/// Call it when the node has its id. True: the crate ends the node on SIGINT and SIGTERM.
+pub fn start(control: &Client) -> Result<bool> {
+    CONTROL.get_or_init(|| Some(control.clone()));
+    let Some(node) = Node::get() else { return Ok(false) };
+    // By default, lunatic logs nothing below a warning.
+    log::warn!("node {} has joined callsign with {}", node.id, node.scope);
+    // lunatic's own requests renew the lease only every 5 s.
+    if lease()?.is_some() {
+        node.keep_lease();
+    }
+    stop::on_signals(connect(control).context("the control server is not callsign")?)?;
+    Ok(true)
+}
+
+/// The control server. Call `Node::of` or `node_id` first.
+pub(crate) fn control() -> Option<&'static Client> {
+    CONTROL.get()?.as_ref()
+}
+
+/// 0: the program is not a node.
+pub(crate) fn node_id<T: State<E>, E: Environment>(state: &T) -> u64 {
+    let control = CONTROL.get_or_init(|| {
+        let control = state.distributed().ok()?.control.clone();
+        log::warn!("this lunatic lacks callsign's patches: build it with tools/get-lunatic");
+        Some(control)
+    });
+    control.as_ref().map_or(0, Client::node_id)
+}
+
+impl Node {
+    /// `None`: the program is not a node that has joined through callsign.
+    pub fn of<T: State<E>, E: Environment>(state: &T) -> Option<&'static Self> {
+        node_id(state);
+        Self::get()
+    }
+
+    fn get() -> Option<&'static Self> {
+        let new = || {
+            let control = control()?;
+            match Self::new(control.node_id(), connect(control)?.patient()) {
+                Ok(node) => Some(node),
+                // Only without the patches: `prepare` has checked the settings.
+                Err(error) => {
+                    log::error!("{error:#}");
+                    exit(1)
+                }
+            }
+        };
+        NODE.get_or_init(new).as_ref()
+    }
+
+    fn new(id: u64, callsign: Callsign) -> Result<Self> {
+        Ok(Self {
+            id,
+            callsign,
+            scope: scope()?,
+            keeper: Keeper::default(),
+            tenure: Tenure::default(),
+            settled: now() + lease()?.unwrap_or_default().max(LEASE_DEFAULT) + LEASE_SLACK,
+            local: Mutex::default(),
+            collisions: Mutex::default(),
+            keeps_lease: Once::new(),
+        })
+    }
+
+    /// Call it before a process of this node gets a shared name. Nodes without such names cause the
+    /// cluster no more work than lunatic's own.
+    pub async fn expect_names(&'static self) {
+        self.keep_lease();
+        self.tenure.begun().await;
+    }
+
+    /// From now on, sends heartbeats and restores names that were lost with the lease.
+    fn keep_lease(&'static self) {
+        self.keeps_lease.call_once(|| {
+            tokio::spawn(self.callsign.keep_lease(self.id, &self.tenure));
+            tokio::spawn(restore::follow(self));
+        });
+    }
+
+    pub fn local_names(&self, environment: Arc<dyn Environment>) -> Local {
+        let mut all = self.local.lock().unwrap();
+        all.entry(environment.id()).or_insert_with(|| Local::of_node(self.id, environment)).clone()
+    }
+
+    /// Whether that node was this one before a restart: it has the same address, so the cluster is
+    /// about to end it. If it runs on another machine, it stays, and this is false after a while.
+    pub fn is_last_run(&self, node: u64) -> bool {
+        let address = |node| Some(control()?.node_info(node)?.address);
+        node < self.id
+            && now() < self.settled
+            && address(node).is_some_and(|other| Some(other) == address(self.id))
+    }
+
+    /// A process wants to register a name that this holder has.
+    pub fn note_collision(&self, name: &str, holder: Holder) {
+        let (name, mut logged) = (as_written(name), self.collisions.lock().unwrap());
+        if holder.node != self.id && logged.len() < COLLISIONS_MAX && logged.insert(name.into()) {
+            log::warn!(
+                "'{name}' is already registered by node {}. That is normal for a singleton. If \
+                 each node needs its own, set CALLSIGN_LOCAL='{name}'. If the nodes run different \
+                 applications, give each its own CALLSIGN_APP",
+                holder.node
+            );
+        }
+    }
+}
+
+fn connect(control: &Client) -> Option<Callsign> {
+    let registration = control.reg();
+    let name = registration.node_name.to_string();
+    Callsign::new(&registration.urls.api_base, &registration.authentication_token, &name)
+}
+
+/// Empty if it is not set.
+fn setting(name: &str) -> Result<String> {
+    match env::var(name) {
+        Err(VarError::NotPresent) => Ok(String::new()),
+        value => Ok(value.with_context(|| format!("{name} is not UTF-8"))?.trim().into()),
+    }
+}
+
+fn scope() -> Result<Scope> {
+    Scope::new(&setting("CALLSIGN_APP")?, &setting("CALLSIGN_SHARE")?, &setting("CALLSIGN_LOCAL")?)
+}
+
+fn lease() -> Result<Option<Duration>> {
+    let text = setting("CALLSIGN_LEASE_MS")?;
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let ms = text.parse().ok().filter(|ms| LEASE_MS.contains(ms)).with_context(|| {
+        let (min, max) = LEASE_MS.into_inner();
+        format!("CALLSIGN_LEASE_MS is {text:?}, but must be an integer from {min} to {max}")
+    })?;
+    Ok(Some(Duration::from_millis(ms)))
+}

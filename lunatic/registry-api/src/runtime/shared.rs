@@ -1,0 +1,206 @@
+//! The names of all nodes, as one process of this node sees them.
+
+use std::{future::Future, sync::Arc, time::Duration};
+
+use anyhow::Result;
+use lunatic_process::env::Environment;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    ends::{ended, runs},
+    keeper::{Kept, Origin},
+    node::Node,
+    turns::Key,
+};
+use crate::{
+    callsign::{Holder, NodeDown},
+    lead::{Bid, Candidate},
+    lease::now,
+    mirror::AGE_MAX,
+};
+
+/// Before a name is looked at again that is about to change.
+pub(crate) const PAUSE: Duration = Duration::from_millis(100);
+/// After this time without an answer, the node answers for its own processes.
+const SILENCE: Duration = Duration::from_secs(2);
+/// A process of lunatic-rs confirms its shutdown just before it ends.
+const SHUTDOWN: Duration = Duration::from_millis(100);
+
+#[derive(Clone)]
+pub(crate) struct Shared {
+    pub node: &'static Node,
+    pub environment: Arc<dyn Environment>,
+    pub caller: u64,
+}
+
+impl Shared {
+    pub fn key(&self, name: &str) -> Key {
+        (self.environment.id(), self.node.scope.qualify(name))
+    }
+
+    pub async fn put(self, name: &str, holder: Holder) -> Result<()> {
+        let Self { node: Node { id, keeper, .. }, .. } = self;
+        let key = self.key(name);
+        let runs_here = holder.node == *id && runs(&self.environment, holder.process);
+        let name = name.to_owned();
+        to_the_end(async move {
+            if runs_here {
+                self.node.expect_names().await;
+            }
+            let turn = keeper.turns.take(&key).await;
+            let sent = now();
+            let revision = loop {
+                match self.register(&key, &name, holder).await {
+                    Err(error) if holder.node == *id && error.is::<NodeDown>() => {
+                        sleep(PAUSE).await;
+                    }
+                    result => break result?,
+                }
+            };
+            match keeper.get(&key) {
+                _ if !runs_here => keeper.forget(&turn),
+                Some(kept) if kept.process == holder.process => keeper.renew(&turn, revision, sent),
+                _ => {
+                    let kept = self.kept(holder.process, Origin::Put, revision, sent);
+                    keeper.keep(self.node, &turn, kept);
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Tries it with a condition first, whose refusal shows a collision with another node.
+    async fn register(&self, key: &Key, name: &str, process: Holder) -> Result<u64> {
+        let Node { id, callsign, keeper, .. } = self.node;
+        if process.node == *id && keeper.get(key).is_none() {
+            let candidate = Candidate { env: key.0, name: key.1.clone(), process };
+            match Bid::new(callsign.bid(&candidate, callsign.patience).await?, process)? {
+                Bid::Won(revision) => return Ok(revision),
+                Bid::Taken(other, _) => self.node.note_collision(name, other),
+                Bid::Open => {}
+            }
+        }
+        callsign.put(key.0, &key.1, process).await
+    }
+
+    pub fn kept(&self, process: u64, origin: Origin, revision: u64, confirmed: Duration) -> Kept {
+        let (environment, registrar) = (self.environment.clone(), self.caller);
+        Kept { environment, process, registrar, origin, revision, confirmed, is_current: true }
+    }
+
+    /// `None`: the name was not registered within this time.
+    pub async fn wait(&self, name: &str, time: Duration) -> Result<Option<Holder>> {
+        let (key, began) = (self.key(name), now());
+        let mut found = self.get(&key).await?;
+        loop {
+            let left = time.saturating_sub(now() - began);
+            match found {
+                Some(holder) if self.node.is_last_run(holder.node) => sleep(PAUSE).await,
+                Some(holder) if !self.has_ended(&key, holder) => return Ok(found),
+                _ if left.is_zero() => return Ok(None),
+                Some(_) => sleep(PAUSE).await,
+                None => {}
+            }
+            found = self.node.callsign.wait(key.0, &key.1, left).await?;
+        }
+    }
+
+    async fn get(&self, key: &Key) -> Result<Option<Holder>> {
+        let Node { id, callsign, keeper, .. } = self.node;
+        let asked = now();
+        let found = match callsign.find(key.0, &key.1).await {
+            Some(holder) => Some(holder),
+            None => tokio::select! {
+                biased;
+                found = callsign.get(key.0, &key.1) => found?,
+                holder = self.own_during_outage(key) => return Ok(Some(holder)),
+            },
+        };
+        let own = found.filter(|holder| holder.node == *id).map(|holder| holder.process);
+        keeper.note(key, own, asked.saturating_sub(AGE_MAX));
+        Ok(found)
+    }
+
+    /// While the lease lasts, the name of a running process changes only if a client removes or
+    /// replaces it. Without such a process, this never returns.
+    async fn own_during_outage(&self, key: &Key) -> Holder {
+        let Node { id, keeper, tenure, .. } = self.node;
+        loop {
+            sleep(SILENCE).await;
+            let is_sure = |kept: &Kept| kept.is_current && tenure.covers(kept.confirmed);
+            if let Some(kept) = keeper.get(key).filter(is_sure).filter(Kept::runs) {
+                return Holder { node: *id, process: kept.process };
+            }
+        }
+    }
+
+    /// Whether the entry is only left from a process of this node.
+    fn has_ended(&self, key: &Key, holder: Holder) -> bool {
+        holder.node == self.node.id
+            && !runs(&self.environment, holder.process)
+            && self.node.keeper.get(key).is_some_and(|kept| kept.process == holder.process)
+    }
+
+    /// Removes the name from any process, unless the caller cleans up after its own.
+    pub async fn remove(self, name: &str) -> Result<()> {
+        let Self { node: Node { id, callsign, keeper, tenure, .. }, caller, .. } = self;
+        let key = self.key(name);
+        if let Some(child) = keeper.get(&key).filter(|kept| kept.supervisor() == Some(caller)) {
+            if timeout(SHUTDOWN, ended(&self.environment, child.process)).await.is_ok() {
+                // The keeper removes the entry, unless a restart replaces it first.
+                keeper.supervisors.note_cleanup(&self.environment, caller, &key);
+                return Ok(());
+            }
+        }
+        to_the_end(async move {
+            let turn = keeper.turns.take(&key).await;
+            if keeper.supervisors.take_loss(caller, &key) {
+                keeper.supervisors.note_cleanup(&self.environment, caller, &key);
+                return Ok(());
+            }
+            let may_have_successor = |kept: &Kept| {
+                let is_own = caller == kept.registrar || caller == kept.process;
+                kept.supervisor() == Some(caller) || is_own && !tenure.covers(kept.confirmed)
+            };
+            match keeper.get(&key).filter(may_have_successor) {
+                Some(Kept { process, .. }) => {
+                    let holder = Holder { node: *id, process };
+                    callsign.remove_from(key.0, &key.1, holder, callsign.patience).await?;
+                }
+                None => callsign.remove(key.0, &key.1).await?,
+            }
+            keeper.forget(&turn);
+            keeper.supervisors.take_loss(caller, &key);
+            Ok(())
+        })
+        .await
+    }
+
+    pub async fn remove_process(self, process: Holder) -> Result<()> {
+        let Node { id, callsign, keeper, .. } = self.node;
+        let env = self.environment.id();
+        let has_it = move |key: &Key| {
+            let is_its = |kept: Kept| process == Holder { node: *id, process: kept.process };
+            key.0 == env && keeper.get(key).is_some_and(is_its)
+        };
+        to_the_end(async move {
+            for key in keeper.keys().into_iter().filter(has_it) {
+                let turn = keeper.turns.take(&key).await;
+                if has_it(&key) {
+                    keeper.forget(&turn);
+                }
+            }
+            callsign.remove_process(env, process).await
+        })
+        .await
+    }
+}
+
+/// Runs a change in a task of its own. The guest may be killed while it waits, and the keeper still
+/// has to learn the outcome.
+pub(crate) async fn to_the_end<T: Send + 'static>(
+    change: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
+    tokio::spawn(change).await?
+}

@@ -1,0 +1,54 @@
+//! Ends the node on SIGINT and SIGTERM: first its processes stop, then their names end.
+
+use std::{
+    process::exit,
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::Result;
+use signal_hook::{
+    consts::{SIGINT, SIGTERM},
+    iterator::Signals,
+};
+use tokio::runtime::{Builder, Handle};
+
+use crate::callsign::Callsign;
+
+/// For all threads to stop. One may be busy with compiling a module.
+const HALT: Duration = Duration::from_secs(2);
+
+/// `callsign` must have no connections yet: they would belong to the threads that are stopped.
+pub(crate) fn on_signals(callsign: Callsign) -> Result<()> {
+    let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    let (guests, own) = (Handle::current(), Builder::new_current_thread().enable_all().build()?);
+    thread::Builder::new().name("stop".into()).spawn(move || {
+        signals.forever().next();
+        halt(&guests);
+        if let Err(error) = own.block_on(callsign.leave()) {
+            log::error!("the names of this node stay until its lease ends: {error:#}");
+        }
+        exit(0)
+    })?;
+    Ok(())
+}
+
+/// Blocks every thread that runs processes. Otherwise a singleton would still work while another
+/// node starts the next one.
+fn halt(guests: &Handle) {
+    let (threads, deadline) = (guests.metrics().num_workers(), Instant::now() + HALT);
+    let (blocks, blocked) = mpsc::channel();
+    for _ in 0..threads {
+        let blocks = blocks.clone();
+        guests.spawn(async move {
+            let _ = blocks.send(());
+            loop {
+                thread::park();
+            }
+        });
+    }
+    for _ in 0..threads {
+        let _ = blocked.recv_timeout(deadline.saturating_duration_since(Instant::now()));
+    }
+}

@@ -1,0 +1,221 @@
+//! A guest that tests control. It listens on `$ADDRESS`. Each connection sends "VERB ARGUMENT",
+//! which a new process does with lunatic-rs. No answer means that this process has died.
+
+use std::{
+    any::type_name,
+    io::{BufRead, BufReader, Write},
+    time::Duration,
+};
+
+use lunatic::{
+    ap::{
+        handlers::{Message, Request},
+        Config, MessageHandler, ProcessRef, RequestHandler, StartupError, State,
+    },
+    host::{api::registry, node_id},
+    net::{TcpListener, TcpStream},
+    serializer::Bincode,
+    sleep,
+    supervisor::{Supervisor, SupervisorConfig, SupervisorStrategy},
+    AbstractProcess, Mailbox, Process,
+};
+
+const BRIEFLY: Duration = Duration::from_secs(1);
+const PATIENTLY: Duration = Duration::from_secs(30);
+
+/// Adds numbers, and crashes on 0. Its argument says whether it starts.
+struct Sum;
+
+impl AbstractProcess for Sum {
+    type Arg = bool;
+    type State = u64;
+    type Serializer = Bincode;
+    type Handlers = (Request<()>, Message<u64>, Request<String>);
+    type StartupError = ();
+
+    fn init(_: Config<Self>, succeeds: bool) -> Result<u64, ()> {
+        succeeds.then_some(0).ok_or(())
+    }
+}
+
+impl RequestHandler<()> for Sum {
+    type Response = u64;
+
+    fn handle(sum: State<Self>, (): ()) -> u64 {
+        *sum
+    }
+}
+
+impl MessageHandler<u64> for Sum {
+    fn handle(mut sum: State<Self>, more: u64) {
+        assert!(more != 0, "asked to crash");
+        *sum += more;
+    }
+}
+
+/// Registers the process under a name, or with a minus before it, removes that name.
+impl RequestHandler<String> for Sum {
+    type Response = ();
+
+    fn handle(_: State<Self>, name: String) {
+        match name.strip_prefix('-') {
+            Some(name) => remove(name),
+            None => put(&name, lunatic::host::process_id()),
+        }
+    }
+}
+
+/// Has the children NAME and NAME-sibling, and restarts both if one crashes.
+struct Parent;
+
+impl Supervisor for Parent {
+    type Arg = String;
+    type Children = (Sum, Sum);
+
+    fn init(config: &mut SupervisorConfig<Self>, name: String) {
+        config.set_strategy(SupervisorStrategy::OneForAll);
+        config.set_args((true, true));
+        config.set_names((Some(name.clone()), Some(name + "-sibling")));
+    }
+}
+
+/// The same with one child.
+struct SingleParent;
+
+impl Supervisor for SingleParent {
+    type Arg = String;
+    type Children = (Sum,);
+
+    fn init(config: &mut SupervisorConfig<Self>, name: String) {
+        config.set_args((true,));
+        config.set_names((Some(name),));
+    }
+}
+
+/// Its `init` needs another process, and panics without it.
+struct Client;
+
+impl AbstractProcess for Client {
+    type Arg = String;
+    type State = ();
+    type Serializer = Bincode;
+    type Handlers = ();
+    type StartupError = ();
+
+    fn init(_: Config<Self>, name: String) -> Result<(), ()> {
+        ProcessRef::<Sum>::lookup(&name).expect("not registered");
+        Ok(())
+    }
+}
+
+/// As lunatic-rs writes it for a `Sum`.
+fn full_name(name: &str) -> String {
+    format!("{}/{}/ProcessRef/{name}", type_name::<Sum>(), type_name::<Bincode>())
+}
+
+fn put(name: &str, process: u64) {
+    let name = full_name(name);
+    unsafe { registry::put(name.as_ptr(), name.len(), node_id(), process) }
+}
+
+fn remove(name: &str) {
+    let name = full_name(name);
+    unsafe { registry::remove(name.as_ptr(), name.len()) }
+}
+
+fn place<T: AbstractProcess>(process: ProcessRef<T>) -> String {
+    format!("{}/{}", process.node_id(), process.id())
+}
+
+fn outcome<T: AbstractProcess>(result: Result<ProcessRef<T>, StartupError<T>>) -> String {
+    match result {
+        Ok(process) => format!("started {}", place(process)),
+        Err(StartupError::NameAlreadyRegistered(process)) => format!("exists {}", place(process)),
+        Err(_) => "failed".into(),
+    }
+}
+
+fn ask(sum: ProcessRef<Sum>, patience: Duration) -> String {
+    sum.with_timeout(patience).request(()).map_or("timeout".into(), |sum| sum.to_string())
+}
+
+fn count(times: u32, succeeds: impl Fn() -> bool) -> String {
+    (0..times).take_while(|_| succeeds()).count().to_string()
+}
+
+fn run(verb: &str, name: &str, mailbox: Mailbox<()>) -> String {
+    let find = || ProcessRef::<Sum>::lookup(name).expect("not registered");
+    let number = || name.parse::<u64>().expect("not a number");
+    let local = || unsafe { Process::<()>::new(node_id(), number()) };
+    match verb {
+        "node" => return node_id().to_string(),
+        "start" => return outcome(Sum::start_as(&name, true)),
+        "start-failing" => return outcome(Sum::start_as(&name, false)),
+        "start-many-on" => return count(300, || Sum::on_node(number()).start(false).is_err()),
+        "supervise" => return outcome(SingleParent::start(name.into())),
+        "supervise-two" => return outcome(Parent::start(name.into())),
+        "client" => return outcome(Client::start(name.into())),
+        "lookup" => return ProcessRef::<Sum>::lookup(name).map_or("none".into(), place),
+        "ask" => return ask(find(), PATIENTLY),
+        "ask-briefly" => return ask(find(), BRIEFLY),
+        "ask-without-timeout" => return find().request(()).to_string(),
+        "ask-many" => {
+            let sum = find();
+            return count(10_000, || ask(sum, PATIENTLY) == "0");
+        }
+        "id-runs" => return local().is_alive().to_string(),
+        "id-kill" => local().kill(),
+        "register" => {
+            let sum = Sum::start(true).expect("it starts");
+            sum.request(name.to_owned());
+            return place(sum);
+        }
+        "register-nobody" => put(name, 1),
+        "unregister" => {
+            let (holder, name) = name.split_once(' ').expect("two names");
+            ProcessRef::<Sum>::lookup(holder).expect("not registered").request(format!("-{name}"));
+        }
+        "also-register" => {
+            let (holder, name) = name.split_once(' ').expect("two names");
+            ProcessRef::<Sum>::lookup(holder).expect("not registered").request(name.to_owned());
+        }
+        "remove" => remove(name),
+        "add" => find().send(1u64),
+        "add-many" => {
+            let sum = find();
+            (0..200).for_each(|_| sum.send(1u64));
+        }
+        "add-later" => drop(find().with_delay(BRIEFLY / 10).send(100u64)),
+        "crash" => find().send(0u64),
+        "kill" => find().kill(),
+        "shutdown" => find().shutdown(),
+        "link-and-crash" => {
+            find().link();
+            sleep(BRIEFLY / 10);
+            panic!("asked to crash");
+        }
+        "monitor" => {
+            let (mailbox, sum) = (mailbox.monitorable(), find());
+            mailbox.monitor(unsafe { Process::<()>::new(sum.node_id(), sum.id()) });
+            sum.kill();
+            return mailbox.receive_timeout(PATIENTLY).is_ok().to_string();
+        }
+        _ => return "unknown".into(),
+    }
+    "done".into()
+}
+
+fn serve(mut stream: TcpStream, mailbox: Mailbox<()>) {
+    let mut line = String::new();
+    BufReader::new(&mut stream).read_line(&mut line).unwrap();
+    let (verb, name) = line.trim_end().split_once(' ').unwrap();
+    stream.write_all((run(verb, name, mailbox) + "\n").as_bytes()).unwrap();
+}
+
+fn main() {
+    let listener = TcpListener::bind(std::env::var("ADDRESS").unwrap().as_str()).unwrap();
+    println!("node {}", node_id());
+    loop {
+        Process::spawn(listener.accept().unwrap().0, serve);
+    }
+}
