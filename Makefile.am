@@ -163,8 +163,6 @@ registry_sources = \
 	raft_fsm/snapshot_items.h \
 	raft_fsm/snapshot_scan.c \
 	raft_fsm/snapshot_scan.h \
-	raft_fsm/verdict.c \
-	raft_fsm/verdict.h \
 	raft_fsm/table/record.h \
 	raft_fsm/table/registry_hash.c \
 	raft_fsm/table/registry_hash.h \
@@ -174,15 +172,13 @@ registry_sources = \
 	raft_fsm/table/registry_tree.h \
 	raft_fsm/table/siphash.c \
 	raft_fsm/table/siphash.h \
+	raft_fsm/verdict.c \
+	raft_fsm/verdict.h \
 	$(NULL)
 
 # --- src: the replica, on raft_fsm and base ----------------------------------
 
 libreplica_a_SOURCES = \
-	src/roster.c \
-	src/roster.h \
-	src/service.c \
-	src/service.h \
 	src/consensus/consensus.c \
 	src/consensus/consensus.h \
 	src/consensus/consensus_change.c \
@@ -320,6 +316,10 @@ libreplica_a_SOURCES = \
 	src/peer/peer_out.c \
 	src/peer/peer_tls.c \
 	src/peer/peer_tls.h \
+	src/roster.c \
+	src/roster.h \
+	src/service.c \
+	src/service.h \
 	$(NULL)
 
 # --- src/storage: the disk half of raft_io, on base alone ---------------------
@@ -371,6 +371,7 @@ libhttp_a_SOURCES = \
 	http/api_claims.c \
 	http/api_cluster.c \
 	http/api_console.c \
+	http/api_control.c \
 	http/api_environments.c \
 	http/api_health.c \
 	http/api_list.c \
@@ -383,7 +384,6 @@ libhttp_a_SOURCES = \
 	http/api_watch.c \
 	http/attributes.c \
 	http/attributes.h \
-	http/api_control.c \
 	http/auth.c \
 	http/auth.h \
 	http/backup.c \
@@ -394,6 +394,22 @@ libhttp_a_SOURCES = \
 	http/conn.c \
 	http/conn.h \
 	http/console.h \
+	http/control/bodies.c \
+	http/control/bodies.h \
+	http/control/caller.c \
+	http/control/caller.h \
+	http/control/control_thread.c \
+	http/control/control_thread.h \
+	http/control/node_call.c \
+	http/control/node_call.h \
+	http/control/node_name.c \
+	http/control/node_name.h \
+	http/control/node_token.c \
+	http/control/node_token.h \
+	http/control/nodelist.c \
+	http/control/nodelist.h \
+	http/control/sign.c \
+	http/control/sign.h \
 	http/cursor.c \
 	http/cursor.h \
 	http/decimal.c \
@@ -455,24 +471,6 @@ libhttp_a_SOURCES = \
 	http/upload.h \
 	http/uri.c \
 	http/uri.h \
-	http/write.c \
-	http/write.h \
-	http/control/bodies.c \
-	http/control/bodies.h \
-	http/control/caller.c \
-	http/control/caller.h \
-	http/control/control_thread.c \
-	http/control/control_thread.h \
-	http/control/node_call.c \
-	http/control/node_call.h \
-	http/control/node_name.c \
-	http/control/node_name.h \
-	http/control/node_token.c \
-	http/control/node_token.h \
-	http/control/nodelist.c \
-	http/control/nodelist.h \
-	http/control/sign.c \
-	http/control/sign.h \
 	http/watch/direct.c \
 	http/watch/direct.h \
 	http/watch/event.c \
@@ -493,6 +491,8 @@ libhttp_a_SOURCES = \
 	http/watch/watches.h \
 	http/watch/watchset.c \
 	http/watch/watchset.h \
+	http/write.c \
+	http/write.h \
 	$(NULL)
 
 # What the daemon serves as it is: the API's description and the console.
@@ -562,28 +562,15 @@ libclient_la_SOURCES = \
 	client/callsign_watch.c \
 	client/cancel.c \
 	client/cancel.h \
-	client/connection.c \
-	client/connection.h \
-	client/rivals.c \
-	client/rivals.h \
-	client/roundtrip.c \
-	client/roundtrip.h \
 	client/guest.c \
 	client/guest.h \
-	client/hedge.c \
-	client/hedge.h \
 	client/holdings.c \
 	client/holdings.h \
-	client/host.c \
-	client/host.h \
 	client/json_doc.c \
 	client/json_doc.h \
 	client/keeper.h \
 	client/lease.c \
 	client/lease.h \
-	client/channel.c \
-	client/channel.h \
-	client/channel_url.c \
 	client/local.c \
 	client/local.h \
 	client/local_claim.c \
@@ -595,18 +582,8 @@ libclient_la_SOURCES = \
 	client/local_read.c \
 	client/local_state.h \
 	client/local_watch.c \
-	client/loopback.c \
-	client/loopback.h \
 	client/mark.c \
 	client/mark.h \
-	client/node_doc.c \
-	client/node_doc.h \
-	client/sse.c \
-	client/sse.h \
-	client/text.c \
-	client/text.h \
-	client/token_file.c \
-	client/token_file.h \
 	client/mirror.c \
 	client/mirror.h \
 	client/mirror_probe.c \
@@ -615,8 +592,31 @@ libclient_la_SOURCES = \
 	client/mirror_store.h \
 	client/mirror_table.c \
 	client/mirror_table.h \
-	client/transport.c \
-	client/transport.h \
+	client/net/channel.c \
+	client/net/channel.h \
+	client/net/channel_url.c \
+	client/net/connection.c \
+	client/net/connection.h \
+	client/net/hedge.c \
+	client/net/hedge.h \
+	client/net/host.c \
+	client/net/host.h \
+	client/net/loopback.c \
+	client/net/loopback.h \
+	client/net/roundtrip.c \
+	client/net/roundtrip.h \
+	client/net/sse.c \
+	client/net/sse.h \
+	client/net/transport.c \
+	client/net/transport.h \
+	client/node_doc.c \
+	client/node_doc.h \
+	client/rivals.c \
+	client/rivals.h \
+	client/text.c \
+	client/text.h \
+	client/token_file.c \
+	client/token_file.h \
 	client/watch.c \
 	client/watch.h \
 	src/base/clock.c \
@@ -777,6 +777,11 @@ tests_unit_base_test_utf8_LDADD = $(base_test_libs)
 tests_unit_base_test_wakeup_LDADD = $(base_test_libs)
 
 fsm_tests = \
+	tests/unit/raft_fsm/table/test_registry_hash \
+	tests/unit/raft_fsm/table/test_registry_heap \
+	tests/unit/raft_fsm/table/test_registry_tree \
+	tests/unit/raft_fsm/table/test_siphash \
+	tests/unit/raft_fsm/table/test_slab \
 	tests/unit/raft_fsm/test_claims \
 	tests/unit/raft_fsm/test_claims_bound \
 	tests/unit/raft_fsm/test_claims_offers \
@@ -806,11 +811,6 @@ fsm_tests = \
 	tests/unit/raft_fsm/test_shares \
 	tests/unit/raft_fsm/test_snapshot \
 	tests/unit/raft_fsm/test_verdict \
-	tests/unit/raft_fsm/table/test_registry_hash \
-	tests/unit/raft_fsm/table/test_registry_heap \
-	tests/unit/raft_fsm/table/test_registry_tree \
-	tests/unit/raft_fsm/table/test_siphash \
-	tests/unit/raft_fsm/table/test_slab \
 	$(NULL)
 
 tests_unit_raft_fsm_test_claims_LDADD = $(fsm_test_libs)
@@ -876,10 +876,10 @@ replica_tests = \
 	tests/unit/daemon/test_notify \
 	tests/unit/membership/test_census \
 	tests/unit/membership/test_members_address \
+	tests/unit/modules/test_modfile \
 	tests/unit/peer/test_frame \
 	tests/unit/peer/test_greeting \
 	tests/unit/peer/test_peer \
-	tests/unit/modules/test_modfile \
 	tests/unit/peer/test_peer_hello \
 	tests/unit/peer/test_peer_identity \
 	tests/unit/peer/test_peer_in \
@@ -888,8 +888,8 @@ replica_tests = \
 	tests/unit/peer/test_peer_tls \
 	tests/unit/peer/test_peer_write \
 	tests/unit/src/test_roster \
-	tests/unit/src/test_service_claim \
 	tests/unit/src/test_service \
+	tests/unit/src/test_service_claim \
 	$(NULL)
 
 tests_unit_base_test_address_LDADD = $(replica_test_libs)
@@ -986,6 +986,12 @@ tests_unit_storage_test_storage_raft_LDADD = $(storage_test_libs)
 tests_unit_storage_test_writer_LDADD = $(storage_test_libs)
 
 http_tests = \
+	tests/unit/http/control/test_bodies \
+	tests/unit/http/control/test_caller \
+	tests/unit/http/control/test_node_name \
+	tests/unit/http/control/test_node_token \
+	tests/unit/http/control/test_nodelist \
+	tests/unit/http/control/test_sign \
 	tests/unit/http/test_api_batch \
 	tests/unit/http/test_api_claims \
 	tests/unit/http/test_api_control \
@@ -1016,12 +1022,6 @@ http_tests = \
 	tests/unit/http/test_tls \
 	tests/unit/http/test_token \
 	tests/unit/http/test_uri \
-	tests/unit/http/control/test_bodies \
-	tests/unit/http/control/test_caller \
-	tests/unit/http/control/test_nodelist \
-	tests/unit/http/control/test_node_name \
-	tests/unit/http/control/test_node_token \
-	tests/unit/http/control/test_sign \
 	tests/unit/http/watch/test_watchset \
 	$(NULL)
 
@@ -1098,9 +1098,14 @@ tests_unit_http_watch_test_watchset_LDADD = $(http_test_libs)
 tests_unit_http_test_uri_LDADD = $(http_test_libs)
 
 client_tests = \
+	tests/unit/client/command/test_doctor \
+	tests/unit/client/command/test_options \
+	tests/unit/client/command/test_settings \
+	tests/unit/client/net/test_roundtrip \
+	tests/unit/client/net/test_sse \
+	tests/unit/client/net/test_transport \
 	tests/unit/client/test_callsign \
 	tests/unit/client/test_cancel \
-	tests/unit/client/test_roundtrip \
 	tests/unit/client/test_guest \
 	tests/unit/client/test_holdings \
 	tests/unit/client/test_hostile \
@@ -1113,14 +1118,9 @@ client_tests = \
 	tests/unit/client/test_mirror_calls \
 	tests/unit/client/test_mirror_store \
 	tests/unit/client/test_requests \
-	tests/unit/client/test_sse \
 	tests/unit/client/test_text \
 	tests/unit/client/test_token_file \
-	tests/unit/client/test_transport \
 	tests/unit/client/test_watch \
-	tests/unit/client/command/test_doctor \
-	tests/unit/client/command/test_options \
-	tests/unit/client/command/test_settings \
 	tests/unit/tools/test_manual \
 	$(NULL)
 
@@ -1130,8 +1130,8 @@ tests_unit_client_test_callsign_SOURCES = $(scripted_server) tests/unit/client/t
 tests_unit_client_test_cancel_LDADD = $(client_test_libs)
 tests_unit_client_test_cancel_SOURCES = $(scripted_server) tests/unit/client/test_cancel.c
 tests_unit_client_command_test_doctor_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
-tests_unit_client_test_roundtrip_LDADD = $(client_test_libs)
-tests_unit_client_test_roundtrip_SOURCES = $(scripted_server) tests/unit/client/test_roundtrip.c
+tests_unit_client_net_test_roundtrip_LDADD = $(client_test_libs)
+tests_unit_client_net_test_roundtrip_SOURCES = $(scripted_server) tests/unit/client/net/test_roundtrip.c
 tests_unit_client_test_guest_LDADD = $(client_test_libs)
 tests_unit_client_test_guest_SOURCES = $(scripted_server) tests/unit/client/test_guest.c
 tests_unit_client_test_holdings_LDADD = $(client_test_libs)
@@ -1156,12 +1156,12 @@ tests_unit_client_test_mirror_calls_SOURCES = $(scripted_server) \
 tests_unit_client_test_mirror_store_LDADD = $(client_test_libs)
 tests_unit_client_test_requests_LDADD = $(client_test_libs)
 tests_unit_client_test_requests_SOURCES = $(scripted_server) tests/unit/client/test_requests.c
-tests_unit_client_test_sse_LDADD = $(client_test_libs)
-tests_unit_client_test_sse_SOURCES = tests/lib/cputime.h tests/unit/client/test_sse.c
+tests_unit_client_net_test_sse_LDADD = $(client_test_libs)
+tests_unit_client_net_test_sse_SOURCES = tests/lib/cputime.h tests/unit/client/net/test_sse.c
 tests_unit_client_test_text_LDADD = $(client_test_libs)
 tests_unit_client_test_token_file_LDADD = $(client_test_libs)
-tests_unit_client_test_transport_LDADD = $(client_test_libs)
-tests_unit_client_test_transport_SOURCES = $(scripted_server) $(fakedns) tests/unit/client/test_transport.c
+tests_unit_client_net_test_transport_LDADD = $(client_test_libs)
+tests_unit_client_net_test_transport_SOURCES = $(scripted_server) $(fakedns) tests/unit/client/net/test_transport.c
 tests_unit_client_test_watch_LDADD = $(client_test_libs)
 tests_unit_client_test_watch_SOURCES = $(scripted_server) tests/unit/client/test_watch.c
 tests_unit_tools_test_manual_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
@@ -1379,9 +1379,9 @@ threaded_tests = \
 	tests/unit/http/test_exchange \
 	tests/unit/http/test_exchange_room \
 	tests/unit/http/test_server \
+	tests/unit/raft_fsm/table/test_slab \
 	tests/unit/raft_fsm/test_history_threads \
 	tests/unit/raft_fsm/test_registry_threads \
-	tests/unit/raft_fsm/table/test_slab \
 	tests/unit/src/test_service \
 	tests/unit/storage/test_spare \
 	tests/unit/storage/test_storage \

@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "client/callsign.h"
-#include "client/transport.h"
+#include "client/net/transport.h"
 
 struct cancel;
 struct local;

@@ -30,7 +30,7 @@
 #include "client/local_mirror.h"
 #include "client/mark.h"
 #include "client/mirror.h"
-#include "client/sse.h"
+#include "client/net/sse.h"
 
 enum {
     IDLE_MS = 15000,     /* replicas send a bookmark every 5 s; those of release 0.1.0 every 10 s */

@@ -25,7 +25,7 @@
 
 #include "client/call.h"
 #include "client/callsign.h"
-#include "client/channel.h"
+#include "client/net/channel.h"
 
 enum {
     DOCTOR_LOOKS_MAX = CALLSIGN_ENDPOINTS_MAX + CALLSIGN_MEMBERS_MAX,

@@ -4,7 +4,7 @@
 
 #include "client/call.h"
 #include "client/command/doctor.h"
-#include "client/transport.h" /* the clock */
+#include "client/net/transport.h" /* the clock */
 
 static const char *const metric_names[DOCTOR_METRICS_N] = {
     [DOCTOR_STORAGE_SPACE] = "callsign_storage_space",

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/command/doctor.h"
-#include "client/loopback.h"
+#include "client/net/loopback.h"
 
 enum {
     NAMES_N = 4,

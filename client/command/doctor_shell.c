@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "client/command/doctor.h"
-#include "client/loopback.h"
+#include "client/net/loopback.h"
 
 /* "@" is the folder of a local cluster, "#" the id of the replica. */
 static const struct {

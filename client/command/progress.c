@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "client/transport.h"
+#include "client/net/transport.h"
 
 enum { INTERVAL_MS = 200 };
 

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "client/command/descendants.h"
-#include "client/transport.h" /* the clock */
+#include "client/net/transport.h" /* the clock */
 
 enum {
     /* The time of poll() stops while the machine is suspended, and that of the deadline does not.

@@ -15,8 +15,8 @@
 #include <time.h>
 
 #include "client/callsign.h"
-#include "client/channel.h"
-#include "client/connection.h"
+#include "client/net/channel.h"
+#include "client/net/connection.h"
 
 #define NAME "my_app::Counter/lunatic::serializer::bincode::Bincode/ProcessRef/hello"
 

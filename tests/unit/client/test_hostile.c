@@ -16,7 +16,7 @@
 #include <cmocka.h>
 
 #include "client/callsign.h"
-#include "client/transport.h"
+#include "client/net/transport.h"
 #include "client/watch.h"
 #include "scripted_server.h"
 

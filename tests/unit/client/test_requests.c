@@ -13,7 +13,7 @@
 #include "client/call.h"
 #include "client/callsign.h"
 #include "client/lease.h"
-#include "client/transport.h"
+#include "client/net/transport.h"
 #include "scripted_server.h"
 
 /* A busy machine may delay any answer. SHORT_MS is for writes whose answer is wrong: they are

@@ -33,8 +33,8 @@
  * Threads: any number. Each call uses its own channel; up to TRANSPORT_IDLE_MAX
  * channels are kept for later calls. Memory: that of the channels.
  */
-#ifndef CALLSIGN_CLIENT_TRANSPORT_H
-#define CALLSIGN_CLIENT_TRANSPORT_H
+#ifndef CALLSIGN_CLIENT_NET_TRANSPORT_H
+#define CALLSIGN_CLIENT_NET_TRANSPORT_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -42,7 +42,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/channel.h"
+#include "client/net/channel.h"
 
 struct cancel;
 

@@ -1,5 +1,5 @@
 /* Tests that need access to both ends of the connection. */
-#include "client/roundtrip.h"
+#include "client/net/roundtrip.h"
 
 #include <arpa/inet.h>
 #include <poll.h>
@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
-#include "client/transport.h"
-#include "scripted_server.h"
+#include "client/net/transport.h"
+#include "tests/unit/client/scripted_server.h"
 
 enum {
     BODY_BYTES = 1 << 20,

@@ -3,8 +3,8 @@
  *
  * Threads: pure functions. Memory: none.
  */
-#ifndef CALLSIGN_CLIENT_LOOPBACK_H
-#define CALLSIGN_CLIENT_LOOPBACK_H
+#ifndef CALLSIGN_CLIENT_NET_LOOPBACK_H
+#define CALLSIGN_CLIENT_NET_LOOPBACK_H
 
 #include <stdbool.h>
 #include <sys/socket.h>

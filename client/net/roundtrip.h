@@ -9,14 +9,14 @@
  * Threads: one at a time. Memory: 16 KiB of stack. The headers of an answer have at most
  * 64 KiB and are not stored.
  */
-#ifndef CALLSIGN_CLIENT_ROUNDTRIP_H
-#define CALLSIGN_CLIENT_ROUNDTRIP_H
+#ifndef CALLSIGN_CLIENT_NET_ROUNDTRIP_H
+#define CALLSIGN_CLIENT_NET_ROUNDTRIP_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/channel.h"
-#include "client/connection.h"
+#include "client/net/channel.h"
+#include "client/net/connection.h"
 
 struct roundtrip {
     struct connection *connection;

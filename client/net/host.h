@@ -3,8 +3,8 @@
  *
  * Threads: one at a time. Memory: 3 KiB for each endpoint with a host name.
  */
-#ifndef CALLSIGN_CLIENT_HOST_H
-#define CALLSIGN_CLIENT_HOST_H
+#ifndef CALLSIGN_CLIENT_NET_HOST_H
+#define CALLSIGN_CLIENT_NET_HOST_H
 
 #include "base/resolver.h"
 

@@ -1,4 +1,4 @@
-#include "client/transport.h"
+#include "client/net/transport.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -13,8 +13,8 @@
 #include "base/redact.h"
 #include "base/thread.h"
 #include "client/cancel.h"
-#include "client/hedge.h"
-#include "client/loopback.h"
+#include "client/net/hedge.h"
+#include "client/net/loopback.h"
 
 enum {
     LOOK_UP_MS = 300,    /* later, the number of addresses of a name counts as 1 */

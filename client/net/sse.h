@@ -8,8 +8,8 @@
  *
  * Threads: none of its own. Memory: at most 2 * SSE_LINE_MAX.
  */
-#ifndef CALLSIGN_CLIENT_SSE_H
-#define CALLSIGN_CLIENT_SSE_H
+#ifndef CALLSIGN_CLIENT_NET_SSE_H
+#define CALLSIGN_CLIENT_NET_SSE_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -16,8 +16,8 @@
  * Threads: the caller's, except for hedge_interrupt(). Memory: a channel and a thread for each
  * helper, at most HEDGE_HELPERS_MAX at a time; nothing while endpoints answer in time.
  */
-#ifndef CALLSIGN_CLIENT_HEDGE_H
-#define CALLSIGN_CLIENT_HEDGE_H
+#ifndef CALLSIGN_CLIENT_NET_HEDGE_H
+#define CALLSIGN_CLIENT_NET_HEDGE_H
 
 #include <pthread.h>
 #include <stdbool.h>
@@ -25,7 +25,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
-#include "client/channel.h"
+#include "client/net/channel.h"
 
 enum { HEDGE_HELPERS_MAX = 16 };
 

@@ -1,4 +1,4 @@
-#include "client/connection.h"
+#include "client/net/connection.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,10 +14,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/channel.h"
-#include "client/host.h"
-#include "client/loopback.h"
-#include "client/transport.h" /* the clock */
+#include "client/net/channel.h"
+#include "client/net/host.h"
+#include "client/net/loopback.h"
+#include "client/net/transport.h" /* the clock */
 
 enum {
     CONNECT_TIMEOUT_MS = 1300,     /* for one address; a lost SYN is repeated after 1 s */

@@ -1,4 +1,4 @@
-#include "client/sse.h"
+#include "client/net/sse.h"
 
 #include <string.h>
 

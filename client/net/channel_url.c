@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/channel.h"
+#include "client/net/channel.h"
 
 /* Whether the URL does not have this part, or its value is `empty`, if that is not NULL. */
 static bool lacks(CURLU *url, CURLUPart part, const char *empty)

@@ -1,4 +1,4 @@
-#include "client/loopback.h"
+#include "client/net/loopback.h"
 
 #include <netdb.h>
 #include <netinet/in.h>

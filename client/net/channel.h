@@ -14,8 +14,8 @@
  * Threads: one at a time for each channel. Memory: the body of an answer has at
  * most CHANNEL_BODY_MAX bytes, its headers 64 KiB.
  */
-#ifndef CALLSIGN_CLIENT_CHANNEL_H
-#define CALLSIGN_CLIENT_CHANNEL_H
+#ifndef CALLSIGN_CLIENT_NET_CHANNEL_H
+#define CALLSIGN_CLIENT_NET_CHANNEL_H
 
 #include <stdbool.h>
 #include <stddef.h>

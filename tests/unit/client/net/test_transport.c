@@ -1,4 +1,4 @@
-#include "client/transport.h"
+#include "client/net/transport.h"
 
 #include <arpa/inet.h>
 #include <sched.h>
@@ -16,8 +16,8 @@
 #include <cmocka.h>
 
 #include "client/callsign.h"
-#include "scripted_server.h"
 #include "tests/lib/fakedns.h"
+#include "tests/unit/client/scripted_server.h"
 
 /* SHORT_MS is for requests that get no answer in time. A busy machine may delay any other answer.
  */

@@ -1,4 +1,4 @@
-#include "client/channel.h"
+#include "client/net/channel.h"
 
 #include <curl/curl.h>
 #include <pthread.h>
@@ -7,11 +7,11 @@
 #include <string.h>
 #include <strings.h>
 
-#include "client/connection.h"
-#include "client/host.h"
-#include "client/roundtrip.h"
+#include "client/net/connection.h"
+#include "client/net/host.h"
+#include "client/net/roundtrip.h"
+#include "client/net/transport.h" /* the clock */
 #include "client/token_file.h"
-#include "client/transport.h" /* the clock */
 
 enum {
     REQUEST_MAX = 1 << 20, /* a batch */

@@ -1,4 +1,4 @@
-#include "client/roundtrip.h"
+#include "client/net/roundtrip.h"
 
 #include <curl/curl.h>
 #include <http_parser.h>
@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "client/mark.h"
-#include "client/transport.h" /* the clock */
+#include "client/net/transport.h" /* the clock */
 
 enum {
     RECEIVE_BYTES = 16 << 10,

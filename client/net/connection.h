@@ -13,8 +13,8 @@
  *
  * Threads: one at a time, except for connection_interrupt(). Memory: that of libcurl.
  */
-#ifndef CALLSIGN_CLIENT_CONNECTION_H
-#define CALLSIGN_CLIENT_CONNECTION_H
+#ifndef CALLSIGN_CLIENT_NET_CONNECTION_H
+#define CALLSIGN_CLIENT_NET_CONNECTION_H
 
 #include <curl/curl.h>
 #include <pthread.h>

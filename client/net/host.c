@@ -1,4 +1,4 @@
-#include "client/host.h"
+#include "client/net/host.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -1,4 +1,4 @@
-#include "client/hedge.h"
+#include "client/net/hedge.h"
 
 #include <stdio.h>
 #include <stdlib.h>
