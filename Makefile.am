@@ -530,7 +530,7 @@ callsignd_LDADD = libhttp.a libreplica.a libstorage.a libfsm.a libbase.a \
 
 # --- client: the library and the command --------------------------------------
 
-# The registry for local mode. Its memory is that of client/local_heap.h.
+# The registry for local mode. Its memory is that of client/local/local_heap.h.
 noinst_LTLIBRARIES = libclient.la liblocal.la
 liblocal_la_SOURCES = $(registry_sources) \
 	src/base/buf.c \
@@ -571,17 +571,17 @@ libclient_la_SOURCES = \
 	client/keeper.h \
 	client/lease.c \
 	client/lease.h \
-	client/local.c \
-	client/local.h \
-	client/local_claim.c \
-	client/local_heap.c \
-	client/local_heap.h \
-	client/local_mirror.c \
-	client/local_mirror.h \
-	client/local_node.c \
-	client/local_read.c \
-	client/local_state.h \
-	client/local_watch.c \
+	client/local/local.c \
+	client/local/local.h \
+	client/local/local_claim.c \
+	client/local/local_heap.c \
+	client/local/local_heap.h \
+	client/local/local_mirror.c \
+	client/local/local_mirror.h \
+	client/local/local_node.c \
+	client/local/local_read.c \
+	client/local/local_state.h \
+	client/local/local_watch.c \
 	client/mark.c \
 	client/mark.h \
 	client/mirror.c \
@@ -1101,6 +1101,8 @@ client_tests = \
 	tests/unit/client/command/test_doctor \
 	tests/unit/client/command/test_options \
 	tests/unit/client/command/test_settings \
+	tests/unit/client/local/test_local \
+	tests/unit/client/local/test_local_memory \
 	tests/unit/client/net/test_roundtrip \
 	tests/unit/client/net/test_sse \
 	tests/unit/client/net/test_transport \
@@ -1112,8 +1114,6 @@ client_tests = \
 	tests/unit/client/test_json_doc \
 	tests/unit/client/test_keeper \
 	tests/unit/client/test_lead \
-	tests/unit/client/test_local \
-	tests/unit/client/test_local_memory \
 	tests/unit/client/test_mirror \
 	tests/unit/client/test_mirror_calls \
 	tests/unit/client/test_mirror_store \
@@ -1142,11 +1142,11 @@ tests_unit_client_test_json_doc_SOURCES = tests/lib/cputime.h tests/unit/client/
 tests_unit_client_test_keeper_LDADD = $(client_test_libs)
 tests_unit_client_test_keeper_SOURCES = $(scripted_server) tests/unit/client/test_keeper.c
 tests_unit_client_test_lead_LDADD = $(client_test_libs)
-tests_unit_client_test_local_LDADD = $(client_test_libs)
+tests_unit_client_local_test_local_LDADD = $(client_test_libs)
 tests_unit_client_command_test_options_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
 tests_unit_client_command_test_settings_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
-tests_unit_client_test_local_memory_LDADD = $(client_test_libs)
-tests_unit_client_test_local_memory_LDFLAGS = $(AM_LDFLAGS) \
+tests_unit_client_local_test_local_memory_LDADD = $(client_test_libs)
+tests_unit_client_local_test_local_memory_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=malloc -Wl,--wrap=calloc -Wl,--wrap=realloc
 tests_unit_client_test_mirror_LDADD = $(client_test_libs)
 tests_unit_client_test_mirror_calls_LDADD = $(client_test_libs)
@@ -1362,12 +1362,12 @@ threaded_tests = \
 	tests/unit/base/test_log \
 	tests/unit/base/test_resolver \
 	tests/unit/base/test_wakeup \
+	tests/unit/client/local/test_local \
 	tests/unit/client/test_callsign \
 	tests/unit/client/test_cancel \
 	tests/unit/client/test_holdings \
 	tests/unit/client/test_keeper \
 	tests/unit/client/test_lead \
-	tests/unit/client/test_local \
 	tests/unit/client/test_mirror_calls \
 	tests/unit/client/test_mirror_store \
 	tests/unit/client/test_watch \

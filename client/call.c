@@ -5,7 +5,7 @@
 
 #include "base/utf8.h"
 #include "client/cancel.h"
-#include "client/local.h"
+#include "client/local/local.h"
 #include "client/mark.h"
 #include "client/mirror.h"
 

@@ -9,7 +9,7 @@
 #include "base/redact.h"
 #include "client/call.h"
 #include "client/cancel.h"
-#include "client/local.h"
+#include "client/local/local.h"
 #include "client/node_doc.h"
 #include "client/token_file.h"
 

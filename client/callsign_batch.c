@@ -3,7 +3,7 @@
 
 #include "client/call.h"
 #include "client/callsign.h"
-#include "client/local.h"
+#include "client/local/local.h"
 
 enum { RESERVED_N = 4 }; /* of an operation; a batch has one less */
 

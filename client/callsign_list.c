@@ -2,7 +2,7 @@
 
 #include "client/call.h"
 #include "client/callsign.h"
-#include "client/local.h"
+#include "client/local/local.h"
 
 enum {
     /* Base64 of a name and some numbers. */

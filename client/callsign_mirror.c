@@ -25,7 +25,7 @@
 #include "base/thread.h"
 #include "client/call.h"
 #include "client/cancel.h"
-#include "client/local_mirror.h"
+#include "client/local/local_mirror.h"
 #include "client/mirror.h"
 #include "client/mirror_probe.h"
 

@@ -3,7 +3,7 @@
 #include "client/call.h"
 #include "client/callsign.h"
 #include "client/lease.h"
-#include "client/local.h"
+#include "client/local/local.h"
 #include "client/node_doc.h"
 
 enum { CURSOR_MAX = 256 };

@@ -4,7 +4,7 @@
 
 #include "base/utf8.h"
 #include "client/call.h"
-#include "client/local.h"
+#include "client/local/local.h"
 
 enum { RESERVED_N = 1, RESTORE_REVISIONS_MIN = 500000000 };
 

@@ -1,7 +1,7 @@
 #include "client/mirror_probe.h"
 
 #include "client/call.h"
-#include "client/local_mirror.h"
+#include "client/local/local_mirror.h"
 #include "client/mirror.h"
 
 static void put_target(struct text_buf *target, const struct callsign_watch *watch,

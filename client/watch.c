@@ -26,8 +26,8 @@
 #include <time.h>
 
 #include "client/call.h"
-#include "client/local.h"
-#include "client/local_mirror.h"
+#include "client/local/local.h"
+#include "client/local/local_mirror.h"
 #include "client/mark.h"
 #include "client/mirror.h"
 #include "client/net/sse.h"

@@ -3,7 +3,7 @@
  * times. Each call of the library either gives the same result as on a second handle that has
  * memory, or reports the failure and changes nothing.
  */
-#include "client/local_state.h"
+#include "client/local/local_state.h"
 
 #include <inttypes.h>
 #include <setjmp.h>

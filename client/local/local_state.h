@@ -7,8 +7,8 @@
  *      leases and claims.
  *   2. A command is applied only if there is memory for it (local_heap.h).
  */
-#ifndef CALLSIGN_CLIENT_LOCAL_STATE_H
-#define CALLSIGN_CLIENT_LOCAL_STATE_H
+#ifndef CALLSIGN_CLIENT_LOCAL_LOCAL_STATE_H
+#define CALLSIGN_CLIENT_LOCAL_LOCAL_STATE_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -18,7 +18,7 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "client/callsign.h"
-#include "client/local_heap.h"
+#include "client/local/local_heap.h"
 #include "command.h"
 #include "history.h"
 #include "registry.h"

@@ -3,8 +3,8 @@
  *
  * Threads: any number. Memory: none.
  */
-#ifndef CALLSIGN_CLIENT_LOCAL_MIRROR_H
-#define CALLSIGN_CLIENT_LOCAL_MIRROR_H
+#ifndef CALLSIGN_CLIENT_LOCAL_LOCAL_MIRROR_H
+#define CALLSIGN_CLIENT_LOCAL_LOCAL_MIRROR_H
 
 #include <stdatomic.h>
 #include <stdbool.h>

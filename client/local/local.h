@@ -13,8 +13,8 @@
  *
  * Callers have checked the request, and cleared the answer with call_check().
  */
-#ifndef CALLSIGN_CLIENT_LOCAL_H
-#define CALLSIGN_CLIENT_LOCAL_H
+#ifndef CALLSIGN_CLIENT_LOCAL_LOCAL_H
+#define CALLSIGN_CLIENT_LOCAL_LOCAL_H
 
 #include "client/callsign.h"
 

@@ -1,4 +1,4 @@
-#include "client/local.h"
+#include "client/local/local.h"
 
 #include <fcntl.h>
 #include <pthread.h>

@@ -8,8 +8,8 @@
 
 #include "client/call.h"
 #include "client/cancel.h"
-#include "client/local.h"
-#include "client/local_state.h"
+#include "client/local/local.h"
+#include "client/local/local_state.h"
 #include "registry_claims.h"
 #include "registry_nodes.h"
 

@@ -1,8 +1,8 @@
-#include "client/local_mirror.h"
+#include "client/local/local_mirror.h"
 
 #include <string.h>
 
-#include "client/local_state.h"
+#include "client/local/local_state.h"
 
 atomic_uint_fast64_t *local_seen(struct local *l)
 {

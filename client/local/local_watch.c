@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "client/call.h"
-#include "client/local.h"
-#include "client/local_state.h"
+#include "client/local/local.h"
+#include "client/local/local_state.h"
 #include "client/watch.h"
 
 /* Memory for a view of the registry (registry.h), in addition to that for each node. */

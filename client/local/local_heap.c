@@ -4,7 +4,7 @@
  *
  *   | size class | bytes ... | size class | bytes ... |   left   |
  */
-#include "client/local_heap.h"
+#include "client/local/local_heap.h"
 
 #include <stdint.h>
 #include <stdlib.h>

@@ -7,8 +7,8 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "client/call.h"
-#include "client/local.h"
-#include "client/local_state.h"
+#include "client/local/local.h"
+#include "client/local/local_state.h"
 #include "registry_nodes.h"
 
 enum { ATTRIBUTES_BYTES_MAX = 8192 }; /* before they are checked */

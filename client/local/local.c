@@ -2,7 +2,7 @@
  * Local mode uses the registry of a replica (raft_fsm/registry.h), and so its rules. Each call
  * becomes a command, and the verdict of the registry becomes the answer.
  */
-#include "client/local.h"
+#include "client/local/local.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 #include "base/buf.h"
 #include "client/call.h"
-#include "client/local_state.h"
+#include "client/local/local_state.h"
 #include "feature.h"
 
 enum {

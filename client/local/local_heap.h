@@ -13,8 +13,8 @@
  * Threads: one at a time for each heap.
  * Memory: freed blocks are used again, and returned to the system with the heap.
  */
-#ifndef CALLSIGN_CLIENT_LOCAL_HEAP_H
-#define CALLSIGN_CLIENT_LOCAL_HEAP_H
+#ifndef CALLSIGN_CLIENT_LOCAL_LOCAL_HEAP_H
+#define CALLSIGN_CLIENT_LOCAL_LOCAL_HEAP_H
 
 #include <stdbool.h>
 #include <stddef.h>

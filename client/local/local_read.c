@@ -3,8 +3,8 @@
 
 #include "client/call.h"
 #include "client/cancel.h"
-#include "client/local.h"
-#include "client/local_state.h"
+#include "client/local/local.h"
+#include "client/local/local_state.h"
 
 bool local_find(const struct local *l, uint64_t env_id, const char *name, struct owner *ret_owner)
 {
