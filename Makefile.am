@@ -557,7 +557,6 @@ libclient_la_SOURCES = \
 	client/callsign_lead.c \
 	client/callsign_list.c \
 	client/callsign_member.c \
-	client/callsign_mirror.c \
 	client/callsign_node.c \
 	client/callsign_watch.c \
 	client/cancel.c \
@@ -584,14 +583,15 @@ libclient_la_SOURCES = \
 	client/local/local_watch.c \
 	client/mark.c \
 	client/mark.h \
-	client/mirror.c \
-	client/mirror.h \
-	client/mirror_probe.c \
-	client/mirror_probe.h \
-	client/mirror_store.c \
-	client/mirror_store.h \
-	client/mirror_table.c \
-	client/mirror_table.h \
+	client/mirror/callsign_mirror.c \
+	client/mirror/mirror.c \
+	client/mirror/mirror.h \
+	client/mirror/mirror_probe.c \
+	client/mirror/mirror_probe.h \
+	client/mirror/mirror_store.c \
+	client/mirror/mirror_store.h \
+	client/mirror/mirror_table.c \
+	client/mirror/mirror_table.h \
 	client/net/channel.c \
 	client/net/channel.h \
 	client/net/channel_url.c \
@@ -1103,6 +1103,9 @@ client_tests = \
 	tests/unit/client/command/test_settings \
 	tests/unit/client/local/test_local \
 	tests/unit/client/local/test_local_memory \
+	tests/unit/client/mirror/test_mirror \
+	tests/unit/client/mirror/test_mirror_calls \
+	tests/unit/client/mirror/test_mirror_store \
 	tests/unit/client/net/test_roundtrip \
 	tests/unit/client/net/test_sse \
 	tests/unit/client/net/test_transport \
@@ -1114,9 +1117,6 @@ client_tests = \
 	tests/unit/client/test_json_doc \
 	tests/unit/client/test_keeper \
 	tests/unit/client/test_lead \
-	tests/unit/client/test_mirror \
-	tests/unit/client/test_mirror_calls \
-	tests/unit/client/test_mirror_store \
 	tests/unit/client/test_requests \
 	tests/unit/client/test_text \
 	tests/unit/client/test_token_file \
@@ -1148,12 +1148,12 @@ tests_unit_client_command_test_settings_LDADD = libcommand.a $(client_test_libs)
 tests_unit_client_local_test_local_memory_LDADD = $(client_test_libs)
 tests_unit_client_local_test_local_memory_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=malloc -Wl,--wrap=calloc -Wl,--wrap=realloc
-tests_unit_client_test_mirror_LDADD = $(client_test_libs)
-tests_unit_client_test_mirror_calls_LDADD = $(client_test_libs)
-tests_unit_client_test_mirror_calls_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mirror_table_copy
-tests_unit_client_test_mirror_calls_SOURCES = $(scripted_server) \
-	tests/unit/client/test_mirror_calls.c
-tests_unit_client_test_mirror_store_LDADD = $(client_test_libs)
+tests_unit_client_mirror_test_mirror_LDADD = $(client_test_libs)
+tests_unit_client_mirror_test_mirror_calls_LDADD = $(client_test_libs)
+tests_unit_client_mirror_test_mirror_calls_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=mirror_table_copy
+tests_unit_client_mirror_test_mirror_calls_SOURCES = $(scripted_server) \
+	tests/unit/client/mirror/test_mirror_calls.c
+tests_unit_client_mirror_test_mirror_store_LDADD = $(client_test_libs)
 tests_unit_client_test_requests_LDADD = $(client_test_libs)
 tests_unit_client_test_requests_SOURCES = $(scripted_server) tests/unit/client/test_requests.c
 tests_unit_client_net_test_sse_LDADD = $(client_test_libs)
@@ -1363,13 +1363,13 @@ threaded_tests = \
 	tests/unit/base/test_resolver \
 	tests/unit/base/test_wakeup \
 	tests/unit/client/local/test_local \
+	tests/unit/client/mirror/test_mirror_calls \
+	tests/unit/client/mirror/test_mirror_store \
 	tests/unit/client/test_callsign \
 	tests/unit/client/test_cancel \
 	tests/unit/client/test_holdings \
 	tests/unit/client/test_keeper \
 	tests/unit/client/test_lead \
-	tests/unit/client/test_mirror_calls \
-	tests/unit/client/test_mirror_store \
 	tests/unit/client/test_watch \
 	tests/unit/core/test_core_list \
 	tests/unit/http/test_api_registry \

@@ -7,7 +7,7 @@
 #include "client/cancel.h"
 #include "client/local/local.h"
 #include "client/mark.h"
-#include "client/mirror.h"
+#include "client/mirror/mirror.h"
 
 /* A replica checks twice a second whether a wait is over. */
 enum { WAIT_LATE_MS = 500 };

@@ -29,7 +29,7 @@
 #include "client/local/local.h"
 #include "client/local/local_mirror.h"
 #include "client/mark.h"
-#include "client/mirror.h"
+#include "client/mirror/mirror.h"
 #include "client/net/sse.h"
 
 enum {

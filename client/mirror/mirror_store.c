@@ -1,4 +1,4 @@
-#include "client/mirror_store.h"
+#include "client/mirror/mirror_store.h"
 
 #include <string.h>
 #include <sys/random.h>

@@ -1,8 +1,8 @@
-#include "client/mirror_probe.h"
+#include "client/mirror/mirror_probe.h"
 
 #include "client/call.h"
 #include "client/local/local_mirror.h"
-#include "client/mirror.h"
+#include "client/mirror/mirror.h"
 
 static void put_target(struct text_buf *target, const struct callsign_watch *watch,
                        const struct mirror_probe *p, bool compares)

@@ -26,8 +26,8 @@
 #include "client/call.h"
 #include "client/cancel.h"
 #include "client/local/local_mirror.h"
-#include "client/mirror.h"
-#include "client/mirror_probe.h"
+#include "client/mirror/mirror.h"
+#include "client/mirror/mirror_probe.h"
 
 enum {
     RESERVED_N = 4,

@@ -1,4 +1,4 @@
-#include "client/mirror.h"
+#include "client/mirror/mirror.h"
 
 #include "client/callsign.h"
 

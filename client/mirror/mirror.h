@@ -26,14 +26,14 @@
  *
  * Threads: one at a time changes it; any may read `store` and `seen`. Memory: that of the store.
  */
-#ifndef CALLSIGN_CLIENT_MIRROR_H
-#define CALLSIGN_CLIENT_MIRROR_H
+#ifndef CALLSIGN_CLIENT_MIRROR_MIRROR_H
+#define CALLSIGN_CLIENT_MIRROR_MIRROR_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/mirror_store.h"
+#include "client/mirror/mirror_store.h"
 
 struct callsign_event;
 

@@ -6,8 +6,8 @@
  *
  * Threads: any number. Memory: a channel of the handle.
  */
-#ifndef CALLSIGN_CLIENT_MIRROR_PROBE_H
-#define CALLSIGN_CLIENT_MIRROR_PROBE_H
+#ifndef CALLSIGN_CLIENT_MIRROR_MIRROR_PROBE_H
+#define CALLSIGN_CLIENT_MIRROR_MIRROR_PROBE_H
 
 #include <stdbool.h>
 

@@ -21,8 +21,8 @@
  *
  * Threads: one writes, any may read. Memory: 96 to 145 bytes for each name, and 24 KiB.
  */
-#ifndef CALLSIGN_CLIENT_MIRROR_TABLE_H
-#define CALLSIGN_CLIENT_MIRROR_TABLE_H
+#ifndef CALLSIGN_CLIENT_MIRROR_MIRROR_TABLE_H
+#define CALLSIGN_CLIENT_MIRROR_MIRROR_TABLE_H
 
 #include <stdatomic.h>
 #include <stdbool.h>

@@ -18,14 +18,14 @@
  * Threads: one at a time changes, any may look up and ask what is shown. Memory: up to two tables,
  * and three while one grows.
  */
-#ifndef CALLSIGN_CLIENT_MIRROR_STORE_H
-#define CALLSIGN_CLIENT_MIRROR_STORE_H
+#ifndef CALLSIGN_CLIENT_MIRROR_MIRROR_STORE_H
+#define CALLSIGN_CLIENT_MIRROR_MIRROR_STORE_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/mirror_table.h"
+#include "client/mirror/mirror_table.h"
 
 struct mirror_store {
     _Atomic(struct mirror_table *) shown; /* NULL: there is none */

@@ -1,4 +1,4 @@
-#include "client/mirror_table.h"
+#include "client/mirror/mirror_table.h"
 
 #include <stdlib.h>
 #include <sys/mman.h>
