@@ -672,7 +672,6 @@ libcommand_a_SOURCES = \
 	client/command/command.h \
 	client/command/command_batch.c \
 	client/command/command_cluster.c \
-	client/command/command_doctor.c \
 	client/command/command_env.c \
 	client/command/command_group.c \
 	client/command/command_lead.c \
@@ -681,16 +680,17 @@ libcommand_a_SOURCES = \
 	client/command/command_state.h \
 	client/command/descendants.c \
 	client/command/descendants.h \
-	client/command/doctor.h \
-	client/command/doctor_cluster.c \
-	client/command/doctor_credentials.c \
-	client/command/doctor_judge.c \
-	client/command/doctor_level.c \
-	client/command/doctor_link.c \
-	client/command/doctor_look.c \
-	client/command/doctor_quorum.c \
-	client/command/doctor_replica.c \
-	client/command/doctor_shell.c \
+	client/command/doctor/command_doctor.c \
+	client/command/doctor/doctor.h \
+	client/command/doctor/doctor_cluster.c \
+	client/command/doctor/doctor_credentials.c \
+	client/command/doctor/doctor_judge.c \
+	client/command/doctor/doctor_level.c \
+	client/command/doctor/doctor_link.c \
+	client/command/doctor/doctor_look.c \
+	client/command/doctor/doctor_quorum.c \
+	client/command/doctor/doctor_replica.c \
+	client/command/doctor/doctor_shell.c \
 	client/command/options.c \
 	client/command/options.h \
 	client/command/options_help.c \
@@ -1098,7 +1098,7 @@ tests_unit_http_watch_test_watchset_LDADD = $(http_test_libs)
 tests_unit_http_test_uri_LDADD = $(http_test_libs)
 
 client_tests = \
-	tests/unit/client/command/test_doctor \
+	tests/unit/client/command/doctor/test_doctor \
 	tests/unit/client/command/test_options \
 	tests/unit/client/command/test_settings \
 	tests/unit/client/local/test_local \
@@ -1129,7 +1129,7 @@ tests_unit_client_test_callsign_LDADD = $(client_test_libs)
 tests_unit_client_test_callsign_SOURCES = $(scripted_server) tests/unit/client/test_callsign.c
 tests_unit_client_test_cancel_LDADD = $(client_test_libs)
 tests_unit_client_test_cancel_SOURCES = $(scripted_server) tests/unit/client/test_cancel.c
-tests_unit_client_command_test_doctor_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
+tests_unit_client_command_doctor_test_doctor_LDADD = libcommand.a $(client_test_libs) $(GNUTLS_LIBS)
 tests_unit_client_net_test_roundtrip_LDADD = $(client_test_libs)
 tests_unit_client_net_test_roundtrip_SOURCES = $(scripted_server) tests/unit/client/net/test_roundtrip.c
 tests_unit_client_test_guest_LDADD = $(client_test_libs)

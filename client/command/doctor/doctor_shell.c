@@ -12,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 #include "client/net/loopback.h"
 
 /* "@" is the folder of a local cluster, "#" the id of the replica. */

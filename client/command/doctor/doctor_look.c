@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "client/call.h"
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 #include "client/net/transport.h" /* the clock */
 
 static const char *const metric_names[DOCTOR_METRICS_N] = {

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 enum { CERTIFICATE_WARN_S = 14 * 86400 };
 

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 /* --- Replicas with the options of another cluster ------------------------------------------ */
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 enum {
     LEVEL_RELEASED = 1, /* release 0.1.0, which has no identities */

@@ -1,5 +1,5 @@
 /* What the doctor finds in looks that no healthy daemon can be made to give. */
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

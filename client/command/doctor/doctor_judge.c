@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 enum {
     LAG_MAX = 1000, /* entries; a healthy follower only lacks those in flight */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 static void judge_lost_majority(struct doctor *d, const struct doctor_view *v)
 {

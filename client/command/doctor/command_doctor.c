@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "client/command/command_state.h"
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 enum {
     BETWEEN_MS = 1000, /* between the two states, so that changes can be seen */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/command/doctor.h"
+#include "client/command/doctor/doctor.h"
 
 const struct callsign_member *doctor_member(const struct callsign_cluster *c, uint64_t id)
 {
