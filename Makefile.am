@@ -366,22 +366,22 @@ libstorage_a_SOURCES = \
 libhttp_a_SOURCES = \
 	http/access.c \
 	http/access.h \
-	http/api.h \
-	http/api_batch.c \
-	http/api_claims.c \
-	http/api_cluster.c \
-	http/api_console.c \
-	http/api_control.c \
-	http/api_environments.c \
-	http/api_health.c \
-	http/api_list.c \
-	http/api_members.c \
-	http/api_modules.c \
-	http/api_nodes.c \
-	http/api_openapi.c \
-	http/api_registry.c \
-	http/api_snapshot.c \
-	http/api_watch.c \
+	http/api/api.h \
+	http/api/api_batch.c \
+	http/api/api_claims.c \
+	http/api/api_cluster.c \
+	http/api/api_console.c \
+	http/api/api_control.c \
+	http/api/api_environments.c \
+	http/api/api_health.c \
+	http/api/api_list.c \
+	http/api/api_members.c \
+	http/api/api_modules.c \
+	http/api/api_nodes.c \
+	http/api/api_openapi.c \
+	http/api/api_registry.c \
+	http/api/api_snapshot.c \
+	http/api/api_watch.c \
 	http/attributes.c \
 	http/attributes.h \
 	http/auth.c \
@@ -986,23 +986,23 @@ tests_unit_storage_test_storage_raft_LDADD = $(storage_test_libs)
 tests_unit_storage_test_writer_LDADD = $(storage_test_libs)
 
 http_tests = \
+	tests/unit/http/api/test_api_batch \
+	tests/unit/http/api/test_api_claims \
+	tests/unit/http/api/test_api_control \
+	tests/unit/http/api/test_api_environments \
+	tests/unit/http/api/test_api_health \
+	tests/unit/http/api/test_api_list \
+	tests/unit/http/api/test_api_members \
+	tests/unit/http/api/test_api_nodes \
+	tests/unit/http/api/test_api_registry \
+	tests/unit/http/api/test_api_snapshot \
+	tests/unit/http/api/test_api_watch \
 	tests/unit/http/control/test_bodies \
 	tests/unit/http/control/test_caller \
 	tests/unit/http/control/test_node_name \
 	tests/unit/http/control/test_node_token \
 	tests/unit/http/control/test_nodelist \
 	tests/unit/http/control/test_sign \
-	tests/unit/http/test_api_batch \
-	tests/unit/http/test_api_claims \
-	tests/unit/http/test_api_control \
-	tests/unit/http/test_api_environments \
-	tests/unit/http/test_api_health \
-	tests/unit/http/test_api_list \
-	tests/unit/http/test_api_members \
-	tests/unit/http/test_api_nodes \
-	tests/unit/http/test_api_registry \
-	tests/unit/http/test_api_snapshot \
-	tests/unit/http/test_api_watch \
 	tests/unit/http/test_auth \
 	tests/unit/http/test_condition \
 	tests/unit/http/test_decimal \
@@ -1034,29 +1034,29 @@ http_fixture = \
 	tests/lib/testcore.h \
 	$(NULL)
 
-tests_unit_http_test_api_batch_LDADD = $(http_test_libs)
-tests_unit_http_test_api_batch_SOURCES = $(http_fixture) tests/unit/http/test_api_batch.c
-tests_unit_http_test_api_claims_LDADD = $(http_test_libs)
-tests_unit_http_test_api_claims_SOURCES = $(http_fixture) tests/unit/http/test_api_claims.c
-tests_unit_http_test_api_control_LDADD = $(http_test_libs)
-tests_unit_http_test_api_control_SOURCES = $(http_fixture) tests/unit/http/test_api_control.c
-tests_unit_http_test_api_environments_LDADD = $(http_test_libs)
-tests_unit_http_test_api_environments_SOURCES = $(http_fixture) \
-	tests/unit/http/test_api_environments.c
-tests_unit_http_test_api_health_LDADD = $(http_test_libs)
-tests_unit_http_test_api_health_SOURCES = $(http_fixture) tests/unit/http/test_api_health.c
-tests_unit_http_test_api_list_LDADD = $(http_test_libs)
-tests_unit_http_test_api_list_SOURCES = $(http_fixture) tests/unit/http/test_api_list.c
-tests_unit_http_test_api_members_LDADD = $(http_test_libs)
-tests_unit_http_test_api_members_SOURCES = $(http_fixture) tests/unit/http/test_api_members.c
-tests_unit_http_test_api_nodes_LDADD = $(http_test_libs)
-tests_unit_http_test_api_nodes_SOURCES = $(http_fixture) tests/unit/http/test_api_nodes.c
-tests_unit_http_test_api_registry_LDADD = $(http_test_libs)
-tests_unit_http_test_api_registry_SOURCES = $(http_fixture) tests/unit/http/test_api_registry.c
-tests_unit_http_test_api_snapshot_LDADD = $(http_test_libs)
-tests_unit_http_test_api_snapshot_SOURCES = $(http_fixture) tests/unit/http/test_api_snapshot.c
-tests_unit_http_test_api_watch_LDADD = $(http_test_libs)
-tests_unit_http_test_api_watch_SOURCES = $(http_fixture) tests/unit/http/test_api_watch.c
+tests_unit_http_api_test_api_batch_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_batch_SOURCES = $(http_fixture) tests/unit/http/api/test_api_batch.c
+tests_unit_http_api_test_api_claims_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_claims_SOURCES = $(http_fixture) tests/unit/http/api/test_api_claims.c
+tests_unit_http_api_test_api_control_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_control_SOURCES = $(http_fixture) tests/unit/http/api/test_api_control.c
+tests_unit_http_api_test_api_environments_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_environments_SOURCES = $(http_fixture) \
+	tests/unit/http/api/test_api_environments.c
+tests_unit_http_api_test_api_health_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_health_SOURCES = $(http_fixture) tests/unit/http/api/test_api_health.c
+tests_unit_http_api_test_api_list_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_list_SOURCES = $(http_fixture) tests/unit/http/api/test_api_list.c
+tests_unit_http_api_test_api_members_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_members_SOURCES = $(http_fixture) tests/unit/http/api/test_api_members.c
+tests_unit_http_api_test_api_nodes_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_nodes_SOURCES = $(http_fixture) tests/unit/http/api/test_api_nodes.c
+tests_unit_http_api_test_api_registry_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_registry_SOURCES = $(http_fixture) tests/unit/http/api/test_api_registry.c
+tests_unit_http_api_test_api_snapshot_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_snapshot_SOURCES = $(http_fixture) tests/unit/http/api/test_api_snapshot.c
+tests_unit_http_api_test_api_watch_LDADD = $(http_test_libs)
+tests_unit_http_api_test_api_watch_SOURCES = $(http_fixture) tests/unit/http/api/test_api_watch.c
 tests_unit_http_test_auth_LDADD = $(http_test_libs)
 tests_unit_http_test_auth_SOURCES = $(http_fixture) tests/unit/http/test_auth.c
 tests_unit_http_test_condition_LDADD = $(http_test_libs)
@@ -1372,9 +1372,9 @@ threaded_tests = \
 	tests/unit/client/test_lead \
 	tests/unit/client/test_watch \
 	tests/unit/core/test_core_list \
-	tests/unit/http/test_api_registry \
-	tests/unit/http/test_api_snapshot \
-	tests/unit/http/test_api_watch \
+	tests/unit/http/api/test_api_registry \
+	tests/unit/http/api/test_api_snapshot \
+	tests/unit/http/api/test_api_watch \
 	tests/unit/http/test_auth \
 	tests/unit/http/test_exchange \
 	tests/unit/http/test_exchange_room \

@@ -1,7 +1,7 @@
 /*
  * The table of routes: what each takes, who may use it, and its handlers (api.h).
  */
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/auth.h"
 #include "http/exchange.h"
 #include "http/query.h"

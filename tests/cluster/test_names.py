@@ -1,5 +1,5 @@
 """Names and ids are unchanged when they are read through other replicas. Malformed ones are tested
-in tests/unit/http/test_api_registry.c."""
+in tests/unit/http/api/test_api_registry.c."""
 
 import itertools
 

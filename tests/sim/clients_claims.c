@@ -143,8 +143,8 @@ void clients_claims_judge(struct client_call *c)
         history_read(&w->history, &r->command, &v->owner, v->revision);
     } else if (atomic_load(&r->gone)) {
         give_back(c);
-    } else if (v->replayed ||
-               how.left_ms >= r->command.claim.ttl_ms / 2) { /* else http/api_claims.c refuses */
+    } else if (v->replayed || how.left_ms >= r->command.claim.ttl_ms /
+                                                 2) { /* else http/api/api_claims.c refuses */
         history_told_to_spawn(&w->history, c->key, &v->claim, &how);
         w->clients.told[w->clients.told_at++ % CLIENTS_RECENT] = v->claim;
     }

@@ -15,7 +15,7 @@
 #include "base/buf.h"
 #include "base/log.h"
 #include "command.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/exchange.h"
 #include "http/exchange_core.h"
 #include "http/watch/presence.h"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/backup.h"
 #include "http/exchange.h"
 #include "http/upload.h"

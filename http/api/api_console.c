@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/recent.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/console.h"
 #include "http/exchange.h"
 

@@ -9,7 +9,7 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "command.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/entry.h"
 #include "http/exchange.h"
 #include "http/json.h"

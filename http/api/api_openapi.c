@@ -3,7 +3,7 @@
  */
 #include <microhttpd.h>
 
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/exchange.h"
 #include "http/openapi.h"
 

@@ -5,7 +5,7 @@
  * the history shows whether one of the names has changed up to it. If not, the answer is 304.
  */
 #include "base/buf.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/cursor.h"
 #include "http/entry.h"
 #include "http/exchange.h"

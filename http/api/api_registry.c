@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "command.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/entry.h"
 #include "http/exchange.h"
 #include "http/json.h"

@@ -11,7 +11,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "command.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/decimal.h"
 #include "http/entry.h"
 #include "http/exchange.h"

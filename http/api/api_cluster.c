@@ -3,7 +3,7 @@
  */
 #include <stdlib.h>
 
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/exchange.h"
 #include "http/json.h"
 

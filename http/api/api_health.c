@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/exchange.h"
 #include "http/json.h"
 #include "http/server.h"

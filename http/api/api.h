@@ -5,8 +5,8 @@
  * is checked; the functions ending in `_answer` when the core has answered. They leave their
  * answer in the exchange (exchange.h).
  */
-#ifndef CALLSIGN_HTTP_API_H
-#define CALLSIGN_HTTP_API_H
+#ifndef CALLSIGN_HTTP_API_API_H
+#define CALLSIGN_HTTP_API_API_H
 
 #include <stdbool.h>
 #include <stddef.h>

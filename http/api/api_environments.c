@@ -7,7 +7,7 @@
  */
 #include <string.h>
 
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/cursor.h"
 #include "http/exchange.h"
 #include "http/write.h"

@@ -1,7 +1,7 @@
 /*
  * /api/watch: a stream of changes.
  */
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/auth.h"
 #include "http/exchange.h"
 #include "http/position.h"

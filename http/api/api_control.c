@@ -23,7 +23,7 @@
 #include "base/mem.h"
 #include "command.h"
 #include "http/access.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/attributes.h"
 #include "http/auth.h"
 #include "http/control/bodies.h"

@@ -6,7 +6,7 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "command.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/attributes.h"
 #include "http/cursor.h"
 #include "http/decimal.h"

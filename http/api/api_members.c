@@ -4,7 +4,7 @@
 #include <stddef.h>
 
 #include "base/mem.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/exchange.h"
 #include "http/json.h"
 #include "http/write.h"

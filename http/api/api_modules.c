@@ -15,7 +15,7 @@
 #include "base/check.h"
 #include "base/file.h"
 #include "base/mem.h"
-#include "http/api.h"
+#include "http/api/api.h"
 #include "http/exchange.h"
 #include "modules/modstore.h"
 
