@@ -391,8 +391,6 @@ libhttp_a_SOURCES = \
 	http/condition.c \
 	http/condition.h \
 	http/config.h \
-	http/conn.c \
-	http/conn.h \
 	http/console.h \
 	http/control/bodies.c \
 	http/control/bodies.h \
@@ -416,16 +414,6 @@ libhttp_a_SOURCES = \
 	http/decimal.h \
 	http/entry.c \
 	http/entry.h \
-	http/exchange.c \
-	http/exchange.h \
-	http/exchange_call.c \
-	http/exchange_call.h \
-	http/exchange_core.c \
-	http/exchange_core.h \
-	http/exchange_pool.c \
-	http/exchange_pool.h \
-	http/exchange_room.c \
-	http/exchange_room.h \
 	http/head.c \
 	http/head.h \
 	http/json.c \
@@ -443,28 +431,40 @@ libhttp_a_SOURCES = \
 	http/problem.h \
 	http/query.c \
 	http/query.h \
-	http/request.c \
-	http/request.h \
-	http/request_answer.c \
-	http/request_answer.h \
-	http/request_target.c \
-	http/request_target.h \
 	http/route.c \
 	http/route.h \
 	http/routes.c \
-	http/server.c \
-	http/server.h \
-	http/server_daemon.c \
-	http/server_daemon.h \
-	http/server_listeners.c \
-	http/server_listeners.h \
-	http/server_thread.c \
-	http/server_thread.h \
-	http/server_thread_load.c \
+	http/server/conn.c \
+	http/server/conn.h \
+	http/server/exchange.c \
+	http/server/exchange.h \
+	http/server/exchange_call.c \
+	http/server/exchange_call.h \
+	http/server/exchange_core.c \
+	http/server/exchange_core.h \
+	http/server/exchange_pool.c \
+	http/server/exchange_pool.h \
+	http/server/exchange_room.c \
+	http/server/exchange_room.h \
+	http/server/request.c \
+	http/server/request.h \
+	http/server/request_answer.c \
+	http/server/request_answer.h \
+	http/server/request_target.c \
+	http/server/request_target.h \
+	http/server/server.c \
+	http/server/server.h \
+	http/server/server_daemon.c \
+	http/server/server_daemon.h \
+	http/server/server_listeners.c \
+	http/server/server_listeners.h \
+	http/server/server_thread.c \
+	http/server/server_thread.h \
+	http/server/server_thread_load.c \
+	http/server/tls.c \
+	http/server/tls.h \
 	http/site.c \
 	http/site.h \
-	http/tls.c \
-	http/tls.h \
 	http/token.c \
 	http/token.h \
 	http/upload.c \
@@ -1003,12 +1003,14 @@ http_tests = \
 	tests/unit/http/control/test_node_token \
 	tests/unit/http/control/test_nodelist \
 	tests/unit/http/control/test_sign \
+	tests/unit/http/server/test_exchange \
+	tests/unit/http/server/test_exchange_room \
+	tests/unit/http/server/test_exchange_turn \
+	tests/unit/http/server/test_server \
+	tests/unit/http/server/test_tls \
 	tests/unit/http/test_auth \
 	tests/unit/http/test_condition \
 	tests/unit/http/test_decimal \
-	tests/unit/http/test_exchange \
-	tests/unit/http/test_exchange_room \
-	tests/unit/http/test_exchange_turn \
 	tests/unit/http/test_head \
 	tests/unit/http/test_input_time \
 	tests/unit/http/test_json \
@@ -1017,9 +1019,7 @@ http_tests = \
 	tests/unit/http/test_problem \
 	tests/unit/http/test_query \
 	tests/unit/http/test_route \
-	tests/unit/http/test_server \
 	tests/unit/http/test_site \
-	tests/unit/http/test_tls \
 	tests/unit/http/test_token \
 	tests/unit/http/test_uri \
 	tests/unit/http/watch/test_watchset \
@@ -1061,12 +1061,12 @@ tests_unit_http_test_auth_LDADD = $(http_test_libs)
 tests_unit_http_test_auth_SOURCES = $(http_fixture) tests/unit/http/test_auth.c
 tests_unit_http_test_condition_LDADD = $(http_test_libs)
 tests_unit_http_test_decimal_LDADD = $(http_test_libs)
-tests_unit_http_test_exchange_LDADD = $(http_test_libs)
-tests_unit_http_test_exchange_SOURCES = $(http_fixture) tests/unit/http/test_exchange.c
-tests_unit_http_test_exchange_room_LDADD = $(http_test_libs)
-tests_unit_http_test_exchange_room_SOURCES = $(http_fixture) tests/unit/http/test_exchange_room.c
-tests_unit_http_test_exchange_turn_LDADD = $(http_test_libs)
-tests_unit_http_test_exchange_turn_SOURCES = $(http_fixture) tests/unit/http/test_exchange_turn.c
+tests_unit_http_server_test_exchange_LDADD = $(http_test_libs)
+tests_unit_http_server_test_exchange_SOURCES = $(http_fixture) tests/unit/http/server/test_exchange.c
+tests_unit_http_server_test_exchange_room_LDADD = $(http_test_libs)
+tests_unit_http_server_test_exchange_room_SOURCES = $(http_fixture) tests/unit/http/server/test_exchange_room.c
+tests_unit_http_server_test_exchange_turn_LDADD = $(http_test_libs)
+tests_unit_http_server_test_exchange_turn_SOURCES = $(http_fixture) tests/unit/http/server/test_exchange_turn.c
 tests_unit_http_test_head_LDADD = $(http_test_libs)
 tests_unit_http_test_input_time_LDADD = $(http_test_libs)
 tests_unit_http_test_input_time_SOURCES = tests/lib/cputime.h tests/unit/http/test_input_time.c
@@ -1077,12 +1077,12 @@ tests_unit_http_test_position_LDADD = $(http_test_libs)
 tests_unit_http_test_problem_LDADD = $(http_test_libs)
 tests_unit_http_test_query_LDADD = $(http_test_libs)
 tests_unit_http_test_route_LDADD = $(http_test_libs)
-tests_unit_http_test_server_LDADD = $(http_test_libs)
-tests_unit_http_test_server_SOURCES = $(http_fixture) $(fakedns) tests/unit/http/test_server.c
+tests_unit_http_server_test_server_LDADD = $(http_test_libs)
+tests_unit_http_server_test_server_SOURCES = $(http_fixture) $(fakedns) tests/unit/http/server/test_server.c
 tests_unit_http_test_site_LDADD = $(http_test_libs)
-tests_unit_http_test_tls_LDADD = $(http_test_libs)
-tests_unit_http_test_tls_SOURCES = tests/lib/testcert.c tests/lib/testcert.h \
-	tests/unit/http/test_tls.c
+tests_unit_http_server_test_tls_LDADD = $(http_test_libs)
+tests_unit_http_server_test_tls_SOURCES = tests/lib/testcert.c tests/lib/testcert.h \
+	tests/unit/http/server/test_tls.c
 tests_unit_http_test_token_LDADD = $(http_test_libs)
 tests_unit_http_control_test_bodies_LDADD = $(http_test_libs)
 tests_unit_http_control_test_bodies_SOURCES = tests/lib/lunatic_wire.h \
@@ -1375,10 +1375,10 @@ threaded_tests = \
 	tests/unit/http/api/test_api_registry \
 	tests/unit/http/api/test_api_snapshot \
 	tests/unit/http/api/test_api_watch \
+	tests/unit/http/server/test_exchange \
+	tests/unit/http/server/test_exchange_room \
+	tests/unit/http/server/test_server \
 	tests/unit/http/test_auth \
-	tests/unit/http/test_exchange \
-	tests/unit/http/test_exchange_room \
-	tests/unit/http/test_server \
 	tests/unit/raft_fsm/table/test_slab \
 	tests/unit/raft_fsm/test_history_threads \
 	tests/unit/raft_fsm/test_registry_threads \

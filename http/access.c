@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "base/redact.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 #include "http/token.h"
 
 enum { LINES_MAX = 10 }; /* of one kind, for each second and thread */

@@ -9,7 +9,7 @@
 #include "base/redact.h"
 #include "http/access.h"
 #include "http/control/caller.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 #include "http/token.h"
 
 enum { BODY_TOLD_MAX = 256 }; /* longer bodies are not logged */

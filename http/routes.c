@@ -3,9 +3,9 @@
  */
 #include "http/api/api.h"
 #include "http/auth.h"
-#include "http/exchange.h"
 #include "http/query.h"
 #include "http/route.h"
+#include "http/server/exchange.h"
 #include "http/upload.h"
 #include "modules.h"
 

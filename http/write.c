@@ -5,8 +5,8 @@
 
 #include "base/buf.h"
 #include "command.h"
-#include "http/exchange.h"
 #include "http/json.h"
+#include "http/server/exchange.h"
 #include "http/token.h"
 
 _Static_assert((int)TOKEN_ENVS_MAX == (int)COMMAND_BINDING_ENVS_MAX,

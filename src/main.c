@@ -13,7 +13,7 @@
 #include "base/standard.h"
 #include "daemon/config.h"
 #include "daemon/replica.h"
-#include "http/server.h"
+#include "http/server/server.h"
 #include "http/token.h"
 #include "storage/storage.h"
 

@@ -11,8 +11,8 @@
 #include "command.h"
 #include "http/api/api.h"
 #include "http/entry.h"
-#include "http/exchange.h"
 #include "http/json.h"
+#include "http/server/exchange.h"
 #include "http/write.h"
 
 /* One operation in the body. */

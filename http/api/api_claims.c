@@ -14,8 +14,8 @@
 #include "http/api/api.h"
 #include "http/decimal.h"
 #include "http/entry.h"
-#include "http/exchange.h"
 #include "http/json.h"
+#include "http/server/exchange.h"
 #include "http/write.h"
 
 /* An id ends with a dash and a nonce of 16 hexadecimal digits. */

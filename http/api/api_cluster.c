@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "http/api/api.h"
-#include "http/exchange.h"
 #include "http/json.h"
+#include "http/server/exchange.h"
 
 static const char *const healths[] = {
     [SERVICE_OK] = "ok", [SERVICE_DEGRADED] = "degraded", [SERVICE_NO_QUORUM] = "no_quorum"};

@@ -9,7 +9,7 @@
 #include "base/recent.h"
 #include "http/api/api.h"
 #include "http/console.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 
 static const struct file {
     const char *name;

@@ -9,7 +9,7 @@
 
 #include "http/api/api.h"
 #include "http/cursor.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 #include "http/write.h"
 
 #define JSON_CONTENT_TYPE "application/json"

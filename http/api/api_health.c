@@ -5,9 +5,9 @@
 
 #include "base/clock.h"
 #include "http/api/api.h"
-#include "http/exchange.h"
 #include "http/json.h"
-#include "http/server.h"
+#include "http/server/exchange.h"
+#include "http/server/server.h"
 
 #define TEXT_CONTENT_TYPE "text/plain; charset=utf-8"
 

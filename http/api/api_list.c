@@ -8,8 +8,8 @@
 #include "http/api/api.h"
 #include "http/cursor.h"
 #include "http/entry.h"
-#include "http/exchange.h"
-#include "http/exchange_room.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_room.h"
 #include "http/watch/hub.h"
 
 enum {

@@ -5,8 +5,8 @@
 
 #include "base/mem.h"
 #include "http/api/api.h"
-#include "http/exchange.h"
 #include "http/json.h"
+#include "http/server/exchange.h"
 #include "http/write.h"
 
 struct add_body {

@@ -16,7 +16,7 @@
 #include "base/file.h"
 #include "base/mem.h"
 #include "http/api/api.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 #include "modules/modstore.h"
 
 enum {

@@ -10,9 +10,9 @@
 #include "http/attributes.h"
 #include "http/cursor.h"
 #include "http/decimal.h"
-#include "http/exchange.h"
-#include "http/exchange_room.h"
 #include "http/json.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_room.h"
 #include "http/write.h"
 
 #define JSON_CONTENT_TYPE "application/json"

@@ -4,8 +4,8 @@
 #include <microhttpd.h>
 
 #include "http/api/api.h"
-#include "http/exchange.h"
 #include "http/openapi.h"
+#include "http/server/exchange.h"
 
 void api_openapi_get(struct exchange *x)
 {

@@ -8,7 +8,7 @@
 
 #include "http/api/api.h"
 #include "http/backup.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 #include "http/upload.h"
 #include "http/write.h"
 

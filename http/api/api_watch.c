@@ -3,8 +3,8 @@
  */
 #include "http/api/api.h"
 #include "http/auth.h"
-#include "http/exchange.h"
 #include "http/position.h"
+#include "http/server/exchange.h"
 #include "http/watch/hub.h"
 #include "http/watch/stream.h"
 

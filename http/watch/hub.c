@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 
 enum { EVENT_BYTES_MAX = 16 * 1024 }; /* a name of 1024 bytes, each escaped with 6 */
 

@@ -4,8 +4,8 @@
 
 #include "base/mem.h"
 #include "http/auth.h"
-#include "http/exchange.h"
-#include "http/exchange_core.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_core.h"
 #include "http/watch/hub.h"
 
 void longpoll_drop(struct longpoll *p)

@@ -13,7 +13,7 @@
 
 #include "base/buf.h"
 #include "base/check.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 #include "http/watch/direct.h"
 
 enum {

@@ -3,7 +3,7 @@
 #include <sys/epoll.h>
 
 #include "http/auth.h"
-#include "http/exchange.h"
+#include "http/server/exchange.h"
 #include "http/watch/event.h"
 #include "http/watch/hub.h"
 #include "http/watch/longpoll.h"

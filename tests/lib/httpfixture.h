@@ -6,7 +6,7 @@
 
 #include <stdint.h>
 
-#include "http/server.h"
+#include "http/server/server.h"
 #include "tests/lib/rawhttp.h"
 #include "tests/lib/testcore.h"
 

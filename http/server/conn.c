@@ -1,0 +1,246 @@
+#include "http/server/conn.h"
+
+#include <linux/tcp.h>
+#include <netinet/in.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+
+/* TCP_CLOSE_WAIT of <netinet/tcp.h>, which cannot be included together with <linux/tcp.h>: the
+ * client has closed its sending side. */
+enum { STATE_CLOSE_WAIT = 8 };
+
+/* A new connection gets this much time to send something before it has to make room for others. */
+enum { SILENCE_MS = 1000 };
+
+/* The sweeper runs twice a second. If it is later than this, the process was suspended. */
+enum { PAUSE_MS = 1500 };
+
+/* Connections that are checked in one turn. Idle ones cost a system call of about 2 us each. */
+enum { CHECKED_AT_ONCE = 64 };
+
+void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms)
+{
+    *t = (struct conn_table){
+        .request_timeout_ms = request_timeout_ms,
+        .idle_timeout_ms = idle_timeout_ms,
+    };
+    list_init(&t->conns);
+    for (unsigned i = 0; i < CONN_PHASE_N; i++) {
+        list_init(&t->phases[i]);
+    }
+}
+
+/* libmicrohttpd notices the end of the stream and closes the connection. */
+static void cut(struct conn_table *t, struct conn *c)
+{
+    conn_enter(t, c, CONN_CUT);
+    shutdown(c->fd, SHUT_RDWR);
+}
+
+/* Returns the connection that has been in this phase for the longest time, or NULL. */
+static struct conn *longest_in(const struct conn_table *t, enum conn_phase phase)
+{
+    struct list *first = t->phases[phase].next;
+
+    return first == &t->phases[phase] ? NULL : LIST_ENTRY(first, struct conn, phase_link);
+}
+
+/* Returns the connection to close when there is no room, or NULL. */
+static struct conn *least_useful(const struct conn_table *t)
+{
+    struct conn *oldest = longest_in(t, CONN_SILENT);
+
+    if (oldest != NULL && t->now_ms - oldest->since_ms > SILENCE_MS) {
+        return oldest;
+    }
+    for (enum conn_phase phase = CONN_IDLE; phase <= CONN_REQUEST; phase++) {
+        struct conn *c = longest_in(t, phase);
+
+        if (c != NULL && (oldest == NULL || c->since_ms < oldest->since_ms)) {
+            oldest = c;
+        }
+    }
+    return oldest;
+}
+
+/* There is one connection too many: closes another one if possible. */
+static bool make_room(struct conn_table *t)
+{
+    struct conn *c = least_useful(t);
+
+    if (c == NULL) {
+        return false;
+    }
+    t->pushed_total++;
+    cut(t, c);
+    return true;
+}
+
+void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_context,
+                    enum MHD_ConnectionNotificationCode code)
+{
+    struct conn_table *t = cls;
+    struct conn *c;
+
+    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+        c = mem_zalloc(1, sizeof(*c));
+        c->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+        list_init(&c->phase_link);
+        c->surplus = t->count - t->cut_count - t->streams_count >= t->max && !make_room(t);
+        c->sweep = t->sweep;
+        list_push_back(&t->conns, &c->link);
+        t->count++;
+        conn_enter(t, c, CONN_SILENT);
+        *socket_context = c;
+    } else {
+        c = *socket_context;
+        /* libmicrohttpd 0.9.75 does not report the end of a request if it runs out of memory for a
+         * connection twice in a row. */
+        if (c->exchange != NULL) {
+            t->lost(c->exchange);
+        }
+        list_remove(&c->phase_link);
+        list_remove(&c->link);
+        t->room_made = t->room_made || t->count > t->max;
+        t->count--;
+        t->cut_count -= c->phase == CONN_CUT;
+        t->streams_count -= c->phase == CONN_STREAM;
+        free(c);
+        *socket_context = NULL;
+    }
+}
+
+struct conn *conn_of(struct MHD_Connection *connection)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+
+    CHECK(info != NULL && info->socket_context != NULL);
+    return info->socket_context;
+}
+
+void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase)
+{
+    if (c->phase == CONN_CUT) {
+        return;
+    }
+    list_remove(&c->phase_link);
+    list_push_back(&t->phases[phase], &c->phase_link);
+    t->cut_count += phase == CONN_CUT;
+    t->streams_count -= c->phase == CONN_STREAM;
+    t->streams_count += phase == CONN_STREAM;
+    c->phase = phase;
+    c->since_ms = t->now_ms;
+    c->large_ms = 0;
+    c->sampled = false;
+    c->receiving_ms = 0;
+}
+
+/* Returns false for connections that are not TCP. */
+static bool ask_kernel(int fd, struct tcp_info *ret_info)
+{
+    socklen_t len = sizeof(*ret_info);
+
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, ret_info, &len) == 0 &&
+           len >= offsetof(struct tcp_info, tcpi_bytes_received) +
+                      sizeof(ret_info->tcpi_bytes_received);
+}
+
+void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms)
+{
+    if (t->now_ms != 0 && now_ms > t->now_ms + PAUSE_MS) {
+        t->woken_ms = now_ms;
+        t->suspension_ms = suspended_ms - t->suspended_ms;
+    }
+    t->suspended_ms = suspended_ms;
+    t->now_ms = now_ms;
+}
+
+/* After the idle timeout, all connections from before the pause have been read or cut. */
+bool conn_lay_unread(const struct conn_table *t, const struct conn *c, uint32_t most_ms)
+{
+    uint64_t awake_ms = t->now_ms - t->woken_ms;
+    struct tcp_info info;
+
+    if (t->woken_ms == 0 || awake_ms > t->idle_timeout_ms || !ask_kernel(c->fd, &info)) {
+        return false;
+    }
+    /* The kernel does not count the time in which the machine was suspended. */
+    return info.tcpi_last_data_recv +
+               (info.tcpi_last_data_recv >= awake_ms ? t->suspension_ms : 0) >
+           most_ms;
+}
+
+/* Whether an idle connection receives bytes for too long without a request line, or the client has
+ * closed its sending side: libmicrohttpd 0.9.75 overlooks an end of the stream that arrives
+ * together with the last bytes. The first check comes one sweep after the phase began, so that busy
+ * connections do not cost the system call. */
+static bool is_waste(struct conn_table *t, struct conn *c)
+{
+    struct tcp_info info;
+
+    if (c->receiving_ms != 0) {
+        return t->now_ms - c->receiving_ms > t->request_timeout_ms;
+    }
+    if (!ask_kernel(c->fd, &info)) {
+        return false;
+    }
+    if (!c->sampled) {
+        c->sampled = true;
+        c->bytes_seen = info.tcpi_bytes_received;
+    } else if (info.tcpi_bytes_received != c->bytes_seen) {
+        c->receiving_ms = t->now_ms;
+    } else if (info.tcpi_state == STATE_CLOSE_WAIT) {
+        return true;
+    }
+    return false;
+}
+
+static bool overdue(struct conn_table *t, struct conn *c)
+{
+    /* What arrived during a pause of this process is not read yet. */
+    uint64_t since_ms = c->since_ms > t->woken_ms ? c->since_ms : t->woken_ms;
+
+    switch (c->phase) {
+    case CONN_IDLE:
+        return is_waste(t, c);
+    case CONN_SILENT:
+    case CONN_REQUEST:
+        return t->now_ms - since_ms > t->request_timeout_ms + c->large_ms;
+    case CONN_SENDING:
+        return t->now_ms - since_ms > t->idle_timeout_ms + c->large_ms;
+    case CONN_BUSY:
+    case CONN_STREAM:
+    case CONN_CUT:
+    case CONN_PHASE_N:
+        return false;
+    }
+    return false;
+}
+
+void conn_sweep_begin(struct conn_table *t)
+{
+    t->sweep++;
+}
+
+bool conn_sweep(struct conn_table *t)
+{
+    for (unsigned n = 0; n < CHECKED_AT_ONCE; n++) {
+        struct conn *c = LIST_ENTRY(t->conns.next, struct conn, link);
+
+        if (list_empty(&t->conns) || c->sweep == t->sweep) {
+            return false;
+        }
+        c->sweep = t->sweep;
+        list_remove(&c->link);
+        list_push_back(&t->conns, &c->link);
+        if (overdue(t, c)) {
+            t->cut_total++;
+            cut(t, c);
+        }
+    }
+    return true;
+}

@@ -1,0 +1,114 @@
+/*
+ * conn.h - the open connections of one HTTP thread, and the sweeper that cuts slow ones.
+ *
+ * libmicrohttpd only has an idle timeout: a client that sends a byte now and then could keep its
+ * connection for ever. The sweeper limits how long a whole request may take to arrive, and how long
+ * a client may take to read an answer.
+ *
+ *     SILENT --request line--> REQUEST --complete--> BUSY --answer--> SENDING --> IDLE
+ *                                 ^---------------------------------------------'
+ *
+ * Time limits
+ *   SILENT   request_timeout_ms, including the TLS handshake
+ *   REQUEST  request_timeout_ms from the request line to the last byte; more for a large body
+ *   BUSY     none: the core answers in time
+ *   SENDING  idle_timeout_ms; more for a large answer
+ *   STREAM   none: an event stream, which has this phase instead of SENDING (watches.h)
+ *   IDLE     libmicrohttpd's timeout. A client is cut earlier if it sends bytes that do not become
+ *            a request line in request_timeout_ms, or if it has closed its sending side
+ *
+ * If there are more than `max` connections, one is closed for each new one: one that has been
+ * SILENT for a second, otherwise the one that has been SILENT, IDLE or in REQUEST for the longest
+ * time. So clients that send nothing, or slowly, cannot keep others out. If all connections are
+ * being served, the new one is `surplus`: its request is answered 503, unless it is a probe, and it
+ * is closed.
+ *
+ * Threads: one. Memory: one struct conn for each connection.
+ */
+#ifndef CALLSIGN_HTTP_SERVER_CONN_H
+#define CALLSIGN_HTTP_SERVER_CONN_H
+
+#include <microhttpd.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/list.h"
+
+struct exchange;
+
+enum conn_phase {
+    CONN_SILENT, /* no request line has arrived yet */
+    CONN_IDLE,
+    CONN_REQUEST,
+    CONN_BUSY,
+    CONN_SENDING,
+    CONN_STREAM, /* an event stream; `max` does not limit these */
+    CONN_CUT,
+    CONN_PHASE_N
+};
+
+struct conn {
+    struct list link;       /* in the list of all connections; those that the current sweep has
+                             * checked are at its end */
+    unsigned sweep;         /* the last one that checked it */
+    struct list phase_link; /* connections in the same phase, oldest first */
+    int fd; /* belongs to libmicrohttpd; valid until its CLOSED notification returns */
+    enum conn_phase phase;
+    uint64_t since_ms;         /* when the phase began */
+    uint64_t large_ms;         /* REQUEST, SENDING: additional time for a large body or answer */
+    bool surplus;              /* it came when there was no room */
+    bool sampled;              /* IDLE: bytes_seen is set */
+    uint64_t bytes_seen;       /* IDLE: bytes received when the sweeper first looked */
+    uint64_t receiving_ms;     /* IDLE: since when bytes arrive; 0: none did */
+    struct exchange *exchange; /* its current request; NULL between requests */
+};
+
+struct conn_table {
+    struct list conns;
+    struct list phases[CONN_PHASE_N];
+    unsigned count;
+    unsigned sweep;         /* counts them */
+    unsigned cut_count;     /* being closed */
+    unsigned streams_count; /* in STREAM: hub->watchers_max limits these */
+    unsigned max;
+    bool room_made; /* a surplus connection has closed: libmicrohttpd may accept again */
+    uint32_t request_timeout_ms;
+    uint32_t idle_timeout_ms;
+    uint64_t now_ms;        /* the clock of the thread, set once in each loop turn */
+    uint64_t woken_ms;      /* when the process continued after a pause; 0: never */
+    uint64_t suspended_ms;  /* for how long the machine has been suspended in total */
+    uint64_t suspension_ms; /* the part of the last pause in which the machine was suspended */
+    uint64_t cut_total;     /* cut by the sweeper */
+    uint64_t pushed_total;  /* closed to make room */
+    /* Called if a connection closes whose request was not completed. */
+    void (*lost)(struct exchange *x);
+};
+
+/* The caller sets `lost` and `max`. */
+void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms);
+
+/* For MHD_OPTION_NOTIFY_CONNECTION, with the table as cls. Stores the struct conn as the socket
+ * context of the connection. */
+void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_context,
+                    enum MHD_ConnectionNotificationCode code);
+
+/* Sets the clock, and notices when the process or the machine was suspended. suspended_ms: for how
+ * long the machine has been suspended in total. */
+void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms);
+
+/* Whether the last bytes of the client were unread for more than `most_ms`, because this process or
+ * the machine was suspended. Costs a system call for some time after a pause, otherwise nothing. */
+bool conn_lay_unread(const struct conn_table *t, const struct conn *c, uint32_t most_ms);
+
+struct conn *conn_of(struct MHD_Connection *connection);
+
+void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase);
+
+/* Begins to look for connections whose time is over. */
+void conn_sweep_begin(struct conn_table *t);
+
+/* Checks some connections, which takes about 0.1 ms, and cuts those whose time is over. True:
+ * others are left for the next turn. */
+bool conn_sweep(struct conn_table *t);
+
+#endif

@@ -1,0 +1,149 @@
+#include "http/server/exchange.h"
+
+#include <string.h>
+#include <uv.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "http/json.h"
+#include "http/problem.h"
+#include "http/server/exchange_pool.h"
+#include "http/token.h"
+
+/* --- The host ------------------------------------------------------------- */
+
+void exchange_host_init(struct exchange_host *h, struct service *service,
+                        const struct http_config *config)
+{
+    unsigned threads = config->threads;
+
+    memset(h, 0, sizeof(*h));
+    h->service = service;
+    h->config = config;
+    h->threads = threads;
+    h->started_ms = uv_hrtime() / 1000000;
+    decimal_format(service_replica_id(service), h->served_by);
+    conn_table_init(&h->conns, config->header_timeout_ms, config->idle_timeout_ms);
+    h->conns.max = (config->connections_max + threads - 1) / threads;
+    h->conns.now_ms = h->started_ms;
+    /* Twice the connections: while the core does not answer, abandoned exchanges outlive theirs. */
+    h->in_core_max = 2 * h->conns.max;
+    control_thread_init(&h->control);
+    list_init(&h->waiting);
+    list_init(&h->holding);
+    list_init(&h->unreserved);
+    list_init(&h->pages);
+    list_init(&h->jobs);
+    list_init(&h->free);
+}
+
+void exchange_host_fini(struct exchange_host *h)
+{
+    CHECK(h->live == 0 && h->in_core == 0 && h->backup == NULL);
+    tokens_release(h->tokens);
+    control_thread_fini(&h->control);
+    exchange_pool_empty(h);
+}
+
+/* --- For the handlers ----------------------------------------------------- */
+
+void exchange_reply(struct exchange *x, int status, const char *content_type)
+{
+    CHECK(x->status == 0);
+    x->status = status;
+    x->content_type = content_type;
+    if (x->query.ids_are_strings) {
+        json_quote_ids(&x->out);
+    }
+}
+
+void exchange_reply_document(struct exchange *x, const char *content_type, const void *bytes,
+                             size_t len)
+{
+    x->document = bytes;
+    x->document_len = len;
+    exchange_reply(x, MHD_HTTP_OK, content_type);
+}
+
+static void refuse(struct exchange *x, const struct problem *p)
+{
+    int status = err_http_status(p->err);
+
+    if (x->route == ROUTE_NODE_REGISTER || x->route == ROUTE_NODE_STARTED) {
+        x->node_refusal = mem_string(p->detail != NULL ? p->detail : err_text(p->err));
+    }
+    buf_reset(&x->out);
+    x->as_event = x->route == ROUTE_WATCH && x->head.accepts_events && !x->is_head &&
+                  status >= MHD_HTTP_INTERNAL_SERVER_ERROR;
+    if (x->as_event) {
+        x->no_cache = true;
+        buf_put_string(&x->out, "retry: 1000\nevent: unavailable\ndata: ");
+    }
+    problem_put(&x->out, p);
+    if (x->as_event) {
+        buf_put_char(&x->out, '\n');
+    }
+    exchange_reply(x, status, x->as_event ? "text/event-stream" : PROBLEM_CONTENT_TYPE);
+}
+
+void exchange_refuse(struct exchange *x, enum err err, const char *detail)
+{
+    struct problem p = {.err = err, .detail = detail};
+
+    if (x->removed > 0 && err_class(err) == ERR_CLASS_DEFINITE) {
+        /* A definite error says that nothing was changed. */
+        err = ERR_OUTCOME_UNKNOWN;
+        p = (struct problem){.err = err,
+                             .detail = "some names were removed; repeat the request for the rest"};
+    }
+    /* The fields of a request that belongs to the core must not be read. */
+    if (err == ERR_NO_LEADER || err == ERR_OVERLOADED || err == ERR_NOT_CAUGHT_UP ||
+        err == ERR_OUTCOME_UNKNOWN) {
+        p.leader_id = x->in_core ? 0 : x->request.leader_id;
+    }
+    refuse(x, &p);
+}
+
+void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry *current)
+{
+    struct problem p = {.err = err, .current = current};
+
+    refuse(x, &p);
+}
+
+void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
+                           const struct entry *current)
+{
+    struct problem p = {
+        .err = ERR_BATCH_REFUSED, .current = current, .index = index, .reason = reason};
+
+    refuse(x, &p);
+}
+
+void exchange_ask(struct exchange *x, enum service_op op)
+{
+    x->request.op = op;
+    x->request.mark = x->query.mark != 0 ? x->query.mark : x->head.mark;
+    x->asked = true;
+}
+
+/* --- The end of a wait ---------------------------------------------------- */
+
+void exchange_end_unsuspended(struct exchange *x)
+{
+    x->unsuspended = false;
+    x->host->unsuspended--;
+}
+
+void exchange_make_ready(struct exchange *x)
+{
+    CHECK(x->state == EXCHANGE_WAIT);
+    x->state = EXCHANGE_READY;
+    x->host->again = true;
+    if (x->unsuspended) {
+        exchange_end_unsuspended(x);
+    } else {
+        x->resumed = true;
+        MHD_resume_connection(x->connection);
+    }
+}

@@ -1,0 +1,247 @@
+/*
+ * exchange.h - one HTTP request and its answer, and what all requests of an HTTP thread share.
+ *
+ * Handlers (api.h) read the request from a struct exchange and leave the answer in it. request.h
+ * has the life of an exchange.
+ *
+ * Threads: the HTTP thread that owns the host. Memory: about 10 KiB for an exchange, of which a
+ * short request touches 2; its body up to EXCHANGE_BODY_MAX more, that of a batch
+ * EXCHANGE_BATCH_MAX and its operations. The sum is limited (exchange_room.h).
+ */
+#ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_H
+#define CALLSIGN_HTTP_SERVER_EXCHANGE_H
+
+#include <microhttpd.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+#include "base/err.h"
+#include "base/list.h"
+#include "http/config.h"
+#include "http/control/control_thread.h"
+#include "http/decimal.h"
+#include "http/head.h"
+#include "http/metrics.h"
+#include "http/query.h"
+#include "http/route.h"
+#include "http/server/conn.h"
+#include "service.h"
+
+struct backup;
+struct hub;
+struct longpoll;
+struct modstore_job;
+struct node_call;
+struct presence_table;
+struct stream;
+struct token;
+struct tokens;
+struct upload;
+struct wakeup;
+
+enum {
+    EXCHANGE_LINE_MAX = 8 * 1024,     /* bytes of a request line */
+    EXCHANGE_HEADERS_MAX = 8 * 1024,  /* bytes of the headers */
+    EXCHANGE_BODY_MAX = 64 * 1024,    /* bytes of a body */
+    EXCHANGE_BATCH_MAX = 1024 * 1024, /* bytes of the body of a batch */
+    /* Bytes of an answer. The longest is a page of names in which each byte is escaped. */
+    EXCHANGE_ANSWER_MAX = 2 * 1024 * 1024,
+};
+
+/* libmicrohttpd's memory for a connection: request line and headers, their index, and the headers
+ * of the answer. */
+enum { EXCHANGE_CONNECTION_BYTES = 20 * 1024 };
+
+/* Lines of one kind that were logged in a second (access_may_log). */
+struct exchange_logged {
+    uint64_t second;
+    unsigned lines;
+};
+
+/* What all exchanges of one HTTP thread share. */
+struct exchange_host {
+    struct service *service;
+    struct service_port *port;
+    const struct http_config *config;
+    char served_by[DECIMAL_MAX]; /* replica id */
+    uint64_t started_ms;
+    struct metrics_http metrics;
+    const struct metrics_http *const *all_metrics; /* of all threads */
+    unsigned threads;
+    struct conn_table conns;
+    struct control_thread control;   /* for lunatic nodes */
+    struct hub *hub;                 /* the thread's watches */
+    struct presence_table *presence; /* the thread's clients that wait for a claim */
+    const struct wakeup *wake;       /* borrowed: wakes this thread */
+    struct list jobs;                /* exchanges whose job runs, by job_link */
+    struct exchange *backup;         /* the exchange that makes or restores a backup, or NULL */
+    struct tokens *tokens;           /* held; NULL: requests need no token */
+    struct exchange_logged refusals; /* of requests that need an admin */
+    struct exchange_logged failures; /* of any request */
+    struct exchange_logged nodes_refused;
+
+    size_t held_bytes;    /* reserved for bodies and answers (exchange_room.h) */
+    bool draining;        /* requests that need the core are refused */
+    bool unflushed;       /* requests were submitted: call service_flush() */
+    bool again;           /* libmicrohttpd has work that no socket announces: call MHD_run() */
+    unsigned unsuspended; /* exchanges in WAIT whose connections are not suspended */
+    unsigned live;        /* exchanges that libmicrohttpd refers to */
+    unsigned in_core;     /* requests that belong to the core */
+    unsigned in_core_max;
+    uint64_t core_checked_ms; /* the last call of exchange_core_due_ms() */
+    uint64_t core_ran_ms;     /* the time between its calls, without pauses of this process */
+    uint64_t core_resumed_ms; /* core_ran_ms at the end of the last pause that it noticed */
+    struct list waiting;      /* in WAIT, oldest first */
+    struct list holding;      /* in WAIT, and may wait for long */
+    struct list unreserved;   /* in WAIT until memory for their answers is free, oldest first */
+    struct list pages;        /* lists that the core answered, to be formatted (exchange_core.h) */
+    struct list free;         /* kept for reuse */
+    unsigned free_count;
+};
+
+/* The states are explained in request.h. */
+enum exchange_state {
+    EXCHANGE_NEW,
+    EXCHANGE_BODY,
+    EXCHANGE_WAIT,
+    EXCHANGE_READY,
+    EXCHANGE_SENT,
+};
+
+/* Work that another thread does for an exchange: to write or restore a backup, or to store or find
+ * a module. While it runs, the exchange counts as the core's. */
+struct exchange_job {
+    bool (*is_done)(const struct exchange *x);
+    /* Called once it is done: sets the answer, unless x is abandoned. */
+    void (*finish)(struct exchange *x);
+    /* The answer is not needed any more: ends the work early. */
+    void (*cancel)(struct exchange *x);
+};
+
+/* Whether the client of a claim that waits is still connected (presence.h); all zero: not
+ * watched. */
+struct exchange_presence {
+    struct list link; /* in presence_table.asked */
+    bool watched;
+    bool withholds;    /* the answer is ready and waits for the client's acknowledgement */
+    unsigned ahead;    /* bytes of the answer that were sent ahead */
+    uint64_t asked_ms; /* when the last of them was sent */
+};
+
+struct exchange {
+    struct list link; /* in one of the host's lists */
+    struct buf body;
+    struct buf out; /* the answer's body */
+
+    /* Everything from here to `uri` is cleared for each request. */
+    struct exchange_host *host;
+    struct MHD_Connection *connection; /* NULL after libmicrohttpd completed it */
+    struct conn *conn;
+    enum exchange_state state;
+    bool in_core;
+    bool unsuspended;               /* WAIT, and its connection is not suspended */
+    bool resumed;                   /* its connection was suspended and is not any more */
+    bool is_head;                   /* HEAD: the answer has no body */
+    bool asked;                     /* the handler called exchange_ask() */
+    struct longpoll *poll;          /* WAIT: sets the answer, instead of the core */
+    struct node_call *call;         /* owned: a request to the control routes; or NULL */
+    const struct exchange_job *job; /* NULL: none is needed */
+    struct list job_link;           /* in host->jobs while it runs */
+    struct backup *backup;          /* owned: the answer, once it is written */
+    struct upload *upload;          /* owned: the body, a backup to restore */
+    struct modstore_job *module;    /* owned: a module, and the work with it */
+    struct MHD_Response *response;  /* owned: sent instead of `out` */
+    bool abandoned;                 /* was answered before the core was done */
+    struct exchange_presence presence;
+    uint64_t body_bytes;  /* received, kept or not */
+    size_t held;          /* its part of the host's held_bytes */
+    size_t answer_room;   /* WAIT: bytes to reserve for the answer (exchange_room.h) */
+    uint64_t complete_ns; /* when the last byte of the request arrived */
+    uint64_t waits_ms;    /* WAIT: since when */
+    uint64_t expires_ms;  /* WAIT: when it is abandoned */
+    uint64_t poll_end_ms; /* WAIT: when a long poll ends without a change; 0: no poll began */
+
+    /* The request. */
+    enum route_id route;
+    const struct token *token; /* of the client; NULL: none is needed */
+    struct tokens *tokens;     /* held for `token` */
+    uint64_t caller_id;        /* the lunatic node whose token it is; 0: none */
+    bool caller_unsure;        /* its token has to be checked later (auth.h) */
+    struct head head;
+    struct query query;
+    const char *name; /* from the path or the query, or NULL */
+    size_t name_len;
+    const char *uri_end; /* the end of libmicrohttpd's copy of the target */
+    size_t uri_len;
+    struct service_request request;
+    char key[COMMAND_KEY_MAX]; /* of Idempotency-Key */
+    uint64_t removed;          /* names of an environment, in earlier steps of the request */
+    uint8_t *ops;              /* owned: what request.command points to, or NULL */
+
+    /* The answer; status 0: none yet. */
+    int status;
+    const char *content_type;
+    const void *document; /* sent instead of `out` */
+    size_t document_len;
+    const char *allow;     /* Allow */
+    char *location;        /* owned: Location; or NULL */
+    char *node_refusal;    /* owned: why a lunatic node cannot register or start; or NULL */
+    const char *challenge; /* WWW-Authenticate: a token or a role is missing */
+    bool has_revision;     /* Callsign-Revision */
+    bool has_etag;         /* ETag */
+    bool has_staleness;    /* Callsign-Staleness-Ms */
+    bool replayed;         /* Idempotent-Replayed: the outcome of an earlier request */
+    bool no_cache;         /* Cache-Control: no-cache */
+    bool page;             /* a page for a browser: headers that restrict it */
+    bool closes;           /* Connection: close */
+    bool as_event;         /* `out` is an event, sent with status 200 instead of a 5xx */
+    uint64_t revision;
+    uint64_t etag;
+    uint64_t staleness_ms;
+    struct stream *stream; /* sent instead of `out`; owned until it is queued */
+
+    char name_buffer[COMMAND_NAME_MAX]; /* a name from a JSON body */
+    char uri[EXCHANGE_LINE_MAX + 1];    /* the raw target, decoded in place */
+};
+
+void exchange_host_init(struct exchange_host *h, struct service *service,
+                        const struct http_config *config);
+/* No exchange is live or in the core. */
+void exchange_host_fini(struct exchange_host *h);
+
+/* --- For the handlers (api.h) ------------------------------------------ */
+
+/* Answers with the body in x->out. */
+void exchange_reply(struct exchange *x, int status, const char *content_type);
+
+/* Answers 200 with a document that is not copied: `bytes` is static, or lives as long as x->call.
+ */
+void exchange_reply_document(struct exchange *x, const char *content_type, const void *bytes,
+                             size_t len);
+
+/* Answers with a problem; `detail` is copied, NULL: the text of err.def. If the request for an
+ * event stream comes from an EventSource, a temporary problem is sent as an event: after an answer
+ * other than 200 an EventSource never connects again (HTML standard, 9.2.3). */
+void exchange_refuse(struct exchange *x, enum err err, const char *detail);
+
+/* The same, with the entry that is the reason. */
+void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry *current);
+
+/* ERR_BATCH_REFUSED: operation `index` failed for `reason`; current may be NULL. */
+void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
+                           const struct entry *current);
+
+/* Asks the core for x->request once the handler returns. Timeout and owner are filled in then. */
+void exchange_ask(struct exchange *x, enum service_op op);
+
+/* --- For those that end a wait ------------------------------------------ */
+
+/* WAIT -> READY: libmicrohttpd asks for the answer in its next run. */
+void exchange_make_ready(struct exchange *x);
+
+/* The wait of x ends, or its connection is suspended. */
+void exchange_end_unsuspended(struct exchange *x);
+
+#endif

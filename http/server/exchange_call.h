@@ -1,0 +1,27 @@
+/*
+ * exchange_call.h - exchanges with a call (control/node_call.h), which wait for a newer roster.
+ *
+ * Threads: the HTTP thread of the exchange.
+ */
+#ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_CALL_H
+#define CALLSIGN_HTTP_SERVER_EXCHANGE_CALL_H
+
+#include <stdint.h>
+
+#include "http/control/node_call.h"
+
+struct exchange;
+struct exchange_host;
+
+/* Sets x->call. */
+void exchange_call_begin(struct exchange *x);
+
+/* Waits until `shown` is true or the time is over; `then` is the next step. */
+void exchange_call_wait(struct exchange *x, node_call_shown_cb shown,
+                        void (*then)(struct exchange *x));
+
+/* Takes the newest roster, and calls `step` for each exchange whose wait is over. */
+void exchange_call_continue(struct exchange_host *h, uint64_t now_ms,
+                            void (*step)(struct exchange *x));
+
+#endif

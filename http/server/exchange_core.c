@@ -1,0 +1,136 @@
+#include "http/server/exchange_core.h"
+
+#include "base/check.h"
+#include "http/control/node_call.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_room.h"
+
+/* The core answers within the timeout of a request. If its thread is blocked, for example by a
+ * disk, the client gets its answer this much later. */
+enum { CORE_SLACK_MS = 1000 };
+
+/* A request may wait half of its timeout for memory. The other half is left for the core: a write
+ * that is handed over late could time out with an unknown outcome. */
+enum { ROOM_WAIT_PART = 2 };
+
+enum {
+    PAGES_MAX = 1,   /* long pages that are formatted at a time: about 0.3 ms */
+    LONG_PAGE = 100, /* entries or nodes */
+};
+
+void exchange_core_enter(struct exchange *x)
+{
+    x->in_core = true;
+    x->host->in_core++;
+}
+
+void exchange_core_leave(struct exchange *x)
+{
+    CHECK(x->in_core);
+    x->in_core = false;
+    x->host->in_core--;
+}
+
+void exchange_core_submit(struct exchange *x)
+{
+    exchange_core_enter(x);
+    service_submit(x->host->port, &x->request);
+    x->host->unflushed = true;
+}
+
+/* Memory for the answer is reserved. The core counts the timeout from since_ms, which includes the
+ * wait for memory; expires_ms counts from now, which keeps the list sorted. */
+static void hand_over(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    if (x->call != NULL) {
+        x->expires_ms = x->call->end_ms + NODE_CALL_SLACK_MS;
+        list_push_back(&h->control.asking, &x->link);
+    } else {
+        x->expires_ms = h->conns.now_ms + x->request.timeout_ms + CORE_SLACK_MS;
+        list_push_back(x->request.wait_ms > 0 ? &h->holding : &h->waiting, &x->link);
+    }
+    exchange_core_submit(x);
+}
+
+/* Whether x need not queue behind the exchanges that wait for memory. */
+static bool skips_queue(const struct exchange *x)
+{
+    return x->answer_room == 0 || route_get(x->route)->kind == ROUTE_ADMIN;
+}
+
+void exchange_core_ask(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+    uint32_t timeout_ms = h->config->request_timeout_ms;
+
+    CHECK(x->state == EXCHANGE_WAIT);
+    x->request.timeout_ms = x->call != NULL ? node_call_left_ms(x->call, h->conns.now_ms)
+                                            : timeout_ms + x->request.wait_ms;
+    x->request.since_ms = h->conns.now_ms;
+    x->request.owner = x;
+    x->answer_room = exchange_room_needed(x);
+    if ((list_empty(&h->unreserved) || skips_queue(x)) && exchange_room_for_answer(x)) {
+        hand_over(x);
+        return;
+    }
+    x->expires_ms = h->conns.now_ms + timeout_ms / ROOM_WAIT_PART;
+    list_push_back(&h->unreserved, &x->link);
+}
+
+uint64_t exchange_core_due_ms(struct exchange_host *h)
+{
+    uint64_t now_ms = h->conns.now_ms, gap_ms = now_ms - h->core_checked_ms;
+    bool is_new = gap_ms >= CORE_SLACK_MS && h->core_ran_ms - h->core_resumed_ms >= CORE_SLACK_MS;
+
+    h->core_ran_ms += gap_ms < CORE_SLACK_MS / 2 ? gap_ms : CORE_SLACK_MS / 2;
+    if (is_new) {
+        h->core_resumed_ms = h->core_ran_ms;
+    }
+    h->core_checked_ms = now_ms;
+    return h->core_ran_ms - h->core_resumed_ms >= CORE_SLACK_MS ? now_ms : 0;
+}
+
+static bool has_long_page(const struct service_request *r)
+{
+    return (r->op == SERVICE_LIST && r->page != NULL && r->page->count >= LONG_PAGE) ||
+           (r->op == SERVICE_NODES && r->nodes != NULL && r->nodes->count >= LONG_PAGE);
+}
+
+void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
+{
+    struct list answered;
+    struct list *link;
+
+    list_init(&answered);
+    service_collect(h->port, &answered);
+    while ((link = list_pop_front(&answered)) != NULL) {
+        struct service_request *r = LIST_ENTRY(link, struct service_request, link);
+
+        if (has_long_page(r)) {
+            list_remove(&((struct exchange *)r->owner)->link); /* answered in time: never expires */
+            list_push_back(&h->pages, link);
+        } else {
+            list_push_back(ret_answered, link);
+        }
+    }
+    /* At the end all of them: libmicrohttpd must not be stopped while connections are suspended. */
+    for (unsigned n = 0; (n < PAGES_MAX || h->draining) && !list_empty(&h->pages); n++) {
+        list_push_back(ret_answered, list_pop_front(&h->pages));
+    }
+}
+
+void exchange_core_admit(struct exchange_host *h)
+{
+    while (!list_empty(&h->unreserved) && h->in_core < h->in_core_max) {
+        struct exchange *x = LIST_ENTRY(h->unreserved.next, struct exchange, link);
+
+        /* After a pause of this process the client may have given up: request_expire() refuses. */
+        if (x->expires_ms <= h->conns.now_ms || !exchange_room_for_answer(x)) {
+            return;
+        }
+        list_remove(&x->link);
+        hand_over(x);
+    }
+}

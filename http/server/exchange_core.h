@@ -1,0 +1,40 @@
+/*
+ * exchange_core.h - submits the requests of exchanges to the core, and counts them.
+ */
+#ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_CORE_H
+#define CALLSIGN_HTTP_SERVER_EXCHANGE_CORE_H
+
+#include <stdint.h>
+
+struct exchange;
+struct exchange_host;
+struct list;
+
+/* Between the two calls the core uses the exchange, which must not be freed. */
+void exchange_core_enter(struct exchange *x);
+void exchange_core_leave(struct exchange *x);
+
+/* Submits x->request. */
+void exchange_core_submit(struct exchange *x);
+
+/* Submits the request of an exchange in WAIT, which then waits in one of the host's lists until the
+ * answer arrives or it expires. As long as there is no memory for the answer (exchange_room.h), the
+ * exchange waits in h->unreserved, and the core is not asked. */
+void exchange_core_ask(struct exchange *x);
+
+/* The core should have answered the requests in h->waiting that expire at this time or earlier. To
+ * be called by each sweep. After a pause of this process it is 0 for a while: the core refuses the
+ * requests that became too old, and that is more than "outcome unknown". Only time in which this
+ * process runs counts for the while, but another pause does not begin it again. (conn.h notices
+ * only longer pauses, and each of them.) */
+uint64_t exchange_core_due_ms(struct exchange_host *h);
+
+/* Takes the requests that the core has answered, linked by service_request.link. Formatting and
+ * sending a page of 1000 names takes 0.3 ms, 30 times as much as a short answer. So only some long
+ * pages are taken at a time; the others stay in h->pages, and do not delay short answers. */
+void exchange_core_take(struct exchange_host *h, struct list *ret_answered);
+
+/* Submits the requests in h->unreserved for whose answers there is memory now. */
+void exchange_core_admit(struct exchange_host *h);
+
+#endif

@@ -1,0 +1,192 @@
+#include "http/server/exchange_room.h"
+
+#include "base/check.h"
+#include "command.h"
+#include "http/entry.h"
+#include "http/json.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_pool.h"
+
+enum {
+    /* Bytes of JSON without the texts in it: a node with its numbers and 16 attributes, the result
+     * of one operation of a batch, a member of the cluster, an environment, and what surrounds
+     * them. */
+    NODE_BYTES = 400,
+    RESULT_BYTES = 32,
+    MEMBER_BYTES = 256,
+    ENVIRONMENT_BYTES = 64,
+    FRAME_BYTES = 1024,
+    METRICS_BYTES = 64 * 1024, /* twice their usual size */
+    OPERATORS_PART = 16,       /* invariant 2 */
+    BODIES_PART = 4,           /* invariant 3 */
+};
+
+static size_t min(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Bytes of JSON for n bytes of text, at most. */
+static size_t escaped(size_t n)
+{
+    return n * JSON_ESCAPE_MAX;
+}
+
+/* --- How long answers may get ------------------------------------------------------ */
+
+/* Bytes of all the names of a page. */
+static size_t names_bytes(unsigned limit)
+{
+    return min((size_t)limit * COMMAND_NAME_MAX, SERVICE_PAGE_NAMES_MAX);
+}
+
+static size_t node_texts_bytes(unsigned limit)
+{
+    return min((size_t)limit * SERVICE_NODE_TEXT_MAX, SERVICE_PAGE_NAMES_MAX);
+}
+
+static size_t entries_room(unsigned limit)
+{
+    return limit * (size_t)ENTRY_BYTES_MAX + names_bytes(limit) + escaped(COMMAND_NAME_MAX);
+}
+
+static size_t nodes_room(unsigned limit)
+{
+    return limit * (size_t)NODE_BYTES + node_texts_bytes(limit) + escaped(SERVICE_NODE_TEXT_MAX);
+}
+
+bool exchange_room_for_entry(const struct exchange *x)
+{
+    return x->out.len + ENTRY_BYTES_MAX + escaped(COMMAND_NAME_MAX) <=
+           entries_room(x->request.list.limit);
+}
+
+bool exchange_room_for_node(const struct exchange *x)
+{
+    return x->out.len + NODE_BYTES + escaped(SERVICE_NODE_TEXT_MAX) <=
+           nodes_room(x->request.list.limit);
+}
+
+/* The page that the core copies, and its text with the cursor. */
+static size_t list_bytes(unsigned limit)
+{
+    return sizeof(struct service_page) + limit * sizeof(struct entry) + names_bytes(limit) +
+           entries_room(limit) + 2 * COMMAND_NAME_MAX + FRAME_BYTES;
+}
+
+static size_t nodes_bytes(unsigned limit)
+{
+    return sizeof(struct service_nodes) + limit * sizeof(struct service_node) +
+           node_texts_bytes(limit) + nodes_room(limit) + FRAME_BYTES;
+}
+
+/* The operations (here and in the core), their results and the text. The names are known, so their
+ * escapes are counted instead of assumed. */
+static size_t batch_bytes(const struct command_ops *ops)
+{
+    size_t bytes = 2 * ops->len + sizeof(struct verdict_results) + FRAME_BYTES;
+    struct command op;
+    size_t at = 0;
+
+    for (unsigned i = 0; i < ops->count; i++) {
+        command_ops_next(ops, &at, &op);
+        bytes += sizeof(struct verdict_result) + RESULT_BYTES + ENTRY_BYTES_MAX +
+                 json_text_len(op.name, op.name_len);
+    }
+    return bytes;
+}
+
+static size_t cluster_bytes(void)
+{
+    return sizeof(struct service_cluster) + escaped(SERVICE_WHY_MAX) + FRAME_BYTES +
+           SERVICE_MEMBERS_MAX * (MEMBER_BYTES + escaped(2 * (size_t)SERVICE_ADDRESS_MAX));
+}
+
+static size_t answer_bytes(const struct exchange *x)
+{
+    const struct service_request *r = &x->request;
+
+    switch (r->op) {
+    case SERVICE_LIST:
+        return list_bytes(r->list.limit);
+    case SERVICE_NODES:
+        return nodes_bytes(r->list.limit);
+    case SERVICE_ENVS:
+        return sizeof(struct registry_environments) + r->list.limit * (size_t)ENVIRONMENT_BYTES;
+    case SERVICE_WRITE:
+        return r->command.op == COMMAND_BATCH ? batch_bytes(&r->command.ops) : 0;
+    case SERVICE_CLUSTER:
+        return x->route == ROUTE_READYZ ? 0 : cluster_bytes();
+    case SERVICE_METRICS:
+        return sizeof(struct service_metrics) + METRICS_BYTES;
+    case SERVICE_READ:
+        return r->list.by_node ? nodes_bytes(r->list.limit) : 0;
+    case SERVICE_WATCH:
+    case SERVICE_HEARTBEAT:
+    case SERVICE_MEMBERS:
+        break;
+    }
+    return 0;
+}
+
+/* Buffers that an exchange may keep are not counted. */
+static size_t beyond(size_t capacity, size_t kept)
+{
+    return capacity > kept ? capacity : 0;
+}
+
+size_t exchange_room_needed(const struct exchange *x)
+{
+    return beyond(answer_bytes(x), EXCHANGE_POOL_ANSWER_KEPT);
+}
+
+/* --- Counting --------------------------------------------------------------------- */
+
+/* Replaces the reservation of x. */
+static void set(struct exchange *x, size_t bytes)
+{
+    x->host->held_bytes += bytes - x->held;
+    x->held = bytes;
+}
+
+static bool reserve(struct exchange *x, size_t bytes, bool for_body)
+{
+    const struct exchange_host *h = x->host;
+    size_t max = h->config->held_bytes_max;
+
+    if (!for_body) {
+        max -= max / BODIES_PART;
+    }
+    if (route_get(x->route)->kind != ROUTE_ADMIN) {
+        max -= max / OPERATORS_PART;
+    }
+    if (bytes > x->held && h->held_bytes - x->held + bytes > max) {
+        return false;
+    }
+    set(x, bytes);
+    return true;
+}
+
+bool exchange_room_for_body(struct exchange *x, size_t n)
+{
+    return reserve(x, beyond(buf_capacity_for(&x->body, n), EXCHANGE_POOL_BODY_KEPT), true);
+}
+
+bool exchange_room_for_answer(struct exchange *x)
+{
+    return reserve(x, beyond(x->body.capacity, EXCHANGE_POOL_BODY_KEPT) + x->answer_room, false);
+}
+
+void exchange_room_settle(struct exchange *x)
+{
+    if (x->out.capacity > EXCHANGE_POOL_ANSWER_KEPT) {
+        buf_trim(&x->out);
+    }
+    set(x, beyond(x->body.capacity, EXCHANGE_POOL_BODY_KEPT) +
+               beyond(x->out.capacity, EXCHANGE_POOL_ANSWER_KEPT));
+}
+
+void exchange_room_return(struct exchange *x)
+{
+    set(x, 0);
+}

@@ -1,0 +1,47 @@
+/*
+ * exchange_room.h - limits the memory of bodies and answers.
+ *
+ * Each exchange keeps two small buffers (exchange_pool.h). Memory beyond them is reserved before it
+ * is used: for a body as it arrives; for an answer before the core is asked, as much as the longest
+ * answer of its kind takes. When the answer is formatted, the reservation shrinks to its real size.
+ *
+ * Invariants
+ *   1. The sum of all reservations of a thread is at most config->held_bytes_max.
+ *   2. A sixteenth of that is left to the routes of operators, so that lists cannot block metrics
+ *      and the state of the cluster.
+ *   3. A quarter of it is left to bodies, so that lists cannot block batches.
+ *   4. A reservation ends when its exchange is released, on every path. If the client has gone
+ *      while the core works on the request, the reservation lasts until the core has answered.
+ *
+ * Threads: the HTTP thread of the exchange.
+ */
+#ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_ROOM_H
+#define CALLSIGN_HTTP_SERVER_EXCHANGE_ROOM_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct exchange;
+
+/* Reserves memory for n more bytes in x->body; false: there is none. */
+bool exchange_room_for_body(struct exchange *x, size_t n);
+
+/* Bytes that the answer to x->request may take; 0 if the small buffer is enough. */
+size_t exchange_room_needed(const struct exchange *x);
+
+/* Reserves x->answer_room bytes for the answer; false: they are not free now. */
+bool exchange_room_for_answer(struct exchange *x);
+
+/* Whether one more entry or node fits into the memory reserved for the text of a page. A full page
+ * of names without escapes always fits; with many escapes a page has fewer entries, but at least
+ * one. */
+bool exchange_room_for_entry(const struct exchange *x);
+bool exchange_room_for_node(const struct exchange *x);
+
+/* The answer is in x->out, and the core's data is freed: keeps only what x->out takes. */
+void exchange_room_settle(struct exchange *x);
+
+/* Ends the reservation. */
+void exchange_room_return(struct exchange *x);
+
+#endif

@@ -1,0 +1,589 @@
+#include "http/server/request.h"
+
+#include <string.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <uv.h>
+
+#include "base/check.h"
+#include "http/access.h"
+#include "http/auth.h"
+#include "http/backup.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_call.h"
+#include "http/server/exchange_core.h"
+#include "http/server/exchange_pool.h"
+#include "http/server/exchange_room.h"
+#include "http/server/request_answer.h"
+#include "http/server/request_target.h"
+#include "http/watch/hub.h"
+#include "http/watch/longpoll.h"
+#include "http/watch/presence.h"
+#include "http/watch/stream.h"
+#include "http/watch/watches.h"
+
+enum {
+    /* A refused body is read to its end, so that the connection stays usable, but at most this
+     * many bytes beyond the limit of its route. */
+    BODY_DRAINED_MAX = 192 * 1024,
+
+    /* A client that reads its backup at less than 1 MB/s is cut. */
+    BACKUP_BYTES_PER_MS_MIN = 1000,
+};
+
+/* libmicrohttpd does not refer to it any more. */
+static void let_go(struct exchange *x)
+{
+    auth_end(x);
+    x->conn->exchange = NULL;
+    x->connection = NULL;
+    x->host->live--;
+    exchange_pool_release(x);
+}
+
+/* --- The core ------------------------------------------------------------- */
+
+static void make_ready(struct exchange *x)
+{
+    presence_forget(x);
+    exchange_make_ready(x);
+}
+
+/* The client will not read the answer. A claim that it was granted is returned. */
+static void drop(struct exchange *x)
+{
+    if (service_claim_return(&x->request)) {
+        x->request.timeout_ms = x->host->config->request_timeout_ms;
+        exchange_core_submit(x);
+    } else {
+        exchange_pool_release(x);
+    }
+}
+
+/* A step of the request is done: there is an answer, or another question to the core, or x waits
+ * for the roster. */
+static void end_step(struct exchange *x)
+{
+    if (x->status != 0) {
+        make_ready(x);
+    } else if (x->asked) {
+        exchange_core_ask(x);
+    }
+}
+
+static void continue_call(struct exchange *x)
+{
+    x->asked = false;
+    x->call->then(x);
+    end_step(x);
+}
+
+void request_deliver(struct exchange *x)
+{
+    x->asked = false;
+    request_answer_core(x);
+    if (x->call != NULL || x->asked) {
+        end_step(x);
+    } else if (x->job != NULL && x->status == 0) {
+        exchange_core_enter(x); /* until the job is done */
+        list_push_back(&x->host->jobs, &x->job_link);
+    } else if (x->poll == NULL) {
+        make_ready(x);
+    }
+}
+
+/* Takes the answer of the core to one request. */
+static void collect(struct exchange *x)
+{
+    exchange_core_leave(x);
+    if (x->abandoned) {
+        drop(x);
+        return;
+    }
+    CHECK(x->state == EXCHANGE_WAIT);
+    list_remove(&x->link);
+    if (!service_claim_granted(&x->request) || !presence_withhold(x)) {
+        request_deliver(x);
+    }
+}
+
+static void collect_job(struct exchange *x)
+{
+    list_remove(&x->job_link);
+    exchange_core_leave(x);
+    x->job->finish(x);
+    if (x->abandoned) {
+        exchange_pool_release(x);
+    } else {
+        CHECK(x->state == EXCHANGE_WAIT);
+        make_ready(x);
+    }
+}
+
+static void collect_jobs(struct exchange_host *h)
+{
+    struct list *next;
+
+    for (struct list *link = h->jobs.next; link != &h->jobs; link = next) {
+        struct exchange *x = LIST_ENTRY(link, struct exchange, job_link);
+
+        next = link->next;
+        if (x->job->is_done(x)) {
+            collect_job(x);
+        }
+    }
+}
+
+void request_collect(struct exchange_host *h)
+{
+    struct list answered;
+    struct list *link;
+
+    list_init(&answered);
+    exchange_core_take(h, &answered);
+    while ((link = list_pop_front(&answered)) != NULL) {
+        struct service_request *r = LIST_ENTRY(link, struct service_request, link);
+
+        if (r == &h->hub->request) {
+            watches_on_view(h->hub);
+        } else {
+            collect(r->owner);
+        }
+    }
+    collect_jobs(h);
+    exchange_call_continue(h, h->conns.now_ms, continue_call);
+    exchange_core_admit(h);
+}
+
+/* The client does not wait any more. The memory is kept until the core is done. */
+static void leave_to_core(struct exchange *x)
+{
+    list_remove(&x->link);
+    x->abandoned = true;
+    if (service_op_reads(x->request.op)) {
+        atomic_store_explicit(&x->request.gone, true, memory_order_relaxed);
+    }
+    if (x->job != NULL) {
+        x->job->cancel(x);
+    }
+}
+
+/* Answers the client before the core did. The request still belongs to the core. */
+static void abandon(struct exchange *x)
+{
+    leave_to_core(x);
+    request_answer_late(x);
+    make_ready(x);
+}
+
+void request_lose(struct exchange *x)
+{
+    if (x->in_core) {
+        atomic_store_explicit(&x->request.gone, true, memory_order_relaxed);
+    } else {
+        drop(x); /* its answer was withheld */
+    }
+    leave_to_core(x);
+    make_ready(x);
+}
+
+static void refuse_unreserved(struct exchange *x)
+{
+    list_remove(&x->link);
+    request_answer_no_room(x);
+    make_ready(x);
+}
+
+/* Calls `end`, which takes x from the list, for each exchange whose time is over. */
+static void expire(struct list *waiting, uint64_t now_ms, void (*end)(struct exchange *x))
+{
+    while (!list_empty(waiting)) {
+        struct exchange *x = LIST_ENTRY(waiting->next, struct exchange, link);
+
+        if (x->expires_ms > now_ms) {
+            return;
+        }
+        end(x);
+    }
+}
+
+/* As expire(), for a list in any order. A call whose wait is over may ask the core, so that comes
+ * first: at the end of the server none may be left. */
+static void expire_calls(struct exchange_host *h, uint64_t now_ms, uint64_t core_ms)
+{
+    struct list *link;
+
+    exchange_call_continue(h, now_ms, continue_call);
+    link = h->control.asking.next;
+    while (link != &h->control.asking) {
+        struct exchange *x = LIST_ENTRY(link, struct exchange, link);
+
+        link = link->next;
+        if (x->expires_ms <= core_ms) {
+            abandon(x);
+        }
+    }
+}
+
+void request_expire(struct exchange_host *h, bool all)
+{
+    uint64_t now_ms = all ? UINT64_MAX : h->conns.now_ms;
+    uint64_t core_ms = all ? UINT64_MAX : exchange_core_due_ms(h);
+
+    expire(&h->waiting, core_ms, abandon);
+    expire(&h->holding, core_ms, abandon);
+    expire_calls(h, now_ms, core_ms);
+    expire(&h->unreserved, now_ms, refuse_unreserved);
+    if (all) {
+        presence_end(h->presence);
+    }
+    for (struct list *link = h->jobs.next; all && link != &h->jobs; link = link->next) {
+        struct exchange *x = LIST_ENTRY(link, struct exchange, job_link);
+
+        if (x->state == EXCHANGE_WAIT) {
+            abandon(x);
+        }
+    }
+}
+
+/* --- The answer ----------------------------------------------------------- */
+
+static enum MHD_Result send_answer(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+    const struct backup *b = x->backup;
+    enum MHD_Result queued = request_answer_queue(x);
+
+    if (queued == MHD_YES) {
+        uint64_t duration_ns = uv_hrtime() - x->complete_ns;
+
+        metrics_count(&h->metrics, x->route, x->status, duration_ns);
+        access_log(x, duration_ns);
+        auth_audit(x);
+        access_log_node(x);
+        conn_enter(&h->conns, x->conn, x->stream != NULL ? CONN_STREAM : CONN_SENDING);
+        x->conn->large_ms = b != NULL ? backup_bytes(b) / BACKUP_BYTES_PER_MS_MIN : 0;
+        x->state = EXCHANGE_SENT;
+    }
+    return queued;
+}
+
+/* --- The request ---------------------------------------------------------- */
+
+void *request_on_uri(void *cls, const char *uri, struct MHD_Connection *connection)
+{
+    struct exchange_host *h = cls;
+    struct exchange *x = exchange_pool_take(h);
+
+    x->connection = connection;
+    x->conn = conn_of(connection);
+    h->live++;
+    CHECK(x->conn->exchange == NULL);
+    x->conn->exchange = x;
+    conn_enter(&h->conns, x->conn, CONN_REQUEST);
+    if (uri != NULL) {
+        x->uri_len = strlen(uri);
+        x->uri_end = uri + x->uri_len;
+        if (x->uri_len <= EXCHANGE_LINE_MAX) {
+            memcpy(x->uri, uri, x->uri_len + 1);
+        }
+        request_target_hide_query(uri);
+    }
+    return x;
+}
+
+void request_on_refusal(struct exchange_host *h, unsigned status)
+{
+    struct exchange *x = request_answer_unparsed(h);
+
+    if (x != NULL) {
+        request_target_read_headers(x);
+        request_answer_refused(x, status);
+        x->closes = true;
+        (void)send_answer(x);
+        (void)shutdown(x->conn->fd, SHUT_WR);
+    }
+}
+
+/* Bytes of the body that the route takes. */
+static size_t body_max(const struct exchange *x)
+{
+    const struct route_body *body = route_get(x->route)->body;
+
+    return body != NULL ? body->bytes_max : EXCHANGE_BODY_MAX;
+}
+
+/* Whether the body is wanted, or is read to keep the connection usable. */
+static bool reads_body(const struct exchange *x)
+{
+    return x->status == 0 || body_max(x) <= EXCHANGE_BATCH_MAX ||
+           (x->head.has_length && x->head.content_length <= BODY_DRAINED_MAX);
+}
+
+static void begin_body(struct exchange *x)
+{
+    const struct route_body *body = route_get(x->route)->body;
+
+    if (x->status == 0 && body != NULL && body->begin != NULL) {
+        body->begin(x);
+    }
+    x->body.max = body_max(x);
+    if (x->head.has_length && x->head.content_length < x->body.max) {
+        x->body.max = x->head.content_length; /* doubling the buffer could allocate twice that */
+    }
+}
+
+/* The first call: the headers have arrived. */
+static enum MHD_Result begin(struct exchange *x, const char *method, const char *version)
+{
+    struct head *head = &x->head;
+    enum err err;
+
+    x->is_head = strcmp(method, "HEAD") == 0;
+    request_target_read_headers(x);
+    err = request_target_check_sizes(x, method, version);
+    if (head->err != ERR_OK) {
+        exchange_refuse(x, head->err, head->detail);
+    } else if (err != ERR_OK) {
+        exchange_refuse(x, err, NULL);
+    } else if (head->host == NULL && strcmp(version, "HTTP/1.0") != 0) {
+        exchange_refuse(x, ERR_BAD_HEADER, HEAD_NO_HOST);
+        head->broken = true;
+    } else if (request_target_has_nul(x, version)) {
+        exchange_refuse(x, ERR_BAD_REQUEST, "the request target is malformed");
+        head->broken = true;
+    } else {
+        request_target_read(x, method);
+    }
+    if (head->has_length && head->content_length > body_max(x)) {
+        if (x->status == 0) {
+            exchange_refuse(x, ERR_BODY_TOO_LARGE, NULL);
+        }
+        /* Most clients send the whole body before they read. If the connection closed then, they
+         * would get a reset instead of the answer. */
+        head->broken |= head->content_length > body_max(x) + BODY_DRAINED_MAX;
+    }
+    begin_body(x);
+    head->broken = head->broken || !reads_body(x);
+    x->state = EXCHANGE_BODY;
+    if (head->broken || (x->status != 0 && head->expects_continue)) {
+        x->complete_ns = uv_hrtime();
+        return send_answer(x);
+    }
+    return MHD_YES;
+}
+
+/* Takes a piece of the body. If it filled the buffer, no event announces the next one. */
+static enum MHD_Result receive(struct exchange *x, const char *bytes, size_t n)
+{
+    const struct route_body *body = route_get(x->route)->body;
+
+    x->host->again = true;
+    x->body_bytes += n;
+    if (x->body_bytes > body_max(x) + BODY_DRAINED_MAX) {
+        return MHD_NO;
+    }
+    if (body != NULL && body->receive != NULL) {
+        body->receive(x, bytes, n);
+    } else if (x->status == 0 && body != NULL) {
+        if (exchange_room_for_body(x, n)) {
+            buf_put(&x->body, bytes, n);
+        } else {
+            exchange_refuse(x, ERR_OVERLOADED, "too many large requests are being received");
+        }
+    }
+    return MHD_YES;
+}
+
+/* Submits the request, unless x waits for the roster. The connection stays unsuspended at first
+ * (invariant 2). This thread also collects the answers, so none can arrive in between. */
+static enum MHD_Result ask_core(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    x->waits_ms = h->conns.now_ms;
+    x->state = EXCHANGE_WAIT;
+    if (x->asked) {
+        exchange_core_ask(x);
+    }
+    x->unsuspended = true;
+    h->unsuspended++;
+    return MHD_YES;
+}
+
+/* libmicrohttpd asks for the answer. Suspending earlier, in ask_core(), would be wrong: after a
+ * resume libmicrohttpd would first read from the connection, and close it without an answer if the
+ * client has closed its sending side. */
+static enum MHD_Result wait_unsuspended(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    CHECK(x->unsuspended);
+    if (h->unsuspended > REQUEST_UNSUSPENDED_MAX ||
+        h->conns.now_ms - x->waits_ms >= REQUEST_SUSPEND_AFTER_MS) {
+        exchange_end_unsuspended(x);
+        MHD_suspend_connection(x->connection);
+        if (x->route == ROUTE_CLAIMS && x->query.wait > 0) {
+            presence_watch(x);
+        }
+    }
+    return MHD_YES;
+}
+
+/* Whether the request would change something, and was not read for long because this replica was
+ * suspended. Its client has given up by now, and may have asked another replica; changes that
+ * others made since must not be undone. */
+static bool is_outdated(const struct exchange *x)
+{
+    return route_changes(route_get(x->route)) &&
+           conn_lay_unread(&x->host->conns, x->conn, x->host->config->request_timeout_ms);
+}
+
+/* The last call: the request is complete. */
+static enum MHD_Result dispatch(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+    const struct route *route = route_get(x->route);
+
+    x->complete_ns = uv_hrtime();
+    conn_enter(&h->conns, x->conn, CONN_BUSY);
+    if (x->status == 0 && x->body_bytes > body_max(x)) {
+        exchange_refuse(x, ERR_BODY_TOO_LARGE, NULL);
+    }
+    if (x->status == 0 && x->body_bytes > 0 && route->body == NULL && route_changes(route)) {
+        exchange_refuse(x, ERR_BAD_REQUEST,
+                        "this request takes no body: parameters go into the query, a revision into "
+                        "If-Match");
+    }
+    if (x->status == 0) {
+        route->handle(x);
+    }
+    if (x->status == 0 && auth_permit(x)) {
+        CHECK(x->asked || x->call != NULL);
+        if (h->draining) {
+            exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
+        } else if (h->in_core >= h->in_core_max) {
+            exchange_refuse(x, ERR_OVERLOADED, NULL);
+        } else if (is_outdated(x)) {
+            exchange_refuse(
+                x, ERR_OVERLOADED,
+                "this replica was suspended when the request came; nothing was started");
+        } else {
+            return ask_core(x);
+        }
+        list_remove(&x->link); /* from the calls that wait */
+    }
+    return send_answer(x);
+}
+
+/* Releases the exchange while the stream continues: it is 40 times the size of the stream. */
+static enum MHD_Result start_stream(struct exchange *x, const char *version, void **context)
+{
+    enum MHD_Result queued;
+
+    stream_attach(x->stream, x->connection, x->conn, strcmp(version, "HTTP/1.1") == 0);
+    queued = send_answer(x);
+    x->stream = NULL;
+    if (queued == MHD_YES) {
+        *context = NULL;
+        let_go(x);
+    }
+    return queued;
+}
+
+/* The client has gone, or the beginning of its answer was sent ahead (presence.h): writes the
+ * answer, if there is one, and closes the connection. */
+static enum MHD_Result close_connection(struct exchange *x)
+{
+    if (x->status != 0) {
+        (void)send_answer(x);
+    }
+    return MHD_NO;
+}
+
+enum MHD_Result request_on_access(void *cls, struct MHD_Connection *connection, const char *url,
+                                  const char *method, const char *version, const char *upload,
+                                  size_t *upload_bytes, void **context)
+{
+    struct exchange *x = *context;
+    size_t n = *upload_bytes;
+
+    (void)cls;
+    (void)connection;
+    (void)url;
+    switch (x->state) {
+    case EXCHANGE_NEW:
+        return begin(x, method, version);
+    case EXCHANGE_BODY:
+        if (n == 0) {
+            return dispatch(x);
+        }
+        *upload_bytes = 0;
+        return receive(x, upload, n);
+    case EXCHANGE_WAIT:
+        return wait_unsuspended(x);
+    case EXCHANGE_READY:
+        /* The answer is written in the next run. */
+        x->host->again = true;
+        if (x->presence.ahead > 0 || x->status == 0) {
+            return close_connection(x);
+        }
+        return x->stream != NULL ? start_stream(x, version, context) : send_answer(x);
+    case EXCHANGE_SENT:
+        break;
+    }
+    CHECK(false);
+    return MHD_NO;
+}
+
+void request_complete(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    /* The client closed its connection before it was suspended. */
+    if (x->state == EXCHANGE_WAIT) {
+        CHECK(x->unsuspended);
+        exchange_end_unsuspended(x);
+        leave_to_core(x);
+        longpoll_drop(x->poll);
+    }
+    if (x->state != EXCHANGE_SENT) {
+        metrics_add(&h->metrics.aborted, 1);
+    }
+    /* A resumed connection returns to the epoll set in the next run, after an idle recv. */
+    h->again = h->again || x->resumed;
+    conn_enter(&h->conns, x->conn, CONN_IDLE);
+    if (x->stream != NULL) {
+        stream_free(x->stream);
+        x->stream = NULL;
+    }
+    let_go(x);
+    exchange_core_admit(h);
+}
+
+/* The client has received the whole backup. */
+static void count_backup(struct exchange *x)
+{
+    struct metrics_http *m = &x->host->metrics;
+
+    metrics_set(&m->backup_bytes, backup_bytes(x->backup));
+    metrics_set(&m->backup_ms, (uv_hrtime() - x->complete_ns) / 1000000);
+    metrics_set(&m->backup_at, (uint64_t)time(NULL));
+}
+
+void request_on_completed(void *cls, struct MHD_Connection *connection, void **context,
+                          enum MHD_RequestTerminationCode code)
+{
+    struct exchange *x = *context;
+
+    (void)cls;
+    (void)connection;
+    if (x != NULL) {
+        *context = NULL;
+        if (x->backup != NULL && x->status == MHD_HTTP_OK &&
+            code == MHD_REQUEST_TERMINATED_COMPLETED_OK) {
+            count_backup(x);
+        }
+        request_complete(x);
+    }
+}

@@ -1,0 +1,158 @@
+#include "http/server/request_target.h"
+
+#include <string.h>
+
+#include "command.h"
+#include "http/auth.h"
+#include "http/decimal.h"
+#include "http/server/exchange.h"
+#include "http/site.h"
+#include "http/uri.h"
+#include "http/write.h"
+
+/* libmicrohttpd parses the query after this callback and uses some 70 bytes of the connection's
+ * memory for each parameter. When that memory is exhausted, version 1.0 refuses the request; 0.9
+ * queues an answer, loses track of it, and the connection hangs. We parse the query ourselves, so
+ * it is cut off after the '?', in the buffer that libmicrohttpd is about to modify. */
+void request_target_hide_query(const char *uri)
+{
+    char *question = strchr(uri, '?');
+
+    if (question != NULL && question[1] != '\0') {
+        question[1] = '\0';
+    }
+}
+
+static enum MHD_Result on_header(void *cls, enum MHD_ValueKind kind, const char *name,
+                                 const char *value)
+{
+    (void)kind;
+    head_add(cls, name, value != NULL ? value : "");
+    return MHD_YES;
+}
+
+void request_target_read_headers(struct exchange *x)
+{
+    MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_header, &x->head);
+    head_end(&x->head);
+}
+
+enum err request_target_check_sizes(const struct exchange *x, const char *method,
+                                    const char *version)
+{
+    size_t line_bytes = strlen(method) + 1 + x->uri_len + 1 + strlen(version);
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE);
+
+    if (line_bytes > EXCHANGE_LINE_MAX) {
+        return ERR_URI_TOO_LONG;
+    }
+    if (info != NULL && info->header_size > line_bytes + EXCHANGE_HEADERS_MAX) {
+        return ERR_HEADERS_TOO_LARGE;
+    }
+    return ERR_OK;
+}
+
+/* Sets the name, from the path or the query, or the id of the node. */
+static void find_name(struct exchange *x, const struct route_match *m)
+{
+    if (m->tail_is_id) {
+        if (!decimal_parse(m->tail, m->tail_len, &x->request.command.node_id)) {
+            exchange_refuse(x, ERR_BAD_ID, NULL);
+        }
+    } else if (m->tail != NULL) {
+        if (!uri_decode_path(m->tail, m->tail_len, &x->name_len) ||
+            !command_name_valid(m->tail, x->name_len)) {
+            exchange_refuse(x, ERR_BAD_NAME,
+                            "the end of the path is not 1 to 1024 bytes of percent-encoded UTF-8 "
+                            "without NUL");
+            return;
+        }
+        x->name = m->tail;
+    } else if (x->query.seen & QUERY_NAME) {
+        x->name = x->query.name;
+        x->name_len = x->query.name_len;
+    }
+}
+
+/* Probes are answered even if there are too many connections. */
+static bool is_probe(enum route_id route)
+{
+    return route == ROUTE_LIVEZ || route == ROUTE_READYZ;
+}
+
+/* False: refused, because a page of another site may have sent the request. Probes are exempt: they
+ * reveal and change nothing, and monitors send any Host. */
+static bool check_site(struct exchange *x, bool changes)
+{
+    const struct http_config *config = x->host->config;
+    enum err err = ERR_OK;
+
+    if (config->own_hosts_only && !is_probe(x->route) &&
+        !site_is_own_host(config->names, x->head.host)) {
+        err = ERR_WRONG_HOST;
+    } else if (changes && !site_is_own_page(config->names, &x->head)) {
+        err = ERR_WRONG_ORIGIN;
+    }
+    if (err != ERR_OK) {
+        metrics_add(&x->host->metrics.denied, 1);
+        exchange_refuse(x, err, NULL);
+    }
+    return err == ERR_OK;
+}
+
+void request_target_read(struct exchange *x, const char *method)
+{
+    struct uri uri;
+    struct route_match m;
+    const char *why = NULL;
+    enum err err;
+
+    x->uri_len = uri_normalize(x->uri, x->uri_len);
+    if (!uri_split(x->uri, x->uri_len, &uri)) {
+        exchange_refuse(x, ERR_BAD_REQUEST, "the request target is malformed");
+        return;
+    }
+    err = route_find(&uri, method, &m);
+    x->route = m.id;
+    x->allow = err == ERR_METHOD_NOT_ALLOWED || m.options ? m.allow : NULL;
+    if (!check_site(x, err == ERR_OK && !m.options && route_changes(route_get(x->route)))) {
+        return;
+    }
+    if (err != ERR_OK) {
+        exchange_refuse(x, err, NULL);
+        return;
+    }
+    if (m.options) {
+        exchange_reply(x, MHD_HTTP_NO_CONTENT, NULL);
+        return;
+    }
+    if (x->conn->surplus && !is_probe(x->route)) {
+        exchange_refuse(x, ERR_OVERLOADED, "too many connections are open");
+        return;
+    }
+    if (!auth_admit(x) || (route_changes(route_get(x->route)) && !write_check_headers(x))) {
+        return;
+    }
+    err = query_read(&uri, route_get(x->route)->params, &x->query, &why);
+    if (err != ERR_OK) {
+        exchange_refuse(x, err, why);
+        return;
+    }
+    if (write_take_incarnation(x)) {
+        find_name(x, &m);
+    }
+}
+
+/* libmicrohttpd 0.9 passes the target as a string, which ends at the first NUL that the client
+ * sent. The request would change another name than the client wrote. The version begins one byte
+ * after the real end of the target. */
+bool request_target_has_nul(const struct exchange *x, const char *version)
+{
+#if MHD_VERSION < 0x01000000
+    return x->uri_end == NULL || (version[0] != '\0' && version != x->uri_end + 1);
+#else
+    (void)version;
+    return x->uri_end == NULL;
+#endif
+}

@@ -1,0 +1,500 @@
+/*
+ * RUNNING  --drain()-->              DRAINING  begin_drain
+ * DRAINING --no request left,
+ *            or the grace is over--> OWED      end_daemon
+ * OWED     --the core owes nothing-->CLOSING   close_handles
+ * CLOSING  --last handle closed-->   the loop ends, run() returns
+ */
+#include "http/server/server_thread.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/log.h"
+#include "http/server/request.h"
+#include "http/server/server.h"
+#include "http/server/server_daemon.h"
+#include "http/watch/watches.h"
+
+enum {
+    /* How often time limits are checked, which is also how late they may be noticed. The shortest
+     * limit is checked four times. */
+    SWEEP_MAX_MS = 500,
+    SWEEP_MIN_MS = 10,
+    SWEEP_DRAIN_MS = 20, /* the grace period is one of the limits */
+
+    /* Calls of MHD_run in one turn, and the time after which there are no more: meanwhile, requests
+     * for the core and its answers wait. */
+    RUNS_MAX = 16,
+    RUNS_US = 1000,
+
+    /* How long idle connections stay open during the shutdown. A proxy may have sent a request on
+     * one before it notices that the replica stops: that gets an answer, and not a reset. */
+    LINGER_MS = 1000,
+};
+
+/* --- libmicrohttpd -------------------------------------------------------- */
+
+static bool has_more(struct server_thread *t)
+{
+    MHD_UNSIGNED_LONG_LONG timeout_ms;
+
+    return MHD_get_timeout(t->daemon, &timeout_ms) == MHD_YES && timeout_ms == 0;
+}
+
+/* Whether libmicrohttpd has work that no event announces. Its epoll set is edge-triggered, so its
+ * own timeout has to be asked. That is always 0 while a request waits with an unsuspended
+ * connection. Then only `again` counts, and other work waits, at most REQUEST_SUSPEND_AFTER_MS. */
+static bool must_run(struct server_thread *t)
+{
+    return t->host.again || (t->host.unsuspended == 0 && has_more(t));
+}
+
+/* Runs libmicrohttpd until it has nothing more to do. */
+static void run_daemon(struct server_thread *t)
+{
+    uint64_t end_ns = uv_hrtime() + (uint64_t)RUNS_US * 1000;
+
+    for (int runs = RUNS_MAX; runs > 0 && (t->runnable || must_run(t)); runs--) {
+        t->runnable = false;
+        t->host.again = false;
+        MHD_run(t->daemon);
+        /* At its connection limit libmicrohttpd removes the listening socket from its epoll set.
+         * Only a run that begins below the limit puts it back, and no event would cause that
+         * run. */
+        t->runnable = t->host.conns.room_made;
+        t->host.conns.room_made = false;
+        if (t->state == SERVER_THREAD_RUNNING && uv_hrtime() >= end_ns) {
+            return;
+        }
+    }
+}
+
+/* --- The end -------------------------------------------------------------- */
+
+static void close_handles(struct server_thread *t)
+{
+    t->state = SERVER_THREAD_CLOSING;
+    service_detach(t->host.port);
+    t->host.port = NULL;
+    uv_close((uv_handle_t *)&t->prepare, NULL);
+    uv_close((uv_handle_t *)&t->wake, NULL);
+    uv_close((uv_handle_t *)&t->control, NULL);
+    uv_close((uv_handle_t *)&t->sweep, NULL);
+    uv_close((uv_handle_t *)&t->again, NULL);
+}
+
+static void end_daemon(struct server_thread *t)
+{
+    t->state = SERVER_THREAD_OWED;
+    server_listeners_close(&t->listeners);
+    uv_close((uv_handle_t *)&t->poll, NULL);
+    uv_close((uv_handle_t *)&t->gone, NULL);
+    uv_close((uv_handle_t *)&t->left, NULL);
+    MHD_stop_daemon(t->daemon);
+    t->daemon = NULL;
+    CHECK(t->host.live == 0 && t->host.conns.count == 0);
+    watches_turn(&t->hub); /* no watcher is left: closes the history */
+}
+
+static void begin_drain(struct server_thread *t)
+{
+    int listen_fd = MHD_quiesce_daemon(t->daemon);
+    uint32_t grace_ms = atomic_load_explicit(&t->grace_ms, memory_order_relaxed);
+
+    close(listen_fd);
+    server_listeners_close(&t->listeners);
+    t->state = SERVER_THREAD_DRAINING;
+    t->host.draining = true;
+    watches_drain(&t->hub);
+    t->drain_until_ms = t->host.conns.now_ms + grace_ms;
+    t->linger_until_ms = t->host.conns.now_ms + LINGER_MS;
+    uv_timer_set_repeat(&t->sweep, SWEEP_DRAIN_MS);
+    CHECK(uv_timer_again(&t->sweep) == 0);
+    /* Reads and answers what has already arrived before checking for open requests. */
+    t->runnable = true;
+}
+
+static bool is_quiet(const struct exchange_host *h)
+{
+    return h->live == 0 && h->hub->streams_count == 0;
+}
+
+static bool is_deserted(const struct server_thread *t)
+{
+    const struct exchange_host *h = &t->host;
+
+    return is_quiet(h) && (h->conns.count == 0 || h->conns.now_ms >= t->linger_until_ms);
+}
+
+/* Takes the next step of the shutdown, if its condition holds. */
+static void drain(struct server_thread *t)
+{
+    struct exchange_host *h = &t->host;
+
+    if (t->state == SERVER_THREAD_DRAINING) {
+        bool late = h->conns.now_ms >= t->drain_until_ms;
+
+        if (late && !is_quiet(h)) {
+            log_event(LOG_WARN, "http_drain_cut", "requests=%u streams=%u grace_ms=%u", h->live,
+                      h->hub->streams_count,
+                      (unsigned)atomic_load_explicit(&t->grace_ms, memory_order_relaxed));
+            request_expire(h, true);
+            watches_cut(h->hub);
+            run_daemon(t);
+        }
+        if (late || is_deserted(t)) {
+            end_daemon(t);
+        }
+    }
+    if (t->state == SERVER_THREAD_OWED && h->in_core == 0) {
+        close_handles(t);
+    }
+}
+
+/* --- The loop ------------------------------------------------------------- */
+
+static void update_clock(struct server_thread *t)
+{
+    uint64_t now_ms = clock_correct(&t->clock, uv_now(&t->loop));
+
+    conn_set_clock(&t->host.conns, now_ms, t->clock.suspended_ms);
+}
+
+static void update_gauges(struct exchange_host *h)
+{
+    metrics_set(&h->metrics.waiting, h->in_core);
+    metrics_set(&h->metrics.connections, h->conns.count);
+    metrics_set(&h->metrics.watches, h->hub->watchers);
+    metrics_set(&h->metrics.cut, h->conns.cut_total);
+    metrics_set(&h->metrics.pushed, h->conns.pushed_total);
+    metrics_set(&h->metrics.held, h->held_bytes);
+}
+
+static void on_again(uv_timer_t *again)
+{
+    struct server_thread *t = again->data;
+
+    t->runnable = true;
+}
+
+/* Makes the loop turn again soon if there is work that no socket announces. */
+static void plan_again(struct server_thread *t)
+{
+    if (t->runnable || must_run(t) || t->sweeping || t->watches_more ||
+        watches_have_work(&t->hub) || !list_empty(&t->host.pages)) {
+        uv_timer_start(&t->again, on_again, 0, 0);
+    } else if ((t->host.unsuspended != 0 || t->asks) && !uv_is_active((uv_handle_t *)&t->again)) {
+        uv_timer_start(&t->again, on_again, REQUEST_SUSPEND_AFTER_MS, 0);
+    }
+}
+
+static void flush(struct server_thread *t)
+{
+    if (t->host.unflushed) {
+        t->host.unflushed = false;
+        service_flush(t->host.port);
+    }
+}
+
+static void on_prepare(uv_prepare_t *prepare)
+{
+    struct server_thread *t = prepare->data;
+
+    update_clock(t);
+    if (!list_empty(&t->host.pages)) {
+        request_collect(&t->host);
+    }
+    if (t->daemon != NULL) {
+        t->sweeping = t->sweeping && conn_sweep(&t->host.conns);
+        t->asks = presence_turn(&t->presence);
+        run_daemon(t); /* answers before events */
+        flush(t);
+        t->watches_more = watches_turn(&t->hub);
+        if (t->host.again) {
+            run_daemon(t);
+        }
+    }
+    flush(t);
+    update_gauges(&t->host);
+    if (t->state != SERVER_THREAD_RUNNING && t->state != SERVER_THREAD_CLOSING) {
+        drain(t);
+    }
+    if (t->daemon != NULL) {
+        plan_again(t);
+    }
+}
+
+static void on_ready(uv_poll_t *poll, int status, int events)
+{
+    struct server_thread *t = poll->data;
+
+    (void)status;
+    (void)events;
+    t->runnable = true;
+}
+
+static void on_wake(uv_poll_t *wake, int status, int events)
+{
+    struct server_thread *t = wake->data;
+
+    (void)status;
+    (void)events;
+    wakeup_take(&t->answered);
+    if (t->state != SERVER_THREAD_CLOSING) {
+        update_clock(t);
+        request_collect(&t->host);
+    }
+}
+
+/* Logs success once for all threads, and failures for each. */
+static void reload(struct server_thread *t)
+{
+    char why[1024] = "";
+
+    if (server_thread_load(t, why, sizeof(why)) != ERR_OK) {
+        log_event(
+            LOG_ERROR, "http_reload_failed", "why=%s action=%s", LOG_Q(why),
+            LOG_Q("correct the file and send SIGHUP again; until then the previous one is used"));
+    } else if (t->host.all_metrics[0] == &t->host.metrics) {
+        log_event(LOG_INFO, "http_reloaded", "tokens=%zu not_after=%s",
+                  t->host.tokens == NULL ? (size_t)0 : tokens_count(t->host.tokens),
+                  log_utc((int64_t)atomic_load_explicit(&t->host.metrics.cert_not_after,
+                                                        memory_order_relaxed)));
+    }
+}
+
+/* Clients of streams hung up. */
+static void on_gone(uv_poll_t *gone, int status, int events)
+{
+    struct server_thread *t = gone->data;
+
+    (void)status;
+    (void)events;
+    if (t->daemon != NULL) {
+        update_clock(t);
+        watches_on_gone(&t->hub);
+    }
+}
+
+/* Clients that wait for a claim may have gone. */
+static void on_left(uv_poll_t *left, int status, int events)
+{
+    struct server_thread *t = left->data;
+
+    (void)status;
+    (void)events;
+    if (t->daemon != NULL) {
+        update_clock(t);
+        presence_on_event(&t->presence);
+    }
+}
+
+static void on_control(uv_async_t *control)
+{
+    struct server_thread *t = control->data;
+    unsigned wanted = atomic_exchange_explicit(&t->wanted, 0, memory_order_acquire);
+
+    if (wanted & SERVER_THREAD_WANTS_RELOAD) {
+        reload(t);
+    }
+    if ((wanted & SERVER_THREAD_WANTS_DRAIN) && t->state == SERVER_THREAD_RUNNING) {
+        update_clock(t);
+        begin_drain(t);
+    }
+}
+
+static void on_sweep(uv_timer_t *sweep)
+{
+    struct server_thread *t = sweep->data;
+
+    update_clock(t);
+    if (t->daemon != NULL) {
+        conn_sweep_begin(&t->host.conns);
+        t->sweeping = true;
+        request_collect(&t->host); /* requests answered in time must not expire */
+        request_expire(&t->host, false);
+        watches_sweep(&t->hub);
+        server_listeners_resume(&t->listeners);
+        tls_store_sweep(&t->tls, t->host.conns.now_ms);
+        /* libmicrohttpd looks at its idle timeout only when it runs. */
+        t->runnable = true;
+    }
+}
+
+/* Called in the core thread. */
+static void wake(void *data)
+{
+    struct server_thread *t = data;
+
+    wakeup_send(&t->answered);
+}
+
+static void run(void *data)
+{
+    struct server_thread *t = data;
+
+    pthread_setname_np(pthread_self(), "callsign-http");
+    tls_store_enter(&t->tls);
+    uv_run(&t->loop, UV_RUN_DEFAULT);
+    t->ended(t->ended_data);
+}
+
+/* --- Lifetime ------------------------------------------------------------- */
+
+static uint64_t sweep_ms(const struct http_config *config)
+{
+    uint64_t shortest_ms = config->header_timeout_ms < config->idle_timeout_ms
+                               ? config->header_timeout_ms
+                               : config->idle_timeout_ms;
+
+    shortest_ms /= 4;
+    if (shortest_ms > SWEEP_MAX_MS) {
+        return SWEEP_MAX_MS;
+    }
+    return shortest_ms < SWEEP_MIN_MS ? SWEEP_MIN_MS : shortest_ms;
+}
+
+/* Opens the loop and the handles that need no daemon. False: no descriptor is free, and nothing was
+ * opened. */
+static bool open_loop(struct server_thread *t)
+{
+    if (!wakeup_open(&t->answered)) {
+        return false;
+    }
+    CHECK(uv_loop_init(&t->loop) == 0);
+    CHECK(uv_prepare_init(&t->loop, &t->prepare) == 0);
+    CHECK(uv_timer_init(&t->loop, &t->sweep) == 0);
+    CHECK(uv_timer_init(&t->loop, &t->again) == 0);
+    CHECK(uv_poll_init(&t->loop, &t->wake, t->answered.fd) == 0);
+    CHECK(uv_poll_start(&t->wake, UV_READABLE, on_wake) == 0);
+    CHECK(uv_async_init(&t->loop, &t->control, on_control) == 0);
+    t->prepare.data = t;
+    t->sweep.data = t;
+    t->again.data = t;
+    t->wake.data = t;
+    t->control.data = t;
+    return true;
+}
+
+static void init_host(struct server_thread *t, struct service *service,
+                      const struct http_config *config)
+{
+    struct exchange_host *h = &t->host;
+    unsigned watchers_max = (config->watch_streams_max + config->threads - 1) / config->threads;
+
+    exchange_host_init(h, service, config);
+    h->conns.lost = request_complete;
+    h->wake = &t->answered;
+    h->hub = &t->hub;
+    hub_init(h->hub, h, watchers_max);
+    h->presence = &t->presence;
+    presence_table_init(h->presence);
+    h->presence->deliver = request_deliver;
+    h->presence->lose = request_lose;
+}
+
+static void fini_host(struct server_thread *t)
+{
+    hub_fini(&t->hub);
+    presence_table_fini(&t->presence);
+    exchange_host_fini(&t->host);
+}
+
+static void close_loop(struct server_thread *t)
+{
+    uv_run(&t->loop, UV_RUN_DEFAULT);
+    CHECK(uv_loop_close(&t->loop) == 0);
+    wakeup_close(&t->answered);
+}
+
+enum err server_thread_open(struct server_thread *t, struct service *service,
+                            const struct http_config *config, const struct listen *l)
+{
+    struct exchange_host *h = &t->host;
+    uint64_t period_ms = sweep_ms(config);
+    int epoll_fd;
+
+    if (!open_loop(t)) {
+        return ERR_SYSTEM;
+    }
+    init_host(t, service, config);
+    update_clock(t);
+    h->port = service_attach(service, wake, t);
+    t->daemon = server_daemon_start(h, l->fds[0]);
+    if (t->daemon == NULL) {
+        close_handles(t);
+        close_loop(t);
+        fini_host(t);
+        return ERR_SYSTEM;
+    }
+    t->listeners.daemon = t->daemon;
+    t->listeners.accepted = &t->runnable;
+    server_listeners_open(&t->listeners, &t->loop, l);
+    epoll_fd = MHD_get_daemon_info(t->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
+    CHECK(uv_poll_init(&t->loop, &t->poll, epoll_fd) == 0);
+    t->poll.data = t;
+    CHECK(uv_poll_start(&t->poll, UV_READABLE, on_ready) == 0);
+    CHECK(uv_poll_init(&t->loop, &t->gone, h->hub->gone_fd) == 0);
+    t->gone.data = t;
+    CHECK(uv_poll_start(&t->gone, UV_READABLE, on_gone) == 0);
+    CHECK(uv_poll_init(&t->loop, &t->left, t->presence.fd) == 0);
+    t->left.data = t;
+    CHECK(uv_poll_start(&t->left, UV_READABLE, on_left) == 0);
+    CHECK(uv_prepare_start(&t->prepare, on_prepare) == 0);
+    CHECK(uv_timer_start(&t->sweep, on_sweep, period_ms, period_ms) == 0);
+    /* The listening socket joins the epoll set in the first run. */
+    t->runnable = true;
+    return ERR_OK;
+}
+
+void server_thread_close(struct server_thread *t)
+{
+    if (t->state == SERVER_THREAD_RUNNING) {
+        end_daemon(t);
+        close_handles(t);
+    }
+    close_loop(t);
+    fini_host(t);
+    tls_store_fini(&t->tls);
+}
+
+enum err server_thread_start(struct server_thread *t, void (*ended)(void *data), void *data)
+{
+    sigset_t all, before;
+    int result;
+
+    t->ended = ended;
+    t->ended_data = data;
+    /* Signals are handled by the main thread; SIGPIPE is ignored. */
+    sigfillset(&all);
+    CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
+    result = uv_thread_create(&t->id, run, t);
+    CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
+    t->started = result == 0;
+    return t->started ? ERR_OK : ERR_SYSTEM;
+}
+
+void server_thread_drain(struct server_thread *t, uint32_t grace_ms)
+{
+    atomic_store_explicit(&t->grace_ms, grace_ms, memory_order_relaxed);
+    atomic_fetch_or_explicit(&t->wanted, SERVER_THREAD_WANTS_DRAIN, memory_order_release);
+    uv_async_send(&t->control);
+}
+
+void server_thread_reload(struct server_thread *t)
+{
+    atomic_fetch_or_explicit(&t->wanted, SERVER_THREAD_WANTS_RELOAD, memory_order_release);
+    uv_async_send(&t->control);
+}
+
+void server_thread_join(struct server_thread *t)
+{
+    CHECK(uv_thread_join(&t->id) == 0);
+    t->started = false;
+}

@@ -1,0 +1,107 @@
+/*
+ * server_thread.h - one HTTP thread: a libuv loop that drives one libmicrohttpd daemon in external
+ * epoll mode.
+ *
+ * libmicrohttpd's own threads are not used, because they stall at 128 ready sockets.
+ *
+ * One turn of the loop:
+ *   poll     sockets are ready, or the core answered: all answers are collected
+ *   prepare  MHD_run until nothing is ready, then a limited amount of work for watches, and MHD_run
+ *            for the connections that they resumed. The requests that handlers submitted are
+ *            flushed with one wake-up of the core
+ *
+ * Lifetime: open -> start -> drain -> `ended` is called -> join -> close; open -> close if the
+ * server fails to start in between.
+ */
+#ifndef CALLSIGN_HTTP_SERVER_SERVER_THREAD_H
+#define CALLSIGN_HTTP_SERVER_SERVER_THREAD_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "base/clock.h"
+#include "base/err.h"
+#include "base/wakeup.h"
+#include "http/server/exchange.h"
+#include "http/server/server_listeners.h"
+#include "http/server/tls.h"
+#include "http/watch/hub.h"
+#include "http/watch/presence.h"
+
+enum server_thread_state {
+    SERVER_THREAD_RUNNING,
+    SERVER_THREAD_DRAINING, /* no new connections; open requests are answered */
+    SERVER_THREAD_OWED,     /* libmicrohttpd has ended; the core still has requests */
+    SERVER_THREAD_CLOSING,  /* the handles are closing */
+};
+
+enum { SERVER_THREAD_WANTS_DRAIN = 1 << 0, SERVER_THREAD_WANTS_RELOAD = 1 << 1 };
+
+struct server_thread {
+    struct exchange_host host;
+    struct hub hub;
+    struct presence_table presence;
+    struct MHD_Daemon *daemon;
+    struct server_listeners listeners;
+    enum server_thread_state state;
+    uint64_t drain_until_ms; /* on the clock of host.conns.now_ms */
+    uint64_t linger_until_ms;
+    bool runnable;     /* libmicrohttpd's epoll set is ready */
+    bool sweeping;     /* conn_sweep() has more to do */
+    bool watches_more; /* watches_turn() has more to do */
+    bool asks;         /* clients are being asked whether they are connected (presence.h) */
+    struct tls_store tls;
+
+    uv_thread_t id;
+    bool started;
+    uv_loop_t loop;
+    struct clock clock; /* corrects the time of `loop` */
+    uv_prepare_t prepare;
+    uv_poll_t poll;         /* libmicrohttpd's epoll set */
+    uv_poll_t gone;         /* clients of streams closed their connections */
+    uv_poll_t left;         /* clients that wait for a claim may have closed theirs */
+    struct wakeup answered; /* signalled when the core answered or the history grew */
+    uv_poll_t wake;         /* readable when `answered` is signalled */
+    uv_async_t control;     /* server_thread_drain() or _reload() was called */
+    uv_timer_t sweep;       /* checks the time limits */
+    uv_timer_t again;       /* makes the loop turn again */
+
+    /* SERVER_THREAD_WANTS_*, for `control`. Set with release before `control` is sent, and taken
+     * with acquire when it fires: the loop may fire before the sending thread has written the byte
+     * that wakes it. */
+    atomic_uint wanted;
+    _Atomic uint32_t grace_ms; /* written before WANTS_DRAIN is set */
+    void (*ended)(void *data);
+    void *ended_data;
+};
+
+/*
+ * Everything but the thread itself; `t` was zeroed. The sockets are taken over
+ * on success only. ERR_SYSTEM: libmicrohttpd could not start.
+ */
+enum err server_thread_open(struct server_thread *t, struct service *service,
+                            const struct http_config *config, const struct listen *l);
+
+/* Reads the files that the configuration names. Each replaces what was read from it before, if it
+ * is good. On the thread, or before it runs. ERR_CONFIG: one is not; errmsg says why. */
+enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len);
+/* The same without a thread. With ERR_OK, errmsg has tls_fault() or is empty. */
+enum err server_thread_check(const struct http_config *config, char *errmsg, size_t errmsg_len);
+
+/* Undoes server_thread_open(), or frees everything after the thread has ended. */
+void server_thread_close(struct server_thread *t);
+
+/* `ended` is called on the thread, as the last thing it does. ERR_SYSTEM. */
+enum err server_thread_start(struct server_thread *t, void (*ended)(void *data), void *data);
+
+/* Any thread: the thread reads its files again, and logs how it went. */
+void server_thread_reload(struct server_thread *t);
+
+/* Any thread, once; see http_server_stop(). */
+void server_thread_drain(struct server_thread *t, uint32_t grace_ms);
+
+void server_thread_join(struct server_thread *t);
+
+#endif
