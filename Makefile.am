@@ -213,8 +213,6 @@ libreplica_a_SOURCES = \
 	src/core/core_claims.c \
 	src/core/core_claims.h \
 	src/core/core_confirm.c \
-	src/core/core_cut.c \
-	src/core/core_cut.h \
 	src/core/core_fill.c \
 	src/core/core_heard.c \
 	src/core/core_internal.h \
@@ -231,6 +229,8 @@ libreplica_a_SOURCES = \
 	src/core/core_runtimes.h \
 	src/core/core_space.c \
 	src/core/core_space.h \
+	src/core/core_view.c \
+	src/core/core_view.h \
 	src/core/forward.c \
 	src/core/forward.h \
 	src/core/leases.c \
@@ -862,9 +862,9 @@ replica_tests = \
 	tests/unit/consensus/test_raftio_guard \
 	tests/unit/consensus/test_raftio_wire \
 	tests/unit/consensus/test_relay \
-	tests/unit/core/test_core_cut \
 	tests/unit/core/test_core_list \
 	tests/unit/core/test_core_runtimes \
+	tests/unit/core/test_core_view \
 	tests/unit/core/test_forward \
 	tests/unit/core/test_leases \
 	tests/unit/daemon/test_config \
@@ -939,7 +939,7 @@ tests_unit_consensus_test_raftio_gate_LDADD = $(replica_test_libs)
 tests_unit_consensus_test_raftio_guard_LDADD = $(replica_test_libs)
 tests_unit_consensus_test_raftio_wire_LDADD = $(replica_test_libs)
 tests_unit_consensus_test_relay_LDADD = $(replica_test_libs)
-tests_unit_core_test_core_cut_LDADD = $(replica_test_libs)
+tests_unit_core_test_core_view_LDADD = $(replica_test_libs)
 tests_unit_core_test_core_list_LDADD = $(replica_test_libs)
 tests_unit_core_test_core_runtimes_LDADD = $(replica_test_libs)
 tests_unit_src_test_service_LDADD = $(replica_test_libs)

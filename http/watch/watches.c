@@ -209,7 +209,7 @@ static void take_confirmation(struct hub *h)
     }
 }
 
-/* Views hold memory, and their number is limited (core_cut.h). */
+/* Views hold memory, and their number is limited (core_view.h). */
 static void release_views(struct hub *h)
 {
     while (!list_empty(&h->viewing)) {

@@ -392,7 +392,7 @@ void core_turn(struct core *c)
     leases_turn(&c->leases, c->seen_leader);
     readgate_turn(&c->readgate);
     core_reads_turn(c);
-    core_cut_turn(&c->cut, registry(c), now(c));
+    core_view_turn(&c->cut, registry(c), now(c));
     core_claims_turn(c);
     scan_deadlines(c);
     c->busy = registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
@@ -512,7 +512,7 @@ void core_close(struct core *c, void (*closed)(void *data))
         expire(c, r, ERR_SHUTTING_DOWN);
     }
     list_remove(&c->confirm.waiter.link);
-    core_cut_drop(&c->cut);
+    core_view_drop(&c->cut);
     leases_close(&c->leases);
     consensus_close(&c->consensus, closed);
 }

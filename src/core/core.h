@@ -34,9 +34,9 @@
 #include "base/list.h"
 #include "consensus/consensus.h"
 #include "core/core_claims.h"
-#include "core/core_cut.h"
 #include "core/core_lanes.h"
 #include "core/core_runtimes.h"
+#include "core/core_view.h"
 #include "core/forward.h"
 #include "core/leases.h"
 #include "core/readgate.h"
@@ -131,7 +131,7 @@ struct core {
     uint64_t leader_contact_ms; /* when it last received something from a leader; 0: never */
     uint64_t turned_ms;         /* the last turn */
     uint64_t before_pause_ms;   /* after a pause: the last turn before it; otherwise 0 */
-    struct core_cut cut;
+    struct core_view cut;
     struct core_lanes lanes;
     bool busy;    /* background work is left: another turn is needed soon */
     bool hurried; /* requests are queued: the next turn should begin immediately */

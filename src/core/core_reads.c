@@ -35,7 +35,7 @@ static void look_up(struct core *c, struct service_request *r)
         return;
     }
     if (r->op == SERVICE_WATCH) {
-        if (!core_cut_serve(&c->cut, registry(c), c->consensus.fsm.history, now(c), r)) {
+        if (!core_view_serve(&c->cut, registry(c), c->consensus.fsm.history, now(c), r)) {
             core_answer(c, r, ERR_OVERLOADED);
             return;
         }

@@ -1,7 +1,7 @@
 #include "tests/lib/testcore.h"
-#include "core/core_cut.h"
 #include "core/core_list.h"
 #include "core/core_nodelist.h"
+#include "core/core_view.h"
 #include "history.h"
 
 #include <pthread.h>
@@ -22,7 +22,7 @@ struct testcore {
     struct service *service;
     struct registry *registry;
     struct history *history;
-    struct core_cut cut;
+    struct core_view cut;
     pthread_t thread;
 
     /* The mutex protects all following members. */
@@ -178,7 +178,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
     case SERVICE_WATCH:
         if (r->consistency == SERVICE_AT_LEAST && r->at_least > r->revision) {
             r->err = ERR_NOT_CAUGHT_UP;
-        } else if (!core_cut_serve(&core->cut, core->registry, core->history, now_ms(), r)) {
+        } else if (!core_view_serve(&core->cut, core->registry, core->history, now_ms(), r)) {
             r->err = ERR_OVERLOADED;
         }
         break;
@@ -263,7 +263,7 @@ static void *run(void *data)
             service_beat(core->service, now_ms());
         }
         if (forget) {
-            core_cut_drop(&core->cut);
+            core_view_drop(&core->cut);
             history_restart(core->history, registry_revision(core->registry));
         }
         service_take(core->service, &requests);
@@ -310,7 +310,7 @@ void testcore_free(struct testcore *core)
     CHECK(pthread_join(core->thread, NULL) == 0);
     pthread_cond_destroy(&core->changed);
     pthread_mutex_destroy(&core->mutex);
-    core_cut_drop(&core->cut);
+    core_view_drop(&core->cut);
     registry_free(core->registry);
     history_free(core->history);
     service_free(core->service);

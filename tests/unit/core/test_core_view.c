@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "core/core_cut.h"
+#include "core/core_view.h"
 #include "history.h"
 #include "registry.h"
 #include "service.h"
@@ -18,7 +18,7 @@ static const uint8_t hash_key[16];
 struct fixture {
     struct registry *registry;
     struct history *history;
-    struct core_cut cut;
+    struct core_view cut;
     uint64_t now_ms;
 };
 
@@ -38,8 +38,8 @@ static int destroy(void **state)
 {
     struct fixture *f = *state;
 
-    core_cut_drop(&f->cut);
-    core_cut_drop(&f->cut);
+    core_view_drop(&f->cut);
+    core_view_drop(&f->cut);
     registry_free(f->registry);
     history_free(f->history);
     free(f);
@@ -61,7 +61,7 @@ static struct registry_view *serve(struct fixture *f, bool resumes, uint64_t aft
 {
     struct service_request r = {.op = SERVICE_WATCH, .resumes = resumes, .at_least = after};
 
-    assert_true(core_cut_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
+    assert_true(core_view_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
     return r.view;
 }
 
@@ -73,7 +73,7 @@ static void watches_that_begin_together_share_a_view(void **state)
     put(f, 1);
     first = serve(f, false, 0);
     put(f, 2);
-    f->now_ms += CORE_CUT_SHARED_MS;
+    f->now_ms += CORE_VIEW_SHARED_MS;
     second = serve(f, false, 0);
     assert_ptr_equal(first, second);
     f->now_ms++;
@@ -86,8 +86,8 @@ static void watches_that_begin_together_share_a_view(void **state)
     registry_view_free(second);
     registry_view_free(third);
     assert_int_equal(registry_views(f->registry), 1);
-    f->now_ms += CORE_CUT_SHARED_MS + 1;
-    core_cut_turn(&f->cut, f->registry, f->now_ms);
+    f->now_ms += CORE_VIEW_SHARED_MS + 1;
+    core_view_turn(&f->cut, f->registry, f->now_ms);
     assert_int_equal(registry_views(f->registry), 0);
 }
 
@@ -100,7 +100,7 @@ static void a_watch_without_history_gets_a_new_view(void **state)
     put(f, 1);
     old = serve(f, false, 0);
     put(f, 2);
-    assert_true(core_cut_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
+    assert_true(core_view_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
     assert_int_equal(registry_view_revision(r.view), 2);
     registry_view_free(old);
     registry_view_free(r.view);
@@ -130,7 +130,7 @@ static void watches_of_another_history_get_a_view(void **state)
 
     put(f, 1);
     put(f, 2);
-    assert_true(core_cut_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
+    assert_true(core_view_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
     assert_int_equal(registry_view_revision(r.view), 2);
     registry_view_free(r.view);
 }
@@ -156,30 +156,30 @@ static void a_view_from_before_the_history_is_not_shared(void **state)
 static void with_too_many_the_newest_is_shared(void **state)
 {
     struct fixture *f = *state;
-    struct registry_view *views[CORE_CUTS_MAX];
+    struct registry_view *views[CORE_VIEWS_MAX];
     struct registry_view *shared;
     struct service_request r = {.op = SERVICE_WATCH};
 
-    for (unsigned i = 0; i < CORE_CUTS_MAX; i++) {
+    for (unsigned i = 0; i < CORE_VIEWS_MAX; i++) {
         put(f, i + 1);
-        f->now_ms += CORE_CUT_SHARED_MS + 1;
+        f->now_ms += CORE_VIEW_SHARED_MS + 1;
         views[i] = serve(f, false, 0);
     }
-    put(f, CORE_CUTS_MAX + 1);
-    f->now_ms += 100 * CORE_CUT_SHARED_MS;
-    core_cut_turn(&f->cut, f->registry, f->now_ms);
+    put(f, CORE_VIEWS_MAX + 1);
+    f->now_ms += 100 * CORE_VIEW_SHARED_MS;
+    core_view_turn(&f->cut, f->registry, f->now_ms);
     shared = serve(f, false, 0);
-    assert_ptr_equal(shared, views[CORE_CUTS_MAX - 1]);
+    assert_ptr_equal(shared, views[CORE_VIEWS_MAX - 1]);
     registry_view_free(shared);
     /* Nobody could go on from it any more. */
     for (unsigned i = 0; i < 100; i++) {
         put(f, i);
     }
-    assert_false(core_cut_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
+    assert_false(core_view_serve(&f->cut, f->registry, f->history, f->now_ms, &r));
     assert_null(r.view);
     registry_view_free(views[0]);
     views[0] = serve(f, false, 0);
-    for (unsigned i = 0; i < CORE_CUTS_MAX; i++) {
+    for (unsigned i = 0; i < CORE_VIEWS_MAX; i++) {
         registry_view_free(views[i]);
     }
 }
@@ -188,21 +188,21 @@ static void with_too_many_the_newest_is_shared(void **state)
 static void views_are_reserved_for_backups(void **state)
 {
     struct fixture *f = *state;
-    struct registry_view *views[CORE_CUTS_MAX + CORE_CUTS_BACKUPS];
+    struct registry_view *views[CORE_VIEWS_MAX + CORE_VIEWS_BACKUPS];
     struct service_request backup = {.op = SERVICE_WATCH, .fresh = true};
     unsigned count = 0;
 
-    for (; count < CORE_CUTS_MAX; count++) {
-        f->now_ms += CORE_CUT_SHARED_MS + 1;
+    for (; count < CORE_VIEWS_MAX; count++) {
+        f->now_ms += CORE_VIEW_SHARED_MS + 1;
         views[count] = serve(f, false, 0);
     }
     put(f, 1);
-    for (; count < CORE_CUTS_MAX + CORE_CUTS_BACKUPS; count++) {
-        assert_true(core_cut_serve(&f->cut, f->registry, f->history, f->now_ms, &backup));
+    for (; count < CORE_VIEWS_MAX + CORE_VIEWS_BACKUPS; count++) {
+        assert_true(core_view_serve(&f->cut, f->registry, f->history, f->now_ms, &backup));
         assert_int_equal(registry_view_revision(backup.view), 1);
         views[count] = backup.view;
     }
-    assert_false(core_cut_serve(&f->cut, f->registry, f->history, f->now_ms, &backup));
+    assert_false(core_view_serve(&f->cut, f->registry, f->history, f->now_ms, &backup));
     assert_null(backup.view);
     while (count > 0) {
         registry_view_free(views[--count]);
