@@ -473,14 +473,14 @@ libhttp_a_SOURCES = \
 	http/uri.h \
 	http/watch/direct.c \
 	http/watch/direct.h \
+	http/watch/disconnect.c \
+	http/watch/disconnect.h \
 	http/watch/event.c \
 	http/watch/event.h \
 	http/watch/hub.c \
 	http/watch/hub.h \
 	http/watch/longpoll.c \
 	http/watch/longpoll.h \
-	http/watch/presence.c \
-	http/watch/presence.h \
 	http/watch/stream.c \
 	http/watch/stream.h \
 	http/watch/stream_queue.c \

@@ -34,7 +34,7 @@ struct hub;
 struct longpoll;
 struct modstore_job;
 struct node_call;
-struct presence_table;
+struct disconnect_table;
 struct stream;
 struct token;
 struct tokens;
@@ -71,15 +71,15 @@ struct exchange_host {
     const struct metrics_http *const *all_metrics; /* of all threads */
     unsigned threads;
     struct conn_table conns;
-    struct control_thread control;   /* for lunatic nodes */
-    struct hub *hub;                 /* the thread's watches */
-    struct presence_table *presence; /* the thread's clients that wait for a claim */
-    const struct wakeup *wake;       /* borrowed: wakes this thread */
-    struct list jobs;                /* exchanges whose job runs, by job_link */
-    struct exchange *backup;         /* the exchange that makes or restores a backup, or NULL */
-    struct tokens *tokens;           /* held; NULL: requests need no token */
-    struct exchange_logged refusals; /* of requests that need an admin */
-    struct exchange_logged failures; /* of any request */
+    struct control_thread control;       /* for lunatic nodes */
+    struct hub *hub;                     /* the thread's watches */
+    struct disconnect_table *disconnect; /* the thread's clients that wait for a claim */
+    const struct wakeup *wake;           /* borrowed: wakes this thread */
+    struct list jobs;                    /* exchanges whose job runs, by job_link */
+    struct exchange *backup;             /* the exchange that makes or restores a backup, or NULL */
+    struct tokens *tokens;               /* held; NULL: requests need no token */
+    struct exchange_logged refusals;     /* of requests that need an admin */
+    struct exchange_logged failures;     /* of any request */
     struct exchange_logged nodes_refused;
 
     size_t held_bytes;    /* reserved for bodies and answers (exchange_room.h) */
@@ -120,10 +120,10 @@ struct exchange_job {
     void (*cancel)(struct exchange *x);
 };
 
-/* Whether the client of a claim that waits is still connected (presence.h); all zero: not
+/* Whether the client of a claim that waits is still connected (disconnect.h); all zero: not
  * watched. */
-struct exchange_presence {
-    struct list link; /* in presence_table.asked */
+struct exchange_disconnect {
+    struct list link; /* in disconnect_table.asked */
     bool watched;
     bool withholds;    /* the answer is ready and waits for the client's acknowledgement */
     unsigned ahead;    /* bytes of the answer that were sent ahead */
@@ -154,7 +154,7 @@ struct exchange {
     struct modstore_job *module;    /* owned: a module, and the work with it */
     struct MHD_Response *response;  /* owned: sent instead of `out` */
     bool abandoned;                 /* was answered before the core was done */
-    struct exchange_presence presence;
+    struct exchange_disconnect disconnect;
     uint64_t body_bytes;  /* received, kept or not */
     size_t held;          /* its part of the host's held_bytes */
     size_t answer_room;   /* WAIT: bytes to reserve for the answer (exchange_room.h) */

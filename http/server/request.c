@@ -16,9 +16,9 @@
 #include "http/server/exchange_room.h"
 #include "http/server/request_answer.h"
 #include "http/server/request_target.h"
+#include "http/watch/disconnect.h"
 #include "http/watch/hub.h"
 #include "http/watch/longpoll.h"
-#include "http/watch/presence.h"
 #include "http/watch/stream.h"
 #include "http/watch/watches.h"
 
@@ -45,7 +45,7 @@ static void let_go(struct exchange *x)
 
 static void make_ready(struct exchange *x)
 {
-    presence_forget(x);
+    disconnect_forget(x);
     exchange_make_ready(x);
 }
 
@@ -102,7 +102,7 @@ static void collect(struct exchange *x)
     }
     CHECK(x->state == EXCHANGE_WAIT);
     list_remove(&x->link);
-    if (!service_claim_granted(&x->request) || !presence_withhold(x)) {
+    if (!service_claim_granted(&x->request) || !disconnect_withhold(x)) {
         request_deliver(x);
     }
 }
@@ -235,7 +235,7 @@ void request_expire(struct exchange_host *h, bool all)
     expire_calls(h, now_ms, core_ms);
     expire(&h->unreserved, now_ms, refuse_unreserved);
     if (all) {
-        presence_end(h->presence);
+        disconnect_end(h->disconnect);
     }
     for (struct list *link = h->jobs.next; all && link != &h->jobs; link = link->next) {
         struct exchange *x = LIST_ENTRY(link, struct exchange, job_link);
@@ -424,7 +424,7 @@ static enum MHD_Result wait_unsuspended(struct exchange *x)
         exchange_end_unsuspended(x);
         MHD_suspend_connection(x->connection);
         if (x->route == ROUTE_CLAIMS && x->query.wait > 0) {
-            presence_watch(x);
+            disconnect_watch(x);
         }
     }
     return MHD_YES;
@@ -491,7 +491,7 @@ static enum MHD_Result start_stream(struct exchange *x, const char *version, voi
     return queued;
 }
 
-/* The client has gone, or the beginning of its answer was sent ahead (presence.h): writes the
+/* The client has gone, or the beginning of its answer was sent ahead (disconnect.h): writes the
  * answer, if there is one, and closes the connection. */
 static enum MHD_Result close_connection(struct exchange *x)
 {
@@ -525,7 +525,7 @@ enum MHD_Result request_on_access(void *cls, struct MHD_Connection *connection, 
     case EXCHANGE_READY:
         /* The answer is written in the next run. */
         x->host->again = true;
-        if (x->presence.ahead > 0 || x->status == 0) {
+        if (x->disconnect.ahead > 0 || x->status == 0) {
             return close_connection(x);
         }
         return x->stream != NULL ? start_stream(x, version, context) : send_answer(x);

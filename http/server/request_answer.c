@@ -9,7 +9,7 @@
 #include "http/server/exchange.h"
 #include "http/server/exchange_pool.h"
 #include "http/server/exchange_room.h"
-#include "http/watch/presence.h"
+#include "http/watch/disconnect.h"
 #include "http/watch/stream.h"
 
 void request_answer_late(struct exchange *x)
@@ -251,10 +251,10 @@ enum MHD_Result request_answer_queue(struct exchange *x)
     CHECK(x->status != 0 && !x->out.overflow);
     r = make_response(x);
     CHECK(r != NULL);
-    past_library = x->presence.ahead > 0 || x->state == EXCHANGE_NEW;
+    past_library = x->disconnect.ahead > 0 || x->state == EXCHANGE_NEW;
     x->closes = x->closes || past_library;
     add_headers(x, r);
-    queued = past_library ? presence_answer(x, r) : MHD_queue_response(x->connection, status, r);
+    queued = past_library ? disconnect_answer(x, r) : MHD_queue_response(x->connection, status, r);
     MHD_destroy_response(r);
     return queued;
 }

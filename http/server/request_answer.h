@@ -26,7 +26,7 @@ struct exchange *request_answer_unparsed(const struct exchange_host *h);
 
 /* Queues the answer; x->out must stay until the request is completed. MHD_NO: it could not be
  * queued, and the connection closes. Before the first call of request_on_access(), and if a part of
- * the answer was sent ahead (presence.h), writes it to the socket instead. */
+ * the answer was sent ahead (disconnect.h), writes it to the socket instead. */
 enum MHD_Result request_answer_queue(struct exchange *x);
 
 #endif

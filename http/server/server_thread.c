@@ -212,7 +212,7 @@ static void on_prepare(uv_prepare_t *prepare)
     }
     if (t->daemon != NULL) {
         t->sweeping = t->sweeping && conn_sweep(&t->host.conns);
-        t->asks = presence_turn(&t->presence);
+        t->asks = disconnect_turn(&t->disconnect);
         run_daemon(t); /* answers before events */
         flush(t);
         t->watches_more = watches_turn(&t->hub);
@@ -291,7 +291,7 @@ static void on_left(uv_poll_t *left, int status, int events)
     (void)events;
     if (t->daemon != NULL) {
         update_clock(t);
-        presence_on_event(&t->presence);
+        disconnect_on_event(&t->disconnect);
     }
 }
 
@@ -393,16 +393,16 @@ static void init_host(struct server_thread *t, struct service *service,
     h->wake = &t->answered;
     h->hub = &t->hub;
     hub_init(h->hub, h, watchers_max);
-    h->presence = &t->presence;
-    presence_table_init(h->presence);
-    h->presence->deliver = request_deliver;
-    h->presence->lose = request_lose;
+    h->disconnect = &t->disconnect;
+    disconnect_table_init(h->disconnect);
+    h->disconnect->deliver = request_deliver;
+    h->disconnect->lose = request_lose;
 }
 
 static void fini_host(struct server_thread *t)
 {
     hub_fini(&t->hub);
-    presence_table_fini(&t->presence);
+    disconnect_table_fini(&t->disconnect);
     exchange_host_fini(&t->host);
 }
 
@@ -443,7 +443,7 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
     CHECK(uv_poll_init(&t->loop, &t->gone, h->hub->gone_fd) == 0);
     t->gone.data = t;
     CHECK(uv_poll_start(&t->gone, UV_READABLE, on_gone) == 0);
-    CHECK(uv_poll_init(&t->loop, &t->left, t->presence.fd) == 0);
+    CHECK(uv_poll_init(&t->loop, &t->left, t->disconnect.fd) == 0);
     t->left.data = t;
     CHECK(uv_poll_start(&t->left, UV_READABLE, on_left) == 0);
     CHECK(uv_prepare_start(&t->prepare, on_prepare) == 0);

@@ -27,8 +27,8 @@
 #include "http/server/exchange.h"
 #include "http/server/server_listeners.h"
 #include "http/server/tls.h"
+#include "http/watch/disconnect.h"
 #include "http/watch/hub.h"
-#include "http/watch/presence.h"
 
 enum server_thread_state {
     SERVER_THREAD_RUNNING,
@@ -42,7 +42,7 @@ enum { SERVER_THREAD_WANTS_DRAIN = 1 << 0, SERVER_THREAD_WANTS_RELOAD = 1 << 1 }
 struct server_thread {
     struct exchange_host host;
     struct hub hub;
-    struct presence_table presence;
+    struct disconnect_table disconnect;
     struct MHD_Daemon *daemon;
     struct server_listeners listeners;
     enum server_thread_state state;
@@ -51,7 +51,7 @@ struct server_thread {
     bool runnable;     /* libmicrohttpd's epoll set is ready */
     bool sweeping;     /* conn_sweep() has more to do */
     bool watches_more; /* watches_turn() has more to do */
-    bool asks;         /* clients are being asked whether they are connected (presence.h) */
+    bool asks;         /* clients are being asked whether they are connected (disconnect.h) */
     struct tls_store tls;
 
     uv_thread_t id;

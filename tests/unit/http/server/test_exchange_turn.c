@@ -18,7 +18,7 @@
 #include "http/api/api.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_core.h"
-#include "http/watch/presence.h"
+#include "http/watch/disconnect.h"
 #include "tests/lib/httpfixture.h"
 #include "tests/lib/wait.h"
 
@@ -191,7 +191,7 @@ static unsigned lost;
 
 static void count_lost(struct exchange *x)
 {
-    list_remove(&x->presence.link);
+    list_remove(&x->disconnect.link);
     lost++;
 }
 
@@ -200,7 +200,7 @@ static void count_lost(struct exchange *x)
 static void a_pause_loses_no_client(void **state)
 {
     static struct exchange x;
-    struct presence_table t = {.lose = count_lost};
+    struct disconnect_table t = {.lose = count_lost};
     struct exchange_host h = {.conns.now_ms = 1000 * 1000};
     struct conn c = {0};
     int ends[2];
@@ -213,16 +213,16 @@ static void a_pause_loses_no_client(void **state)
     x.conn = &c;
     list_init(&t.asked);
     for (int acknowledged = 0; acknowledged < 2; acknowledged++) {
-        x.presence.asked_ms = h.conns.now_ms;
-        list_push_back(&t.asked, &x.presence.link);
+        x.disconnect.asked_ms = h.conns.now_ms;
+        list_push_back(&t.asked, &x.disconnect.link);
         assert_int_equal(write(ends[0], "H", 1), 1);
-        assert_true(presence_turn(&t));
+        assert_true(disconnect_turn(&t));
         if (acknowledged) {
             assert_int_equal(read(ends[1], &byte, 1), 1);
             assert_int_equal(read(ends[1], &byte, 1), 1);
         }
-        h.conns.now_ms += PRESENCE_ASK_MS;
-        assert_false(presence_turn(&t));
+        h.conns.now_ms += DISCONNECT_ASK_MS;
+        assert_false(disconnect_turn(&t));
         assert_int_equal(lost, 1);
     }
     close(ends[0]);

@@ -1,4 +1,4 @@
-#include "http/watch/presence.h"
+#include "http/watch/disconnect.h"
 
 #include <linux/sockios.h>
 #include <netinet/in.h>
@@ -25,14 +25,14 @@ enum {
 /* How every answer begins. */
 static const char opening[] = "HTTP/1.1 ";
 
-void presence_table_init(struct presence_table *t)
+void disconnect_table_init(struct disconnect_table *t)
 {
     list_init(&t->asked);
     t->fd = epoll_create1(EPOLL_CLOEXEC);
     CHECK(t->fd >= 0);
 }
 
-void presence_table_fini(struct presence_table *t)
+void disconnect_table_fini(struct disconnect_table *t)
 {
     CHECK(list_empty(&t->asked));
     close(t->fd);
@@ -41,7 +41,7 @@ void presence_table_fini(struct presence_table *t)
 /* TCP probes the client's machine each second. Three unanswered probes end the connection. */
 static void probe(int fd)
 {
-    const int on = 1, every_s = PROBE_EVERY_S, count = PRESENCE_PROBES_S - PROBE_EVERY_S;
+    const int on = 1, every_s = PROBE_EVERY_S, count = DISCONNECT_PROBES_S - PROBE_EVERY_S;
 
     (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &every_s, sizeof(every_s));
@@ -49,30 +49,30 @@ static void probe(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
 }
 
-void presence_watch(struct exchange *x)
+void disconnect_watch(struct exchange *x)
 {
     struct epoll_event event = {.events = EPOLLRDHUP | EPOLLET, .data.ptr = x};
 
-    list_init(&x->presence.link);
-    x->presence.watched = true;
+    list_init(&x->disconnect.link);
+    x->disconnect.watched = true;
     probe(x->conn->fd);
-    /* If this fails, presence_withhold() checks in time. */
-    (void)epoll_ctl(x->host->presence->fd, EPOLL_CTL_ADD, x->conn->fd, &event);
+    /* If this fails, disconnect_withhold() checks in time. */
+    (void)epoll_ctl(x->host->disconnect->fd, EPOLL_CTL_ADD, x->conn->fd, &event);
 }
 
-void presence_forget(struct exchange *x)
+void disconnect_forget(struct exchange *x)
 {
-    if (x->presence.watched) {
-        x->presence.watched = false;
-        list_remove(&x->presence.link);
-        (void)epoll_ctl(x->host->presence->fd, EPOLL_CTL_DEL, x->conn->fd, NULL);
+    if (x->disconnect.watched) {
+        x->disconnect.watched = false;
+        list_remove(&x->disconnect.link);
+        (void)epoll_ctl(x->host->disconnect->fd, EPOLL_CTL_DEL, x->conn->fd, NULL);
     }
 }
 
 /* False: the client has gone. */
 static bool ask(struct exchange *x)
 {
-    struct exchange_presence *p = &x->presence;
+    struct exchange_disconnect *p = &x->disconnect;
 
     if (p->ahead == sizeof(opening) - 1) {
         return true;
@@ -83,7 +83,7 @@ static bool ask(struct exchange *x)
     p->ahead++;
     p->asked_ms = x->host->conns.now_ms;
     list_remove(&p->link);
-    list_push_back(&x->host->presence->asked, &p->link);
+    list_push_back(&x->host->disconnect->asked, &p->link);
     return true;
 }
 
@@ -100,24 +100,24 @@ static bool is_over(short events)
     return (events & (POLLERR | POLLHUP | POLLNVAL)) != 0;
 }
 
-bool presence_withhold(struct exchange *x)
+bool disconnect_withhold(struct exchange *x)
 {
-    short events = x->presence.watched ? look(x) : 0;
+    short events = x->disconnect.watched ? look(x) : 0;
 
     if (events == 0) {
         return false;
     }
-    x->presence.withholds = true;
+    x->disconnect.withholds = true;
     if (is_over(events) || !ask(x)) {
-        x->host->presence->lose(x);
-    } else if (!list_linked(&x->presence.link)) {
-        x->presence.withholds = false; /* all bytes that could be sent ahead were sent */
+        x->host->disconnect->lose(x);
+    } else if (!list_linked(&x->disconnect.link)) {
+        x->disconnect.withholds = false; /* all bytes that could be sent ahead were sent */
         return false;
     }
     return true;
 }
 
-void presence_on_event(struct presence_table *t)
+void disconnect_on_event(struct disconnect_table *t)
 {
     struct epoll_event events[EVENTS_MAX];
     int count = epoll_wait(t->fd, events, EVENTS_MAX, 0);
@@ -138,12 +138,12 @@ static bool is_acknowledged(const struct exchange *x)
     return ioctl(x->conn->fd, SIOCOUTQ, &bytes) == 0 && bytes == 0;
 }
 
-bool presence_turn(struct presence_table *t)
+bool disconnect_turn(struct disconnect_table *t)
 {
     struct list *next;
 
     for (struct list *at = t->asked.next; at != &t->asked; at = next) {
-        struct exchange *x = LIST_ENTRY(at, struct exchange, presence.link);
+        struct exchange *x = LIST_ENTRY(at, struct exchange, disconnect.link);
 
         next = at->next;
         /* A reset also discards the unacknowledged bytes, so it has to be checked first. The time
@@ -151,26 +151,26 @@ bool presence_turn(struct presence_table *t)
         if (is_over(look(x))) {
             t->lose(x);
         } else if (is_acknowledged(x)) {
-            list_remove(&x->presence.link);
-            if (x->presence.withholds) {
+            list_remove(&x->disconnect.link);
+            if (x->disconnect.withholds) {
                 t->deliver(x);
             }
-        } else if (x->host->conns.now_ms - x->presence.asked_ms >= PRESENCE_ASK_MS) {
+        } else if (x->host->conns.now_ms - x->disconnect.asked_ms >= DISCONNECT_ASK_MS) {
             t->lose(x);
         }
     }
     return !list_empty(&t->asked);
 }
 
-void presence_end(struct presence_table *t)
+void disconnect_end(struct disconnect_table *t)
 {
     struct list *next;
 
     for (struct list *at = t->asked.next; at != &t->asked; at = next) {
-        struct exchange *x = LIST_ENTRY(at, struct exchange, presence.link);
+        struct exchange *x = LIST_ENTRY(at, struct exchange, disconnect.link);
 
         next = at->next;
-        if (x->presence.withholds) {
+        if (x->disconnect.withholds) {
             t->lose(x);
         }
     }
@@ -198,7 +198,7 @@ static void put_date(struct buf *out)
     }
 }
 
-enum MHD_Result presence_answer(struct exchange *x, struct MHD_Response *r)
+enum MHD_Result disconnect_answer(struct exchange *x, struct MHD_Response *r)
 {
     struct buf out;
     bool sent;
@@ -211,8 +211,8 @@ enum MHD_Result presence_answer(struct exchange *x, struct MHD_Response *r)
     buf_printf(&out, "Content-Length: %zu\r\n\r\n", x->out.len);
     buf_put(&out, x->out.data, x->out.len);
     sent = !out.overflow &&
-           direct_write(x->connection, x->conn->fd, (const char *)out.data + x->presence.ahead,
-                        out.len - x->presence.ahead);
+           direct_write(x->connection, x->conn->fd, (const char *)out.data + x->disconnect.ahead,
+                        out.len - x->disconnect.ahead);
     buf_fini(&out);
     return sent ? MHD_YES : MHD_NO;
 }

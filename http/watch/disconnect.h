@@ -1,5 +1,5 @@
 /*
- * presence.h - finds out whether a client that waits for a claim is still connected.
+ * disconnect.h - finds out whether a client that waits for a claim is still connected.
  *
  * A claim must not be granted to a client that has gone. libmicrohttpd does not examine suspended
  * connections, so this module does:
@@ -12,13 +12,13 @@
  * client acknowledges them; otherwise it answers with a reset. The rest of the answer is then
  * written without libmicrohttpd, and the connection closes.
  *
- * If the machine of a client disappears, this is noticed PRESENCE_PROBES_S seconds after its last
+ * If the machine of a client disappears, this is noticed DISCONNECT_PROBES_S seconds after its last
  * sign of life.
  *
  * Threads: the HTTP thread. Memory: inside the exchange.
  */
-#ifndef CALLSIGN_HTTP_PRESENCE_H
-#define CALLSIGN_HTTP_PRESENCE_H
+#ifndef CALLSIGN_HTTP_WATCH_DISCONNECT_H
+#define CALLSIGN_HTTP_WATCH_DISCONNECT_H
 
 #include <microhttpd.h>
 #include <stdbool.h>
@@ -29,14 +29,14 @@
 struct exchange;
 
 enum {
-    PRESENCE_PROBES_S = 4,
-    PRESENCE_ASK_MS = 1500, /* a client that does not acknowledge a byte in this time has gone */
+    DISCONNECT_PROBES_S = 4,
+    DISCONNECT_ASK_MS = 1500, /* a client that does not acknowledge a byte in this time has gone */
 };
 
 /* The clients of one HTTP thread. */
-struct presence_table {
+struct disconnect_table {
     int fd;            /* an epoll set: readable when a client may have gone */
-    struct list asked; /* exchanges, by presence.link */
+    struct list asked; /* exchanges, by disconnect.link */
     /* The client is still there: its answer, which was withheld, can be sent. */
     void (*deliver)(struct exchange *x);
     /* The client has gone. */
@@ -44,28 +44,28 @@ struct presence_table {
 };
 
 /* The caller sets `deliver` and `lose`. */
-void presence_table_init(struct presence_table *t);
+void disconnect_table_init(struct disconnect_table *t);
 /* No client may be watched. */
-void presence_table_fini(struct presence_table *t);
+void disconnect_table_fini(struct disconnect_table *t);
 
 /* Call when the connection is suspended until the core answers. */
-void presence_watch(struct exchange *x);
+void disconnect_watch(struct exchange *x);
 /* Idempotent. */
-void presence_forget(struct exchange *x);
+void disconnect_forget(struct exchange *x);
 
 /* The answer grants a claim. True: it is withheld until it is known whether the client is
  * connected; then deliver() or lose() is called. */
-bool presence_withhold(struct exchange *x);
+bool disconnect_withhold(struct exchange *x);
 
 /* t->fd is readable. */
-void presence_on_event(struct presence_table *t);
+void disconnect_on_event(struct disconnect_table *t);
 /* Call once per turn of the loop. True: a client is being asked, and the loop should turn again
  * soon. */
-bool presence_turn(struct presence_table *t);
+bool disconnect_turn(struct disconnect_table *t);
 /* Calls lose() for all withheld answers. */
-void presence_end(struct presence_table *t);
+void disconnect_end(struct disconnect_table *t);
 
 /* Writes the answer without the bytes that were sent ahead. MHD_NO: it could not be written. */
-enum MHD_Result presence_answer(struct exchange *x, struct MHD_Response *r);
+enum MHD_Result disconnect_answer(struct exchange *x, struct MHD_Response *r);
 
 #endif
