@@ -48,6 +48,8 @@ libbase_a_SOURCES = \
 	src/base/codec.h \
 	src/base/crc32c.c \
 	src/base/crc32c.h \
+	src/base/decimal.c \
+	src/base/decimal.h \
 	src/base/err.c \
 	src/base/err.def \
 	src/base/err.h \
@@ -410,8 +412,6 @@ libhttp_a_SOURCES = \
 	http/control/sign.h \
 	http/cursor.c \
 	http/cursor.h \
-	http/decimal.c \
-	http/decimal.h \
 	http/entry.c \
 	http/entry.h \
 	http/head.c \
@@ -621,6 +621,8 @@ libclient_la_SOURCES = \
 	client/watch.h \
 	src/base/clock.c \
 	src/base/clock.h \
+	src/base/decimal.c \
+	src/base/decimal.h \
 	src/base/hex.c \
 	src/base/hex.h \
 	src/base/json_token.c \
@@ -736,6 +738,7 @@ base_tests = \
 	tests/unit/base/test_check \
 	tests/unit/base/test_clock \
 	tests/unit/base/test_crc32c \
+	tests/unit/base/test_decimal \
 	tests/unit/base/test_err \
 	tests/unit/base/test_file \
 	tests/unit/base/test_hex \
@@ -1010,7 +1013,6 @@ http_tests = \
 	tests/unit/http/server/test_tls \
 	tests/unit/http/test_auth \
 	tests/unit/http/test_condition \
-	tests/unit/http/test_decimal \
 	tests/unit/http/test_head \
 	tests/unit/http/test_input_time \
 	tests/unit/http/test_json \
@@ -1060,7 +1062,7 @@ tests_unit_http_api_test_api_watch_SOURCES = $(http_fixture) tests/unit/http/api
 tests_unit_http_test_auth_LDADD = $(http_test_libs)
 tests_unit_http_test_auth_SOURCES = $(http_fixture) tests/unit/http/test_auth.c
 tests_unit_http_test_condition_LDADD = $(http_test_libs)
-tests_unit_http_test_decimal_LDADD = $(http_test_libs)
+tests_unit_base_test_decimal_LDADD = $(base_test_libs)
 tests_unit_http_server_test_exchange_LDADD = $(http_test_libs)
 tests_unit_http_server_test_exchange_SOURCES = $(http_fixture) tests/unit/http/server/test_exchange.c
 tests_unit_http_server_test_exchange_room_LDADD = $(http_test_libs)

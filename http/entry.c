@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "http/decimal.h"
+#include "base/decimal.h"
 #include "http/json.h"
 #include "http/uri.h"
 #include "registry.h"

@@ -3,8 +3,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/decimal.h"
 #include "http/condition.h"
-#include "http/decimal.h"
 #include "http/position.h"
 
 static void refuse(struct head *h, enum err err, const char *detail)

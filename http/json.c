@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "base/decimal.h"
 #include "http/condition.h"
-#include "http/decimal.h"
 
 /* Where to store the members of an object. */
 struct sink {

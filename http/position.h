@@ -14,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/decimal.h"
 #include "base/hex.h"
-#include "http/decimal.h"
 
 enum { POSITION_MAX = DECIMAL_MAX + 1 + HEX_U64_DIGITS }; /* bytes of a position, with NUL */
 

@@ -4,9 +4,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/decimal.h"
 #include "command.h"
 #include "http/cursor.h"
-#include "http/decimal.h"
 #include "http/position.h"
 #include "http/uri.h"
 

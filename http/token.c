@@ -13,11 +13,11 @@
 
 #include "base/buf.h"
 #include "base/check.h"
+#include "base/decimal.h"
 #include "base/file.h"
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/plaintext.h"
-#include "http/decimal.h"
 
 enum {
     SECRET_BYTES = 32,

@@ -5,11 +5,11 @@
 
 #include "base/buf.h"
 #include "base/check.h"
+#include "base/decimal.h"
 #include "command.h"
 #include "http/api/api.h"
 #include "http/attributes.h"
 #include "http/cursor.h"
-#include "http/decimal.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_room.h"

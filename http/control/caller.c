@@ -2,9 +2,9 @@
 
 #include <string.h>
 
+#include "base/decimal.h"
 #include "http/control/node_name.h"
 #include "http/control/node_token.h"
-#include "http/decimal.h"
 #include "http/head.h"
 #include "roster.h"
 

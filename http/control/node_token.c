@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/decimal.h"
 #include "base/hex.h"
-#include "http/decimal.h"
 
 enum { MAC_BYTES = 32 };
 

@@ -17,11 +17,11 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/decimal.h"
 #include "base/err.h"
 #include "base/list.h"
 #include "http/config.h"
 #include "http/control/control_thread.h"
-#include "http/decimal.h"
 #include "http/head.h"
 #include "http/metrics.h"
 #include "http/query.h"

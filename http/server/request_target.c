@@ -2,9 +2,9 @@
 
 #include <string.h>
 
+#include "base/decimal.h"
 #include "command.h"
 #include "http/auth.h"
-#include "http/decimal.h"
 #include "http/server/exchange.h"
 #include "http/site.h"
 #include "http/uri.h"

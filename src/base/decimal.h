@@ -3,8 +3,8 @@
  * leading zero, at most 18446744073709551615. Used for ids and revisions
  * wherever they arrive: JSON, query, headers.
  */
-#ifndef CALLSIGN_HTTP_DECIMAL_H
-#define CALLSIGN_HTTP_DECIMAL_H
+#ifndef CALLSIGN_BASE_DECIMAL_H
+#define CALLSIGN_BASE_DECIMAL_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "http/decimal.h"
+#include "base/decimal.h"
 
 static void round_trips(void **state)
 {
