@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "client/text.h"
 
 enum { NODES_MIN = 64 };
@@ -115,7 +116,7 @@ bool json_doc_u64(const struct json_doc *doc, unsigned object, const char *name,
 {
     const struct json_text *text = find_text(doc, object, name, JSON_TYPE_NUMBER);
 
-    return text != NULL && text_to_u64(text->raw, text->raw_len, ret_value);
+    return text != NULL && decimal_parse(text->raw, text->raw_len, ret_value);
 }
 
 bool json_doc_bool(const struct json_doc *doc, unsigned object, const char *name, bool *ret_value)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "base/hex.h"
 #include "client/text.h"
 
@@ -33,7 +34,7 @@ bool mark_parse_position(const char *s, uint64_t *ret_revision, uint64_t *ret_ma
     size_t n = strcspn(s, "-");
     uint64_t revision, mark = 0;
 
-    if (!text_to_u64(s, n, &revision) ||
+    if (!decimal_parse(s, n, &revision) ||
         (s[n] == '-' && !mark_parse(s + n + 1, strlen(s + n + 1), &mark))) {
         return false;
     }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "base/utf8.h"
 
 enum { TEXT_CAP_MIN = 256 };
@@ -76,14 +77,9 @@ void text_put_string(struct text_buf *t, const char *s)
 
 void text_put_u64(struct text_buf *t, uint64_t value)
 {
-    char digits[20]; /* of 2^64-1 */
-    size_t at = sizeof(digits);
+    char digits[DECIMAL_MAX];
 
-    do {
-        digits[--at] = (char)('0' + value % 10);
-        value /= 10;
-    } while (value > 0);
-    text_put(t, digits + at, sizeof(digits) - at);
+    text_put(t, digits, decimal_format(value, digits));
 }
 
 static const char hex_digits[] = "0123456789ABCDEF";
@@ -187,23 +183,4 @@ bool text_is_line(const char *s)
         s++;
     }
     return *s == '\0';
-}
-
-bool text_to_u64(const char *s, size_t n, uint64_t *ret_value)
-{
-    uint64_t value = 0;
-
-    if (n == 0 || (n > 1 && s[0] == '0')) {
-        return false;
-    }
-    for (size_t i = 0; i < n; i++) {
-        unsigned digit = (unsigned)(s[i] - '0');
-
-        if (s[i] < '0' || s[i] > '9' || value > (UINT64_MAX - digit) / 10) {
-            return false;
-        }
-        value = value * 10 + digit;
-    }
-    *ret_value = value;
-    return true;
 }

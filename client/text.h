@@ -56,8 +56,4 @@ bool text_copy(char *to, size_t size, const char *bytes, size_t n);
 /* Whether `s` has no control characters, such as line feeds. */
 bool text_is_line(const char *s);
 
-/* Parses decimal digits without a sign or leading zeros, up to 2^64-1. On false *ret_value is
- * unchanged. */
-bool text_to_u64(const char *s, size_t n, uint64_t *ret_value);
-
 #endif

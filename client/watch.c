@@ -25,6 +25,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/decimal.h"
 #include "client/call.h"
 #include "client/local/local.h"
 #include "client/local/local_mirror.h"
@@ -252,7 +253,7 @@ static bool belongs(const struct event_stream *s, const char *id)
         !watch_accepts_name(s->watch->wanted, e->entry.env_id, e->entry.name)) {
         return false;
     }
-    if (id != NULL && (!text_to_u64(id, strlen(id), &revision) || revision != e->revision)) {
+    if (id != NULL && (!decimal_parse(id, strlen(id), &revision) || revision != e->revision)) {
         return false;
     }
     return s->listing || e->kind == CALLSIGN_EVENT_RESET ||

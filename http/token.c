@@ -77,13 +77,9 @@ static bool read_digest(const char *word, struct token *t)
         return false;
     }
     for (size_t i = 0; i < (size_t)TOKEN_DIGEST_LEN * 2; i++) {
-        char c = word[i];
-        unsigned digit = c >= '0' && c <= '9'   ? (unsigned)(c - '0')
-                         : c >= 'a' && c <= 'f' ? (unsigned)(c - 'a') + 10
-                         : c >= 'A' && c <= 'F' ? (unsigned)(c - 'A') + 10
-                                                : 16;
+        int digit = hex_digit(word[i]);
 
-        if (digit > 15) {
+        if (digit < 0) {
             return false;
         }
         t->digest[i / 2] = (uint8_t)(t->digest[i / 2] << 4 | digit);

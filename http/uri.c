@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "base/buf.h"
+#include "base/hex.h"
 
 /* The length of scheme and authority in a target in absolute form. */
 static size_t authority_len(const char *target, size_t len)
@@ -53,20 +54,11 @@ bool uri_split(char *target, size_t len, struct uri *ret_uri)
     return true;
 }
 
-static int hex_value(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* Returns the byte of the escape at text[i], or -1 if it is malformed. */
 static int escape_value(const char *text, size_t len, size_t i)
 {
-    int high = i + 2 < len ? hex_value(text[i + 1]) : -1;
-    int low = i + 2 < len ? hex_value(text[i + 2]) : -1;
+    int high = i + 2 < len ? hex_digit(text[i + 1]) : -1;
+    int low = i + 2 < len ? hex_digit(text[i + 2]) : -1;
 
     return high < 0 || low < 0 ? -1 : high * 16 + low;
 }

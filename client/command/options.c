@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "base/redact.h"
 #include "client/command/options_suggest.h"
 #include "client/text.h"
@@ -154,7 +155,7 @@ static enum options_action parse_numbers(char **words, struct options *o, char *
             continue;
         }
         word = words[numbers[i].index];
-        if (!text_to_u64(word, strlen(word), (uint64_t *)((char *)o + numbers[i].offset))) {
+        if (!decimal_parse(word, strlen(word), (uint64_t *)((char *)o + numbers[i].offset))) {
             return wrong(ret_why, "%s '%.200s' is no integer from 0 to 18446744073709551615",
                          numbers[i].what, word);
         }

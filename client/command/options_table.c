@@ -2,6 +2,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/decimal.h"
 #include "client/command/options.h"
 #include "client/mark.h"
 #include "client/text.h"
@@ -77,7 +78,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
 
 static bool to_u64(const char *value, uint64_t *ret)
 {
-    return text_to_u64(value, strlen(value), ret);
+    return decimal_parse(value, strlen(value), ret);
 }
 
 static bool set_env(struct options *o, char *value)
@@ -97,7 +98,7 @@ static bool set_if_owner(struct options *o, char *value)
     const char *colon = strchr(value, ':');
 
     o->has_if_owner = true;
-    return colon != NULL && text_to_u64(value, (size_t)(colon - value), &o->if_node_id) &&
+    return colon != NULL && decimal_parse(value, (size_t)(colon - value), &o->if_node_id) &&
            to_u64(colon + 1, &o->if_process_id);
 }
 
@@ -204,7 +205,7 @@ static bool to_ms(const char *value, uint32_t *ret_ms)
     } else {
         whole = (size_t)(unit - value);
     }
-    if (!text_to_u64(value, whole, &thousandths) || thousandths > TIMEOUT_MAX_MS ||
+    if (!decimal_parse(value, whole, &thousandths) || thousandths > TIMEOUT_MAX_MS ||
         (unit > value && unit[-1] == '.') || decimals > 3) {
         return false;
     }

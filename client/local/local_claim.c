@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "client/call.h"
 #include "client/cancel.h"
 #include "client/local/local.h"
@@ -114,7 +115,7 @@ static enum callsign_result end_claim(struct local *l, const struct callsign_cla
 {
     struct verdict v = {.err = ERR_CLAIM_NOT_FOUND};
 
-    (void)text_to_u64(claimed->id, strlen(claimed->id), &c->claim.id);
+    (void)decimal_parse(claimed->id, strlen(claimed->id), &c->claim.id);
     local_lock(l);
     if (c->claim.id != 0) {
         v = local_apply(l, c);

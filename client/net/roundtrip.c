@@ -6,6 +6,7 @@
 #include <strings.h>
 #include <time.h>
 
+#include "base/decimal.h"
 #include "client/mark.h"
 #include "client/net/transport.h" /* the clock */
 
@@ -78,7 +79,7 @@ static uint64_t read_delay_ms(const char *value, size_t len)
     if (!text_copy(text, sizeof(text), value, len)) {
         return 0;
     }
-    if (!text_to_u64(value, len, &seconds)) {
+    if (!decimal_parse(value, len, &seconds)) {
         then = curl_getdate(text, NULL);
         seconds = then > now ? (uint64_t)(then - now) : 0;
     }
@@ -91,11 +92,11 @@ static void take_header(struct talk *t)
     struct channel_answer *a = t->x->answer;
 
     if (is_name(t, "Callsign-Revision")) {
-        a->has_revision = text_to_u64(t->value, t->value_len, &a->revision);
+        a->has_revision = decimal_parse(t->value, t->value_len, &a->revision);
     } else if (is_name(t, "Callsign-Mark")) {
         (void)mark_parse(t->value, t->value_len, &a->mark);
     } else if (is_name(t, "Callsign-Served-By")) {
-        (void)text_to_u64(t->value, t->value_len, &a->served_by);
+        (void)decimal_parse(t->value, t->value_len, &a->served_by);
     } else if (is_name(t, "Callsign-Ping")) {
         a->pings = true;
     } else if (is_name(t, "Retry-After") && t->parser.status_code == CHANNEL_STATUS_LIMITED) {

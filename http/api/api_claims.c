@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "base/hex.h"
 #include "command.h"
 #include "http/api/api.h"
 #include "http/entry.h"
@@ -19,8 +20,6 @@
 #include "http/write.h"
 
 /* An id ends with a dash and a nonce of 16 hexadecimal digits. */
-enum { NONCE_DIGITS = 16 };
-
 struct claim_body {
     struct json_text name;
     uint64_t env_id;
@@ -143,23 +142,9 @@ void api_claims_post_answer(struct exchange *x)
 static bool read_id(const char *text, size_t len, uint64_t *ret_id, uint64_t *ret_nonce)
 {
     const char *dash = memchr(text, '-', len);
-    uint64_t nonce = 0;
 
-    if (dash == NULL || len - (size_t)(dash - text) != 1 + NONCE_DIGITS ||
-        !decimal_parse(text, (size_t)(dash - text), ret_id) || *ret_id == 0) {
-        return false;
-    }
-    for (unsigned i = 1; i <= NONCE_DIGITS; i++) {
-        const char *digits = "0123456789abcdef";
-        const char *digit = dash[i] == '\0' ? NULL : strchr(digits, dash[i]);
-
-        if (digit == NULL) {
-            return false;
-        }
-        nonce = nonce << 4 | (uint64_t)(digit - digits);
-    }
-    *ret_nonce = nonce;
-    return true;
+    return dash != NULL && decimal_parse(text, (size_t)(dash - text), ret_id) && *ret_id != 0 &&
+           hex_parse_u64(dash + 1, len - (size_t)(dash + 1 - text), ret_nonce);
 }
 
 /* The common part of confirm and abort; false: the request was refused. */

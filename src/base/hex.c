@@ -19,13 +19,18 @@ void hex_format_u64(uint64_t value, char ret_text[HEX_U64_DIGITS + 1])
     ret_text[HEX_U64_DIGITS] = '\0';
 }
 
-/* -1: it is none. */
-static int value_of(char c)
+int hex_digit(char c)
 {
     if (c >= '0' && c <= '9') {
         return c - '0';
     }
+    c |= 0x20;
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+static int value_of(char c)
+{
+    return c >= 'A' && c <= 'F' ? -1 : hex_digit(c);
 }
 
 bool hex_parse(const char *text, size_t n, uint8_t *ret_bytes)

@@ -10,6 +10,7 @@
 
 #include "base/address.h"
 #include "base/check.h"
+#include "base/decimal.h"
 #include "base/mem.h"
 #include "base/redact.h"
 #include "daemon/config_literal.h"
@@ -51,21 +52,11 @@ static const struct {
 /* Only digits, and not more than 2^64-1. */
 static bool read_integer(const char *text, size_t len, uint64_t *ret)
 {
-    uint64_t value = 0;
-
-    if (len == 0) {
-        return false;
+    while (len > 1 && *text == '0') {
+        text++;
+        len--;
     }
-    for (size_t i = 0; i < len; i++) {
-        unsigned digit = (unsigned)(unsigned char)text[i] - '0';
-
-        if (digit > 9 || value > (UINT64_MAX - digit) / 10) {
-            return false;
-        }
-        value = value * 10 + digit;
-    }
-    *ret = value;
-    return true;
+    return decimal_parse(text, len, ret);
 }
 
 static bool is_blank(char c)

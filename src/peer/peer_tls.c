@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/decimal.h"
 #include "base/file.h"
 #include "base/mem.h"
 
@@ -78,16 +79,8 @@ static uint64_t id_in(const struct peertls *t, const char *uri)
     size_t len = strlen(t->prefix);
     uint64_t id = 0;
 
-    if (strncmp(uri, t->prefix, len) != 0 || uri[len] == '0' || uri[len] == '\0') {
+    if (strncmp(uri, t->prefix, len) != 0 || !decimal_parse(uri + len, strlen(uri + len), &id)) {
         return 0;
-    }
-    for (const char *at = uri + len; *at != '\0'; at++) {
-        unsigned digit = (unsigned)(unsigned char)*at - '0';
-
-        if (digit > 9 || id > (UINT64_MAX - digit) / 10) {
-            return 0;
-        }
-        id = id * 10 + digit;
     }
     return id;
 }

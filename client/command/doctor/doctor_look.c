@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "client/call.h"
 #include "client/command/doctor/doctor.h"
 #include "client/net/transport.h" /* the clock */
@@ -30,7 +31,7 @@ static void read_metric(const char *line, size_t len, uint64_t ret_metrics[DOCTO
         size_t n = strlen(metric_names[i]);
 
         if (len > n && line[n] == ' ' && strncmp(line, metric_names[i], n) == 0) {
-            (void)text_to_u64(line + n + 1, len - n - 1, &ret_metrics[i]);
+            (void)decimal_parse(line + n + 1, len - n - 1, &ret_metrics[i]);
             return;
         }
     }

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/decimal.h"
 #include "client/command/doctor/doctor.h"
 #include "client/net/loopback.h"
 
@@ -119,7 +120,7 @@ static void read_line(const char *line, struct doctor_local *local)
         size_t n = strlen(rows[i].name);
 
         if (strncmp(line, rows[i].name, n) == 0) {
-            (void)text_to_u64(line + n, strcspn(line + n, "\n"), rows[i].value);
+            (void)decimal_parse(line + n, strcspn(line + n, "\n"), rows[i].value);
         }
     }
 }
@@ -180,7 +181,7 @@ static const struct doctor_local *find_local(const struct doctor *d, const char 
     const char *colon = strrchr(address, ':');
     uint64_t port = 0;
 
-    if (colon == NULL || !text_to_u64(colon + 1, strlen(colon + 1), &port) ||
+    if (colon == NULL || !decimal_parse(colon + 1, strlen(colon + 1), &port) ||
         !is_loopback(address)) {
         return NULL;
     }

@@ -72,35 +72,6 @@ static void encodes(void **state)
     }
 }
 
-static void reads_exact_integers(void **state)
-{
-    static const char *const bad[] = {"",
-                                      "-1",
-                                      "+1",
-                                      " 1",
-                                      "1 ",
-                                      "01",
-                                      "00",
-                                      "7.0",
-                                      "1e3",
-                                      "0x1",
-                                      "18446744073709551616",
-                                      "99999999999999999999999"};
-    uint64_t value = 42;
-
-    (void)state;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        assert_false(text_to_u64(bad[i], strlen(bad[i]), &value));
-        assert_int_equal(value, 42);
-    }
-    assert_true(text_to_u64("0", 1, &value));
-    assert_true(value == 0);
-    assert_true(text_to_u64("9007199254740993", 16, &value));
-    assert_true(value == UINT64_C(9007199254740993));
-    assert_true(text_to_u64("18446744073709551615", 20, &value));
-    assert_true(value == UINT64_MAX);
-}
-
 static void writes_integers(void **state)
 {
     struct text_buf t;
@@ -133,7 +104,6 @@ int main(void)
         cmocka_unit_test(stops_at_the_limit),
         cmocka_unit_test(grows),
         cmocka_unit_test(encodes),
-        cmocka_unit_test(reads_exact_integers),
         cmocka_unit_test(writes_integers),
         cmocka_unit_test(copies_what_fits),
     };
