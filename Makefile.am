@@ -60,6 +60,7 @@ libbase_a_SOURCES = \
 	src/base/hex.h \
 	src/base/histogram.c \
 	src/base/histogram.h \
+	src/base/issuer.h \
 	src/base/json_token.c \
 	src/base/json_token.h \
 	src/base/list.h \

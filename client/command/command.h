@@ -10,6 +10,9 @@
 #include "client/command/options.h"
 #include "client/command/print.h"
 
+/* Shells report a command that a signal has ended with this status plus the signal. */
+enum { SHELL_SIGNALED = 128 };
+
 /* Runs the command, prints its result and returns the exit status. `config` is that of the handle.
  */
 enum callsign_result command_run(struct callsign *c, const struct callsign_config *config,

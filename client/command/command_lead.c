@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "client/call.h"
+#include "client/command/command.h"
 #include "client/command/command_state.h"
 #include "client/command/reaper.h"
 
@@ -29,7 +30,6 @@ enum {
     /* The time of poll() stops while the machine is suspended, and the lease does not. So the time
      * that is left is read this often. */
     LOOK_MS = 500,
-    SHELL_SIGNALED = 128,
 };
 
 struct job {

@@ -24,8 +24,6 @@
 #include "client/command/settings.h"
 #include "client/token_file.h"
 
-enum { SHELL_SIGNALED = 128 };
-
 static bool wants_colors(const struct options *o)
 {
     const char *terminal = getenv("TERM");

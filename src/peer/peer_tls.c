@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/decimal.h"
 #include "base/file.h"
+#include "base/issuer.h"
 #include "base/mem.h"
 
 enum {
@@ -247,18 +248,8 @@ static enum err load_ca(struct peertls *t, const char *path, char *errmsg, size_
 static int64_t find_chain_end(const struct peertls *t, const gnutls_x509_crt_t *chain,
                               unsigned count)
 {
-    gnutls_x509_trust_list_iter_t next = NULL;
-    gnutls_x509_crt_t authority;
-    int64_t end = 0;
+    int64_t end = issuer_expiry(t->trusted, chain[count - 1]);
 
-    while (gnutls_x509_trust_list_iter_get_ca(t->trusted, &next, &authority) == 0) {
-        const int64_t own = gnutls_x509_crt_get_expiration_time(authority);
-
-        if (gnutls_x509_crt_check_issuer(chain[count - 1], authority) != 0 && own > end) {
-            end = own;
-        }
-        gnutls_x509_crt_deinit(authority);
-    }
     for (unsigned i = 0; i < count; i++) {
         const int64_t own = gnutls_x509_crt_get_expiration_time(chain[i]);
 

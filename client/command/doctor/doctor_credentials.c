@@ -3,27 +3,12 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/issuer.h"
 #include "client/command/doctor/doctor.h"
 
 enum { CERTIFICATE_WARN_S = 14 * 86400 };
 
 /* --- Certificates ------------------------------------------------------------------- */
-
-static int64_t find_issuer_end(gnutls_x509_trust_list_t trusted, gnutls_x509_crt_t certificate)
-{
-    gnutls_x509_trust_list_iter_t next = NULL;
-    gnutls_x509_crt_t authority;
-    int64_t end = 0;
-
-    while (gnutls_x509_trust_list_iter_get_ca(trusted, &next, &authority) == 0) {
-        if (gnutls_x509_crt_check_issuer(certificate, authority) != 0 &&
-            gnutls_x509_crt_get_expiration_time(authority) > end) {
-            end = gnutls_x509_crt_get_expiration_time(authority);
-        }
-        gnutls_x509_crt_deinit(authority);
-    }
-    return end;
-}
 
 int64_t doctor_authority_end(const char *ca_file, const char *pem)
 {
@@ -40,7 +25,7 @@ int64_t doctor_authority_end(const char *ca_file, const char *pem)
         gnutls_x509_crt_import(certificate, &text, GNUTLS_X509_FMT_PEM) == 0 &&
         gnutls_x509_trust_list_add_trust_file(trusted, ca_file, NULL, GNUTLS_X509_FMT_PEM, 0, 0) >
             0) {
-        end = find_issuer_end(trusted, certificate);
+        end = issuer_expiry(trusted, certificate);
     }
     gnutls_x509_crt_deinit(certificate);
     gnutls_x509_trust_list_deinit(trusted, 1);
