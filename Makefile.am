@@ -147,8 +147,6 @@ registry_sources = \
 	raft_fsm/registry_environments.c \
 	raft_fsm/registry_environments.h \
 	raft_fsm/registry_internal.h \
-	raft_fsm/registry_marks.c \
-	raft_fsm/registry_marks.h \
 	raft_fsm/registry_nodes.c \
 	raft_fsm/registry_nodes.h \
 	raft_fsm/registry_room.c \

@@ -21,7 +21,7 @@
 #include "base/mem.h"
 #include "command.h"
 #include "history.h"
-#include "registry_marks.h"
+#include "registry.h"
 #include "snapshot.h"
 
 /* libraft 0.15 cannot read a file of more than 2 GiB, and a follower needs the memory of a received

@@ -127,6 +127,16 @@ uint64_t registry_revision(const struct registry *r)
     return r->revision;
 }
 
+uint64_t registry_marks_current(const struct registry *r)
+{
+    return marks_current(&r->marks, r->revision);
+}
+
+bool registry_marks_cover(const struct registry *r, uint64_t mark, uint64_t revision)
+{
+    return marks_cover(&r->marks, r->revision, mark, revision);
+}
+
 uint64_t registry_log_time_ms(const struct registry *r)
 {
     return r->log_time_ms;

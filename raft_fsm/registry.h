@@ -72,6 +72,10 @@ uint64_t registry_count(const struct registry *r);
 /* Idempotency keys kept. */
 uint64_t registry_keys(const struct registry *r);
 
+/* marks_current() and marks_cover() of marks.h, at the registry's revision. */
+uint64_t registry_marks_current(const struct registry *r);
+bool registry_marks_cover(const struct registry *r, uint64_t mark, uint64_t revision);
+
 /* Whether the cluster uses the feature. If not, every command has the same effect as in older
  * releases. */
 bool registry_has(const struct registry *r, enum feature f);

@@ -4,7 +4,6 @@
 #include "core/core_list.h"
 #include "core/core_nodelist.h"
 #include "registry.h"
-#include "registry_marks.h"
 
 static uint64_t now(const struct core *c)
 {

@@ -7,7 +7,7 @@
 #include "cursor.h"
 #include "model.h"
 #include "node.h"
-#include "registry_marks.h"
+#include "registry.h"
 #include "world.h"
 
 /* Probability that a watcher leaves or connects at a step of the replica. */

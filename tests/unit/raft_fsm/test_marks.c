@@ -10,7 +10,6 @@
 #include "command.h"
 #include "marks.h"
 #include "registry.h"
-#include "registry_marks.h"
 #include "snapshot.h"
 #include "testrandom.h"
 #include "testsnapshot.h"
