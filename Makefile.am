@@ -109,6 +109,8 @@ registry_sources = \
 	raft_fsm/command_claim.h \
 	raft_fsm/command_control.c \
 	raft_fsm/command_control.h \
+	raft_fsm/command_items.c \
+	raft_fsm/command_items.h \
 	raft_fsm/command_name.c \
 	raft_fsm/command_name.h \
 	raft_fsm/command_node.c \
@@ -173,6 +175,7 @@ registry_sources = \
 	raft_fsm/table/registry_tree.h \
 	raft_fsm/table/siphash.c \
 	raft_fsm/table/siphash.h \
+	raft_fsm/values.h \
 	raft_fsm/verdict.c \
 	raft_fsm/verdict.h \
 	$(NULL)

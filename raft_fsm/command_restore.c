@@ -10,7 +10,7 @@
 
 #include "base/codec.h"
 #include "command.h"
-#include "snapshot_items.h"
+#include "command_items.h"
 #include "table/siphash.h"
 
 uint64_t command_restore_id(const struct command *c)
@@ -29,7 +29,7 @@ bool command_restore_valid(const struct command *c)
     switch (c->op) {
     case COMMAND_RESTORE_PART:
         return r->items_len <= COMMAND_RESTORE_ITEMS_MAX &&
-               snapshot_items_valid(r->kind, r->items, r->items_len);
+               command_items_valid(r->kind, r->items, r->items_len);
     case COMMAND_RESTORE_COMMIT:
         return (c->flags & COMMAND_KEYED) != 0;
     default:

@@ -26,7 +26,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "registry.h"
+#include "values.h"
 
 struct history;
 struct history_chunk;

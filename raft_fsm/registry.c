@@ -12,9 +12,9 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "command.h"
+#include "command_items.h"
 #include "registry_environments.h"
 #include "registry_internal.h"
-#include "snapshot.h"
 #include "table/siphash.h"
 #include "table/slab.h"
 

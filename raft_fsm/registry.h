@@ -26,6 +26,7 @@
 #include "base/err.h"
 #include "feature.h"
 #include "keys.h"
+#include "values.h"
 #include "verdict.h"
 
 struct command;
@@ -33,14 +34,6 @@ struct history;
 struct origin;
 struct registry;
 struct registry_view;
-
-/* A registered name. `name` is borrowed. */
-struct entry {
-    uint64_t env_id;
-    const char *name;
-    size_t name_len;
-    struct owner owner;
-};
 
 /* hash_key: 16 random bytes of this process, so that no client can choose names that collide. They
  * affect only the speed. */

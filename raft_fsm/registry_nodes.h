@@ -18,32 +18,13 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "values.h"
 
 struct command;
 struct node_clock;
 struct registry;
 struct registry_view;
 struct verdict;
-
-enum registry_node_state {
-    REGISTRY_NODE_UP,       /* it has a lease */
-    REGISTRY_NODE_DOWN,     /* its lease has ended; it holds nothing and may not register */
-    REGISTRY_NODE_UNLEASED, /* no lease of it is known, but it holds names */
-};
-
-/* One node. The texts are borrowed. */
-struct node_info {
-    uint64_t node_id;
-    enum registry_node_state state;
-    uint64_t revision;    /* of the last change of its lease, and identifies it; UNLEASED: 0 */
-    uint64_t incarnation; /* revision at which it began; 0: the node never began one */
-    uint32_t ttl_ms;      /* 0: it never had a lease */
-    const char *address;  /* not NUL-terminated */
-    size_t address_len;
-    const void *attributes; /* as in struct command_node */
-    size_t attributes_len;
-    uint64_t names; /* number of entries that it holds, in all environments */
-};
 
 /* Carries out COMMAND_NODE_UP or COMMAND_NODE_DOWN; for registry_apply(). */
 void registry_nodes_apply(struct registry *r, const struct command *c, struct verdict *v);

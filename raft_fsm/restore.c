@@ -4,11 +4,11 @@
 
 #include "base/check.h"
 #include "command.h"
+#include "command_items.h"
 #include "feature.h"
 #include "registry_control.h"
 #include "registry_internal.h"
 #include "registry_nodes.h"
-#include "snapshot_items.h"
 
 void restore_init(struct restore *s, const uint8_t hash_key[16])
 {
@@ -113,7 +113,7 @@ static enum err load_entry(struct restore *s, struct cursor *in)
 {
     struct entry e = {0};
 
-    snapshot_code_entry(codec_reader(in), &e);
+    command_code_entry(codec_reader(in), &e);
     e.owner.revision = s->revision;
     return registry_load_entry(s->table, &e);
 }
@@ -123,7 +123,7 @@ static enum err load_node(struct restore *s, struct cursor *in)
 {
     struct node_info i = {0};
 
-    snapshot_code_node(codec_reader(in), &i);
+    command_code_node_info(codec_reader(in), &i);
     i.revision = s->revision;
     return i.state == REGISTRY_NODE_UP ? registry_nodes_load(s->table, &i) : ERR_OK;
 }

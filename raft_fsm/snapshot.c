@@ -148,7 +148,7 @@ static bool on_entry(void *data, const struct entry *e)
     bool goes_on = begin_item(w, SNAPSHOT_ENTRIES, SNAPSHOT_ENTRY_HEAD_BYTES + e->name_len);
 
     if (goes_on) {
-        snapshot_code_entry(codec_writer(&w->section), &item);
+        command_code_entry(codec_writer(&w->section), &item);
     }
     return goes_on;
 }
@@ -207,7 +207,7 @@ static bool on_node(void *data, const struct node_info *i)
     bool goes_on = begin_item(w, SNAPSHOT_NODES, NODE_BYTES_MAX);
 
     if (goes_on) {
-        snapshot_code_node(codec_writer(&w->section), &item);
+        command_code_node_info(codec_writer(&w->section), &item);
     }
     return goes_on;
 }
@@ -338,7 +338,7 @@ static enum err read_entry(struct cursor *in, struct registry *r)
 {
     struct entry e = {0};
 
-    snapshot_code_entry(codec_reader(in), &e);
+    command_code_entry(codec_reader(in), &e);
     return in->bad ? ERR_MALFORMED : registry_load_entry(r, &e);
 }
 
@@ -381,7 +381,7 @@ static enum err read_node(struct cursor *in, struct registry *r)
 {
     struct node_info i = {0};
 
-    snapshot_code_node(codec_reader(in), &i);
+    command_code_node_info(codec_reader(in), &i);
     return in->bad ? ERR_MALFORMED : registry_nodes_load(r, &i);
 }
 

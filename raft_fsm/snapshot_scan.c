@@ -146,7 +146,7 @@ static enum err visit_section(struct scan *s)
         const uint8_t *item = in.at;
 
         if (item < end) {
-            snapshot_skip_item(kind, &in);
+            command_skip_item(kind, &in);
         }
         if (item == end || in.at - run > COMMAND_RESTORE_ITEMS_MAX) {
             if (!s->with->visit(s->with->data, kind, run, (size_t)(item - run))) {
@@ -187,7 +187,7 @@ static enum err scan_sections(struct scan *s)
         }
         if (err == ERR_OK) {
             s->bytes += s->len;
-            if (snapshot_restores(s->reader.kind)) {
+            if (command_carries_items(s->reader.kind)) {
                 err = visit_section(s);
             }
         }

@@ -18,19 +18,13 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "values.h"
 
 struct buf;
 struct cursor;
 
 /* For a full batch: 128 results of 26 bytes, and the head. */
 enum { VERDICT_ENCODED_MAX = 3400 };
-
-/* The process that has a name. */
-struct owner {
-    uint64_t node_id;
-    uint64_t process_id;
-    uint64_t revision; /* of the last change of owner; a fencing token */
-};
 
 /* The result of one operation of a batch that was carried out. */
 struct verdict_result {

@@ -108,7 +108,7 @@ static bool on_read(void *data, void *bytes, size_t n)
 static bool on_items(void *data, unsigned kind, const uint8_t *items, size_t n)
 {
     (void)data;
-    CHECK(snapshot_items_valid(kind, items, n));
+    CHECK(command_items_valid(kind, items, n));
     return true;
 }
 

@@ -1,0 +1,54 @@
+/*
+ * command_items.h - the items that the commands of a restore carry, and their bytes. Snapshots have
+ * the same items, and those of snapshot_items.h.
+ *
+ * Threads: pure functions. Memory: none of its own; names and strings that were read point into the
+ * input.
+ */
+#ifndef CALLSIGN_RAFT_FSM_COMMAND_ITEMS_H
+#define CALLSIGN_RAFT_FSM_COMMAND_ITEMS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/codec.h"
+
+struct entry;
+struct node_info;
+
+/* What a section of a snapshot contains. The numbers are part of the format. */
+enum snapshot_kind {
+    SNAPSHOT_ENTRIES = 1,
+    SNAPSHOT_END = 2,
+    SNAPSHOT_KEYS = 3,
+    SNAPSHOT_CLAIMS_MADE = 4,
+    SNAPSHOT_CLAIMS = 5,
+    SNAPSHOT_CLAIM_TURNS = 6,
+    SNAPSHOT_NODES = 16,
+    SNAPSHOT_ORIGIN = 32,
+    SNAPSHOT_MARKS = 33,
+    /* With FEATURE_CONTROL; each has at most one section. */
+    SNAPSHOT_AUTHORITY = 48,
+    SNAPSHOT_RUNTIMES = 49,
+    SNAPSHOT_MODULES = 50,
+};
+
+enum { SNAPSHOT_ENTRY_HEAD_BYTES = 34 }; /* without the name */
+
+/* Write or read one item. */
+void command_code_entry(struct codec x, struct entry *e);
+void command_code_node_info(struct codec x, struct node_info *i);
+
+/* Whether a restore brings back items of that kind: entries, nodes, the authority and lunatic
+ * nodes. */
+bool command_carries_items(unsigned kind);
+
+/* Reads one item of such a kind. Sets `bad` if it is not complete or has a name that is not valid.
+ */
+void command_skip_item(unsigned kind, struct cursor *in);
+
+/* Whether the bytes are one or more complete items of such a kind, with valid names. */
+bool command_items_valid(unsigned kind, const uint8_t *items, size_t n);
+
+#endif

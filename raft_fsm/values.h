@@ -1,0 +1,45 @@
+/*
+ * values.h - the value types of the registry, which commands, the history and snapshots use too.
+ */
+#ifndef CALLSIGN_RAFT_FSM_VALUES_H
+#define CALLSIGN_RAFT_FSM_VALUES_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+/* The process that has a name. */
+struct owner {
+    uint64_t node_id;
+    uint64_t process_id;
+    uint64_t revision; /* of the last change of owner; a fencing token */
+};
+
+/* A registered name. `name` is borrowed. */
+struct entry {
+    uint64_t env_id;
+    const char *name;
+    size_t name_len;
+    struct owner owner;
+};
+
+enum registry_node_state {
+    REGISTRY_NODE_UP,       /* it has a lease */
+    REGISTRY_NODE_DOWN,     /* its lease has ended; it holds nothing and may not register */
+    REGISTRY_NODE_UNLEASED, /* no lease of it is known, but it holds names */
+};
+
+/* One node. The texts are borrowed. */
+struct node_info {
+    uint64_t node_id;
+    enum registry_node_state state;
+    uint64_t revision;    /* of the last change of its lease, and identifies it; UNLEASED: 0 */
+    uint64_t incarnation; /* revision at which it began; 0: the node never began one */
+    uint32_t ttl_ms;      /* 0: it never had a lease */
+    const char *address;  /* not NUL-terminated */
+    size_t address_len;
+    const void *attributes; /* as in struct command_node */
+    size_t attributes_len;
+    uint64_t names; /* number of entries that it holds, in all environments */
+};
+
+#endif
