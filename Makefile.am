@@ -594,9 +594,10 @@ libclient_la_SOURCES = \
 	client/mirror/mirror_store.h \
 	client/mirror/mirror_table.c \
 	client/mirror/mirror_table.h \
+	client/net/attempt.h \
+	client/net/attempt_url.c \
 	client/net/channel.c \
 	client/net/channel.h \
-	client/net/channel_url.c \
 	client/net/connection.c \
 	client/net/connection.h \
 	client/net/hedge.c \

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/utf8.h"
 #include "client/cancel.h"
 #include "client/local/local.h"
@@ -123,7 +124,7 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
         (void)call_finish(a, CALLSIGN_FAILED, "no_memory", "out of memory");
         return false;
     }
-    call->request.deadline_ms = transport_now_ms() + (timeout_ms != 0 ? timeout_ms : c->timeout_ms);
+    call->request.deadline_ms = clock_now_ms() + (timeout_ms != 0 ? timeout_ms : c->timeout_ms);
     call->from = channel_answer(call->channel);
     call->target = channel_target(call->channel);
     call->body = channel_body(call->channel);

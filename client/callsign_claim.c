@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "client/call.h"
 #include "client/callsign.h"
 #include "client/local/local.h"
@@ -46,7 +47,7 @@ static bool take_claim(struct call *call, const void *data)
  * the time in the answer counts from the moment when the claim was given. */
 static void count_from(uint64_t begun_ms, struct callsign_claimed *claimed)
 {
-    uint64_t spent_ms = transport_now_ms() - begun_ms;
+    uint64_t spent_ms = clock_now_ms() - begun_ms;
 
     claimed->expires_in_ms -= spent_ms < claimed->expires_in_ms ? spent_ms : claimed->expires_in_ms;
 }
@@ -56,7 +57,7 @@ enum callsign_result callsign_claim(struct callsign *c, const struct callsign_cl
                                     struct callsign_answer *ret_answer)
 {
     const struct claiming wanted = {claim, ret_claimed};
-    const uint64_t begun_ms = transport_now_ms();
+    const uint64_t begun_ms = clock_now_ms();
     struct call call;
 
     if (!call_check(c, ret_answer, claim->reserved, RESERVED_N) ||

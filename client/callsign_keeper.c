@@ -24,6 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/thread.h"
 #include "client/lease.h"
 
@@ -75,7 +76,7 @@ static uint64_t next_event_ms(const struct callsign_keeper *k)
 
 static void tell_time(struct callsign_keeper *k)
 {
-    while (transport_now_ms() >= next_event_ms(k)) {
+    while (clock_now_ms() >= next_event_ms(k)) {
         if (!k->silent) {
             k->silent = true;
             tell(k, CALLSIGN_NODE_SILENT);
@@ -101,8 +102,8 @@ static bool pause_keeper(struct callsign_keeper *k)
     bool stopping;
 
     (void)pthread_mutex_lock(&k->lock);
-    for (uint64_t now = transport_now_ms(); !k->stopping && !k->doubted && now < until_ms;
-         now = transport_now_ms()) {
+    for (uint64_t now = clock_now_ms(); !k->stopping && !k->doubted && now < until_ms;
+         now = clock_now_ms()) {
         (void)transport_wait(&k->wake, &k->lock,
                              until_ms - now < LOOK_MS ? until_ms : now + LOOK_MS);
     }
@@ -126,7 +127,7 @@ static void begin_lease(struct callsign_keeper *k, uint64_t sent_ms)
 uint64_t callsign_keeper_left_ms(const struct callsign_keeper *k)
 {
     uint64_t end_ms = atomic_load(&k->end_ms);
-    uint64_t now_ms = transport_now_ms();
+    uint64_t now_ms = clock_now_ms();
 
     return now_ms < end_ms && !call_is_inherited(&k->steady) ? end_ms - now_ms : 0;
 }
@@ -151,7 +152,7 @@ static void notice_restore(struct callsign_keeper *k)
 static uint64_t renew(struct callsign_keeper *k, uint64_t sent_ms)
 {
     const uint64_t due_ms = sent_ms + k->node.ttl_ms / k->owner.heartbeats;
-    const uint64_t now_ms = transport_now_ms();
+    const uint64_t now_ms = clock_now_ms();
     bool is_news = has_lease(k) && (k->silent || k->refused);
 
     begin_lease(k, sent_ms);
@@ -188,7 +189,7 @@ static uint64_t fail(struct callsign_keeper *k)
 {
     const uint32_t period_ms = k->node.ttl_ms / k->owner.heartbeats;
     const uint64_t pause_ms = transport_jitter_ms(RETRY_MS < period_ms ? RETRY_MS : period_ms);
-    const uint64_t spent_ms = transport_now_ms() - k->asked_ms;
+    const uint64_t spent_ms = clock_now_ms() - k->asked_ms;
 
     k->tend_ms = UINT64_MAX; /* the next heartbeat must not wait for names */
     if (k->answer.result == CALLSIGN_INVALID && !k->refused && is_known(k, CALLSIGN_NODE_REFUSED)) {
@@ -221,13 +222,13 @@ static uint32_t patience_ms(const struct callsign_keeper *k, uint64_t now_ms)
 
 static bool owner_agrees(struct callsign_keeper *k)
 {
-    k->hurried.timeout_ms = patience_ms(k, transport_now_ms());
+    k->hurried.timeout_ms = patience_ms(k, clock_now_ms());
     return k->owner.on_heartbeat == NULL || k->owner.on_heartbeat(k->owner.data, &k->hurried);
 }
 
 static uint64_t heartbeat(struct callsign_keeper *k)
 {
-    uint64_t sent_ms = transport_now_ms();
+    uint64_t sent_ms = clock_now_ms();
 
     k->hurried.timeout_ms = patience_ms(k, sent_ms);
     switch (lease_renew(&k->hurried, k->node.node_id, callsign_keeper_incarnation(k), &k->answer)) {
@@ -251,7 +252,7 @@ static enum callsign_result take_lease(struct callsign_keeper *k, struct callsig
 
     if (!repeats) {
         transport_make_key(k->key);
-        k->begun_ms = transport_now_ms();
+        k->begun_ms = clock_now_ms();
     }
     result = lease_take(c, &k->node, k->node.incarnation != 0 ? k->key : NULL, &k->answer);
     if (k->node.incarnation == 0 || result == CALLSIGN_DONE ||
@@ -281,7 +282,7 @@ static enum callsign_result settle_key(struct callsign_keeper *k)
  * begun since the lease was lost. While that is not known, it asks again. */
 static bool may_begin(struct callsign_keeper *k)
 {
-    const uint64_t now_ms = transport_now_ms();
+    const uint64_t now_ms = clock_now_ms();
     enum callsign_result result;
 
     if (k->node.incarnation == 0) {
@@ -318,9 +319,9 @@ static void tend_names(struct callsign_keeper *k)
 {
     enum keeper_progress progress;
 
-    k->hurried.timeout_ms = patience_ms(k, transport_now_ms());
+    k->hurried.timeout_ms = patience_ms(k, clock_now_ms());
     progress = keeper_register_lost(k);
-    k->tend_ms = progress == KEEPER_FAILED ? transport_now_ms() + transport_jitter_ms(RETRY_MS) : 0;
+    k->tend_ms = progress == KEEPER_FAILED ? clock_now_ms() + transport_jitter_ms(RETRY_MS) : 0;
     if (progress == KEEPER_TAKEN) {
         tell(k, CALLSIGN_NODE_NAME_TAKEN);
     }
@@ -343,13 +344,13 @@ static void *run(void *data)
 
     while (pause_keeper(k)) {
         tell_time(k);
-        if (transport_now_ms() >= k->send_ms) {
+        if (clock_now_ms() >= k->send_ms) {
             uint64_t wait_ms;
 
-            k->asked_ms = transport_now_ms();
+            k->asked_ms = clock_now_ms();
             wait_ms = k->phase == KEEPER_LOST ? take_again(k) : heartbeat(k);
-            k->send_ms = wait_ms != UINT64_MAX ? transport_now_ms() + wait_ms : UINT64_MAX;
-        } else if (transport_now_ms() >= k->tend_ms) {
+            k->send_ms = wait_ms != UINT64_MAX ? clock_now_ms() + wait_ms : UINT64_MAX;
+        } else if (clock_now_ms() >= k->tend_ms) {
             tend_names(k);
         }
     }
@@ -420,7 +421,7 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     k->tend_ms = UINT64_MAX;
     holdings_init(&k->holdings);
     (void)pthread_mutex_init(&k->lock, NULL);
-    transport_init_condition(&k->wake);
+    thread_cond_init(&k->wake);
     if (!copy_texts(k, node)) {
         free_keeper(k);
         return NULL;

@@ -28,6 +28,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/clock.h"
 #include "client/call.h"
 #include "client/cancel.h"
 #include "client/keeper.h"
@@ -157,13 +158,13 @@ static bool is_passing(const struct callsign_answer *a)
 static bool may_wait(struct candidate *k)
 {
     k->c.until_ms = k->until_ms;
-    return transport_now_ms() < k->until_ms && !cancel_is_set(k->c.cancel);
+    return clock_now_ms() < k->until_ms && !cancel_is_set(k->c.cancel);
 }
 
 /* False: the wait is over. */
 static bool pause_candidate(struct candidate *k, uint64_t ms)
 {
-    const uint64_t now_ms = transport_now_ms();
+    const uint64_t now_ms = clock_now_ms();
     const uint64_t left_ms = now_ms < k->until_ms ? k->until_ms - now_ms : 0;
 
     return may_wait(k) && cancel_sleep(k->c.cancel, ms < left_ms ? ms : left_ms) && may_wait(k);
@@ -176,7 +177,7 @@ static bool saw_break(struct candidate *k, const struct callsign_answer *a)
     const bool broke = (lease_saw_restore(a, &k->revision) || k->revision < before) && before != 0;
 
     if (broke) {
-        k->others_end_ms = transport_now_ms() + k->lead.ttl_ms;
+        k->others_end_ms = clock_now_ms() + k->lead.ttl_ms;
     }
     return broke;
 }
@@ -199,7 +200,7 @@ static bool await_free(struct candidate *k, struct callsign_entry *holder)
             get.after = holder->revision;
             get.mark = rivals_note(&k->rivals, &k->c, holder->node_id);
         }
-        now_ms = transport_now_ms();
+        now_ms = clock_now_ms();
         if (now_ms + wait_ms > k->until_ms) {
             wait_ms = now_ms < k->until_ms ? k->until_ms - now_ms : 0;
         }
@@ -250,7 +251,7 @@ static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
 static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct candidate *k = l->candidate;
-    const uint64_t won_ms = transport_now_ms();
+    const uint64_t won_ms = clock_now_ms();
     struct callsign_answer read;
     bool confirmed = false;
 
@@ -262,8 +263,7 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
             return give_up_node(a, "the name or the lease was lost before the work began");
         }
         if (confirmed && rivals_have_ended(&k->rivals, &k->c, won_ms) &&
-            transport_now_ms() >= k->others_end_ms &&
-            callsign_lead_left_ms(l) >= k->lead.ttl_ms / 2) {
+            clock_now_ms() >= k->others_end_ms && callsign_lead_left_ms(l) >= k->lead.ttl_ms / 2) {
             l->mark = read.mark;
             return true;
         }
@@ -426,7 +426,7 @@ enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lea
     struct candidate k = {
         .c = *c,
         .lead = *lead,
-        .until_ms = lead->wait_ms != 0 ? transport_now_ms() + lead->wait_ms : UINT64_MAX,
+        .until_ms = lead->wait_ms != 0 ? clock_now_ms() + lead->wait_ms : UINT64_MAX,
     };
     size_t failures = 0;
 

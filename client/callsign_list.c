@@ -1,5 +1,6 @@
 #include <string.h>
 
+#include "base/clock.h"
 #include "client/call.h"
 #include "client/callsign.h"
 #include "client/local/local.h"
@@ -117,7 +118,7 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
     }
     while (more) {
         /* Pages may be empty, but not until the deadline. */
-        if (deadline_ms != 0 && !place.brought && transport_now_ms() >= deadline_ms) {
+        if (deadline_ms != 0 && !place.brought && clock_now_ms() >= deadline_ms) {
             return call_finish(ret_answer, CALLSIGN_UNAVAILABLE, "unreachable",
                                "the replicas sent only empty pages until the deadline");
         }

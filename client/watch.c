@@ -25,7 +25,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "base/decimal.h"
+#include "base/thread.h"
 #include "client/call.h"
 #include "client/local/local.h"
 #include "client/local/local_mirror.h"
@@ -70,7 +72,7 @@ void watch_init(struct watch *w, struct callsign *c, const struct callsign_watch
 {
     *w = (struct watch){.c = c, .wanted = wanted, .answer = answer, .idle_ms = IDLE_MS};
     (void)pthread_mutex_init(&w->lock, NULL);
-    transport_init_condition(&w->wake);
+    thread_cond_init(&w->wake);
 }
 
 void watch_fini(struct watch *w)
@@ -311,7 +313,7 @@ static bool on_sse(void *data, const struct sse_event *event)
     }
     goes_on = is_repeated(s, event->id != NULL) || !watch_knows(s->watch->wanted, s->event.kind) ||
               tell(s);
-    s->event_ms = transport_now_ms(); /* the callback may have taken long */
+    s->event_ms = clock_now_ms(); /* the callback may have taken long */
     return goes_on;
 }
 
@@ -330,7 +332,7 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
         return false;
     }
     /* Other bytes than events do not keep the connection open. */
-    return transport_now_ms() - s->event_ms <= s->watch->idle_ms;
+    return clock_now_ms() - s->event_ms <= s->watch->idle_ms;
 }
 
 static void put_target(const struct event_stream *s, struct text_buf *target)
@@ -355,7 +357,7 @@ static void put_target(const struct event_stream *s, struct text_buf *target)
 /* False if the watch has to stop. */
 static bool pause_ms(struct watch *w, uint64_t ms)
 {
-    uint64_t until_ms = transport_now_ms() + ms;
+    uint64_t until_ms = clock_now_ms() + ms;
 
     (void)pthread_mutex_lock(&w->lock);
     while (!atomic_load(&w->stopping) && transport_wait(&w->wake, &w->lock, until_ms)) {
@@ -425,7 +427,7 @@ static enum channel_attempt follow_one(struct event_stream *s, struct channel *c
     s->malformed = false;
     s->listing = !s->has_place;
     s->part_sent = 0;
-    s->event_ms = transport_now_ms();
+    s->event_ms = clock_now_ms();
     attempt = channel_try(ch, transport_url(t, *index), &request, begin_ms, why);
     if (attempt == CHANNEL_ANSWERED && !channel_is_type(ch, "text/event-stream") &&
         !channel_answer(ch)->denied) {
@@ -512,7 +514,7 @@ static void follow(struct event_stream *s, struct channel *ch)
     while (!atomic_load(&w->stopping)) {
         char why[CHANNEL_WHY_MAX] = "";
         const size_t tried = index;
-        const uint64_t begun_ms = transport_now_ms();
+        const uint64_t begun_ms = clock_now_ms();
         const uint64_t begin_ms = plan_begin(s, count_addresses(t, ch));
         enum channel_attempt attempt;
         size_t addresses, failed;
@@ -529,7 +531,7 @@ static void follow(struct event_stream *s, struct channel *ch)
         }
         failed = attempt == CHANNEL_UNREACHABLE ? transport_addresses(t, ch, tried) : 1;
         if (s->failures < addresses && begin_ms < BEGIN_MAX_MS &&
-            transport_now_ms() - begun_ms >= begin_ms) {
+            clock_now_ms() - begun_ms >= begin_ms) {
             failed = 0; /* it may only be slow */
         }
         if (!note_end(s, failed, addresses) || !pause_ms(w, plan_pause(s, ch, addresses))) {

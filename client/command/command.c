@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "client/call.h"
 #include "client/command/command_state.h"
 
@@ -186,7 +187,7 @@ static void await_name(struct command_state *r, uint64_t until_ms,
                        struct callsign_node_info *ret_node)
 {
     struct callsign_answer missing = r->answer;
-    uint64_t now_ms = transport_now_ms();
+    uint64_t now_ms = clock_now_ms();
 
     (void)fflush(stdout); /* names that were found before */
     while ((r->answer.result == CALLSIGN_NOT_FOUND || r->answer.result == CALLSIGN_UNCHANGED) &&
@@ -204,7 +205,7 @@ static void await_name(struct command_state *r, uint64_t until_ms,
         if (r->answer.result == CALLSIGN_NOT_FOUND) {
             missing = r->answer;
         }
-        now_ms = transport_now_ms();
+        now_ms = clock_now_ms();
     }
     if (r->answer.result == CALLSIGN_UNCHANGED) {
         r->answer = missing;
@@ -240,7 +241,7 @@ static enum callsign_result get_one(struct command_state *r, uint64_t until_ms)
 static enum callsign_result get(struct command_state *r)
 {
     static struct options one; /* r->o points to it */
-    const uint64_t until_ms = transport_now_ms() + r->o->wait_ms;
+    const uint64_t until_ms = clock_now_ms() + r->o->wait_ms;
     enum callsign_result worst = CALLSIGN_DONE;
 
     one = *r->o;

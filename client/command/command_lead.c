@@ -19,6 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "client/call.h"
 #include "client/command/command.h"
 #include "client/command/command_state.h"
@@ -224,7 +225,7 @@ static void kill_all(struct job *j, const char *why)
 /* Ends the command in time. Returns after how many milliseconds to call this again. */
 static uint64_t enforce(struct job *j, const struct callsign_leadership *l)
 {
-    const uint64_t now_ms = transport_now_ms(); /* first, so that the deadline is not late */
+    const uint64_t now_ms = clock_now_ms(); /* first, so that the deadline is not late */
     const uint64_t left_ms = callsign_lead_left_ms(l);
     const uint64_t ask_ms = j->o->ttl_ms / ASK_AT;
     const uint64_t kill_ms = j->o->ttl_ms / KILL_AT;
@@ -260,7 +261,7 @@ static void on_status(struct job *j, int status)
     }
     j->status = status;
     j->has_ended = true;
-    j->grace_end_ms = transport_now_ms() + j->o->ttl_ms / ASK_AT - j->o->ttl_ms / KILL_AT;
+    j->grace_end_ms = clock_now_ms() + j->o->ttl_ms / ASK_AT - j->o->ttl_ms / KILL_AT;
     take_terminal(j);
     if (!j->has_terminated) {
         terminate_all(j);

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "client/net/transport.h"
+#include "base/clock.h"
 
 enum { INTERVAL_MS = 200 };
 
@@ -13,7 +13,7 @@ void progress_begin(struct progress *p, const char *unit, bool wanted)
     /* The first update is after an interval, so short commands show nothing. */
     *p = (struct progress){.shown = wanted && isatty(STDERR_FILENO) != 0,
                            .unit = unit,
-                           .next_ms = transport_now_ms() + INTERVAL_MS};
+                           .next_ms = clock_now_ms() + INTERVAL_MS};
 }
 
 void progress_add(struct progress *p, uint64_t count)
@@ -24,7 +24,7 @@ void progress_add(struct progress *p, uint64_t count)
     if (!p->shown) {
         return;
     }
-    now = transport_now_ms();
+    now = clock_now_ms();
     if (now >= p->next_ms) {
         p->next_ms = now + INTERVAL_MS;
         p->drawn = true;

@@ -13,8 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "client/command/descendants.h"
-#include "client/net/transport.h" /* the clock */
 
 enum {
     /* The time of poll() stops while the machine is suspended, and that of the deadline does not.
@@ -172,7 +172,7 @@ static bool reap(const struct reaping *r)
 /* Kills all descendants if it is time. Returns after how many milliseconds to call this again. */
 static int enforce_deadline(struct reaping *r)
 {
-    const uint64_t now_ms = transport_now_ms();
+    const uint64_t now_ms = clock_now_ms();
 
     if (r->kill_again_ms == 0 && r->owner.fd >= 0 && now_ms < r->deadline_ms) {
         return r->deadline_ms - now_ms < LOOK_MS ? (int)(r->deadline_ms - now_ms) : LOOK_MS;

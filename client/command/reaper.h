@@ -22,7 +22,7 @@
 
 enum reaper_word {
     /* Orders */
-    REAPER_DEADLINE, /* kill all at this time of transport_now_ms(), unless another follows */
+    REAPER_DEADLINE, /* kill all at this time of clock_now_ms(), unless another follows */
     REAPER_START,    /* start the command with this fencing token; it begins with SIGCONT */
     REAPER_SIGNAL,   /* send this signal to all descendants */
     /* Reports */

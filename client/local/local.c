@@ -11,6 +11,8 @@
 #include <time.h>
 
 #include "base/buf.h"
+#include "base/clock.h"
+#include "base/thread.h"
 #include "client/call.h"
 #include "client/local/local_state.h"
 #include "feature.h"
@@ -53,7 +55,7 @@ struct local *local_new(void)
         return NULL;
     }
     (void)pthread_mutex_init(&l->lock, NULL);
-    transport_init_condition(&l->wake);
+    thread_cond_init(&l->wake);
     list_init(&l->waiters);
     l->expires_ms = UINT64_MAX;
     local_lock(l);
@@ -94,7 +96,7 @@ static void enter(struct local *l)
     uint64_t now;
 
     local_heap_enter(&l->heap);
-    if (l->expires_ms != UINT64_MAX && (now = transport_now_ms()) >= l->expires_ms) {
+    if (l->expires_ms != UINT64_MAX && (now = clock_now_ms()) >= l->expires_ms) {
         l->expires_ms = UINT64_MAX;
         local_node_expire(l, now);
         local_claim_expire(l, now);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/decimal.h"
 #include "client/call.h"
 #include "client/cancel.h"
@@ -83,7 +84,7 @@ enum callsign_result local_claim(struct local *l, struct cancel *cancel,
                                  const struct callsign_claim *claim,
                                  struct callsign_claimed *ret_claimed, struct callsign_answer *a)
 {
-    const uint64_t until = transport_now_ms() + claim->wait_ms;
+    const uint64_t until = clock_now_ms() + claim->wait_ms;
     struct waiter self = {.claim = claim};
     struct cancel_waiter waiter;
     struct verdict v;
@@ -91,7 +92,7 @@ enum callsign_result local_claim(struct local *l, struct cancel *cancel,
     cancel_enter(cancel, &waiter, local_wake, l);
     local_lock(l);
     list_push_back(&l->waiters, &self.link);
-    while ((v = try_claim(l, &self)).err == ERR_CLAIM_HELD && transport_now_ms() < until &&
+    while ((v = try_claim(l, &self)).err == ERR_CLAIM_HELD && clock_now_ms() < until &&
            !cancel_is_set(cancel)) {
         local_wait(l, until);
     }
@@ -102,7 +103,7 @@ enum callsign_result local_claim(struct local *l, struct cancel *cancel,
     } else if (v.created) {
         (void)snprintf(ret_claimed->id, sizeof(ret_claimed->id), "%" PRIu64, v.claim.id);
         ret_claimed->expires_in_ms = claim->ttl_ms;
-        local_claim_expire(l, transport_now_ms()); /* sets the expiry of the new claim */
+        local_claim_expire(l, clock_now_ms()); /* sets the expiry of the new claim */
     }
     (void)local_end(l, a, v.err);
     cancel_leave(&waiter);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "client/call.h"
 #include "client/local/local.h"
@@ -62,7 +63,7 @@ void local_node_expire(struct local *l, uint64_t now)
 
 static void renew(struct local *l, struct local_lease *lease)
 {
-    const uint64_t now = transport_now_ms();
+    const uint64_t now = clock_now_ms();
 
     lease->end_ms = now + lease->ttl_ms;
     (void)local_lasts(l, lease->end_ms, now);
@@ -188,7 +189,7 @@ static void copy_node(struct local *l, const struct node_info *from, struct call
                                                       [REGISTRY_NODE_UNLEASED] =
                                                           CALLSIGN_STATE_UNLEASED};
     const struct local_lease *lease = *find(l, from->node_id);
-    const uint64_t now = transport_now_ms();
+    const uint64_t now = clock_now_ms();
 
     *to = (struct callsign_node_info){.node_id = from->node_id,
                                       .state = states[from->state],

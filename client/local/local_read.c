@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "client/call.h"
 #include "client/cancel.h"
 #include "client/local/local.h"
@@ -93,12 +94,12 @@ static enum callsign_result await_name(struct local *l, const struct cancel *can
                                        struct callsign_answer *a)
 {
     const bool waits = get->wait_ms != 0 && (get->has_after || get->until_registered);
-    const uint64_t until = waits ? transport_now_ms() + get->wait_ms : 0;
+    const uint64_t until = waits ? clock_now_ms() + get->wait_ms : 0;
     struct awaited w = {.get = get, .place = {.after = get->after}};
     bool over;
 
     local_lock(l);
-    while (!(over = look(l, &w)) && waits && transport_now_ms() < until) {
+    while (!(over = look(l, &w)) && waits && clock_now_ms() < until) {
         if (cancel_is_set(cancel)) {
             (void)call_finish_cancelled(a);
             return local_end(l, a, ERR_OK);

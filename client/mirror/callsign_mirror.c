@@ -22,6 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/thread.h"
 #include "client/call.h"
 #include "client/cancel.h"
@@ -156,7 +157,7 @@ static void restart_watch(struct callsign_mirror *m)
 static bool await_turn(struct callsign_mirror *m)
 {
     while (!m->stopping) {
-        const uint64_t now_ms = transport_now_ms();
+        const uint64_t now_ms = clock_now_ms();
         uint64_t due_ms = m->soon_ms;
 
         if (!m->hurried && mirror_store_fresh_ms(&m->mirror.store) + m->refresh_ms > due_ms) {
@@ -191,7 +192,7 @@ static uint64_t delay_ms(const struct callsign_mirror *m)
 {
     const uint64_t fresh_ms = mirror_store_fresh_ms(&m->mirror.store);
 
-    return m->late_ms == 0 || fresh_ms >= m->late_ms ? 0 : transport_now_ms() - m->late_ms;
+    return m->late_ms == 0 || fresh_ms >= m->late_ms ? 0 : clock_now_ms() - m->late_ms;
 }
 
 /* The next event often shows that the copy is fresh, so the pause grows only if that did not happen
@@ -211,7 +212,7 @@ static void set_pause(struct callsign_mirror *m, const struct mirror_probe *p)
         m->pause_ms = m->refresh_ms;
     }
     m->sent_ms = p->sent_ms;
-    m->soon_ms = transport_now_ms() + m->pause_ms;
+    m->soon_ms = clock_now_ms() + m->pause_ms;
 }
 
 /* False: another watch has to begin. */
@@ -248,7 +249,7 @@ static void probe(struct callsign_mirror *m, bool is_plain)
     bool is_answered;
 
     (void)pthread_mutex_lock(&m->changing);
-    mirror_begin_probe(&m->mirror, transport_now_ms(), &p);
+    mirror_begin_probe(&m->mirror, clock_now_ms(), &p);
     (void)pthread_mutex_unlock(&m->changing);
     is_answered = mirror_probe_ask(&m->inner, &m->watch, is_plain, &p);
     if (!take_answer(m, &p, is_answered)) {
@@ -313,8 +314,8 @@ static struct callsign_mirror *new_mirror(struct callsign *c,
                                        .last_event = CALLSIGN_EVENT_NODE_UP};
     (void)pthread_mutex_init(&m->changing, NULL);
     (void)pthread_mutex_init(&m->lock, NULL);
-    transport_init_condition(&m->wake);
-    transport_init_condition(&m->moved);
+    thread_cond_init(&m->wake);
+    thread_cond_init(&m->moved);
     if (mirroring->prefix != NULL && m->prefix == NULL) {
         free_mirror(m);
         return NULL;
@@ -393,7 +394,7 @@ static void on_cancel(void *data)
 enum callsign_result callsign_mirror_wait(struct callsign_mirror *m, uint64_t revision,
                                           uint32_t timeout_ms)
 {
-    const uint64_t until_ms = transport_now_ms() + timeout_ms;
+    const uint64_t until_ms = clock_now_ms() + timeout_ms;
     struct cancel_waiter waiter;
     bool is_reached;
 
@@ -405,7 +406,7 @@ enum callsign_result callsign_mirror_wait(struct callsign_mirror *m, uint64_t re
     m->waiting++;
     for (;;) {
         is_reached = has_reached(m, revision) && mirror_store_fresh_ms(&m->mirror.store) != 0;
-        if (is_reached || transport_now_ms() >= until_ms || cancel_is_set(m->for_callers.cancel)) {
+        if (is_reached || clock_now_ms() >= until_ms || cancel_is_set(m->for_callers.cancel)) {
             break;
         }
         hurry(m);
@@ -429,14 +430,14 @@ static bool can_catch_up(const struct callsign_mirror *m)
  * immediately. */
 static void catch_up(struct callsign_mirror *m, uint64_t revision)
 {
-    const uint64_t until_ms = transport_now_ms() + CATCH_UP_MS;
+    const uint64_t until_ms = clock_now_ms() + CATCH_UP_MS;
 
     if (has_reached(m, revision)) {
         return;
     }
     (void)pthread_mutex_lock(&m->lock);
     m->waiting++;
-    while (!has_reached(m, revision) && can_catch_up(m) && transport_now_ms() < until_ms) {
+    while (!has_reached(m, revision) && can_catch_up(m) && clock_now_ms() < until_ms) {
         hurry(m);
         (void)transport_wait(&m->moved, &m->lock, until_ms);
     }
@@ -492,7 +493,7 @@ static void refresh(struct callsign_mirror *m)
 {
     (void)pthread_mutex_lock(&m->lock);
     if (mirror_store_is_shown(&m->mirror.store) &&
-        mirror_store_fresh_ms(&m->mirror.store) + m->refresh_ms < transport_now_ms()) {
+        mirror_store_fresh_ms(&m->mirror.store) + m->refresh_ms < clock_now_ms()) {
         hurry(m);
     }
     (void)pthread_mutex_unlock(&m->lock);

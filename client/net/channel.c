@@ -7,10 +7,10 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/clock.h"
 #include "client/net/connection.h"
 #include "client/net/host.h"
 #include "client/net/roundtrip.h"
-#include "client/net/transport.h" /* the clock */
 #include "client/token_file.h"
 
 enum {
@@ -304,7 +304,7 @@ static bool begin_bytes(const struct channel_request *request, struct channel_an
 
 static bool open_connection(struct channel *ch, struct roundtrip *x, const char *endpoint)
 {
-    uint64_t now_ms = transport_now_ms();
+    uint64_t now_ms = clock_now_ms();
     uint64_t left_ms = now_ms < x->until_ms ? x->until_ms - now_ms : 1;
     uint64_t most_ms = x->request->connect_ms != 0 ? x->request->connect_ms : left_ms;
 
@@ -360,7 +360,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
                                  const struct channel_request *request, uint64_t timeout_ms,
                                  char *ret_why)
 {
-    uint64_t now_ms = transport_now_ms();
+    uint64_t now_ms = clock_now_ms();
     uint64_t until_ms = now_ms + timeout_ms;
     enum channel_attempt attempt;
     struct roundtrip x;

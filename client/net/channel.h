@@ -21,93 +21,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/json_doc.h"
-#include "client/text.h"
-
-enum {
-    CHANNEL_BODY_MAX = 4 << 20,  /* a batch of 128 names that all need escapes */
-    CHANNEL_KEEP_MAX = 64 << 10, /* of a body, after the request */
-    CHANNEL_WHY_MAX = 1024,
-    CHANNEL_CODE_MAX = 64,
-    CHANNEL_KEY_MAX = 40,
-    CHANNEL_TYPE_MAX = 64,
-};
-
-enum { CHANNEL_STATUS_LIMITED = 429 }; /* a gateway limits the requests; nothing was done */
-
-#define CHANNEL_SOURCE_FAILED SIZE_MAX
-
-/* Shared by all channels of a client. Strings may be NULL. */
-struct channel_config {
-    char *token; /* bearer token */
-    /* Has the token, which may be replaced: read for each connection. `token` has the first one. */
-    char *token_file;
-    char *ca_file;   /* PEM; NULL: those of the system */
-    char *cert_file; /* PEM, of the client */
-    char *key_file;
-    bool insecure_token; /* may go over http to other machines */
-};
-
-/* The result of one attempt. */
-enum channel_attempt {
-    CHANNEL_ANSWERED,    /* a replica decided */
-    CHANNEL_UNREACHABLE, /* nothing was sent */
-    CHANNEL_REFUSED,     /* 503, or 429 and the like of a gateway: nothing was done */
-    CHANNEL_LOST,        /* sent, and the outcome is not known */
-};
-
-/* Rings, in the thread of the attempt, when no byte of an answer has arrived at at_ms. `ring` may
- * set another time, and returns false to end the attempt. */
-struct channel_alarm {
-    uint64_t at_ms;
-    bool (*ring)(void *data);
-    void *data;
-};
-
-struct channel_request {
-    const char *method;
-    const char *target;    /* path and query, encoded */
-    const char *body;      /* JSON; NULL: none */
-    const char *condition; /* a complete header line, or NULL */
-    const char *key;       /* Idempotency-Key, or NULL */
-    bool fresh;            /* sent once, on a new connection; otherwise it is sent again
-                            * if a kept connection turns out to be closed */
-    /* Takes the body of an answer with status 200, in pieces; NULL: it is stored in the answer.
-     * Each attempt begins with a call with NULL, 0. False ends the transfer. */
-    bool (*sink)(void *data, const char *bytes, size_t n);
-    void *data; /* for `sink` or `source` */
-    /* Supplies a body of source_bytes that is not JSON; NULL: `body` is sent. Writes up to n
-     * bytes to `bytes` and returns how many, or CHANNEL_SOURCE_FAILED. Each attempt begins with a
-     * call with NULL, 0. */
-    size_t (*source)(void *data, char *bytes, size_t n);
-    uint64_t source_bytes;
-    /* Not 0: a stream. The time limit is for its first byte. Then it ends after this long without
-     * one, or after 3 s if the replica has promised pings. */
-    uint64_t idle_ms;
-    uint64_t connect_ms;         /* limit for connecting; 0: that of the attempt */
-    struct channel_alarm *alarm; /* NULL: none */
-};
-
-/* Owned by the channel; valid until its next attempt. */
-struct channel_answer {
-    long status; /* 0: there is none */
-    struct text_buf body;
-    struct json_doc doc;         /* the body; no nodes if it is not JSON */
-    char code[CHANNEL_CODE_MAX]; /* of an error, otherwise "" */
-    bool has_revision;
-    char type[CHANNEL_TYPE_MAX]; /* Content-Type, "" if there is none */
-    uint64_t revision;           /* Callsign-Revision */
-    uint64_t mark;               /* Callsign-Mark; 0: the header is missing */
-    uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
-    uint64_t leader;             /* from an error; 0: not known */
-    uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
-    bool denied;                 /* this replica does not accept the token; others may */
-    bool pings;                  /* Callsign-Ping */
-    bool unwanted;               /* the sink ended the transfer */
-    bool stalled;                /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */
-    bool untrusted;              /* CHANNEL_UNREACHABLE: TLS failed, or a certificate was refused */
-    bool guarded; /* CHANNEL_UNREACHABLE: the token would have gone over http to another machine */
-};
+#include "client/net/attempt.h"
 
 struct channel;
 
@@ -160,18 +74,6 @@ void channel_resume(struct channel *ch);
 /* Two buffers in which the caller builds requests. */
 struct text_buf *channel_target(struct channel *ch);
 struct text_buf *channel_body(struct channel *ch);
-
-/* The reason if the token may not be sent. */
-#define CHANNEL_GUARDED                                                                            \
-    "a token is not sent unencrypted to another machine: use https://, or --insecure-token "       \
-    "(in a program: insecure_token) in a network that nobody else can read"
-
-/* Returns an endpoint in the form "http://host:port", on the heap; NULL if it is malformed. The
- * default scheme is https if `config` has a file for it, otherwise http. */
-char *channel_normalize(const char *endpoint, const struct channel_config *config);
-
-/* Whether `config` has a token that may be sent to this URL only if its address is loopback. */
-bool channel_guards_token(const struct channel_config *config, const char *url);
 
 /* Initialises libcurl on the first call. False if that failed. */
 bool channel_start_library(void);

@@ -14,10 +14,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/net/channel.h"
+#include "base/clock.h"
+#include "client/net/attempt.h"
 #include "client/net/host.h"
 #include "client/net/loopback.h"
-#include "client/net/transport.h" /* the clock */
 
 enum {
     CONNECT_TIMEOUT_MS = 1300,     /* for one address; a lost SYN is repeated after 1 s */
@@ -126,7 +126,7 @@ static curl_socket_t on_open(void *data, curlsocktype purpose, struct curl_socka
     int fd;
 
     (void)purpose;
-    if (channel_guards_token(c->config, c->endpoint) && !loopback_has_address(&address->addr)) {
+    if (attempt_guards_token(c->config, c->endpoint) && !loopback_has_address(&address->addr)) {
         c->guarded = true;
         return CURL_SOCKET_BAD;
     }
@@ -292,7 +292,7 @@ static CURLcode perform(struct connection *c)
         if (is_interrupted(c)) {
             return CURLE_ABORTED_BY_CALLBACK;
         }
-        if (!connection_ring(c, transport_now_ms(), &wait_ms)) {
+        if (!connection_ring(c, clock_now_ms(), &wait_ms)) {
             return CURLE_OPERATION_TIMEDOUT;
         }
         (void)curl_multi_poll(c->multi, NULL, 0, (int)wait_ms, NULL);
@@ -333,14 +333,14 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
  * moment. Returns the number of known addresses. */
 static unsigned resolve(struct connection *c, struct resolver *host, uint64_t timeout_ms)
 {
-    uint64_t now_ms = transport_now_ms();
+    uint64_t now_ms = clock_now_ms();
     uint64_t until_ms =
         now_ms + (resolver_count(host) > 0 && timeout_ms > PATIENCE_MS ? PATIENCE_MS : timeout_ms);
 
     resolver_ask(host);
     while (!resolver_wait(host, until_ms - now_ms < STEP_MS ? until_ms - now_ms : STEP_MS) &&
            !is_interrupted(c)) {
-        now_ms = transport_now_ms();
+        now_ms = clock_now_ms();
         if (now_ms >= until_ms) {
             break;
         }
@@ -361,7 +361,7 @@ static CURLcode explain_host(struct connection *c)
 /* Tries the addresses of the host until one is connected. Each gets its part of the time. */
 static CURLcode connect_any(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
-    uint64_t until_ms = transport_now_ms() + timeout_ms;
+    uint64_t until_ms = clock_now_ms() + timeout_ms;
     unsigned count = resolve(c, c->host, timeout_ms);
     CURLcode code = CURLE_OPERATION_TIMEDOUT;
 
@@ -376,7 +376,7 @@ static CURLcode connect_any(struct connection *c, const char *endpoint, uint64_t
         c->hint.ss_family = 0;
     }
     for (unsigned i = 0; i < count && code != CURLE_OK && code != CURLE_ABORTED_BY_CALLBACK; i++) {
-        uint64_t now_ms = transport_now_ms();
+        uint64_t now_ms = clock_now_ms();
 
         if (now_ms >= until_ms || !resolver_get(c->host, 0, &c->to)) {
             break;

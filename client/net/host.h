@@ -11,7 +11,7 @@
 struct host {
     struct host *next;
     struct resolver *resolver;
-    char endpoint[]; /* a result of channel_normalize() */
+    char endpoint[]; /* a result of attempt_normalize_url() */
 };
 
 /* The resolver of an endpoint; it is added to *hosts if it is new. NULL: the host is an IP address,

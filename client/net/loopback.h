@@ -20,7 +20,7 @@ enum loopback {
     LOOPBACK_UNKNOWN, /* a name */
 };
 
-/* `url` is a result of channel_normalize(). */
+/* `url` is a result of attempt_normalize_url(). */
 enum loopback loopback_judge_url(const char *url);
 
 #endif

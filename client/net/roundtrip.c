@@ -6,9 +6,9 @@
 #include <strings.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "base/decimal.h"
 #include "client/mark.h"
-#include "client/net/transport.h" /* the clock */
 
 enum {
     RECEIVE_BYTES = 16 << 10,
@@ -314,7 +314,7 @@ static bool run(struct talk *t)
     uint64_t idle_ms = x->request->idle_ms;
 
     while (!t->done) {
-        uint64_t now_ms = transport_now_ms();
+        uint64_t now_ms = clock_now_ms();
 
         if (x->heard && idle_ms != 0 && t->moved) {
             x->until_ms = now_ms + (x->answer->pings ? PINGS_MISSED_MS : idle_ms);
@@ -336,7 +336,7 @@ bool roundtrip_run(struct roundtrip *x)
     struct talk t = {.x = x, .source_left = x->request->source_bytes};
 
     if (t.source_left > 0) {
-        t.source_ms = transport_now_ms() + CONTINUE_MS;
+        t.source_ms = clock_now_ms() + CONTINUE_MS;
     }
     http_parser_init(&t.parser, HTTP_RESPONSE);
     t.parser.data = &t;

@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/net/channel.h"
+#include "client/net/attempt.h"
 #include "client/net/connection.h"
 
 struct roundtrip {

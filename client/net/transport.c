@@ -11,7 +11,6 @@
 #include "base/clock.h"
 #include "base/hex.h"
 #include "base/redact.h"
-#include "base/thread.h"
 #include "client/cancel.h"
 #include "client/net/hedge.h"
 #include "client/net/loopback.h"
@@ -46,21 +45,10 @@ struct transport {
     atomic_uint_fast64_t seen;
 };
 
-/* Counts the time in which the machine sleeps, because keys and leases expire meanwhile. */
-uint64_t transport_now_ms(void)
-{
-    return clock_now_ms();
-}
-
-void transport_init_condition(pthread_cond_t *ret_condition)
-{
-    thread_cond_init(ret_condition);
-}
-
 /* Conditions cannot use CLOCK_BOOTTIME, which differs after the machine has slept. */
 bool transport_wait(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t until_ms)
 {
-    uint64_t now_ms = transport_now_ms();
+    uint64_t now_ms = clock_now_ms();
     uint64_t left_ms = until_ms > now_ms ? until_ms - now_ms : 0;
     struct timespec until;
 
@@ -109,7 +97,7 @@ void transport_make_key(char *ret_key)
 
 static bool add_endpoint(struct transport *t, const char *endpoint, char *ret_why)
 {
-    char *url = channel_normalize(endpoint, &t->config);
+    char *url = attempt_normalize_url(endpoint, &t->config);
     char shown[REDACT_URL_MAX];
 
     if (url == NULL) {
@@ -120,7 +108,7 @@ static bool add_endpoint(struct transport *t, const char *endpoint, char *ret_wh
     }
     t->urls[t->count++] = url;
     /* The addresses of host names are checked when the connection is made. */
-    if (channel_guards_token(&t->config, url) && loopback_judge_url(url) == LOOPBACK_NO) {
+    if (attempt_guards_token(&t->config, url) && loopback_judge_url(url) == LOOPBACK_NO) {
         channel_explain(ret_why, url, CHANNEL_GUARDED, 0);
         return false;
     }
@@ -293,7 +281,7 @@ struct attempts {
 
 static uint64_t time_left_ms(const struct attempts *j)
 {
-    uint64_t now = transport_now_ms();
+    uint64_t now = clock_now_ms();
 
     return now < j->wanted->deadline_ms ? j->wanted->deadline_ms - now : 0;
 }
@@ -306,7 +294,7 @@ static void shorten_wait(struct attempts *j)
     const bool is_later = j->wanted->hold_ms != 0 && j->result->endpoint[0] != '\0';
     const char *target = j->wanted->http.target;
     const char *number = is_later ? strstr(target, key) : NULL;
-    const uint64_t spent_ms = transport_now_ms() - j->begun_ms;
+    const uint64_t spent_ms = clock_now_ms() - j->begun_ms;
     uint64_t wait_ms, rest_ms;
     size_t digits;
 
@@ -455,7 +443,7 @@ static bool next_attempt(struct attempts *j, char *why, struct hedge_result *ret
     if (hedge_collect(&j->hedge, why, ret)) {
         return true;
     }
-    now_ms = transport_now_ms();
+    now_ms = clock_now_ms();
     index = hedge_next(&j->hedge, &left);
     if (left == 0 || (now_ms >= j->wanted->deadline_ms && why[0] != '\0') ||
         !may_repeat(j, now_ms) || cancel_is_set(j->wanted->cancel)) {
@@ -507,7 +495,7 @@ static void try_rounds(struct attempts *j)
         if (j->limited_ms > wait_ms && j->limited_ms != UINT64_MAX) {
             wait_ms = j->limited_ms;
         }
-        now_ms = transport_now_ms();
+        now_ms = clock_now_ms();
         if (now_ms + wait_ms + spare_ms >= wanted->deadline_ms || !may_repeat(j, now_ms) ||
             !cancel_sleep(wanted->cancel, wait_ms)) {
             return;
@@ -551,7 +539,7 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
                          .request = request->http,
                          .wanted = request,
                          .result = ret_result,
-                         .begun_ms = transport_now_ms(),
+                         .begun_ms = clock_now_ms(),
                          .hold_ms = request->hold_ms,
                          .hedge = {.kind = choose_hedge(request),
                                    .channel = ch,

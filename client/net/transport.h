@@ -71,7 +71,7 @@ struct transport_request {
     enum transport_kind kind;
     struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
     struct cancel *cancel;       /* may be NULL */
-    uint64_t deadline_ms;        /* in the time of transport_now_ms() */
+    uint64_t deadline_ms;        /* in the time of clock_now_ms() */
     /* How long the replica may wait; part of deadline_ms. A later attempt gets only the rest of the
      * seconds that the target has in "wait=". */
     uint64_t hold_ms;
@@ -92,7 +92,7 @@ struct transport_result {
 struct transport;
 
 /*
- * Endpoints are "http://host:port", "https://host:port" or "host:port" (channel_normalize()).
+ * Endpoints are "http://host:port", "https://host:port" or "host:port" (attempt_normalize_url()).
  * The transport takes the strings of `config`, which are on the heap, even on failure.
  * False: an endpoint is malformed or may not receive the token, there are too many, or
  * libcurl or memory failed; `ret_why` (CHANNEL_WHY_MAX bytes) has the reason.
@@ -128,13 +128,8 @@ void transport_note_leader(struct transport *t, uint64_t id);
 /* The highest revision that the handle has returned. Mirrors use nothing older. */
 atomic_uint_fast64_t *transport_seen(struct transport *t);
 
-/* CLOCK_BOOTTIME: never set back, and continues while the machine sleeps. */
-uint64_t transport_now_ms(void);
-
-/* A condition for transport_wait(). */
-void transport_init_condition(pthread_cond_t *ret_condition);
-/* Waits for the condition, with `lock` held, until transport_now_ms() is until_ms; UINT64_MAX:
- * without a limit. False: the time is over. */
+/* Waits for a condition from thread_cond_init(), with `lock` held, until clock_now_ms() is
+ * until_ms; UINT64_MAX: without a limit. False: the time is over. */
 bool transport_wait(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t until_ms);
 
 /* Writes a random Idempotency-Key of CHANNEL_KEY_MAX bytes or less, for requests that are repeated

@@ -2,10 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/decimal.h"
 #include "client/call.h"
 #include "client/command/doctor/doctor.h"
-#include "client/net/transport.h" /* the clock */
 
 static const char *const metric_names[DOCTOR_METRICS_N] = {
     [DOCTOR_STORAGE_SPACE] = "callsign_storage_space",
@@ -164,7 +164,7 @@ static enum doctor_reach explain_silence(const struct asking *a,
 static void ask_whether_it_lives(const struct asking *a, const struct channel_config *config)
 {
     struct doctor_look *l = a->look;
-    uint64_t until_ms = transport_now_ms() + a->timeout_ms;
+    uint64_t until_ms = clock_now_ms() + a->timeout_ms;
     enum channel_attempt attempt;
     long status = ask(a, "/livez", l->why, &attempt);
     const struct channel_answer *answer = channel_answer(a->channel);
@@ -176,7 +176,7 @@ static void ask_whether_it_lives(const struct asking *a, const struct channel_co
         l->certificate_end = authority_end;
     }
     if (status == 0) {
-        l->reach = explain_silence(a, config, attempt, transport_now_ms() < until_ms);
+        l->reach = explain_silence(a, config, attempt, clock_now_ms() < until_ms);
     } else if (answer->served_by == 0) {
         l->reach = DOCTOR_STRANGER;
         (void)snprintf(l->why, sizeof(l->why),
@@ -278,7 +278,7 @@ bool doctor_look(struct doctor *d, const char *url, const struct channel_config 
 {
     struct doctor_look *l = &d->looks[d->looks_count];
     struct asking a = {.channel = channel_new(config), .look = l, .timeout_ms = timeout_ms};
-    char *normal = channel_normalize(url, config);
+    char *normal = attempt_normalize_url(url, config);
     const struct json_doc *doc;
 
     if (d->looks_count == DOCTOR_LOOKS_MAX || a.channel == NULL || normal == NULL ||

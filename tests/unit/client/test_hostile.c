@@ -15,8 +15,8 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "client/callsign.h"
-#include "client/net/transport.h"
 #include "client/watch.h"
 #include "scripted_server.h"
 
@@ -168,16 +168,16 @@ static bool call_within(size_t i, enum callsign_result (*call)(struct callsign *
     struct scripted_server *first = scripted_server_start(&bad[i].step, 1);
     struct scripted_server *second = beside ? scripted_server_start(good, 1) : NULL;
     struct callsign *c = open_client(first, second, timeout_ms);
-    uint64_t began_ms = transport_now_ms();
+    uint64_t began_ms = clock_now_ms();
     enum callsign_result result = call(c);
-    bool in_time = !beside || transport_now_ms() - began_ms < timeout_ms;
+    bool in_time = !beside || clock_now_ms() - began_ms < timeout_ms;
 
     if (result != expected && (in_time || timeout_ms > LATE_MS)) {
         fail_msg("%s, %s, %s: %s, not %s: %s", bad[i].what, call == get ? "get" : "put",
                  beside ? "beside a good one" : "alone", callsign_result_name(result),
                  callsign_result_name(expected), answer.message);
     }
-    assert_true(transport_now_ms() - began_ms < timeout_ms + LATE_MS);
+    assert_true(clock_now_ms() - began_ms < timeout_ms + LATE_MS);
     assert_int_equal(answer.has_entry, result == CALLSIGN_DONE);
     assert_false(answer.created);
     callsign_free(c);
@@ -383,7 +383,7 @@ static void lists_no_circles(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(table) / sizeof(table[0]); i++) {
-        uint64_t began_ms = transport_now_ms();
+        uint64_t began_ms = clock_now_ms();
         unsigned told = 0;
 
         (void)snprintf(text, sizeof(text), CLOSED "%s", table[i].body);
@@ -391,7 +391,7 @@ static void lists_no_circles(void **state)
         print_message("%s\n", table[i].body);
         assert_int_equal(callsign_list(c, &list, count_entry, &told, &answer), table[i].result);
         assert_int_equal(told, table[i].told);
-        assert_true(transport_now_ms() - began_ms < ALONE_MS + LATE_MS);
+        assert_true(clock_now_ms() - began_ms < ALONE_MS + LATE_MS);
         close_one(s, c);
     }
 }
@@ -470,10 +470,10 @@ static void reads_no_longer_than_its_time(void **state)
         struct step step = {STEP_ANSWER, text};
         struct scripted_server *s = scripted_server_start(&step, 1);
         struct callsign *c = open_client(s, NULL, BESIDE_MS);
-        uint64_t began_ms = transport_now_ms();
+        uint64_t began_ms = clock_now_ms();
 
         assert_int_equal(get(c), i == 4 ? CALLSIGN_DONE : CALLSIGN_FAILED);
-        assert_true(transport_now_ms() - began_ms < BESIDE_MS + LATE_MS);
+        assert_true(clock_now_ms() - began_ms < BESIDE_MS + LATE_MS);
         close_one(s, c);
         free(text);
     }

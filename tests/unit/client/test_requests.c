@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "client/call.h"
 #include "client/callsign.h"
 #include "client/lease.h"
-#include "client/net/transport.h"
 #include "scripted_server.h"
 
 /* A busy machine may delay any answer. SHORT_MS is for writes whose answer is wrong: they are
@@ -499,14 +499,14 @@ static void tells_when_to_stop(void **state)
 
     (void)state;
     assert_int_equal(callsign_new(&config, NULL, &c), CALLSIGN_DONE);
-    begun_ms = transport_now_ms();
+    begun_ms = clock_now_ms();
     assert_int_equal(callsign_keeper_start(c, &node, on_node, &heard, &k), CALLSIGN_DONE);
     wait_heard(&heard, 1);
     assert_string_equal(heard.text, "X");
     assert_string_equal(heard.code, "unauthorized");
     wait_heard(&heard, 3);
     assert_string_equal(heard.text, "XSE");
-    assert_true(transport_now_ms() - begun_ms >= node.ttl_ms);
+    assert_true(clock_now_ms() - begun_ms >= node.ttl_ms);
     callsign_keeper_stop(k);
     callsign_free(c);
     scripted_server_stop(s);
@@ -531,13 +531,13 @@ static void keeps_a_lease_beside_a_silent_replica(void **state)
 
     (void)state;
     assert_int_equal(callsign_new(&config, NULL, &c), CALLSIGN_DONE);
-    begun_ms = transport_now_ms();
+    begun_ms = clock_now_ms();
     assert_int_equal(callsign_keeper_start(c, &node, on_node, &heard, &k), CALLSIGN_DONE);
     wait_heard(&heard, 1);
     if (strcmp(heard.text, "S") == 0) { /* both happen after half of the lease */
         wait_heard(&heard, 2);
     }
-    assert_in_range(transport_now_ms() - begun_ms, 0, node.ttl_ms);
+    assert_in_range(clock_now_ms() - begun_ms, 0, node.ttl_ms);
     assert_int_equal(heard.text[strlen(heard.text) - 1], 'L');
     callsign_keeper_stop(k);
     callsign_free(c);

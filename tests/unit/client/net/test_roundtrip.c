@@ -14,7 +14,8 @@
 
 #include <cmocka.h>
 
-#include "client/net/transport.h"
+#include "base/clock.h"
+#include "client/net/channel.h"
 #include "tests/unit/client/scripted_server.h"
 
 enum {
@@ -49,7 +50,7 @@ static void rig_open(struct rig *r, const struct step *step, uint64_t timeout_ms
                               .request = &r->request,
                               .out = &r->out,
                               .answer = &r->answer,
-                              .until_ms = transport_now_ms() + timeout_ms};
+                              .until_ms = clock_now_ms() + timeout_ms};
 }
 
 /* A body that does not fit between the two. */
@@ -98,7 +99,7 @@ static void keeps_its_deadline_while_the_server_does_not_read(void **state)
     rig_open(&r, &deaf, SHORT_MS);
     rig_stuff(&r);
     assert_false(roundtrip_run(&r.x));
-    now_ms = transport_now_ms();
+    now_ms = clock_now_ms();
     assert_in_range(now_ms, r.x.until_ms, r.x.until_ms + LATE_MS);
     assert_true(r.x.sent && !r.x.ended && !r.x.heard);
     rig_close(&r);

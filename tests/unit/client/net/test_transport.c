@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "client/callsign.h"
 #include "tests/lib/fakedns.h"
 #include "tests/unit/client/scripted_server.h"
@@ -114,7 +115,7 @@ static enum transport_outcome rig_do(struct rig *r, const struct channel_request
                                      enum transport_kind kind)
 {
     struct transport_request request = {
-        .kind = kind, .http = *http, .deadline_ms = transport_now_ms() + r->timeout_ms};
+        .kind = kind, .http = *http, .deadline_ms = clock_now_ms() + r->timeout_ms};
 
     transport_do(r->transport, r->channel, &request, &r->result);
     assert_true((r->result.outcome == TRANSPORT_ANSWERED) == (r->result.why[0] == '\0'));
@@ -380,26 +381,26 @@ static void waits_for_an_election(void **state)
 
 static void fails_immediately_if_no_server_listens(void **state)
 {
-    uint64_t before = transport_now_ms();
+    uint64_t before = clock_now_ms();
     struct rig r;
 
     (void)state;
     rig_open(&r, dead_url(), NULL, 60000);
     assert_int_equal(rig_do(&r, &write_request, TRANSPORT_KEYED), TRANSPORT_NOTHING_DONE);
-    assert_true(transport_now_ms() - before < 30000);
+    assert_true(clock_now_ms() - before < 30000);
     rig_close(&r);
 }
 
 static void keeps_its_time(void **state)
 {
     struct scripted_server *s = scripted_server_start(silent, 1);
-    uint64_t before = transport_now_ms();
+    uint64_t before = clock_now_ms();
     struct rig r;
 
     (void)state;
     rig_open(&r, scripted_server_url(s), NULL, SHORT_MS);
     assert_int_equal(rig_do(&r, &read_request, TRANSPORT_READ), TRANSPORT_NOTHING_DONE);
-    assert_true(transport_now_ms() - before < TIMEOUT_MS);
+    assert_true(clock_now_ms() - before < TIMEOUT_MS);
     rig_close(&r);
     scripted_server_stop(s);
 }
@@ -658,12 +659,12 @@ static void prefers_https_where_there_is_a_file_for_it(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        char *url = channel_normalize(cases[i][0], &none);
+        char *url = attempt_normalize_url(cases[i][0], &none);
 
         assert_string_equal(url, cases[i][1]);
         free(url);
         for (size_t k = 0; k < sizeof(configs) / sizeof(configs[0]); k++) {
-            url = channel_normalize(cases[i][0], &configs[k]);
+            url = attempt_normalize_url(cases[i][0], &configs[k]);
             assert_string_equal(url, cases[i][2]);
             free(url);
         }
@@ -709,14 +710,14 @@ static void checks_endpoints(void **state)
 static void waits_as_long_as_a_gateway_wants(void **state)
 {
     struct scripted_server *s = scripted_server_start(limited_once, 2);
-    uint64_t begun_ms = transport_now_ms();
+    uint64_t begun_ms = clock_now_ms();
     struct rig r;
 
     (void)state;
     rig_open(&r, scripted_server_url(s), NULL, 4 * TIMEOUT_MS);
     assert_int_equal(rig_do(&r, &write_request, TRANSPORT_ONCE), TRANSPORT_ANSWERED);
     assert_int_equal(scripted_server_requests(s), 2);
-    assert_true(transport_now_ms() - begun_ms >= 1000);
+    assert_true(clock_now_ms() - begun_ms >= 1000);
     rig_close(&r);
     scripted_server_stop(s);
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/net/channel.h"
+#include "client/net/attempt.h"
 
 /* Whether the URL does not have this part, or its value is `empty`, if that is not NULL. */
 static bool lacks(CURLU *url, CURLUPart part, const char *empty)
@@ -26,7 +26,7 @@ static const char *default_scheme(const struct channel_config *config)
                : "http";
 }
 
-char *channel_normalize(const char *endpoint, const struct channel_config *config)
+char *attempt_normalize_url(const char *endpoint, const struct channel_config *config)
 {
     static const CURLUPart parts[] = {CURLUPART_USER, CURLUPART_PASSWORD, CURLUPART_QUERY,
                                       CURLUPART_FRAGMENT};
@@ -56,7 +56,7 @@ char *channel_normalize(const char *endpoint, const struct channel_config *confi
     return copy;
 }
 
-bool channel_guards_token(const struct channel_config *config, const char *url)
+bool attempt_guards_token(const struct channel_config *config, const char *url)
 {
     return config->token != NULL && !config->insecure_token && strncmp(url, "https:", 6) != 0;
 }
