@@ -139,6 +139,12 @@ void call_hold(struct call *call, uint32_t wait_ms)
     call->request.deadline_ms += call->request.hold_ms;
 }
 
+void call_wait(struct call *call, uint32_t wait_ms)
+{
+    call->request.wait_s = (wait_ms + 999) / 1000;
+    call_hold(call, wait_ms);
+}
+
 enum callsign_result call_end(struct call *call)
 {
     transport_give(call->c->transport, call->channel);

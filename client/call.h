@@ -79,6 +79,8 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
 
 /* Extends the deadline, because the replica may wait for up to wait_ms before it answers. */
 void call_hold(struct call *call, uint32_t wait_ms);
+/* The same, and asks the replica to wait that long, rounded up to seconds. */
+void call_wait(struct call *call, uint32_t wait_ms);
 
 /* Sends the request, finishes the answer and returns its result. `take` may be NULL. */
 enum callsign_result call_send(struct call *call, const char *method, enum transport_kind kind,

@@ -353,8 +353,7 @@ static enum callsign_result look_up(struct callsign *c, const struct look_up *l,
         call_put_consistency(call.target, get->consistency, get->at_least);
     }
     if (get->has_after || (get->until_registered && get->wait_ms != 0)) {
-        call_put_number(call.target, "&wait=", (get->wait_ms + 999) / 1000);
-        call_hold(&call, get->wait_ms);
+        call_wait(&call, get->wait_ms);
     }
     text_put_string(call.target, l->node != NULL ? "&node=true" : "");
     call_put_mark(&call, get->mark);

@@ -77,8 +77,7 @@ enum callsign_result callsign_claim(struct callsign *c, const struct callsign_cl
     }
     text_put_string(call.target, "/api/claims");
     if (claim->wait_ms != 0) {
-        call_put_number(call.target, "?wait=", (claim->wait_ms + 999) / 1000);
-        call_hold(&call, claim->wait_ms);
+        call_wait(&call, claim->wait_ms);
     }
     call_put_incarnation(call.target, claim->incarnation);
     text_put_string(call.body, "{\"name\":");

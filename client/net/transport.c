@@ -268,7 +268,7 @@ struct attempts {
     struct transport_result *result;
     uint64_t begun_ms;
     uint64_t hold_ms;       /* of the next attempt */
-    struct text_buf target; /* with the rest of the wait */
+    struct text_buf target; /* with the wait of the next attempt */
     uint64_t lost_since_ms; /* time of the first lost attempt; 0: none */
     size_t guarded;         /* endpoints of this round that may not receive the token */
     uint64_t limited_ms;    /* after this time one of them may take requests again */
@@ -286,36 +286,23 @@ static uint64_t time_left_ms(const struct attempts *j)
     return now < j->wanted->deadline_ms ? j->wanted->deadline_ms - now : 0;
 }
 
-/* Sets the wait of an attempt after the first one. With the whole wait, its answer would come after
- * the deadline. */
-static void shorten_wait(struct attempts *j)
+/* Adds "wait=" to the target of the next attempt. One after the first gets only the rest of the
+ * wait, or its response would come after the deadline. */
+static void add_wait(struct attempts *j)
 {
-    static const char key[] = "wait="; /* elsewhere in a target, "=" is encoded */
-    const bool is_later = j->wanted->hold_ms != 0 && j->result->endpoint[0] != '\0';
-    const char *target = j->wanted->http.target;
-    const char *number = is_later ? strstr(target, key) : NULL;
-    const uint64_t spent_ms = clock_now_ms() - j->begun_ms;
-    uint64_t wait_ms, rest_ms;
-    size_t digits;
+    const struct transport_request *wanted = j->wanted;
+    const uint64_t spent_s =
+        j->result->endpoint[0] != '\0' ? (clock_now_ms() - j->begun_ms) / 1000 : 0;
+    /* Without a wait, a claim would be another request with the same key. */
+    const uint64_t least_s = wanted->kind == TRANSPORT_READ ? 0 : 1;
+    const uint64_t rest_s = wanted->wait_s > spent_s ? wanted->wait_s - spent_s : least_s;
 
-    if (number == NULL) {
-        return;
-    }
-    number += strlen(key);
-    digits = strspn(number, "0123456789");
-    wait_ms = strtoul(number, NULL, 10) * 1000;
-    rest_ms = wait_ms > spent_ms ? (wait_ms - spent_ms + 999) / 1000 * 1000 : 0;
-    if (rest_ms == 0 && j->wanted->kind != TRANSPORT_READ) {
-        rest_ms = 1000; /* without a wait, a claim would be another request with the same key */
-    }
-    if (rest_ms < wait_ms) {
-        text_clear(&j->target);
-        text_put(&j->target, target, (size_t)(number - target));
-        text_put_u64(&j->target, rest_ms / 1000);
-        text_put_string(&j->target, number + digits);
-        j->request.target = j->target.failed ? target : text_string(&j->target);
-        j->hold_ms = j->wanted->hold_ms - wait_ms + rest_ms;
-    }
+    text_clear(&j->target);
+    text_put_string(&j->target, wanted->http.target);
+    text_put_string(&j->target, strchr(wanted->http.target, '?') != NULL ? "&wait=" : "?wait=");
+    text_put_u64(&j->target, rest_s);
+    j->request.target = text_string(&j->target);
+    j->hold_ms = wanted->hold_ms - (wanted->wait_s - rest_s) * 1000;
 }
 
 /* Divides the remaining time by the number of remaining endpoints. Each address of a host name
@@ -449,7 +436,13 @@ static bool next_attempt(struct attempts *j, char *why, struct hedge_result *ret
         !may_repeat(j, now_ms) || cancel_is_set(j->wanted->cancel)) {
         return false;
     }
-    shorten_wait(j);
+    if (j->wanted->wait_s != 0) {
+        add_wait(j);
+    }
+    if (j->target.failed) {
+        channel_explain(why, j->transport->urls[index], "out of memory", 0);
+        return false;
+    }
     hedge_try(&j->hedge, plan_attempt(j, j->transport->urls[index], left), why, ret);
     return true;
 }

@@ -72,9 +72,8 @@ struct transport_request {
     struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
     struct cancel *cancel;       /* may be NULL */
     uint64_t deadline_ms;        /* in the time of clock_now_ms() */
-    /* How long the replica may wait; part of deadline_ms. A later attempt gets only the rest of the
-     * seconds that the target has in "wait=". */
-    uint64_t hold_ms;
+    uint64_t hold_ms; /* how long the replica may hold the request; part of deadline_ms */
+    uint32_t wait_s;  /* not 0: each attempt has "wait=" with the rest of it; part of hold_ms */
     /* Whether the answer is a valid one of callsign to this request: another HTTP server must not
      * be taken for a replica. NULL: every answer is accepted. */
     bool (*accept)(void *data);

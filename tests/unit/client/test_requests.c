@@ -303,7 +303,7 @@ static void sends_the_incarnation(void **state)
     assert_int_equal(callsign_remove(p.client, &remove, &answer), CALLSIGN_DONE);
     was_sent(&p, "?name=a&env_id=1&node_id=3&process_id=0&incarnation=9 HTTP/1.1\r\n");
     assert_int_equal(callsign_claim(p.client, &claim, &claimed, &answer), CALLSIGN_DONE);
-    was_sent(&p, "POST /api/claims?wait=1&incarnation=9 HTTP/1.1\r\n");
+    was_sent(&p, "POST /api/claims?incarnation=9&wait=1 HTTP/1.1\r\n");
     assert_int_equal(callsign_batch(p.client, &one, NULL, &refused_index, &answer),
                      CALLSIGN_INVALID);
     op.has_if_owner = true;
