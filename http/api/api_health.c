@@ -19,7 +19,7 @@ enum { BEAT_AGE_MAX_MS = 10000 };
  * thread may run before the core does. */
 static uint64_t core_age_ms(const struct exchange_host *h)
 {
-    uint64_t running_ms = h->conns.now_ms - h->conns.woken_ms;
+    uint64_t running_ms = h->conns.now_ms - h->conns.pause.woken_ms;
     uint64_t beat_ms = service_core_beat_ms(h->service), now = clock_awake_ms(), age_ms;
 
     /* Before the first turn of the core, the time counts from the start of this server. */

@@ -151,8 +151,7 @@ static bool ask_kernel(int fd, struct tcp_info *ret_info)
 
 void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms)
 {
-    if (t->now_ms != 0 && now_ms > t->now_ms + PAUSE_MS) {
-        t->woken_ms = now_ms;
+    if (clock_note_pause(&t->pause, now_ms, PAUSE_MS + 1) != 0) {
         t->suspension_ms = suspended_ms - t->suspended_ms;
     }
     t->suspended_ms = suspended_ms;
@@ -162,10 +161,10 @@ void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms
 /* After the idle timeout, all connections from before the pause have been read or cut. */
 bool conn_lay_unread(const struct conn_table *t, const struct conn *c, uint32_t most_ms)
 {
-    uint64_t awake_ms = t->now_ms - t->woken_ms;
+    uint64_t awake_ms = t->now_ms - t->pause.woken_ms;
     struct tcp_info info;
 
-    if (t->woken_ms == 0 || awake_ms > t->idle_timeout_ms || !ask_kernel(c->fd, &info)) {
+    if (t->pause.woken_ms == 0 || awake_ms > t->idle_timeout_ms || !ask_kernel(c->fd, &info)) {
         return false;
     }
     /* The kernel does not count the time in which the machine was suspended. */
@@ -202,7 +201,7 @@ static bool is_waste(struct conn_table *t, struct conn *c)
 static bool overdue(struct conn_table *t, struct conn *c)
 {
     /* What arrived during a pause of this process is not read yet. */
-    uint64_t since_ms = c->since_ms > t->woken_ms ? c->since_ms : t->woken_ms;
+    uint64_t since_ms = c->since_ms > t->pause.woken_ms ? c->since_ms : t->pause.woken_ms;
 
     switch (c->phase) {
     case CONN_IDLE:

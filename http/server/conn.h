@@ -32,6 +32,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/clock.h"
 #include "base/list.h"
 
 struct exchange;
@@ -74,8 +75,8 @@ struct conn_table {
     bool room_made; /* a surplus connection has closed: libmicrohttpd may accept again */
     uint32_t request_timeout_ms;
     uint32_t idle_timeout_ms;
-    uint64_t now_ms;        /* the clock of the thread, set once in each loop turn */
-    uint64_t woken_ms;      /* when the process continued after a pause; 0: never */
+    uint64_t now_ms; /* the clock of the thread, set once in each loop turn */
+    struct clock_pause pause;
     uint64_t suspended_ms;  /* for how long the machine has been suspended in total */
     uint64_t suspension_ms; /* the part of the last pause in which the machine was suspended */
     uint64_t cut_total;     /* cut by the sweeper */

@@ -225,7 +225,7 @@ static void release_views(struct hub *h)
 void watches_sweep(struct hub *h)
 {
     const struct conn_table *conns = &h->host->conns;
-    const bool is_stale = hub_is_stale(h) && conns->now_ms - conns->woken_ms >= RECONFIRM_MS;
+    const bool is_stale = hub_is_stale(h) && conns->now_ms - conns->pause.woken_ms >= RECONFIRM_MS;
     struct list *link, *next;
 
     release_views(h);

@@ -48,3 +48,15 @@ uint64_t clock_correct(struct clock *c, uint64_t loop_ms)
     }
     return loop_ms + c->suspended_ms;
 }
+
+uint64_t clock_note_pause(struct clock_pause *p, uint64_t now_ms, uint64_t min_ms)
+{
+    const uint64_t gap_ms = p->seen_ms != 0 && now_ms > p->seen_ms ? now_ms - p->seen_ms : 0;
+
+    p->seen_ms = now_ms;
+    if (gap_ms < min_ms) {
+        return 0;
+    }
+    p->woken_ms = now_ms;
+    return gap_ms;
+}

@@ -30,4 +30,16 @@ struct clock {
  * comparable with clock_now_ms() and never goes back. `c` is zero at first. */
 uint64_t clock_correct(struct clock *c, uint64_t loop_ms);
 
+/* Notices that a loop did not run for a while, because its process was stopped or starved, or its
+ * machine suspended. Each user has its own: a pause can also begin between two users in one
+ * iteration. Zero at first. */
+struct clock_pause {
+    uint64_t seen_ms;  /* the last call */
+    uint64_t woken_ms; /* the end of the last pause; 0: there was none */
+};
+
+/* Call it in each iteration. Returns the time since the last call if that is a pause, at least
+ * min_ms long; otherwise 0. */
+uint64_t clock_note_pause(struct clock_pause *p, uint64_t now_ms, uint64_t min_ms);
+
 #endif

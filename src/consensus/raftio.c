@@ -71,10 +71,9 @@ static bool log_is_too_short(const struct raftio *x)
  * the machine could cause an election. */
 static void leave_out_pause(struct raftio *x, raft_time now_ms)
 {
-    const raft_time gap_ms = x->ticked_ms != 0 ? now_ms - x->ticked_ms : 0;
+    const uint64_t gap_ms = clock_note_pause(&x->pause, now_ms, (uint64_t)PAUSE_TICKS * x->tick_ms);
 
-    x->ticked_ms = now_ms;
-    if (gap_ms >= (raft_time)PAUSE_TICKS * x->tick_ms) {
+    if (gap_ms != 0) {
         /* One interval counts: a replica that is always late also has to notice a dead leader. */
         guard_leave_out_pause(&x->guard, gap_ms - x->tick_ms, now_ms);
     }

@@ -22,6 +22,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/clock.h"
 #include "base/list.h"
 #include "consensus/raftio_guard.h"
 
@@ -78,8 +79,8 @@ struct raftio {
     struct guard_boot boot;
     struct raftio_gate gate;
     raft_io_tick_cb tick;
-    unsigned tick_ms;    /* their interval */
-    raft_time ticked_ms; /* the last one */
+    unsigned tick_ms; /* their interval */
+    struct clock_pause pause;
     raft_io_recv_cb recv;
     raft_io_close_cb close_cb;
     struct list sent; /* sends that are complete, but not reported to libraft yet */

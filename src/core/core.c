@@ -481,7 +481,7 @@ enum err core_start(struct core *c, const struct core_config *config, char *errm
 
     probation_begin(&c->probation, &start);
     c->leader_seen_ms = now(c);
-    c->turned_ms = now(c);
+    c->pause.seen_ms = now(c);
     e = consensus_start(&c->consensus, errmsg, errmsg_len);
     return e == ERR_OK ? probation_resume(&c->probation, config->doubt.in_doubt) : e;
 }

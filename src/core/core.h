@@ -30,6 +30,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "base/list.h"
 #include "consensus/consensus.h"
@@ -96,7 +97,6 @@ struct core_confirm {
     struct readgate_waiter waiter;
     uint64_t asked_ms;
     uint64_t confirmed_ms;   /* the state has everything that was committed before; 0: unknown */
-    uint64_t woken_ms;       /* when the last pause of the process ended */
     uint64_t level_until_ms; /* after this time it is ready at any feature level */
     bool has_level;          /* it does not wait for the feature level any more */
 };
@@ -129,8 +129,8 @@ struct core {
     unsigned unscanned;         /* requests whose deadlines are still to be checked in this round */
     uint64_t leader_seen_ms;    /* when this replica last knew a leader */
     uint64_t leader_contact_ms; /* when it last received something from a leader; 0: never */
-    uint64_t turned_ms;         /* the last turn */
-    uint64_t before_pause_ms;   /* after a pause: the last turn before it; otherwise 0 */
+    struct clock_pause pause;
+    uint64_t before_pause_ms; /* after a pause: the last turn before it; otherwise 0 */
     struct core_view cut;
     struct core_lanes lanes;
     bool busy;    /* background work is left: another turn is needed soon */

@@ -405,7 +405,7 @@ void core_claims_turn(struct core *c)
     if (s.now_ms < k->next_scan_ms) {
         return;
     }
-    s.paused = s.now_ms >= k->next_scan_ms + PAUSE_MS;
+    s.paused = clock_note_pause(&k->pause, s.now_ms, SCAN_MS + PAUSE_MS) != 0;
     k->next_scan_ms = s.now_ms + SCAN_MS;
     if (k->look_again) {
         k->look_again = false;

@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/clock.h"
 #include "base/list.h"
 
 struct core;
@@ -36,6 +37,7 @@ struct core_claims {
     uint64_t seen_changes;
     uint64_t seen_nodes; /* as leader: no ticket's node was down at this version; or UINT64_MAX */
     uint64_t next_scan_ms;
+    struct clock_pause pause;
     uint64_t expired; /* ends proposed */
     uint64_t last_by; /* with which a claim was taken; begins at random */
     bool look_again;  /* some request may not have seen what changed */

@@ -83,7 +83,7 @@ bool core_confirm_expired(const struct core *c)
 
 bool core_confirm_has_failed(const struct core *c)
 {
-    return core_confirm_expired(c) && now(c) - c->confirm.woken_ms >= VALID_MIN_MS;
+    return core_confirm_expired(c) && now(c) - c->pause.woken_ms >= VALID_MIN_MS;
 }
 
 uint64_t core_confirm_late_ms(const struct core *c)

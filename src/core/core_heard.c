@@ -59,23 +59,18 @@ void core_note_leading(struct core *c)
  * replica that no longer leads, so they count as received before the pause. */
 static uint64_t heard_ms(const struct core *c)
 {
-    return c->before_pause_ms != 0 ? c->before_pause_ms : c->turned_ms;
+    return c->before_pause_ms != 0 ? c->before_pause_ms : c->pause.seen_ms;
 }
 
 bool core_note_turn(struct core *c)
 {
-    uint64_t now_ms = now(c);
-    bool paused = now_ms - c->turned_ms >= c->election_timeout_ms;
+    const uint64_t gap_ms = clock_note_pause(&c->pause, now(c), c->election_timeout_ms);
 
-    if (paused) {
-        c->leader_seen_ms += now_ms - c->turned_ms; /* it could not look for a leader */
-        c->confirm.woken_ms = now_ms;
+    c->leader_seen_ms += gap_ms; /* it could not look for a leader */
+    if (gap_ms != 0 && c->before_pause_ms == 0) {
+        c->before_pause_ms = c->pause.seen_ms - gap_ms;
     }
-    if (paused && c->before_pause_ms == 0) {
-        c->before_pause_ms = c->turned_ms;
-    }
-    c->turned_ms = now_ms;
-    return paused;
+    return gap_ms != 0;
 }
 
 void core_note_leader(struct core *c)

@@ -42,7 +42,7 @@
  *   - its last heartbeat;
  *   - the last change of the leader;
  *   - the end of the last pause of the leader. Time in which the leader did not run, and so could
- *     not receive heartbeats, is added to every lease (`extend_after_pause`).
+ *     not receive heartbeats, is added to every lease (`turn_as_leader`).
  *
  *   waiting --turn--> confirming --gate--> done, or held --end settled--> waiting
  *
@@ -300,23 +300,14 @@ static void on_pause(void *data, const struct node_info *lease, struct node_cloc
     clock->rival_ms += clock->rival_ms != 0 ? gap_ms : 0;
 }
 
-/* Adds the time in which this replica did not run to every lease (invariant 3). */
-static void extend_after_pause(struct leases *l, uint64_t now_ms)
-{
-    uint64_t gap_ms = now_ms - l->turn_ms;
-
-    if (gap_ms >= l->pause_ms) {
-        l->stats.deaf++;
-        registry_nodes_walk_clocks(registry(l), on_pause, &gap_ms);
-    }
-}
-
-static void turn_as_leader(struct leases *l, uint64_t now_ms)
+/* Time in which this replica did not run, gap_ms, is added to every lease (invariant 3). */
+static void turn_as_leader(struct leases *l, uint64_t now_ms, uint64_t gap_ms)
 {
     if (l->term == 0) {
         begin_leading(l);
-    } else {
-        extend_after_pause(l, now_ms);
+    } else if (gap_ms != 0) {
+        l->stats.deaf++;
+        registry_nodes_walk_clocks(registry(l), on_pause, &gap_ms);
     }
     end_due(l, now_ms);
     if (list_empty(&l->confirming) && !list_empty(&l->waiting)) {
@@ -355,6 +346,7 @@ static void stop_leading(struct leases *l)
 void leases_turn(struct leases *l, uint64_t leader)
 {
     uint64_t now_ms = now(l);
+    const uint64_t gap_ms = clock_note_pause(&l->pause, now_ms, l->pause_ms);
 
     /* The term has changed. This replica may lead again, but has not applied its barrier yet. */
     if (l->term != 0 && l->term != consensus_term(l->consensus)) {
@@ -364,12 +356,11 @@ void leases_turn(struct leases *l, uint64_t leader)
     if (consensus_leads_for_sure(l->consensus)) {
         relay_flush(&l->relay, 0, now_ms); /* takes questions back from another leader */
         list_splice_back(&l->waiting, &l->relay.queue);
-        turn_as_leader(l, now_ms);
+        turn_as_leader(l, now_ms, gap_ms);
     } else if (!consensus_leads(l->consensus)) {
         stop_leading(l);
         relay_flush(&l->relay, leader, now_ms);
     }
-    l->turn_ms = now_ms;
 }
 
 /* --- Questions of this replica ------------------------------------------------------------ */

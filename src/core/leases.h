@@ -25,6 +25,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "base/list.h"
 #include "consensus/relay.h"
@@ -50,12 +51,13 @@ struct leases {
     uint64_t (*now_ms)(void *data);
     void *clock;       /* now_ms' data */
     unsigned pause_ms; /* a gap this long between two turns is a pause */
+    struct clock_pause pause;
 
     /* As leader. */
     uint64_t term;         /* in which this replica leads; 0: it does not */
     uint64_t seen_version; /* version of the leases in the state at the last scan */
     uint64_t next_end_ms;  /* earliest end of the leases seen at the last scan */
-    uint64_t scanned_ms, turn_ms;
+    uint64_t scanned_ms;
     struct list ending;     /* proposed ends */
     struct list waiting;    /* questions that wait for the next confirmation */
     struct list confirming; /* questions that wait for the current confirmation */

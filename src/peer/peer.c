@@ -176,10 +176,8 @@ void peers_set_tls(struct peers *p, struct peertls *tls)
 static void on_timer(uv_timer_t *timer)
 {
     struct peers *p = timer->data;
-    uint64_t late_ms = p->ticked_ms == 0 ? 0 : now(p) - p->ticked_ms;
+    const uint64_t late_ms = clock_note_pause(&p->pause, now(p), PEER_PING_MS + 1);
 
-    p->ticked_ms = now(p);
-    late_ms = late_ms > PEER_PING_MS ? late_ms : 0;
     for (struct list *l = p->peers.next; l != &p->peers; l = l->next) {
         check_peer(LIST_ENTRY(l, struct peer, list), late_ms);
     }

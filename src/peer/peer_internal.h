@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "base/clock.h"
 #include "base/list.h"
 #include "base/listen.h"
 #include "peer/peer.h"
@@ -83,7 +84,7 @@ struct peers {
     bool stopping;
     void (*stopped)(void *data);
     void *stopped_data;
-    uint64_t ticked_ms;
+    struct clock_pause pause;
     uint64_t complained_ms, stranger_complained_ms, port_complained_ms, two_complained_ms;
     uint32_t seed;
     struct peers_stats stats;

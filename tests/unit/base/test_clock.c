@@ -47,11 +47,25 @@ static void never_goes_back(void **state)
     assert_int_equal(clock_correct(&c, 5001), 6001);
 }
 
+static void notices_a_pause(void **state)
+{
+    struct clock_pause p = {0};
+
+    (void)state;
+    assert_int_equal(clock_note_pause(&p, 5000, 100), 0); /* the first call */
+    assert_int_equal(clock_note_pause(&p, 5099, 100), 0);
+    assert_int_equal(p.woken_ms, 0);
+    assert_int_equal(clock_note_pause(&p, 5199, 100), 100);
+    assert_int_equal(clock_note_pause(&p, 5200, 100), 0);
+    assert_int_equal(p.woken_ms, 5199);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(counts_suspension),
         cmocka_unit_test(never_goes_back),
+        cmocka_unit_test(notices_a_pause),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

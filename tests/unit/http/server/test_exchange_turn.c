@@ -240,7 +240,7 @@ static void a_pause_does_not_block_the_core(void **state)
     enum { LIMIT_MS = 10000 };
     static struct exchange x;
     struct exchange_host h = {.service = service_new(1, wake_nothing, NULL),
-                              .conns = {.now_ms = 1000 * 1000, .woken_ms = 1000 * 1000 - 5}};
+                              .conns = {.now_ms = 1000 * 1000, .pause.woken_ms = 1000 * 1000 - 5}};
 
     (void)state;
     service_beat(h.service, 1); /* long ago */
