@@ -436,6 +436,7 @@ libhttp_a_SOURCES = \
 	http/route.c \
 	http/route.h \
 	http/routes.c \
+	http/routes.def \
 	http/server/conn.c \
 	http/server/conn.h \
 	http/server/exchange.c \

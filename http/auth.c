@@ -53,19 +53,9 @@ static bool refuse_unknown(struct exchange *x)
 /* The token of every lunatic node has these rights. x->caller_id says which node it is. */
 static const struct token node_token = {.role = ROLE_WRITE, .name = "lunatic-node"};
 
-/* Whether it is one of lunatic's own routes (api_control.c). */
-static bool is_control(enum route_id route)
-{
-    return route == ROUTE_NODE_STARTED || route == ROUTE_NODE_STOPPED || route == ROUTE_NODE_LIST;
-}
-
-/* Whether such a token may be used here: the registry and claims of all environments, and the
- * routes for lunatic nodes. Nodes manage no leases but their own, which they can also renew by a
- * heartbeat: its answer says until when the lease lasts. */
 static bool is_for_nodes(enum route_id route)
 {
-    return (route >= ROUTE_NAME_GET && route <= ROUTE_NODE_BEAT) || route == ROUTE_WATCH ||
-           is_control(route) || route == ROUTE_MODULE_POST || route == ROUTE_MODULE_GET;
+    return route_get(route)->lunatic != ROUTE_LUNATIC_NO;
 }
 
 /* The token of a lunatic node in the request, or NULL. */
@@ -121,7 +111,8 @@ static bool admit_node(struct exchange *x)
 
     control_thread_refresh(t, x->host->port);
     err = find_caller(x, t->roster, &x->caller_id);
-    x->caller_unsure = err == ERR_NOT_CAUGHT_UP && is_control(x->route);
+    x->caller_unsure =
+        err == ERR_NOT_CAUGHT_UP && route_get(x->route)->lunatic == ROUTE_LUNATIC_EARLY;
     if (!x->caller_unsure && !judge_caller(x, err)) {
         return false;
     }

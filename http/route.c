@@ -5,53 +5,15 @@
 #include "base/check.h"
 #include "http/uri.h"
 
-enum tail { TAIL_NONE, TAIL_NAME, TAIL_ID };
+/* In the order of the Allow header. */
+static const char *const served_methods[] = {"GET", "POST", "PUT", "DELETE"};
 
-/* A path and the routes on it: ids first to first + count - 1. */
-struct route_path {
-    const char *text;
-    enum route_id first;
-    unsigned count;
-    enum tail tail; /* what follows */
-    const char *suffix;
-    const char *allow;
-};
-
-static const struct route_path paths[] = {
-    {"/api/registry/", ROUTE_NAME_GET, 3, TAIL_NAME, "", "GET, HEAD, PUT, DELETE, OPTIONS"},
-    {"/api/registry", ROUTE_REGISTRY_GET, 3, TAIL_NONE, "", "GET, HEAD, POST, DELETE, OPTIONS"},
-    {"/api/batch", ROUTE_BATCH, 1, TAIL_NONE, "", "POST, OPTIONS"},
-    {"/api/claims/", ROUTE_CLAIM_CONFIRM, 1, TAIL_NAME, "/confirm", "POST, OPTIONS"},
-    {"/api/claims/", ROUTE_CLAIM_ABORT, 1, TAIL_NAME, "/abort", "POST, OPTIONS"},
-    {"/api/claims", ROUTE_CLAIMS, 1, TAIL_NONE, "", "POST, OPTIONS"},
-    {"/api/watch", ROUTE_WATCH, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/api/nodes/", ROUTE_NODE_BEAT, 1, TAIL_ID, "/heartbeat", "POST, OPTIONS"},
-    {"/api/nodes/", ROUTE_NODE_GET, 3, TAIL_ID, "", "GET, HEAD, PUT, DELETE, OPTIONS"},
-    {"/api/nodes", ROUTE_NODES, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/api/environments/", ROUTE_ENVIRONMENT_GET, 2, TAIL_ID, "", "GET, HEAD, DELETE, OPTIONS"},
-    {"/api/environments", ROUTE_ENVIRONMENTS, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/api/cluster/members/", ROUTE_MEMBERS_DELETE, 1, TAIL_ID, "", "DELETE, OPTIONS"},
-    {"/api/cluster/members", ROUTE_MEMBERS_POST, 1, TAIL_NONE, "", "POST, OPTIONS"},
-    {"/api/cluster/transfer-leader", ROUTE_TRANSFER, 1, TAIL_NONE, "", "POST, OPTIONS"},
-    {"/api/cluster", ROUTE_CLUSTER, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/api/snapshot", ROUTE_SNAPSHOT, 2, TAIL_NONE, "", "GET, HEAD, PUT, OPTIONS"},
-    {"/module", ROUTE_MODULE_POST, 1, TAIL_NONE, "", "POST, OPTIONS"},
-    {"/module/", ROUTE_MODULE_GET, 1, TAIL_ID, "", "GET, HEAD, OPTIONS"},
-    {"/livez", ROUTE_LIVEZ, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/readyz", ROUTE_READYZ, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/version", ROUTE_VERSION, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/metrics", ROUTE_METRICS, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/log", ROUTE_LOG, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/openapi.json", ROUTE_OPENAPI, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/", ROUTE_CONSOLE_PAGE, 2, TAIL_NONE, "", "GET, HEAD, POST, OPTIONS"},
-    {"/started", ROUTE_NODE_STARTED, 1, TAIL_NONE, "", "POST, OPTIONS"},
-    {"/stopped", ROUTE_NODE_STOPPED, 1, TAIL_NONE, "", "POST, OPTIONS"},
-    {"/nodes", ROUTE_NODE_LIST, 1, TAIL_NONE, "", "GET, HEAD, OPTIONS"},
-    {"/console/", ROUTE_CONSOLE_FILE, 1, TAIL_NAME, "", "GET, HEAD, OPTIONS"},
-};
-
-/* "OPTIONS *" asks about the server as a whole. */
-static const char allow_all[] = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
+/* The Allow header for each set of them: bit i is served_methods[i]. */
+#define WITH_GET(others)  (others), ("GET, HEAD, " others)
+#define WITH_POST(others) WITH_GET(others), WITH_GET("POST, " others)
+#define WITH_PUT(others)  WITH_POST(others), WITH_POST("PUT, " others)
+static const char *const allows[] = {WITH_PUT("OPTIONS"), WITH_PUT("DELETE, OPTIONS")};
+enum { METHODS_N = 4, METHODS_ALL = (1 << METHODS_N) - 1 };
 
 const struct route *route_get(enum route_id id)
 {
@@ -64,23 +26,31 @@ bool route_changes(const struct route *r)
     return strcmp(r->method, "GET") != 0;
 }
 
-static bool leads_here(const struct route_path *p, const struct uri *uri)
+static bool is_number(const char *placeholder)
 {
-    size_t len = strlen(p->text), suffix_len = strlen(p->suffix);
-
-    return uri->path_len >= len + suffix_len && memcmp(uri->path, p->text, len) == 0 &&
-           memcmp(uri->path + uri->path_len - suffix_len, p->suffix, suffix_len) == 0 &&
-           (p->tail != TAIL_NONE || uri->path_len == len);
+    return strncmp(placeholder, "{id}", strlen("{id}")) == 0 ||
+           strncmp(placeholder, "{node_id}", strlen("{node_id}")) == 0 ||
+           strncmp(placeholder, "{env_id}", strlen("{env_id}")) == 0;
 }
 
-static const struct route_path *find_path(const struct uri *uri)
+/* If the path matches a pattern with a placeholder, sets the tail. */
+static bool matches(const char *pattern, const struct uri *uri, struct route_match *m)
 {
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
-        if (leads_here(&paths[i], uri)) {
-            return &paths[i];
-        }
+    const size_t len = strcspn(pattern, "{");
+    const char *suffix = pattern[len] != '\0' ? strchr(pattern, '}') + 1 : "";
+    const size_t suffix_len = strlen(suffix);
+
+    if (uri->path_len < len + suffix_len || memcmp(uri->path, pattern, len) != 0 ||
+        memcmp(uri->path + uri->path_len - suffix_len, suffix, suffix_len) != 0) {
+        return false;
     }
-    return NULL;
+    if (pattern[len] == '\0') {
+        return uri->path_len == len;
+    }
+    m->tail = uri->path + len;
+    m->tail_len = uri->path_len - len - suffix_len;
+    m->tail_is_id = is_number(pattern + len);
+    return true;
 }
 
 /* Methods of RFC 9110 and 5789: known even where no route takes them. */
@@ -103,35 +73,36 @@ static bool takes(const struct route *r, const char *method)
            (strcmp(method, "HEAD") == 0 && strcmp(r->method, "GET") == 0);
 }
 
+/* Examines the routes that have the pattern of route `first`. */
+static void choose(unsigned first, const char *method, struct route_match *m)
+{
+    const char *pattern = routes_table[first].pattern;
+    unsigned methods = 0;
+
+    for (unsigned id = first; strcmp(routes_table[id].pattern, pattern) == 0; id++) {
+        for (unsigned i = 0; i < METHODS_N; i++) {
+            methods |= strcmp(routes_table[id].method, served_methods[i]) == 0 ? 1U << i : 0;
+        }
+        m->id = takes(&routes_table[id], method) ? id : m->id;
+    }
+    m->allow = allows[methods];
+}
+
 enum err route_find(const struct uri *uri, const char *method, struct route_match *ret_match)
 {
-    const struct route_path *path = find_path(uri);
-    struct route_match m = {.id = ROUTE_OTHER};
-    enum err err = ERR_METHOD_NOT_ALLOWED;
+    struct route_match *m = ret_match;
 
-    m.options = strcmp(method, "OPTIONS") == 0;
-    if (path != NULL) {
-        m.allow = path->allow;
-        if (path->tail != TAIL_NONE) {
-            m.tail = uri->path + strlen(path->text);
-            m.tail_len = uri->path_len - strlen(path->text) - strlen(path->suffix);
-            m.tail_is_id = path->tail == TAIL_ID;
+    *m = (struct route_match){.id = ROUTE_OTHER, .options = strcmp(method, "OPTIONS") == 0};
+    for (unsigned id = 0; id < ROUTE_OTHER; id++) {
+        if (matches(routes_table[id].pattern, uri, m)) {
+            choose(id, method, m);
+            return m->id != ROUTE_OTHER || m->options ? ERR_OK : ERR_METHOD_NOT_ALLOWED;
         }
-        for (unsigned i = 0; i < path->count; i++) {
-            if (takes(&routes_table[path->first + i], method)) {
-                m.id = path->first + i;
-                err = ERR_OK;
-            }
-        }
-        if (m.options) {
-            err = ERR_OK;
-        }
-    } else if (m.options && uri->path[0] == '*') {
-        m.allow = allow_all;
-        err = ERR_OK;
-    } else {
-        err = known(method) ? ERR_ROUTE_NOT_FOUND : ERR_NOT_IMPLEMENTED;
     }
-    *ret_match = m;
-    return err;
+    /* "OPTIONS *" asks about the server as a whole. */
+    if (m->options && uri->path[0] == '*') {
+        m->allow = allows[METHODS_ALL];
+        return ERR_OK;
+    }
+    return known(method) ? ERR_ROUTE_NOT_FOUND : ERR_NOT_IMPLEMENTED;
 }

@@ -3,8 +3,8 @@
  *
  * Paths are compared before they are decoded, except for letters and the like (uri_normalize()). So
  * no escape of a slash can lead to another route.
- * The rest of the path after "/api/registry/" or "/console/" is one name, slashes included. After
- * "/api/nodes/" and "/api/environments/" comes one id.
+ * A pattern has at most one placeholder. {id}, {node_id} and {env_id} stand for a number, and the
+ * others for a string, slashes included.
  *
  * Threads: pure functions over constant tables.
  */
@@ -20,53 +20,23 @@
 struct exchange;
 struct uri;
 
-/* Each path and method that is served; HEAD counts as GET. Metrics are printed in this order. */
 enum route_id {
-    ROUTE_NAME_GET,
-    ROUTE_NAME_PUT,
-    ROUTE_NAME_DELETE,
-    ROUTE_REGISTRY_GET,
-    ROUTE_REGISTRY_POST,
-    ROUTE_REGISTRY_DELETE,
-    ROUTE_BATCH,
-    ROUTE_CLAIM_CONFIRM,
-    ROUTE_CLAIM_ABORT,
-    ROUTE_CLAIMS,
-    ROUTE_NODE_BEAT,
-    ROUTE_NODE_GET,
-    ROUTE_NODE_PUT,
-    ROUTE_NODE_DELETE,
-    ROUTE_NODES,
-    ROUTE_ENVIRONMENT_GET,
-    ROUTE_ENVIRONMENT_DELETE,
-    ROUTE_ENVIRONMENTS,
-    ROUTE_WATCH,
-    ROUTE_CLUSTER,
-    ROUTE_MEMBERS_POST,
-    ROUTE_MEMBERS_DELETE,
-    ROUTE_TRANSFER,
-    ROUTE_SNAPSHOT,
-    ROUTE_SNAPSHOT_PUT,
-    ROUTE_MODULE_POST,
-    ROUTE_MODULE_GET,
-    ROUTE_LIVEZ,
-    ROUTE_READYZ,
-    ROUTE_VERSION,
-    ROUTE_METRICS,
-    ROUTE_LOG,
-    ROUTE_OPENAPI,
-    ROUTE_CONSOLE_PAGE,
-    ROUTE_NODE_REGISTER,
-    ROUTE_CONSOLE_FILE,
-    ROUTE_NODE_STARTED,
-    ROUTE_NODE_STOPPED,
-    ROUTE_NODE_LIST,
+#define ROUTE(id, ...) ROUTE_##id,
+#include "http/routes.def"
+#undef ROUTE
     ROUTE_OTHER, /* OPTIONS, and requests refused before their route was known */
     ROUTE_N
 };
 
 /* What a request does, for the latency histogram. */
 enum route_kind { ROUTE_READ, ROUTE_WRITE, ROUTE_ADMIN, ROUTE_KIND_N };
+
+/* Whether the token of a lunatic node may be used. */
+enum route_lunatic {
+    ROUTE_LUNATIC_NO,
+    ROUTE_LUNATIC_YES,
+    ROUTE_LUNATIC_EARLY, /* also before this replica knows the node: the handler waits for that */
+};
 
 /* How the body of a request is received. */
 struct route_body {
@@ -85,11 +55,12 @@ struct route {
     const struct route_body *body; /* NULL: a body is refused or, for GET, ignored */
     /* Answers, or fills in x->request and calls exchange_ask(). */
     void (*handle)(struct exchange *x);
-    /* Called when the core answered OK or with an error of class CALLER; NULL if `handle` never
-     * asks the core, or begins a call (exchange_call.h). */
+    /* Called when the core answered OK or with an error of class CALLER. routes_no_answer if
+     * `handle` never asks the core, or begins a call (exchange_call.h). */
     void (*answer)(struct exchange *x);
     /* The role that a token needs, if the replica has tokens. */
     enum role role;
+    enum route_lunatic lunatic;
     /* Whether a bound token permits the request that `handle` filled in (auth.h has the usual
      * rules); NULL: bound tokens are refused. */
     bool (*permits)(const struct exchange *x, const struct token *t);

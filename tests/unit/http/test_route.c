@@ -157,6 +157,18 @@ static void the_table_is_consistent(void **state)
     }
 }
 
+/* Fails if an earlier pattern hides a route, or if the routes of a pattern are not adjacent. */
+static void each_route_is_found_by_its_pattern(void **state)
+{
+    (void)state;
+    for (unsigned id = 0; id < ROUTE_OTHER; id++) {
+        struct route_match m;
+
+        assert_int_equal(find(route_get(id)->method, route_get(id)->pattern, &m), ERR_OK);
+        assert_int_equal(m.id, id);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,6 +176,7 @@ int main(void)
         cmocka_unit_test(others_are_refused),
         cmocka_unit_test(options_name_the_methods),
         cmocka_unit_test(the_table_is_consistent),
+        cmocka_unit_test(each_route_is_found_by_its_pattern),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
