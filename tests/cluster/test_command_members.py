@@ -81,7 +81,7 @@ def test_leadership_is_moved(three):
 
 
 def test_a_dead_one_is_replaced(three):
-    """As in docs/operations.md: first the dead replica is removed, then a new one is added."""
+    """As in docs/operations/members.md: the dead replica is removed, then a new one is added."""
     leader = three.leader()
     dead, alive = three.followers()
     dead.kill()

@@ -36,7 +36,8 @@ def flags_of_the_daemon():
 
 
 def variables_of_the_daemon():
-    return set(re.findall(r"CALLSIGN_[A-Z_]+", (DEPLOY.parent / "docs/operations.md").read_text()))
+    page = DEPLOY.parent / "docs/operations/configuration.md"
+    return set(re.findall(r"CALLSIGN_[A-Z_]+", page.read_text()))
 
 
 # --- The service manager ------------------------------------------------------

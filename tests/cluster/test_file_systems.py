@@ -1,5 +1,5 @@
-"""Replicas on the file systems that docs/operations.md names: they start, fill several segments of
-the log and restart. With a full disk they vote, write to the log and serve reads."""
+"""Replicas on the file systems that docs/operations/setup.md names: they start, fill several
+segments of the log and restart. With a full disk they vote, write to the log and serve reads."""
 
 import contextlib
 import pathlib

@@ -65,11 +65,11 @@ def test_they_move_with_the_work(folder):
     assert replica.terminate() == 0
 
 
-OPERATIONS = (clusters.TOP / "docs/operations.md").read_text(encoding="utf-8")
+MONITORING = (clusters.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
 
 
 def section(title):
-    return re.search(rf"^## {title}\n(.*?)(?=^## )", OPERATIONS, re.M | re.S)[1]
+    return re.search(rf"^## {title}\n(.*?)(?=^## |\Z)", MONITORING, re.M | re.S)[1]
 
 
 def test_the_documents_list_the_metrics_as_they_are(shared):
@@ -81,7 +81,7 @@ def test_the_documents_list_the_metrics_as_they_are(shared):
 
 
 def test_the_documents_list_the_events_of_the_log():
-    """docs/operations.md has each event name that the sources pass to log_event()."""
+    """docs/operations/monitoring.md has each event name that the sources pass to log_event()."""
     told = set()
     called = re.compile(r"\blog_event\(([^\"]*\"[a-z_]+\"[^\"]*(?:\"[a-z_]+\",)?)")
     for path in [p for folder in ("src", "http") for p in (clusters.TOP / folder).rglob("*.c")]:

@@ -1,5 +1,4 @@
-"""The commands in docs/operations.md work without changes, on a cluster that was founded with them.
-"""
+"""The commands in docs/operations/ work without changes, on a cluster bootstrapped with them."""
 
 import os
 import re
@@ -9,7 +8,7 @@ import pytest
 
 import cluster as clusters
 
-PAGE = (clusters.TOP / "docs/operations.md").read_text(encoding="utf-8")
+PAGES = sorted((clusters.TOP / "docs/operations").glob("*.md"))
 
 READY = """
 for n in 1 2 3; do
@@ -17,20 +16,20 @@ for n in 1 2 3; do
 done
 """
 
-# Headings of the page whose commands are run, in this order, and what happens between them.
+# Headings of the pages whose commands are run, in this order, and what happens between them.
 STORY = [
-    "Found a cluster",
+    "Bootstrap a cluster",
     READY,
     "Run commands against the cluster",
     "callsign put kept 3 42\n",
     "The configuration file",
     "Renew certificates",
-    "Replace the authority",
-    "Create or revoke a token",
-    "Restart one replica after the other",
+    "Replace the CA",
+    "Tokens",
+    "Rolling restart",
     "mkdir -p build/deb && touch build/deb/callsignd_2_amd64.deb\n",
     "Upgrades",
-    "Protect against a second founding",
+    "Prevent a second bootstrap",
     "Add a replica",
     "Transfer leadership",
     "Remove a replica",
@@ -55,7 +54,8 @@ def commands():
     """Returns {heading: blocks of commands}."""
     found = {}
     heading = None
-    for match in re.finditer(r"^#+ ([^\n]*)$|^( *)```sh\n(.*?)^ *```$", PAGE, re.M | re.S):
+    text = "\n".join(page.read_text(encoding="utf-8") for page in PAGES)
+    for match in re.finditer(r"^#+ ([^\n]*)$|^( *)```sh\n(.*?)^ *```$", text, re.M | re.S):
         if match[1]:
             heading = match[1]
         else:

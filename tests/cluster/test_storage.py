@@ -1,4 +1,4 @@
-"""Damage to the files of one replica: docs/operations.md, "A damaged replica",
+"""Damage to the files of one replica: docs/operations/troubleshooting.md, "A damaged replica",
 step by step on real daemons."""
 
 import re
@@ -12,7 +12,7 @@ import faults
 import writers
 from faults import EXIT_BROKEN, refuses
 
-ADVICE = "docs/operations.md"
+ADVICE = "docs/operations/troubleshooting.md"
 # Small segments and frequent snapshots, so that every kind of file exists.
 FLAGS = ["--snapshot-threshold", "20", "--snapshot-trailing", "5"]
 

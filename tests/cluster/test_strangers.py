@@ -1,5 +1,5 @@
 """A replica that was removed still has its certificate, but cannot do anything with it. The tests
-use the handshake of docs/protocol.md on real connections."""
+use the handshake of docs/internals/protocol.md on real connections."""
 
 import shutil
 import time

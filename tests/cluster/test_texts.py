@@ -22,7 +22,7 @@ def words(path):
 
 @pytest.mark.parametrize("program, numbers, pages", (
     (clusters.COMMAND, range(8), ("client/callsign.h", "docs/callsign.1", "docs/libcallsign.3")),
-    (clusters.DAEMON, (0, 2, 3, 4, 5), ("docs/callsignd.8", "docs/operations.md")),
+    (clusters.DAEMON, (0, 2, 3, 4, 5), ("docs/callsignd.8", "docs/operations/configuration.md")),
 ))
 def test_exit_statuses(program, numbers, pages):
     described = statuses(program)

@@ -19,7 +19,7 @@ WITHOUT_SNAPSHOTS = ["--snapshot-threshold", "1000000"]
 
 
 def upgrade(replica):
-    """Upgrades a replica as docs/operations.md describes."""
+    """Upgrades a replica as docs/operations/backup-and-upgrade.md describes."""
     assert replica.terminate() == 0
     replica.daemon = clusters.DAEMON
     replica.start()
