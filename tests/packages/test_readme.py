@@ -1,5 +1,5 @@
-"""The commands of the README lead from the sources, and from the packages, to a running replica and
-to a program in C."""
+"""The commands of docs/install.md lead from the sources, and from the packages, to a running
+replica and to the C program of the tutorial."""
 
 import re
 
@@ -9,18 +9,17 @@ import api
 import cluster as clusters
 from services import Services
 
-README = (clusters.TOP / "README.md").read_text(encoding="utf-8")
 
-
-def blocks(heading):
+def blocks(heading, page="install.md"):
     """The blocks of code below a heading."""
-    section = README.split(f"\n## {heading}\n", 1)[1].split("\n## ", 1)[0]
+    text = (clusters.TOP / "docs" / page).read_text(encoding="utf-8")
+    section = text.split(f"\n## {heading}\n", 1)[1].split("\n## ", 1)[0]
     return re.findall(r"^```\w+\n(.*?)^```$", section, re.M | re.S)
 
 
 class Newcomer:
     """Gives commands in a root that has the sources and a compiler. Another port takes the place of
-    the README's, which may be in use on this machine."""
+    the documented one, which may be in use on this machine."""
 
     def __init__(self, root):
         self.root = root
@@ -45,7 +44,8 @@ class Newcomer:
         return self.root.run("callsign", "health", env=self.env, check=False).returncode == 0
 
     def take_first_steps(self):
-        commands, program, build = blocks("First steps")
+        commands, build = blocks("Check the installation")
+        program = blocks("Look up a name from C", "tutorial.md")[0]
         self.type(commands)
         (self.root.path / "root/lookup.c").write_text(program.replace("8101", self.port))
         assert self.type(build).endswith("\nprocess 43 of node 4\n")
@@ -63,7 +63,7 @@ def test_from_packages(newcomer, debs):
     for path in debs["changes"].parent.glob("*.deb"):
         (folder / path.name).write_bytes(path.read_bytes())
     try:
-        newcomer.type("cd debs\n" + blocks("Install")[1])
+        newcomer.type("cd debs\n" + blocks("From Debian packages")[0])
         newcomer.take_first_steps()
     finally:
         services.stop()
@@ -73,7 +73,7 @@ def test_from_packages(newcomer, debs):
 
 def test_from_sources(newcomer):
     """The image was compiled for another folder: only the library has to be linked again."""
-    clone, commands = blocks("Install")[0].split("\n", 1)
+    clone, commands = blocks("From the sources")[0].split("\n", 1)
     assert clone.startswith("git clone ")
     try:
         newcomer.type("cd /src; rm build/release/libcallsign.la\n" + commands)
@@ -84,7 +84,7 @@ def test_from_sources(newcomer):
 
 
 def test_the_service_of_make_install(newcomer):
-    """As docs/operations.md says below `Where it runs`."""
+    """As docs/operations/setup.md says below `Where it runs`."""
     services = Services(newcomer.root)
     newcomer.type("cd /src/build/release && make install; apt install systemd")
     made = clusters.run("unshare", "--mount", "sh", "-c", """

@@ -1,0 +1,151 @@
+"""The commands of docs/tutorial.md work on three real replicas, and print what the page shows.
+
+`sh` blocks must succeed. `console` blocks show commands with their output on a terminal. `text`
+blocks show what the watcher in the second terminal prints next.
+"""
+
+import os
+import pty
+import re
+import shutil
+import subprocess
+
+import pytest
+
+import cluster as clusters
+from test_library import is_sanitized
+
+PAGE = (clusters.TOP / "docs/tutorial.md").read_text(encoding="utf-8")
+BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
+COMMAND = re.compile(r"^\$ ([^\n]*)\n(.*?)(?=^\$ |\Z)", re.M | re.S)
+CONTROL = re.compile(r"\x1b\[[0-9;]*m|\r")
+# The real ./quickstart compiles, and uses fixed ports. This one leaves the same revision.
+QUICKSTART = """#!/bin/sh -e
+[ "$1" != stop ] || exec deploy/local-cluster stop
+deploy/local-cluster start --bin build/quickstart/callsignd --base-http {http} --base-peer {peer}
+deploy/local-cluster wait
+build/quickstart/callsign put first 3 42 --endpoint 127.0.0.1:{http}
+build/quickstart/callsign put second 2 7 --endpoint 127.0.0.1:{http}
+"""
+
+
+def three_free_ports():
+    """Returns the first of three consecutive ports."""
+    while True:
+        first = clusters.free_port()
+        if all(clusters.take_port(first + i) for i in (1, 2)):
+            return first
+
+
+class Terminal:
+    """Runs one command line on a pseudo-terminal."""
+
+    def __init__(self, line, directory):
+        self.master, slave = pty.openpty()
+        os.set_blocking(self.master, False)
+        self.received = b""
+        self.process = subprocess.Popen(
+            ["bash", "-ec", line], cwd=directory, stdin=subprocess.DEVNULL, stdout=slave,
+            stderr=slave, env={"HOME": str(directory), "PATH": os.environ["PATH"], "TERM": "xterm"})
+        os.close(slave)
+
+    def text(self):
+        """Returns everything that was printed so far, without colours."""
+        try:
+            while chunk := os.read(self.master, 4096):
+                self.received += chunk
+        except OSError:  # nothing more for now, or the command has exited
+            pass
+        return CONTROL.sub("", self.received.decode())
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+        os.close(self.master)
+
+
+class Reader:
+    """Follows the page in a directory that looks like a clone with a finished build."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        self.http = three_free_ports()
+        self.exports = ""
+        self.watcher = None
+        self.watched = ""  # what the page has shown of the watcher's output
+        (directory / "build").mkdir()
+        (directory / "build/quickstart").symlink_to(clusters.BUILD.resolve())
+        for name in ("client", "deploy"):
+            (directory / name).symlink_to(clusters.TOP / name)
+        script = directory / "quickstart"
+        script.write_text(QUICKSTART.format(http=self.http, peer=three_free_ports()))
+        script.chmod(0o755)
+
+    def follow(self, language, block):
+        block = re.sub(r":810([123])\b", lambda m: f":{self.http + int(m[1]) - 1}", block)
+        if language == "c":
+            (self.directory / "lookup.c").write_text(block)
+        elif language == "text":
+            self.expect_events(block)
+        elif language == "sh":
+            for line in block.splitlines():
+                self.type(line)
+        else:
+            for line, shown in COMMAND.findall(block):
+                self.compare(line, shown)
+
+    def run(self, line):
+        """Returns the exit status and the output."""
+        terminal = Terminal(self.exports + line, self.directory)
+        try:
+            return terminal.process.wait(clusters.LONG_WAIT_S), terminal.text()
+        finally:
+            terminal.close()
+
+    def type(self, line):
+        if line.startswith("export "):
+            self.exports += line + "\n"
+        elif line.startswith("make "):  # tests do not build the project
+            assert (clusters.BUILD / line.split()[-1]).exists()
+        else:
+            if line.startswith("cc "):
+                line += " -Wall -Werror" + " -fsanitize=address,undefined" * is_sanitized()
+            status, printed = self.run(line)
+            assert status == 0, f"{line}: {printed}"
+
+    def compare(self, line, shown):
+        if line.startswith("callsign watch "):
+            self.watcher = Terminal(f"{self.exports}exec {line}", self.directory)
+            self.expect_events(shown)
+        else:
+            assert self.run(line)[1] == shown, line
+
+    def events(self):
+        return re.sub(r"^bookmark.*\n?", "", self.watcher.text(), flags=re.M)
+
+    def expect_events(self, shown):
+        self.watched += shown
+        clusters.eventually(f"the watcher prints {shown}",
+                            lambda: self.events().count("\n") >= self.watched.count("\n"),
+                            clusters.LONG_WAIT_S)
+        assert self.events() == self.watched
+
+    def close(self):
+        if self.watcher is not None:
+            self.watcher.close()
+        self.run("./quickstart stop")
+
+
+def test_the_commands_of_the_page(folder):
+    if shutil.which("curl") is None:
+        pytest.skip("curl is not installed")
+    blocks = BLOCK.findall(PAGE)
+    assert {language for language, _ in blocks} == {"sh", "console", "text", "c"}
+    reader = Reader(folder)
+    try:
+        for language, block in blocks:
+            if block == "./quickstart stop\n":
+                assert reader.watcher.process.poll() is None, "the watcher has exited"
+            reader.follow(language, block)
+    finally:
+        reader.close()
