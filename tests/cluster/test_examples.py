@@ -1,6 +1,6 @@
-"""The answers in the examples of docs/api.md are those of a real replica.
+"""The responses in docs/api-examples.md are those of a real replica.
 
-CALLSIGN_WRITE_EXAMPLES=1 writes the answers into the page instead of comparing them.
+CALLSIGN_WRITE_EXAMPLES=1 writes the responses into the page instead of comparing them.
 """
 
 import os
@@ -14,7 +14,7 @@ import pytest
 import api
 import cluster as clusters
 
-PAGE = clusters.TOP / "docs/api.md"
+PAGE = clusters.TOP / "docs/api-examples.md"
 BLOCK = re.compile(r"(?<=^```console\n).*?(?=^```$)", re.M | re.S)
 # A command, which may continue after a backslash or inside quotes, and its output.
 COMMAND = re.compile(r"^\$ ((?:'[^']*'|\\\n|[^'\n])*)\n(.*?)(?=^\$ |\Z)", re.M | re.S)
