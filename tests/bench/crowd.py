@@ -134,7 +134,7 @@ def judge(o: Outcome) -> list[Bound]:
         *(Bound(f"memory of replica {i}", f"{mb:.0f} MB", f"{o.memory_max_mb:.0f} MB",
                 mb <= o.memory_max_mb) for i, mb in enumerate(o.memory_mb, 1)),
         answers_bound("backups", o.backups),
-        answers_bound("the other tenant's keyed write, repeated", o.keyed),
+        answers_bound("the other tenant's keyed write, retried", o.keyed),
         answers_bound("the other tenant's claims", o.claims),
         *(Bound(f"answers to the crowd's {work}", f"{o.crowd[work]['requests']:,}",
                 f"{wanted:,} or more", o.crowd[work]["requests"] >= wanted)
@@ -354,7 +354,7 @@ def choose(options: argparse.Namespace) -> Crowd:
 
 
 def run(options: argparse.Namespace, folder: pathlib.Path) -> None:
-    page = report.Report(options.results, "crowd", "One tenant beside the load of another")
+    page = report.Report(options.results, "crowd", "One tenant under the load of another")
     chosen = choose(options)
     with Cluster(folder) as cluster:
         cluster.fill(chosen.names)
@@ -385,14 +385,14 @@ def tell(page: report.Report, o: Outcome, bounds: list[Bound]) -> None:
                                 ("machine", "a server that does nothing"),
                                 ("disk", "a synced write of 4 KiB"))]
     page.say(report.table(["latency", "alone: p50 ms", "p99 ms", "max ms",
-                           "beside the crowd: p50 ms", "p99 ms", "max ms"], rows))
+                           "with the crowd: p50 ms", "p99 ms", "max ms"], rows))
     page.say(report.table(
-        ["load", "answers/s", "p50 ms", "p99 ms", "outstanding", "statuses", "lost", "its CPU s"],
+        ["load", "responses/s", "p50 ms", "p99 ms", "outstanding", "statuses", "lost", "its CPU s"],
         [[work, report.figure(load["requests"] / load["seconds"]), report.figure(load["p50_ms"]),
           report.figure(load["p99_ms"]), load["outstanding_max"],
           ", ".join(f"{status}: {count:,}" for status, count in load["statuses"].items()),
           load["lost"], report.figure(load["cpu_s"])] for work, load in o.crowd.items()]))
-    page.say(f"Other programs had {o.processors.others:.0f} % of the processors meanwhile, and "
+    page.say(f"Other programs had {o.processors.others:.0f} % of the CPUs meanwhile, and "
              f"{o.processors.idle:.0f} % were idle.")
     page.say(report.table(["bound", "measured", "limit", ""],
                           [[*bound[:3], "kept" if bound.kept else "MISSED"] for bound in bounds]))

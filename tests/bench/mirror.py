@@ -1,4 +1,4 @@
-"""Look-ups from memory, next to what a runtime would use instead: ./bench mirror."""
+"""Lookups from memory, next to what a runtime would use instead: ./bench mirror."""
 
 import json
 import subprocess
@@ -19,7 +19,7 @@ def measured(*command):
 
 def run(options, folder):
     """The mode `mirror` of ./bench."""
-    page = report.Report(options.results, "mirror", "Look-ups from memory")
+    page = report.Report(options.results, "mirror", "Lookups from memory")
     data, rows, loads = [], [], []
     for names in COUNTS[:1] if options.quick else COUNTS:
         with systems.Callsign(folder) as system:
@@ -41,9 +41,10 @@ def run(options, folder):
                         for since in ("answered", "sent") for part in ("p50", "p99"))])
     page.say(f"One thread looks up names in random order. The 99th percentile is measured while "
              f"{CHANGES:,} names change each second. Erlang's `global` has 10,000 names.")
-    page.say(report.table(["names", "", "million look-ups/s", "the mirror is", "p99 us"], rows))
-    page.say("Time to load a mirror, its memory, and how long after the answer to a change, and "
-             "after its request, the mirror has it (0: before the answer):")
-    page.say(report.table(["names", "load s", "bytes/name", "answer: p50 ms", "p99 ms",
+    page.say(report.table(["names", "", "million lookups/s", "mirror's rate ratio", "p99 us"],
+                          rows))
+    page.say("The time to load a mirror, its memory, and the delay until it has a change, counted "
+             "from the change's response and from its request (0: before the response):")
+    page.say(report.table(["names", "load s", "bytes/name", "response: p50 ms", "p99 ms",
                            "request: p50 ms", "p99 ms"], loads))
     page.end(data)

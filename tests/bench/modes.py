@@ -100,7 +100,7 @@ def one_gap(system, put, number):
 
 
 def gap(options, folder):
-    page = report.Report(options.results, "gap", "The write gap")
+    page = report.Report(options.results, "gap", "Failover")
     kills = 3 if options.quick else 7
     rows, data = [], []
     for cls, put in ((systems.Callsign, callsign_put), (systems.Etcd, etcd_put)):
@@ -112,10 +112,11 @@ def gap(options, folder):
                              report.figure(max(gaps)), sum(r[1] for r in results),
                              sum(r[2] for r in results)])
                 data.append({"system": system.name, "signal": number.name, "runs": results})
-    page.say(f"The longest time between two puts that were taken, through a member that lives on, "
-             f"when the leader gets a signal, {kills} times. One client, which asks again.")
+    page.say("The longest time between two accepted puts, sent through a surviving member, when "
+             f"the leader gets a signal. {kills} runs each, with one client that retries failed "
+             "puts.")
     page.say(report.table(["system", "signal to the leader", "gap, median s", "max s",
-                           "answers 503", "other failures"], rows))
+                           "503 responses", "other failures"], rows))
     page.end(data)
 
 
@@ -163,9 +164,9 @@ def million(options, folder):
             rows.append([system.name, report.figure(rss), report.figure(disk),
                          report.spread(times)])
             data.append({"system": system.name, "rss_mb": rss, "disk_mb": disk, "restart_s": times})
-    page.say(f"3 members with {MILLION:,} names; of the largest member, right after they were "
-             "written. The restart is that of a follower, kill -9 to the first answer that it "
-             "serves.")
+    page.say(f"3 members with {MILLION:,} names. Sizes are those of the largest member, right "
+             "after writing. The restart time is that of a follower, from kill -9 to its first "
+             "response.")
     page.say(report.table(["system", "RSS MB", "disk MB", "restart s"], rows))
     page.end(data)
 
@@ -200,10 +201,10 @@ def features(options, folder):
                              report.figure(r.p99), report.figure(r.cpu_us),
                              report.figure(r.cpu_us / plain.cpu_us), r.errors])
                 data.append({"system": system.name, "work": work, "run": r._asdict()})
-    page.say(f"3 members each, 64 connections, one run of {options.seconds} s each, through the "
-             "leader; a batch is 16 puts (of etcd a transaction through its v3 JSON gateway), a "
-             "claim that of a name nobody has. CPU is that of all members, also in plain puts of "
-             "the same system.")
+    page.say(f"3 members each, 64 connections, through the leader, one run of {options.seconds} s "
+             "each. A batch is 16 puts (for etcd, a transaction through its v3 JSON gateway). A "
+             "claim is for a free name. CPU is that of all members, also as a multiple of a plain "
+             "put of the same system.")
     page.say(report.table(["system", "work", "req/s", "p50 ms", "p99 ms", "CPU us", "in puts",
                            "errors"], rows))
     page.end(data)
@@ -248,11 +249,11 @@ def connections(options, folder):
 
 def floor(options, folder):
     """What no server of HTTP gets below here, whatever it does for a request."""
-    page = report.Report(options.results, "floor", "The floor")
+    page = report.Report(options.results, "floor", "Baseline")
     rows, data = [], {}
     for system_class, work, connections, what in (
-            (systems.Bare, "get", 64, "answers, 64 connections"),
-            (systems.BareLog, "put", 1, "answers when two of three have synced, 1 connection")):
+            (systems.Bare, "get", 64, "responds, 64 connections"),
+            (systems.BareLog, "put", 1, "responds when two of three have synced, 1 connection")):
         with system_class(folder) as system:
             runs = [load.run(system, "wrk", system.leader(), work, connections, KEYS,
                              options.seconds) for _ in range(options.runs)]
@@ -260,8 +261,8 @@ def floor(options, folder):
                      report.spread([r.p50 for r in runs]),
                      report.spread([r.cpu_us for r in runs]), sum(r.errors for r in runs)])
         data[system_class.name] = as_data(runs)
-    page.say("Servers that give every request the same answer and do nothing else, "
-             f"{options.runs} runs of {options.seconds} s.")
+    page.say(f"Servers that send a fixed response and do nothing else, {options.runs} runs of "
+             f"{options.seconds} s.")
     page.say(report.table(["a server that", "req/s", "p50 ms", "CPU us/request", "errors"], rows))
     page.end(data)
 
@@ -301,9 +302,9 @@ def growth(options, folder):
             data.append({"names": names, "fill_s": filled_s, "runs": as_data(runs), "rss_mb": rss,
                          "disk_mb": disk, "snapshots": snapshots, "stall_ms": stall_ms,
                          "turn_cpu_ms": turn_ms, "restart_s": times})
-    page.say(f"Three replicas, 64 connections, one run of {options.seconds} s each; the stall is "
-             "the longest turn of the leader's core thread since it started, snapshots included, "
-             "on the clock and in CPU time.")
+    page.say(f"Three replicas, 64 connections, one run of {options.seconds} s each. The stall is "
+             "the longest iteration of the leader's core loop since it started, including "
+             "snapshots, in elapsed time and in CPU time.")
     page.say(report.table(["names", "filled in s", *WORKS_HEAD, "RSS MB", "disk MB", "snapshots",
                            "stall ms", "its CPU ms", "restart s"], rows))
     page.end(data)

@@ -135,8 +135,8 @@ def run(options, folder):
         module_mb = loading_mb(system, nodes)
         local, shared = lookup_us(folder, None), lookup_us(folder, system.leader())
     page.say(f"Three replicas. Each node asks for the list of all nodes every {POLL_PERIOD_S} s. "
-             "The last column is what this takes of one processor, for all replicas together.")
-    page.say(report.table(["nodes", "joins/s", "CPU us/poll", "KiB/answer", "% of a processor"],
+             "The last column is what this takes of one CPU, for all replicas together.")
+    page.say(report.table(["nodes", "joins/s", "CPU us/poll", "KiB/response", "% of a CPU"],
                           rows))
     page.say(f"A lookup by a guest takes {shared[0]} us (p99 {shared[1]} us), in lunatic's local "
              f"registry {local[0]} us (p99 {local[1]} us). While {LOADERS} nodes load a module of "

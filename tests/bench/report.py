@@ -9,6 +9,7 @@ from xml.sax.saxutils import escape
 
 COLOURS = ["#1b6ca8", "#d1495b", "#edae49", "#66a182", "#8d6a9f", "#7f7f7f"]
 BAR, GAP, LEFT, WIDTH = 16, 22, 190, 900
+PAGES = ("performance.md", "internals/benchmarks.md")
 
 
 def median(values):
@@ -66,17 +67,18 @@ def bars(title, unit, groups):
             f"{escape(title)} ({escape(unit)})</text>{legend}{''.join(out)}</svg>\n")
 
 
-def publish(results: pathlib.Path, name: str, machine: str, page: pathlib.Path) -> None:
-    """Writes what one mode measured into its place on the page, and its pictures beside it."""
+def publish(results: pathlib.Path, name: str, machine: str, docs: pathlib.Path) -> None:
+    """Writes one report into its block in the documentation, and copies its charts."""
     _, text = (results / f"{name}.md").read_text().split("\n", 1)  # without the heading
     place = re.compile(rf"(<!-- ./bench {name} -->\n).*?(<!-- end -->)", re.DOTALL)
+    page = next((docs / page for page in PAGES if place.search((docs / page).read_text())), None)
+    if page is None:
+        raise SystemExit(f"no page in {docs} has a block for the results of {name}")
     old = page.read_text()
-    if not place.search(old):
-        raise SystemExit(f"{page} has no place for the results of {name}")
     page.write_text(place.sub(
         lambda match: f"{match[1]}{text.strip()}\n\nMeasured with {machine}.\n{match[2]}", old))
     for picture in results.glob(f"{name}-*.svg"):
-        shutil.copy(picture, page.parent / "performance")
+        shutil.copy(picture, docs / "performance")
 
 
 class Report:

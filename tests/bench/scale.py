@@ -22,7 +22,7 @@ TTL_S = 300  # long, because one client sends the heartbeats of all nodes
 RENEW_S = 20
 TIMEOUT_S = 900
 FLAGS = ("--watch-streams", 20000, "--http-connections-per-client", 0)
-HEAD = ("after", "it took s", "longest turn: CPU ms", "elections", "RSS MB", "most so far MB")
+HEAD = ("after", "took s", "longest iteration, CPU ms", "elections", "RSS MB", "peak MB")
 
 
 def put_part(port: int, part: int, names: int, nodes: range) -> None:
@@ -149,12 +149,12 @@ def run(options, folder) -> None:
             (f"{nodes:,} event streams are opened", watchers.begin),
             ("100 changes that each of them gets", watchers.see),
             (f"{crowd:,} names of one node", lambda: put(system, crowd, range(one, one + 1))),
-            ("this node ends", lambda: end_node(system, one)),
+            ("this node is removed", lambda: end_node(system, one)),
             (f"{names:,} names of all nodes", lambda: put(system, names, leases.nodes)),
             ("a backup, and its restore", lambda: bring_back(system)))]
         leases.stopping.set()
         leases.thread.join()
-    page.say("Three replicas. The longest turn of the core's loop is the longest of all replicas "
-             f"since the start. {leases.lost} heartbeats were refused.")
+    page.say("Three replicas. The longest iteration is that of any replica's core loop since the "
+             f"start. {leases.lost} heartbeats were refused.")
     page.say(report.table(HEAD, rows))
     page.end([dict(zip(HEAD, row)) for row in rows])

@@ -18,8 +18,6 @@ WORKS = [
     ("get", 64, "follower"),
     ("stale", 64, "follower"),
 ]
-# How many times the rate of etcd's fastest API callsign should have.
-GOALS = {("put", 64, "leader"): 5, ("put", 1, "leader"): 2.5, ("get", 64, "leader"): 7}
 LABELS = {"put": "put", "get": "linearizable get", "stale": "stale get"}
 
 
@@ -70,15 +68,22 @@ def rows_of(runs):
                    sum(r.errors for r in theirs)]
 
 
-def goals(runs):
-    """A row for each goal, and whether it was reached."""
-    for work, goal in GOALS.items():
+def summary_rows(runs):
+    """Compares callsign with the fastest other system in each workload."""
+    for work, by_driver in runs.items():
         rates = {label: report.median([r.rate for r in of_driver])
-                 for label, of_driver in runs[work].items()}
-        fastest = max((label for label in rates if label.startswith("etcd")), key=rates.get)
-        times = rates["callsign"] / rates[fastest]
-        yield [label_of(work), fastest, f"{times:.1f} ×", f"{goal} ×",
-               "reached" if times >= goal else "missed"]
+                 for label, of_driver in by_driver.items()}
+        fastest = max((label for label in rates if label != "callsign"), key=rates.get)
+        yield [label_of(work), report.figure(rates["callsign"]), fastest,
+               ratio(by_driver["callsign"], by_driver[fastest])]
+
+
+def summarize(options, runs):
+    page = report.Report(options.results, "summary", "Summary")
+    head = ["workload", "callsign, req/s", "fastest other system", "rate / CPU ratio"]
+    rows = list(summary_rows(runs))
+    page.say(report.table(head, rows))
+    page.end([dict(zip(head, row)) for row in rows])
 
 
 def plot(page, runs, name, title, unit, value):
@@ -97,12 +102,10 @@ def run(options, folder):
         runs = measure(options, clusters)
         memory = {name: c.rss_mb() for name, c in clusters.items()}
     page.say(f"3 members each, {KEYS:,} names, {options.runs} runs of {options.seconds} s each, "
-             "median (min to max). CPU is that of all members. The ratio is callsign's: times the "
-             "requests / times less CPU.")
+             "median (min to max). CPU is that of all members. The ratios are callsign's rate "
+             "divided by the system's, and the system's CPU divided by callsign's.")
     page.say(report.table(["work", "system", "req/s", "p50 ms", "p99 ms", "CPU us/request",
-                           "callsign is", "errors"], rows_of(runs)))
-    page.say("Goals, compared with the fastest API of etcd:")
-    page.say(report.table(["work", "etcd", "callsign has", "goal", ""], goals(runs)))
+                           "rate / CPU ratio", "errors"], rows_of(runs)))
     page.say("RSS of the largest member afterwards, MB: " +
              ", ".join(f"{name} {mb:.0f}" for name, mb in memory.items()) + ".")
     plot(page, runs, "rate", "Requests a second", "more is better", lambda r: r.rate)
@@ -110,3 +113,4 @@ def run(options, folder):
          lambda r: r.cpu_us)
     page.end({"runs": [{"work": list(w), "system": label, "runs": [r._asdict() for r in rs]}
                        for w, by in runs.items() for label, rs in by.items()], "rss_mb": memory})
+    summarize(options, runs)

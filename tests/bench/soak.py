@@ -50,12 +50,12 @@ def of_all(system, name):
 def tell(page, data):
     put, get, scans = data["put"], data["get"], data["scans"]
     page.say(f"Three replicas, {data['minutes']:g} minutes of 64 connections that put through the "
-             "leader and 64 that read linearizably through a follower, beside "
+             "leader and 64 that read linearizably through a follower, plus "
              f"{SCANS.connections:,} that ask the leader for the names of a node without names, "
              f"for which it examines {SCANNED:,}.")
     page.say(report.table(
         ["put req/s", "p99 ms", "errors", "get req/s", "p99 ms", "errors", "lists/s", "p99 ms",
-         "elections", "term before", "after", "longest turn of a core, ms", "its CPU, ms"],
+         "elections", "term before", "after", "longest iteration, ms", "its CPU, ms"],
         [[report.figure(put["requests"] / put["seconds"]), report.figure(put["p99_ms"]),
           put["errors"], report.figure(get["requests"] / get["seconds"]),
           report.figure(get["p99_ms"]), get["errors"],

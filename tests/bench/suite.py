@@ -13,13 +13,13 @@ Modes, all but the last five by default:
     growth        10 k names and more
     features      batches, idempotency keys, claims, heartbeats
     soak          full load and scanning lists for 10 minutes, in which no leader may be elected
-    crowd         a writer and a reader beside all loads that another tenant can produce
+    crowd         a writer and a reader under all loads that another tenant can produce
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
     mirror        lookups from memory, next to Erlang's ETS and global, and a table with a lock
     scale         ten million names, ten thousand nodes and event streams
 --quick is floor and side-by-side alone with fewer and shorter runs, and gap with fewer kills; crowd
 with --quick is a small one that shows only that the benchmark works.
---publish writes the results into docs/performance.md.
+--publish writes the results into docs/performance.md and docs/internals/benchmarks.md.
 """
 
 import argparse
@@ -86,7 +86,7 @@ def arguments():
 
 def machine():
     load = os.getloadavg()[0]
-    return (f"{os.cpu_count()} processors, Linux {platform.release()}, load average before the "
+    return (f"{os.cpu_count()} CPUs, Linux {platform.release()}, load average before the "
             f"first run {load:.1f}; client and members share them")
 
 
@@ -104,9 +104,9 @@ def main():
         shutil.rmtree(folder, ignore_errors=True)
     print(f"written to {options.results}")
     if options.publish:
-        for mode in options.modes:
-            report.publish(options.results, mode, measured_with,
-                           systems.TOP / "docs/performance.md")
+        for name in options.modes + ["summary"] * ("side-by-side" in options.modes):
+            if name != "soak":  # it only passes or fails
+                report.publish(options.results, name, measured_with, systems.TOP / "docs")
 
 
 if __name__ == "__main__":
