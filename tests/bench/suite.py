@@ -3,7 +3,7 @@
 
     suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [--minutes M] [MODE...]
 
-Modes, all but the last five by default:
+Modes, up to features by default:
     floor         what a server costs that does nothing
     side-by-side  rates, latency, CPU and memory of callsign, etcd and ZooKeeper, run by run in turn
     gap           how long no write gets through when the leader is killed, or told to stop
@@ -17,6 +17,9 @@ Modes, all but the last five by default:
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
     mirror        lookups from memory, next to Erlang's ETS and global, and a table with a lock
     scale         ten million names, ten thousand nodes and event streams
+    backup        saving and restoring a million names, and the latency meanwhile
+    node-death    the end of a lease with a million names, and the latency meanwhile
+    watch         memory of idle event streams, and the time until 1,000 have a change
 --quick is floor and side-by-side alone with fewer and shorter runs, and gap with fewer kills; crowd
 with --quick is a small one that shows only that the benchmark works.
 --publish writes the results into docs/performance.md and docs/internals/benchmarks.md.
@@ -28,6 +31,7 @@ import pathlib
 import platform
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 
@@ -43,6 +47,8 @@ import side_by_side  # noqa: E402
 import soak  # noqa: E402
 import systems  # noqa: E402
 
+# Programs in this directory. They print their results, which are not published.
+PROGRAMS = ("backup", "node-death", "watch")
 MODES = {
     "floor": modes.floor,
     "side-by-side": side_by_side.run,
@@ -58,14 +64,14 @@ MODES = {
     "mirror": mirror.run,
     "scale": scale.run,
 }
-BY_DEFAULT = [mode for mode in MODES if mode not in ("soak", "crowd", "lunatic", "mirror", "scale")]
+BY_DEFAULT = list(MODES)[:list(MODES).index("soak")]
 QUICK = ("floor", "side-by-side", "gap")
 
 
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("modes", nargs="*", metavar="MODE", choices=[*MODES, []])
+    parser.add_argument("modes", nargs="*", metavar="MODE", choices=[*MODES, *PROGRAMS, []])
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--runs", type=int)
     parser.add_argument("--seconds", type=int)
@@ -99,13 +105,16 @@ def main():
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
-            MODES[mode](options, folder)
+            if mode in PROGRAMS:
+                subprocess.run([systems.TOP / "tests" / "bench" / mode], check=True)
+            else:
+                MODES[mode](options, folder)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     print(f"written to {options.results}")
     if options.publish:
         for name in options.modes + ["summary"] * ("side-by-side" in options.modes):
-            if name != "soak":  # it only passes or fails
+            if name not in ("soak", *PROGRAMS):  # soak only passes or fails
                 report.publish(options.results, name, measured_with, systems.TOP / "docs")
 
 
