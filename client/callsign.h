@@ -1,14 +1,14 @@
 /*
  * callsign.h - the client of callsign, the registry of process names.
  *
- * Every call ends in one of three ways, and a caller must not mix them up:
+ * Every call has one of three outcomes, which the caller must distinguish:
  *
  *     decided   DONE, NOT_FOUND, INVALID, REFUSED, UNCHANGED: a replica decided,
  *               and the result is final
  *     nothing   UNAVAILABLE, FAILED: nothing was changed; a retry is safe
  *     unknown   UNKNOWN: a write was sent and its outcome is not known; it may
  *               take effect even after the call returned. Read the name to
- *               find out. Only writes end like this.
+ *               find out. Only writes have this outcome.
  *
  * callsign_outcome() returns which of the three. An outage is never reported as
  * NOT_FOUND.
@@ -17,10 +17,10 @@
  *   1. Strings are NUL-terminated UTF-8; ids are exact over 0 to 2^64-1. An
  *      env_id of 0 is environment 0; CALLSIGN_ENV_DEFAULT is the default of the
  *      callsign command and the HTTP API.
- *   2. A call ends at its deadline: timeout_ms of the request or, if that is 0,
+ *   2. A call returns by its deadline: timeout_ms of the request or, if that is 0,
  *      of the handle. It covers all endpoints and all retries. If an endpoint is
- *      silent for about 200 ms, the next one is asked as well.
- *   3. A write is applied at most once. It is sent again only if the first
+ *      silent for about 200 ms, the next one is tried as well.
+ *   3. A write is applied at most once. It is retried only if the first
  *      attempt had no effect, or with the same Idempotency-Key, which the
  *      cluster remembers.
  *   4. A field that has a flag is used only if the flag is set: if_revision
@@ -28,18 +28,18 @@
  *      CALLSIGN_AT_LEAST, and wait_ms of a get only with has_after or until_registered.
  *
  * Local mode: a handle without endpoints has its own registry in this process.
- * The calls for names, claims, nodes and watches work there too, and never end
- * with UNAVAILABLE or UNKNOWN. The registry is freed with the handle.
+ * The calls for names, claims, nodes and watches work there too, and never return
+ * UNAVAILABLE or UNKNOWN. The registry is freed with the handle.
  *
  * Threads: any number may share a handle, in all calls except callsign_free().
  * Each call in progress has its own connection, which is kept for later calls.
  * Threads of the library block all signals.
- * After fork() the child makes its own handle. With an inherited handle, keeper,
- * watcher or mirror, calls end with INVALID "forked", no time is left of leases,
+ * After fork() the child creates its own handle. With an inherited handle, keeper,
+ * watcher or mirror, calls return INVALID "forked", leases have no time left,
  * and the functions that free or stop them do nothing.
  * Memory: arguments are borrowed for the call; results belong to the caller.
  * A handle takes about 100 KiB for each thread that calls at the same time, and
- * more while an answer is large.
+ * more while it holds a large response.
  * ABI: `size` and `reserved` let the structs grow. Set `size` to sizeof and
  * `reserved` to zero, as initialisers do. The library refuses a struct that is
  * larger than its own, or has a value in `reserved`, with INVALID.
@@ -58,19 +58,19 @@ extern "C" {
 enum {
     CALLSIGN_NAME_MAX = 1024,    /* bytes of a name without its NUL */
     CALLSIGN_ENV_DEFAULT = 1,    /* the default environment */
-    CALLSIGN_ENDPOINTS_MAX = 16, /* of a handle */
-    CALLSIGN_MEMBERS_MAX = 16,   /* of a cluster */
+    CALLSIGN_ENDPOINTS_MAX = 16, /* endpoints per handle */
+    CALLSIGN_MEMBERS_MAX = 16,   /* members per cluster */
     CALLSIGN_ADDRESS_MAX = 256,  /* bytes with NUL */
     CALLSIGN_CODE_MAX = 64,      /* bytes with NUL */
     CALLSIGN_MESSAGE_MAX = 1280, /* bytes with NUL */
     CALLSIGN_TIMEOUT_DEFAULT_MS = 5000,
     CALLSIGN_TIMEOUT_MAX_MS = 3600000,
-    CALLSIGN_REFRESH_DEFAULT_MS = 200, /* of a mirror */
+    CALLSIGN_REFRESH_DEFAULT_MS = 200, /* refresh interval of a mirror */
     CALLSIGN_BATCH_MAX = 128,          /* operations */
     CALLSIGN_CLAIM_ID_MAX = 64,        /* bytes with NUL */
-    CALLSIGN_TTL_MIN_MS = 1000,        /* of a lease or a claim */
+    CALLSIGN_TTL_MIN_MS = 1000,        /* TTL of a lease or a claim */
     CALLSIGN_TTL_MAX_MS = 600000,
-    CALLSIGN_WAIT_MAX_MS = 30000,   /* for a claim or a name */
+    CALLSIGN_WAIT_MAX_MS = 30000,   /* wait for a claim or a name */
     CALLSIGN_ATTRIBUTES_MAX = 1032, /* bytes in callsign_node_info */
 };
 
@@ -85,7 +85,7 @@ enum callsign_result {
     CALLSIGN_NOT_FOUND = 1,
     /* invalid: the request or an option is wrong; a retry fails again */
     CALLSIGN_INVALID = 2,
-    /* refused: a condition was not met; the answer has the current entry, if there is one */
+    /* refused: a condition was not met; the response has the current entry, if there is one */
     CALLSIGN_REFUSED = 3,
     /* unavailable: no replica could serve the request; nothing was changed */
     CALLSIGN_UNAVAILABLE = 4,
@@ -97,7 +97,7 @@ enum callsign_result {
     CALLSIGN_UNCHANGED = 7,
 };
 
-/* The three ways a call can end. */
+/* The three outcomes of a call. */
 enum callsign_outcome {
     CALLSIGN_OUTCOME_DECIDED,
     CALLSIGN_OUTCOME_NOTHING,
@@ -118,13 +118,13 @@ struct callsign_config {
      * given, else http. */
     const char *const *endpoints;
     size_t endpoints_count; /* 0: local mode; up to CALLSIGN_ENDPOINTS_MAX */
-    uint32_t timeout_ms;    /* of a call; 0: CALLSIGN_TIMEOUT_DEFAULT_MS */
+    uint32_t timeout_ms;    /* call timeout; 0: CALLSIGN_TIMEOUT_DEFAULT_MS */
     const char *token;      /* bearer token; NULL: none, or that in `token_file` */
-    /* These files must be readable when the handle is made: */
-    const char *ca_file;   /* PEM, authorities to trust; NULL: those of the system */
+    /* These files must be readable when the handle is created: */
+    const char *ca_file;   /* PEM, CAs to trust; NULL: the system's CAs */
     const char *cert_file; /* PEM, this client's certificate; NULL: none */
     const char *key_file;  /* PEM, its key; NULL: in cert_file */
-    /* Also send the token over http to other machines. Everybody on the network can read it. */
+    /* Also send the token over http to other machines. Anyone on the network can read it. */
     bool insecure_token;
     /* Its first line is the bearer token, and has precedence over `token`. It is read again for
      * each connection and when a replica refuses the token, so a token can be replaced while the
@@ -136,7 +136,7 @@ struct callsign_entry {
     uint64_t node_id;
     uint64_t process_id;
     uint64_t env_id;
-    uint64_t revision; /* of the last change of owner; usable as a fencing token */
+    uint64_t revision; /* when the owner last changed; usable as a fencing token */
     char name[CALLSIGN_NAME_MAX + 1];
 };
 
@@ -151,8 +151,8 @@ struct callsign_answer {
     char endpoint[CALLSIGN_ADDRESS_MAX]; /* the last one that was tried; "": none */
     char code[CALLSIGN_CODE_MAX];        /* stable, such as "name_taken"; "" when done */
     char message[CALLSIGN_MESSAGE_MAX];  /* in English; "" when done */
-    uint64_t mark;        /* of a read: identifies the history up to `revision`; 0: there is none */
-    uint64_t incarnation; /* callsign_node_register(): the present one, if the request named one */
+    uint64_t mark;                       /* reads: history mark for `revision`; 0: none */
+    uint64_t incarnation; /* callsign_node_register(): the current one, if the request named one */
     uint64_t reserved[6];
 };
 
@@ -165,14 +165,14 @@ struct callsign_put {
     bool if_absent;       /* only if the name is free; not with has_if_revision */
     bool has_if_revision; /* only if the entry has that revision */
     uint32_t timeout_ms;
-    uint64_t incarnation; /* only if it is the present one of the node; 0: any */
+    uint64_t incarnation; /* only if it is the node's current one; 0: any */
     uint64_t reserved[3];
 };
 
 enum callsign_consistency {
-    CALLSIGN_LINEARIZABLE, /* includes every write that was answered before */
-    CALLSIGN_AT_LEAST,     /* of any replica, once it has applied `at_least` */
-    CALLSIGN_STALE,        /* of any replica, immediately, even without a quorum */
+    CALLSIGN_LINEARIZABLE, /* includes every write acknowledged before the call */
+    CALLSIGN_AT_LEAST,     /* from any replica, once it has applied `at_least` */
+    CALLSIGN_STALE,        /* from any replica, immediately, even without a quorum */
 };
 
 struct callsign_get {
@@ -187,9 +187,9 @@ struct callsign_get {
     uint64_t after;
     bool has_after; /* not together with a consistency */
     uint32_t wait_ms;
-    /* The mark that came with the revision in `after` or `at_least`; 0: not known. If the cluster
-     * was rebuilt since, and its revisions started again, the current state is returned without a
-     * wait. */
+    /* The history mark that came with the revision in `after` or `at_least`; 0: unknown. It
+     * identifies the history up to that revision. If the cluster was rebuilt since, and its
+     * revisions started again, the current state is returned without a wait. */
     uint64_t mark;
     /* Waits until the name is registered, for up to wait_ms as well: DONE or NOT_FOUND. Not with
      * has_after. */
@@ -208,7 +208,7 @@ struct callsign_list {
     uint64_t reserved[4];
 };
 
-/* Returns false to end the list. `entry` is valid only during the call. The
+/* Returns false to stop the list. `entry` is valid only during the call. The
  * callback may use the handle. */
 typedef bool (*callsign_entry_cb)(void *data, const struct callsign_entry *entry);
 
@@ -221,7 +221,7 @@ struct callsign_remove {
     bool has_if_owner;    /* only if this process has the name */
     bool has_if_revision; /* only the entry of that revision */
     uint32_t timeout_ms;
-    uint64_t incarnation; /* with has_if_owner: only if it is the present one; 0: any */
+    uint64_t incarnation; /* with has_if_owner: only if it is the current one; 0: any */
     uint64_t reserved[3];
 };
 
@@ -249,7 +249,7 @@ struct callsign_batch {
     const struct callsign_op *ops;
     size_t ops_count; /* 1 to CALLSIGN_BATCH_MAX */
     uint32_t timeout_ms;
-    uint64_t incarnation; /* only if it is the present one of the nodes of all operations, which
+    uint64_t incarnation; /* only if it is the current one of the nodes of all operations, which
                            * then need has_if_owner, unless they put; 0: any */
     uint64_t reserved[3];
 };
@@ -262,27 +262,28 @@ struct callsign_op_result {
     struct callsign_entry entry;
 };
 
-/* A node. Its names are removed when its lease ends. */
+/* A node. Its names are removed when its lease expires or is revoked. */
 struct callsign_node {
     uint64_t node_id;
-    uint32_t ttl_ms; /* of its lease: CALLSIGN_TTL_MIN_MS to CALLSIGN_TTL_MAX_MS */
+    uint32_t ttl_ms; /* lease TTL: CALLSIGN_TTL_MIN_MS to CALLSIGN_TTL_MAX_MS */
     uint32_t timeout_ms;
-    const char *address; /* of the node, shown to other clients; NULL: none */
-    uint64_t last_event; /* of a keeper: the last event that the callback knows, such as
+    const char *address; /* node address, shown to other clients; NULL: none */
+    uint64_t last_event; /* keepers: the last event that the callback knows, such as
                           * CALLSIGN_NODE_REFUSED; 0: CALLSIGN_NODE_HEARD */
     /* The run of a node that keeps its id when it restarts. CALLSIGN_INCARNATION_NEW begins one:
-     * all names, claims and the lease that the node had end, and late requests of its last run are
-     * refused. A number renews the lease only if it is the present one. 0: without incarnations. */
+     * the node's names and claims are removed, its lease is revoked, and late requests of its
+     * previous run are refused. A number renews the lease only if it is the current incarnation.
+     * 0: no incarnations. */
     uint64_t incarnation;
-    /* Shown to other clients: a name and a text for each, then NULL. Up to 16, with names of up to
-     * 64 and texts of up to 256 bytes, about 1000 bytes in all. NULL: none */
+    /* Shown to other clients: pairs of name and value, then NULL. Up to 16, with names of up to
+     * 64 and values of up to 256 bytes, about 1000 bytes in all. NULL: none */
     const char *const *attributes;
     uint64_t reserved[1];
 };
 
 enum callsign_node_state {
     CALLSIGN_STATE_UP = 1,       /* it has a lease */
-    CALLSIGN_STATE_DOWN = 2,     /* its lease has ended; it has no names */
+    CALLSIGN_STATE_DOWN = 2,     /* its lease expired or was revoked; it has no names */
     CALLSIGN_STATE_UNLEASED = 3, /* it never had a lease: its names remain when it dies */
 };
 
@@ -291,13 +292,13 @@ struct callsign_node_info {
     uint64_t node_id;
     enum callsign_node_state state;
     bool has_lease_left; /* lease_left_ms is known */
-    uint32_t ttl_ms;     /* of its last lease; 0: it never had one */
+    uint32_t ttl_ms;     /* TTL of its last lease; 0: it never had one */
     uint64_t lease_left_ms;
     uint64_t names;                     /* how many it has, in all environments */
-    uint64_t revision;                  /* of the last change of its lease; 0: it never had one */
-    uint64_t incarnation;               /* the present one; 0: it never began one */
+    uint64_t revision;                  /* when its lease last changed; 0: it never had one */
+    uint64_t incarnation;               /* the current one; 0: it never began one */
     char address[CALLSIGN_ADDRESS_MAX]; /* "": none */
-    /* A name, NUL, a text, NUL, and so on, with an empty name at the end. */
+    /* A name, NUL, a value, NUL, and so on, with an empty name at the end. */
     char attributes[CALLSIGN_ATTRIBUTES_MAX];
     uint64_t reserved[4];
 };
@@ -305,11 +306,11 @@ struct callsign_node_info {
 struct callsign_claim {
     uint64_t env_id;
     const char *name;
-    uint64_t node_id; /* that will start the process */
-    uint32_t ttl_ms;  /* of the claim */
-    uint32_t wait_ms; /* for the claim of another caller to end; added to the timeout */
+    uint64_t node_id; /* the node that will start the process */
+    uint32_t ttl_ms;  /* claim TTL */
+    uint32_t wait_ms; /* wait for another caller's claim to end; added to the timeout */
     uint32_t timeout_ms;
-    uint64_t incarnation; /* only if it is the present one of the node; 0: any */
+    uint64_t incarnation; /* only if it is the node's current one; 0: any */
     uint64_t reserved[3];
 };
 
@@ -352,11 +353,11 @@ struct callsign_cluster {
 struct callsign;
 
 /*
- * Makes a handle. Does not connect.
+ * Creates a handle. Does not connect.
  *
  * Unless `insecure_token` is set, a token is sent over https, or over http to a loopback address.
  * An http endpoint with another IP address is INVALID here. The addresses of a host name are
- * checked when they are used; if no endpoint may receive the token, the call ends with INVALID
+ * checked when they are used; if no endpoint may receive the token, the call returns INVALID
  * "insecure_token". Programs that were built with version 0.1 send the token as before.
  *
  * With CALLSIGN_INVALID or CALLSIGN_FAILED *ret_handle is unchanged, and the reason is in `ret_why`
@@ -368,7 +369,7 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
 void callsign_free(struct callsign *c);
 
 /*
- * Ends all calls of the handle and of its branches: those in progress, and all later ones. They
+ * Cancels all calls of the handle and of its branches: those in progress, and all later ones. They
  * return UNAVAILABLE "cancelled", or UNKNOWN if a write was sent. Any thread may call it, but not a
  * signal handler.
  *
@@ -377,8 +378,8 @@ void callsign_free(struct callsign *c);
  */
 void callsign_cancel(struct callsign *c);
 
-/* Makes a handle for the same registry and connections, which can be cancelled without `c`. Free it
- * with callsign_free(), before `c`. DONE INVALID FAILED */
+/* Creates a handle for the same registry and connections, which can be cancelled without `c`. Free
+ * it with callsign_free(), before `c`. DONE INVALID FAILED */
 enum callsign_result callsign_branch(struct callsign *c, struct callsign **ret_branch);
 
 /* --- Names ------------------------------------------------------------------- */
@@ -414,7 +415,7 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
 /*
  * Applies all operations or none, at one revision. ret_results has ops_count elements,
  * which are set only with DONE; NULL: they are not needed. REFUSED: a condition of operation
- * *ret_refused_index was not met; nothing was changed, and the answer says why.
+ * *ret_refused_index was not met; nothing was changed, and *ret_answer says why.
  * DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED
  */
 enum callsign_result callsign_batch(struct callsign *c, const struct callsign_batch *batch,
@@ -428,7 +429,7 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
  * has the claim and starts the process; *ret_claimed is set. It calls
  * callsign_claim_confirm() or callsign_claim_abort() before the claim expires.
  * REFUSED name_claimed: another caller still has the claim after wait_ms.
- * DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED; if the answer was lost, the
+ * DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED; if the response was lost, the
  * claim expires.
  */
 enum callsign_result callsign_claim(struct callsign *c, const struct callsign_claim *claim,
@@ -451,16 +452,16 @@ enum callsign_result callsign_claim_abort(struct callsign *c,
 
 /* --- Nodes ------------------------------------------------------------------- */
 
-/* Takes or renews the lease. With an incarnation, its number is in the answer, and REFUSED says
+/* Takes or renews the lease. With an incarnation, its number is in *ret_answer, and REFUSED says
  * that it has ended. DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED */
 enum callsign_result callsign_node_register(struct callsign *c, const struct callsign_node *node,
                                             struct callsign_answer *ret_answer);
 
-/* NOT_FOUND: the lease has ended, and the names of the node were removed. */
+/* NOT_FOUND: the lease expired or was revoked, and the node's names were removed. */
 enum callsign_result callsign_node_heartbeat(struct callsign *c, uint64_t node_id,
                                              struct callsign_answer *ret_answer);
 
-/* Ends the lease and the claims of the node, and removes all its names.
+/* Revokes the lease of the node, and removes its claims and all its names.
  * *ret_removed: the number of names. NOT_FOUND: it never had a lease, and has no names. */
 enum callsign_result callsign_node_remove(struct callsign *c, uint64_t node_id,
                                           uint64_t *ret_removed,
@@ -472,22 +473,22 @@ enum callsign_result callsign_node_get(struct callsign *c, uint64_t node_id,
                                        struct callsign_node_info *ret_info,
                                        struct callsign_answer *ret_answer);
 
-/* Returns false to end the list. `info` is valid only during the call. The callback may use the
+/* Returns false to stop the list. `info` is valid only during the call. The callback may use the
  * handle. */
 typedef bool (*callsign_node_info_cb)(void *data, const struct callsign_node_info *info);
 
-/* Visits the nodes that have or had a lease, by rising id. DONE INVALID UNAVAILABLE FAILED; the
+/* Visits the nodes that have or had a lease, by ascending id. DONE INVALID UNAVAILABLE FAILED; the
  * list is complete only with DONE. */
 enum callsign_result callsign_node_list(struct callsign *c, callsign_node_info_cb visit, void *data,
                                         struct callsign_answer *ret_answer);
 
-/* The text of an attribute; NULL: the node does not have it. */
+/* The value of an attribute; NULL: the node does not have it. */
 const char *callsign_node_attribute(const struct callsign_node_info *info, const char *name);
 
 /* --- The keeper of a node ------------------------------------------------------ */
 
 enum callsign_node_event {
-    CALLSIGN_NODE_LOST = 1,     /* the lease has ended, and the names are removed */
+    CALLSIGN_NODE_LOST = 1,     /* the lease expired or was revoked; the names are removed */
     CALLSIGN_NODE_RESTORED = 2, /* there is a new lease, and the names of the keeper are registered
                                  * again; register other names again */
     CALLSIGN_NODE_SILENT = 3,   /* no heartbeat was answered for half of the lease */
@@ -496,15 +497,15 @@ enum callsign_node_event {
     CALLSIGN_NODE_EXPIRED = 5, /* no heartbeat was answered for the whole lease: from now on, other
                                 * nodes may get the names */
     CALLSIGN_NODE_REFUSED = 6, /* heartbeats are refused, for example because the token was revoked:
-                                * unless that changes, the lease will end */
+                                * unless that changes, the lease will expire */
     /* Only with `incarnation`: */
     CALLSIGN_NODE_REPLACED = 7, /* a later run of this node has begun, and all names of this one
-                                 * were removed: stop all processes, and end. The keeper does
+                                 * were removed: stop all processes, and exit. The keeper does
                                  * nothing more */
     /* Only after callsign_keeper_put(): */
     CALLSIGN_NODE_NAME_TAKEN = 8, /* a name was not registered again after LOST or a restored
                                    * backup, because another process has or claims it, or for the
-                                   * reason in the answer of callsign_keeper_answer(), whose entry
+                                   * reason given by callsign_keeper_answer(), whose entry
                                    * has the name. The keeper has forgotten it */
 };
 
@@ -529,22 +530,21 @@ struct callsign_keeper;
  *
  * A node has one keeper: another one would not notice that the lease was lost and taken again.
  *
- * Of `incarnation`, a keeper takes 0 and CALLSIGN_INCARNATION_NEW. It begins another one when the
- * lease is lost, but never after REPLACED: two programs with one id would end each other forever.
+ * `incarnation` must be 0 or CALLSIGN_INCARNATION_NEW. The keeper begins another one when the lease
+ * is lost, but never after REPLACED: two programs with one id would replace each other forever.
  */
 enum callsign_result callsign_keeper_start(struct callsign *c, const struct callsign_node *node,
                                            callsign_node_cb on_event, void *data,
                                            struct callsign_keeper **ret_keeper);
 
-/* For the callback: the answer to the last request of the keeper, which has the reason for SILENT,
+/* For the callback: the response to the keeper's last request, which has the reason for SILENT,
  * REFUSED and NAME_TAKEN. */
 void callsign_keeper_answer(const struct callsign_keeper *k, struct callsign_answer *ret_answer);
 
-/* How long the lease lasts at least, by the clock of this machine; 0: it may have ended. Any
- * thread may ask. */
+/* Minimum time left on the lease, by this machine's clock; 0: it may have expired. Thread-safe. */
 uint64_t callsign_keeper_left_ms(const struct callsign_keeper *k);
 
-/* The present incarnation, for other requests; 0: none. Any thread may ask. */
+/* The current incarnation, for other requests; 0: none. Thread-safe. */
 uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k);
 
 /*
@@ -553,7 +553,7 @@ uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k);
  *
  * callsign_keeper_put() and callsign_keeper_remove() do the same as callsign_put() and
  * callsign_remove(), with the node and incarnation of the keeper; node_id, if_node_id and
- * incarnation are not used. A name is remembered when the answer shows that the process has it, and
+ * incarnation are not used. A name is remembered once the response shows that the process has it,
  * until it is removed. So a name that was registered by a claim is remembered after a put of the
  * same process. After UNKNOWN the name is not registered again.
  */
@@ -564,7 +564,7 @@ enum callsign_result callsign_keeper_remove(struct callsign_keeper *k,
                                             struct callsign_answer *ret_answer);
 
 /*
- * Removes all names of a process that has ended, as far as it still has them. *ret_removed: how
+ * Removes all names of a process that has exited, if it still holds them. *ret_removed: how
  * many it had. If the result is not DONE, the keeper removes the others as soon as it can. Either
  * way, none of them is registered again. DONE UNAVAILABLE UNKNOWN FAILED
  */
@@ -572,13 +572,13 @@ enum callsign_result callsign_keeper_end_process(struct callsign_keeper *k, uint
                                                  uint64_t *ret_removed,
                                                  struct callsign_answer *ret_answer);
 
-/* Ends the thread, and waits for a request in progress. The lease stays until it
- * expires; to end it immediately, call callsign_keeper_leave() instead. NULL-safe. Call it
+/* Stops the thread, and waits for a request in progress. The lease stays until it
+ * expires; to revoke it immediately, call callsign_keeper_leave() instead. NULL-safe. Call it
  * before callsign_free(). */
 void callsign_keeper_stop(struct callsign_keeper *k);
 
-/* Stops the keeper, and ends the lease and removes all names of the node as callsign_node_remove()
- * does, unless a later incarnation has begun (REFUSED). `k` is freed with each result. */
+/* Stops the keeper, revokes the lease and removes all names of the node as callsign_node_remove()
+ * does, unless a later incarnation has begun (REFUSED). `k` is freed in every case. */
 enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *ret_removed,
                                            struct callsign_answer *ret_answer);
 
@@ -586,43 +586,43 @@ enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *
 
 struct callsign_leadership;
 
-/* The leader is registered as a process of a new node, whose lease ends with the leadership. */
+/* The leader is registered as a process of a new node, whose lease is revoked afterwards. */
 struct callsign_lead {
     uint64_t env_id;
     const char *name;
-    uint32_t ttl_ms;     /* of the lease: how long nobody leads after a crash; CALLSIGN_TTL_MIN_MS
+    uint32_t ttl_ms;     /* lease TTL: time without a leader after a crash; CALLSIGN_TTL_MIN_MS
                           * to CALLSIGN_TTL_MAX_MS */
-    uint32_t wait_ms;    /* for the name; 0: as long as necessary. The first attempt is always
+    uint32_t wait_ms;    /* wait for the name; 0: no limit. The first attempt is always
                           * completed, so 1 tries once */
-    uint32_t timeout_ms; /* of each request */
+    uint32_t timeout_ms; /* timeout of each request */
     const char *address; /* shown to other clients; NULL: none */
-    /* Called once, by another thread, if the leadership is lost while `work` runs; NULL: it is
-     * not. Gets the `data` of `work`. */
+    /* Called once, by another thread, if the leadership is lost while `work` runs; NULL: no
+     * callback. Gets the `data` of `work`. */
     void (*on_lost)(void *data);
     uint64_t reserved[4];
 };
 
-/* What the leader does. Has to return before callsign_lead_left_ms() is 0. */
+/* The leader's work. Must return before callsign_lead_left_ms() is 0. */
 typedef void (*callsign_work_cb)(void *data, const struct callsign_leadership *l);
 
 /*
  * Waits until the name is free, registers it with a lease, calls `work`, and frees the name.
  * An outage of the cluster prolongs the wait, and does not end it.
- * DONE: `work` has returned. REFUSED, UNAVAILABLE, UNKNOWN: wait_ms is over, and the answer says
- * why; after UNKNOWN the name may be registered until the lease ends. INVALID FAILED
+ * DONE: `work` has returned. REFUSED, UNAVAILABLE, UNKNOWN: wait_ms has passed, and *ret_answer
+ * says why; after UNKNOWN the name may be registered until the lease expires. INVALID FAILED
  *
  * At most one candidate has time left, unless a client takes the name away. Then the time of the
- * leader ends within ttl_ms, and a candidate that has seen this leader waits until its `work` has
- * returned or its lease has expired; a new candidate cannot know of it. After a suspension of the
- * machine, `work` runs on for a moment until it notices. So what must never be done twice also
+ * leader runs out within ttl_ms, and a candidate that has seen this leader waits until its `work`
+ * has returned or its lease has expired; a new candidate cannot know of it. After a suspension of
+ * the machine, `work` continues briefly until it notices. So what must never be done twice also
  * needs the fencing token.
  */
 enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
                                    callsign_work_cb work, void *data,
                                    struct callsign_answer *ret_answer);
 
-/* How long this process leads at least, by the clock of this machine. Grows each time that both
- * its lease and its name are confirmed. 0: others may lead; it stays 0. Any thread may ask. */
+/* Minimum time left as leader, by this machine's clock. Grows each time that both
+ * its lease and its name are confirmed. 0: others may lead; it stays 0. Thread-safe. */
 uint64_t callsign_lead_left_ms(const struct callsign_leadership *l);
 
 /* The fencing token: the revision of the registration. Later leaders have higher ones. */
@@ -649,15 +649,15 @@ struct callsign_event {
     enum callsign_event_kind kind;
     bool has_previous;           /* PUT, REMOVE: the name had an owner before */
     bool is_last;                /* after SYNCED: no other event of this revision follows */
-    uint64_t revision;           /* to continue after */
+    uint64_t revision;           /* resume after this revision */
     struct callsign_entry entry; /* PUT; REMOVE: without an owner */
     uint64_t previous_node_id;
     uint64_t previous_process_id;
     uint64_t previous_revision;
-    uint64_t node_id; /* NODE_DOWN, NODE_UP, NODE_CHANGED */
-    uint64_t removed; /* NODE_DOWN: how many names */
-    uint64_t mark;    /* identifies the history up to `revision`; 0: there is none */
-    char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the present one; "": none */
+    uint64_t node_id;                   /* NODE_DOWN, NODE_UP, NODE_CHANGED */
+    uint64_t removed;                   /* NODE_DOWN: how many names */
+    uint64_t mark;                      /* history mark for `revision`; 0: none */
+    char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the current one; "": none */
 };
 
 struct callsign_watch {
@@ -668,7 +668,7 @@ struct callsign_watch {
     uint64_t after;
     bool has_node;  /* only names that node_id gets, has or loses */
     bool has_after; /* continues after that revision; otherwise it begins with the current names */
-    /* The mark that came with the revision in `after`; 0: not known. If the cluster was
+    /* The history mark that came with the revision in `after`; 0: unknown. If the cluster was
      * rebuilt since, and its revisions started again, the watch begins with RESET. */
     uint64_t mark;
     uint64_t last_event; /* the last event that the callback knows, such as CALLSIGN_EVENT_NODE_UP;
@@ -676,7 +676,7 @@ struct callsign_watch {
     uint64_t reserved[2];
 };
 
-/* Returns false to end the watch. */
+/* Returns false to stop the watch. */
 typedef bool (*callsign_event_cb)(void *data, const struct callsign_event *event);
 
 /*
@@ -697,11 +697,11 @@ enum callsign_result callsign_watcher_start(struct callsign *c, const struct cal
                                             callsign_event_cb on_event, void *data,
                                             struct callsign_watcher **ret_watcher);
 
-/* Ends the watch if it has not ended, waits for the callback, and returns the result of
+/* Stops the watch if it is still running, waits for the callback, and returns the result of
  * the watch. NULL-safe (DONE). Call it before callsign_free(). */
 enum callsign_result callsign_watcher_stop(struct callsign_watcher *w);
 
-/* --- Mirrors: look-ups from memory --------------------------------------------- */
+/* --- Mirrors: lookups from memory ---------------------------------------------- */
 
 struct callsign_mirror;
 
@@ -713,15 +713,15 @@ struct callsign_mirroring {
     bool has_node;       /* only the names of `node_id` */
     uint32_t refresh_ms; /* how often a mirror that is used checks that it is fresh; 0:
                           * CALLSIGN_REFRESH_DEFAULT_MS */
-    uint32_t timeout_ms; /* of each request */
+    uint32_t timeout_ms; /* timeout of each request */
     uint64_t reserved[4];
 };
 
 struct callsign_found {
     uint64_t node_id;
     uint64_t process_id;
-    uint64_t revision; /* of the entry; usable as a fencing token */
-    uint64_t as_of;    /* revision of the registry that the answer is from */
+    uint64_t revision; /* entry revision; usable as a fencing token */
+    uint64_t as_of;    /* revision of the registry that the result is from */
     uint64_t age_ms;   /* 0: the cluster was asked; UINT64_MAX: not known yet */
 };
 
@@ -732,7 +732,7 @@ typedef void (*callsign_change_cb)(void *data, const struct callsign_event *even
 
 /*
  * Copies the names to memory and keeps the copy up to date. Returns immediately; while the names
- * are read, look-ups ask the cluster. `on_change` may be NULL. With DONE *ret_mirror is set, before
+ * are read, lookups ask the cluster. `on_change` may be NULL. With DONE *ret_mirror is set, before
  * the first event. INVALID FAILED: there is no mirror.
  *
  * A mirror has two threads and needs up to 150 bytes for each name, whatever its length; twice as
@@ -748,12 +748,12 @@ enum callsign_result callsign_mirror_start(struct callsign *c,
  *
  * DONE from memory reflects every write that was acknowledged more than `age_ms` before the call,
  * and everything that this mirror, and the other calls and watches of its handle, have reported
- * before. (Answers from the memory of other mirrors, and their events, do not count.) It is not a
+ * before. (Results from the memory of other mirrors, and their events, do not count.) It is not a
  * lock: the holder may have changed since. If the copy is older than age_max_ms, the cluster is
  * asked; UINT32_MAX: any age is accepted, also while no replica can be reached. An age_max_ms of
  * twice refresh_ms is usually met.
  *
- * Soon after another call of the handle has returned, or a watch has reported an event, a look-up
+ * Soon after another call of the handle has returned, or a watch has reported an event, a lookup
  * may wait for a few milliseconds until the mirror has the same revision. A mirror with a handle of
  * its own does not.
  *
@@ -774,7 +774,7 @@ enum callsign_result callsign_mirror_get(struct callsign_mirror *m, const char *
 enum callsign_result callsign_mirror_wait(struct callsign_mirror *m, uint64_t revision,
                                           uint32_t timeout_ms);
 
-/* Waits for a callback in progress. No look-up may be in progress. NULL-safe. Call it
+/* Waits for a callback in progress. No lookup may be in progress. NULL-safe. Call it
  * before callsign_free(). */
 void callsign_mirror_stop(struct callsign_mirror *m);
 
@@ -806,8 +806,8 @@ enum callsign_result callsign_member_remove(struct callsign *c, uint64_t id,
 enum callsign_result callsign_transfer_leader(struct callsign *c, uint64_t to,
                                               struct callsign_answer *ret_answer);
 
-/* Takes the bytes of an answer, in pieces. Each attempt at an endpoint begins with a call
- * with NULL and 0. Returns false to end the transfer. */
+/* Receives the bytes of a response, in chunks. Each attempt at an endpoint begins with a call
+ * with NULL and 0. Returns false to stop the transfer. */
 typedef bool (*callsign_bytes_cb)(void *data, const char *bytes, size_t n);
 
 /*
@@ -819,7 +819,7 @@ typedef bool (*callsign_bytes_cb)(void *data, const char *bytes, size_t n);
 enum callsign_result callsign_fetch(struct callsign *c, const char *path, callsign_bytes_cb sink,
                                     void *data, struct callsign_answer *ret_answer);
 
-/* Supplies the bytes of a request, in pieces: writes up to n of them to `bytes` and returns how
+/* Supplies the bytes of a request, in chunks: writes up to n of them to `bytes` and returns how
  * many, or SIZE_MAX if they cannot be read. Each attempt at an endpoint begins with a call with
  * NULL and 0. */
 typedef size_t (*callsign_source_cb)(void *data, char *bytes, size_t n);
@@ -833,9 +833,9 @@ struct callsign_restore {
 
 /*
  * Restores a backup, completely or not at all. Afterwards exactly its names are registered, all
- * with the revision of the answer.
+ * with the revision of the response.
  * DONE. REFUSED: "not_empty" without `replace`; "restore_ended": another restore began. If the
- * answer is lost, the request is sent again and gets the outcome of the first one. UNKNOWN: it may
+ * response is lost, the request is retried and gets the outcome of the first one. UNKNOWN: it may
  * have been restored, or may still be. INVALID UNAVAILABLE FAILED: nothing was changed; INVALID for
  * "bad_backup", and in local mode.
  */

@@ -6,11 +6,11 @@
  *     get(name_ptr i32, name_len i32, node_id_ptr i32, process_id_ptr i32) -> i32
  *     remove(name_ptr i32, name_len i32)
  *
- * Those that only lunatic with callsign's crate has (docs/lunatic.md) are not here.
+ * The additional functions of callsign's lunatic crate (docs/lunatic.md) are not included.
  *
  * Each takes the context of the guest, its linear memory and the arguments of the
  * guest. The engine must turn every result except CALLSIGN_TRAP_NONE into a trap;
- * callsign_trap_text() and the last answer of the context have the reason.
+ * callsign_trap_text() and `answer` in the context have the reason.
  *
  * Invariants
  *   1. Memory outside the guest is never read or written: sums of its arguments are
@@ -42,7 +42,7 @@ enum callsign_trap {
     CALLSIGN_TRAP_MEMORY = 1,      /* a pointer or length is outside the memory of the guest */
     CALLSIGN_TRAP_UTF8 = 2,        /* the name is not UTF-8 */
     CALLSIGN_TRAP_NAME = 3,        /* empty, longer than CALLSIGN_NAME_MAX, or with a NUL */
-    CALLSIGN_TRAP_REFUSED = 4,     /* for example, the lease of the node has ended */
+    CALLSIGN_TRAP_REFUSED = 4,     /* for example, the lease of the node has expired */
     CALLSIGN_TRAP_UNAVAILABLE = 5, /* the registry cannot be reached; nothing was changed */
     CALLSIGN_TRAP_UNKNOWN = 6,     /* the write may have been applied, or may still be */
 };
@@ -53,8 +53,8 @@ const char *callsign_trap_text(enum callsign_trap trap);
 struct callsign_guest {
     struct callsign *registry;     /* borrowed */
     uint64_t env_id;               /* the environment of the guest */
-    uint32_t timeout_ms;           /* of a call; 0: that of the handle */
-    struct callsign_answer answer; /* of the last call that asked the registry */
+    uint32_t timeout_ms;           /* call timeout; 0: that of the handle */
+    struct callsign_answer answer; /* result of the last call to the registry */
 };
 
 /* MEMORY UTF8 NAME REFUSED UNAVAILABLE UNKNOWN */
@@ -74,14 +74,14 @@ struct callsign_guest_look_up {
     uint32_t name_len;
     uint32_t node_id_ptr;
     uint32_t process_id_ptr;
-    /* Of the environment of the guest. A mirror of another handle than `registry` may not yet have
+    /* Mirrors the guest's environment. A mirror on a handle other than `registry` may not yet have
      * what the guest has just changed. */
     struct callsign_mirror *mirror;
     uint32_t age_max_ms; /* see callsign_mirror_get() */
 };
 
 /* The same as callsign_guest_get(), but uses the mirror if it has the name and is fresh enough. In
- * that case the answer in the context is unchanged. A request has the timeout of the mirror. */
+ * that case `answer` in the context is unchanged. A request has the timeout of the mirror. */
 enum callsign_trap callsign_guest_mirror_get(struct callsign_guest *g, uint8_t *memory,
                                              uint64_t memory_bytes,
                                              const struct callsign_guest_look_up *l,
@@ -103,9 +103,9 @@ struct callsign_guest_spawn {
     uint32_t name_len;
     uint32_t node_id_ptr;
     uint32_t process_id_ptr;
-    uint64_t node_id; /* of the runtime */
+    uint64_t node_id; /* the runtime's node */
     uint32_t ttl_ms;  /* time to start the process */
-    uint32_t wait_ms; /* for the claim of another runtime; up to CALLSIGN_WAIT_MAX_MS */
+    uint32_t wait_ms; /* wait for another runtime's claim; up to CALLSIGN_WAIT_MAX_MS */
     struct callsign_claimed claimed;
 };
 
@@ -117,8 +117,8 @@ enum callsign_trap callsign_guest_spawn_begin(struct callsign_guest *g, uint8_t 
                                               uint32_t *ret_result);
 
 /* Registers the process. *ret_result: 0 it is registered, its ids are written; 2 the
- * claim had expired and another process is registered, whose ids are written: end the
- * new process. End it after a trap too. MEMORY REFUSED UNAVAILABLE UNKNOWN */
+ * claim had expired and another process is registered, whose ids are written: kill the
+ * new process. Kill it after a trap too. MEMORY REFUSED UNAVAILABLE UNKNOWN */
 enum callsign_trap callsign_guest_spawn_confirm(struct callsign_guest *g, uint8_t *memory,
                                                 uint64_t memory_bytes,
                                                 const struct callsign_guest_spawn *s,
