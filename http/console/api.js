@@ -4,7 +4,7 @@ const KEY = "callsign-token";
 
 export class Refused extends Error {
   constructor(status, problem) {
-    super(problem?.detail ?? problem?.message ?? `the replica answered ${status}`);
+    super(problem?.detail ?? problem?.message ?? `the replica returned HTTP ${status}`);
     this.status = status;
     this.code = problem?.code;
   }

@@ -1,4 +1,4 @@
-// What changed while the page was open; for a single name also what the replica
+// Recent changes while the page was open; for a single name also what the replica
 // remembers from before.
 
 import {byId, clock, fill} from "./dom.js";
@@ -14,7 +14,7 @@ export function startChanges(name) {
   kept = [];
   holder = undefined;
   byId("changes").parentElement.classList.toggle("single", name !== null);
-  byId("changes-title").textContent = name === null ? "What changed" : `History of ${name}`;
+  byId("changes-title").textContent = name === null ? "Recent changes" : `History of ${name}`;
 }
 
 // The end of a node concerns a single name only if that was held by the node. Until
@@ -35,7 +35,7 @@ function concerns(event, change, isSingle) {
 
 function describe(event, change) {
   if (event === "node_down") {
-    return [`node ${change.node_id} ended: ${change.removed} names removed`, "bad"];
+    return [`node ${change.node_id} down: ${change.removed} names removed`, "bad"];
   }
   if (event === "remove") {
     return [`removed: ${owner(change.previous)}`, "bad"];
@@ -56,7 +56,7 @@ export function addChange(event, change, isOld, isSingle) {
 // linkOf: returns the address with the history of a name.
 export function drawChanges(linkOf) {
   fill("changes", kept.slice(-SHOWN_MAX).reverse().map(({event, change, isOld, at}) => [
-    [isOld ? "before" : clock(new Date(at).toISOString()), "quiet time"],
+    [isOld ? "earlier" : clock(new Date(at).toISOString()), "quiet time"],
     [String(change.revision), "number quiet"],
     change.name === undefined ? [""] : [change.name, "name", linkOf(change.name)],
     describe(event, change)]));

@@ -15,7 +15,7 @@ function stateOf(member) {
   if (member.id === cluster.id) {
     return [cluster.state, cluster.ready ? "" : "warn"];
   }
-  return member.connected ? ["connected", ""] : ["not reachable", "bad"];
+  return member.connected ? ["connected", ""] : ["unreachable", "bad"];
 }
 
 const split = (address) => /^(.*):(\d+)$/.exec(address)?.slice(1) ?? [];
@@ -31,11 +31,11 @@ function consoleOf(member) {
 
 function showFacts() {
   const facts = [
-    ["This is replica", cluster.id], ["Leader", cluster.leader ?? "unknown"],
+    ["Replica", cluster.id], ["Leader", cluster.leader ?? "unknown"],
     ["Term", cluster.term], ["Revision", cluster.revision], ["Names", cluster.names],
-    ["Committed", cluster.commit_index], ["Applied", cluster.applied_index],
+    ["Commit index", cluster.commit_index], ["Applied index", cluster.applied_index],
     ["Cluster", cluster.cluster_id], ["Identity", cluster.identity ?? "none yet"],
-    ["Level", cluster.level],
+    ["Feature level", cluster.level],
   ];
   byId("facts").replaceChildren(...facts.map(([name, value]) => {
     const made = document.createElement("div");
@@ -66,7 +66,7 @@ export function showCluster(answer) {
 }
 
 export function showUnreachable(why) {
-  showHealth("no answer", "bad", answered === undefined
+  showHealth("no response", "bad", answered === undefined
     ? `This replica does not answer${why}`
     : `This replica has not answered for ${duration(Date.now() - answered)}${why}. `
       + `Its last state is below${cluster.members.length > 1 ? ", with links to the other replicas" : ""}.`);

@@ -42,14 +42,14 @@ async function refresh(part) {
     say(`${part.id}-note`, part.show(await part.ask(AbortSignal.timeout(TIMEOUT_MS))));
   } catch (error) {
     part.denied = isDenied(error);
-    say(`${part.id}-note`, `Not known: ${error.message}`);
+    say(`${part.id}-note`, `Unavailable: ${error.message}`);
   }
 }
 
 function showAge(reason) {
   const age = Date.now() - heard;
   const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
-    : `What is below was so ${duration(age)} ago, and may have changed since.`;
+    : `The data below is ${duration(age)} old and may have changed.`;
   for (const id of ["names-age", "nodes-age"]) {
     say(id, age > OLD_MS ? `${reason} ${text}` : "");
   }
@@ -59,7 +59,7 @@ function askForToken(error) {
   showDenied();
   byId("token-form").hidden = false;
   say("notice", error.status === 401 && !hasToken()
-    ? "This replica needs a token with the role read." : `Wrong token: ${error.message}.`);
+    ? "This replica needs a token with the role read." : `Token refused: ${error.message}.`);
 }
 
 async function poll(turn) {
@@ -92,14 +92,14 @@ function start() {
 // A page from this machine is secure, too.
 function maySendToken() {
   return window.isSecureContext || window.confirm(
-    "This page was loaded without https. Everybody on the network can read the token. Send it?");
+    "This page was loaded without https. Anyone on the network can read the token. Send it?");
 }
 
 byId("token-form").addEventListener("submit", (event) => {
   const token = byId("token").value.trim().replace(/^Bearer +/i, "");
   event.preventDefault();
   if (/[^!-~]/.test(token)) {
-    say("notice", "This is no token: tokens have no spaces and no special characters.");
+    say("notice", "Invalid token: it must not contain spaces or special characters.");
   } else if (maySendToken()) {
     setToken(token);
     byId("token").value = "";

@@ -161,7 +161,7 @@ def test_a_name_and_its_history(page, shared):
         search(page, 12, "of/")
         clusters.eventually("the name is there", lambda: shown_names(page) == ["of/one"])
         page.find_element("link text", "of/one").click()
-        old = ["registered: 71 / 3", "node 61 ended: 2 names removed", "51 / 1 → 61 / 2",
+        old = ["registered: 71 / 3", "node 61 down: 2 names removed", "51 / 1 → 61 / 2",
                "registered: 51 / 1"]
 
         def history():
@@ -169,10 +169,10 @@ def test_a_name_and_its_history(page, shared):
 
         clusters.eventually("its history is there", lambda: history()[:len(old)] == old)
         assert "History of of/one" in text(page, "changes-title")
-        assert rows(page, "changes")[0][0] == "before"
+        assert rows(page, "changes")[0][0] == "earlier"
         assert a.remove("of/one", "env_id=12").status == 200
         clusters.eventually("it goes on", lambda: history() == ["removed: 71 / 3", *old])
-    assert rows(page, "changes")[0][0] != "before"
+    assert rows(page, "changes")[0][0] != "earlier"
     clusters.eventually("the name is free", lambda: "“of/one” is not registered in environment 12"
                         in text(page, "none"))
     screenshot(page, "console-history.png")
@@ -180,7 +180,7 @@ def test_a_name_and_its_history(page, shared):
     clusters.eventually("the address has the name", lambda: history() == ["removed: 71 / 3", *old])
     page.find_element("id", "all").click()
     clusters.eventually("there are all names again", lambda: text(page, "changes-title")
-                        == "What changed" and page.find_element("id", "prefix")
+                        == "Recent changes" and page.find_element("id", "prefix")
                         .get_attribute("value") == "of/")
 
 
@@ -234,7 +234,7 @@ def test_a_node_goes_with_its_names(page, shared):
     clusters.eventually("its names are gone", lambda: owners(page) == [["of/78", "78", "1"]])
     clusters.eventually("it is down", lambda: ["77", "down"] in [
         row[:2] for row in rows(page, "nodes")])
-    assert "node 77 ended: 1 names removed" in text(page, "changes")
+    assert "node 77 down: 1 names removed" in text(page, "changes")
     assert not page.find_element("id", "token-form").is_displayed()
 
 
@@ -307,9 +307,9 @@ def test_it_recovers_after_an_outage(browser, new_cluster):
     look_at(browser, one[1])
     clusters.eventually("the name is there", lambda: owners(browser) == [["before", "1", "1"]])
     one[1].kill()
-    clusters.eventually("the page says so", lambda: text(browser, "health") == "no answer")
+    clusters.eventually("the page says so", lambda: text(browser, "health") == "no response")
     clusters.eventually("and how old the names are", lambda: "This replica does not answer. "
-                        "What is below was so" in text(browser, "names-age"))
+                        "The data below is" in text(browser, "names-age"))
     assert owners(browser) == [["before", "1", "1"]]
     screenshot(browser, "console-replica-lost.png")
     one[1].start()
@@ -337,7 +337,7 @@ def test_from_a_lost_replica_to_another(browser, new_cluster):
     clusters.eventually("the links lead there", lambda: browser.execute_script(
         "return [...document.querySelectorAll('#members a')].every(a => a.hash.includes('mo'))"))
     three[2].kill()
-    clusters.eventually("the page says so", lambda: text(browser, "health") == "no answer")
+    clusters.eventually("the page says so", lambda: text(browser, "health") == "no response")
     browser.find_element("link text", "3").click()
     clusters.eventually("it is the other one", lambda: "replica 3" in browser.title)
     clusters.eventually("with the same name", lambda: shown_names(browser) == ["moved"])
@@ -374,7 +374,7 @@ def test_without_a_quorum(browser, new_cluster):
         clusters.eventually("the page says so", lambda: text(browser, "health") == "no quorum")
         for part in ("names-age", "nodes-age"):
             clusters.eventually("and how old all is", lambda: "This replica may not be up to date. "
-                                "What is below was so" in text(browser, part))  # noqa: B023
+                                "The data below is" in text(browser, part))  # noqa: B023
         clusters.eventually("the name is there", lambda: owners(browser) == [["known", "5", "1"]])
         assert [r[:2] for r in rows(browser, "nodes")] == [["5", "up"]]
     screenshot(browser, "console-no-quorum.png")
@@ -405,9 +405,9 @@ def test_tokens_that_are_refused(browser, folder):
             clusters.eventually(says, lambda: says in text(browser, element))
 
         clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
-        enter("wrong", "notice", "Wrong token: the token is not known to this replica")
+        enter("wrong", "notice", "Token refused: the token is not known to this replica")
         screenshot(browser, "console-wrong-token.png")
-        enter("wröng", "notice", "This is no token")
+        enter("wröng", "notice", "Invalid token")
         enter(tokens["metrics"], "notice", "the role of this token does not allow this")
         enter(f"Bearer {tokens['read']}", "health", "ok")
         assert not browser.find_element("id", "token-form").is_displayed()
@@ -418,7 +418,7 @@ def test_tokens_that_are_refused(browser, folder):
         clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
         # A bound token shows only its environment, and no events.
         enter(tokens["write"], "stream", "this is outside of the environments")
-        clusters.eventually("no events", lambda: "Not known" in text(browser, "log-note"))
+        clusters.eventually("no events", lambda: "Unavailable" in text(browser, "log-note"))
         search(browser, 7, "")
         browser.get("about:blank")
     browser.get_log("browser")  # drops the errors about 401
