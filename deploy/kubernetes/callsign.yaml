@@ -31,7 +31,7 @@
 #   requests.
 # - To upgrade, change the image: the pods are replaced one after the other.
 # - Pods move with their volume. To replace a lost volume, see "A damaged replica" in
-#   docs/operations.md.
+#   docs/operations/troubleshooting.md.
 # - Each container sees only the key of its own replica (subPathExpr), so new files do not appear in
 #   a running container. After a change of callsign-peers, restart the pods one after the other:
 #   kubectl rollout restart statefulset callsign. After a change of callsign-http, reload the files:
@@ -194,7 +194,7 @@ spec:
           resources:
             requests: {cpu: 250m, memory: 256Mi}
             # Enough for the names that --names-max-mib permits, also during a restore: see
-            # "Memory" in docs/operations.md.
+            # "Memory" in docs/operations/setup.md.
             limits: {memory: 4Gi}
           securityContext:
             allowPrivilegeEscalation: false

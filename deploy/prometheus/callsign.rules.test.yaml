@@ -18,7 +18,7 @@ tests:
               summary: No replica of callsign knows a leader; writes and linearizable reads are refused.
               action: >-
                 A majority of the replicas has to be up and to reach each other. See which are
-                down with "callsign status" against each, and docs/operations.md.
+                down with "callsign status" against each, and docs/operations/troubleshooting.md.
       - {eval_time: 3m, alertname: CallsignReplicaWithoutLeader, exp_alerts: []}
 
   - name: one replica is stale, and has missed a reload
@@ -135,7 +135,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
-              summary: Replica a continues to answer 504 outcome_unknown.
+              summary: Replica a keeps returning 504 outcome_unknown.
               action: This is normal for a moment after a leader died, but not for ten minutes. Check its network links and its disk.
 
   - name: overload, errors, slow writes and stalls
@@ -155,7 +155,7 @@ tests:
           - exp_labels: {severity: page, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a refuses requests, because too many are waiting.
-              action: Find the client that sends most requests, or use faster disks and processors.
+              action: Find the client that sends most requests, or use faster disks and CPUs.
       - eval_time: 15m
         alertname: CallsignServerErrors
         exp_alerts:
@@ -176,7 +176,7 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: The core thread of a was blocked for 250ms.
-              action: The machine had no free processor, or is swapping. If this lasts longer than the election timeout, the replica loses its leadership.
+              action: The machine had no free CPU, or is swapping. If this lasts longer than the election timeout, the replica loses its leadership.
       - {eval_time: 29m, alertname: CallsignStalls, exp_alerts: []}
 
   - name: disk, files, certificate and log
@@ -224,14 +224,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
-              summary: Replica a uses 90% of the files it may open.
+              summary: Replica a uses 90% of its open file limit.
               action: Raise LimitNOFILE of the service, or lower --http-connections.
       - eval_time: 10m
         alertname: CallsignCertificateEnds
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
-              summary: A certificate of a ends within two weeks.
+              summary: A certificate of a expires within two weeks.
               action: Replace the file and send SIGHUP to the replica.
       - eval_time: 12m
         alertname: CallsignLogLost
@@ -248,5 +248,5 @@ tests:
             exp_annotations:
               summary: The newest snapshot of a is 210000 log entries old.
               action: >-
-                Its log grows and its restarts take longer. Look for room on its disk, and whether
+                Its log grows and its restarts take longer. Check its free disk space, and whether
                 --snapshot-threshold is meant to be so large.

@@ -23,7 +23,7 @@ groups:
           summary: No replica of {{ $labels.job }} knows a leader; writes and linearizable reads are refused.
           action: >-
             A majority of the replicas has to be up and to reach each other. See which are
-            down with "callsign status" against each, and docs/operations.md.
+            down with "callsign status" against each, and docs/operations/troubleshooting.md.
       - alert: CallsignReplicaDown
         expr: up{job="callsign"} == 0
         for: 1m
@@ -73,7 +73,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: Replica {{ $labels.instance }} continues to answer 504 outcome_unknown.
+          summary: Replica {{ $labels.instance }} keeps returning 504 outcome_unknown.
           action: This is normal for a moment after a leader died, but not for ten minutes. Check its network links and its disk.
       - alert: CallsignRefusesWork
         expr: increase(callsign_refused_overloaded_total[5m]) > 0
@@ -81,7 +81,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Replica {{ $labels.instance }} refuses requests, because too many are waiting.
-          action: Find the client that sends most requests, or use faster disks and processors.
+          action: Find the client that sends most requests, or use faster disks and CPUs.
       - alert: CallsignServerErrors
         expr: >-
           sum by (job, instance) (rate(callsign_http_requests_total{status="5xx"}[5m]))
@@ -105,7 +105,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The core thread of {{ $labels.instance }} was blocked for {{ $value | humanizeDuration }}.
-          action: The machine had no free processor, or is swapping. If this lasts longer than the election timeout, the replica loses its leadership.
+          action: The machine had no free CPU, or is swapping. If this lasts longer than the election timeout, the replica loses its leadership.
       - alert: CallsignDiskLow
         expr: callsign_storage_space > 0
         for: 1m
@@ -129,7 +129,7 @@ groups:
         annotations:
           summary: The newest snapshot of {{ $labels.instance }} is {{ $value }} log entries old.
           action: >-
-            Its log grows and its restarts take longer. Look for room on its disk, and whether
+            Its log grows and its restarts take longer. Check its free disk space, and whether
             --snapshot-threshold is meant to be so large.
       - alert: CallsignAlmostFull
         expr: max by (job) (callsign_names_bytes / callsign_names_max_bytes) > 0.8
@@ -149,7 +149,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: Replica {{ $labels.instance }} uses {{ $value | humanizePercentage }} of the files it may open.
+          summary: Replica {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open file limit.
           action: Raise LimitNOFILE of the service, or lower --http-connections.
       - alert: CallsignCertificateEnds
         expr: >-
@@ -158,7 +158,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: A certificate of {{ $labels.instance }} ends within two weeks.
+          summary: A certificate of {{ $labels.instance }} expires within two weeks.
           action: Replace the file and send SIGHUP to the replica.
       - alert: CallsignReloadFailed
         expr: callsign_http_reload_failed == 1 or callsign_peer_reload_failed == 1

@@ -52,7 +52,7 @@ def test_help(run, script):
                                   "a b", ""])
 def test_no_certificate_for_a_name_that_no_client_uses(run, host):
     made = run("deploy/make-certificates", "certs", "http", "a.example", host)
-    assert made.returncode == 2 and f"'{host}' is no host name or IP address" in made.stderr
+    assert made.returncode == 2 and f"'{host}' is not a host name or IP address" in made.stderr
 
 
 def test_names_of_certificates(run, folder):
