@@ -31,9 +31,9 @@ static const struct {
     CORE("callsign_revision", GAUGE, revision, "Revision of the registry."),
     CORE("callsign_names", GAUGE, names, "Names registered, over all environments."),
     CORE("callsign_names_bytes", GAUGE, names_bytes,
-         "Size of these names, with 34 bytes counted for each in addition."),
+         "Size of these names, counting 34 extra bytes for each."),
     CORE("callsign_names_max_bytes", GAUGE, names_bytes_max,
-         "From this size on no more names are registered: --names-max-mib."),
+         "Quota for the size of all names: --names-max-mib."),
     CORE("callsign_is_leader", GAUGE, is_leader, "1 while this replica leads."),
     CORE("callsign_has_leader", GAUGE, has_leader, "1 while this replica knows a leader."),
     CORE("callsign_is_stale", GAUGE, is_stale,
@@ -67,19 +67,19 @@ static const struct {
          "Snapshots restored, from disk or from the leader."),
     CORE("callsign_snapshot_bytes", GAUGE, snapshot_bytes, "Size of the last snapshot."),
     CORE("callsign_snapshot_index", GAUGE, snapshot_index,
-         "Log index up to which the newest snapshot on the disk goes."),
+         "Last log index in the newest snapshot on disk."),
     CORE("callsign_restoring", GAUGE, restoring,
          "1 while a backup is being restored; snapshots wait until it ends."),
     CORE("callsign_backups_restored_total", COUNTER, backups_restored, "Backups restored."),
     CORE("callsign_peer_certificate_expiry_seconds", GAUGE, peer_cert_not_after,
-         "When this replica's certificate for the links ends, or one that signs it, in seconds "
-         "since 1970; 0 without TLS."),
+         "When this replica's peer certificate or one of its CAs expires, in seconds since 1970; 0 "
+         "without TLS."),
     CORE("callsign_peer_reload_failed", GAUGE, peer_reload_failed,
          "1 if the last SIGHUP could not replace the certificates for the links."),
     CORE("callsign_history_changes", GAUGE, history_changes,
          "Changes kept for watches that resume."),
     CORE("callsign_history_begin", GAUGE, history_begin,
-         "Revision from which on the changes are kept: a watch can resume after it."),
+         "Oldest revision after which a watch can resume."),
     CORE("callsign_peers_connected", GAUGE, peers_connected,
          "Peers with a link in both directions."),
     CORE("callsign_peer_received_bytes_total", COUNTER, peer_bytes_in,
@@ -87,12 +87,13 @@ static const struct {
     CORE("callsign_peer_sent_bytes_total", COUNTER, peer_bytes_out, "Bytes sent to peers."),
     CORE("callsign_peer_frames_dropped_total", COUNTER, peer_frames_dropped,
          "Frames to peers dropped because a queue was full."),
-    CORE("callsign_nodes_up", GAUGE, nodes_up, "Nodes whose lease runs."),
-    CORE("callsign_nodes_known", GAUGE, nodes_known, "Nodes with a lease that runs or has ended."),
+    CORE("callsign_nodes_up", GAUGE, nodes_up, "Nodes with an active lease."),
+    CORE("callsign_nodes_known", GAUGE, nodes_known,
+         "Nodes with an active, expired or revoked lease."),
     CORE("callsign_idempotency_keys", GAUGE, keys, "Idempotency keys kept."),
-    CORE("callsign_claims", GAUGE, claims, "Claims that are open, with those that wait."),
+    CORE("callsign_claims", GAUGE, claims, "Open claims, including waiting ones."),
     CORE("callsign_claims_expired_total", COUNTER, claims_expired,
-         "Claims that expired and were ended by this replica as leader."),
+         "Expired claims removed by this replica as leader."),
     CORE("callsign_names_gone", GAUGE, names_gone,
          "Names removed with their node that still take memory."),
     CORE("callsign_leases_renewed_total", COUNTER, leases_renewed,
@@ -100,9 +101,9 @@ static const struct {
     CORE("callsign_leases_not_found_total", COUNTER, leases_not_found,
          "Heartbeats refused by this replica as leader because the node had no lease."),
     CORE("callsign_leases_expired_total", COUNTER, leases_expired,
-         "Leases that expired and were ended by this replica as leader."),
+         "Expired leases removed by this replica as leader."),
     CORE("callsign_lease_questions_total", COUNTER, leases_asked,
-         "Heartbeats and questions about leases that reached this replica."),
+         "Heartbeats and lease queries that reached this replica."),
     CORE("callsign_leases_deaf_total", COUNTER, leases_deaf,
          "Times this leader was suspended for so long that all leases were extended."),
     CORE("callsign_modules", GAUGE, modules, "Modules of lunatic nodes."),
@@ -182,7 +183,7 @@ static const struct {
     {"callsign_commit_duration_seconds", offsetof(struct service_metrics, commit),
      "Time from the proposal of a log entry to its application, at the leader."},
     {"callsign_apply_duration_seconds", offsetof(struct service_metrics, apply),
-     "Time in which the registry applied a log entry."},
+     "Time to apply a log entry to the registry."},
     {"callsign_snapshot_duration_seconds", offsetof(struct service_metrics, snapshots),
      "Time from the beginning of a snapshot until it was on the disk."},
     {"callsign_storage_write_duration_seconds", offsetof(struct service_metrics, storage_write),
@@ -225,11 +226,12 @@ static void put_core(struct buf *out, const struct service_metrics *core)
                  core_metrics[i].help);
         put_value(out, core_metrics[i].name, value);
     }
-    put_head(out, "callsign_loop_stall_max_seconds", "gauge", "Longest turn of the core's loop.");
+    put_head(out, "callsign_loop_stall_max_seconds", "gauge",
+             "Longest iteration of the core's loop.");
     buf_printf(out, "callsign_loop_stall_max_seconds %.6f\n",
                (double)core->loop_stall_max_us / 1e6);
     put_head(out, "callsign_loop_cpu_max_seconds", "gauge",
-             "Most processor time that one turn of the core's loop took.");
+             "Most CPU time that one iteration of the core's loop took.");
     buf_printf(out, "callsign_loop_cpu_max_seconds %.6f\n", (double)core->loop_cpu_max_us / 1e6);
     put_head(out, "callsign_guard_hits_total", "counter",
              "Times a rule of the guard around libraft held something back.");
@@ -266,7 +268,7 @@ static void put_histogram(struct buf *out, const struct metrics_http *const *thr
     static const char name[] = "callsign_http_request_duration_seconds";
 
     put_head(out, name, "histogram",
-             "Time from a request's last byte to its answer, by kind of request.");
+             "Time from a request's last byte to its response, by kind of request.");
     for (unsigned kind = 0; kind < ROUTE_KIND_N; kind++) {
         uint64_t total = 0;
 
@@ -298,10 +300,10 @@ static void put_watches(struct buf *out, const struct metrics_http *const *threa
     put_head(out, "callsign_watch_events_total", "counter", "Changes handed to event streams.");
     put_value(out, "callsign_watch_events_total", SUM(watch_events));
     put_head(out, "callsign_watch_drops_total", "counter",
-             "Event streams cut because their client did not read.");
+             "Event streams closed because their client did not read.");
     put_value(out, "callsign_watch_drops_total", SUM(watch_drops));
     put_head(out, "callsign_watch_resets_total", "counter",
-             "Event streams that began again because the history they needed was gone.");
+             "Event streams that were reset because the history they needed was gone.");
     put_value(out, "callsign_watch_resets_total", SUM(watch_resets));
     put_head(out, "callsign_watch_releases_total", "counter",
              "Views of the registry released before the client of an event stream had read them.");
@@ -336,7 +338,7 @@ static void put_credentials(struct buf *out, const struct metrics_http *const *t
                             unsigned count)
 {
     put_head(out, "callsign_http_certificate_expiry_seconds", "gauge",
-             "When the first certificate in the chain of HTTPS ends, in seconds since 1970; 0 "
+             "When the first certificate in the HTTPS chain expires, in seconds since 1970; 0 "
              "without TLS.");
     put_value(out, "callsign_http_certificate_expiry_seconds",
               atomic_load_explicit(&threads[0]->cert_not_after, memory_order_relaxed));
@@ -367,13 +369,13 @@ void metrics_put(struct buf *out, const struct service_metrics *core,
              "sites.");
     put_value(out, "callsign_http_requests_denied_total", SUM(denied));
     put_head(out, "callsign_http_connections_cut_total", "counter",
-             "Connections cut because their request or reader was too slow.");
+             "Connections closed because their request or reader was too slow.");
     put_value(out, "callsign_http_connections_cut_total", SUM(cut));
     put_head(out, "callsign_http_connections_pushed_total", "counter",
-             "Connections closed to make room for newer ones.");
+             "Connections closed to admit newer ones.");
     put_value(out, "callsign_http_connections_pushed_total", SUM(pushed));
     put_head(out, "callsign_http_held_bytes", "gauge",
-             "Bytes of requests and answers that are kept for clients now.");
+             "Bytes of requests and responses currently buffered for clients.");
     put_value(out, "callsign_http_held_bytes", SUM(held));
     put_credentials(out, threads, count);
     put_head(out, "callsign_http_connections", "gauge", "Open HTTP connections.");
