@@ -95,7 +95,7 @@ bool call_check_name(struct callsign_answer *a, const char *name)
 
     if (len == 0 || len > CALLSIGN_NAME_MAX || !utf8_valid(name, len)) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_name",
-                          "a name is 1 to 1024 bytes of UTF-8 without NUL");
+                          "a name must be 1 to 1024 bytes of UTF-8 without NUL");
         return false;
     }
     return true;
@@ -104,7 +104,8 @@ bool call_check_name(struct callsign_answer *a, const char *name)
 bool call_check_timeout(struct callsign_answer *a, uint32_t timeout_ms)
 {
     if (timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
-        (void)call_finish(a, CALLSIGN_INVALID, "bad_request", "the timeout is longer than an hour");
+        (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
+                          "the timeout must be at most one hour");
     }
     return timeout_ms <= CALLSIGN_TIMEOUT_MAX_MS;
 }

@@ -116,7 +116,7 @@ static bool find_token(const struct callsign_config *config, char from_file[TOKE
         why = token_file_read(config->token_file, from_file);
         *ret_token = from_file;
     } else if (config->token != NULL && !text_is_line(config->token)) {
-        why = "a token has no control characters";
+        why = "a token must not contain control characters";
     }
     if (why != NULL) {
         (void)snprintf(ret_why, CHANNEL_WHY_MAX, "%.900s%s%s",
@@ -192,7 +192,7 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
         return fail(ret_why, CALLSIGN_INVALID, "config.size is not that of a known struct");
     }
     if (cfg.timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
-        return fail(ret_why, CALLSIGN_INVALID, "the timeout is 1 ms to 3600000 ms");
+        return fail(ret_why, CALLSIGN_INVALID, "the timeout must be 1 ms to 3600000 ms");
     }
     c = new_handle(&(struct callsign){.forks = call_count_forks()});
     if (c == NULL) {
@@ -324,8 +324,9 @@ static bool check_get(const struct callsign *c, const struct callsign_get *get,
     }
     if (get->wait_ms > CALLSIGN_WAIT_MAX_MS ||
         (get->has_after && (get->until_registered || get->consistency != CALLSIGN_LINEARIZABLE))) {
-        (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
-                          "a wait lasts up to 30 s and, for a change, is always linearizable");
+        (void)call_finish(
+            a, CALLSIGN_INVALID, "bad_request",
+            "a wait must be at most 30 s, and a wait for a change must be linearizable");
         return false;
     }
     return true;

@@ -34,7 +34,8 @@ static bool check(const struct callsign *c, const struct callsign_batch *batch,
         return false;
     }
     if (batch->ops_count == 0 || batch->ops_count > CALLSIGN_BATCH_MAX) {
-        (void)call_finish(a, CALLSIGN_INVALID, "bad_request", "a batch has 1 to 128 operations");
+        (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
+                          "a batch must have 1 to 128 operations");
         return false;
     }
     for (size_t i = 0; i < batch->ops_count; i++) {

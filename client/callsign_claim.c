@@ -67,7 +67,7 @@ enum callsign_result callsign_claim(struct callsign *c, const struct callsign_cl
     if (claim->ttl_ms < CALLSIGN_TTL_MIN_MS || claim->ttl_ms > CALLSIGN_TTL_MAX_MS ||
         claim->wait_ms > CALLSIGN_WAIT_MAX_MS) {
         return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
-                           "a claim lasts 1 s to 10 min, and a wait for it up to 30 s");
+                           "a claim must last 1 s to 10 min, and a wait for it at most 30 s");
     }
     if (c->local != NULL) {
         return local_claim(c->local, c->cancel, claim, ret_claimed, ret_answer);

@@ -33,7 +33,7 @@ enum callsign_result callsign_fetch(struct callsign *c, const char *path, callsi
     }
     if (!is_path(path)) {
         return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
-                           "a path begins with / and is encoded");
+                           "a path must begin with / and be percent-encoded");
     }
     if (!call_begin(&call, c, 0, ret_answer)) {
         return ret_answer->result;

@@ -236,7 +236,7 @@ static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
             return a->result == CALLSIGN_DONE;
         }
         if (a->has_entry && is_ours(l, &a->entry)) {
-            return give_up_node(a, "the answer to the registration was lost");
+            return give_up_node(a, "the response to the registration was lost");
         }
         if (a->has_entry && await_free(k, &a->entry)) {
             failures = 0;

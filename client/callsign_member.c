@@ -20,7 +20,7 @@ enum callsign_result callsign_member_add(struct callsign *c,
         !utf8_valid(member->peer_address, strlen(member->peer_address)) ||
         !utf8_valid(member->http_address, strlen(member->http_address))) {
         return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
-                           "a member has an address for peers and one for HTTP");
+                           "a member needs a peer address and an HTTP address");
     }
     if (!call_begin(&call, c, member->timeout_ms, ret_answer)) {
         return ret_answer->result;

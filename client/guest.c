@@ -15,7 +15,7 @@ const char *callsign_trap_text(enum callsign_trap trap)
     case CALLSIGN_TRAP_UTF8:
         return "the name is not UTF-8";
     case CALLSIGN_TRAP_NAME:
-        return "a name is 1 to 1024 bytes without NUL";
+        return "a name must be 1 to 1024 bytes without NUL";
     case CALLSIGN_TRAP_REFUSED:
         return "the registry refused";
     case CALLSIGN_TRAP_UNAVAILABLE:

@@ -17,14 +17,14 @@ static bool check(const struct callsign *c, const struct callsign_node *node,
     if (node->ttl_ms < CALLSIGN_TTL_MIN_MS || node->ttl_ms > CALLSIGN_TTL_MAX_MS ||
         (node->address != NULL && !utf8_valid(node->address, strlen(node->address)))) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
-                          "a lease lasts 1 s to 10 min, and an address is UTF-8");
+                          "a lease must last 1 s to 10 min, and an address must be UTF-8");
         return false;
     }
     for (const char *const *at = node->attributes; at != NULL && at[0] != NULL; at += 2) {
         if (at[1] == NULL || !utf8_valid(at[0], strlen(at[0])) ||
             !utf8_valid(at[1], strlen(at[1]))) {
             (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
-                              "attributes are pairs of a name and a text in UTF-8");
+                              "attributes must be pairs of a name and a value in UTF-8");
             return false;
         }
     }

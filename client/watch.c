@@ -89,12 +89,12 @@ bool watch_check(const struct callsign *c, const struct callsign_watch *wanted,
     }
     if (wanted->mark != 0 && !wanted->has_after) {
         (void)call_finish(answer, CALLSIGN_INVALID, "bad_request",
-                          "a mark needs the revision in `after`");
+                          "a history mark needs the revision in `after`");
         return false;
     }
     if (wanted->name != NULL && wanted->prefix != NULL) {
         (void)call_finish(answer, CALLSIGN_INVALID, "bad_request",
-                          "a watch has a name or a prefix, not both");
+                          "a watch takes a name or a prefix, not both");
         return false;
     }
     if (wanted->name != NULL) {

@@ -14,8 +14,8 @@ struct buf;
 
 /* What attributes_put() requires, for messages. */
 #define ATTRIBUTES_RULE                                                                            \
-    "attributes are up to 16 members, of 1 to 64 bytes, with texts of up to 256 bytes, all "       \
-    "without NUL and 1024 bytes together"
+    "attributes must be at most 16 members, with names of 1 to 64 bytes and strings of up to 256 " \
+    "bytes, all without NUL and 1024 bytes together"
 
 /* Removes the escapes of a text in place. False: it is longer than before, or malformed. */
 bool attributes_unescape(struct json_text *text);

@@ -175,7 +175,7 @@ void head_add(struct head *h, const char *name, const char *value)
     } else if (strcasecmp(name, "Callsign-Mark") == 0) {
         if (h->mark != 0 || !position_parse_mark(value, head_value_len(value), &h->mark)) {
             refuse(h, ERR_BAD_HEADER,
-                   "Callsign-Mark is not one mark, as an event or answer has it");
+                   "Callsign-Mark must be one history mark, from an event or a response");
         }
     } else if (strcasecmp(name, "Callsign-Ping") == 0) {
         h->wants_pings = true;

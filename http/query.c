@@ -51,7 +51,7 @@ static const struct param params[] = {
     {"ids", QUERY_IDS, ERR_BAD_QUERY, 0,
      "ids= is not string or, for events, revisions or positions"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
-     "cursor= is not the `next` of an answer of this version"},
+     "cursor= is not the `next` of a response of this version"},
 };
 
 static const struct param *find(const struct uri_pair *pair)
@@ -226,8 +226,8 @@ static enum err check_consistency(struct query *q, unsigned taken, const char **
     }
     if ((q->seen & QUERY_AFTER) != 0 && (q->seen & (QUERY_CONSISTENCY | QUERY_AT_LEAST)) != 0 &&
         !is_stale_stream) {
-        *ret_why = "after= says already what the answer has to reflect: neither consistency= nor "
-                   "at_least= goes with it";
+        *ret_why = "after= excludes consistency= and at_least=: it already says what the response "
+                   "must reflect";
         return ERR_BAD_QUERY;
     }
     return ERR_OK;

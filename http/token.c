@@ -152,22 +152,22 @@ static const char *read_words(char *const *words, bool with_digest, struct token
 {
     memset(t, 0, sizeof(*t));
     if (words[0] == NULL || !read_name(words[0], t)) {
-        return "the first word is a name, of 1 to 64 letters, digits and any of ._@-";
+        return "the first word must be a name of 1 to 64 letters, digits and any of ._@-";
     }
     if (words[1] == NULL || !read_role(words[1], t)) {
-        return "the second word is a role: join, metrics, read, write or admin";
+        return "the second word must be a role: join, metrics, read, write or admin";
     }
     words += 2;
     if (with_digest) {
         if (words[0] == NULL || !read_digest(words[0], t)) {
-            return "the third word is a SHA-256, of 64 hex digits";
+            return "the third word must be a SHA-256 of 64 hex digits";
         }
         words++;
     }
     for (; *words != NULL; words++) {
         if (!read_binding(*words, t)) {
-            return "a binding is env=ID,ID..., node=ID, names=N or leases, each once, with at most "
-                   "16 environments";
+            return "a binding must be env=ID,ID..., node=ID, names=N or leases, each once, with at "
+                   "most 16 environments";
         }
     }
     if ((t->role == ROLE_ADMIN || t->role == ROLE_JOIN) && token_bound(t)) {
@@ -207,7 +207,7 @@ static const char *add_line(struct tokens *t, char *line)
     const char *why;
 
     if (!cut(line, words)) {
-        return "a line is NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases]";
+        return "a line must be NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases]";
     }
     if (words[0] == NULL) {
         return NULL;

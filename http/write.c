@@ -79,8 +79,8 @@ bool write_take_incarnation(struct exchange *x)
     }
     if ((q->seen & QUERY_NEW_INCARNATION) != 0 && x->head.idempotency_key == NULL) {
         exchange_refuse(x, ERR_BAD_HEADER,
-                        "incarnation=new takes an Idempotency-Key: without one, a repeated request "
-                        "would end the incarnation that the first one began");
+                        "incarnation=new takes an Idempotency-Key: without one, a retry would end "
+                        "the incarnation that the first one began");
         return false;
     }
     if ((route_get(x->route)->params & QUERY_PROCESS_ID) != 0 && (q->seen & QUERY_NODE_ID) == 0) {
@@ -141,7 +141,7 @@ static void explain_json(const struct json_result *result, char ret_why[WHY_MAX]
     const struct json_text *condition = &result->condition;
 
     if (condition->raw != NULL) {
-        snprintf(ret_why, WHY_MAX, "\"%.*s\" is no condition here: %s", shown_len(condition),
+        snprintf(ret_why, WHY_MAX, "\"%.*s\" is not a condition here: %s", shown_len(condition),
                  condition->raw, result->why);
     } else {
         snprintf(ret_why, WHY_MAX, "%s%s%s", result->key != NULL ? result->key : "",

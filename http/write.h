@@ -41,7 +41,7 @@ void write_refuse_json(struct exchange *x, enum err err, const struct json_resul
 /* An entry may be sent back as it was read, with its revision. With fewer members, "revision" is
  * probably a condition that lacks "if_". */
 #define WRITE_LONE_REVISION                                                                        \
-    "\"revision\" is no condition here: the conditions are if_absent and if_revision; only an "    \
+    "\"revision\" is not a condition here: the conditions are if_absent and if_revision; only an " \
     "entry sent as it was read has its revision"
 
 #endif

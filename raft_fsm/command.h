@@ -2,8 +2,8 @@
  * command.h - the commands of the registry, and log entries, each of which has a batch of them.
  *
  * Commands are self-contained: time, ids and conditions are fields. So every replica that applies
- * the same bytes to the same state gets the same new state and the same verdicts. docs/protocol.md
- * describes the bytes.
+ * the same bytes to the same state gets the same new state and the same verdicts.
+ * docs/internals/protocol.md describes the bytes.
  *
  * Invariants
  *   1. A decoded command is valid: names, sizes and flags were checked.

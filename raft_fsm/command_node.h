@@ -2,7 +2,7 @@
  * command_node.h - the terms of a node's lease, and their bytes.
  *
  * Attributes are pairs of texts. They are encoded in rising order of their keys, so that equal
- * attributes have equal bytes (docs/protocol.md).
+ * attributes have equal bytes (docs/internals/protocol.md).
  *
  * Threads: pure functions. Memory: none of its own.
  */

@@ -1,8 +1,8 @@
 /*
  * snapshot.h - writes the whole state as bytes, and reads it.
  *
- * Equal states give equal bytes. docs/protocol.md describes the format. A snapshot never begins
- * with the magic of LZ4, because libraft would decompress it.
+ * Equal states give equal bytes. docs/internals/protocol.md describes the format. A snapshot never
+ * begins with the magic of LZ4, because libraft would decompress it.
  *
  * Threads: any. Writing reads a view, and reading creates a new registry.
  */

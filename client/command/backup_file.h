@@ -1,8 +1,9 @@
 /*
  * backup_file.h - reads the summary of a backup, and checks that it is complete.
  *
- * Reads the format of docs/protocol.md ("Snapshots") without a replica. It checks the header, the
- * order of the sections, all checksums and the number of names. Replicas check the contents.
+ * Reads the format of docs/internals/protocol.md ("Snapshot") without a replica. It checks the
+ * header, the order of the sections, all checksums and the number of names. Replicas check the
+ * contents.
  *
  * Threads: one. Memory: 1 MiB while it reads.
  */

@@ -471,7 +471,7 @@ enum callsign_result command_fetch_list(struct command_state *r, const char *pat
 void command_refuse_body(struct command_state *r)
 {
     (void)call_finish(&r->answer, CALLSIGN_FAILED, "bad_answer",
-                      "the answer is not one of callsign, or of another version");
+                      "the response is not from callsign, or is from another version");
 }
 
 /* --- All commands ------------------------------------------------------------------------- */

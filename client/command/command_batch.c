@@ -92,7 +92,7 @@ static const char *split(char *line, char *words[WORDS_MAX], int *ret_count)
     *ret_count = 1;
     while ((word = next_word(&line, &whole)) != NULL) {
         if (!whole) {
-            return "a quote has no end";
+            return "a closing quote is missing";
         }
         if (*ret_count == 1 && word[0] == '#') {
             return NULL;
@@ -225,10 +225,10 @@ static bool read_lines(struct command_state *r, FILE *file, struct lines *lines)
 
         if (wrong == NULL && is_op && r->o->incarnation != 0 && op.kind != CALLSIGN_OP_PUT &&
             !op.has_if_owner) {
-            wrong = "with --incarnation, it needs --if-owner, which says the node";
+            wrong = "with --incarnation, it needs --if-owner, which names the node";
         }
         if (wrong == NULL && is_op && lines->count == CALLSIGN_BATCH_MAX && !r->o->chunk) {
-            wrong = "a batch has up to 128 operations; --chunk splits longer files";
+            wrong = "a batch must have at most 128 operations; --chunk splits longer files";
         }
         if (wrong != NULL) {
             return refuse(r, CALLSIGN_INVALID, number, wrong);
@@ -239,7 +239,7 @@ static bool read_lines(struct command_state *r, FILE *file, struct lines *lines)
     }
     if (lines->count == 0) {
         (void)snprintf(r->answer.code, sizeof(r->answer.code), "bad_request");
-        return refuse(r, CALLSIGN_INVALID, 0, "a batch has 1 to 128 operations");
+        return refuse(r, CALLSIGN_INVALID, 0, "a batch must have 1 to 128 operations");
     }
     return true;
 }

@@ -23,7 +23,8 @@ static bool put_prefix(struct command_state *r, char ret_prefix[TEXT_MAX])
     const size_t len = strlen(group);
 
     if (len == 0) {
-        (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request", "a group has a name");
+        (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
+                          "the group name must not be empty");
         return false;
     }
     (void)snprintf(ret_prefix, TEXT_MAX, "%s%s", group, group[len - 1] == '/' ? "" : "/");

@@ -239,7 +239,7 @@ static uint64_t enforce(struct job *j, const struct callsign_leadership *l)
     if (left_ms <= ask_ms && !j->has_asked && !j->has_ended) {
         j->has_asked = j->is_lost = true;
         terminate_all(j);
-        command_warn("the lease cannot be renewed", "the command has to end");
+        command_warn("the lease cannot be renewed", "the command must exit");
     }
     /* The reaper has to get a later deadline long before this one. */
     rest_ms = left_ms > ask_ms ? left_ms - ask_ms : (left_ms - kill_ms + 1) / 2;
@@ -297,7 +297,7 @@ static bool take_reports(struct job *j)
             kill_all(j, "others may get the name");
         } else {
             command_warn("a process of the command belongs to another user and cannot be killed",
-                         "waiting for its end");
+                         "waiting for it to exit");
         }
     }
     return j->reaper.fd >= 0;
@@ -365,7 +365,7 @@ enum callsign_result command_lead(struct command_state *r)
         return command_fail(r);
     }
     if (j.pid == 0) {
-        command_warn("the command was not started", "the process run-reaper has ended");
+        command_warn("the command was not started", "the process run-reaper has exited");
         return CALLSIGN_FAILED;
     }
     if (j.is_lost) {

@@ -150,12 +150,13 @@ struct keeping {
 static void on_node(void *data, enum callsign_node_event event)
 {
     static const char *const texts[] = {
-        [CALLSIGN_NODE_LOST] = "the lease has ended, and the names of the node were removed",
+        [CALLSIGN_NODE_LOST] =
+            "the lease expired or was revoked, and the names of the node were removed",
         [CALLSIGN_NODE_RESTORED] = "there is a new lease: register the processes again",
         [CALLSIGN_NODE_SILENT] = "no heartbeat is answered",
         [CALLSIGN_NODE_HEARD] = "heartbeats are answered again",
-        [CALLSIGN_NODE_EXPIRED] = "the lease may have ended: other nodes may get the names",
-        [CALLSIGN_NODE_REFUSED] = "heartbeats are refused, so the lease will end",
+        [CALLSIGN_NODE_EXPIRED] = "the lease may have expired: other nodes may get the names",
+        [CALLSIGN_NODE_REFUSED] = "heartbeats are refused, so the lease will expire",
         [CALLSIGN_NODE_REPLACED] = "another program has begun a later incarnation",
     };
     struct keeping *k = data;

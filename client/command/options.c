@@ -123,8 +123,8 @@ static enum options_action no_command(int count, char **words, char *ret_why)
         return wrong(ret_why, "%s needs one of these words: %s", words[0], list);
     }
     similar = suggest_command(words[0]);
-    return wrong(ret_why, "'%.100s' is no command: %s", redact_url(words[0], shown, sizeof(shown)),
-                 similar != NULL ? similar : list);
+    return wrong(ret_why, "'%.100s' is not a command: %s",
+                 redact_url(words[0], shown, sizeof(shown)), similar != NULL ? similar : list);
 }
 
 /* Parses the arguments that are numbers. */
@@ -156,7 +156,7 @@ static enum options_action parse_numbers(char **words, struct options *o, char *
         }
         word = words[numbers[i].index];
         if (!decimal_parse(word, strlen(word), (uint64_t *)((char *)o + numbers[i].offset))) {
-            return wrong(ret_why, "%s '%.200s' is no integer from 0 to 18446744073709551615",
+            return wrong(ret_why, "%s '%.200s' is not an integer from 0 to 18446744073709551615",
                          numbers[i].what, word);
         }
     }
@@ -206,7 +206,7 @@ static enum options_action check_incarnation(const struct options *o, char *ret_
                               "if the lease is lost");
     }
     if (o->incarnation != 0 && o->command == OPTIONS_REMOVE && !o->has_if_owner) {
-        return wrong(ret_why, "--incarnation needs --if-owner, which says the node");
+        return wrong(ret_why, "--incarnation needs --if-owner, which names the node");
     }
     return OPTIONS_RUN;
 }
@@ -238,7 +238,7 @@ static enum options_action check(struct options *o, uint64_t used, char *ret_why
         return wrong(ret_why, "--after takes one name");
     }
     if (o->command == OPTIONS_WATCH && o->name != NULL && o->prefix != NULL) {
-        return wrong(ret_why, "a watch has a name or a prefix, not both");
+        return wrong(ret_why, "a watch takes a name or a prefix, not both");
     }
     if (o->command == OPTIONS_LIST && o->name != NULL && o->prefix != NULL) {
         return wrong(ret_why, "list takes PREFIX or --prefix, not both");
@@ -275,10 +275,10 @@ static enum options_action no_option(char **argv, char *ret_why)
         return wrong(ret_why, "--%s takes no value", options_specs[optopt - OPTION_FIRST].name);
     }
     if (optopt != 0) {
-        return wrong(ret_why, "'-%c' is no option: %s", optopt, hint);
+        return wrong(ret_why, "'-%c' is not an option: %s", optopt, hint);
     }
     similar = suggest_option(word);
-    return wrong(ret_why, "'%.*s' is no option: %s", (int)strcspn(word, "="), word,
+    return wrong(ret_why, "'%.*s' is not an option: %s", (int)strcspn(word, "="), word,
                  similar != NULL ? similar : hint);
 }
 
@@ -350,7 +350,7 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
     }
     if (action != OPTIONS_RUN ||
         (OPTIONS_BIT(o->command) & (ON(PUT) | ON(GET) | ON(REMOVE))) == 0) {
-        return wrong(ret_why, "a batch has only put, get and remove");
+        return wrong(ret_why, "a batch takes only put, get and remove");
     }
     if (o->names_count > 1 && o->command != OPTIONS_PUT) {
         return wrong(ret_why, "%s in a batch takes one name", options_commands[o->command].name);
@@ -480,7 +480,7 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
         return true;
     }
     if (spec->argument == NULL && !read_switch(value, &on)) {
-        (void)wrong(ret_why, "%s is yes or no, not '%.200s'", name, value);
+        (void)wrong(ret_why, "%s must be yes or no, not '%.200s'", name, value);
         return false;
     }
     if (on && !set_option(o, spec, value)) {

@@ -15,15 +15,15 @@ static const struct own_help {
     const char *help;
 } own_helps[] = {
     {OPTIONS_BIT(OPTIONS_GET), "after",
-     "wait for a change after that revision. With the\nMARK that watch --json prints, a rebuilt "
-     "cluster is\ndetected"},
+     "wait for a change after that revision. With the\nhistory MARK that watch --json prints, a "
+     "rebuilt\ncluster is detected"},
     {OPTIONS_BIT(OPTIONS_GET), "wait",
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30)"},
     {OPTIONS_BIT(OPTIONS_CLAIM), "wait",
      "how long to wait for the claim of another client to\nend (up to 30)"},
     {OPTIONS_BIT(OPTIONS_LEAD), "wait",
      "how long to wait for the name (default: without a\nlimit)"},
-    {~NODE_RUNS, "incarnation", "only if this is the present run of the node"},
+    {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
 };
 
 static const char *help_of(const struct options_spec *spec, uint64_t commands)

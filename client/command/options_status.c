@@ -16,7 +16,7 @@ const struct options_status options_statuses[] = {
     {1, ON_FINDS, "not found: the name is not registered, or the object does not exist"},
     {2, ON_OTHERS, "invalid: the request or an option is wrong; a retry fails again"},
     {3, ON_WRITES | ON(LEAD),
-     "refused: a condition was not met; the answer has the current entry, if\nthere is one"},
+     "refused: a condition was not met; the response has the current entry, if\nthere is one"},
     {4, ON_OTHERS, "unavailable: no replica could serve the request; nothing was changed"},
     {5, ON_WRITES | ON(LEAD),
      "unknown: the write may have taken effect, or may still; read the name to\nfind out"},
@@ -27,12 +27,13 @@ const struct options_status options_statuses[] = {
 
 const unsigned options_statuses_count = sizeof(options_statuses) / sizeof(options_statuses[0]);
 
-const char options_doctor_statuses[] = "0 no problem; 1 a problem, but the cluster works; 4 the\n"
-                                       "cluster does not work, or its answers are not reliable";
+const char options_doctor_statuses[] =
+    "0 no problem; 1 a problem, but the cluster works; 4 the\ncluster does not work, or its "
+    "responses are unreliable";
 
 const char options_run_statuses[] =
-    "that of the command, or 128 plus the number of the signal\n"
-    "that ended it; 127: it cannot be started; 4: it had to end, because the lease\nwas lost";
+    "that of the command, or 128 plus the number of the signal\nthat killed it; 127: it cannot be "
+    "started; 4: it was stopped because the lease\nwas lost";
 
 bool options_writes(enum options_command command)
 {

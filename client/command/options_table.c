@@ -51,7 +51,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_NODE_KEEP] = {"node", "keep", "NODE_ID", 1, 1,
                            "take a lease, and renew it until interrupted"},
     [OPTIONS_NODE_DOWN] = {"node", "down", "NODE_ID", 1, 1,
-                           "end the lease of a node, and remove its names"},
+                           "revoke the lease of a node, and remove its names"},
     [OPTIONS_ENV_LIST] = {"env", "list", "", 0, 0,
                           "list the environments, with the number of names"},
     [OPTIONS_ENV_REMOVE] = {"env", "remove", "ENV_ID", 1, 1, "remove all names of an environment"},
@@ -284,13 +284,11 @@ const struct options_spec options_specs[] = {
     {"node", "NODE_ID", ON(LIST) | ON(GROUP_LIST) | ON_WATCH, set_node, 0,
      "only names of that node"},
     {"consistency", "LEVEL", ON_READ, set_consistency, 0,
-     "linearizable (default), or stale: answered\nimmediately, even without a quorum"},
-    {"at-least", "REVISION", ON_READ, set_at_least, 0,
-     "answer only with that revision or a later one"},
+     "linearizable (default), or stale: served\nimmediately, even without a quorum"},
+    {"at-least", "REVISION", ON_READ, set_at_least, 0, "read at that revision or a later one"},
     {"after", "REVISION[-MARK]", ON(GET) | ON_WATCH, set_after, 0,
-     "get: wait for a change after that revision;\nwatch: begin after it. With the MARK that "
-     "watch\n"
-     "--json prints, a rebuilt cluster is detected"},
+     "get: wait for a change after that revision;\nwatch: begin after it. With the history MARK "
+     "that\nwatch --json prints, a rebuilt cluster is detected"},
     {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD), set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
@@ -307,9 +305,9 @@ const struct options_spec options_specs[] = {
      ON(PUT) | ON(REMOVE) | ON(BATCH) | ON(CLAIM) | ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(NODE_UP) |
          ON(NODE_KEEP) | ON(NODE_DOWN),
      set_incarnation, 0,
-     "only if this is the present run of the node.\n"
-     "With node up and node keep, \"new\" begins one and\nprints its number: all names of the last "
-     "run are\nremoved, and its late requests are refused"},
+     "only if this is the node's current incarnation.\nWith node up and node keep, \"new\" begins "
+     "one and\nprints its number: all names of the last run are\nremoved, and its late requests "
+     "are refused"},
     {"locate", NULL, ON(GET), NULL, TO(locate),
      "also print the address and the attributes of the\nnode"},
     {"endpoint", "URL", ON_ALL, set_endpoint, 0,
@@ -326,7 +324,7 @@ const struct options_spec options_specs[] = {
     {"insecure-token", NULL, ON_ALL, NULL, TO(insecure_token),
      "also send the token over http to other machines\n(CALLSIGN_INSECURE_TOKEN=yes)"},
     {"ca", "FILE", ON_ALL, NULL, TO(ca_file),
-     "PEM, authorities to trust with https (default:\nCALLSIGN_CA, or those of the system); makes "
+     "PEM, CA certificates to trust (default:\nCALLSIGN_CA, or those of the system); makes "
      "https\nthe default scheme"},
     {"cert", "FILE", ON_ALL, NULL, TO(cert_file),
      "PEM, certificate of this client (CALLSIGN_CERT)"},
@@ -334,7 +332,7 @@ const struct options_spec options_specs[] = {
      "PEM, its key (default: CALLSIGN_KEY, or in the\nsame file)"},
     {"color", "WHEN", ON_ALL, set_color, 0, "auto (default): on a terminal; always; never"},
     {"headers", NULL, ON_ALL, NULL, TO(headers),
-     "headings also in output that is no terminal;\nstatus: everything that a terminal shows"},
+     "print headings even if output is not a terminal;\nstatus: everything that a terminal shows"},
     {"json", NULL, ON_ALL, NULL, TO(json), "print JSON, also on failure"},
     {"help", NULL, ON_ALL, NULL, 0, "print this help and exit; also -h"},
     {"version", NULL, ON_ALL, NULL, 0, "print the version and exit; also -V"},

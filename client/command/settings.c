@@ -144,7 +144,7 @@ static const char *read_line(struct settings_file *f, struct options *o, char *l
         char *end = strchr(line, ']');
 
         if (end == NULL) {
-            return "a section ends with ]";
+            return "a section name must end with ]";
         }
         *end = '\0';
         f->current = plaintext_trim(line + 1);
@@ -155,7 +155,7 @@ static const char *read_line(struct settings_file *f, struct options *o, char *l
         return NULL;
     }
     if (equals == NULL) {
-        return "a setting is NAME = VALUE";
+        return "a setting must be NAME = VALUE";
     }
     *equals = '\0';
     line = plaintext_trim(line);

@@ -101,8 +101,8 @@ struct channel_answer {
 
 /* The reason if the token may not be sent. */
 #define CHANNEL_GUARDED                                                                            \
-    "a token is not sent unencrypted to another machine: use https://, or --insecure-token "       \
-    "(in a program: insecure_token) in a network that nobody else can read"
+    "a token is not sent unencrypted to another machine: use https://, or --insecure-token (in a " \
+    "program: insecure_token) in a private network"
 
 /* Returns an endpoint in the form "http://host:port", on the heap; NULL if it is malformed. The
  * default scheme is https if `config` has a file for it, otherwise http. */

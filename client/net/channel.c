@@ -350,8 +350,8 @@ static enum channel_attempt judge(const struct channel_answer *a, const char *en
     enum channel_attempt attempt = judge_status(a);
 
     if (attempt != CHANNEL_ANSWERED) {
-        channel_explain(ret_why, endpoint,
-                        a->code[0] != '\0' ? a->code : "not an answer of callsign", a->status);
+        channel_explain(ret_why, endpoint, a->code[0] != '\0' ? a->code : "not a callsign response",
+                        a->status);
     }
     return attempt;
 }

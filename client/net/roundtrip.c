@@ -144,7 +144,7 @@ static int on_headers(http_parser *parser)
 
     end_header(t);
     if (parser->http_major != 1 || status < 100 || status == 101) {
-        t->x->why = "not an answer in HTTP/1.1";
+        t->x->why = "not an HTTP/1.1 response";
         return -1;
     }
     t->has_headers = status >= 200;
@@ -211,9 +211,9 @@ static bool read_bytes(struct talk *t, const char *bytes, size_t n)
     if (error != HPE_OK) {
         x->why = http_errno_description(error);
     } else if (n == 0) {
-        x->why = "the connection ended without an answer";
+        x->why = "the connection closed without a response";
     } else if (t->header_bytes > HEADERS_MAX) {
-        x->why = "headers without an end";
+        x->why = "unterminated headers";
     }
     return x->why == NULL;
 }
@@ -283,7 +283,7 @@ static bool receive_some(struct talk *t, uint64_t now_ms)
         left_ms = t->source_ms - now_ms;
     }
     if (!connection_ring(x->connection, now_ms, &left_ms)) {
-        x->why = "no answer, and none to a probe";
+        x->why = "no response, and none to a probe";
         return false;
     }
     n = connection_receive(x->connection, bytes, sizeof(bytes), sending ? 0 : left_ms);
@@ -321,7 +321,7 @@ static bool run(struct talk *t)
         }
         t->moved = false;
         if (now_ms >= x->until_ms) {
-            x->why = "no complete answer in time";
+            x->why = "no complete response in time";
             return false;
         }
         if ((has_more(t, now_ms) && !send_some(t)) || !receive_some(t, now_ms)) {

@@ -356,7 +356,7 @@ static enum channel_attempt accept_answer(struct attempts *j, const struct hedge
     if (!j->result->strange) {
         return r->attempt;
     }
-    channel_explain(why, j->result->endpoint, "not an answer of callsign", a->status);
+    channel_explain(why, j->result->endpoint, "not a callsign response", a->status);
     return wanted->kind == TRANSPORT_READ || a->status >= 400 ? CHANNEL_UNREACHABLE : CHANNEL_LOST;
 }
 

@@ -221,7 +221,7 @@ static bool read_body(struct reading *r)
     if (err != ERR_OK) {
         if (result.condition.raw != NULL) {
             result.why = result.list == NULL
-                             ? "those of a batch stand in its operations"
+                             ? "the conditions of a batch belong in its operations"
                              : "the conditions are if_absent, if_revision and, of a remove or get, "
                                "node_id with process_id; incarnation is for the whole batch";
         }

@@ -126,8 +126,8 @@ void api_claims_post_answer(struct exchange *x)
         reply_entry(x, MHD_HTTP_OK, &e);
     } else if (lasts_ms < c->claim.ttl_ms / 2) {
         exchange_refuse(x, ERR_OUTCOME_UNKNOWN,
-                        "the claim was granted, and this replica was suspended since: it may have "
-                        "passed on");
+                        "the claim was granted, and this replica was suspended since: another "
+                        "client may have it now");
     } else {
         buf_printf(&x->out,
                    "{\"claim_id\":\"%" PRIu64 "-%016" PRIx64 "\",\"expires_in_ms\":%" PRIu64 "}\n",

@@ -314,7 +314,7 @@ static bool read_wanted(struct exchange *x, struct command_attribute *wanted, un
             !uri_decode_query(pair.key, pair.key_len, &pair.key_len) ||
             !uri_decode_query(pair.value, pair.value_len, &pair.value_len)) {
             exchange_refuse(x, ERR_BAD_QUERY,
-                            "the query is up to 16 attributes, as in group=workers&zone=a");
+                            "the query must be at most 16 attributes, as in group=workers&zone=a");
             return false;
         }
         wanted[count++] =

@@ -36,7 +36,8 @@ void api_environments_list(struct exchange *x)
     uint64_t from = 0;
 
     if ((q->seen & QUERY_CURSOR) != 0 && !decimal_parse(q->after, q->after_len, &from)) {
-        exchange_refuse(x, ERR_BAD_QUERY, "cursor= is not the `next` of an answer of this version");
+        exchange_refuse(x, ERR_BAD_QUERY,
+                        "cursor= is not the `next` of a response of this version");
         return;
     }
     ask(x, from, q->seen & QUERY_LIMIT ? (unsigned)q->limit : LIMIT_DEFAULT);
@@ -129,8 +130,8 @@ void api_environments_delete(struct exchange *x)
     }
     if (x->head.idempotency_key != NULL) {
         exchange_refuse(x, ERR_BAD_HEADER,
-                        "this request takes no Idempotency-Key: if it is repeated, it removes what "
-                        "is registered then");
+                        "this request takes no Idempotency-Key: a retry removes the names that are "
+                        "registered at that time");
         return;
     }
     *c = (struct command){.op = COMMAND_REMOVE, .env_id = c->node_id};

@@ -36,7 +36,7 @@ void api_health_livez(struct exchange *x)
     uint64_t age_ms = core_age_ms(x->host);
 
     if (age_ms > BEAT_AGE_MAX_MS) {
-        buf_put_string(&x->out, "the core has stood still for ");
+        buf_put_string(&x->out, "the core has been blocked for ");
         buf_put_decimal(&x->out, age_ms);
         buf_put_string(&x->out, " ms\n");
         exchange_reply(x, MHD_HTTP_SERVICE_UNAVAILABLE, TEXT_CONTENT_TYPE);

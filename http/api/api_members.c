@@ -69,8 +69,8 @@ void api_members_post(struct exchange *x)
     if (!copy_address(&body.peer_address, m.peer_address) ||
         !copy_address(&body.http_address, m.http_address) || !service_members_valid(&m)) {
         exchange_refuse(x, ERR_BAD_REQUEST,
-                        "an id is 1 to 9223372036854775807, an address HOST:PORT or [IPv6]:PORT "
-                        "of at most 255 bytes");
+                        "an id must be 1 to 9223372036854775807, an address HOST:PORT or "
+                        "[IPv6]:PORT of at most 255 bytes");
         return;
     }
     ask(x, &m);

@@ -56,7 +56,7 @@ static bool keep_texts(struct exchange *x, struct node_body *body)
     if (body->address.raw != NULL &&
         (!attributes_unescape(&body->address) || body->address.raw_len > COMMAND_ADDRESS_MAX ||
          memchr(body->address.raw, '\0', body->address.raw_len) != NULL)) {
-        exchange_refuse(x, ERR_BAD_JSON, "address is up to 255 bytes without NUL");
+        exchange_refuse(x, ERR_BAD_JSON, "address must be at most 255 bytes without NUL");
         return false;
     }
     buf_init(&texts, (size_t)EXCHANGE_BODY_MAX + SERVICE_NODE_TEXT_MAX);
@@ -194,7 +194,8 @@ void api_nodes_list(struct exchange *x)
     uint64_t after = 0;
 
     if ((q->seen & QUERY_CURSOR) != 0 && !decimal_parse(q->after, q->after_len, &after)) {
-        exchange_refuse(x, ERR_BAD_QUERY, "cursor= is not the `next` of an answer of this version");
+        exchange_refuse(x, ERR_BAD_QUERY,
+                        "cursor= is not the `next` of a response of this version");
         return;
     }
     x->request.list = (struct service_list){

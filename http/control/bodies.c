@@ -60,7 +60,7 @@ enum err bodies_read_registration(const char *body, size_t len, struct bodies_re
     }
     if (texts.csr_pem.raw == NULL ||
         !copy_text(&texts.csr_pem, ret->csr_pem, sizeof(ret->csr_pem))) {
-        return refuse_member(ret_result, "csr_pem", "not a text of up to 4095 bytes without NUL");
+        return refuse_member(ret_result, "csr_pem", "not a string of up to 4095 bytes without NUL");
     }
     return ERR_OK;
 }

@@ -94,7 +94,7 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail)
         /* A definite error says that nothing was changed. */
         err = ERR_OUTCOME_UNKNOWN;
         p = (struct problem){.err = err,
-                             .detail = "some names were removed; repeat the request for the rest"};
+                             .detail = "some names were removed; retry the request for the rest"};
     }
     /* The fields of a request that belongs to the core must not be read. */
     if (err == ERR_NO_LEADER || err == ERR_OVERLOADED || err == ERR_NOT_CAUGHT_UP ||

@@ -18,12 +18,12 @@ void request_answer_late(struct exchange *x)
 
     if (route->role == ROLE_ADMIN && x->route != ROUTE_SNAPSHOT) {
         exchange_refuse(x, ERR_OUTCOME_UNKNOWN,
-                        "the replica did not answer in time: the change may still be made; "
-                        "GET /api/cluster tells");
+                        "the replica did not answer in time: the change may still be made; check "
+                        "with GET /api/cluster");
     } else if (route->kind == ROUTE_WRITE) {
         exchange_refuse(x, ERR_OUTCOME_UNKNOWN,
-                        "the replica did not answer in time: the write may still be applied; "
-                        "repeat it with its Idempotency-Key, or read the name, to find out");
+                        "the replica did not answer in time: the write may still be applied; retry "
+                        "it with its Idempotency-Key, or read the name, to find out");
     } else {
         exchange_refuse(x, ERR_OVERLOADED, "the replica did not answer in time");
     }
@@ -32,7 +32,7 @@ void request_answer_late(struct exchange *x)
 void request_answer_no_room(struct exchange *x)
 {
     exchange_refuse(x, ERR_OVERLOADED,
-                    "there is no memory for the answer: too many large answers are being sent; "
+                    "the memory budget is used up: too many large responses are being sent; "
                     "nothing was started");
 }
 
@@ -50,10 +50,10 @@ void request_answer_core(struct exchange *x)
         x->replayed = r->verdict.replayed;
         route_get(x->route)->answer(x);
     } else if (r->err == ERR_OUTCOME_UNKNOWN) {
-        exchange_refuse(x, r->err,
-                        "the write was proposed and its outcome is not known: it may still be "
-                        "applied; repeat it with its Idempotency-Key, or read the name, to find "
-                        "out");
+        exchange_refuse(
+            x, r->err,
+            "the write was proposed and its outcome is not known: it may still be applied; retry "
+            "it with its Idempotency-Key, or read the name, to find out");
     } else {
         exchange_refuse(x, r->err, NULL);
     }

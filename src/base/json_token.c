@@ -102,7 +102,7 @@ static const char *skip_string(const char **at, const char *end, struct json_tex
             (*at)++;
         }
         if (*at == end) {
-            return "a string without an end";
+            return "an unterminated string";
         }
         if (**at == '"') {
             text.raw_len = (size_t)(*at - text.raw);
@@ -138,14 +138,14 @@ static const char *skip_number(const char **at, const char *end)
         return "not a JSON value";
     }
     if (next_is(at, end, '.') && !skip_digits(at, end)) {
-        return "a number without digits behind its point";
+        return "a number without digits after its point";
     }
     if (next_is(at, end, 'e') || next_is(at, end, 'E')) {
         if (!next_is(at, end, '+')) {
             (void)next_is(at, end, '-');
         }
         if (!skip_digits(at, end)) {
-            return "a number without an exponent behind its e";
+            return "a number without an exponent after its e";
         }
     }
     return NULL;
@@ -351,7 +351,7 @@ bool json_scan_start(struct json_scan *s, const char *text, size_t len)
 bool json_scan_end(struct json_scan *s)
 {
     skip_space(&s->at, s->end);
-    return s->at == s->end || json_scan_fail(s, "text behind the value");
+    return s->at == s->end || json_scan_fail(s, "text after the value");
 }
 
 bool json_scan_is_next(struct json_scan *s, char c)
@@ -379,7 +379,7 @@ bool json_scan_name(struct json_scan *s, struct json_text *ret_name)
     if (s->why != NULL) {
         return false;
     }
-    return take(s, ':') || json_scan_fail(s, "expected : behind a member's name");
+    return take(s, ':') || json_scan_fail(s, "expected : after a member's name");
 }
 
 static bool scan_member(struct json_scan *s, struct json_names *names, json_item_cb on_item,

@@ -96,14 +96,14 @@ const char *plaintext_unquote(char *value, bool is_list)
             from++;
         }
         if (*from == '\0') {
-            return "the quote has no end";
+            return "the closing quote is missing";
         }
         *to++ = *from;
     }
     from++;
     from += strspn(from, " \t");
     if (*from != '\0' && *from != '#' && (is_list || *from != ';')) {
-        return "there is text behind the closing quote";
+        return "there is text after the closing quote";
     }
     *to = '\0';
     return NULL;

@@ -364,7 +364,7 @@ void consensus_observe(struct consensus *c)
 
     raftio_turn(&c->raftio);
     if (c->raft.state == RAFT_UNAVAILABLE && !c->closing) {
-        guard_stop_on_error(&c->raftio.guard, "libraft cannot go on", RAFT_SHUTDOWN);
+        guard_stop_on_error(&c->raftio.guard, "libraft cannot continue", RAFT_SHUTDOWN);
     }
     leader = consensus_leader(c);
     if (leader != 0 && leader != c->seen_leader) {

@@ -1,7 +1,7 @@
 /*
  * raftio_wire.h - encodes the six Raft messages as frame payloads.
  *
- * docs/protocol.md has the byte tables. Encoding appends to a buffer. One
+ * docs/internals/protocol.md has the byte tables. Encoding appends to a buffer. One
  * AppendEntries may become several frames, each a complete message, so that the
  * entries in a frame take at most WIRE_ENTRIES_BYTES (a single larger entry is sent
  * alone). Decoding validates everything, because libraft checks nothing. Decoded

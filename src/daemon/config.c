@@ -445,9 +445,10 @@ static bool check_members(struct gather *g)
     }
     for (unsigned i = 0; i < m->count; i++) {
         if (m->count > 1 && config_is_wildcard(m->at[i].address)) {
-            return refuse_winner(g, CONFIG_OPTION_members,
-                                 "%s is no address at which the others can reach replica %" PRIu64,
-                                 m->at[i].address, m->at[i].id);
+            return refuse_winner(
+                g, CONFIG_OPTION_members,
+                "%s is not an address at which the others can reach replica %" PRIu64,
+                m->at[i].address, m->at[i].id);
         }
     }
     if (self == NULL) {
@@ -484,21 +485,21 @@ static bool check_listeners(struct gather *g)
 
     if (c->peer_cert[0] != '\0' && c->peer_ca[0] == '\0') {
         return refuse_winner(g, CONFIG_OPTION_peer_cert,
-                             "needs --peer-ca, with the authorities of the other replicas");
+                             "needs --peer-ca, with the CAs of the other replicas");
     }
     if (!c->insecure && !config_is_loopback(c->peer) && c->peer_cert[0] == '\0') {
         return refuse_winner(g, CONFIG_OPTION_peer,
-                             "is not a loopback address, and everybody who reaches it can read and "
+                             "is not a loopback address, and anyone who reaches it can read and "
                              "change everything: needs --peer-cert and --peer-ca "
                              "(make-certificates makes them), unless --insecure is given");
     }
     if (!c->insecure && !config_is_loopback(c->http) &&
         (c->http_cert[0] == '\0' || c->token_file[0] == '\0')) {
-        return refuse_winner(g, CONFIG_OPTION_http,
-                             "is not a loopback address, and everybody who reaches it can read and "
-                             "change everything: needs --http-cert and --tokens "
-                             "(make-certificates, callsignd token new), unless --insecure "
-                             "is given");
+        return refuse_winner(
+            g, CONFIG_OPTION_http,
+            "is not a loopback address, and anyone who reaches it can read and change everything: "
+            "needs --http-cert and --tokens (make-certificates, callsignd token new), unless "
+            "--insecure is given");
     }
     if (strcmp(g->config.peer, g->config.http) == 0) {
         return refuse_winner(g, CONFIG_OPTION_http,

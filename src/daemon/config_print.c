@@ -44,7 +44,7 @@ bool config_explain_literal(const struct config *c, enum config_option option,
     (void)snprintf(errmsg, CONFIG_WHY_MAX, "%s: %s: write %s = %.600s%s", name,
                    is_path ? "a file or directory has this whole name, with quotes or comment, and "
                              "is used"
-                           : "the cluster was founded with quotes or comment in its name",
+                           : "the cluster was bootstrapped with quotes or comment in its name",
                    name, (const char *)b.data,
                    is_path ? " to keep it, or stop the replica and rename it" : "");
     buf_fini(&b);

@@ -303,7 +303,7 @@ enum err datadir_open(const char *path, const struct datadir_identity *identity,
 
     if (strlen(path) == 0 || strlen(path) > DATADIR_PATH_BYTES_MAX) {
         (void)snprintf(errmsg, errmsg_len,
-                       "the path of a data directory has 1 to %d bytes, not %zu",
+                       "the path of a data directory must be 1 to %d bytes long, not %zu",
                        DATADIR_PATH_BYTES_MAX, strlen(path));
         return ERR_STORAGE;
     }

@@ -259,8 +259,8 @@ static void leave_if_removed(struct replica *r)
     }
     log_event(LOG_ERROR, "removed", "replica=%" PRIu64 " configuration=%" PRIu64 " action=%s",
               r->config->id, r->core.members.refused_at,
-              LOG_Q("this replica was removed from its cluster and ends; to add it again, use POST "
-                    "/api/cluster/members and start it with --join"));
+              LOG_Q("this replica was removed from its cluster and exits; to add it again, use "
+                    "POST /api/cluster/members and start it with --join"));
     r->exit_code = REPLICA_EXIT_REMOVED;
     begin_drain(r);
 }

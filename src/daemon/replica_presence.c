@@ -36,9 +36,9 @@ static void end(const struct replica *r, const char *why)
 {
     log_event(LOG_ERROR, "data_dir_lost", "why=%s data_dir=%s action=%s", LOG_Q(why),
               LOG_Q(r->config->data_dir),
-              LOG_Q("this replica ends, the others continue; restore the same directory or mount "
+              LOG_Q("this replica exits, the others continue; restore the same directory or mount "
                     "its disk before you start it again; if the directory is lost, see "
-                    "docs/operations.md, \"A lost data directory\""));
+                    "docs/operations/troubleshooting.md, \"A lost data directory\""));
     log_stop();
     _exit(REPLICA_EXIT_LOST);
 }

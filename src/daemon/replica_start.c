@@ -50,9 +50,10 @@ static void fatal(void *data, enum err err, const char *what)
     struct replica *r = data;
 
     replica_presence_explain(r);
-    log_event(LOG_ERROR, "replica_broken", "why=%s detail=%s data_dir=%s action=%s",
-              LOG_Q(err_text(err)), LOG_Q(what), LOG_Q(r->config->data_dir),
-              LOG_Q("this replica ends, the others continue; remove the cause and start it again"));
+    log_event(
+        LOG_ERROR, "replica_broken", "why=%s detail=%s data_dir=%s action=%s", LOG_Q(err_text(err)),
+        LOG_Q(what), LOG_Q(r->config->data_dir),
+        LOG_Q("this replica exits, the others continue; remove the cause and start it again"));
     log_stop();
     _exit(REPLICA_EXIT_BROKEN);
 }
@@ -373,7 +374,7 @@ static int refuse_alone(const struct replica *r, const struct others *others)
             r, "log", ERR_STORAGE,
             "the end of the log is damaged and may have had acknowledged writes, and no other "
             "member votes: restore a copy of the directory, or continue with the member that has "
-            "the longest log; see docs/operations.md, \"A lost majority\"");
+            "the longest log; see docs/operations/troubleshooting.md, \"A lost majority\"");
     }
     return replica_refuse(r, "log", ERR_STORAGE,
                           "the end of the log is damaged and may have had acknowledged writes, "

@@ -376,12 +376,12 @@ static void why_not_decided(const struct doubt *d, char *ret_why, unsigned n)
 
     if (!all_ready(d)) {
         snprintf(ret_why, n,
-                 "--accept-data-loss: replicas with a past could still elect a leader by one of "
-                 "the configurations");
+                 "--accept-data-loss: replicas with persistent state could still elect a leader by "
+                 "one of the configurations");
     } else if (!find_best(d, &gate)) {
         snprintf(ret_why, n,
                  "--accept-data-loss: a member without a vote holds more than all voters; "
-                 "callsignd recover there goes on with it");
+                 "callsignd recover there continues with it");
     }
 }
 
@@ -396,13 +396,13 @@ enum service_trouble doubt_why(const struct doubt *d, char *ret_why, unsigned n)
     }
     if (!d->accepts) {
         snprintf(ret_why, n,
-                 "too many replicas lost their data to tell what was committed; "
-                 "docs/operations.md, \"All replicas in doubt\", has the way out");
+                 "too many replicas lost their data to tell what was committed; see "
+                 "docs/operations/troubleshooting.md, \"All replicas in doubt\"");
         return SERVICE_DATA_LOST;
     }
     used = (size_t)snprintf(ret_why, n,
-                            "--accept-data-loss is not enough on its own; waiting for "
-                            "it, or a past, of replica");
+                            "--accept-data-loss is not enough on its own; waiting for that option, "
+                            "or persistent state, on replica");
     for (unsigned i = 0; i < d->others_count && used < n; i++) {
         if (!ready(&d->others[i])) {
             waits = true;

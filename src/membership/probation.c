@@ -414,7 +414,7 @@ static void why_not_enough(const struct probation *p, char *ret_why, unsigned n)
     } else {
         snprintf(ret_why, n,
                  "too many replicas lost their data to tell what was committed; callsignd recover "
-                 "on replica %" PRIu64 " goes on with what that one holds",
+                 "on replica %" PRIu64 " continues with that replica's data",
                  best_id);
     }
 }
@@ -425,7 +425,8 @@ enum service_trouble probation_why(const struct probation *p, char *ret_why, uns
 
     ret_why[0] = '\0';
     if (p->state == PROBATION_REJOINING) {
-        snprintf(ret_why, n, "this replica has no past and is catching up before it votes");
+        snprintf(ret_why, n,
+                 "this replica has no persistent state and is catching up before it votes");
         return SERVICE_CATCHING_UP;
     }
     if (p->state == PROBATION_VOTING) {
@@ -437,11 +438,12 @@ enum service_trouble probation_why(const struct probation *p, char *ret_why, uns
     }
     if (census_finds_no_cluster(&p->census)) {
         snprintf(ret_why, n,
-                 "this replica has no past, and neither have those in --initial-cluster or --join: "
-                 "name a member of the cluster in --join");
+                 "this replica has no persistent state, and neither have those in "
+                 "--initial-cluster or --join: name a member of the cluster in --join");
         return SERVICE_CLUSTER_UNKNOWN;
     }
-    used = (size_t)snprintf(ret_why, n, "this replica has no past; waiting once for replica");
+    used = (size_t)snprintf(ret_why, n,
+                            "this replica has no persistent state; waiting once for replica");
     for (unsigned i = 0; i < p->census.count && used < n; i++) {
         const struct census_row *r = &p->census.rows[i];
 

@@ -138,7 +138,7 @@ static void check_peer(struct peer *q, uint64_t late_ms)
     }
     if (q->out != NULL && q->out->phase == PEER_GREETING &&
         now(p) - q->out->since_ms > PEER_HANDSHAKE_MS) {
-        peer_link_close(q->out, "no answer to HELLO");
+        peer_link_close(q->out, "no response to HELLO");
     }
     check_link(p, q->out, late_ms);
     check_link(p, q->in, late_ms);

@@ -362,7 +362,7 @@ static void make_room(struct peers *p)
     }
     oldest = LIST_ENTRY(p->strangers.next, struct peer_link, list);
     remove_stranger(p, oldest);
-    peer_link_close(oldest, "too many strangers at once");
+    peer_link_close(oldest, "too many unknown peers at once");
 }
 
 /* Takes ownership of `fd`. */

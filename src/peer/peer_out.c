@@ -132,7 +132,7 @@ static void on_welcome(struct peer_link *l, struct peer *q, const struct frame *
     const char *fault;
 
     if (f->type != FRAME_WELCOME || hello_get_welcome(f, http_address) != ERR_OK) {
-        peer_link_close(l, "the answer to HELLO is malformed");
+        peer_link_close(l, "the response to HELLO is malformed");
         return;
     }
     theirs = l->kept == NULL ? &greeting_released : l->kept;
@@ -174,7 +174,7 @@ static void on_out_frame(struct peer_link *l, const struct frame *f)
     } else if (f->type == FRAME_IDENTITY) {
         peer_identity_changed(q, l, f);
     } else if (f->type != FRAME_PING) {
-        peer_link_close(l, "an answer came over the wrong connection");
+        peer_link_close(l, "a response came over the wrong connection");
     }
 }
 

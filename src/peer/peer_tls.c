@@ -123,11 +123,11 @@ static const char *fault_in(unsigned status)
         const char *text;
     } faults[] = {
         {GNUTLS_CERT_SIGNER_NOT_FOUND | GNUTLS_CERT_SIGNATURE_FAILURE,
-         "the certificate is not signed by an authority in --peer-ca"},
+         "the certificate is not signed by a CA in --peer-ca"},
         {GNUTLS_CERT_SIGNER_NOT_CA | GNUTLS_CERT_SIGNER_CONSTRAINTS_FAILURE,
          "the certificate is signed by one that may not sign it"},
         {GNUTLS_CERT_INSECURE_ALGORITHM,
-         "the certificate or an authority has a weak signature or key, such as SHA-1"},
+         "the certificate or a CA has a weak signature or key, such as SHA-1"},
         {GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED,
          "the certificate is not valid at this time"},
         {GNUTLS_CERT_PURPOSE_MISMATCH, "the certificate is not valid for this purpose"},
@@ -241,7 +241,7 @@ static enum err load_ca(struct peertls *t, const char *path, char *errmsg, size_
     pem = datum(&f);
     rv = gnutls_x509_trust_list_add_trust_mem(t->trusted, &pem, NULL, GNUTLS_X509_FMT_PEM, 0, 0);
     file_free(&f);
-    return rv > 0 ? ERR_OK : fail(path, "holds no certificate of an authority", errmsg, errmsg_len);
+    return rv > 0 ? ERR_OK : fail(path, "holds no CA certificate", errmsg, errmsg_len);
 }
 
 /* When the chain ends: with its earliest certificate, or with the last authority that signs it. */

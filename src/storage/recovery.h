@@ -2,7 +2,7 @@
  * recovery.h - reads a directory of the storage, decides whether it still has all acknowledged
  * data, and loads the log and the snapshot with which libraft starts.
  *
- * The results (docs/protocol-files.md has the reasons):
+ * The results (docs/internals/files.md has the reasons):
  *
  *   intact    all acknowledged data is provably there
  *   suspect   the last write is dropped although it may have been acknowledged, or the mark is

@@ -40,7 +40,7 @@ static enum err read_bytes(struct recovery *r, int fd, struct loaded *seg)
     }
     if (st.st_size < 2 * DISK_BLOCK_BYTES || st.st_size % DISK_BLOCK_BYTES != 0) {
         return recovery_refuse(r, ERR_STORAGE, recovery_at(seg->name, (uint64_t)st.st_size),
-                               "the file was cut here");
+                               "the file was truncated here");
     }
     if ((size_t)st.st_size > seg->capacity) {
         free(seg->bytes);

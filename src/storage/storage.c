@@ -444,7 +444,7 @@ static enum err check_config(const struct storage_config *c, char *errmsg, size_
          (c->segment_bytes < SEGMENT_BYTES_MIN || c->segment_bytes > LOGFMT_RECORDS_BYTES_MAX ||
           c->segment_bytes % DISK_BLOCK_BYTES != 0))) {
         (void)snprintf(errmsg, errmsg_len,
-                       "a segment is a multiple of 4096 bytes between 64 KiB and 1 GiB");
+                       "a segment must be a multiple of 4096 bytes between 64 KiB and 1 GiB");
         return ERR_CONFIG;
     }
     return ERR_OK;

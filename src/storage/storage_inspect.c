@@ -177,7 +177,7 @@ static enum err print_verdict(FILE *out, int dir, const char *path)
                 "verdict: %s; a replica starts, and neither votes nor leads until it has "
                 "caught up\n",
                 r.doubtful ? "the last write is damaged and may have been acknowledged"
-                           : "the mark is missing or damaged");
+                           : "the durable watermark is missing or damaged");
     } else {
         fprintf(out, "verdict: everything that was acknowledged is there%s%s\n",
                 r.torn ? "; a write that was not finished is dropped" : "",

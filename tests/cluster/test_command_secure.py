@@ -141,8 +141,8 @@ def test_a_token_is_replaced_under_a_kept_lease(guarded):
         revoke_first(guarded.cluster, "keeper")
         assert keeper.wait(clusters.LONG_WAIT_S) == USAGE
         told = keeper.stderr.read()
-        assert "heartbeats are refused, so the lease will end: the token is" in told
-        assert "the lease may have ended" in told
+        assert "heartbeats are refused, so the lease will expire: the token is" in told
+        assert "the lease may have expired" in told
 
 
 def test_a_missing_file(guarded):

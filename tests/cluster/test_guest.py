@@ -21,7 +21,7 @@ PAGE = 65536
 
 MEMORY = "trap memory outside of the guest: "
 UTF8 = "trap the name is not UTF-8: "
-BAD_NAME = "trap a name is 1 to 1024 bytes without NUL: "
+BAD_NAME = "trap a name must be 1 to 1024 bytes without NUL: "
 
 
 def wabt_version():

@@ -294,7 +294,7 @@ def spoil(rng, message):
     return bytes(message)
 
 
-def test_spoilt_at_random(victim, rng):
+def test_mutated_requests(victim, rng):
     """Ten thousand messages with random errors: every answer is valid, and none is 500."""
     good = [EVIL, chunked(chunk(BODY) + b"0\r\n\r\n"),
             b"GET /api/registry/evil?env_id=1&consistency=stale HTTP/1.1\r\n" + HOST + b"\r\n",

@@ -380,7 +380,7 @@ def held_off(replica):
 
 
 @pytest.mark.parametrize("beyond_loopback", [False, True])
-def test_a_founder_that_lost_its_disk(tmp_path, beyond_loopback):
+def test_an_initial_member_that_lost_its_disk(tmp_path, beyond_loopback):
     """The replica founded its cluster alone and is started with the same flags, which name no other
     replica. So it founds another cluster, until the members of the first one contact it. If it
     listens on more than loopback, it waits for them first."""

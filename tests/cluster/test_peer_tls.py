@@ -102,7 +102,7 @@ def leadership(cluster):
     return {(s["leader"], s["term"]) for s in (r.state() for r in cluster)}
 
 
-def test_a_stranger_without_tls_gets_nothing(three):
+def test_an_unknown_peer_without_tls_gets_nothing(three):
     before = leadership(three)
     for message in (hello(three, 3, 1), b"GET / HTTP/1.1\r\n\r\n", bytes(4096), os.urandom(4096),
                     bytes.fromhex("1603010200010001fc0303") + os.urandom(600),
@@ -112,7 +112,7 @@ def test_a_stranger_without_tls_gets_nothing(three):
     check_unharmed(three, before)
 
 
-def test_a_stranger_with_a_wrong_certificate_gets_nothing(three, folder):
+def test_an_unknown_peer_with_a_wrong_certificate_gets_nothing(three, folder):
     before = leadership(three)
     rogue = folder / "rogue"
     certs.make(rogue, "replica", 2, 3)
@@ -145,7 +145,7 @@ def test_a_stranger_with_a_wrong_certificate_gets_nothing(three, folder):
     check_unharmed(three, before)
 
 
-def test_strangers_cost_nothing(three, folder):
+def test_unknown_peers_cost_nothing(three, folder):
     """Up to 2000 refused handshakes and 300 idle connections. The leader does not change, writes
     continue, and memory does not grow."""
     certs.make(folder, "replica", 3)
@@ -237,7 +237,7 @@ def test_certificates_are_renewed_under_load(new_cluster):
 
 @pytest.mark.parametrize("spoil, says", [
     (lambda f: os.chmod(f / "replica-1.key", 0o644), "chmod 0600"),
-    (lambda f: (f / "ca.crt").write_text(""), "no certificate of an authority"),
+    (lambda f: (f / "ca.crt").write_text(""), "no CA certificate"),
     (lambda f: shutil.copy(f / "replica-2.crt", f / "replica-1.crt"), "replica-1.crt"),
     (lambda f: [shutil.copy(f / f"replica-2.{k}", f / f"replica-1.{k}") for k in ("crt", "key")],
      "another replica's"),

@@ -247,7 +247,7 @@ def grown(cluster):
             <= next(m for m in first.state()["members"] if m["id"] == r.id).items()))
 
 
-def test_a_founder_in_doubt(new_cluster):
+def test_an_initial_member_in_doubt(new_cluster):
     """Its flags name no other replica, but its log does, so it asks those."""
     cluster = new_cluster(count=1).start().wait_ready()
     founder = cluster[1]
@@ -352,7 +352,7 @@ def test_all_in_doubt(cluster):
     accept_data_loss(victims[:2])
     for replica in victims[:2]:
         clusters.eventually("it waits for the third", lambda r=replica: (
-            f"waiting for it, or a past, of replica {victims[2].id}"
+            f"waiting for that option, or persistent state, on replica {victims[2].id}"
             in r.state().get("why", "")))
     accept_data_loss(victims[2:])
     cluster.wait_ready()

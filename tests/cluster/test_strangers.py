@@ -78,7 +78,7 @@ def test_a_new_cluster_holds_off_and_keeps_its_names(alone):
     assert alone.ask("GET", "/api/registry/n").status == 200
 
 
-def test_an_old_copy_of_a_founder_holds_off(folder):
+def test_an_old_copy_of_an_initial_member_holds_off(folder):
     """The cluster has grown since the copy was made, and both have the same cluster identity."""
     with Grown(folder, count=1, calm=False) as cluster:
         founder = cluster[1]

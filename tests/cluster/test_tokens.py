@@ -65,7 +65,7 @@ def test_each_operation_needs_the_role_that_the_document_says(guarded, method, p
         assert answer.status not in (401, 403), answer
 
 
-def test_a_stranger_changes_nothing(guarded):
+def test_an_unknown_peer_changes_nothing(guarded):
     replica, tokens, _ = guarded
     body = {"name": "n", "node_id": 1, "process_id": 1}
     assert replica.ask("POST", "/api/registry", body).status == 401

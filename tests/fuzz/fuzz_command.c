@@ -18,7 +18,7 @@
 #include "registry.h"
 #include "restore.h"
 
-/* Of an entry, docs/protocol.md. */
+/* Of an entry, docs/internals/protocol.md. */
 enum { CRC_AT = 4, CRC_END = 8 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

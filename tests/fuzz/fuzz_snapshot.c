@@ -16,7 +16,7 @@
 #include "snapshot.h"
 #include "snapshot_scan.h"
 
-/* Of a snapshot, docs/protocol.md. */
+/* Of a snapshot, docs/internals/protocol.md. */
 enum { HEAD_BYTES = 56, HEAD_CRC_AT = 52, SECTION_HEAD_BYTES = 16, SECTION_CRC_AT = 12 };
 
 static const uint8_t hash_key[16] = "fuzz_snapshot";

@@ -1,5 +1,5 @@
 """Connects to the peer port of a replica and pretends to be another replica, with or without a
-certificate. docs/protocol.md describes the messages."""
+certificate. docs/internals/protocol.md describes the messages."""
 
 import contextlib
 import re

@@ -82,8 +82,8 @@ static void all_voters_are_asked(void **state)
     begin(&three);
     tell(2, ACCEPTS, 1, &three);
     assert_false(accepted());
-    assert_string_equal(why(), "--accept-data-loss is not enough on its own; waiting for it, or a "
-                               "past, of replica 3");
+    assert_string_equal(why(), "--accept-data-loss is not enough on its own; waiting for that "
+                               "option, or persistent state, on replica 3");
     tell(3, 0, 1, &three); /* without a past, so it cannot accept */
     assert_false(accepted());
     tell(3, ACCEPTS, 7, &three);
@@ -101,7 +101,7 @@ static void a_promotion_in_the_lost_tail(void **state)
     tell(2, ACCEPTS, 4, &three_and_standby);
     tell(3, ACCEPTS, 4, &three_and_standby);
     assert_false(accepted());
-    assert_non_null(strstr(why(), "of replica 4"));
+    assert_non_null(strstr(why(), "on replica 4"));
     tell(4, VOTES, 6, &four);
     assert_true(accepted());
     assert_int_equal(directed_node(w)->core->consensus.raftio.gate.log_floor_index, 6);
@@ -116,7 +116,7 @@ static void members_that_others_know(void **state)
     tell(2, ACCEPTS, 3, &three_and_standby);
     tell(3, ACCEPTS, 1, &three);
     assert_false(accepted());
-    assert_non_null(strstr(why(), "of replica 4"));
+    assert_non_null(strstr(why(), "on replica 4"));
     tell(4, 0, 2, &three); /* it joins, so it cannot have forgotten a vote */
     assert_true(accepted());
     assert_int_equal(directed_node(w)->core->consensus.raftio.gate.log_floor_index, 3);
@@ -143,7 +143,7 @@ static void a_removed_voter_is_not_waited_for(void **state)
     begin(&three);
     tell(2, VOTES, 4, &two); /* this configuration may never have been committed */
     assert_false(accepted());
-    assert_non_null(strstr(why(), "of replica 3"));
+    assert_non_null(strstr(why(), "on replica 3"));
     tell(2, VOTES | SETTLED, 4, &two);
     assert_true(accepted());
     end();

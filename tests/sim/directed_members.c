@@ -193,7 +193,8 @@ static void an_uncommitted_removal_hides_no_member(void **state)
     tell(2, 3, &removed, &four);
     tell(3, 4, &five, &five);
     assert_int_equal(p->state, PROBATION_FORMING);
-    assert_string_equal(why(), "this replica has no past; waiting once for replica 4 5");
+    assert_string_equal(why(),
+                        "this replica has no persistent state; waiting once for replica 4 5");
     tell(4, 6, &five, &five);
     assert_int_equal(p->state, PROBATION_FORMING);
     tell(5, 6, &five, &five);

@@ -6,8 +6,8 @@
  * no process until the operator adds it. A removed replica stops by itself and keeps its disk. It
  * may be added again, with this disk or an empty one.
  *
- * As docs/operations.md requires, the operator removes no replica while another one has just lost
- * its machine or its disk.
+ * As docs/operations/members.md requires, the operator removes no replica while another one has
+ * just lost its machine or its disk.
  */
 #ifndef CALLSIGN_TESTS_SIM_OPERATOR_H
 #define CALLSIGN_TESTS_SIM_OPERATOR_H

@@ -43,18 +43,18 @@ static void judge_end(struct doctor *d, const struct doctor_look *l, int64_t end
     f = doctor_find(d, left_s > 0 ? DOCTOR_WARNING : DOCTOR_BROKEN,
                     left_s > 0 ? "certificate_ends" : "certificate_ended");
     if (left_s > 0) {
-        doctor_say(f->what, "the certificate of %s for %s ends in %" PRIi64 " days", doctor_name(l),
-                   of_links ? "the links" : "HTTPS", left_s / 86400);
+        doctor_say(f->what, "the certificate of %s for %s expires in %" PRIi64 " days",
+                   doctor_name(l), of_links ? "the links" : "HTTPS", left_s / 86400);
     } else {
         doctor_say(f->what, "the certificate of %s for %s has expired", doctor_name(l),
                    of_links ? "the links" : "HTTPS");
     }
-    doctor_say(f->why, "this is the earliest end of it and the authorities that sign it; %s",
+    doctor_say(f->why, "this is the earliest expiry of it and the CAs that sign it; %s",
                of_links ? "then the other replicas close their connections to this one"
                         : "then clients refuse to connect");
     doctor_say(f->advice,
-               "make new certificates and copy them to the replicas (docs/operations.md, Renew "
-               "certificates); then let it read them");
+               "make new certificates and copy them to the replicas (docs/operations/security.md, "
+               "Renew certificates); then let it read them");
     doctor_add_job(d, f->command, DOCTOR_RELOAD, l->url);
 }
 

@@ -103,7 +103,7 @@ static void judge_lag(struct doctor *d, const struct doctor_view *v,
                later->lag < m->lag   ? "it catches up"
                : later->lag > m->lag ? "it falls further behind"
                                      : "it does not catch up");
-    doctor_say(f->advice, "look for what keeps its processors and disks busy, or restart it");
+    doctor_say(f->advice, "look for what keeps its CPUs and disks busy, or restart it");
     doctor_add_job(d, f->command, DOCTOR_LOAD, doctor_place(d, v, m));
 }
 
@@ -132,7 +132,7 @@ static void judge_stale(struct doctor *d, const struct doctor_look *l)
 {
     struct doctor_finding *f = doctor_find(d, DOCTOR_WARNING, "replica_stale");
 
-    doctor_say(f->what, "%s is not up to date, and has ended its event streams", doctor_name(l));
+    doctor_say(f->what, "%s is not up to date, and has closed its event streams", doctor_name(l));
     doctor_say(f->why, "%s", l->first.cluster.why);
     doctor_say(f->advice, "check its disk and its links to the leader, or restart it");
     doctor_add_job(d, f->command, DOCTOR_LOAD, l->url);
@@ -189,7 +189,7 @@ static void judge_pair(struct doctor *d, const struct doctor_look *a, const stru
         f = doctor_find(d, DOCTOR_BROKEN, "replicas_differ");
         doctor_say(f->what, "%s and %s have different registries", doctor_name(a), doctor_name(b));
         doctor_say(f->why,
-                   "their digests differ after the same log entry, which is an error of callsign");
+                   "their digests differ after the same log entry, which is a bug in callsign");
         doctor_say(f->advice,
                    "copy the data directories of all replicas and report the error; then start the "
                    "replica that differs from the majority with an empty directory. To compare "
@@ -237,9 +237,9 @@ static void judge_unleased(struct doctor *d, const struct doctor_look *l)
     f = doctor_find(d, DOCTOR_NOTE, "names_unleased");
     doctor_say(f->what, "names remain registered if their node dies: %" PRIu64, l->unleased);
     doctor_say(f->why, "their nodes never took a lease");
-    doctor_say(f->advice, "let these nodes take a lease, or remove the names if their processes "
-                          "have ended; the option require-leases of the replicas refuses new ones. "
-                          "To list them");
+    doctor_say(f->advice,
+               "let these nodes take a lease, or remove the names if their processes have exited; "
+               "the option require-leases of the replicas refuses new ones. To list them");
     doctor_add_call(d, f->command, "list --unleased", l->url);
 }
 
@@ -272,7 +272,7 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
         doctor_say(f->advice,
                    "if they should be one cluster, set the same initial-cluster on both, and start "
                    "them with empty data directories, which removes their names "
-                   "(docs/operations.md, Found a cluster); otherwise ");
+                   "(docs/operations/setup.md, Bootstrap a cluster); otherwise ");
     }
     doctor_add(f->advice, "use only the right one in --endpoint and CALLSIGN_ENDPOINTS of every "
                           "client; to compare them");

@@ -94,7 +94,7 @@ static void judge_standing(struct doctor *d, const struct standing *s,
         doctor_say(f->why, "%s is the leader, and has not heard from it since it started",
                    doctor_name(source));
         doctor_say(f->advice,
-                   "start it; or, if it is lost for ever, callsign member remove %" PRIu64,
+                   "start it; or, if it is lost permanently, callsign member remove %" PRIu64,
                    s->member->id);
         doctor_add_job(d, f->command, DOCTOR_START, place);
     } else {
@@ -109,7 +109,7 @@ static void judge_released(struct doctor *d, const struct doctor_look *source, c
 {
     struct doctor_finding *f = doctor_find(d, DOCTOR_NOTE, "identity_unknown");
 
-    doctor_say(f->what, "replica%s %s can take a replica of another cluster for a member",
+    doctor_say(f->what, "replica%s %s can mistake a replica of another cluster for a member",
                many ? "s" : "", ids);
     doctor_say(f->why,
                "%s of release 0.1.0, which compares only cluster ids; these are equal for all "

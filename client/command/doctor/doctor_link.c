@@ -163,9 +163,9 @@ static const struct {
     {"closed by the other side",
      "only one of them uses TLS for the links, or does not trust the "
      "certificate of the other one",
-     "use peer-cert, peer-key and peer-ca of the same authority on all replicas"},
+     "use peer-cert, peer-key and peer-ca of the same CA on all replicas"},
     {"ertificate", "they do not trust each other's certificates for the links",
-     "use peer-cert, peer-key and peer-ca of the same authority on all replicas"},
+     "use peer-cert, peer-key and peer-ca of the same CA on all replicas"},
 };
 
 enum {

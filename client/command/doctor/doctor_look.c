@@ -233,7 +233,7 @@ static void ask_state(const struct asking *a, struct doctor_state *s)
         read_links(&answer->doc, s);
     } else if (answer->status != 0) {
         (void)snprintf(a->look->refused, sizeof(a->look->refused), "%s",
-                       answer->code[0] != '\0' ? answer->code : "not an answer of callsign");
+                       answer->code[0] != '\0' ? answer->code : "not a callsign response");
     }
     s->counted = got(a, "/metrics");
     if (s->counted) {

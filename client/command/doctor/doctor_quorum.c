@@ -16,8 +16,9 @@ static void judge_lost_majority(struct doctor *d, const struct doctor_view *v)
                "refused, except stale reads",
                v->many ? "s" : "", v->missing, v->many ? "do" : "does");
     doctor_say(f->advice,
-               "start replica%s %s. Only if they and their data directories are lost for ever, "
-               "continue with one replica: callsignd recover (docs/operations.md, A lost majority)",
+               "start replica%s %s. Only if they and their data directories are lost permanently, "
+               "continue with one replica: callsignd recover (docs/operations/troubleshooting.md, "
+               "A lost majority)",
                v->many ? "s" : "", v->missing);
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
 }
@@ -98,11 +99,12 @@ static void judge_waiting(struct doctor *d, const struct doctor_view *v,
 
     doctor_say(f->what, "there is no leader: %s answers, but does not vote yet", doctor_name(l));
     doctor_say(f->why, "%s", l->first.cluster.why);
-    doctor_say(f->advice,
-               "start replica %s: a new cluster, and a replica that lost its data, need all "
-               "replicas once. Only if it and its data directory are lost for ever, continue with "
-               "another one: callsignd recover (docs/operations.md, A lost majority)",
-               v->missing[0] != '\0' ? v->missing : "that it waits for");
+    doctor_say(
+        f->advice,
+        "start replica %s: a new cluster, and a replica that lost its data, need all replicas "
+        "once. Only if it and its data directory are lost permanently, continue with another one: "
+        "callsignd recover (docs/operations/troubleshooting.md, A lost majority)",
+        v->missing[0] != '\0' ? v->missing : "that it waits for");
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
     if (f->command[0] == '\0') {
         doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
@@ -120,10 +122,9 @@ static void judge_leaderless(struct doctor *d, const struct doctor_view *v)
                v->voters);
     doctor_say(f->why, "%s", why[0] != '\0' ? why : "an election is in progress");
     if (lost) {
-        doctor_say(f->advice,
-                   "restore the right files, or restart every replica in doubt once with "
-                   "--accept-data-loss (docs/operations.md, All replicas in doubt); to see what "
-                   "each one has");
+        doctor_say(f->advice, "restore the right files, or restart every replica in doubt once "
+                              "with --accept-data-loss (docs/operations/troubleshooting.md, All "
+                              "replicas in doubt); to see what each one has");
         doctor_add_jobs(d, v, DOCTOR_INSPECT, true, f->command);
     } else {
         doctor_say(f->advice, "an election takes a second: look again");
@@ -142,8 +143,8 @@ static void judge_few_left(struct doctor *d, const struct doctor_view *v)
     doctor_say(f->why, "replica%s %s %s not answer", v->many ? "s" : "", v->missing,
                v->many ? "do" : "does");
     doctor_say(f->advice,
-               "start replica%s %s. If it is lost for ever, replace it: callsign member remove %s, "
-               "then callsign member add with a new id",
+               "start replica%s %s. If it is lost permanently, replace it: callsign member remove "
+               "%s, then callsign member add with a new id",
                v->many ? "s" : "", v->missing, v->many ? "ID" : v->missing);
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
 }
@@ -165,8 +166,9 @@ static void judge_count(struct doctor *d, const struct doctor_view *v)
                    v->voters, v->voters == 2 ? "s" : ", as with one voter less");
         doctor_say(f->why, "the majority of %u is %u", v->voters, v->needed);
     }
-    doctor_say(f->advice, "add a replica (docs/operations.md, Add a replica); the present ones are "
-                          "shown by");
+    doctor_say(
+        f->advice,
+        "add a replica (docs/operations/members.md, Add a replica); the present ones are shown by");
     doctor_add_call(d, f->command, "member list", v->source->url);
 }
 

@@ -77,16 +77,16 @@ static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
         doctor_say(f->why, "it is not made for %s: %s", doctor_host(l->url), l->why);
         doctor_say(f->advice,
                    "use a name of the certificate in --endpoint, or make a certificate with this "
-                   "one (docs/operations.md, Renew certificates); it has the names");
+                   "one (docs/operations/security.md, Renew certificates); it has the names");
         doctor_add_job(d, f->command, DOCTOR_NAMES, l->url);
         return;
     }
     doctor_say(f->why, "%s: %s",
-               d->access.ca_file != NULL ? "the authority that signed it is not in the file of --ca"
-                                         : "--ca is missing, and the system does not know the "
-                                           "authority that signed it",
+               d->access.ca_file != NULL
+                   ? "the CA that signed it is not in the file of --ca"
+                   : "--ca is missing, and the system does not know the CA that signed it",
                l->why);
-    doctor_say(f->advice, "get the certificate of the authority from the replica, and use it");
+    doctor_say(f->advice, "get the CA certificate from the replica, and use it");
     doctor_add_job(d, f->command, DOCTOR_CA, l->url);
     doctor_add(f->command, " >callsign-ca.crt");
     access.ca_file = "callsign-ca.crt";
@@ -172,8 +172,8 @@ void doctor_judge_scheme(struct doctor *d)
             doctor_say(f->advice, "write %s:// in --endpoint and CALLSIGN_ENDPOINTS",
                        plain ? "https" : "http");
         } else {
-            doctor_say(f->advice, "switch TLS on (docs/operations.md, Certificates); or, in a "
-                                  "network that nobody else can read");
+            doctor_say(f->advice, "switch TLS on (docs/operations/security.md, Certificates); or, "
+                                  "in a private network");
             access.insecure_token = true;
         }
     }
@@ -287,11 +287,11 @@ static void judge_exposed(struct doctor *d, unsigned how, const char *lacks)
     }
     f = doctor_find(d, DOCTOR_WARNING, "insecure");
     doctor_say(f->what, "open to the network without %s: %s", lacks, urls);
-    doctor_say(f->why, "everybody on the network can %s",
+    doctor_say(f->why, "anyone on the network can %s",
                (how & NO_TOKENS) != 0 ? "read and change every name" : "read the tokens");
     doctor_say(f->advice,
                "set http-cert, http-key and tokens in place of insecure, on one replica after the "
-               "other (docs/operations.md, Found a cluster); a certificate is made by");
+               "other (docs/operations/setup.md, Bootstrap a cluster); a certificate is made by");
     doctor_say(f->command, "%s certs http%s",
                d->certifier != NULL ? d->certifier : "deploy/make-certificates", hosts);
 }

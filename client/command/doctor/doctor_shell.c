@@ -1,7 +1,7 @@
 /*
  * Writes the commands of findings, so that they can be pasted into a shell.
  *
- * Commands for the machine of a replica are those of docs/operations.md: the replica is the service
+ * Commands for the machine of a replica are those of docs/operations/: the replica is the service
  * callsignd of the Debian package, with its files in /etc/callsignd and /var/lib/callsignd, and is
  * reached with ssh as root, or with sudo on a loopback address. Replicas that deploy/local-cluster
  * started from the current folder are known by their ports, and get commands of that program.

@@ -101,9 +101,9 @@ static void test_quotes_and_comments(void **state)
     memcpy(text, "'a' ; 'b'", 10);
     assert_non_null(plaintext_unquote(text, true));
     memcpy(text, "'a", 3);
-    assert_string_equal(plaintext_unquote(text, false), "the quote has no end");
+    assert_string_equal(plaintext_unquote(text, false), "the closing quote is missing");
     memcpy(text, "'a' b", 6);
-    assert_string_equal(plaintext_unquote(text, false), "there is text behind the closing quote");
+    assert_string_equal(plaintext_unquote(text, false), "there is text after the closing quote");
     memcpy(text, "\t a b \t", 8);
     assert_string_equal(plaintext_trim(text), "a b");
 }

@@ -603,7 +603,7 @@ static void test_members_that_are_refused(void **state)
     assert_refused("--initial-cluster 2=127.0.0.1:7101,3=b:2", "", "--initial-cluster ",
                    "must name this replica too, whose --id is 1");
     assert_refused("--initial-cluster 1=127.0.0.1:7101,2=0.0.0.0:7102", "", "--initial-cluster ",
-                   "0.0.0.0:7102 is no address");
+                   "0.0.0.0:7102 is not an address");
 }
 
 static void test_where_a_member_listens(void **state)

@@ -128,7 +128,7 @@ static void test_operations_lists_the_options(void **state)
     (void)state;
     buf_init(&b, OUTPUT_MAX);
     write_markdown(&b);
-    assert_section("docs/operations.md", "options of callsignd", &b);
+    assert_section("docs/operations/configuration.md", "options of callsignd", &b);
     buf_fini(&b);
 }
 

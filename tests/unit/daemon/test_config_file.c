@@ -109,8 +109,8 @@ static void test_quotes_and_comments(void **state)
                    "c.conf:1: data-dir has a no-break space");
     assert_refused(BYTES("data-dir\xc2\xa0= /srv/one\n"), "a no-break space");
     assert_refused(BYTES("data-dir = \xe2\x80\x9cone\xe2\x80\x9d\n"), "a typographic quote");
-    assert_refused(BYTES("id = \"3\n"), "the quote has no end");
-    assert_refused(BYTES("id = \"3\" 4\n"), "behind the closing quote");
+    assert_refused(BYTES("id = \"3\n"), "the closing quote is missing");
+    assert_refused(BYTES("id = \"3\" 4\n"), "after the closing quote");
     assert_refused(BYTES("data-dir = # the big disk\n"), "data-dir \"\": must be 1 to 880");
 }
 

@@ -591,7 +591,7 @@ static void test_path_of_wrong_length(void **state)
     (void)state;
     assert_int_equal(datadir_open("", &fixture_self, fixture_errmsg, sizeof fixture_errmsg, &d),
                      ERR_STORAGE);
-    assert_non_null(strstr(fixture_errmsg, "1 to 880 bytes, not 0"));
+    assert_non_null(strstr(fixture_errmsg, "1 to 880 bytes long, not 0"));
     memset(longest, 'a', sizeof longest - 1);
     longest[sizeof longest - 1] = '\0';
     assert_int_equal(

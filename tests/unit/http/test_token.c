@@ -111,7 +111,7 @@ static void bad_lines_are_named(void **state)
         {"x read " ABC " expires=never", ":1: a binding"},
         {"x read " ABC " names=0", ":1: a binding"},
         {"x read " ABC " leases leases", ":1: a binding"},
-        {"x read " ABC " env=1 node=1 names=1 leases more", ":1: a line is"},
+        {"x read " ABC " env=1 node=1 names=1 leases more", ":1: a line must be"},
         {"x admin " ABC " env=1", ":1: a token with the role admin"},
         {"x join " ABC " node=1", ":1: a token with the role admin or join"},
         {"# all\rx read " ABC "\r", ": has lines that end with CR alone"},

@@ -515,7 +515,7 @@ static void test_a_replay(void **state)
 }
 
 /* Bytes of a good handshake, with one of them changed, never lead to a peer. */
-static void test_spoilt_handshakes(void **state)
+static void test_mutated_handshakes(void **state)
 {
     static const struct testcert_spec spec = {.uris = {URI("3")}};
     char path[TESTCERT_PATH_MAX];
@@ -716,7 +716,7 @@ static void test_files_that_cannot_be_used(void **state)
     assert_non_null(strstr(errmsg, "weak signature"));
     testcert_make(&ca, &good, path);
     assert_int_equal(load(&rogue, path, 1, &t), ERR_CONFIG);
-    assert_non_null(strstr(errmsg, "not signed by an authority"));
+    assert_non_null(strstr(errmsg, "not signed by a CA"));
     assert_int_equal(load(&ca, ca.path, 1, &t), ERR_CONFIG); /* no key in it */
     assert_int_equal(load(&ca, "/nowhere", 1, &t), ERR_CONFIG);
     assert_null(t);
@@ -760,7 +760,7 @@ int main(void)
         cmocka_unit_test(test_no_tls),
         cmocka_unit_test(test_old_versions),
         cmocka_unit_test(test_a_replay),
-        cmocka_unit_test(test_spoilt_handshakes),
+        cmocka_unit_test(test_mutated_handshakes),
         cmocka_unit_test(test_a_handshake_that_stalls),
         cmocka_unit_test(test_a_flood),
         cmocka_unit_test(test_whom_it_dials),

@@ -22,7 +22,7 @@ static const struct command put_one = {
     .process_id = 42,
 };
 
-/* The bytes of docs/protocol.md. */
+/* The bytes of docs/internals/protocol.md. */
 static const uint8_t put_one_bytes[] = {
     2, 1, 0, 5, 0,  1, 0, 0, 0, 0, 0, 0, 0,   3,   0,   0,   0,
     0, 0, 0, 0, 42, 0, 0, 0, 0, 0, 0, 0, 'h', 'e', 'l', 'l', 'o',

@@ -609,7 +609,8 @@ static void names_of_ended_incarnations_do_not_come_back(void **state)
     replica_free(f);
 }
 
-/* The nodes are told to use the new cluster before the backup is restored there (operations.md).
+/* The nodes are told to use the new cluster before the backup is restored there
+ * (docs/operations/backup-and-upgrade.md).
  * Its revisions, and so the numbers of the incarnations, are lower than those of the backup. */
 static void an_incarnation_of_a_new_cluster_may_continue(void **state)
 {

@@ -17,7 +17,7 @@
 
 static const uint8_t hash_key[16] = "test_snapshot..";
 
-/* Where things are in the bytes; see docs/protocol.md. */
+/* Where things are in the bytes; see docs/internals/protocol.md. */
 enum { HEAD = 56, SECTION = 16, ENTRY = 34 };
 
 struct pieces {

@@ -1,7 +1,7 @@
 /*
  * Every kind of damage to every kind of file, one at a time, all over it: the
  * storage refuses, or calls itself suspect, or has everything it acknowledged.
- * Prints a table of what happened; docs/protocol-files.md explains it.
+ * Prints a table of what happened; docs/internals/files.md explains it.
  */
 #include <fcntl.h>
 #include <setjmp.h>
@@ -129,7 +129,7 @@ static enum verdict judge(struct rig *r)
     if (rig_open(r) != ERR_OK) {
         /* Names the directory, and says what to do. */
         assert_non_null(strstr(r->errmsg, r->dir));
-        assert_non_null(strstr(r->errmsg, "docs/operations.md"));
+        assert_non_null(strstr(r->errmsg, "docs/operations/troubleshooting.md"));
         return REFUSED;
     }
     verdict = storage_suspect(r->s) ? SUSPECT : LOST;

@@ -97,13 +97,13 @@ static void hides_secrets_in_errors(void **state)
 #define TOKEN "callsign_0123456789abcdefghijklmnopqrstuvwxyzABCDE-_"
     (void)state;
     assert_int_equal(parse("get n --password=s3cret"), OPTIONS_USAGE);
-    assert_non_null(strstr(why, "'--password' is no option"));
+    assert_non_null(strstr(why, "'--password' is not an option"));
     assert_int_equal(parse("get n --env " TOKEN), OPTIONS_USAGE);
     assert_non_null(strstr(why, "--env takes N, not '***'"));
     assert_int_equal(parse("get n --env https://u:s3cret@h"), OPTIONS_USAGE);
     assert_non_null(strstr(why, "--env takes N, not 'https://***@h'"));
     assert_int_equal(parse(TOKEN), OPTIONS_USAGE);
-    assert_non_null(strstr(why, "'***' is no command"));
+    assert_non_null(strstr(why, "'***' is not a command"));
 }
 
 /* As in release 0.1, also where new options begin alike. */
@@ -179,7 +179,7 @@ static void leaves_out_what_concerns_other_commands(void **state)
     for (int i = 0; i < 2; i++) {
         char *text = help_of(commands[i]);
 
-        assert_non_null(strstr(text, "the present run of the node"));
+        assert_non_null(strstr(text, "the node's current incarnation"));
         assert_int_equal(strstr(text, "\"new\" begins one") != NULL, i == 1);
         assert_int_equal(strstr(text, "node keep") != NULL, i == 1);
         free(text);
@@ -224,11 +224,11 @@ static void suggests_what_was_meant(void **state)
         {"stauts", "did you mean 'status'?"},
         {"members", "did you mean 'member list'?"},
         {"help ptu", "did you mean 'put'?"},
-        {"list --prefx w/", "'--prefx' is no option: did you mean '--prefix'?"},
+        {"list --prefx w/", "'--prefx' is not an option: did you mean '--prefix'?"},
         {"list --endpoints=a:1", "did you mean '--endpoint'?"},
-        {"frobnicate", "is no command: put, get"},
+        {"frobnicate", "is not a command: put, get"},
         {"get n --json=1", "--json takes no value"},
-        {"get -n", "'-n' is no option: write -- before"},
+        {"get -n", "'-n' is not an option: write -- before"},
     };
 
     (void)state;

@@ -160,11 +160,11 @@ static void environment(void **state)
 static void says_what_is_wrong_with_the_file(void **state)
 {
     static const char *const texts[][2] = {
-        {"endpoint\n", "config:1: a setting is NAME = VALUE"},
-        {"\n[default\n", "config:2: a section ends with ]"},
+        {"endpoint\n", "config:1: a setting must be NAME = VALUE"},
+        {"\n[default\n", "config:2: a section name must end with ]"},
         {"endpoint = a:1\njson = yes\n",
          "config:2: there is no setting 'json': it is only for the command line"},
-        {"insecure-token = maybe\n", "config:1: insecure-token is yes or no, not 'maybe'"},
+        {"insecure-token = maybe\n", "config:1: insecure-token must be yes or no, not 'maybe'"},
         {"timeout = soon\n", "config:1: timeout needs SECONDS"},
         {"ca = \"x\n", "config:1: "},
         {"endpoint = a:1\rca = b\r", "CR"},

@@ -59,7 +59,7 @@ static void livez_does_not_need_the_core(void **state)
     testcore_set_beating(f->core, false);
     service_beat(testcore_service(f->core), 1);
     get(state, "/livez", 503);
-    assert_non_null(strstr(answer.body, "stood still"));
+    assert_non_null(strstr(answer.body, "been blocked"));
     testcore_set_beating(f->core, true);
     get(state, "/readyz", 200);
     get(state, "/livez", 200);

@@ -15,7 +15,7 @@
 #include "tests/lib/wait.h"
 
 #define H       "Host: x\r\n"
-#define NO_ROOM "there is no memory for the answer"
+#define NO_ROOM "the memory budget is used up"
 #define LIST    "GET /api/registry?limit=1000 HTTP/1.1\r\n" H "\r\n"
 
 enum {

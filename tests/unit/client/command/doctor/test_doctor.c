@@ -208,7 +208,7 @@ static void names_those_that_know_no_identity(void **state)
     (void)state;
     make_healthy();
     set_levels((uint64_t[]){1, 1, 1}, 1);
-    expect("identity_unknown", DOCTOR_NOTE, "replicas 1, 2, 3 can take a replica of another");
+    expect("identity_unknown", DOCTOR_NOTE, "replicas 1, 2, 3 can mistake a replica of another");
     set_levels((uint64_t[]){3, 3, 1}, 1);
     assert_non_null(judge("level_held"));
     assert_non_null(judge("identity_unknown"));
@@ -284,7 +284,7 @@ static void reads_the_numbers(void **state)
     d.looks[1].last.metrics[DOCTOR_LINES_DROPPED] = 1;
     expect("log_lost", DOCTOR_WARNING, "replica 2 ");
     m[DOCTOR_PEER_CERTIFICATE] = NOW_S + 3 * DAY_S + 1;
-    expect("certificate_ends", DOCTOR_WARNING, "ends in 3 days");
+    expect("certificate_ends", DOCTOR_WARNING, "expires in 3 days");
     d.looks[1].certificate_end = NOW_S - 1;
     expect("certificate_ended", DOCTOR_BROKEN, "systemctl reload callsignd");
     d.looks[1].certificate_end = NOW_S + 15 * DAY_S;
