@@ -3,7 +3,7 @@
  *
  * libraft has errors that break Raft's guarantees. The guard stands between libraft
  * and disk and network. It drops, delays or shortens messages, which Raft always
- * permits, or ends the process. docs/safety.md describes each error and the test
+ * permits, or ends the process. docs/internals/libraft.md describes each error and the test
  * that shows it.
  *
  *        error in libraft                 what the guard does

@@ -40,7 +40,7 @@ OTHERS_MAX_PERCENT = 5  # of the processors; beyond, a failure may not be the re
 # Seconds between backups, and between the other tenant's keyed writes and claims.
 BACKUP_S, REPEAT_S = 5, 1
 
-# What docs/operations.md (Overload, Options) lets a replica take besides its names: bodies and
+# What docs/operations (Overload, Options) lets a replica take besides its names: bodies and
 # answers, 50 KiB for each connection that --http-connections allows, the log in memory.
 MEMORY_MAX_MB = 128 + 4096 * 50 / 1024 + 128
 
