@@ -81,7 +81,8 @@ struct config {
     char *http;
     struct config_members members;
     struct config_members join; /* members of the cluster to join; none: found a new cluster */
-    char *cluster_id;           /* "" or 32 hexadecimal digits */
+    bool fixed_peers;
+    char *cluster_id; /* "" or 32 hexadecimal digits */
     char *cluster_name;
     char *peer_cert;  /* "" none: plain TCP */
     char *peer_key;   /* "": in peer_cert */

@@ -36,14 +36,14 @@ static const struct member *find(const struct replica *r, uint64_t id)
 void replica_peer_address(const struct replica *r, uint64_t id, char *ret_peer, char *ret_http)
 {
     const struct member *m = find(r, id);
+    const char *configured = configured_address(config_contacts(r->config), id);
 
     ret_peer[0] = ret_http[0] = '\0';
     if (m != NULL) {
         members_split_address(m->address, ret_peer, ret_http);
     }
-    if (ret_peer[0] == '\0') {
-        snprintf(ret_peer, SERVICE_ADDRESS_MAX, "%s",
-                 configured_address(config_contacts(r->config), id));
+    if (ret_peer[0] == '\0' || (r->config->fixed_peers && configured[0] != '\0')) {
+        snprintf(ret_peer, SERVICE_ADDRESS_MAX, "%s", configured);
     }
     if (ret_peer[0] == '\0' && r->peers != NULL) {
         snprintf(ret_peer, SERVICE_ADDRESS_MAX, "%s", peers_address(r->peers, id));

@@ -491,6 +491,7 @@ int replica_open_links(struct replica *r, const struct peers_events *events,
         .listen_address = r->config->peer,
         .http_address = r->config->http,
         .peer_address = own_address(r->config),
+        .fixed_addresses = r->config->fixed_peers,
         .events = *events,
     };
     char why[512] = "";

@@ -238,6 +238,7 @@ enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *e
     p->events = config->events;
     p->tls = peertls_hold(config->tls);
     memcpy(p->cluster_id, config->cluster_id, sizeof p->cluster_id);
+    p->fixed_addresses = config->fixed_addresses;
     snprintf(p->http_address, sizeof p->http_address, "%s", config->http_address);
     snprintf(p->peer_address, sizeof p->peer_address, "%s",
              config->peer_address == NULL ? "" : config->peer_address);

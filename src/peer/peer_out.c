@@ -71,7 +71,8 @@ void peer_out_set_told(struct peer *q, const char *address)
 {
     struct address ignored;
 
-    if (address_parse(address, &ignored) && strcmp(q->told, address) != 0) {
+    if (!q->peers->fixed_addresses && address_parse(address, &ignored) &&
+        strcmp(q->told, address) != 0) {
         snprintf(q->told, sizeof q->told, "%s", address);
         forget_resolver(q, true);
     }

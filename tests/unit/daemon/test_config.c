@@ -281,6 +281,7 @@ static void test_every_option_by_every_way(void **state)
         [CONFIG_OPTION_snapshot_log_mib] = "1",
         [CONFIG_OPTION_disk_low_mib] = "0",
         [CONFIG_OPTION_names_max_mib] = "1",
+        [CONFIG_OPTION_fixed_peers] = "yes",
         [CONFIG_OPTION_require_leases] = "yes",
         [CONFIG_OPTION_modules_max_mib] = "0",
         [CONFIG_OPTION_accept_data_loss] = "yes",
