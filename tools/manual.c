@@ -126,6 +126,9 @@ static const char batches[] =
     "The members of a group are the names that begin with \\fIGROUP\\fR/.\n"
     ".B group join\nregisters \\fIGROUP\\fR/\\fINODE_ID\\fR/\\fIPROCESS_ID\\fR; a name of your own "
     "choice,\nregistered with\n.BR put ,\nis a member too.\n"
+    ".SH SANDBOX\n"
+    ".B callsign sandbox\nruns a temporary cluster on loopback, and causes faults in it. It has "
+    "its own\noptions: see\n.BR \"callsign sandbox \\-\\-help\" .\n"
     ".SH CONFIGURATION FILE\n"
     "How to reach a cluster can be in\n.I ~/.config/callsign/config\n(or\n"
     ".IR $XDG_CONFIG_HOME/callsign/config ),\nwith a section for each:\n"
@@ -151,6 +154,7 @@ static const char batches[] =
     ".TP\n.BR CALLSIGN_CA \", \" CALLSIGN_CERT \", \" CALLSIGN_KEY\n"
     "Defaults of \\fB\\-\\-ca\\fR, \\fB\\-\\-cert\\fR and \\fB\\-\\-key\\fR.\n"
     ".TP\n.B CALLSIGN_INSECURE_TOKEN\nyes: same as \\fB\\-\\-insecure\\-token\\fR.\n"
+    ".TP\n.B CALLSIGN_SANDBOX\nThe directory of the sandbox in which a fault is caused.\n"
     ".TP\n.B NO_COLOR\nIf it is set, the output has no colours.\n";
 
 static void put_statuses(FILE *out)

@@ -21,6 +21,7 @@
 #include "client/command/command.h"
 #include "client/command/options.h"
 #include "client/command/print.h"
+#include "client/command/sandbox/sandbox.h"
 #include "client/command/settings.h"
 #include "client/token_file.h"
 
@@ -166,7 +167,14 @@ int main(int argc, char **argv)
     }
     /* libcurl writes to TLS sockets without MSG_NOSIGNAL. */
     (void)signal(SIGPIPE, SIG_IGN);
+    if (argc > 1 && strcmp(argv[1], "sandbox") == 0) {
+        return sandbox_main(argc - 1, argv + 1);
+    }
     action = options_parse(argc, argv, &options, why);
+    if (action == OPTIONS_RUN && options.command == OPTIONS_SANDBOX) {
+        (void)snprintf(why, sizeof(why), "the options of sandbox must follow that word");
+        action = OPTIONS_USAGE;
+    }
     if (action == OPTIONS_RUN && !settings_complete(&options, why)) {
         action = OPTIONS_USAGE;
     }
@@ -175,7 +183,11 @@ int main(int argc, char **argv)
         status = run(&options);
         break;
     case OPTIONS_HELP:
-        options_help(stdout, options.shown);
+        if (options.shown == OPTIONS_BIT(OPTIONS_SANDBOX)) {
+            sandbox_help(stdout);
+        } else {
+            options_help(stdout, options.shown);
+        }
         break;
     case OPTIONS_VERSION:
         (void)puts("callsign " PACKAGE_VERSION);

@@ -51,6 +51,7 @@ enum options_command {
     OPTIONS_STATUS,
     OPTIONS_HEALTH,
     OPTIONS_DOCTOR,
+    OPTIONS_SANDBOX, /* has its own parser */
     OPTIONS_VERSION_COMMAND,
     OPTIONS_HELP_COMMAND,
     OPTIONS_COMMANDS_N,

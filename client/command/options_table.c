@@ -69,6 +69,8 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_STATUS] = {"status", NULL, "", 0, 0, "show the cluster, as seen by one replica"},
     [OPTIONS_HEALTH] = {"health", NULL, "", 0, 0, "print the health, and return it as exit status"},
     [OPTIONS_DOCTOR] = {"doctor", NULL, "", 0, 0, "find problems, and show how to fix them"},
+    [OPTIONS_SANDBOX] = {"sandbox", NULL, "COMMAND...", 0, OPTIONS_ARGUMENTS_ANY,
+                         "a test cluster with faults: see sandbox --help"},
     [OPTIONS_VERSION_COMMAND] = {"version", NULL, "", 0, 0,
                                  "show the versions of this program and a replica"},
     [OPTIONS_HELP_COMMAND] = {"help", NULL, "[COMMAND]", 0, 2, "show the help of a command"},

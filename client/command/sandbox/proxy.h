@@ -1,0 +1,56 @@
+/*
+ * proxy.h - relays TCP connections on loopback, and applies network faults to them.
+ *
+ * A route leads from one port to another. The replicas of a sandbox reach each other, and clients
+ * reach them, only through routes.
+ *
+ * Invariants
+ *   1. A change of a route applies to all bytes that are relayed after the call has returned.
+ *   2. Bytes are never changed or reordered. Those of a cut route arrive when it is mended, unless
+ *      their connection is closed before.
+ *   3. The port of a closed route refuses connections, as that of a dead process does.
+ *
+ * Threads: one of its own; the functions are for one other thread. Memory: up to PROXY_QUEUE_MAX
+ * for each direction of a connection.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_H
+#define CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum {
+    PROXY_ROUTES_MAX = 256,
+    PROXY_CONNECTIONS_MAX = 4096, /* more wait in the backlog */
+    PROXY_QUEUE_MAX = 1 << 20,
+};
+
+struct proxy_route {
+    uint16_t port, target;
+    bool open;
+    bool cut;
+    uint32_t delay_ms; /* in each direction */
+    /* Only for plain HTTP: */
+    bool has_muted_node; /* requests that renew the lease of muted_node do not arrive */
+    uint64_t muted_node;
+};
+
+struct proxy;
+
+/* NULL: errno has the reason. */
+struct proxy *proxy_start(void);
+/* NULL-safe. */
+void proxy_stop(struct proxy *p);
+
+/* Adds or changes route `index`. False: it cannot be opened, and errno has the reason. */
+bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route);
+
+/* The next write over one of these routes, a bit for each of the first 64, has its connection
+ * closed in place of the response. Heartbeats, and writes that get 503, do not count. */
+void proxy_lose_response(struct proxy *p, uint64_t routes);
+
+/* Returns a free port of 127.0.0.1, which stays reserved for sockets with SO_REUSEADDR as long as
+ * *ret_fd is open. 0: errno has the reason. */
+uint16_t proxy_reserve_port(int *ret_fd);
+
+#endif

@@ -1,0 +1,197 @@
+/*
+ * The command line of `callsign sandbox`. It has its own options: those of the other commands say
+ * how to reach a cluster, and may be shortened in ways that new ones would make ambiguous.
+ */
+#include "client/command/sandbox/sandbox.h"
+
+#include <getopt.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/decimal.h"
+#include "client/command/sandbox/sandbox_internal.h"
+#include "client/text.h"
+
+enum { REPLICAS_DEFAULT = 3, TIMEOUT_DEFAULT_S = 30, TIMEOUT_MAX_S = 3600, SEEDS = 1000000 };
+
+static const struct option longs[] = {
+    {"daemon", required_argument, NULL, 'b'},
+    {"detach", no_argument, NULL, 'D'},
+    {"dir", required_argument, NULL, 'd'},
+    {"faults", required_argument, NULL, 'f'},
+    {"help", no_argument, NULL, 'h'},
+    {"json", no_argument, NULL, 'j'},
+    {"one-way", no_argument, NULL, 'o'},
+    {"replicas", required_argument, NULL, 'r'},
+    {"secure", no_argument, NULL, 'S'},
+    {"seed", required_argument, NULL, 's'},
+    {"timeout", required_argument, NULL, 't'},
+    {"until-eof", no_argument, NULL, 'u'},
+    {NULL, 0, NULL, 0},
+};
+
+/* The options that each kind of command takes. */
+#define OF_START "bDdjrStu"
+#define OF_RUN   "bdfrSst"
+#define OF_CUT   "do"
+#define OF_OTHER "d"
+
+void sandbox_help(FILE *out)
+{
+    (void)fputs("Usage: callsign sandbox start [OPTION]... [-- DAEMON-OPTION...]\n"
+                "       callsign sandbox run [OPTION]... -- COMMAND...\n"
+                "       callsign sandbox FAULT [ARGUMENT]... [--dir DIR]\n\n"
+                "A cluster of real replicas on free loopback ports, for tests.\n"
+                "start prints the variables for its clients, and runs until a signal or stop.\n"
+                "run runs COMMAND with these variables, prints a timeline, and exits with the\n"
+                "status of COMMAND, or with 125 if the sandbox fails.\n\n"
+                "  --replicas N       1 to 15 (3)\n"
+                "  --secure           with TLS and tokens\n"
+                "  --dir DIR          keep data and logs there (default: temporary)\n"
+                "  --daemon PATH      callsignd (default: of this installation, or on PATH)\n"
+                "  --timeout SECONDS  for each wait of the sandbox (30)\n"
+                "  --json             start: print one line of JSON instead\n"
+                "  --detach           start: return when it is ready, and leave it running\n"
+                "  --until-eof        start: also end when standard input is closed\n"
+                "  --faults LIST      run: all, or faults with commas between them\n"
+                "  --seed N           run: repeat the faults of this seed (default: random)\n\n"
+                "These return when they have taken effect. REPLICA is an id, leader or follower;\n"
+                "its id is printed. The default of --dir is CALLSIGN_SANDBOX.\n\n",
+                out);
+    for (const struct sandbox_command *c = sandbox_commands; c->name != NULL; c++) {
+        (void)fprintf(out, "  %s %-*s %s\n", c->name, 24 - (int)strlen(c->name), c->arguments,
+                      c->help);
+    }
+}
+
+__attribute__((format(printf, 1, 2))) static int refuse_usage(const char *format, ...)
+{
+    va_list args;
+
+    (void)fputs("callsign: ", stderr);
+    va_start(args, format);
+    (void)vfprintf(stderr, format, args);
+    va_end(args);
+    (void)fputs("\nTry 'callsign sandbox --help'.\n", stderr);
+    return SANDBOX_USAGE;
+}
+
+static bool read_within(const char *word, uint64_t max, uint64_t *ret)
+{
+    return decimal_parse(word, strlen(word), ret) && *ret >= 1 && *ret <= max;
+}
+
+/* False: the value is wrong. */
+static bool set_option(struct sandbox_options *o, int letter, const char *value)
+{
+    o->detach |= letter == 'D';
+    o->json |= letter == 'j';
+    o->one_way |= letter == 'o';
+    o->secure |= letter == 'S';
+    o->until_eof |= letter == 'u';
+    o->has_seed |= letter == 's';
+    o->daemon = letter == 'b' ? value : o->daemon;
+    o->dir = letter == 'd' ? value : o->dir;
+    o->faults = letter == 'f' ? value : o->faults;
+    switch (letter) {
+    case 'r':
+        return read_within(value, SANDBOX_REPLICAS_MAX, &o->replicas);
+    case 't':
+        return read_within(value, TIMEOUT_MAX_S, &o->timeout_s);
+    case 's':
+        return decimal_parse(value, strlen(value), &o->seed);
+    default:
+        return value == NULL || value[0] != '\0';
+    }
+}
+
+/* Sends a command to a running sandbox. */
+static int send_command(const struct sandbox_options *o, int count, char **words)
+{
+    const struct sandbox_command *c = sandbox_find_command(words[0]);
+    const char *dir = o->dir != NULL ? o->dir : getenv("CALLSIGN_SANDBOX");
+    struct text_buf line;
+    int status;
+
+    if (c == NULL) {
+        return refuse_usage("'%.100s' is not a command of the sandbox", words[0]);
+    }
+    if (count - 1 < c->count_min || count - 1 + o->one_way > c->count_max || o->rest[0] != NULL) {
+        return refuse_usage("sandbox %s takes %s", c->name,
+                            c->count_max > 0 ? c->arguments : "no arguments");
+    }
+    if (dir == NULL || dir[0] == '\0') {
+        return refuse_usage("--dir or CALLSIGN_SANDBOX must say which sandbox");
+    }
+    text_init(&line, SANDBOX_TEXT_MAX);
+    for (int i = 0; i < count; i++) {
+        text_put_string(&line, i > 0 ? " " : "");
+        text_put_string(&line, words[i]);
+    }
+    text_put_string(&line, o->one_way ? " --one-way" : "");
+    status = sandbox_request(dir, text_string(&line));
+    text_fini(&line);
+    return status;
+}
+
+/* `given` has the letters of the options. */
+static int dispatch(struct sandbox_options *o, const char *given, int count, char **words)
+{
+    const bool starts = strcmp(words[0], "start") == 0;
+    const char *taken = strcmp(words[0], "cut") == 0 ? OF_CUT : OF_OTHER;
+
+    o->runs = strcmp(words[0], "run") == 0;
+    taken = starts ? OF_START : o->runs ? OF_RUN : taken;
+    for (const struct option *l = longs; l->name != NULL; l++) {
+        if (strchr(given, l->val) != NULL && strchr(taken, l->val) == NULL) {
+            return refuse_usage("sandbox %.100s does not take --%s", words[0], l->name);
+        }
+    }
+    if (!starts && !o->runs) {
+        return send_command(o, count, words);
+    }
+    if (count > 1 || (o->runs && o->rest[0] == NULL)) {
+        return refuse_usage("sandbox %s takes %s after --", words[0],
+                            o->runs ? "its command" : "options for the daemon");
+    }
+    if (o->detach && o->until_eof) {
+        return refuse_usage("--detach and --until-eof exclude each other");
+    }
+    o->seed = o->has_seed ? o->seed : clock_now_ms() % SEEDS;
+    return sandbox_supervise(o);
+}
+
+int sandbox_main(int argc, char **argv)
+{
+    struct sandbox_options o = {.replicas = REPLICAS_DEFAULT, .timeout_s = TIMEOUT_DEFAULT_S};
+    char given[sizeof(longs) / sizeof(longs[0])] = "";
+    int own = 0, letter, index = 0;
+
+    while (own < argc && strcmp(argv[own], "--") != 0) {
+        own++;
+    }
+    o.rest = argv + own + (own < argc);
+    opterr = 0;
+    while ((letter = getopt_long(own, argv, ":h", longs, &index)) != -1) {
+        if (letter == 'h') {
+            sandbox_help(stdout);
+            return SANDBOX_DONE;
+        }
+        if (letter == '?' || letter == ':') {
+            return refuse_usage("'%.100s' %s", argv[optind - 1],
+                                letter == '?' ? "is not an option" : "needs a value");
+        }
+        if (!set_option(&o, letter, optarg)) {
+            return refuse_usage("--%s cannot be '%.100s'", longs[index].name, optarg);
+        }
+        if (strchr(given, letter) == NULL) {
+            given[strlen(given)] = (char)letter;
+        }
+    }
+    if (optind >= own) {
+        return refuse_usage("sandbox needs a command: start, run, or a fault");
+    }
+    return dispatch(&o, given, own - optind, argv + optind);
+}

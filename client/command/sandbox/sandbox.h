@@ -1,0 +1,21 @@
+/*
+ * sandbox.h - `callsign sandbox`: a cluster on loopback for tests, with faults on command.
+ *
+ *     callsign sandbox start|run --fork--> supervisor --fork--> replicas, and the command of `run`
+ *     callsign sandbox FAULT --DIR/control--> supervisor
+ *
+ * The supervisor has its own process group. It kills all its descendants and removes temporary data
+ * when the first process ends, however that ends. If the supervisor itself is killed, the kernel
+ * kills its children.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_H
+#define CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_H
+
+#include <stdio.h>
+
+/* argv[0] is "sandbox". The process must have one thread. Returns the exit status. */
+int sandbox_main(int argc, char **argv);
+
+void sandbox_help(FILE *out);
+
+#endif

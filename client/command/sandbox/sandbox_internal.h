@@ -1,0 +1,166 @@
+/*
+ * sandbox_internal.h - the state of a supervisor, shared by the files of the sandbox.
+ *
+ * Replicas are numbered from 1; index 0 of `cut` and `routes` stands for the clients. A function
+ * that returns false has left the reason in `text`.
+ *
+ * Threads: the main thread of the supervisor, unless stated.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
+#define CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "client/callsign.h"
+
+struct proxy;
+struct sandbox_timeline;
+
+enum {
+    SANDBOX_REPLICAS_MAX = 15,
+    SANDBOX_PARTIES = SANDBOX_REPLICAS_MAX + 1,
+    SANDBOX_DIR_MAX = 1024,
+    SANDBOX_PATH_MAX = SANDBOX_DIR_MAX + 64,
+    SANDBOX_URL_MAX = 32,
+    SANDBOX_TEXT_MAX = 4096,
+    SANDBOX_WORDS_MAX = 8, /* of a command to the supervisor */
+};
+
+/* Exit statuses, besides that of the command of `run`. */
+enum { SANDBOX_DONE = 0, SANDBOX_FAILED = 1, SANDBOX_USAGE = 2, SANDBOX_RUN_FAILED = 125 };
+
+struct sandbox_options {
+    uint64_t replicas, seed, timeout_s;
+    const char *dir;    /* NULL: a temporary one */
+    const char *daemon; /* NULL: it is searched for */
+    const char *faults; /* of `run`; NULL: none */
+    bool has_seed, secure, json, until_eof, detach, one_way;
+    char **rest; /* after "--": options of the daemon, or the command of `run`; ends with NULL */
+    bool runs;
+};
+
+struct sandbox_replica {
+    pid_t pid; /* 0: it does not run */
+    bool paused;
+    uint32_t delay_ms;
+    uint16_t http, peer;     /* where it listens itself */
+    struct callsign *client; /* to `http`, past all faults of the network */
+};
+
+struct sandbox {
+    const struct sandbox_options *o;
+    unsigned count;
+    char dir[SANDBOX_DIR_MAX];
+    char daemon[PATH_MAX];
+    char ca_file[SANDBOX_PATH_MAX], token_file[SANDBOX_PATH_MAX]; /* with o->secure */
+    struct sandbox_replica replicas[SANDBOX_PARTIES];
+    struct callsign *client; /* to all replicas, past all faults of the network */
+
+    struct proxy *proxy;
+    uint16_t routes[SANDBOX_PARTIES][SANDBOX_PARTIES]; /* the port by which one reaches another */
+    bool cut[SANDBOX_PARTIES][SANDBOX_PARTIES];
+    bool has_muted_node; /* its heartbeats do not arrive */
+    uint64_t muted_node;
+
+    int signals;   /* a signalfd */
+    int parent;    /* a pipe that ends with the first process; -1: that does not matter any more */
+    bool ends;     /* all waits are given up */
+    pid_t command; /* of `run`; 0: it does not run */
+    int status;    /* the exit status */
+    struct sandbox_timeline *timeline; /* of `run`, or NULL */
+    char text[SANDBOX_TEXT_MAX];       /* the output of a command, or why it failed */
+};
+
+/* sandbox_supervisor.c */
+
+/* Forks the supervisor, and returns the exit status. */
+int sandbox_supervise(const struct sandbox_options *o);
+/* Handles signals and ended children for a moment. False: deadline_ms has passed, with `what` as
+ * the reason, or the sandbox ends. */
+bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what);
+uint64_t sandbox_deadline(const struct sandbox *s);
+/* Sets `text`, and returns false. */
+bool sandbox_fail(struct sandbox *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* sandbox_cluster.c */
+
+/* Prepares ports, routes and clients in s->dir, and starts all replicas. */
+bool sandbox_open(struct sandbox *s);
+void sandbox_close(struct sandbox *s);
+/* Applies the state of replicas and links to the proxy. */
+bool sandbox_route(struct sandbox *s);
+void sandbox_endpoint(const struct sandbox *s, unsigned id, char ret_url[SANDBOX_URL_MAX]);
+/* Starts a replica that does not run. With `waits`, returns when it listens. */
+bool sandbox_start(struct sandbox *s, unsigned id, bool waits);
+/* Sends the signal to a replica, if it runs, and returns when it has ended. */
+bool sandbox_end(struct sandbox *s, unsigned id, int number);
+/* False: it is down, paused or silent. Sets no reason. */
+bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_view);
+/* Wait until the cluster has a leader that reaches a majority, or until all replicas are ready. */
+bool sandbox_leader(struct sandbox *s, unsigned *ret_id);
+bool sandbox_ready(struct sandbox *s);
+/* Removes a directory with its contents. */
+bool sandbox_remove(struct sandbox *s, const char *path);
+
+/* sandbox_secrets.c */
+
+/* Makes certificates and an admin token in s->dir, unless it has them. */
+bool sandbox_make_secrets(struct sandbox *s);
+
+/* sandbox_faults.c */
+
+struct sandbox_command {
+    const char *name, *arguments;
+    int count_min, count_max;
+    /* `words` are its arguments, and NULL. Leaves its output in s->text. */
+    bool (*run)(struct sandbox *s, char **words);
+    const char *help;
+};
+
+/* Ends with an entry without a name. */
+extern const struct sandbox_command sandbox_commands[];
+
+/* NULL: there is no such command. */
+const struct sandbox_command *sandbox_find_command(const char *name);
+/* Carries out the command in `line`, whose words are separated by blanks. */
+bool sandbox_do(struct sandbox *s, const char *line);
+
+/* sandbox_control.c */
+
+/* The socket in s->dir that takes commands; -1 with a reason. */
+int sandbox_listen(struct sandbox *s);
+/* Carries out the command of one connection. If the sandbox ends, the connection stays open until
+ * the process does, and its client waits for that. */
+void sandbox_serve(struct sandbox *s, int listener);
+/* Sends a command to the supervisor of `dir`, prints its output, and returns the exit status. */
+int sandbox_request(const char *dir, const char *line);
+
+/* sandbox_schedule.c */
+
+struct sandbox_schedule {
+    uint64_t random;
+    unsigned kinds;   /* bits of the faults to choose from */
+    uint64_t next_ms; /* when sandbox_step() is due; UINT64_MAX: never */
+    bool is_faulty;
+};
+
+/* False: --faults has an unknown word, or one that does not work with the other options. Then the
+ * reason was printed. */
+bool sandbox_plan(const struct sandbox_options *o, struct sandbox_schedule *ret_schedule);
+/* Causes the next fault, or heals the last one. */
+void sandbox_step(struct sandbox *s, struct sandbox_schedule *schedule);
+
+/* sandbox_timeline.c */
+
+/* Begins to record outages and changes of holders, in threads of its own. */
+bool sandbox_record(struct sandbox *s);
+/* Adds a line, if there is a timeline. Any thread. */
+void sandbox_note(struct sandbox *s, uint64_t at_ms, const char *kind, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Ends the recording, and prints the timeline to standard error. */
+void sandbox_report(struct sandbox *s);
+
+#endif

@@ -1,0 +1,384 @@
+/*
+ * The two processes of `callsign sandbox start` and `run`: see sandbox.h.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/command/command.h"
+#include "client/command/descendants.h"
+#include "client/command/sandbox/sandbox_internal.h"
+#include "client/text.h"
+
+enum { WAIT_MS = 5, SHELL_NOT_EXECUTABLE = 126, SHELL_NOT_FOUND = 127 };
+
+/* The signals that both processes read. */
+static sigset_t handled_signals(void)
+{
+    sigset_t set;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGCHLD);
+    (void)sigaddset(&set, SIGHUP);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGTERM);
+    return set;
+}
+
+static int shell_status(int status)
+{
+    return WIFSIGNALED(status) ? SHELL_SIGNALED + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+bool sandbox_fail(struct sandbox *s, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(s->text, sizeof(s->text), format, args);
+    va_end(args);
+    return false;
+}
+
+/* --- Events ------------------------------------------------------------------------- */
+
+static void on_child(struct sandbox *s, pid_t pid, int status)
+{
+    const bool has_ended = WIFEXITED(status) || WIFSIGNALED(status);
+
+    if (pid == s->command && has_ended) {
+        s->command = 0;
+        s->status = shell_status(status);
+        s->ends = true;
+    }
+    for (unsigned id = 1; id <= s->count; id++) {
+        if (pid == s->replicas[id].pid) {
+            s->replicas[id].paused = WIFSTOPPED(status);
+            s->replicas[id].pid = has_ended ? 0 : pid;
+            if (has_ended && s->proxy != NULL) {
+                (void)sandbox_route(s);
+            }
+        }
+    }
+}
+
+static void read_signals(struct sandbox *s)
+{
+    struct signalfd_siginfo info;
+    int status;
+    pid_t pid;
+
+    while (read(s->signals, &info, sizeof(info)) == sizeof(info)) {
+        if (info.ssi_signo != SIGCHLD && s->command != 0) {
+            (void)kill(s->command, (int)info.ssi_signo);
+        } else if (info.ssi_signo != SIGCHLD) {
+            s->ends = true;
+        }
+    }
+    while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED | WCONTINUED)) > 0) {
+        on_child(s, pid, status);
+    }
+}
+
+/* Returns whether `listener`, which may be -1, has a connection. */
+static bool handle_events(struct sandbox *s, int listener, int wait_ms)
+{
+    struct pollfd fds[] = {{.fd = listener, .events = POLLIN},
+                           {.fd = s->parent, .events = POLLIN},
+                           {.fd = s->o->until_eof ? STDIN_FILENO : -1, .events = POLLIN},
+                           {.fd = s->signals, .events = POLLIN}};
+    char ignored[256];
+
+    (void)poll(fds, sizeof(fds) / sizeof(fds[0]), wait_ms);
+    s->ends |= fds[1].revents != 0;
+    s->ends |= fds[2].revents != 0 && read(STDIN_FILENO, ignored, sizeof(ignored)) <= 0;
+    read_signals(s);
+    return fds[0].revents != 0;
+}
+
+uint64_t sandbox_deadline(const struct sandbox *s)
+{
+    return clock_now_ms() + s->o->timeout_s * 1000;
+}
+
+bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what)
+{
+    (void)handle_events(s, -1, WAIT_MS);
+    if (s->ends) {
+        return sandbox_fail(s, "the sandbox has ended");
+    }
+    return clock_now_ms() < deadline_ms ||
+           sandbox_fail(s, "%s after %u s", what, (unsigned)s->o->timeout_s);
+}
+
+/* --- Beginning ---------------------------------------------------------------------- */
+
+/* The lock lasts until the process ends. */
+static bool open_directory(struct sandbox *s)
+{
+    const char *temporary = getenv("TMPDIR");
+    char wanted[PATH_MAX], path[PATH_MAX];
+    int lock;
+
+    if (s->o->dir != NULL) {
+        (void)snprintf(wanted, sizeof(wanted), "%s", s->o->dir);
+    } else {
+        (void)snprintf(wanted, sizeof(wanted), "%s/callsign-sandbox-XXXXXX",
+                       temporary != NULL && temporary[0] != '\0' ? temporary : "/tmp");
+    }
+    if ((s->o->dir != NULL ? mkdir(wanted, 0700) != 0 && errno != EEXIST : !mkdtemp(wanted)) ||
+        realpath(wanted, path) == NULL) {
+        return sandbox_fail(s, "%.1000s: %s", wanted, strerror(errno));
+    }
+    if (!text_copy(s->dir, sizeof(s->dir), path, strlen(path))) {
+        return sandbox_fail(s, "the directory must be at most %d bytes long", SANDBOX_DIR_MAX - 1);
+    }
+    lock = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0) {
+        return sandbox_fail(s, "%s: %s", s->dir,
+                            errno == EWOULDBLOCK ? "another sandbox runs there" : strerror(errno));
+    }
+    return true;
+}
+
+/* Separated by commas, with `quote` around each. */
+static void put_endpoints(const struct sandbox *s, struct text_buf *t, const char *quote)
+{
+    for (unsigned id = 1; id <= s->count; id++) {
+        char url[SANDBOX_URL_MAX];
+
+        sandbox_endpoint(s, id, url);
+        text_put_string(t, id > 1 ? "," : "");
+        text_put_string(t, quote);
+        text_put_string(t, url);
+        text_put_string(t, quote);
+    }
+}
+
+static void put_json(const struct sandbox *s, struct text_buf *t)
+{
+    text_put_string(t, "{\"dir\":");
+    text_put_json(t, s->dir);
+    text_put_string(t, ",\"endpoints\":[");
+    put_endpoints(s, t, "\"");
+    if (s->o->secure) {
+        text_put_string(t, "],\"ca\":");
+        text_put_json(t, s->ca_file);
+        text_put_string(t, ",\"token_file\":");
+        text_put_json(t, s->token_file);
+    } else {
+        text_put_string(t, "],\"ca\":null,\"token_file\":null");
+    }
+    text_put_string(t, "}\n");
+}
+
+static void put_export(struct text_buf *t, const char *name, const char *value)
+{
+    text_put_string(t, "export ");
+    text_put_string(t, name);
+    text_put_string(t, "='");
+    for (const char *at = value; *at != '\0'; at++) {
+        text_put(t, *at == '\'' ? "'\\''" : at, *at == '\'' ? strlen("'\\''") : 1);
+    }
+    text_put_string(t, "'\n");
+}
+
+/* Prints the variables for clients, or with `run` sets them. */
+static bool announce(struct sandbox *s)
+{
+    struct text_buf endpoints, out;
+    bool is_done = true;
+
+    text_init(&endpoints, SANDBOX_TEXT_MAX);
+    text_init(&out, (size_t)8 * SANDBOX_TEXT_MAX);
+    put_endpoints(s, &endpoints, "");
+    const char *const variables[][2] = {{"CALLSIGN_ENDPOINTS", text_string(&endpoints)},
+                                        {"CALLSIGN_SANDBOX", s->dir},
+                                        {"CALLSIGN_CA", s->ca_file},
+                                        {"CALLSIGN_TOKEN_FILE", s->token_file}};
+
+    for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++) {
+        const char *name = variables[i][0], *value = variables[i][1];
+
+        /* Those of another cluster must not reach this one. */
+        if (s->o->runs) {
+            is_done &= (value[0] != '\0' ? setenv(name, value, 1) : unsetenv(name)) == 0;
+        } else if (!s->o->json && value[0] != '\0') {
+            put_export(&out, name, value);
+        }
+    }
+    if (s->o->runs) {
+        (void)unsetenv("CALLSIGN_PROFILE");
+    } else if (s->o->json) {
+        put_json(s, &out);
+    }
+    is_done &= fputs(text_string(&out), stdout) >= 0 && fflush(stdout) == 0;
+    text_fini(&out);
+    text_fini(&endpoints);
+    return is_done || sandbox_fail(s, "cannot pass the endpoints on: %s", strerror(errno));
+}
+
+/* The command joins `group`, that of the first process, and so gets its terminal. */
+static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
+{
+    const pid_t supervisor = getpid(), pid = fork();
+
+    if (pid == 0) {
+        if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) {
+            _exit(SANDBOX_RUN_FAILED);
+        }
+        (void)setpgid(0, group);
+        (void)signal(SIGPIPE, SIG_DFL);
+        (void)sigprocmask(SIG_SETMASK, mask, NULL);
+        (void)execvp(s->o->rest[0], s->o->rest);
+        const int why = errno;
+
+        (void)dprintf(STDERR_FILENO, "callsign: %s: %s\n", s->o->rest[0], strerror(why));
+        _exit(why == ENOENT ? SHELL_NOT_FOUND : SHELL_NOT_EXECUTABLE);
+    }
+    s->command = pid > 0 ? pid : 0;
+    return pid > 0 || sandbox_fail(s, "cannot start the command: %s", strerror(errno));
+}
+
+/* Lets the first process exit. A caller that reads the output waits until it is closed. */
+static void detach(struct sandbox *s)
+{
+    const int nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
+
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        (void)dup2(nothing, fd);
+    }
+    (void)send(s->parent, "", 1, MSG_NOSIGNAL);
+    (void)close(s->parent);
+    s->parent = -1;
+}
+
+/* --- The supervisor ----------------------------------------------------------------- */
+
+static void serve(struct sandbox *s, int listener, struct sandbox_schedule *schedule)
+{
+    while (!s->ends) {
+        const uint64_t now_ms = clock_now_ms(), next_ms = schedule->next_ms;
+
+        if (next_ms <= now_ms) {
+            sandbox_step(s, schedule);
+        } else if (handle_events(s, listener,
+                                 next_ms == UINT64_MAX ? -1 : (int)(next_ms - now_ms)) &&
+                   !s->ends) {
+            sandbox_serve(s, listener);
+        }
+    }
+}
+
+/* Replicas lose nothing by SIGKILL, and a command that still runs is not wanted any more. */
+static void end_descendants(struct sandbox *s)
+{
+    for (unsigned id = 1; id <= s->count; id++) {
+        if (s->replicas[id].pid != 0 && kill(s->replicas[id].pid, SIGKILL) == 0) {
+            (void)waitpid(s->replicas[id].pid, NULL, 0);
+        }
+    }
+    while (waitpid(-1, NULL, WNOHANG) >= 0 &&
+           descendants_signal(SIGKILL) == DESCENDANTS_SIGNALLED && waitpid(-1, NULL, 0) > 0) {
+    }
+}
+
+static int supervise(struct sandbox *s, struct sandbox_schedule *schedule, const sigset_t *mask)
+{
+    const sigset_t handled = handled_signals();
+    const pid_t group = getpgrp();
+    int listener = -1;
+    bool is_up;
+
+    (void)(s->o->detach ? setsid() : setpgid(0, 0));
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    s->signals = signalfd(-1, &handled, SFD_NONBLOCK | SFD_CLOEXEC);
+    is_up = (s->signals >= 0 || sandbox_fail(s, "signalfd: %s", strerror(errno))) &&
+            open_directory(s) && (listener = sandbox_listen(s)) >= 0 && sandbox_open(s) &&
+            announce(s) && (!s->o->runs || (sandbox_record(s) && start_command(s, group, mask)));
+    if (is_up) {
+        s->status = s->o->runs ? SANDBOX_RUN_FAILED : SANDBOX_DONE;
+        if (s->o->detach) {
+            detach(s);
+        }
+        serve(s, listener, schedule);
+    } else {
+        (void)fprintf(stderr, "callsign: %s\n", s->text);
+        s->status = s->o->runs ? SANDBOX_RUN_FAILED : SANDBOX_FAILED;
+    }
+    sandbox_report(s);
+    end_descendants(s);
+    sandbox_close(s);
+    if (s->o->dir == NULL && s->dir[0] != '\0' && !sandbox_remove(s, s->dir)) {
+        (void)fprintf(stderr, "callsign: %s\n", s->text);
+    }
+    return s->status;
+}
+
+/* --- The first process -------------------------------------------------------------- */
+
+/* Passes signals on until the supervisor has ended or detached. */
+static int await_supervisor(const struct sandbox_options *o, pid_t supervisor, int link)
+{
+    const sigset_t handled = handled_signals();
+    struct pollfd fds[] = {{.fd = link, .events = POLLIN},
+                           {.fd = signalfd(-1, &handled, SFD_CLOEXEC), .events = POLLIN}};
+    struct signalfd_siginfo info;
+    int status = 0;
+    char detached;
+
+    while (fds[0].revents == 0) {
+        (void)poll(fds, 2, -1);
+        /* The terminal sends its signals to the command of `run` itself. */
+        if (fds[1].revents != 0 && read(fds[1].fd, &info, sizeof(info)) == sizeof(info) &&
+            info.ssi_signo != SIGCHLD && !(o->runs && info.ssi_code == SI_KERNEL)) {
+            (void)kill(supervisor, (int)info.ssi_signo);
+        }
+    }
+    if (read(link, &detached, 1) == 1) {
+        return SANDBOX_DONE;
+    }
+    return waitpid(supervisor, &status, 0) > 0 ? shell_status(status) : SANDBOX_FAILED;
+}
+
+int sandbox_supervise(const struct sandbox_options *o)
+{
+    static struct sandbox s;
+    const sigset_t handled = handled_signals();
+    struct sandbox_schedule schedule;
+    sigset_t mask, blocked = handled;
+    int link[2];
+    pid_t pid;
+
+    if (!sandbox_plan(o, &schedule)) {
+        return SANDBOX_USAGE;
+    }
+    (void)signal(SIGCHLD, SIG_DFL);
+    /* The supervisor uses the terminal from the background. */
+    (void)sigaddset(&blocked, SIGTTOU);
+    (void)sigaddset(&blocked, SIGTTIN);
+    (void)sigprocmask(SIG_BLOCK, &blocked, &mask);
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, link) != 0 || (pid = fork()) < 0) {
+        perror("callsign: cannot start the sandbox");
+        return o->runs ? SANDBOX_RUN_FAILED : SANDBOX_FAILED;
+    }
+    (void)close(link[pid == 0 ? 0 : 1]);
+    if (pid != 0) {
+        return await_supervisor(o, pid, link[0]);
+    }
+    s = (struct sandbox){.o = o, .count = (unsigned)o->replicas, .parent = link[1]};
+    return supervise(&s, &schedule, &mask);
+}
