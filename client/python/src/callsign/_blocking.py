@@ -1,0 +1,294 @@
+"""The blocking client. It has no protocol logic: a thread runs an `AsyncClient` for it."""
+
+import asyncio
+import contextlib
+import functools
+import signal
+import threading
+import weakref
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+
+from . import _system
+from ._activity import Activity, Scope
+from ._client import AsyncClient
+from ._election import AsyncLeadership
+from ._errors import Closed
+from ._model import Entry, Event
+from ._session import AsyncSession
+from ._settings import Settings
+from ._watch import AsyncWatch
+
+A = TypeVar("A", bound=Activity)
+C = TypeVar("C")
+T = TypeVar("T")
+P = ParamSpec("P")
+
+
+class _Runner:
+    """The thread and the event loop of one client in one process. The first call starts them."""
+
+    def __init__(self, client: AsyncClient) -> None:
+        self._client = client
+        self._process = _system.process()
+        self._lock = threading.RLock()  # a signal handler may use the client too
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._thread = threading.Thread(target=self._serve, name="callsign", daemon=True)
+        self._stop = asyncio.Event()
+        self._closed = False
+        _system.protect_in_children(self)
+
+    def call(self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        if self._process != _system.process():
+            raise Closed("forked", "this object belongs to the parent process")
+        future = None
+        try:
+            with self._lock:
+                if self._closed:
+                    raise Closed("closed", "the client is closed")
+                if self._loop is None:
+                    self._loop = asyncio.SelectorEventLoop()
+                    self._thread.start()
+                future = asyncio.run_coroutine_threadsafe(function(), self._loop)
+            return future.result()
+        finally:
+            if future is not None:
+                future.cancel()  # has an effect only after an interruption, such as Ctrl-C
+
+    def close(self, wait: bool) -> None:
+        if self._process != _system.process():
+            return
+        with self._lock:
+            if self._loop is not None and not self._closed:
+                self._loop.call_soon_threadsafe(self._stop.set)
+            self._closed = True
+        if wait and self._thread.is_alive():
+            self._thread.join()
+
+    def _serve(self) -> None:
+        # Only a signal that reaches the main thread interrupts its wait.
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, signal.SIGTERM, signal.SIGALRM})
+        assert self._loop is not None
+        with contextlib.closing(self._loop):
+            self._loop.run_until_complete(self._main())
+
+    async def _main(self) -> None:
+        await self._stop.wait()
+        await self._client.close()
+        # Calls of other threads end by themselves, with the error that fits their outcome.
+        while others := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.wait(others)
+
+
+class _Facade(Generic[C]):
+    _core: C
+
+    def _runner(self) -> _Runner:
+        raise NotImplementedError
+
+
+def _blocking(
+    method: Callable[Concatenate[C, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[_Facade[C], P], T]:
+    """Makes a blocking method with the signature and documentation of an asynchronous one."""
+
+    @functools.wraps(method)
+    def call(self: _Facade[C], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._runner().call(lambda: method(self._core, *args, **kwargs))
+
+    return call
+
+
+class _Handle(_Facade[A]):
+    """An activity, which stays with the process that has started it."""
+
+    def __init__(self, runner: _Runner, core: A) -> None:
+        self._own_runner, self._core = runner, core
+
+    def _runner(self) -> _Runner:
+        return self._own_runner
+
+
+class Session(_Handle[AsyncSession]):
+    """The blocking form of `AsyncSession`."""
+
+    put = _blocking(AsyncSession.put)
+    remove = _blocking(AsyncSession.remove)
+    claim = _blocking(AsyncSession.claim)
+    confirm = _blocking(AsyncSession.confirm)
+
+    @property
+    def node_id(self) -> int:
+        """The random id of the node."""
+        return self._core.node_id
+
+    @property
+    def incarnation(self) -> int:
+        """The current incarnation. It grows each time that the lease is taken again."""
+        return self._core.incarnation
+
+    @property
+    def time_left(self) -> float:
+        """How long the lease lasts at least. It can grow again after it was 0."""
+        return self._core.time_left
+
+    @property
+    def names(self) -> frozenset[str]:
+        """The names that the session keeps."""
+        return self._core.names
+
+
+class Leadership(_Handle[AsyncLeadership]):
+    """The blocking form of `AsyncLeadership`. Nothing interrupts the work: check `leading`."""
+
+    @property
+    def token(self) -> int:
+        """The fencing token. Each later leader has a higher one."""
+        return self._core.token
+
+    @property
+    def node_id(self) -> int:
+        """The node whose lease ends with this leadership."""
+        return self._core.node_id
+
+    @property
+    def time_left(self) -> float:
+        """How long the leadership lasts unless the name is taken away. 0 is final."""
+        return self._core.time_left
+
+    @property
+    def leading(self) -> bool:
+        """Whether time is left. Check it before each step of the work."""
+        return self._core.leading
+
+    def wait_lost(self, timeout: float | None = None) -> bool:
+        """Waits for the end of the leadership. Returns False if it lasts beyond `timeout`."""
+        try:
+            return self._runner().call(lambda: self._core.wait_lost(timeout))
+        except Closed:
+            return True
+
+
+class Watch(_Handle[AsyncWatch]):
+    """The blocking form of `AsyncWatch`, for one thread."""
+
+    @property
+    def entries(self) -> Mapping[str, Entry]:
+        """The names, as of the last event that the program has received."""
+        return self._core.entries
+
+    @property
+    def connected(self) -> bool:
+        """Whether a replica serves the watch at the moment."""
+        return self._core.connected
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Event:
+        if event := self.next():
+            return event
+        raise StopIteration
+
+    def next(self, timeout: float | None = None) -> Event | None:
+        """Returns the next event, or None if the watch has ended. May raise TimeoutError."""
+        while not self._core._is_over():
+            if event := self._core._take():
+                return event
+            self._runner().call(lambda: self._core._await_event(timeout))
+        return None
+
+
+class Client(_Facade[AsyncClient]):
+    """The blocking form of `AsyncClient`, with the same arguments, for any number of threads.
+
+    After fork(), the child can use the client, and gets its own connections. Sessions,
+    leaderships and watches stay with the parent.
+    """
+
+    def __init__(
+        self, endpoints: str | Sequence[str] | Settings | None = None, *, env_id: int = 1,
+        timeout: float = 5.0,
+    ) -> None:
+        self._core = AsyncClient(endpoints, env_id=env_id, timeout=timeout)
+        self._runners: dict[tuple[int, int], _Runner] = {}  # by process
+        weakref.finalize(self, _close_forgotten, self._runners).atexit = False
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Ends all sessions, watches and connections of this process, and the thread.
+
+        A leadership that is still in use is lost, and its lease is left to expire.
+        """
+        self._runner().close(wait=True)
+
+    put = _blocking(AsyncClient.put)
+    get = _blocking(AsyncClient.get)
+    remove = _blocking(AsyncClient.remove)
+    list = _blocking(AsyncClient.list)
+    batch = _blocking(AsyncClient.batch)
+    node = _blocking(AsyncClient.node)
+    claim = _blocking(AsyncClient.claim)
+    confirm = _blocking(AsyncClient.confirm)
+    abort = _blocking(AsyncClient.abort)
+
+    @contextlib.contextmanager
+    def session(
+        self, *, ttl: float = 10.0, address: str | None = None,
+        attributes: Mapping[str, str] | None = None,
+    ) -> Iterator[Session]:
+        """Takes a lease of `ttl` for a new node, and removes the node and its names at the end."""
+        with self._running(lambda scope: AsyncSession(scope, ttl, address, attributes)) as core:
+            yield Session(self._runner(), core)
+
+    @contextlib.contextmanager
+    def watch(
+        self, prefix: str = "", *, name: str | None = None, during: Leadership | None = None
+    ) -> Iterator[Watch]:
+        """Follows the names with a prefix, or one name, until the leadership `during` ends."""
+        leadership = during._core if during else None
+        with self._running(lambda scope: AsyncWatch(scope, prefix, name, leadership)) as core:
+            yield Watch(self._runner(), core)
+
+    @contextlib.contextmanager
+    def lead(
+        self, name: str, *, ttl: float = 10.0, address: str | None = None,
+        wait: float | None = None, margin: float | None = None,
+    ) -> Iterator[Leadership]:
+        """Waits until this candidate is elected, and resigns at the end.
+
+        Work only while `leading` is true. It turns false `margin` (by default ttl / 10) before
+        the lease can expire, which is the time that one step of the work may take. After a crash,
+        the name has no leader for `ttl`. An outage prolongs the campaign; TimeoutError is raised
+        after `wait`.
+        """
+        with self._running(lambda s: AsyncLeadership(s, name, ttl, address, wait, margin)) as core:
+            yield Leadership(self._runner(), core)
+
+    def _runner(self) -> _Runner:
+        process = _system.process()
+        return self._runners.get(process) or self._runners.setdefault(process, _Runner(self._core))
+
+    @contextlib.contextmanager
+    def _running(self, make: Callable[[Scope], A]) -> Iterator[A]:
+        async def create() -> A:
+            return make(self._core._open())
+
+        runner = self._runner()
+        activity = runner.call(create)
+        try:
+            runner.call(activity._start)
+            yield activity
+        finally:
+            with contextlib.suppress(Closed):
+                runner.call(activity._stop)
+
+
+def _close_forgotten(runners: Mapping[tuple[int, int], _Runner]) -> None:
+    for runner in runners.values():
+        runner.close(wait=False)

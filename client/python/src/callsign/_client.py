@@ -1,0 +1,208 @@
+"""The client for asyncio. The blocking client runs this one in a thread."""
+
+import asyncio
+import builtins
+import contextlib
+import dataclasses
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from typing import Self
+
+from . import _requests, _system
+from ._activity import Scope, running
+from ._election import AsyncLeadership
+from ._errors import Closed, ConfigError, Conflict, LeadershipLost, Refused
+from ._model import BatchResult, Claim, Entry, Get, Node, Put, Remove
+from ._session import AsyncSession
+from ._settings import Settings
+from ._transport import Target, Transport
+from ._watch import AsyncWatch
+
+
+class AsyncClient:
+    """A client of one cluster and one environment, for one event loop in each process.
+
+    `endpoints` replaces CALLSIGN_ENDPOINTS; a `Settings` replaces all variables. Each request
+    tries all replicas for up to `timeout`, and may raise `Refused` or `Unavailable`. A write may
+    also raise `OutcomeUnknown`, and its outcome is unknown as well if it is cancelled.
+    """
+
+    def __init__(
+        self, endpoints: str | Sequence[str] | Settings | None = None, *, env_id: int = 1,
+        timeout: float = 5.0,
+    ) -> None:
+        if not timeout > 0:
+            raise ConfigError("the timeout must be positive")
+        settings = endpoints if isinstance(endpoints, Settings) else Settings.load(endpoints)
+        self._target = Target(settings)
+        self._env_id, self._timeout = env_id, timeout
+        self._scope: Scope | None = None
+        self._closed = False
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Ends all sessions, watches and connections.
+
+        A leadership that is still in use is lost, and its lease is left to expire.
+        """
+        self._closed = True
+        if (scope := self._scope) is None or scope.transport.inherited:
+            return
+        try:
+            for activity in scope.activities:
+                activity._abandon()
+            await asyncio.gather(*(activity._stop() for activity in scope.activities))
+        finally:
+            await scope.transport.close()
+
+    def _open(self) -> Scope:
+        if self._closed:
+            raise Closed("closed", "the client is closed")
+        if self._scope is None or self._scope.transport.inherited:
+            self._scope = Scope(Transport(self._target), self._env_id, self._timeout)
+            _system.protect_in_children(self._scope)
+        if self._scope.transport.loop is not asyncio.get_running_loop():
+            raise RuntimeError("the client is in use in another event loop")
+        return self._scope
+
+    async def put(
+        self, name: str, node_id: int, process_id: int, *, if_absent: bool = False,
+        if_revision: int | None = None,
+    ) -> Entry:
+        """Registers a name, or replaces its holder. Raises `Conflict` if a condition fails."""
+        op = Put(name, node_id, process_id, if_absent=if_absent, if_revision=if_revision)
+        return await self._open().send(_requests.put(self._env_id, op))
+
+    async def get(
+        self, name: str, *, address: bool = False, wait: float = 0, stale: bool = False
+    ) -> Entry:
+        """Looks up a name, or raises `NotFound`.
+
+        `address` adds that of the node. `wait` (up to 30) waits for the name to be registered.
+        `stale` accepts an outdated result, and needs no majority.
+        """
+        entry = await self._open().send(_requests.get(self._env_id, name, wait, stale, address))
+        return dataclasses.replace(entry, address=entry.address or "") if address else entry
+
+    async def remove(
+        self, name: str, *, if_revision: int | None = None, if_owner: tuple[int, int] | None = None
+    ) -> Entry:
+        """Removes a name and returns its entry. Raises `NotFound` or `Conflict`.
+
+        `if_owner` is (node_id, process_id).
+        """
+        op = Remove(name, if_revision=if_revision, if_owner=if_owner)
+        return await self._open().send(_requests.remove(self._env_id, op))
+
+    async def list(
+        self, prefix: str = "", *, addresses: bool = False, stale: bool = False
+    ) -> builtins.list[Entry]:
+        """Returns the names with a prefix, in byte order. Each 1000 are read at one revision."""
+        try:
+            entries = await self._read_pages(prefix, stale, addresses)
+        except Refused as error:
+            if not addresses or error.code != "bad_query":
+                raise
+            entries = await self._read_pages(prefix, stale, False)  # from an older replica
+        if not addresses:
+            return entries
+        known = {entry.node_id: entry.address for entry in entries}
+        for node_id in [node_id for node_id, address in known.items() if address is None]:
+            node = await self.node(node_id, stale=stale)
+            known[node_id] = node.address if node else ""
+        return [dataclasses.replace(entry, address=known[entry.node_id]) for entry in entries]
+
+    async def _read_pages(self, prefix: str, stale: bool, addresses: bool) -> builtins.list[Entry]:
+        entries: builtins.list[Entry] = []
+        cursor = None
+        while True:
+            request = _requests.page(self._env_id, prefix, cursor, stale, addresses)
+            page, cursor = await self._open().send(request)
+            entries += page
+            if cursor is None:
+                return entries
+
+    async def batch(self, ops: Iterable[Put | Remove | Get]) -> BatchResult:
+        """Applies up to 128 operations at one revision, or none: then it raises `Conflict`."""
+        return await self._open().send(_requests.batch(self._env_id, tuple(ops)))
+
+    async def node(self, node_id: int, *, stale: bool = False) -> Node | None:
+        """Looks up a node. Returns None if the cluster does not know it."""
+        try:
+            return await self._open().send(_requests.get_node(node_id, stale))
+        except Conflict as error:
+            if error.code != "node_not_found":
+                raise
+            return None
+
+    async def claim(
+        self, name: str, node_id: int, *, ttl: float = 10.0, wait: float = 0
+    ) -> Entry | Claim:
+        """Returns the entry of a name, or else the exclusive right to register it.
+
+        Raises `Conflict` if another client still has the claim after `wait` (up to 30).
+        """
+        return await self._open().send(_requests.claim(self._env_id, name, node_id, ttl, wait))
+
+    async def confirm(self, claim: Claim, process_id: int) -> Entry:
+        """Registers the name of a claim. After `Conflict` the claim has ended: stop the process."""
+        return await self._open().send(_requests.confirm(claim, process_id))
+
+    async def abort(self, claim: Claim) -> None:
+        """Passes a claim to the next client that waits. Raises `Conflict` if it has ended."""
+        await self._open().send(_requests.abort(claim))
+
+    @contextlib.asynccontextmanager
+    async def session(
+        self, *, ttl: float = 10.0, address: str | None = None,
+        attributes: Mapping[str, str] | None = None,
+    ) -> AsyncIterator[AsyncSession]:
+        """Takes a lease of `ttl` for a new node, and removes the node and its names at the end."""
+        async with running(AsyncSession(self._open(), ttl, address, attributes)) as session:
+            yield session
+
+    @contextlib.asynccontextmanager
+    async def watch(
+        self, prefix: str = "", *, name: str | None = None, during: AsyncLeadership | None = None
+    ) -> AsyncIterator[AsyncWatch]:
+        """Follows the names with a prefix, or one name, until the leadership `during` ends."""
+        async with running(AsyncWatch(self._open(), prefix, name, during)) as watch:
+            yield watch
+
+    @contextlib.asynccontextmanager
+    async def lead(
+        self, name: str, *, ttl: float = 10.0, address: str | None = None,
+        wait: float | None = None, margin: float | None = None,
+    ) -> AsyncIterator[AsyncLeadership]:
+        """Waits until this candidate is elected, and resigns at the end.
+
+        When the leadership ends, the body is cancelled and `LeadershipLost` is raised. That
+        happens `margin` (by default ttl / 10) before the lease can expire, which is the time that
+        the body has to stop. After a crash, the name has no leader for `ttl`. An outage prolongs
+        the campaign; TimeoutError is raised after `wait`.
+        """
+        leadership = AsyncLeadership(self._open(), name, ttl, address, wait, margin)
+        limit, inside = asyncio.timeout(None), True
+
+        def on_lost(_: object) -> None:
+            if inside:
+                limit.reschedule(0)
+
+        lost = LeadershipLost("leadership_lost", f"no longer leads {name!r}")
+        async with running(leadership):
+            if not leadership.leading:  # the event loop was blocked since the election
+                raise lost
+            try:
+                async with limit:
+                    leadership._lost.add_done_callback(on_lost)
+                    yield leadership
+            except TimeoutError as error:
+                if not limit.expired():
+                    raise
+                raise lost from error
+            finally:
+                inside = False

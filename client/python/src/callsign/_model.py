@@ -1,0 +1,129 @@
+"""The values that requests take and return."""
+
+from collections.abc import Mapping
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, Literal, TypeVar
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A registered name. Each new holder of a name has a higher `revision`."""
+
+    name: str
+    node_id: int
+    process_id: int
+    revision: int
+    address: str | None = None
+    """The address of the node, if it was requested; "" if the node has none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """A node. `state` is "up", "down" or "unleased"; `ttl` is 0 without a lease."""
+
+    node_id: int
+    state: str
+    ttl: float
+    address: str
+    attributes: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """The right to register a name. Confirm or abort it well within `expires_in` seconds."""
+
+    name: str
+    claim_id: str
+    expires_in: float
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """A change that a watch reports.
+
+    "put": `entry` is the new holder. "remove": `entry` is the holder that has lost the name.
+    "synced": the events so far add up to all names at `revision`; `name` is empty.
+    """
+
+    kind: Literal["put", "remove", "synced"]
+    revision: int
+    entry: Entry | None = None
+
+    @property
+    def name(self) -> str:
+        """The name that has changed."""
+        return self.entry.name if self.entry else ""
+
+
+@dataclass(frozen=True, slots=True)
+class Put:
+    """An operation of a batch that registers a name."""
+
+    name: str
+    node_id: int
+    process_id: int
+    _: KW_ONLY
+    if_absent: bool = False
+    if_revision: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Remove:
+    """An operation of a batch that removes a name. `if_owner` is (node_id, process_id)."""
+
+    name: str
+    _: KW_ONLY
+    if_revision: int | None = None
+    if_owner: tuple[int, int] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Get:
+    """An operation of a batch that reads a name. Its conditions guard the whole batch."""
+
+    name: str
+    _: KW_ONLY
+    if_absent: bool = False
+    if_revision: int | None = None
+    if_owner: tuple[int, int] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class BatchResult:
+    """The entry of each operation, or None if its name was not registered."""
+
+    revision: int
+    entries: tuple[Entry | None, ...]
+
+
+def member(document: Any, key: str, kind: type[T]) -> T:
+    """Returns a member of a JSON object. Raises ValueError unless it exists and has this type."""
+    value = document.get(key) if isinstance(document, dict) else None
+    if not isinstance(value, kind) or (isinstance(value, bool) and kind is not bool):
+        raise ValueError(f"no valid {key!r}")
+    return value
+
+
+def parse_entry(document: Any, name: str | None = None) -> Entry:
+    """Raises ValueError unless the document is an entry, and one of `name` if that is given."""
+    if member(document, "name", str) != name and name is not None:
+        raise ValueError("the entry of another name")
+    return Entry(
+        document["name"],
+        member(document, "node_id", int),
+        member(document, "process_id", int),
+        member(document, "revision", int),
+        member(document["node"], "address", str) if document.get("node") else None,
+    )
+
+
+def parse_node(document: Any) -> Node:
+    return Node(
+        member(document, "node_id", int),
+        member(document, "state", str),
+        (document.get("ttl_ms") or 0) / 1000,
+        document.get("address") or "",
+        document.get("attributes") or {},
+    )

@@ -1,0 +1,194 @@
+"""The requests of the HTTP API, and how their responses are read."""
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any
+from urllib.parse import quote
+
+from ._errors import Refused
+from ._model import (
+    BatchResult,
+    Claim,
+    Entry,
+    Get,
+    Node,
+    Put,
+    Remove,
+    member,
+    parse_entry,
+    parse_node,
+)
+from ._system import new_key, now
+from ._transport import Request, Response, without_none
+
+WAIT_MAX = 30
+RESTORE_REVISIONS_MIN = 500_000_000  # a restore raises the revision by about twice as much
+_NAME_BYTES_MAX = 1024
+_PAGE_NAMES = 1000
+
+
+def check_name(name: str) -> str:
+    try:
+        valid = 0 < len(name.encode()) <= _NAME_BYTES_MAX and "\0" not in name
+    except UnicodeError:
+        valid = False
+    if not valid:
+        raise Refused("bad_name", "a name is 1 to 1024 bytes of UTF-8 without NUL")
+    return name
+
+
+def check_ttl(ttl: float) -> int:
+    """Returns it in milliseconds, rounded up so that the local clock ends a lease first."""
+    if not 1 <= ttl <= 600:
+        raise Refused("bad_request", "a lease or claim lasts 1 to 600 seconds")
+    return math.ceil(ttl * 1000)
+
+
+def _check_wait(wait: float) -> int:
+    if not 0 <= wait <= WAIT_MAX:
+        raise Refused("bad_request", f"a wait lasts 0 to {WAIT_MAX} seconds")
+    return math.ceil(wait)
+
+
+def _owner(owner: tuple[int, int] | None) -> dict[str, int]:
+    return {} if owner is None else {"node_id": owner[0], "process_id": owner[1]}
+
+
+def _read_options(stale: bool, address: bool) -> dict[str, object]:
+    return {"consistency": "stale" if stale else None, "node": "true" if address else None}
+
+
+def _encode(op: Put | Remove | Get) -> dict[str, object]:
+    return without_none({
+        "name": check_name(op.name),
+        "if_revision": op.if_revision,
+        "if_absent": True if not isinstance(op, Remove) and op.if_absent else None,
+        **_owner((op.node_id, op.process_id) if isinstance(op, Put) else op.if_owner),
+    })
+
+
+def put(env_id: int, op: Put, incarnation: int | None = None) -> Request[Entry]:
+    query = {"env_id": env_id, "incarnation": incarnation}
+    return Request("POST", "/api/registry", lambda r: parse_entry(r.body, op.name), query,
+                   _encode(op), key=new_key())
+
+
+def get(
+    env_id: int, name: str, wait: float = 0, stale: bool = False, address: bool = False
+) -> Request[Entry]:
+    query = {"env_id": env_id, "name": check_name(name), **_read_options(stale, address)}
+    return Request("GET", "/api/registry", lambda r: parse_entry(r.body, name), query,
+                   wait=_check_wait(wait))
+
+
+def poll(env_id: int, holder: Entry, mark: str | None, wait: float) -> Request[Entry | None]:
+    """Waits until the entry changes. The result is None if it has not."""
+    query = {"env_id": env_id, "name": holder.name, "after": holder.revision}
+    return Request("GET", "/api/registry",
+                   lambda r: None if r.status == 304 else parse_entry(r.body, holder.name), query,
+                   headers={"Callsign-Mark": mark} if mark else {}, wait=_check_wait(wait))
+
+
+def remove(env_id: int, op: Remove) -> Request[Entry]:
+    query = {"env_id": env_id, "name": check_name(op.name), **_owner(op.if_owner)}
+    headers = {} if op.if_revision is None else {"If-Match": f'"{op.if_revision}"'}
+    return Request("DELETE", "/api/registry", lambda r: parse_entry(r.body, op.name), query,
+                   headers=headers, key=new_key())
+
+
+def page(
+    env_id: int, prefix: str, cursor: str | None, stale: bool, addresses: bool
+) -> Request[tuple[list[Entry], str | None]]:
+    """The result has the cursor of the next page, if there is one."""
+
+    def parse(response: Response) -> tuple[list[Entry], str | None]:
+        entries = [parse_entry(entry) for entry in member(response.body, "entries", list)]
+        more = response.body.get("next") is not None
+        if more and response.body["next"] == cursor:
+            raise ValueError("the cursor does not advance")
+        return entries, member(response.body, "next", str) if more else None
+
+    query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,
+             "limit": _PAGE_NAMES, "cursor": cursor, **_read_options(stale, addresses)}
+    return Request("GET", "/api/registry", parse, query)
+
+
+def batch(env_id: int, ops: Sequence[Put | Remove | Get]) -> Request[BatchResult]:
+    def parse_result(op: Put | Remove | Get, result: Any) -> Entry | None:
+        absent = member(result, "status", int) == 404
+        return None if absent else parse_entry(result.get("entry"), op.name)
+
+    def parse(response: Response) -> BatchResult:
+        results = zip(ops, member(response.body, "results", list), strict=True)
+        entries = tuple(parse_result(op, result) for op, result in results)
+        return BatchResult(member(response.body, "revision", int), entries)
+
+    kinds = {Put: "put", Remove: "remove", Get: "get"}
+    body = {"ops": [{"op": kinds[type(op)], **_encode(op)} for op in ops]}
+    return Request("POST", "/api/batch", parse, {"env_id": env_id}, body, key=new_key())
+
+
+def claim(
+    env_id: int, name: str, node_id: int, ttl: float, wait: float, incarnation: int | None = None
+) -> Request[Entry | Claim]:
+    begun = now()
+
+    def parse(response: Response) -> Entry | Claim:
+        if response.status != 201:
+            return parse_entry(response.body, name)
+        # A retry gets the first response. After a wait, the time counts from the grant.
+        spent = 0 if wait else now() - begun
+        left = member(response.body, "expires_in_ms", int) / 1000 - spent
+        return Claim(name, member(response.body, "claim_id", str), max(left, 0))
+
+    body = {"name": check_name(name), "node_id": node_id, "ttl_ms": check_ttl(ttl)}
+    return Request("POST", "/api/claims", parse, {"env_id": env_id, "incarnation": incarnation},
+                   body, key=new_key(), wait=_check_wait(wait))
+
+
+def confirm(claim: Claim, process_id: int) -> Request[Entry]:
+    return Request("POST", f"/api/claims/{quote(claim.claim_id, safe='')}/confirm",
+                   lambda r: parse_entry(r.body, claim.name), body={"process_id": process_id},
+                   key=new_key())
+
+
+def abort(claim: Claim) -> Request[None]:
+    def parse(response: Response) -> None:
+        if not response.from_replica:
+            raise ValueError("not a replica")
+
+    return Request("POST", f"/api/claims/{quote(claim.claim_id, safe='')}/abort", parse,
+                   key=new_key())
+
+
+def get_node(node_id: int, stale: bool = False) -> Request[Node]:
+    return Request("GET", f"/api/nodes/{node_id:d}", lambda r: parse_node(r.body),
+                   _read_options(stale, False))
+
+
+def take_lease(
+    node_id: int, ttl: float, address: str | None, attributes: Mapping[str, str] | None,
+    incarnate: bool,
+) -> Request[int]:
+    """The result is the new incarnation, or the revision if `incarnate` is not set."""
+    body = {"ttl_ms": check_ttl(ttl), "address": address,
+            "attributes": dict(attributes) if attributes else None}
+    return Request("PUT", f"/api/nodes/{node_id}",
+                   lambda r: member(r.body, "incarnation" if incarnate else "revision", int),
+                   {"incarnation": "new" if incarnate else None}, body, key=new_key())
+
+
+def heartbeat(node_id: int, incarnation: int | None = None) -> Request[int]:
+    """Has no key: it may be repeated, and a lost one has no effect that matters."""
+    return Request("POST", f"/api/nodes/{node_id}/heartbeat",
+                   lambda r: member(r.body, "ttl_ms", int), {"incarnation": incarnation})
+
+
+def drop_lease(node_id: int, incarnation: int | None = None) -> Request[int]:
+    return Request("DELETE", f"/api/nodes/{node_id}", lambda r: member(r.body, "removed", int),
+                   {"incarnation": incarnation}, key=new_key())
+
+
+def revision_of(request: Request[Any]) -> int | None:
+    """The revision of the registry in the response that decided the request."""
+    return request.response.number("Callsign-Revision") if request.response else None

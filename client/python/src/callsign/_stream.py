@@ -1,0 +1,186 @@
+"""Turns the event streams of the replicas into one sequence of changes of names.
+
+Only complete steps are reported: all events of a revision, or a whole listing. What a broken
+connection leaves incomplete is dropped, and arrives again on the next one. A listing is reported
+as its difference to the names that were reported before.
+"""
+
+import asyncio
+import contextlib
+import json
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
+
+import aiohttp
+
+from ._activity import Scope
+from ._errors import Closed, Error, Refused, Unavailable
+from ._model import Entry, Event, member, parse_entry
+from ._system import backoff, now
+from ._transport import NETWORK_ERRORS, Request, Response
+
+_SILENCE = 3.0  # of a replica that has promised a ping every second
+_IDLE = 15.0  # without an event; replicas send a bookmark every 5 to 10 s
+_BEGIN_MAX = 4.0  # a replica begins or refuses a stream within 3 s
+_EVENT_BYTES_MAX = 64 << 10
+_KINDS = ("put", "remove", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced")
+
+_Change = Entry | str | int  # a put, the name that is removed, or the id of the node that is down
+
+
+class _Names:
+    """Entries by name and by node."""
+
+    def __init__(self) -> None:
+        self.entries: dict[str, Entry] = {}
+        self._of_node: dict[int, set[str]] = {}
+
+    def apply(self, change: _Change, revision: int) -> list[Event]:
+        if isinstance(change, Entry):
+            self._remove(change.name)
+            self.entries[change.name] = change
+            self._of_node.setdefault(change.node_id, set()).add(change.name)
+            return [Event("put", change.revision, change)]
+        names = [change] if isinstance(change, str) else sorted(self._of_node.get(change, ()))
+        return [Event("remove", revision, old) for name in names if (old := self._remove(name))]
+
+    def _remove(self, name: str) -> Entry | None:
+        if old := self.entries.pop(name, None):
+            self._of_node[old.node_id].remove(name)
+            if not self._of_node[old.node_id]:
+                del self._of_node[old.node_id]
+        return old
+
+
+class Stream:
+    """Follows the names that `query` selects, and passes each step to `deliver`."""
+
+    def __init__(
+        self, scope: Scope, query: Mapping[str, str],
+        deliver: Callable[[list[Event]], Awaitable[None]],
+    ) -> None:
+        self.connected = False
+        self._transport = scope.transport
+        self._query = {"env_id": scope.env_id, **query}
+        self._deliver = deliver
+        self._names = _Names()  # as reported
+        self._place: int | None = None  # the revision of `_names`; None: a listing is needed
+        self._mark: str | None = None  # the history mark of `_place`
+        self._listing = _Names()  # until "synced"
+        self._step: list[_Change] = []  # until the event that has an id
+        self._advanced = False  # this connection has completed a step
+
+    async def follow(self) -> None:
+        """Never returns. Raises an `Error` if no endpoint will ever serve the watch."""
+        transport, count = self._transport, len(self._transport.target.urls)
+        index, failures = transport.first, 0
+        verdicts: list[Error | None] = []  # of the last attempts
+        while not transport.closed:
+            passes = failures // count
+            begin = 2 * transport.patience * (1 << min(passes, 4)) if count > 1 else _BEGIN_MAX
+            self._advanced, token = False, transport.target.token
+            try:
+                response = await self._connect(index, min(begin, _BEGIN_MAX))
+            except (*NETWORK_ERRORS, ValueError):
+                response = None
+            finally:
+                self.connected = False
+            failures = 0 if self._advanced else failures + 1
+            verdict = self._judge(response) if response else None
+            if not response and failures and verdicts and isinstance(verdicts[-1], Refused):
+                verdict = verdicts[-1]  # an unreachable replica has not accepted the token either
+            verdicts = [*verdicts, verdict][-count:] if token == transport.target.token else []
+            if verdict and len(verdicts) == count and all(verdicts):
+                raise verdict
+            index = (index + 1) % count
+            limited = response and count == 1 and response.number("Retry-After")
+            await asyncio.sleep(limited or backoff(passes if failures else 0) / count)
+        raise Closed("closed", "the client was closed")
+
+    def _judge(self, response: Response) -> Error | None:
+        """Returns the error that ends the watch if all endpoints respond like this."""
+        if response.is_denial:
+            self._transport.target.reload_token()
+            return response.to_error()
+        if response.is_refusal and response.status != 404:
+            raise response.to_error()
+        if response.status < 400:
+            return Unavailable("bad_answer", "the endpoints are not replicas of callsign")
+        return None
+
+    async def _connect(self, index: int, begin: float) -> Response | None:
+        """Reads one stream until it ends. Returns a response that is not a stream."""
+        headers = {"Callsign-Ping": "1"}
+        if self._place is not None and self._mark:
+            headers["Callsign-Mark"] = self._mark
+        query = {**self._query, "after": self._place}
+        self._listing, self._step = _Names(), []
+        async with contextlib.AsyncExitStack() as stack:
+            async with asyncio.timeout(begin):
+                request = Request("GET", "/api/watch", bool, query, headers=headers)
+                response = await self._transport.open(index, request)
+                stack.callback(response.close)
+                if response.status != 200 or response.content_type != "text/event-stream":
+                    return await Response.read(response)
+            self.connected = True
+            await self._read(response)
+        return None
+
+    async def _read(self, response: aiohttp.ClientResponse) -> None:
+        silence = _SILENCE if "Callsign-Ping" in response.headers else _IDLE
+        fields: dict[str, str] = {}
+        rest, heard = b"", now()
+        while now() - heard < _IDLE and len(rest) + len(fields.get("data", "")) < _EVENT_BYTES_MAX:
+            async with asyncio.timeout(silence):
+                chunk = await response.content.readany()
+            if not chunk:
+                return
+            *lines, rest = (rest + chunk).split(b"\n")
+            for line in lines:
+                if text := line.decode().removesuffix("\r"):
+                    key, _, value = text.partition(":")
+                    if key in ("event", "id", "data"):
+                        before = fields.get(key, "") + "\n" if key == "data" else ""
+                        fields[key] = before + value.removeprefix(" ")
+                    continue
+                if fields.get("event") == "unavailable":
+                    return
+                if fields.get("event") in _KINDS:
+                    data = json.loads(fields.get("data", ""))
+                    await self._deliver(self._on_event(fields["event"], data, "id" in fields))
+                    heard = now()
+                fields = {}
+
+    def _on_event(self, kind: str, data: Any, is_last: bool) -> list[Event]:
+        """Raises ValueError if the event is invalid."""
+        revision = member(data, "revision", int)
+        if kind == "reset":
+            self._place, self._listing, self._step = None, _Names(), []
+            return []
+        if self._place is not None and revision < self._place + (kind != "bookmark"):
+            raise ValueError("the revision does not advance")
+        if kind == "put":
+            self._step.append(parse_entry(data))
+        elif kind == "remove":
+            self._step.append(member(data, "name", str))
+        elif kind == "node_down":
+            self._step.append(member(data, "node_id", int))
+        if not (kind == "synced" if self._place is None else is_last):
+            return []
+        step, self._step = self._step, []
+        names = self._listing if self._place is None else self._names
+        events = [event for change in step for event in names.apply(change, revision)]
+        if self._place is None:
+            events = self._adopt_listing(revision)
+        self._place, self._advanced = revision, True
+        self._mark = member(data, "mark", str) if data.get("mark") else None
+        return events
+
+    def _adopt_listing(self, revision: int) -> list[Event]:
+        old, new = self._names.entries, self._listing.entries
+        self._names, self._listing = self._listing, _Names()
+        return [
+            *(Event("remove", revision, entry) for name, entry in old.items() if name not in new),
+            *(Event("put", e.revision, e) for name, e in new.items() if old.get(name) != e),
+            Event("synced", revision),
+        ]

@@ -1,0 +1,377 @@
+"""Sends a request to one replica after the other, and reports whether it may have taken effect.
+
+    result of an attempt                              next
+    no connection; a foreign 4xx; 401; 403            next endpoint
+    503 of a replica; 408; 425; 429                   next endpoint, and another round
+    sent without a valid response; 504; foreign 5xx   the same, and a write is "lost"
+    200 ms of silence                                 next endpoint as well
+    any other response of a replica                   it is the result
+
+Every write has an Idempotency-Key, so all its attempts together take effect once. A lost write has
+an unknown outcome unless a later attempt gets a result.
+"""
+
+import asyncio
+import contextlib
+import itertools
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from types import SimpleNamespace
+from typing import Any, Generic, TypeVar
+from urllib.parse import quote, urlencode
+
+import aiohttp
+from yarl import URL
+
+from . import _system
+from ._errors import (
+    Closed,
+    ConfigError,
+    Conflict,
+    Error,
+    NotFound,
+    OutcomeUnknown,
+    Refused,
+    Unavailable,
+)
+from ._model import parse_entry
+from ._settings import Settings, make_tls, make_urls, read_token
+
+T = TypeVar("T")
+
+NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
+_PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
+_REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
+_WRITE_AGAIN_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
+_WAIT_LATE = 0.5  # a replica checks twice a second whether a wait is over
+_PROBE_EVERY = 1.0  # while a replica holds a request
+_BODY_BYTES_MAX = 8 << 20
+_BUSY_CODES = ("no_leader", "overloaded", "shutting_down", "not_caught_up", "disk_low")
+_ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found")
+
+
+@dataclass
+class Response:
+    """A complete response. `body` is empty unless it was a JSON object."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: dict[str, Any]
+
+    @classmethod
+    async def read(cls, response: aiohttp.ClientResponse) -> "Response":
+        data = bytearray()
+        while len(data) <= _BODY_BYTES_MAX and (chunk := await response.content.readany()):
+            data += chunk
+        try:
+            body = json.loads(data)
+        except (ValueError, RecursionError):
+            body = None
+        return cls(response.status, response.headers, body if isinstance(body, dict) else {})
+
+    @property
+    def code(self) -> str:
+        code = self.body.get("code")
+        return code if isinstance(code, str) and self.status >= 400 else ""
+
+    @property
+    def from_replica(self) -> bool:
+        return "Callsign-Served-By" in self.headers
+
+    @property
+    def is_denial(self) -> bool:
+        return self.status in (401, 403) and self.code in ("unauthorized", "forbidden")
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether nothing was done, and a later attempt may succeed."""
+        own = self.code in _BUSY_CODES or bool(self.code and self.from_replica)
+        return self.status in (408, 425, 429) or (self.status == 503 and own)
+
+    @property
+    def is_refusal(self) -> bool:
+        """Whether a replica has decided against the request."""
+        if self.status == 404:
+            return self.code in _ABSENT_CODES
+        if self.status >= 500:
+            return self.status in (501, 507) and bool(self.code) and self.from_replica
+        return bool(self.code) and not self.is_busy
+
+    def number(self, header: str) -> int | None:
+        text = self.headers.get(header, "")
+        return int(text) if text.isdecimal() and len(text) <= 20 else None
+
+    def to_error(self) -> Error:
+        message = str(self.body.get("message") or f"status {self.status}")
+        if self.status == 404 and self.code == "process_not_found":
+            return NotFound(self.code, message)
+        if self.status not in (404, 409, 412):
+            return Refused(self.code, message)
+        error = Conflict(self.code, message)
+        error.index, error.reason = self.body.get("index"), self.body.get("reason")
+        with contextlib.suppress(ValueError):
+            error.current = parse_entry(self.body.get("current"))
+        return error
+
+
+@dataclass
+class Request(Generic[T]):
+    """`parse` gets a successful response, and raises ValueError if it is not one of callsign."""
+
+    method: str
+    path: str
+    parse: Callable[[Response], T]
+    query: Mapping[str, object] = field(default_factory=dict)
+    body: Mapping[str, object] | None = None
+    headers: Mapping[str, str] = field(default_factory=dict)
+    key: str | None = None  # the Idempotency-Key of a write
+    wait: int = 0  # seconds for which a replica may hold the request
+    response: Response | None = None  # the one that decided; set by the transport
+
+
+class Target:
+    """The checked settings. Unlike connections, they can be used in a child process."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self.urls = make_urls(settings)
+        self.tls = make_tls(settings)
+        self.token = read_token(settings)
+
+    def reload_token(self) -> None:
+        with contextlib.suppress(ConfigError):  # the file may be in the middle of a replacement
+            self.token = read_token(self._settings)
+
+
+async def _on_send(_: object, context: SimpleNamespace, __: object) -> None:
+    if context.trace_request_ctx is not None:
+        context.trace_request_ctx()
+
+
+class Transport:
+    """The connections of one client, in one process and one event loop."""
+
+    def __init__(self, target: Target) -> None:
+        self.target = target
+        self.loop = asyncio.get_running_loop()
+        self.first = 0  # the endpoint that gave the last result
+        self._round_trip = 0.0
+        self._process = _system.process()
+        # The type of an exception does not show whether a request was sent: aiohttp may have sent
+        # it on an old connection before it fails to make a new one.
+        trace = aiohttp.TraceConfig()
+        trace.on_request_headers_sent.append(_on_send)
+        self._http = aiohttp.ClientSession(
+            # Without a limit, so that heartbeats never wait for a connection.
+            connector=aiohttp.TCPConnector(limit=0, ssl=target.tls or True),
+            timeout=aiohttp.ClientTimeout(),
+            cookie_jar=aiohttp.DummyCookieJar(),
+            trace_configs=[trace],
+            trust_env=False,
+        )
+        _system.protect_in_children(self)
+
+    @property
+    def inherited(self) -> bool:
+        return self._process != _system.process()
+
+    @property
+    def closed(self) -> bool:
+        return self.inherited or self._http.closed
+
+    @property
+    def patience(self) -> float:
+        """After this much silence, another endpoint is probably faster."""
+        return max(_PATIENCE, 3 * self._round_trip)
+
+    def note_round_trip(self, seconds: float) -> None:
+        self._round_trip += (seconds - self._round_trip) / 8
+
+    async def close(self) -> None:
+        if not self.closed:
+            await self._http.close()
+
+    async def open(
+        self, index: int, request: Request[Any], on_send: Callable[[], None] | None = None
+    ) -> aiohttp.ClientResponse:
+        """Makes one attempt, and returns when the headers of the response have arrived."""
+        if self.closed:
+            raise aiohttp.ClientConnectionError("the client is closed")
+        query = urlencode(without_none(request.query), quote_via=quote)
+        headers = dict(request.headers)
+        if self.target.token:
+            headers["Authorization"] = f"Bearer {self.target.token}"
+        if request.key:
+            headers["Idempotency-Key"] = request.key
+        return await self._http.request(
+            request.method,
+            URL(f"{self.target.urls[index]}{request.path}?{query}".rstrip("?"), encoded=True),
+            json=None if request.body is None else without_none(request.body),
+            headers=headers,
+            allow_redirects=False,
+            trace_request_ctx=on_send,
+        )
+
+    async def send(self, request: Request[T], timeout: float) -> T:
+        """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
+        if self.closed:
+            raise Closed("closed", "the client is closed, or belongs to the parent process")
+        if request.wait:
+            timeout += request.wait + _WAIT_LATE
+        return await _Call(self, request, min(timeout, _REPEAT_MAX)).run()
+
+
+def without_none(values: Mapping[str, object]) -> dict[str, object]:
+    return {key: value for key, value in values.items() if value is not None}
+
+
+class _Call(Generic[T]):
+    """The attempts of one request: at most one at a time for each endpoint."""
+
+    def __init__(self, transport: Transport, request: Request[T], timeout: float) -> None:
+        self._transport = transport
+        self._request = request
+        self._begun = _system.now()
+        self._deadline = self._begun + timeout
+        self._attempts: dict[int, asyncio.Task[None]] = {}
+        self._result: asyncio.Future[Callable[[], T]] = transport.loop.create_future()
+        self._lost = False  # a write may have taken effect
+        self._worth_a_round = False
+        self._retry_after: list[int] = []
+        self._denial: Response | None = None
+        self._admitted = False  # a replica has accepted the token
+        self._code = "unreachable"
+        self._reasons: dict[int, str] = {}
+
+    async def run(self) -> T:
+        try:
+            await self._try_rounds()
+        finally:
+            await cancel_all(*self._attempts.values())
+        if self._result.done():
+            return self._result.result()()
+        urls = self._transport.target.urls
+        why = "; ".join(f"{urls[i]}: {reason}" for i, reason in self._reasons.items())
+        if self._lost:
+            raise OutcomeUnknown("outcome_unknown", f"the write may have taken effect: {why}")
+        if self._denial and not self._admitted:
+            raise self._denial.to_error()
+        raise Unavailable(self._code, f"no replica could serve the request: {why}")
+
+    async def _try_rounds(self) -> None:
+        transport, count = self._transport, len(self._transport.target.urls)
+        spare = _WRITE_AGAIN_MIN if self._request.key else 0
+        for rounds in itertools.count():
+            self._worth_a_round, self._retry_after = False, []
+            for index in [(transport.first + i) % count for i in range(count)]:
+                if index in self._attempts and not self._attempts[index].done():
+                    continue
+                attempt = self._attempts[index] = asyncio.create_task(self._attempt(index))
+                patience = min(transport.patience, (self._deadline - self._begun) / count)
+                if await self._wait(None if self._request.wait else patience, attempt):
+                    return
+            running = [attempt for attempt in self._attempts.values() if not attempt.done()]
+            if transport.closed or not (running or self._worth_a_round or self._lost):
+                return
+            pause = max(_system.backoff(rounds), min(self._retry_after, default=0))
+            if _system.now() + pause + spare >= self._deadline:
+                for attempt in running:
+                    await self._wait(None, attempt)
+                return
+            if await self._wait(pause):
+                return
+
+    async def _wait(self, timeout: float | None, *attempts: asyncio.Task[None]) -> bool:
+        """Waits for the result or the end of an attempt. Returns whether the call is over."""
+        left = self._deadline - _system.now()
+        timeout = left if timeout is None else min(timeout, left)
+        awaited: list[asyncio.Future[Any]] = [self._result, *attempts]
+        done, _ = await asyncio.wait(awaited, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        for future in done:
+            future.result()  # raises the errors of the caller, such as a value that is not JSON
+        return self._result.done() or _system.now() >= self._deadline
+
+    async def _attempt(self, index: int) -> None:
+        request, begun = self._request, _system.now()
+        sent, harmless = [], False
+        self._reasons[index] = "no response"
+        if request.wait:
+            # Without a wait, a claim would be another request with the same key.
+            rest = max(request.wait - int(begun - self._begun), 1 if request.key else 0)
+            request.query = {**request.query, "wait": rest}
+        try:
+            async with asyncio.timeout(None) as limit:
+                probes = [asyncio.create_task(self._probe(index, limit))] if request.wait else []
+                try:
+                    opened = await self._transport.open(index, request, lambda: sent.append(True))
+                    async with opened:
+                        response = await Response.read(opened)
+                    # Judged before the next await, where the deadline could discard it.
+                    harmless = self._judge(index, response)
+                finally:
+                    await cancel_all(*probes)
+            if request.response is response and not request.wait:
+                self._transport.note_round_trip(_system.now() - begun)
+        except NETWORK_ERRORS as error:
+            self._reasons[index] = str(error) or "no response"
+            self._worth_a_round |= bool(sent) or isinstance(error, TimeoutError)
+        finally:
+            self._lost |= bool(request.key and sent and not harmless)
+
+    async def _probe(self, index: int, limit: asyncio.Timeout) -> None:
+        """Ends a held attempt if its replica does not respond on another connection either."""
+        with contextlib.suppress(*NETWORK_ERRORS):
+            await asyncio.sleep(self._transport.patience)
+            while True:
+                async with asyncio.timeout(_PROBE_EVERY + self._transport.patience):
+                    opened = await self._transport.open(index, Request("GET", "/livez", bool))
+                    async with opened:
+                        await Response.read(opened)
+                await asyncio.sleep(_PROBE_EVERY)
+        limit.reschedule(0)
+
+    def _judge(self, index: int, response: Response) -> bool:
+        """Takes note of a response. Returns whether it shows that the attempt had no effect."""
+        self._reasons[index] = f"status {response.status} {response.code}".rstrip()
+        if response.is_denial:  # other replicas may have other tokens
+            token = self._transport.target.token
+            self._transport.target.reload_token()
+            self._worth_a_round |= self._transport.target.token != token
+            self._denial = response
+            return True
+        self._admitted |= response.from_replica
+        if response.is_refusal:
+            self._decide(index, response, lambda: _raise(response.to_error()))
+            return True
+        if response.is_busy or response.status >= 500:
+            self._worth_a_round = True
+            self._code = response.code or self._code
+            # The Retry-After of a replica is longer than most elections.
+            own = response.from_replica or response.code in _BUSY_CODES
+            self._retry_after.append(0 if own else response.number("Retry-After") or 0)
+            return response.is_busy
+        with contextlib.suppress(ValueError, TypeError):
+            if response.status in (200, 201, 304):
+                value = self._request.parse(response)
+                self._decide(index, response, lambda: value)
+                return False
+        self._code = "bad_answer"
+        self._reasons[index] += ", not a response of callsign"
+        return response.status >= 400
+
+    def _decide(self, index: int, response: Response, result: Callable[[], T]) -> None:
+        if not self._result.done():
+            self._transport.first = index
+            self._request.response = response
+            self._result.set_result(result)
+
+
+def _raise(error: Error) -> Any:
+    raise error
+
+
+async def cancel_all(*tasks: asyncio.Task[Any]) -> None:
+    """Cancels tasks, and waits until they have ended."""
+    if running := [task for task in tasks if task.cancel()]:
+        await asyncio.wait(running)

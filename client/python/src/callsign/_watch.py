@@ -1,0 +1,109 @@
+"""A watch: the queue between an event stream and the program."""
+
+import asyncio
+import collections
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Self
+
+from ._activity import Activity, Scope, race
+from ._election import AsyncLeadership
+from ._model import Entry, Event
+from ._requests import check_name
+from ._stream import Stream
+
+_QUEUED_MAX = 1000  # beyond this, the stream is not read until the program has caught up
+
+
+class AsyncWatch(Activity):
+    """An iterator over a "put" for each current name, "synced", and then every change.
+
+    It continues on another replica by itself, waits during an outage, and reports each name of a
+    dead node as removed. If the cluster no longer has the changes that it has missed, it reports
+    the difference to the current names, and "synced" again. Cancelling a wait loses no event.
+    """
+
+    def __init__(
+        self, scope: Scope, prefix: str, name: str | None, during: AsyncLeadership | None
+    ) -> None:
+        super().__init__(scope)
+        if prefix and name is not None:
+            raise ValueError("a watch has a prefix or a name, not both")
+        query = {"prefix": check_name(prefix)} if prefix else {}
+        self._stream = Stream(scope, query if name is None else {"name": check_name(name)},
+                              self._enqueue)
+        self._during = during
+        self._queue = collections.deque[Event]()
+        self._entries: dict[str, Entry] = {}
+        self._filled, self._drained = asyncio.Event(), asyncio.Event()
+        self._ended = False
+
+    @property
+    def entries(self) -> Mapping[str, Entry]:
+        """The names, as of the last event that the program has received."""
+        return MappingProxyType(self._entries)
+
+    @property
+    def connected(self) -> bool:
+        """Whether a replica serves the watch at the moment."""
+        return self._stream.connected and not self._scope.transport.inherited
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Event:
+        if event := await self.next():
+            return event
+        raise StopAsyncIteration
+
+    async def next(self, timeout: float | None = None) -> Event | None:
+        """Returns the next event, or None if the watch has ended. May raise TimeoutError."""
+        while not self._is_over():
+            if event := self._take():
+                return event
+            await self._await_event(timeout)
+        return None
+
+    def _is_over(self) -> bool:
+        if self._scope.transport.inherited or (self._error and not self._queue):
+            self._check_open()
+        if self._during is not None and not self._during.leading:
+            return True
+        return self._stopping or (self._ended and not self._queue)
+
+    def _take(self) -> Event | None:
+        """Runs in the thread of the program, so that an interrupted wait loses nothing."""
+        if not self._queue:
+            return None
+        event = self._queue[0]
+        if event.kind == "remove":
+            self._entries.pop(event.name, None)
+        elif event.entry:
+            self._entries[event.name] = event.entry
+        return self._queue.popleft()
+
+    async def _await_event(self, timeout: float | None) -> None:
+        if not self._queue and not self._ended:
+            self._filled.clear()
+            self._drained.set()
+            async with asyncio.timeout(timeout):
+                await self._filled.wait()
+
+    async def _enqueue(self, events: list[Event]) -> None:
+        if events:
+            self._queue.extend(events)
+            self._filled.set()
+        if len(self._queue) > _QUEUED_MAX:
+            self._drained.clear()
+            await self._drained.wait()
+
+    async def _run(self) -> None:
+        self._started.set_result(None)
+        if self._during is None:
+            await self._stream.follow()
+        else:
+            await race(self._stream.follow(), self._during.wait_lost())
+
+    def _on_end(self) -> None:
+        self._ended = True
+        self._filled.set()

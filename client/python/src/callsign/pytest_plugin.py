@@ -1,0 +1,25 @@
+"""The fixture `callsign_sandbox`. pytest loads this module when the package is installed."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from .testing import Sandbox
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", "callsign_sandbox(replicas, secure, daemon_options): options of the sandbox"
+    )
+
+
+@pytest.fixture
+def callsign_sandbox(
+    request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Sandbox]:
+    """A new callsign cluster with methods for faults. The CALLSIGN_* variables lead to it."""
+    marker = request.node.get_closest_marker("callsign_sandbox")
+    with Sandbox(*marker.args, **marker.kwargs) if marker else Sandbox() as sandbox:
+        for name, value in sandbox.environ.items():
+            monkeypatch.setenv(name, value)
+        yield sandbox

@@ -1,0 +1,98 @@
+"""Helpers of the tests."""
+
+import contextlib
+import http.server
+import json
+import os
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+import callsign
+
+LIMIT = 60  # for everything that is expected to happen
+DRIVER = Path(__file__).with_name("driver.py")
+
+
+def until(condition):
+    """Returns the first true result of `condition`."""
+    deadline = time.monotonic() + LIMIT
+    while not (result := condition()):
+        assert time.monotonic() < deadline, "the condition was not met"
+        time.sleep(0.02)
+    return result
+
+
+def holder(client, name):
+    try:
+        return client.get(name)
+    except callsign.NotFound:
+        return None
+
+
+def take(watch, count):
+    events = [watch.next(LIMIT) for _ in range(count)]
+    return [(event.kind, event.name) for event in events]
+
+
+def command(*arguments):
+    return [os.environ.get("CALLSIGN_BIN", "callsign"), *map(str, arguments)]
+
+
+@contextlib.contextmanager
+def spawn(*arguments, **options):
+    with subprocess.Popen(arguments, stdout=subprocess.PIPE, text=True, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def run_python(source):
+    done = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True,
+                          timeout=2 * LIMIT)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout
+
+
+def problem(status, code):
+    return status, {"code": code, "message": code}, {"Callsign-Served-By": "1"}
+
+
+@contextlib.contextmanager
+def scripted(*responses):
+    """A server for responses that a replica cannot be made to give. It repeats the last one.
+
+    A response is (status, body[, headers]), or None to close the connection. The server has the
+    attributes `url` and `requests`.
+    """
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def respond(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            server.requests.append((self.path, self.headers))
+            response = responses[min(len(server.requests), len(responses)) - 1]
+            if response is not None:
+                status, body, *headers = response
+                self.send_response(status)
+                for header in dict(*headers).items():
+                    self.send_header(*header)
+                self.end_headers()
+                self.wfile.write((body if isinstance(body, str) else json.dumps(body)).encode())
+
+        do_GET = do_POST = do_PUT = do_DELETE = respond
+
+        def log_message(self, *_):
+            pass
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.url, server.requests = f"http://127.0.0.1:{server.server_port}", []
+        thread = threading.Thread(target=server.serve_forever, args=[0.02])
+        thread.start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+            thread.join()

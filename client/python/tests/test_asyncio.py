@@ -1,0 +1,93 @@
+"""What differs with asyncio: cancellation."""
+
+import asyncio
+import time
+
+import pytest
+from support import LIMIT, until
+
+from callsign import LeadershipLost
+
+
+@pytest.fixture
+def run(shared, env_id):
+    """Runs a function with a client, and checks that it leaves no task and no logged error."""
+
+    async def main(function):
+        errors = []
+        asyncio.get_running_loop().set_exception_handler(lambda _, error: errors.append(error))
+        async with asyncio.timeout(LIMIT), shared.async_client(env_id=env_id) as client:
+            await function(client)
+        assert asyncio.all_tasks() == {asyncio.current_task()} and not errors
+
+    return lambda function: asyncio.run(main(function))
+
+
+def test_session_election_and_watch(run):
+    async def check(client):
+        async with client.session() as session, client.lead("job"), client.watch("w/") as watch:
+            assert (await anext(watch)).kind == "synced"
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(anext(watch), 0.01)
+            entry = await session.put("w/a")
+            async for event in watch:
+                assert event.entry == entry
+                break
+        assert await client.list() == []
+
+    run(check)
+
+
+def test_lost_leadership_cancels_the_body(run):
+    async def check(client):
+        with pytest.raises(LeadershipLost):
+            async with client.lead("job") as leader:
+                try:
+                    await client.remove("job")
+                    await asyncio.Event().wait()
+                finally:
+                    assert (await client.node(leader.node_id)).state == "up"
+        assert (await client.node(leader.node_id)).state == "down"
+        assert not asyncio.current_task().cancelling()
+
+    run(check)
+
+
+def test_blocked_loop_ends_the_leadership(run):
+    async def check(client):
+        with pytest.raises(LeadershipLost):
+            async with client.lead("job", ttl=1) as leader:
+                end = time.monotonic() + leader.time_left
+                until(lambda: time.monotonic() > end)
+                assert not leader.leading
+                await asyncio.Event().wait()
+
+    run(check)
+
+
+def test_timeout_of_the_body_is_not_a_lost_leadership(run):
+    async def check(client):
+        with pytest.raises(TimeoutError):
+            async with client.lead("job"), asyncio.timeout(0):
+                await asyncio.Event().wait()
+
+    run(check)
+
+
+def test_cancelled_leader_and_candidate_leave_nothing(run):
+    async def check(client):
+        elected = asyncio.Event()
+
+        async def lead():
+            async with client.lead("job", ttl=600):
+                elected.set()
+                await asyncio.Event().wait()
+
+        tasks = [asyncio.create_task(lead()) for _ in range(3)]
+        await elected.wait()
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+        assert all(task.cancelled() for task in tasks) and await client.list() == []
+
+    run(check)

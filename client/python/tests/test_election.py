@@ -1,0 +1,182 @@
+"""There is at most one leader."""
+
+import contextlib
+import signal
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import DRIVER, LIMIT, command, holder, spawn, until
+
+from callsign import _election
+
+
+def lead_once(client, **options):
+    with client.lead("job", wait=LIMIT, **options) as leader:
+        return leader.token
+
+
+@pytest.fixture
+def rival_seen(monkeypatch):
+    """Set when a candidate has noted a holder, which no replica shows."""
+    seen, note = threading.Event(), _election._Rivals.note
+
+    async def spy(*arguments):
+        await note(*arguments)
+        seen.set()
+
+    monkeypatch.setattr(_election._Rivals, "note", spy)
+    return seen
+
+
+def test_successor_has_a_higher_token(client):
+    with client.lead("job", ttl=600, address="host:1") as first:
+        entry = client.get("job", address=True)
+        assert (entry.revision, entry.address) == (first.token, "host:1")
+        assert 0 < first.time_left <= 540 and not first.wait_lost(0.01)
+        with pytest.raises(TimeoutError), client.lead("job", wait=0.3):
+            pass
+    assert not first.leading and holder(client, "job") is None
+    assert lead_once(client) > first.token
+
+
+@pytest.mark.parametrize("fault", ["remove", "replace", "expire"])
+def test_leadership_ends_when_it_is_taken_away(shared, client, fault):
+    with client.lead("job", ttl=600) as leader, client.watch("w/", during=leader) as watch:
+        watch.next(LIMIT)
+        if fault == "remove":
+            client.remove("job")
+        elif fault == "replace":
+            client.put("job", 1, 1)
+        else:
+            shared.expire(leader.node_id)
+        assert watch.next(LIMIT) is None
+        assert leader.wait_lost(LIMIT) and leader.time_left == 0
+
+
+def test_heartbeat_notices_a_removed_name_without_a_watch(client, monkeypatch):
+    monkeypatch.setattr(_election.AsyncLeadership, "_guard", lambda self, _: self._await_loss())
+    with client.lead("job", ttl=3) as leader:
+        client.remove("job")
+        assert leader.wait_lost(LIMIT)
+
+
+def test_successor_waits_for_a_leader_whose_name_was_removed(client, rival_seen):
+    with ThreadPoolExecutor() as pool:
+        with client.lead("job", ttl=600) as first:
+            second = pool.submit(lead_once, client)
+            assert rival_seen.wait(LIMIT)
+            client.remove("job")
+            until(lambda: holder(client, "job"))
+            with pytest.raises(TimeoutError):
+                second.result(1)
+        assert second.result(LIMIT) > first.token
+
+
+def test_successor_waits_one_lease_of_another_kind_of_holder(client, rival_seen):
+    with ThreadPoolExecutor() as pool, client.session(ttl=3) as session:
+        session.put("job")
+        second = pool.submit(lead_once, client)
+        assert rival_seen.wait(LIMIT)
+        removed = time.monotonic()
+        session.remove("job")
+        second.result(LIMIT)
+        assert time.monotonic() - removed >= 3
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_candidate_waits_one_lease_after_a_restore(sandbox, own_client, rival_seen, tmp_path):
+    subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
+    own_client.put("job", 1, 1)
+    with ThreadPoolExecutor() as pool:
+        candidate = pool.submit(lead_once, own_client, ttl=3)
+        assert rival_seen.wait(LIMIT)
+        restored = time.monotonic()
+        subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"), check=True)
+        candidate.result(LIMIT)
+        assert time.monotonic() - restored >= 3
+
+
+def test_closing_the_client_does_not_free_the_name_of_a_working_leader(shared, env_id, client):
+    other = shared.client(env_id=env_id)
+    with other.lead("job", ttl=600) as leader:
+        other.close()
+        assert not leader.leading and client.get("job").revision == leader.token
+
+
+def test_leadership_ends_without_a_quorum_and_stays_ended(sandbox, own_client):
+    with own_client.lead("job", ttl=2) as leader:
+        sandbox.lose_quorum()
+        assert leader.wait_lost(LIMIT)
+        sandbox.heal()
+        assert lead_once_elsewhere(own_client) and not leader.leading
+    assert lead_once(own_client) > leader.token
+
+
+def lead_once_elsewhere(client):
+    with client.lead("other", wait=LIMIT) as leader:
+        return leader.leading
+
+
+def test_lost_response_to_the_registration(sandbox, own_client, rival_seen):
+    own_client.put("job", 1, 1)
+    with ThreadPoolExecutor() as pool, sandbox.client(timeout=LIMIT) as other:
+        with own_client.session(ttl=1) as session:
+            session.put("job")
+            candidate = pool.submit(lead_once, other)
+            assert rival_seen.wait(LIMIT)
+            sandbox.lose_response()
+        assert candidate.result(LIMIT)
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_competes_with_the_command(sandbox, own_client):
+    with own_client.lead("job", ttl=600) as first, contextlib.ExitStack() as stack:
+        script = "echo $CALLSIGN_FENCING_TOKEN; exec cat"
+        run = stack.enter_context(
+            spawn(*command("run", "job", "--", "sh", "-c", script), stdin=subprocess.PIPE)
+        )
+        later = stack.pop_all()
+    with later:
+        token = int(run.stdout.readline())
+        with pytest.raises(TimeoutError), own_client.lead("job", wait=0.5):
+            pass
+        run.stdin.close()
+        assert first.token < token < lead_once(own_client)
+
+
+def test_no_overlap_under_faults(sandbox, own_client, tmp_path):
+    log = tmp_path / "work"
+
+    def work():
+        lines = log.read_text().split("\n")[:-1]
+        return sorted((int(moment), int(token)) for _, token, moment in map(str.split, lines))
+
+    def await_work(above=0):
+        since = time.monotonic_ns()
+        return until(lambda: [t for moment, t in work() if moment > since and t > above])[-1]
+
+    with contextlib.ExitStack() as stack:
+        output = stack.enter_context(log.open("a"))
+        arguments = [sys.executable, DRIVER, "elect", "job", "2000"]
+        drivers = [stack.enter_context(subprocess.Popen(arguments, stdout=output)) for _ in "ab"]
+        for driver in drivers:
+            stack.callback(driver.kill)
+        for fault in sandbox.kill, sandbox.isolate:
+            await_work()
+            fault("leader")
+            await_work()
+            sandbox.heal()
+        for driver in drivers:  # one of them leads, and sleeps through the end of its lease
+            driver.send_signal(signal.SIGSTOP)
+            await_work()
+            driver.send_signal(signal.SIGCONT)
+        await_work()
+        for driver in drivers:
+            driver.terminate()
+        assert [driver.wait(LIMIT) for driver in drivers] == [0, 0]
+    tokens = [token for _, token in work()]
+    assert tokens == sorted(tokens) and tokens[0] < tokens[-1]
