@@ -1,5 +1,6 @@
 """There is at most one leader."""
 
+import asyncio
 import contextlib
 import signal
 import subprocess
@@ -12,6 +13,7 @@ import pytest
 from support import DRIVER, LIMIT, command, holder, spawn, until
 
 from callsign import _election
+from callsign._transport import Transport
 
 
 def lead_once(client, **options):
@@ -43,18 +45,27 @@ def test_successor_has_a_higher_token(client):
     assert lead_once(client) > first.token
 
 
-@pytest.mark.parametrize("fault", ["remove", "replace", "expire"])
-def test_leadership_ends_when_it_is_taken_away(shared, client, fault):
+@pytest.mark.parametrize("fault", ["remove", "replace"])
+def test_leadership_ends_when_it_is_taken_away(client, fault):
     with client.lead("job", ttl=600) as leader, client.watch("w/", during=leader) as watch:
         watch.next(LIMIT)
         if fault == "remove":
             client.remove("job")
-        elif fault == "replace":
-            client.put("job", 1, 1)
         else:
-            shared.expire(leader.node_id)
+            client.put("job", 1, 1)
         assert watch.next(LIMIT) is None
         assert leader.wait_lost(LIMIT) and leader.time_left == 0
+
+
+def test_leadership_ends_before_its_lease(shared, client):
+    def succeed():
+        with client.lead("job", wait=LIMIT):
+            return first.leading
+
+    with ThreadPoolExecutor() as pool, client.lead("job", ttl=3) as first:
+        overlap = pool.submit(succeed)
+        shared.expire(first.node_id)
+        assert overlap.result(LIMIT) is False
 
 
 def test_heartbeat_notices_a_removed_name_without_a_watch(client, monkeypatch):
@@ -112,35 +123,31 @@ def test_leadership_ends_without_a_quorum_and_stays_ended(sandbox, own_client):
         sandbox.lose_quorum()
         assert leader.wait_lost(LIMIT)
         sandbox.heal()
-        assert lead_once_elsewhere(own_client) and not leader.leading
+        own_client.put("available", 1, 1)
+        assert not leader.leading
     assert lead_once(own_client) > leader.token
 
 
-def lead_once_elsewhere(client):
-    with client.lead("other", wait=LIMIT) as leader:
-        return leader.leading
+def test_lost_response_to_the_registration(sandbox, own_client, monkeypatch):
+    send = Transport.send
 
+    async def lose_puts(transport, request, timeout):
+        if (request.method, request.path) == ("POST", "/api/registry") and not lost:
+            lost.append(await asyncio.to_thread(sandbox.lose_response))
+        return await send(transport, request, timeout)
 
-def test_lost_response_to_the_registration(sandbox, own_client, rival_seen):
-    own_client.put("job", 1, 1)
-    with ThreadPoolExecutor() as pool, sandbox.client(timeout=LIMIT) as other:
-        with own_client.session(ttl=1) as session:
-            session.put("job")
-            candidate = pool.submit(lead_once, other)
-            assert rival_seen.wait(LIMIT)
-            sandbox.lose_response()
-        assert candidate.result(LIMIT)
+    lost = []
+    monkeypatch.setattr(Transport, "send", lose_puts)
+    with own_client.lead("job", ttl=600, wait=LIMIT) as leader:
+        assert lost and own_client.get("job").revision == leader.token
 
 
 @pytest.mark.callsign_sandbox(replicas=1)
 def test_competes_with_the_command(sandbox, own_client):
-    with own_client.lead("job", ttl=600) as first, contextlib.ExitStack() as stack:
-        script = "echo $CALLSIGN_FENCING_TOKEN; exec cat"
-        run = stack.enter_context(
-            spawn(*command("run", "job", "--", "sh", "-c", script), stdin=subprocess.PIPE)
-        )
-        later = stack.pop_all()
-    with later:
+    arguments = command("run", "job", "--", "sh", "-c", "echo $CALLSIGN_REVISION; exec cat")
+    with contextlib.ExitStack() as stack:
+        with own_client.lead("job", ttl=600) as first:
+            run = stack.enter_context(spawn(*arguments, stdin=subprocess.PIPE))
         token = int(run.stdout.readline())
         with pytest.raises(TimeoutError), own_client.lead("job", wait=0.5):
             pass

@@ -163,7 +163,7 @@ class AsyncLeadership(Activity):
         self._lose()
 
     def _abandon(self) -> None:
-        self._abandoned = self._started.done()
+        self._abandoned = True
 
     async def _start(self) -> None:
         try:

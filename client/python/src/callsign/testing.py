@@ -13,8 +13,6 @@ from ._settings import Settings
 
 Replica = int | Literal["leader", "follower"]
 
-_COMMAND_TIMEOUT = 120.0
-
 
 class SandboxError(Exception):
     """The sandbox cannot start, or a fault cannot be applied."""
@@ -108,7 +106,7 @@ class Sandbox:
         return int(self._run("restart", replica))
 
     def wipe(self, replica: Replica) -> int:
-        """Makes a replica lose its data."""
+        """Kills a replica, deletes its data, and starts it."""
         return int(self._run("wipe", replica))
 
     def isolate(self, replica: Replica) -> int:
@@ -128,11 +126,11 @@ class Sandbox:
         self._run("lose-response", *([] if replica is None else [replica]))
 
     def expire(self, node_id: int) -> None:
-        """Ends the lease of a node."""
+        """Drops the heartbeats of a node until its lease expires, which takes up to its ttl."""
         self._run("expire", node_id)
 
     def lose_quorum(self) -> None:
-        """Leaves the cluster without a majority."""
+        """Cuts all links between replicas."""
         self._run("lose-quorum")
 
     def heal(self) -> None:
@@ -141,7 +139,7 @@ class Sandbox:
 
     def _run(self, *arguments: object) -> str:
         command = [self._program, "sandbox", *map(str, arguments), "--dir", self.dir]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_COMMAND_TIMEOUT)
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True)
         if done.returncode != 0:
             raise SandboxError(f"{arguments[0]}: {done.stderr.strip()}")
         return done.stdout
