@@ -1,6 +1,7 @@
 """Client for callsign, a replicated name registry.
 
 `Client` blocks, and `AsyncClient` has the same methods for asyncio. All times are in seconds.
+Events such as a lost lease go to the logger "callsign".
 """
 
 from ._blocking import Client, Leadership, Session, Watch
