@@ -1,0 +1,164 @@
+package callsign
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	bodyBytesMax = 8 << 20         // far above the largest page or batch
+	silenceMax   = 3 * time.Second // a replica that is silent for this long counts as frozen
+)
+
+// ownCodes identify a replica even if a gateway has removed its headers.
+var ownCodes = map[string]bool{
+	"process_not_found": true, "no_leader": true, "overloaded": true, "shutting_down": true,
+	"not_caught_up": true, "disk_low": true,
+}
+
+// verdict says what one attempt means for its request.
+type verdict int
+
+const (
+	unreachable verdict = iota // no effect, and no replica was reached
+	denied                     // no effect; another replica may accept the token
+	busy                       // no effect; a later attempt may succeed
+	lost                       // it may have had an effect
+	decided                    // a replica has decided
+)
+
+// attempt is the result of sending a request to one endpoint.
+type attempt struct {
+	endpoint int
+	verdict  verdict
+	resent   bool // net/http sent it more than once, and an earlier copy may have had an effect
+	status   int
+	header   http.Header
+	body     []byte
+	err      error // nil only for a decision with a status below 400
+}
+
+// try sends r to one endpoint, which may hold it for the given time.
+func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time.Duration) attempt {
+	ctx, cancel := context.WithTimeout(ctx, hold+t.timeout)
+	defer cancel()
+	query := r.query
+	if r.hold > 0 {
+		query = url.Values{"wait": {decimal(uint64(hold / time.Second))}}
+		for name, values := range r.query {
+			query[name] = values
+		}
+		probe := spawn(ctx, func(ctx context.Context) { t.probe(ctx, endpoint); cancel() })
+		defer probe.stop()
+	}
+
+	var connections atomic.Int32
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }}
+	resp, err := t.send(httptrace.WithClientTrace(ctx, trace), endpoint, r, query)
+	a := attempt{endpoint: endpoint, verdict: lost, err: err}
+	if err == nil {
+		a = judge(endpoint, resp)
+	} else if connections.Load() == 0 {
+		a = unsent(endpoint, err)
+	}
+	a.resent = connections.Load() > 1
+	return a
+}
+
+// probe returns when ctx ends or the endpoint stops responding. Silence on a held request does not
+// show that.
+func (t *transport) probe(ctx context.Context, endpoint int) {
+	for sleep(ctx, time.Second) {
+		ctx, cancel := context.WithTimeout(ctx, silenceMax)
+		resp, err := t.send(ctx, endpoint, &request{method: http.MethodHead, path: "/livez"}, nil)
+		if err == nil {
+			resp.Body.Close()
+		}
+		cancel()
+		if err != nil {
+			return
+		}
+	}
+}
+
+// unsent describes an attempt that got no connection.
+func unsent(endpoint int, err error) attempt {
+	if errors.Is(err, errInsecureToken) {
+		return attempt{endpoint: endpoint, verdict: denied, err: errInsecureToken}
+	}
+	return attempt{endpoint: endpoint, verdict: unreachable, err: err}
+}
+
+// judge reads and closes a response. It may come from a gateway or from an unrelated server.
+func judge(endpoint int, resp *http.Response) attempt {
+	defer resp.Body.Close()
+	a := attempt{endpoint: endpoint, verdict: lost, status: resp.StatusCode, header: resp.Header}
+	if a.body, a.err = io.ReadAll(io.LimitReader(resp.Body, bodyBytesMax)); a.err != nil {
+		return a
+	}
+	if a.status < 400 {
+		a.verdict = decided // unless request.accept rejects the body
+		return a
+	}
+	var problem struct {
+		RefusedError
+		Type string `json:"type"`
+	}
+	own := json.Unmarshal(a.body, &problem) == nil && problem.Code != "" &&
+		(a.fromReplica() || strings.HasPrefix(problem.Type, "urn:callsign:problem:") || ownCodes[problem.Code])
+	problem.Status = a.status
+	a.err = fmt.Errorf("status %d, not from callsign", a.status)
+	if own {
+		a.err = fmt.Errorf("%d %s", a.status, problem.Code)
+	}
+	switch {
+	case a.status == http.StatusGatewayTimeout, a.status >= 500 && !own:
+		// A gateway may fail after it has forwarded the request.
+	case a.status == http.StatusServiceUnavailable, a.status == http.StatusRequestTimeout,
+		a.status == http.StatusTooEarly, a.status == http.StatusTooManyRequests:
+		a.verdict = busy
+	case !own, problem.Code == "route_not_found":
+		a.verdict = unreachable
+	case a.status == http.StatusUnauthorized, a.status == http.StatusForbidden:
+		a.verdict, a.err = denied, &problem.RefusedError
+	case a.status == http.StatusNotFound && problem.Code == "process_not_found":
+		a.verdict, a.err = decided, ErrNotFound
+	default:
+		a.verdict, a.err = decided, &problem.RefusedError
+	}
+	return a
+}
+
+func (a *attempt) fromReplica() bool { return a.header.Get("Callsign-Served-By") != "" }
+
+// revision returns the revision of the registry that the response reflects, if it has one.
+func (a *attempt) revision() (uint64, bool) {
+	n, err := strconv.ParseUint(a.header.Get("Callsign-Revision"), 10, 64)
+	return n, err == nil
+}
+
+func (a *attempt) mark() string { return a.header.Get("Callsign-Mark") }
+
+// retryAfter returns the pause that a gateway demands. That of a replica is ignored: it is always
+// a second, and most elections are shorter.
+func (a *attempt) retryAfter() time.Duration {
+	if a.verdict != busy || a.status == http.StatusServiceUnavailable {
+		return 0
+	}
+	value := a.header.Get("Retry-After")
+	if date, err := http.ParseTime(value); err == nil {
+		return time.Until(date)
+	}
+	seconds, _ := strconv.ParseUint(value, 10, 16)
+	return time.Duration(seconds) * time.Second
+}

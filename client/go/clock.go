@@ -1,0 +1,60 @@
+package callsign
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"time"
+)
+
+// sleep waits for d, and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	return sleepOrWake(ctx, d, nil)
+}
+
+// sleepOrWake is sleep, but also ends when wake delivers a value.
+func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-wake:
+	}
+	return ctx.Err() == nil
+}
+
+// notify leaves a value in wake, which has a buffer of one.
+func notify(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// backoff returns a random pause that grows with the number of failures, up to a second.
+func backoff(failures int) time.Duration {
+	d := time.Second
+	if failures < 5 {
+		d = 50 * time.Millisecond << failures
+	}
+	return d - time.Duration(random()%uint64(d/2))
+}
+
+func shorter(a, b time.Duration) time.Duration {
+	if a < b {
+		return a
+	}
+	return b
+}
+
+func random() uint64 {
+	var b [8]byte
+	if _, err := rand.Read(b[:]); err != nil {
+		panic("callsign: no random numbers: " + err.Error())
+	}
+	return binary.LittleEndian.Uint64(b[:])
+}
+
+// randomID returns an id from 1 to 2^53-1. JavaScript misreads larger ones.
+func randomID() uint64 { return 1 + random()%(1<<53-1) }

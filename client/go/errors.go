@@ -1,0 +1,84 @@
+package callsign
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"unicode/utf8"
+)
+
+// Use [errors.Is] to test for these errors.
+var (
+	// ErrNotFound means that a replica confirmed that the name is not registered.
+	ErrNotFound = errors.New("callsign: the name is not registered")
+	// ErrUnavailable means that no replica decided the request. It had no effect and will have none.
+	ErrUnavailable = errors.New("callsign: unavailable")
+	// ErrUnknown means that a write may have been applied, or may still be.
+	ErrUnknown = errors.New("callsign: the outcome is unknown")
+	// ErrRefused matches every [*RefusedError].
+	ErrRefused = errors.New("callsign: refused")
+	// ErrLeadershipLost means that a leadership ended before its work had returned.
+	ErrLeadershipLost = errors.New("callsign: the leadership was lost")
+	// ErrSessionEnded means that a session was closed, or that another program took its node id.
+	ErrSessionEnded = errors.New("callsign: the session has ended")
+)
+
+// RefusedError describes a request that was refused and had no effect.
+type RefusedError struct {
+	Status  int    `json:"-"`       // HTTP status; 400 if the client did not send the request
+	Code    string `json:"code"`    // stable code, such as "name_taken"; see docs/errors.md
+	Message string `json:"message"` // explanation for people
+	Current *Entry `json:"current"` // the conflicting entry, if there is one
+	Index   int    `json:"index"`   // for "batch_refused": the refused operation
+	Reason  string `json:"reason"`  // for "batch_refused": the code of that operation
+}
+
+func (e *RefusedError) Error() string { return "callsign: " + e.Code + ": " + e.Message }
+
+// Is reports whether target is [ErrRefused].
+func (e *RefusedError) Is(target error) bool { return target == ErrRefused }
+
+// undecidedError is ErrUnavailable or ErrUnknown with its reasons.
+type undecidedError struct {
+	kind   error
+	detail string
+	cause  error // of the context, or nil
+}
+
+func (e *undecidedError) Error() string        { return e.kind.Error() + ": " + e.detail }
+func (e *undecidedError) Is(target error) bool { return target == e.kind }
+func (e *undecidedError) Unwrap() error        { return e.cause }
+
+func invalid(code, format string, args ...any) error {
+	return &RefusedError{Status: http.StatusBadRequest, Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// checkName is needed because encoding/json replaces invalid UTF-8, which gives another name.
+func checkName(name string) error {
+	if name == "" || len(name) > 1024 || !utf8.ValidString(name) || strings.Contains(name, "\x00") {
+		return invalid("bad_name", "a name is 1 to 1024 bytes of UTF-8 without NUL")
+	}
+	return nil
+}
+
+// refusal returns the refusal in err, or an empty one.
+func refusal(err error) *RefusedError {
+	r := &RefusedError{}
+	errors.As(err, &r)
+	return r
+}
+
+func undecided(err error) bool {
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrUnknown)
+}
+
+// permanent reports whether err refuses the request itself, whatever the state of the registry.
+func permanent(err error) bool {
+	switch refusal(err).Status {
+	case 0, http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed,
+		http.StatusInsufficientStorage:
+		return false
+	}
+	return true
+}

@@ -1,0 +1,3 @@
+module callsign.example/callsign
+
+go 1.19

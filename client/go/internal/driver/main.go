@@ -1,0 +1,134 @@
+//go:build linux
+
+// Driver exposes the client to the conformance suite. It uses only the public API.
+//
+//	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
+//	driver watch PREFIX | elect NAME TTL_MS
+//
+// It reads the CALLSIGN_* variables, and the time limit of a call from DRIVER_TIMEOUT_MS.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"callsign.example/callsign"
+)
+
+func main() {
+	log.SetFlags(0)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+	defer stop()
+	cfg, err := callsign.ConfigFromEnv()
+	if err != nil {
+		log.Fatal(err)
+	}
+	if ms := os.Getenv("DRIVER_TIMEOUT_MS"); ms != "" {
+		cfg.Timeout = time.Duration(number(ms)) * time.Millisecond
+	}
+	c, err := callsign.New(cfg)
+	if err == nil {
+		err = run(ctx, c, os.Args[1:])
+	}
+	var refused *callsign.RefusedError
+	switch {
+	case errors.Is(err, callsign.ErrUnknown):
+		fmt.Println("unknown")
+	case errors.Is(err, callsign.ErrUnavailable):
+		fmt.Println("unavailable")
+	case errors.Is(err, callsign.ErrNotFound):
+		fmt.Println("not_found")
+	case errors.As(err, &refused):
+		fmt.Println("refused", refused.Code)
+	case err != nil && ctx.Err() == nil:
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context, c *callsign.Client, args []string) error {
+	is := func(command string, count int) bool { return len(args) == count+1 && args[0] == command }
+	switch {
+	case is("put", 3):
+		return printEntry(c.Put(ctx, args[1], number(args[2]), number(args[3])))
+	case is("put", 4) && args[4] == "if-absent":
+		return printEntry(c.Put(ctx, args[1], number(args[2]), number(args[3]), callsign.IfAbsent()))
+	case is("get", 1):
+		return printEntry(c.Get(ctx, args[1]))
+	case is("remove", 1):
+		_, err := c.Remove(ctx, args[1])
+		return printOK(err)
+	case is("list", 1):
+		entries, err := c.List(ctx, args[1])
+		return printOK(err, len(entries))
+	case is("watch", 1):
+		return c.Watch(ctx, args[1], printEvent)
+	case is("elect", 2):
+		opts := callsign.LeadOptions{TTL: time.Duration(number(args[2])) * time.Millisecond}
+		for {
+			if err := c.Lead(ctx, args[1], opts, work); !errors.Is(err, callsign.ErrLeadershipLost) {
+				return err
+			}
+		}
+	}
+	return errors.New("usage: driver put|get|remove|list|watch|elect ARGUMENT")
+}
+
+func printOK(err error, values ...any) error {
+	if err == nil {
+		fmt.Println(append([]any{"ok"}, values...)...)
+	}
+	return err
+}
+
+func printEntry(e callsign.Entry, err error) error {
+	return printOK(err, e.NodeID, e.ProcessID, e.Revision)
+}
+
+func printEvent(e callsign.Event) {
+	switch e.Kind {
+	case callsign.EventPut:
+		fmt.Println("put", e.Name, e.NodeID, e.ProcessID, e.Revision)
+	case callsign.EventRemove:
+		fmt.Println("remove", e.Name, e.Revision)
+	case callsign.EventSynced:
+		fmt.Println("synced")
+	}
+}
+
+// work reads the clock before it checks the leadership, so each printed time is within it.
+func work(ctx context.Context, token uint64) error {
+	for {
+		now := monotonicNanoseconds()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		fmt.Println("work", token, now)
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func monotonicNanoseconds() int64 {
+	const clockMonotonic = 1
+	var ts syscall.Timespec
+	_, _, errno := syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, clockMonotonic, uintptr(unsafe.Pointer(&ts)), 0)
+	if errno != 0 {
+		log.Fatal(errno)
+	}
+	return ts.Nano()
+}
+
+func number(s string) uint64 {
+	n, err := strconv.ParseUint(s, 10, 64)
+	if err != nil {
+		log.Fatal(err)
+	}
+	return n
+}

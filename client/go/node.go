@@ -1,0 +1,85 @@
+package callsign
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// restoreRevisions is half of the amount by which restoring a backup raises the revision.
+const restoreRevisions = 500_000_000
+
+// nodeInfo is a node in a response.
+type nodeInfo struct {
+	State       string            `json:"state"`
+	TTLMillis   int64             `json:"ttl_ms"`
+	Incarnation uint64            `json:"incarnation"`
+	Address     string            `json:"address"`
+	Attributes  map[string]string `json:"attributes"`
+}
+
+func ttlOrDefault(ttl time.Duration) time.Duration {
+	if ttl == 0 {
+		return 10 * time.Second
+	}
+	return ttl.Truncate(time.Millisecond) // as the replicas get it
+}
+
+func nodePath(id uint64) string { return "/api/nodes/" + decimal(id) }
+
+func incarnationQuery(incarnation uint64) url.Values {
+	if incarnation == 0 {
+		return nil
+	}
+	return url.Values{"incarnation": {decimal(incarnation)}}
+}
+
+// newLease returns a request that takes a lease and stores the result in *node.
+func newLease(id uint64, ttl time.Duration, address string, attributes map[string]string, node *nodeInfo) *request {
+	body := object{"ttl_ms": ttl.Milliseconds()}
+	if address != "" {
+		body["address"] = address
+	}
+	if len(attributes) > 0 {
+		body["attributes"] = attributes
+	}
+	return newWrite(http.MethodPut, nodePath(id), nil, body, into(node, func() bool { return node.TTLMillis != 0 }))
+}
+
+// heartbeat renews a lease. It needs no key, because a repeated or late one is harmless.
+func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, limit time.Duration) (attempt, error) {
+	ctx, cancel := context.WithTimeout(ctx, shorter(limit, c.t.timeout))
+	defer cancel()
+	var node nodeInfo
+	return c.t.do(ctx, &request{
+		method: http.MethodPost, path: nodePath(id) + "/heartbeat", query: incarnationQuery(incarnation),
+		accept: into(&node, func() bool { return node.TTLMillis != 0 }),
+	})
+}
+
+// removeNode ends a lease and removes the names of its node.
+func (c *Client) removeNode(id, incarnation uint64, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	var body struct {
+		Removed *uint64 `json:"removed"`
+	}
+	accept := into(&body, func() bool { return body.Removed != nil })
+	_, err := c.t.do(ctx, newWrite(http.MethodDelete, nodePath(id), incarnationQuery(incarnation), nil, accept))
+	return err
+}
+
+// getNode reads a node. One that the cluster does not know has an empty state.
+func (c *Client) getNode(ctx context.Context, id uint64, consistency string) (nodeInfo, attempt, error) {
+	var node nodeInfo
+	r := &request{method: http.MethodGet, path: nodePath(id), accept: into(&node, func() bool { return node.State != "" })}
+	if consistency != "" {
+		r.query = url.Values{"consistency": {consistency}}
+	}
+	a, err := c.t.do(ctx, r)
+	if refusal(err).Code == "node_not_found" {
+		return nodeInfo{}, a, nil
+	}
+	return node, a, err
+}

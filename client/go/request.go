@@ -1,0 +1,223 @@
+package callsign
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+)
+
+const (
+	// patience is the silence after which a request also goes to the next endpoint.
+	patience = 200 * time.Millisecond
+	// repeatMax is half of the time for which a cluster remembers an Idempotency-Key.
+	repeatMax = 5 * time.Minute
+	// writeAgainMin is the time that another round of a write needs. An attempt that the deadline
+	// interrupts would turn "unavailable" into "unknown".
+	writeAgainMin = 100 * time.Millisecond
+)
+
+// request is safe to send any number of times: it has no effect, or it has a key.
+type request struct {
+	method, path string
+	query        url.Values
+	header       map[string]string
+	body         []byte
+	key          string              // Idempotency-Key; empty unless this is a write
+	hold         time.Duration       // how long a replica may wait before it responds
+	accept       func(*attempt) bool // decodes a success; false if it is not one of callsign
+}
+
+// object is a JSON object in a request.
+type object = map[string]any
+
+func newWrite(method, path string, query url.Values, body object, accept func(*attempt) bool) *request {
+	r := &request{method: method, path: path, query: query, accept: accept,
+		key: fmt.Sprintf("%016x%016x", random(), random())}
+	if body != nil {
+		r.body, _ = json.Marshal(body) // strings, numbers and booleans cannot fail
+	}
+	return r
+}
+
+// into returns an accept function that decodes the body into *v and then calls valid.
+func into[T any](v *T, valid func() bool) func(*attempt) bool {
+	return func(a *attempt) bool {
+		*v = *new(T)
+		return a.status/100 == 2 && json.Unmarshal(a.body, v) == nil && valid()
+	}
+}
+
+// call has the attempts of one request. At most one runs at each endpoint.
+type call struct {
+	t       *transport
+	r       *request
+	began   time.Duration
+	results chan attempt
+	running map[int]bool
+	last    []attempt // for each endpoint
+
+	lost     bool // an attempt may have had an effect
+	admitted bool // a replica has accepted the token
+	decision *attempt
+}
+
+// do sends r until a replica decides it. It also returns the attempt if that is a refusal. No
+// goroutine of the request outlives it.
+func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
+	r.hold = (r.hold + time.Second - 1).Truncate(time.Second) // replicas take whole seconds
+	ctx, cancel := t.limit(ctx, r.hold)
+	defer cancel()
+	n := len(t.endpoints)
+	c := &call{t: t, r: r, began: leaseClock(), results: make(chan attempt, n),
+		running: map[int]bool{}, last: make([]attempt, n)}
+	first := t.first.Load()
+	c.run(ctx, int(first))
+	cause := ctx.Err()
+	cancel()
+	for len(c.running) > 0 {
+		c.record(<-c.results)
+	}
+	if c.decision != nil {
+		t.first.Store(int32(c.decision.endpoint))
+		return *c.decision, c.decision.err
+	}
+	// Otherwise, requests with a short time limit might never get past the silent endpoints.
+	t.first.CompareAndSwap(first, (first+1)%int32(n))
+	return attempt{}, c.failure(cause)
+}
+
+// run makes rounds over the endpoints until the request is decided or cannot succeed.
+func (c *call) run(ctx context.Context, first int) {
+	deadline, _ := ctx.Deadline()
+	n := len(c.last)
+	for round := 0; ; round++ {
+		for i := 0; i < n; i++ {
+			endpoint := (first + i) % n
+			if ctx.Err() != nil || c.decision != nil || c.mustNotRepeat() {
+				return
+			}
+			if !c.running[endpoint] {
+				c.start(ctx, endpoint)
+				limit := patience
+				if c.r.hold > 0 {
+					limit = time.Until(deadline) // the probe detects silence
+				}
+				c.collect(ctx, limit, func() bool { return !c.running[endpoint] })
+			}
+		}
+		pause := c.pause(round)
+		if c.r.key != "" && time.Until(deadline) < pause+writeAgainMin {
+			c.collect(ctx, time.Until(deadline), func() bool { return len(c.running) == 0 })
+			return
+		}
+		if c.collect(ctx, pause, c.hopeless); c.hopeless() {
+			return
+		}
+	}
+}
+
+func (c *call) start(ctx context.Context, endpoint int) {
+	// Only the rest of the wait is requested. A claim without a wait would be another request with
+	// the same key, so the minimum is a second.
+	var hold time.Duration
+	if c.r.hold > 0 {
+		hold = c.r.hold - (leaseClock() - c.began).Truncate(time.Second)
+		if hold < time.Second {
+			hold = time.Second
+		}
+	}
+	c.running[endpoint] = true
+	go func() { c.results <- c.t.try(ctx, endpoint, c.r, hold) }()
+}
+
+// collect records results for up to d, until the request is decided or enough returns true.
+func (c *call) collect(ctx context.Context, d time.Duration, enough func() bool) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	for c.decision == nil && !enough() {
+		select {
+		case a := <-c.results:
+			c.record(a)
+		case <-timer.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *call) record(a attempt) {
+	delete(c.running, a.endpoint)
+	if c.decision != nil {
+		return
+	}
+	if a.err == nil && !c.r.accept(&a) {
+		a.verdict, a.err = lost, fmt.Errorf("status %d, not a valid response of callsign", a.status)
+		if c.r.key == "" {
+			a.verdict = unreachable
+		}
+	}
+	if a.verdict == decided {
+		c.decision = &a
+	}
+	c.lost = c.lost || a.verdict == lost || a.resent
+	c.admitted = c.admitted || (a.verdict != denied && a.fromReplica())
+	// An attempt that was interrupted says less than the response before it.
+	if a.status != 0 || c.last[a.endpoint].status == 0 || a.verdict != lost {
+		c.last[a.endpoint] = a
+	}
+}
+
+// mustNotRepeat reports whether the cluster may have forgotten the key of an applied write.
+func (c *call) mustNotRepeat() bool {
+	return c.r.key != "" && (c.lost || len(c.running) > 0) && leaseClock()-c.began > repeatMax
+}
+
+// hopeless reports whether all endpoints were tried, and none gives a reason for another round.
+func (c *call) hopeless() bool {
+	for _, a := range c.last {
+		if a.verdict > denied {
+			return false
+		}
+	}
+	return len(c.running) == 0 && !(c.lost && c.r.key != "")
+}
+
+// pause returns the time before the next round. Retry-After counts if every endpoint that can be
+// reached demands it.
+func (c *call) pause(round int) time.Duration {
+	pause, demanded := backoff(round), time.Duration(-1)
+	for _, a := range c.last {
+		if d := a.retryAfter(); a.verdict > denied && (demanded < 0 || d < demanded) {
+			demanded = d
+		}
+	}
+	if demanded > pause {
+		return demanded
+	}
+	return pause
+}
+
+// failure returns the error of a request that no replica has decided.
+func (c *call) failure(cause error) error {
+	kind := ErrUnavailable
+	if c.lost && c.r.key != "" {
+		kind = ErrUnknown
+	}
+	var reasons []string
+	for i, a := range c.last {
+		if a.verdict == denied && kind != ErrUnknown && !c.admitted && cause != context.Canceled {
+			return a.err
+		}
+		if a.err != nil {
+			reasons = append(reasons, c.t.endpoints[i]+": "+a.err.Error())
+		}
+	}
+	if len(reasons) == 0 {
+		reasons = []string{fmt.Sprint(cause)}
+	}
+	return &undecidedError{kind: kind, detail: strings.Join(reasons, "; "), cause: cause}
+}

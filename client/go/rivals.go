@@ -1,0 +1,56 @@
+package callsign
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// leadAttribute marks a node whose lease ends with its leadership.
+	leadAttribute = "callsign.lead"
+	// rivalsPruneAt is the number of rivals from which ended ones are forgotten during the wait.
+	rivalsPruneAt = 16
+)
+
+// rivals maps the nodes that a candidate saw holding the name to their TTL, or 0 if none is known.
+//
+// A holder whose name was removed or replaced does not know that at first. So the winner waits for
+// each rival until its node is down. If the node is not that of a leader and may live on, or the
+// cluster has forgotten it, the winner waits for one TTL instead.
+type rivals map[uint64]time.Duration
+
+// note adds a holder, and returns the history mark of the response about its node.
+func (r rivals) note(ctx context.Context, c *Client, id uint64) string {
+	if _, known := r[id]; !known {
+		if len(r) >= rivalsPruneAt {
+			r.haveEnded(ctx, c, 0)
+		}
+		r[id] = 0
+	}
+	return r.check(ctx, c, id, 0)
+}
+
+// haveEnded reports whether no rival works any more. None has had the name for the time gone.
+func (r rivals) haveEnded(ctx context.Context, c *Client, gone time.Duration) bool {
+	for id := range r {
+		r.check(ctx, c, id, gone)
+	}
+	return len(r) == 0
+}
+
+// check reads the node of a rival, and forgets the rival if it has ended.
+func (r rivals) check(ctx context.Context, c *Client, id uint64, gone time.Duration) (mark string) {
+	node, a, err := c.getNode(ctx, id, "")
+	if err != nil {
+		return ""
+	}
+	leads := false
+	if node.State == "up" {
+		r[id] = time.Duration(node.TTLMillis) * time.Millisecond
+		_, leads = node.Attributes[leadAttribute]
+	}
+	if node.State == "down" || (!leads && gone >= r[id]) {
+		delete(r, id)
+	}
+	return a.mark()
+}

@@ -1,0 +1,197 @@
+package callsign
+
+import (
+	"context"
+	"net/url"
+	"sync"
+	"time"
+)
+
+// SessionOptions are the options of [Client.NewSession].
+type SessionOptions struct {
+	// TTL is how long the names stay after the last heartbeat, from 1 s to 10 min. The default is
+	// 10 s.
+	TTL time.Duration
+	// Address and Attributes describe the node to other clients.
+	Address    string
+	Attributes map[string]string
+	// OnNameLost is called if a name cannot be registered again, usually because another process
+	// took it while the lease was lost. The session no longer keeps the name. Calls come from one
+	// goroutine, and must not call [Session.Close].
+	OnNameLost func(name string, reason error)
+}
+
+// Session is a node with a random id and a lease that is renewed in the background. Its names are
+// removed when it is closed, or one TTL after the program dies.
+//
+// If the lease expires while the program runs, the session begins a new incarnation of the node,
+// and registers its names again if they are free. So two programs can believe for a while that
+// they have the same name. Use [Client.Lead] for mutual exclusion.
+//
+// A Session is safe for concurrent use. It sends its changes one at a time.
+type Session struct {
+	c      *Client
+	id     uint64
+	opts   SessionOptions
+	ctx    context.Context // ends with the session
+	cancel context.CancelFunc
+	tasks  [2]*task
+	doubt  chan struct{} // asks for a heartbeat now
+	tend   chan struct{} // asks for a check of the names
+
+	mu    sync.Mutex
+	lease lease
+
+	turn    chan struct{} // a lock for the fields below, which can be awaited with a context
+	names   map[string]keptName
+	pending *change // its outcome is unknown
+	dropped []droppedName
+
+	closeOnce sync.Once
+	closeErr  error
+}
+
+type lease struct {
+	incarnation uint64
+	epoch       int           // rises whenever the names may have been removed
+	end         time.Duration // on leaseClock; 0 if the lease is lost
+	revision    uint64        // of the registry, in the last response
+}
+
+// NewSession takes a lease. ctx limits only this call; the session runs until [Session.Close].
+func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session, error) {
+	opts.TTL = ttlOrDefault(opts.TTL)
+	attributes := map[string]string{}
+	for name, value := range opts.Attributes {
+		attributes[name] = value
+	}
+	opts.Attributes = attributes
+	s := &Session{
+		c: c, id: randomID(), opts: opts, names: map[string]keptName{},
+		doubt: make(chan struct{}, 1), tend: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+	}
+	if err := s.newIncarnation()(ctx); err != nil {
+		return nil, err
+	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.tasks = [2]*task{spawn(s.ctx, s.keepLease), spawn(s.ctx, s.keepNames)}
+	return s, nil
+}
+
+// NodeID returns the id of the session's node. It never changes.
+func (s *Session) NodeID() uint64 { return s.id }
+
+// Incarnation returns the number of the node's incarnation. It rises with each new lease.
+func (s *Session) Incarnation() uint64 { return s.currentLease().incarnation }
+
+// Left returns how long the lease lasts at least. It is 0 if the lease may have expired.
+func (s *Session) Left() time.Duration {
+	if left := s.currentLease().end - leaseClock(); left > 0 && s.ctx.Err() == nil {
+		return left
+	}
+	return 0
+}
+
+// Done is closed when the session is closed, or another program begins an incarnation of its node.
+func (s *Session) Done() <-chan struct{} { return s.ctx.Done() }
+
+// Close ends the lease and removes the names, within [Config].Timeout. If that fails, they are
+// removed when the lease expires. Further calls return the same result.
+func (s *Session) Close() error {
+	s.closeOnce.Do(func() {
+		s.cancel()
+		for _, t := range s.tasks {
+			t.stop()
+		}
+		err := s.c.removeNode(s.id, s.Incarnation(), s.c.t.timeout)
+		if !leaseEnded(err) {
+			s.closeErr = err
+		}
+	})
+	return s.closeErr
+}
+
+func leaseEnded(err error) bool {
+	code := refusal(err).Code
+	return code == "node_not_found" || code == "node_down" || code == "incarnation_ended"
+}
+
+func (s *Session) currentLease() lease {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lease
+}
+
+// setLease is called by one goroutine at a time, so its callers may read and then write.
+func (s *Session) setLease(l lease) {
+	s.mu.Lock()
+	changed := l.epoch != s.lease.epoch
+	s.lease = l
+	s.mu.Unlock()
+	if changed {
+		notify(s.tend)
+	}
+}
+
+// newIncarnation returns a function that begins one incarnation, however often it is called. The
+// lease counts from the first call, because a later one may get a replayed response.
+func (s *Session) newIncarnation() func(context.Context) error {
+	var node nodeInfo
+	r := newLease(s.id, s.opts.TTL, s.opts.Address, s.opts.Attributes, &node)
+	r.query = url.Values{"incarnation": {"new"}}
+	r.accept = into(&node, func() bool { return node.Incarnation != 0 })
+	sent := leaseClock()
+	return func(ctx context.Context) error {
+		a, err := s.c.t.do(ctx, r)
+		if err == nil {
+			revision, _ := a.revision()
+			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, sent + s.opts.TTL, revision})
+		}
+		return err
+	}
+}
+
+// keepLease sends three heartbeats in the time of a lease. It continues during an outage, because
+// only the cluster knows whether the lease has ended.
+func (s *Session) keepLease(ctx context.Context) {
+	period := s.opts.TTL / 3
+	for pause, failures := s.Left()-2*period, 0; sleepOrWake(ctx, pause, s.doubt); {
+		l, sent := s.currentLease(), leaseClock()
+		a, err := s.c.heartbeat(ctx, s.id, l.incarnation, period)
+		switch {
+		case err == nil:
+			if revision, ok := a.revision(); ok {
+				if revision >= l.revision+restoreRevisions {
+					l.epoch++ // a restore keeps the lease, but removes names newer than the backup
+				}
+				l.revision = revision
+			}
+			l.end = sent + s.opts.TTL
+			s.setLease(l)
+		case refusal(err).Code == "incarnation_ended":
+			s.cancel()
+		case leaseEnded(err):
+			l.end = 0
+			s.setLease(l)
+			s.regainLease(ctx)
+		default:
+			pause = shorter(backoff(failures), period/2)
+			failures++
+			continue
+		}
+		pause, failures = s.Left()-2*period, 0
+	}
+}
+
+func (s *Session) regainLease(ctx context.Context) {
+	begin := s.newIncarnation()
+	for failures := 0; ; failures++ {
+		err := begin(ctx)
+		if err == nil || !sleep(ctx, backoff(failures)) {
+			return
+		}
+		if !undecided(err) && !permanent(err) {
+			begin = s.newIncarnation() // the old key would replay the refusal
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package callsign_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"callsign.example/callsign"
+	"callsign.example/callsign/callsigntest"
+)
+
+func TestWatch(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	c := box.Client()
+	s := newSession(t, c, callsign.SessionOptions{TTL: time.Minute})
+	ok(s.Put(ctx, "w/1", 1))(t)
+	w := startWatch(t, c, "w/")
+	w.expect("put w/1", "synced")
+
+	ok(s.Put(ctx, "other", 1))(t)
+	ok(c.Batch(ctx, callsign.PutOp("w/2", s.NodeID(), 2), callsign.PutOp("w/3", s.NodeID(), 3)))(t)
+	ok(c.Put(ctx, "w/3", 7, 7))(t)
+	last := w.expect("put w/2", "put w/3", "put w/3")
+	result(nil, s.Close())(t, "ok")
+	if e := w.expect("remove w/1", "remove w/2"); e.NodeID != s.NodeID() || e.ProcessID != 2 || e.Revision <= last.Revision {
+		t.Fatal(e)
+	}
+
+	box.Kill(1)
+	w.expect("disconnected")
+	box.Restart(1)
+	w.expect("reconnected")
+	ok(c.Remove(ctx, "w/3"))(t)
+	// A restarted replica may lack the history; then the watch synchronizes again.
+	e := receive(t, "the removal", w.events)
+	for e.Kind != callsign.EventRemove && e.Kind != callsign.EventPut {
+		e = receive(t, "the removal", w.events)
+	}
+	if e.Kind != callsign.EventRemove || e.Name != "w/3" {
+		t.Fatal(e)
+	}
+	result(nil, c.Watch(ctx, "\xff", func(callsign.Event) {}))(t, "refused bad_query")
+}
+
+func TestWatchMissesNoChange(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]func(*callsigntest.Sandbox, callsigntest.Replica) callsigntest.Replica{
+		"kill": (*callsigntest.Sandbox).Kill, "pause": (*callsigntest.Sandbox).Pause, "isolate": (*callsigntest.Sandbox).Isolate,
+	} {
+		fault := fault
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			box, ctx := callsigntest.Start(t), testContext(t)
+			c, leader := box.Client(), box.Leader()
+			ok(c.Put(ctx, "first", 1, 1))(t)
+			w := startWatch(t, box.Client(leader, leader%3+1, (leader+1)%3+1), "")
+			w.expect("put first", "synced")
+			fault(box, leader)
+			for i := 0; i < 5; i++ {
+				ok(c.Put(ctx, fmt.Sprint(i), 1, 1))(t)
+				ok(c.Remove(ctx, fmt.Sprint(i)))(t)
+			}
+			for i := 0; i < 5; i++ {
+				w.expect(fmt.Sprint("put ", i), fmt.Sprint("remove ", i))
+			}
+		})
+	}
+}
