@@ -154,7 +154,12 @@ func (w watch) expect(wanted ...string) (e callsign.Event) {
 // revoke ends a lease immediately, whereas Sandbox.Expire waits for its TTL.
 func revoke(t *testing.T, box *callsigntest.Sandbox, nodeID uint64) {
 	t.Helper()
-	cmd := exec.Command(callsigntest.Command(), "node", "down", fmt.Sprint(nodeID), "--timeout", "40")
+	command(t, box, "node", "down", fmt.Sprint(nodeID))
+}
+
+func command(t *testing.T, box *callsigntest.Sandbox, args ...string) {
+	t.Helper()
+	cmd := exec.Command(callsigntest.Command(), append(args, "--timeout", "40")...)
 	cmd.Env = box.Environ()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -53,11 +53,16 @@ func holder(t *testing.T, c *callsign.Client, not uint64) (e callsign.Entry) {
 	return e
 }
 
+func newProxy(t *testing.T, box *callsigntest.Sandbox) http.Handler {
+	proxy := httputil.NewSingleHostReverseProxy(ok(url.Parse(box.Endpoints[0]))(t))
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	return proxy
+}
+
 // awaitRival returns a client, and a function that waits until it has read the node of a holder.
 func awaitRival(t *testing.T, box *callsigntest.Sandbox) (*callsign.Client, func(reads int32)) {
 	var count atomic.Int32
-	proxy := httputil.NewSingleHostReverseProxy(ok(url.Parse(box.Endpoints[0]))(t))
-	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	proxy := newProxy(t, box)
 	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
 		proxy.ServeHTTP(w, r)
 		if r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, "/api/nodes/") {
@@ -115,6 +120,51 @@ func TestLeadWaitsOneLeaseForOtherHolder(t *testing.T) {
 	receive(t, "the leader", terms)
 	if time.Since(removed) < ttl && s.Incarnation() == incarnation {
 		t.Fatal("the leader began within the lease of the previous holder")
+	}
+}
+
+// Heartbeats alone must not extend a leadership, and a watch must not be needed to end it.
+func TestLeadNeedsConfirmation(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1))
+	proxy := newProxy(t, box)
+	var blockReads atomic.Bool
+	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/api/watch" || (r.Method == http.MethodGet && blockReads.Load()) {
+			w.WriteHeader(http.StatusBadGateway)
+		} else {
+			proxy.ServeHTTP(w, r)
+		}
+	})
+	for _, fault := range []func(){
+		func() { ok(c.Put(testContext(t), "leader", 1, 1))(t) },
+		func() { blockReads.Store(true) },
+	} {
+		terms, errs := campaign(t, c, 2*time.Second)
+		leader := receive(t, "the leader", terms)
+		fault()
+		receive(t, "the cancellation", leader.ctx.Done())
+		leader.finish()
+		receive(t, "the end of Lead", errs)
+		_, _ = c.Remove(testContext(t), "leader")
+	}
+}
+
+func TestLeadWaitsAfterRestore(t *testing.T) {
+	t.Parallel()
+	const ttl = 3 * time.Second
+	box := callsigntest.Start(t, callsigntest.Replicas(1))
+	backup := t.TempDir() + "/backup"
+	command(t, box, "snapshot", "save", backup)
+	ok(box.Client().Put(testContext(t), "leader", 1, 1))(t)
+	c, hasRead := awaitRival(t, box)
+	terms, _ := campaign(t, c, ttl)
+	hasRead(1)
+	restored := time.Now()
+	command(t, box, "snapshot", "restore", backup, "--replace")
+	receive(t, "the leader", terms)
+	if time.Since(restored) < ttl {
+		t.Fatal("the leader began within a lease from before the restore")
 	}
 }
 

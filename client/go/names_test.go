@@ -151,6 +151,19 @@ func TestRequestsUnderFaults(t *testing.T) {
 	}
 }
 
+func TestWaitingClaimLeavesFrozenReplica(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t)
+	frozen := box.Pause(callsigntest.Follower)
+	cfg := box.Config(frozen, callsigntest.Leader)
+	cfg.Timeout = time.Hour // only the probe can end the first attempt
+	c := ok(callsign.New(cfg))(t)
+	defer c.Close()
+	if _, claim, err := c.Claim(testContext(t), "a", 1, callsign.ClaimOptions{Wait: 30 * time.Second}); claim == nil {
+		t.Fatal(err)
+	}
+}
+
 func TestWriteToFrozenReplicaIsUnknown(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1))

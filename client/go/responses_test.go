@@ -11,7 +11,6 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"callsign.example/callsign"
 )
@@ -164,24 +163,4 @@ func TestWatchAcrossBrokenStreams(t *testing.T) {
 		problem(503, "no_leader"),
 	)), "")
 	w.expect("put a", "synced", "put b", "put c", "put c", "remove a", "synced", "disconnected")
-}
-
-// After a restore, the lease continues but names may be missing.
-func TestSessionNoticesRestore(t *testing.T) {
-	t.Parallel()
-	var revision atomic.Int64
-	puts := make(chan struct{}, 100)
-	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Callsign-Revision", fmt.Sprint(revision.Load()))
-		if r.URL.Path == "/api/registry" {
-			puts <- struct{}{}
-			io.WriteString(w, entryJSON)
-		} else {
-			io.WriteString(w, `{"ttl_ms":1000,"incarnation":1,"removed":1}`)
-		}
-	})
-	ok(newSession(t, c, callsign.SessionOptions{TTL: time.Second}).Put(testContext(t), "a", 2))(t)
-	<-puts
-	revision.Store(1e9)
-	receive(t, "the second registration", puts)
 }

@@ -104,3 +104,24 @@ func TestSessionEndsWhenReplaced(t *testing.T) {
 	}
 	receive(t, "the end of the session", s.Done())
 }
+
+// The backup has the lease, but not the name.
+func TestSessionAndWatchAfterRestore(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	c := box.Client()
+	s := newSession(t, c, callsign.SessionOptions{TTL: 3 * time.Second})
+	backup := t.TempDir() + "/backup"
+	command(t, box, "snapshot", "save", backup)
+	before := ok(s.Put(ctx, "kept", 1))(t)
+	ok(c.Put(ctx, "plain", 1, 1))(t)
+	w := startWatch(t, c, "plain")
+	w.expect("put plain", "synced")
+
+	command(t, box, "snapshot", "restore", backup, "--replace")
+	w.expect("remove plain", "synced")
+	eventually(t, "the name is back", func() bool {
+		e, err := c.Get(ctx, "kept")
+		return err == nil && e.Revision > before.Revision
+	})
+}
