@@ -1,0 +1,43 @@
+//! The crate's client for tests/conformance, which describes the commands and their output.
+//!
+//! A node waits for an outage to end, and traps on everything else. So every error, and the end of
+//! the time limit, is printed as `failed`. The revision is not known to guests, and is printed as 0.
+
+use std::{env, time::Duration};
+
+use anyhow::{bail, Context, Result};
+use lunatic_registry_api::callsign::{Callsign, Holder};
+use tokio::time::timeout;
+
+const ENV: u64 = 1;
+
+async fn call(callsign: &Callsign, words: &[&str]) -> Result<String> {
+    Ok(match *words {
+        ["put", name, node, process] => {
+            let holder = Holder { node: node.parse()?, process: process.parse()? };
+            callsign.put(ENV, name, holder).await?;
+            format!("ok {node} {process} 0")
+        }
+        ["get", name] => match callsign.get(ENV, name).await? {
+            Some(Holder { node, process }) => format!("ok {node} {process} 0"),
+            None => "not_found".into(),
+        },
+        ["remove", name] => callsign.remove(ENV, name).await.map(|()| "ok".into())?,
+        _ => bail!("the crate has no such operation"),
+    })
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
+    let endpoints = env::var("CALLSIGN_ENDPOINTS")?;
+    let api = format!("{}/api/", endpoints.split(',').next().context("no endpoint")?);
+    let callsign = Callsign::new(&api, "token", "node").context("no URL")?.patient();
+    let limit = Duration::from_millis(env::var("DRIVER_TIMEOUT_MS")?.parse()?);
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    match timeout(limit, call(&callsign, &words)).await {
+        Ok(Ok(line)) => println!("{line}"),
+        _ => println!("failed"),
+    }
+    Ok(())
+}

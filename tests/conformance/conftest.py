@@ -1,0 +1,29 @@
+"""One suite for the clients in C, Go, Python and Rust. tests/conformance/build makes a driver for
+each, which reads the usual variables and DRIVER_TIMEOUT_MS:
+
+    put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
+        prints one of: ok NODE PROCESS REVISION (remove: ok; list: ok COUNT), not_found,
+        refused CODE, unavailable, unknown
+    watch PREFIX
+        prints put NAME NODE PROCESS REVISION, remove NAME REVISION and synced; the C client also
+        node_down NODE and reset, which the others turn into removals
+    elect NAME TTL_MS
+        campaigns until SIGTERM. While it leads, it prints work TOKEN NS every 20 ms, with the time
+        of CLOCK_MONOTONIC from before it checked that it leads
+
+The Rust client is that of lunatic nodes: it has one endpoint and only put, get and remove, and
+prints failed for all errors.
+"""
+
+import importlib.util
+import pathlib
+
+TESTS = pathlib.Path(__file__).resolve().parents[1]
+
+_spec = importlib.util.spec_from_file_location("cluster_fixtures", TESTS / "cluster/conftest.py")
+_fixtures = importlib.util.module_from_spec(_spec)
+_spec.loader.exec_module(_fixtures)  # also adds tests/lib to the path
+
+pytest_configure = _fixtures.pytest_configure
+pytest_runtest_makereport = _fixtures.pytest_runtest_makereport
+folder = _fixtures.folder

@@ -1,0 +1,142 @@
+"""All clients against a sandbox with faults. CALLSIGN_CONFORMANCE_ROUNDS is the number of seeds."""
+
+import contextlib
+import itertools
+import os
+import subprocess
+import time
+
+import drivers
+import pytest
+
+import cluster as clusters
+import sandboxes
+
+ROUNDS = int(os.environ.get("CALLSIGN_CONFORMANCE_ROUNDS", "3"))
+ROUND_S = 8  # of faults
+TTL_MS = 2000
+
+
+@pytest.fixture
+def sandbox(folder):
+    with sandboxes.Sandbox(folder) as one:
+        yield one
+
+
+@pytest.mark.parametrize("client", drivers.ALL)
+def test_names_arrive_unchanged(sandbox, client):
+    for name in "a/../b", "x y+z%2F&=#?", "Result<(), [u8; 4]>/ä€\"\\":
+        assert drivers.call(client, sandbox.env, "get", name) == "not_found"
+        assert drivers.call(client, sandbox.env, "put", name, 2**64 - 1, 0).startswith("ok ")
+        assert sandbox.callsign("get", name).stdout.startswith(f"{2**64 - 1}\t0\t")
+        assert drivers.call(client, sandbox.env, "remove", name) == "ok"
+        assert sandbox.callsign("get", name).returncode == 1
+
+
+@pytest.mark.parametrize("client", drivers.COMPLETE)
+def test_calls_survive_each_fault_of_one_replica(sandbox, client):
+    """Replica 1 is the first endpoint. A write that was carried out twice would be refused."""
+    faults = ["kill 1", "pause 1", "isolate 1", "kill leader", "wipe leader", "lose-response"]
+    for number, fault in enumerate(faults, 1):
+        sandbox(*fault.split())
+        name = f"name/{number}"
+        first = drivers.call(client, sandbox.env, "put", name, 1, 1, "if-absent")
+        second = drivers.call(client, sandbox.env, "put", name, 2, 2, "if-absent")
+        assert first.startswith("ok 1 1") and second == "refused name_taken"
+        assert drivers.call(client, sandbox.env, "list", "name/") == f"ok {number}"
+        sandbox("heal")
+
+
+@pytest.mark.parametrize("client", drivers.ALL)
+def test_an_outage_is_not_taken_for_a_free_name(sandbox, client):
+    sandbox("lose-quorum")
+    printed = drivers.call(client, sandbox.env, "get", "absent", timeout_ms=4000)
+    assert printed == ("failed" if client == "rust" else "unavailable")
+    sandbox("heal")
+    assert drivers.call(client, sandbox.env, "get", "absent") == "not_found"
+
+
+@pytest.mark.parametrize("client", drivers.COMPLETE)
+def test_tls_and_tokens(folder, client):
+    with sandboxes.Sandbox(folder, "--secure") as sandbox:
+        assert drivers.call(client, sandbox.env, "put", "a", 1, 2).startswith("ok 1 2")
+        del sandbox.env["CALLSIGN_TOKEN_FILE"]
+        assert drivers.call(client, sandbox.env, "get", "a") == "refused unauthorized"
+
+
+@pytest.mark.parametrize("client", drivers.COMPLETE)
+def test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client):
+    with drivers.Running(client, sandbox.env, folder / "watch", "watch", "w/") as watcher:
+        sandbox.callsign("node", "up", 5, "--ttl", 600)
+        sandbox.callsign("put", "w/a", 5, 1)
+        sandbox.callsign("put", "w/b", 6, 1)
+        clusters.eventually("it has both", lambda: len(watcher.names()) == 2)
+        sandbox("pause", 1)
+        sandbox.callsign("node", "down", 5)
+        clusters.eventually("it has one", lambda: watcher.names() == {"w/b": (6, 1)})
+
+
+@contextlib.contextmanager
+def scheduled_faults(folder, seed):
+    """Yields the environment of a sandbox that causes the faults of this seed. Its timeline is
+    kept in the directory of the test."""
+    env = sandboxes.environment(folder)
+    command = [clusters.COMMAND, "sandbox", "run", "--faults", "all", "--seed", str(seed), "--",
+               "sh", "-c", 'echo "$CALLSIGN_ENDPOINTS"; read -r nothing']
+    with (open(folder / "timeline", "wb") as timeline,
+          subprocess.Popen(command, env=env, text=True, stdin=subprocess.PIPE,
+                           stdout=subprocess.PIPE, stderr=timeline) as process):
+        yield {**env, "CALLSIGN_ENDPOINTS": process.stdout.readline().strip()}
+
+
+class Election:
+    """One candidate in each language. A leader is asked to resign, and is replaced."""
+
+    def __init__(self, stack, env, folder):
+        self.numbers, self.candidates = itertools.count(), []
+        self.start = lambda client: self.candidates.append(stack.enter_context(drivers.Running(
+            client, env, folder / f"elect-{next(self.numbers)}", "elect", "leader", TTL_MS)))
+        self.resigned = set()
+        for client in drivers.COMPLETE:
+            self.start(client)
+
+    def turn(self):
+        for candidate in list(self.candidates):
+            if candidate not in self.resigned and len(candidate.work()) > 25:
+                candidate.process.terminate()
+                self.resigned.add(candidate)
+                self.start(candidate.client)
+
+    def tokens(self):
+        """In the order of time."""
+        return [token for _, token in sorted(step for c in self.candidates for step in c.work())]
+
+
+def change_names(env, expected, number):
+    """Registers one name, and removes an earlier one every other time."""
+    assert drivers.call("c", env, "put", f"w/{number}", 1, number).startswith("ok")
+    expected[f"w/{number}"] = 1, number
+    if number % 2 == 1:
+        assert drivers.call("c", env, "remove", f"w/{number - 1}") == "ok"
+        del expected[f"w/{number - 1}"]
+
+
+@pytest.mark.parametrize("seed", range(1, ROUNDS + 1))
+def test_no_overlap_and_no_missed_change(folder, seed):
+    with scheduled_faults(folder, seed) as env, contextlib.ExitStack() as stack:
+        watchers = [stack.enter_context(drivers.Running(c, env, folder / c, "watch", "w/"))
+                    for c in drivers.COMPLETE]
+        election, expected, numbers = Election(stack, env, folder), {}, itertools.count()
+        end = time.monotonic() + ROUND_S
+
+        def is_over():
+            change_names(env, expected, next(numbers))
+            election.turn()
+            return time.monotonic() > end and len(set(election.tokens())) >= 3
+        clusters.eventually("three leaders have worked", is_over, 3 * clusters.LONG_WAIT_S)
+        for watcher in watchers:
+            clusters.eventually(f"{watcher.client} has all changes",
+                                lambda watcher=watcher: watcher.names() == expected,
+                                clusters.LONG_WAIT_S)
+    tokens = election.tokens()
+    assert tokens == sorted(tokens)

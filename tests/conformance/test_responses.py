@@ -1,0 +1,136 @@
+"""All clients draw the same conclusion from the same responses."""
+
+import http.server
+import json
+import re
+import threading
+import time
+
+import drivers
+import pytest
+
+import api
+import sandboxes
+
+BIG = 2**64 - 1
+GET, PUT, REMOVE = ("get", "a"), ("put", "a", 3, 42), ("remove", "a")
+SHORT_MS = 3000  # for cases that end at the deadline
+
+
+def entry(status=200, node=3, process=42):
+    body = {"node_id": node, "process_id": process, "name": "a", "env_id": 1, "revision": 7}
+    headers = {"Content-Type": "application/json", "Callsign-Served-By": "1",
+               "Callsign-Revision": "7"}
+    return status, headers, json.dumps(body)
+
+
+def problem(status, code):
+    body = {"type": f"urn:callsign:problem:{code}", "title": code, "status": status, "detail": code,
+            "code": code, "message": code}
+    headers = {"Content-Type": "application/problem+json", "Callsign-Served-By": "1"}
+    return status, headers, json.dumps(body)
+
+
+def page(status, **headers):
+    """What a gateway or a web server sends."""
+    headers = {name.replace("_", "-"): value for name, value in headers.items()}
+    return status, {"Content-Type": "text/html", **headers}, "<h1>Hello</h1>"
+
+
+HANG_UP = None
+# The C library says more exactly why the registry is unavailable.
+NO_REPLICA = "unavailable|refused bad_answer"
+NO_LEADER, UNKNOWN = problem(503, "no_leader"), problem(504, "outcome_unknown")
+
+# The last response is repeated.
+CASES = {
+    "found": (GET, [entry()], "ok 3 42"),
+    "largest ids": (GET, [entry(node=BIG, process=BIG)], f"ok {BIG} {BIG}"),
+    "not found": (GET, [problem(404, "process_not_found")], "not_found"),
+    "404 of a gateway": (GET, [page(404)], NO_REPLICA),
+    "200 of a web server": (GET, [page(200)], NO_REPLICA),
+    "redirect": (GET, [page(302, Location="/elsewhere")], NO_REPLICA),
+    "read during an outage": (GET, [NO_LEADER], "unavailable"),
+    "read without a response": (GET, [HANG_UP], "unavailable"),
+    "read after an outage": (GET, [NO_LEADER, page(502), HANG_UP, entry()], "ok 3 42"),
+    "limits of a gateway": (GET, [page(408), page(425), page(429), entry()], "ok 3 42"),
+    "registered": (PUT, [entry(201)], "ok 3 42"),
+    "refused": (PUT, [problem(409, "node_down")], "refused node_down"),
+    "write during an outage": (PUT, [NO_LEADER], "unavailable"),
+    "write with an unknown outcome": (PUT, [UNKNOWN], "unknown"),
+    "write without a response": (PUT, [HANG_UP], "unknown"),
+    "write through a failing gateway": (PUT, [page(502)], "unknown"),
+    "outage after a lost write": (PUT, [HANG_UP, NO_LEADER], "unknown"),
+    "write after an outage": (PUT, [HANG_UP, UNKNOWN, NO_LEADER, entry(201)], "ok 3 42"),
+    "removed": (REMOVE, [UNKNOWN, entry()], "ok"),
+    "200 of a web server to a removal": (REMOVE, [page(200)], "unknown"),
+}
+
+
+class Script(http.server.ThreadingHTTPServer):
+    """Gives prepared responses, and records the time, path and key of each request."""
+
+    def __init__(self, responses):
+        super().__init__((api.HOST, 0), Handler)
+        self.responses, self.requests, self.lock = responses, [], threading.Lock()
+        threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
+
+    def call(self, client, folder, words, **options):
+        env = {**sandboxes.environment(folder),
+               "CALLSIGN_ENDPOINTS": f"http://{api.HOST}:{self.server_port}"}
+        try:
+            return drivers.call(client, env, *words, **options)
+        finally:
+            self.shutdown()
+            self.server_close()
+
+    def handle_error(self, *_):
+        """A client may close a connection that it does not need any more."""
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def respond(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        script = self.server
+        with script.lock:
+            response = script.responses[min(len(script.requests), len(script.responses) - 1)]
+            script.requests.append((time.monotonic(), self.path, self.headers["Idempotency-Key"]))
+        self.close_connection = True
+        if response is not HANG_UP:
+            status, headers, body = response
+            self.send_response(status)
+            headers = {**headers, "Content-Length": len(body), "Connection": "close"}
+            for name, value in headers.items():
+                self.send_header(name, value)
+            self.end_headers()
+            self.wfile.write(body.encode())
+
+    do_GET = do_PUT = do_POST = do_DELETE = respond  # noqa: N815
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.mark.parametrize("client", drivers.ALL)
+@pytest.mark.parametrize("case", CASES)
+def test_responses(folder, client, case):
+    words, responses, expected = CASES[case]
+    gives_up = expected in ("unavailable", "unknown", NO_REPLICA)
+    script = Script(responses)
+    printed = script.call(client, folder, words, **{"timeout_ms": SHORT_MS} if gives_up else {})
+    if client == "rust" and (gives_up or expected.startswith("refused")):
+        expected = "failed"
+    assert re.fullmatch(f"({expected})( \\d+)?", printed)
+    assert all(path.startswith("/api/registry") for _, path, _ in script.requests)
+    if words != GET:
+        keys = {key for _, _, key in script.requests}
+        assert len(keys) == 1 and None not in keys
+
+
+@pytest.mark.parametrize("client", drivers.ALL)
+def test_retry_after_is_honoured(folder, client):
+    script = Script([page(429, Retry_After="2"), entry()])
+    assert script.call(client, folder, GET).startswith("ok 3 42")
+    assert script.requests[-1][0] - script.requests[0][0] >= 1.9
