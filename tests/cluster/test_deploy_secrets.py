@@ -59,7 +59,7 @@ def test_local_cluster_keeps_its_token(folder):
         (data / "admin.header").unlink(missing_ok=True)  # as in a cluster of an older version
         assert run("leader") == "1\n"
         token = (data / "admin.token").read_text().strip()
-        assert "curl" in notes.read_text() and token not in notes.read_text()
+        assert "sed" in notes.read_text() and token not in notes.read_text()
         assert (data / "admin.header").read_text() == f"Authorization: Bearer {token}\n"
         for path in data.iterdir():
             if path.is_file() and token in path.read_text(errors="replace"):

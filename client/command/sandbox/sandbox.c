@@ -14,7 +14,7 @@
 #include "client/command/sandbox/sandbox_internal.h"
 #include "client/text.h"
 
-enum { REPLICAS_DEFAULT = 3, TIMEOUT_DEFAULT_S = 30, TIMEOUT_MAX_S = 3600, SEEDS = 1000000 };
+enum { REPLICAS_DEFAULT = 3, TIMEOUT_DEFAULT_S = 30, TIMEOUT_MAX_S = 99999, SEEDS = 1000000 };
 
 static const struct option longs[] = {
     {"daemon", required_argument, NULL, 'b'},
@@ -36,7 +36,7 @@ static const struct option longs[] = {
 #define OF_START "bDdjrStu"
 #define OF_RUN   "bdfrSst"
 #define OF_CUT   "do"
-#define OF_OTHER "d"
+#define OF_OTHER "dt"
 
 void sandbox_help(FILE *out)
 {
@@ -108,7 +108,7 @@ static bool set_option(struct sandbox_options *o, int letter, const char *value)
 }
 
 /* Sends a command to a running sandbox. */
-static int send_command(const struct sandbox_options *o, int count, char **words)
+static int send_command(const struct sandbox_options *o, const char *given, int count, char **words)
 {
     const struct sandbox_command *c = sandbox_find_command(words[0]);
     const char *dir = o->dir != NULL ? o->dir : getenv("CALLSIGN_SANDBOX");
@@ -125,13 +125,17 @@ static int send_command(const struct sandbox_options *o, int count, char **words
     if (dir == NULL || dir[0] == '\0') {
         return refuse_usage("--dir or CALLSIGN_SANDBOX must say which sandbox");
     }
+    if (strchr(given, 't') != NULL && !sandbox_is_local(dir)) {
+        return refuse_usage("a sandbox keeps the --timeout that it was started with");
+    }
     text_init(&line, SANDBOX_TEXT_MAX);
     for (int i = 0; i < count; i++) {
         text_put_string(&line, i > 0 ? " " : "");
         text_put_string(&line, words[i]);
     }
     text_put_string(&line, o->one_way ? " --one-way" : "");
-    status = sandbox_request(dir, text_string(&line));
+    status = sandbox_is_local(dir) ? sandbox_local_request(dir, o->timeout_s, text_string(&line))
+                                   : sandbox_request(dir, text_string(&line));
     text_fini(&line);
     return status;
 }
@@ -150,7 +154,7 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
         }
     }
     if (!starts && !o->runs) {
-        return send_command(o, count, words);
+        return send_command(o, given, count, words);
     }
     if (count > 1 || (o->runs && o->rest[0] == NULL)) {
         return refuse_usage("sandbox %s takes %s after --", words[0],

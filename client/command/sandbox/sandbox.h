@@ -7,6 +7,8 @@
  * The supervisor has its own process group. It kills all its descendants and removes temporary data
  * when the first process ends, however that ends. If the supervisor itself is killed, the kernel
  * kills its children.
+ *
+ * The commands also work on a cluster of deploy/local-cluster, which has no supervisor.
  */
 #ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_H
 #define CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_H

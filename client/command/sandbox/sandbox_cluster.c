@@ -120,9 +120,19 @@ static bool new_client(struct sandbox *s, unsigned first, unsigned last, struct 
     return callsign_new(&config, why, ret) == CALLSIGN_DONE || sandbox_fail(s, "%s", why);
 }
 
+bool sandbox_connect(struct sandbox *s)
+{
+    bool is_made = new_client(s, 1, s->count, &s->client);
+
+    for (unsigned id = 1; is_made && id <= s->count; id++) {
+        is_made = new_client(s, id, id, &s->replicas[id].client);
+    }
+    return is_made;
+}
+
 bool sandbox_route(struct sandbox *s)
 {
-    for (unsigned from = 0; from <= s->count; from++) {
+    for (unsigned from = 0; !s->is_local && from <= s->count; from++) {
         for (unsigned to = 1; to <= s->count; to++) {
             const struct sandbox_replica *target = &s->replicas[to];
             const bool mutes = from == 0 && s->has_muted_node;
@@ -165,10 +175,13 @@ static void put_arguments(const struct sandbox *s, unsigned id, struct text_buf 
 
     text_put(t, s->daemon, strlen(s->daemon) + 1);
     put_argument(t, "--id=%u", id);
-    put_argument(t, "--data-dir=%s/replica-%u", s->dir, id);
+    put_argument(t, "--data-dir");
+    put_argument(t, "%s/replica-%u", s->dir, id);
     put_argument(t, "--http=127.0.0.1:%u", r->http);
     put_argument(t, "--peer=127.0.0.1:%u", r->peer);
-    put_argument(t, "--fixed-peers");
+    if (!s->is_local) {
+        put_argument(t, "--fixed-peers");
+    }
     text_put_string(t, "--initial-cluster=");
     for (unsigned to = 1; to <= s->count; to++) {
         text_put_u64(t, to);
@@ -189,29 +202,33 @@ static void put_arguments(const struct sandbox *s, unsigned id, struct text_buf 
     }
 }
 
-/* In the child, where other threads' locks may be held. */
+/* In the child, where other threads' locks may be held. `supervisor` is 0 if there is none. */
 static void become_replica(char **argv, int log, pid_t supervisor)
 {
+    static const char failure[] = "the daemon cannot be executed\n";
     sigset_t none;
 
     (void)sigemptyset(&none);
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == supervisor &&
+    if ((supervisor == 0 ? setsid() > 0
+                         : prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == supervisor) &&
         dup2(log, STDOUT_FILENO) >= 0 && dup2(log, STDERR_FILENO) >= 0 &&
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 &&
         sigprocmask(SIG_SETMASK, &none, NULL) == 0) {
         (void)execv(argv[0], argv);
+        (void)!write(log, failure, sizeof(failure) - 1);
     }
     _exit(SANDBOX_FAILED);
 }
 
-static void log_path(const struct sandbox *s, unsigned id, char ret_path[SANDBOX_PATH_MAX])
+void sandbox_path(const struct sandbox *s, unsigned id, const char *suffix,
+                  char ret_path[SANDBOX_PATH_MAX])
 {
-    (void)snprintf(ret_path, SANDBOX_PATH_MAX, "%s/replica-%u.log", s->dir, id);
+    (void)snprintf(ret_path, SANDBOX_PATH_MAX, "%s/replica-%u%s", s->dir, id, suffix);
 }
 
 static bool spawn(struct sandbox *s, unsigned id, const struct text_buf *arguments)
 {
-    const pid_t supervisor = getpid();
+    const pid_t supervisor = s->is_local ? 0 : getpid();
     char *argv[ARGUMENTS_MAX + 1] = {NULL}, path[SANDBOX_PATH_MAX];
     size_t at = 0;
     pid_t pid;
@@ -224,18 +241,22 @@ static bool spawn(struct sandbox *s, unsigned id, const struct text_buf *argumen
     if (arguments->failed || at == 0 || at < arguments->len) {
         return sandbox_fail(s, "there are too many options for the daemon");
     }
-    log_path(s, id, path);
+    sandbox_path(s, id, ".log", path);
     log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     if (log < 0) {
         return sandbox_fail(s, "%s: %s", path, strerror(errno));
     }
+    s->replicas[id].log_start = lseek(log, 0, SEEK_END);
     pid = fork();
     if (pid == 0) {
         become_replica(argv, log, supervisor);
     }
     (void)close(log);
-    s->replicas[id].pid = pid > 0 ? pid : 0;
-    return pid > 0 || sandbox_fail(s, "cannot start replica %u: %s", id, strerror(errno));
+    if (pid < 0) {
+        return sandbox_fail(s, "cannot start replica %u: %s", id, strerror(errno));
+    }
+    s->replicas[id].pid = pid;
+    return !s->is_local || sandbox_local_remember(s, id);
 }
 
 /* Quotes the last line of its log, which may be about to be removed. */
@@ -244,7 +265,7 @@ static bool fail_ended(struct sandbox *s, unsigned id)
     char path[SANDBOX_PATH_MAX], line[SANDBOX_TEXT_MAX / 2], last[sizeof(line)] = "";
     FILE *log;
 
-    log_path(s, id, path);
+    sandbox_path(s, id, ".log", path);
     log = fopen(path, "re");
     while (log != NULL && fgets(line, sizeof(line), log) != NULL) {
         if (strncmp(line, "Try ", strlen("Try ")) != 0) {
@@ -268,7 +289,8 @@ bool sandbox_start(struct sandbox *s, unsigned id, bool waits)
     put_arguments(s, id, &arguments);
     is_spawned = spawn(s, id, &arguments);
     text_fini(&arguments);
-    while (is_spawned && waits && !sandbox_ask(s, id, &view)) {
+    while (is_spawned && waits &&
+           !(s->is_local ? sandbox_local_has_started(s, id) : sandbox_ask(s, id, &view))) {
         if (s->replicas[id].pid == 0) {
             return fail_ended(s, id);
         }
@@ -279,17 +301,25 @@ bool sandbox_start(struct sandbox *s, unsigned id, bool waits)
     return is_spawned && sandbox_route(s);
 }
 
+void sandbox_signal(const struct sandbox *s, unsigned id, int number)
+{
+    const pid_t pid = s->replicas[id].pid;
+
+    if (pid != 0) {
+        (void)kill(pid, number);
+        (void)kill(pid, SIGCONT);
+    }
+}
+
 bool sandbox_end(struct sandbox *s, unsigned id, int number)
 {
     const uint64_t deadline_ms = sandbox_deadline(s);
-    struct sandbox_replica *r = &s->replicas[id];
+    char what[CALLSIGN_MESSAGE_MAX];
 
-    if (r->pid != 0) {
-        (void)kill(r->pid, number);
-        (void)kill(r->pid, SIGCONT);
-    }
-    while (r->pid != 0) {
-        if (!sandbox_wait(s, deadline_ms, "the replica does not exit")) {
+    (void)snprintf(what, sizeof(what), "replica %u still runs", id);
+    sandbox_signal(s, id, number);
+    while (s->replicas[id].pid != 0) {
+        if (!sandbox_wait(s, deadline_ms, what)) {
             return false;
         }
     }
@@ -299,15 +329,15 @@ bool sandbox_end(struct sandbox *s, unsigned id, int number)
 bool sandbox_open(struct sandbox *s)
 {
     if (!find_daemon(s) || !reserve_ports(s) || (s->o->secure && !sandbox_make_secrets(s)) ||
-        !new_client(s, 1, s->count, &s->client)) {
+        !sandbox_connect(s)) {
         return false;
     }
     s->proxy = proxy_start();
     if (s->proxy == NULL) {
-        return sandbox_fail(s, "cannot start the relays: %s", strerror(errno));
+        return sandbox_fail(s, "cannot start the proxy: %s", strerror(errno));
     }
     for (unsigned id = 1; id <= s->count; id++) {
-        if (!new_client(s, id, id, &s->replicas[id].client) || !sandbox_start(s, id, false)) {
+        if (!sandbox_start(s, id, false)) {
             return false;
         }
     }
@@ -349,11 +379,12 @@ bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_vi
 {
     struct callsign_answer answer;
 
-    return is_active(s, id) &&
+    return is_active(s, id) && s->replicas[id].client != NULL &&
            callsign_status(s->replicas[id].client, ret_view, &answer) == CALLSIGN_DONE;
 }
 
-/* A replica that is cut off takes itself for the leader a little longer. */
+/* A replica that is cut off takes itself for the leader a little longer. In a local cluster
+ * nothing is cut, and the members may have changed. */
 static bool reaches_majority(const struct sandbox *s, unsigned id)
 {
     unsigned reached = 0;
@@ -361,7 +392,7 @@ static bool reaches_majority(const struct sandbox *s, unsigned id)
     for (unsigned other = 1; other <= s->count; other++) {
         reached += is_active(s, other) && !s->cut[id][other] && !s->cut[other][id];
     }
-    return reached > s->count / 2;
+    return s->is_local || reached > s->count / 2;
 }
 
 bool sandbox_leader(struct sandbox *s, unsigned *ret_id)
@@ -376,7 +407,9 @@ bool sandbox_leader(struct sandbox *s, unsigned *ret_id)
             struct callsign_cluster view;
 
             if (reaches_majority(s, id) && sandbox_ask(s, id, &view) && view.term >= term) {
-                leader = view.ready && view.leader_id == id ? id : view.term > term ? 0 : leader;
+                const bool leads = view.leader_id == id && (view.ready || s->is_local);
+
+                leader = leads ? id : view.term > term ? 0 : leader;
                 term = view.term;
             }
         }

@@ -91,12 +91,17 @@ int sandbox_request(const char *dir, const char *line)
         (void)recv(fd, &nothing, 1, 0); /* after "stop", until all has ended */
     }
     (void)close(fd);
-    if (response[0] != '0') {
-        (void)fprintf(stderr, "callsign: %s\n",
-                      response[0] != '\0' ? response + 1 : "the sandbox has ended");
+    return sandbox_print(response[0] == '0',
+                         response[0] != '\0' ? response + 1 : "the sandbox has ended");
+}
+
+int sandbox_print(bool is_done, const char *text)
+{
+    if (!is_done) {
+        (void)fprintf(stderr, "callsign: %s\n", text);
         return SANDBOX_FAILED;
     }
-    if (response[1] != '\0' && (puts(response + 1) < 0 || fflush(stdout) != 0)) {
+    if (text[0] != '\0' && (puts(text) < 0 || fflush(stdout) != 0)) {
         return SANDBOX_FAILED;
     }
     return SANDBOX_DONE;

@@ -112,7 +112,7 @@ static bool do_wipe(struct sandbox *s, char **words)
     if (!find_replica(s, words[0], &id) || !sandbox_end(s, id, SIGKILL)) {
         return false;
     }
-    (void)snprintf(path, sizeof(path), "%s/replica-%u", s->dir, id);
+    sandbox_path(s, id, "", path);
     return sandbox_remove(s, path) && sandbox_start(s, id, true);
 }
 
@@ -183,7 +183,7 @@ static bool do_lose_response(struct sandbox *s, char **words)
     unsigned id = 0;
 
     if (s->o->secure) {
-        return sandbox_fail(s, "with --secure, the relays cannot tell a write from a read");
+        return sandbox_fail(s, "with --secure, the proxy cannot tell a write from a read");
     }
     if (words[0] != NULL && !find_replica(s, words[0], &id)) {
         return false;
@@ -228,7 +228,9 @@ static bool do_heal(struct sandbox *s, char **words)
 {
     (void)words;
     memset(s->cut, 0, sizeof(s->cut));
-    proxy_lose_response(s->proxy, 0);
+    if (!s->is_local) {
+        proxy_lose_response(s->proxy, 0);
+    }
     for (unsigned id = 1; id <= s->count; id++) {
         s->replicas[id].delay_ms = 0;
         if (s->replicas[id].pid == 0 ? !sandbox_start(s, id, true) : !set_paused(s, id, false)) {
@@ -259,14 +261,36 @@ static bool do_status(struct sandbox *s, char **words)
 
         (void)sandbox_ask(s, id, &view);
         sandbox_endpoint(s, id, url);
-        (void)snprintf(s->text + len, sizeof(s->text) - len, "%s%u\t%s\t%ld\t%s\t%s",
+        (void)snprintf(s->text + len, sizeof(s->text) - len, "%s%u\t%s\t%ld\t%s\t%s\t%" PRIu64,
                        id > 1 ? "\n" : "", id, url, (long)r->pid,
                        r->pid == 0 ? "down"
                        : r->paused ? "paused"
                                    : view.state,
-                       view.ready ? "ready" : "not-ready");
+                       view.ready ? "ready" : "not-ready", view.leader_id);
     }
     return true;
+}
+
+static bool do_wait(struct sandbox *s, char **words)
+{
+    const uint64_t deadline_ms = sandbox_deadline(s);
+    char what[CALLSIGN_MESSAGE_MAX];
+    uint64_t wanted = s->count;
+    unsigned ready;
+
+    if (words[0] != NULL && (!read_number(words[0], &wanted) || wanted > s->count)) {
+        return sandbox_fail(s, "wait takes a number up to %u", s->count);
+    }
+    do {
+        ready = 0;
+        for (unsigned id = 1; id <= s->count; id++) {
+            struct callsign_cluster view;
+
+            ready += sandbox_ask(s, id, &view) && view.ready;
+        }
+        (void)snprintf(what, sizeof(what), "%u of %u replicas are ready", ready, (unsigned)wanted);
+    } while (ready < wanted && sandbox_wait(s, deadline_ms, what));
+    return ready >= wanted;
 }
 
 static bool do_stop(struct sandbox *s, char **words)
@@ -277,21 +301,25 @@ static bool do_stop(struct sandbox *s, char **words)
 }
 
 const struct sandbox_command sandbox_commands[] = {
-    {"kill", "REPLICA", 1, 1, do_kill, "SIGKILL"},
-    {"pause", "REPLICA", 1, 1, do_pause, "SIGSTOP: it accepts connections, and stays silent"},
-    {"resume", "REPLICA", 1, 1, do_resume, "SIGCONT"},
-    {"restart", "REPLICA", 1, 1, do_restart, "SIGTERM if it runs, then start it"},
-    {"wipe", "REPLICA", 1, 1, do_wipe, "kill it, delete its data, and start it"},
-    {"isolate", "REPLICA", 1, 1, do_isolate, "cut it from the others; clients still reach it"},
-    {"cut", "FROM TO [--one-way]", 2, 3, do_cut, "cut the link between two replicas"},
-    {"latency", "REPLICA MS", 2, 2, do_latency, "delay everything to and from it"},
-    {"lose-response", "[REPLICA]", 0, 1, do_lose_response, "drop the response to the next write"},
-    {"expire", "NODE_ID", 1, 1, do_expire, "drop its heartbeats until its lease expires"},
-    {"lose-quorum", "", 0, 0, do_lose_quorum, "cut all links between replicas"},
-    {"heal", "", 0, 0, do_heal, "undo all faults, and wait until all are ready"},
-    {"leader", "", 0, 0, do_leader, "print the id of the leader"},
-    {"status", "", 0, 0, do_status, "print id, endpoint, process and state of each"},
-    {"stop", "", 0, 0, do_stop, "end the sandbox"},
+    {"kill", "REPLICA", 1, 1, do_kill, "SIGKILL", false},
+    {"pause", "REPLICA", 1, 1, do_pause, "SIGSTOP: it accepts connections, and stays silent",
+     false},
+    {"resume", "REPLICA", 1, 1, do_resume, "SIGCONT", false},
+    {"restart", "REPLICA", 1, 1, do_restart, "SIGTERM if it runs, then start it", false},
+    {"wipe", "REPLICA", 1, 1, do_wipe, "kill it, delete its data, and start it", false},
+    {"isolate", "REPLICA", 1, 1, do_isolate, "cut it from the others; clients still reach it",
+     true},
+    {"cut", "FROM TO [--one-way]", 2, 3, do_cut, "cut the link between two replicas", true},
+    {"latency", "REPLICA MS", 2, 2, do_latency, "delay everything to and from it", true},
+    {"lose-response", "[REPLICA]", 0, 1, do_lose_response, "drop the response to the next write",
+     true},
+    {"expire", "NODE_ID", 1, 1, do_expire, "drop its heartbeats until its lease expires", true},
+    {"lose-quorum", "", 0, 0, do_lose_quorum, "cut all links between replicas", true},
+    {"heal", "", 0, 0, do_heal, "undo all faults, and wait until all are ready", false},
+    {"leader", "", 0, 0, do_leader, "print the id of the leader", false},
+    {"status", "", 0, 0, do_status, "print id, endpoint, process, state and leader of each", false},
+    {"wait", "[N]", 0, 1, do_wait, "wait until N replicas are ready (default: all)", false},
+    {"stop", "", 0, 0, do_stop, "end the sandbox", false},
     {NULL},
 };
 
@@ -321,6 +349,9 @@ bool sandbox_do(struct sandbox *s, const char *line)
     if (c == NULL || count - 1 < c->count_min || count - 1 > c->count_max) {
         return sandbox_fail(s, "'%.100s' is not a command of this sandbox", line);
     }
+    if (c->needs_proxy && s->is_local) {
+        return sandbox_fail(s, "%s needs the proxy of 'callsign sandbox start'", c->name);
+    }
     s->text[0] = '\0';
     if (!c->run(s, words + 1)) {
         if (!s->ends) {
@@ -328,7 +359,7 @@ bool sandbox_do(struct sandbox *s, const char *line)
         }
         return false;
     }
-    if (c->run != do_leader && c->run != do_status && c->run != do_stop) {
+    if (c->run != do_leader && c->run != do_status && c->run != do_wait && c->run != do_stop) {
         const bool has_role = strstr(line, "leader") != NULL || strstr(line, "follower") != NULL;
 
         sandbox_note(s, began_ms, "fault", has_role ? "%s (%s)" : "%s", line, s->text);

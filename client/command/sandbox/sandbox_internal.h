@@ -1,5 +1,5 @@
 /*
- * sandbox_internal.h - the state of a supervisor, shared by the files of the sandbox.
+ * sandbox_internal.h - the state of a sandbox, shared by the files of the sandbox.
  *
  * Replicas are numbered from 1; index 0 of `cut` and `routes` stands for the clients. A function
  * that returns false has left the reason in `text`.
@@ -46,16 +46,18 @@ struct sandbox_replica {
     pid_t pid; /* 0: it does not run */
     bool paused;
     uint32_t delay_ms;
+    off_t log_start;         /* the size of its log when it was started */
     uint16_t http, peer;     /* where it listens itself */
     struct callsign *client; /* to `http`, past all faults of the network */
 };
 
 struct sandbox {
     const struct sandbox_options *o;
+    bool is_local; /* see sandbox_local.c */
     unsigned count;
     char dir[SANDBOX_DIR_MAX];
     char daemon[PATH_MAX];
-    char ca_file[SANDBOX_PATH_MAX], token_file[SANDBOX_PATH_MAX]; /* with o->secure */
+    char ca_file[SANDBOX_PATH_MAX], token_file[SANDBOX_PATH_MAX]; /* used with o->secure */
     struct sandbox_replica replicas[SANDBOX_PARTIES];
     struct callsign *client; /* to all replicas, past all faults of the network */
 
@@ -82,6 +84,11 @@ int sandbox_supervise(const struct sandbox_options *o);
  * the reason, or the sandbox ends. */
 bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what);
 uint64_t sandbox_deadline(const struct sandbox *s);
+/* Sets s->dir to the absolute path of a directory. */
+bool sandbox_set_directory(struct sandbox *s, const char *dir);
+/* Closes all files except the standard ones. Processes that outlive their caller would otherwise
+ * keep its files open and locked. */
+void sandbox_close_inherited(void);
 /* Sets `text`, and returns false. */
 bool sandbox_fail(struct sandbox *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
@@ -90,12 +97,19 @@ bool sandbox_fail(struct sandbox *s, const char *format, ...) __attribute__((for
 /* Prepares ports, routes and clients in s->dir, and starts all replicas. */
 bool sandbox_open(struct sandbox *s);
 void sandbox_close(struct sandbox *s);
+/* Makes the clients. */
+bool sandbox_connect(struct sandbox *s);
+/* DIR/replica-ID, followed by `suffix`. */
+void sandbox_path(const struct sandbox *s, unsigned id, const char *suffix,
+                  char ret_path[SANDBOX_PATH_MAX]);
 /* Applies the state of replicas and links to the proxy. */
 bool sandbox_route(struct sandbox *s);
 void sandbox_endpoint(const struct sandbox *s, unsigned id, char ret_url[SANDBOX_URL_MAX]);
 /* Starts a replica that does not run. With `waits`, returns when it listens. */
 bool sandbox_start(struct sandbox *s, unsigned id, bool waits);
-/* Sends the signal to a replica, if it runs, and returns when it has ended. */
+/* Sends the signal to a replica, if it runs, and resumes it. */
+void sandbox_signal(const struct sandbox *s, unsigned id, int number);
+/* The same, and returns when it has ended. */
 bool sandbox_end(struct sandbox *s, unsigned id, int number);
 /* False: it is down, paused or silent. Sets no reason. */
 bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_view);
@@ -118,6 +132,7 @@ struct sandbox_command {
     /* `words` are its arguments, and NULL. Leaves its output in s->text. */
     bool (*run)(struct sandbox *s, char **words);
     const char *help;
+    bool needs_proxy;
 };
 
 /* Ends with an entry without a name. */
@@ -137,6 +152,21 @@ int sandbox_listen(struct sandbox *s);
 void sandbox_serve(struct sandbox *s, int listener);
 /* Sends a command to the supervisor of `dir`, prints its output, and returns the exit status. */
 int sandbox_request(const char *dir, const char *line);
+/* Prints the output of a command or why it failed, and returns the exit status. */
+int sandbox_print(bool is_done, const char *text);
+
+/* sandbox_local.c */
+
+/* Whether deploy/local-cluster has made this directory. */
+bool sandbox_is_local(const char *dir);
+/* As sandbox_request(), but carries the command out itself. */
+int sandbox_local_request(const char *dir, uint64_t timeout_s, const char *line);
+/* Finds out which replicas have ended or are paused. */
+void sandbox_local_refresh(struct sandbox *s);
+/* Writes the pid file of a replica. If that fails, the replica is killed. */
+bool sandbox_local_remember(struct sandbox *s, unsigned id);
+/* Whether its log says that it listens. A response could come from another program on its port. */
+bool sandbox_local_has_started(const struct sandbox *s, unsigned id);
 
 /* sandbox_schedule.c */
 

@@ -190,8 +190,6 @@ bool sandbox_make_secrets(struct sandbox *s)
     char certs[SANDBOX_PATH_MAX];
 
     (void)snprintf(certs, sizeof(certs), "%s/certs", s->dir);
-    (void)snprintf(s->ca_file, sizeof(s->ca_file), "%s/certs/ca.crt", s->dir);
-    (void)snprintf(s->token_file, sizeof(s->token_file), "%s/admin.token", s->dir);
     if (mkdir(certs, 0700) != 0 && errno != EEXIST) {
         return sandbox_fail(s, "%s: %s", certs, strerror(errno));
     }

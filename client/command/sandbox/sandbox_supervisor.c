@@ -1,6 +1,7 @@
 /*
  * The two processes of `callsign sandbox start` and `run`: see sandbox.h.
  */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -18,6 +19,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/decimal.h"
 #include "client/command/command.h"
 #include "client/command/descendants.h"
 #include "client/command/sandbox/sandbox_internal.h"
@@ -117,6 +119,9 @@ uint64_t sandbox_deadline(const struct sandbox *s)
 bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what)
 {
     (void)handle_events(s, -1, WAIT_MS);
+    if (s->is_local) {
+        sandbox_local_refresh(s);
+    }
     if (s->ends) {
         return sandbox_fail(s, "the sandbox has ended");
     }
@@ -126,11 +131,44 @@ bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what)
 
 /* --- Beginning ---------------------------------------------------------------------- */
 
+bool sandbox_set_directory(struct sandbox *s, const char *dir)
+{
+    char path[PATH_MAX];
+
+    if (realpath(dir, path) == NULL) {
+        return sandbox_fail(s, "%.1000s: %s", dir, strerror(errno));
+    }
+    if (!text_copy(s->dir, sizeof(s->dir), path, strlen(path))) {
+        return sandbox_fail(s, "the directory must be at most %d bytes long", SANDBOX_DIR_MAX - 1);
+    }
+    (void)snprintf(s->ca_file, sizeof(s->ca_file), "%s/certs/ca.crt", s->dir);
+    (void)snprintf(s->token_file, sizeof(s->token_file), "%s/admin.token", s->dir);
+    return true;
+}
+
+void sandbox_close_inherited(void)
+{
+    DIR *files = opendir("/proc/self/fd");
+    const struct dirent *file;
+
+    while (files != NULL && (file = readdir(files)) != NULL) {
+        uint64_t fd = 0;
+
+        if (decimal_parse(file->d_name, strlen(file->d_name), &fd) && fd > STDERR_FILENO &&
+            (int)fd != dirfd(files)) {
+            (void)close((int)fd);
+        }
+    }
+    if (files != NULL) {
+        (void)closedir(files);
+    }
+}
+
 /* The lock lasts until the process ends. */
 static bool open_directory(struct sandbox *s)
 {
     const char *temporary = getenv("TMPDIR");
-    char wanted[PATH_MAX], path[PATH_MAX];
+    char wanted[PATH_MAX];
     int lock;
 
     if (s->o->dir != NULL) {
@@ -139,12 +177,14 @@ static bool open_directory(struct sandbox *s)
         (void)snprintf(wanted, sizeof(wanted), "%s/callsign-sandbox-XXXXXX",
                        temporary != NULL && temporary[0] != '\0' ? temporary : "/tmp");
     }
-    if ((s->o->dir != NULL ? mkdir(wanted, 0700) != 0 && errno != EEXIST : !mkdtemp(wanted)) ||
-        realpath(wanted, path) == NULL) {
+    if (s->o->dir != NULL ? mkdir(wanted, 0700) != 0 && errno != EEXIST : !mkdtemp(wanted)) {
         return sandbox_fail(s, "%.1000s: %s", wanted, strerror(errno));
     }
-    if (!text_copy(s->dir, sizeof(s->dir), path, strlen(path))) {
-        return sandbox_fail(s, "the directory must be at most %d bytes long", SANDBOX_DIR_MAX - 1);
+    if (!sandbox_set_directory(s, wanted)) {
+        return false;
+    }
+    if (sandbox_is_local(s->dir)) {
+        return sandbox_fail(s, "%s has a cluster of deploy/local-cluster", s->dir);
     }
     lock = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0) {
@@ -207,8 +247,8 @@ static bool announce(struct sandbox *s)
     put_endpoints(s, &endpoints, "");
     const char *const variables[][2] = {{"CALLSIGN_ENDPOINTS", text_string(&endpoints)},
                                         {"CALLSIGN_SANDBOX", s->dir},
-                                        {"CALLSIGN_CA", s->ca_file},
-                                        {"CALLSIGN_TOKEN_FILE", s->token_file}};
+                                        {"CALLSIGN_CA", s->o->secure ? s->ca_file : ""},
+                                        {"CALLSIGN_TOKEN_FILE", s->o->secure ? s->token_file : ""}};
 
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++) {
         const char *name = variables[i][0], *value = variables[i][1];
@@ -365,6 +405,9 @@ int sandbox_supervise(const struct sandbox_options *o)
 
     if (!sandbox_plan(o, &schedule)) {
         return SANDBOX_USAGE;
+    }
+    if (o->detach) {
+        sandbox_close_inherited();
     }
     (void)signal(SIGCHLD, SIG_DFL);
     /* The supervisor uses the terminal from the background. */
