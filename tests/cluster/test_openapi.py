@@ -131,6 +131,17 @@ def requests(draw, operation_id):
     return method.upper(), target, headers, body, sound
 
 
+def with_defaults(operation_id, target):
+    """Adds the defaults of the parameters that are missing, as generated clients do."""
+    path, _, query = target.partition("?")
+    given = dict(urllib.parse.parse_qsl(query, keep_blank_values=True))
+    missing = {p["name"]: resolve(p["schema"])["default"]
+               for p in map(resolve, OPERATIONS[operation_id][2])
+               if "default" in resolve(p["schema"]) and p["name"] not in given}
+    query = "&".join(filter(None, [query, urllib.parse.urlencode(missing)]))
+    return path + ("?" + query if query else "")
+
+
 def contradicts_itself(request):
     """Whether the request is invalid for a reason that the document has only in its descriptions.
     """
@@ -215,9 +226,11 @@ def test_answers_are_in_the_document(three, operation_id):
     @hypothesis.seed(number)
     @hypothesis.settings(max_examples=EXAMPLES, deadline=None, database=None,
                          suppress_health_check=list(hypothesis.HealthCheck))
-    @hypothesis.given(requests(operation_id), st.integers(1, 3))
-    def ask(request, replica_id):
+    @hypothesis.given(requests(operation_id), st.integers(1, 3), st.booleans())
+    def ask(request, replica_id, sends_defaults):
         method, target, headers, body, sound = request
+        if sends_defaults:
+            target = with_defaults(operation_id, target)
         answer = three[replica_id].ask(method, target, body, headers)
         check_answer(operation_id, target, answer)
         if sound and not contradicts_itself(request):
