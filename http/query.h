@@ -70,7 +70,7 @@ struct query {
     bool ids_are_strings;    /* ids=string: in JSON */
     bool ids_are_positions;  /* ids=positions: of events */
     bool replace;
-    bool with_node; /* node=true: the answer has the node that holds the name */
+    bool with_node; /* node=true: each entry of the answer has its node */
     bool unleased;
     bool without_authority; /* authority=false */
     char *attributes;       /* QUERY_ATTRIBUTES: the whole query, not decoded */

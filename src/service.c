@@ -341,6 +341,24 @@ bool service_members_valid(const struct service_members *m)
            (address_parse(m->peer_address, &ignored) && address_parse(m->http_address, &ignored));
 }
 
+/* --- Pages --- */
+
+size_t service_page_texts_bytes(const struct service_list *list)
+{
+    const size_t each = COMMAND_NAME_MAX + (list->with_addresses ? COMMAND_ADDRESS_MAX : 0);
+    const size_t all = list->limit * each;
+
+    return all < SERVICE_PAGE_NAMES_MAX ? all : SERVICE_PAGE_NAMES_MAX;
+}
+
+size_t service_page_bytes(const struct service_list *list)
+{
+    const size_t each =
+        sizeof(struct entry) + (list->with_addresses ? sizeof(struct service_address) : 0);
+
+    return sizeof(struct service_page) + list->limit * each + service_page_texts_bytes(list);
+}
+
 /* --- Claims --- */
 
 bool service_claim_granted(const struct service_request *r)

@@ -151,7 +151,7 @@ enum {
 
 enum {
     SERVICE_PAGE_MAX = 1000,             /* entries on a page */
-    SERVICE_PAGE_NAMES_MAX = 128 * 1024, /* bytes of all names on a page */
+    SERVICE_PAGE_NAMES_MAX = 128 * 1024, /* bytes of all names and addresses on a page */
     SERVICE_PAGE_SCAN_MAX = 10000,       /* entries examined for a page */
     SERVICE_NODE_TEXT_MAX = COMMAND_ADDRESS_MAX + COMMAND_ATTRIBUTES_MAX,
 };
@@ -164,8 +164,15 @@ struct service_list {
     size_t after_len;
     bool by_node; /* only what `node_id` holds */
     uint64_t node_id;
-    bool unleased;  /* only names of nodes that never had a lease */
-    unsigned limit; /* 1 to SERVICE_PAGE_MAX */
+    bool unleased;       /* only names of nodes that never had a lease */
+    bool with_addresses; /* LIST: the page includes the address of each entry's node */
+    unsigned limit;      /* 1 to SERVICE_PAGE_MAX */
+};
+
+/* The address of a node; empty if it has none. */
+struct service_address {
+    const char *text; /* not NUL-terminated */
+    size_t len;
 };
 
 /* A page, in one allocation. It may have fewer entries than the limit, or none, and still not be
@@ -173,11 +180,18 @@ struct service_list {
 struct service_page {
     unsigned count;
     bool more;
+    struct service_address *addresses; /* one for each entry; NULL without with_addresses */
     size_t next_len;
     char next[COMMAND_NAME_MAX]; /* the last name that was examined: the next page begins after
                                   * it */
     struct entry entries[];
 };
+
+/* Bytes of all the names and addresses of a page, at most. */
+size_t service_page_texts_bytes(const struct service_list *list);
+
+/* Bytes of the allocation of a page, which ends with these texts. */
+size_t service_page_bytes(const struct service_list *list);
 
 /* One node of a page. */
 struct service_node {

@@ -8,6 +8,7 @@
 #include "http/api/api.h"
 #include "http/cursor.h"
 #include "http/entry.h"
+#include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_room.h"
 #include "http/watch/hub.h"
@@ -76,6 +77,7 @@ static void ask_page(struct exchange *x)
         .by_node = (q->seen & QUERY_NODE_ID) != 0,
         .node_id = q->node_id,
         .unleased = q->unleased,
+        .with_addresses = q->with_node,
         .limit = q->seen & QUERY_LIMIT ? (unsigned)q->limit : LIMIT_DEFAULT,
     };
     x->request.consistency = q->consistency;
@@ -90,6 +92,12 @@ void api_list_get(struct exchange *x)
     if ((q->seen & QUERY_WAIT) != 0 || ((q->seen & QUERY_AFTER) != 0 && q->unleased)) {
         exchange_refuse(x, ERR_BAD_QUERY,
                         "wait= is for one name, and unleased= does not go with after=");
+        return;
+    }
+    if ((q->seen & QUERY_AFTER) != 0 && q->with_node) {
+        exchange_refuse(x, ERR_BAD_QUERY,
+                        "in a list, node=true excludes after=: an address can change without "
+                        "its names");
         return;
     }
     x->request.command.env_id = query_env_id(q);
@@ -117,6 +125,20 @@ static void put_next(struct buf *out, const char *name, size_t len)
     buf_put_char(out, '"');
 }
 
+/* Appends entry i of the page, with its node if the page has addresses. */
+static void put_listed(struct buf *out, const struct service_page *page, unsigned i)
+{
+    entry_put(out, &page->entries[i]);
+    if (page->addresses != NULL) {
+        out->len--; /* the closing brace */
+        buf_put_string(out, ",\"node\":{\"node_id\":");
+        buf_put_decimal(out, page->entries[i].owner.node_id);
+        buf_put_string(out, ",\"address\":");
+        json_put_text(out, page->addresses[i].text, page->addresses[i].len);
+        buf_put_string(out, "}}");
+    }
+}
+
 void api_list_reply(struct exchange *x)
 {
     const struct service_request *r = &x->request;
@@ -128,7 +150,7 @@ void api_list_reply(struct exchange *x)
         if (count > 0) {
             buf_put_char(&x->out, ',');
         }
-        entry_put(&x->out, &page->entries[count++]);
+        put_listed(&x->out, page, count++);
     }
     buf_put_string(&x->out, "],\"revision\":");
     buf_put_decimal(&x->out, r->revision);

@@ -123,10 +123,6 @@ void api_registry_get(struct exchange *x)
         exchange_refuse(x, ERR_BAD_HEADER, "If-Match is only for writes");
         return;
     }
-    if (x->name == NULL && x->query.with_node) {
-        exchange_refuse(x, ERR_BAD_QUERY, "node=true goes with the name of one entry");
-        return;
-    }
     if (x->name == NULL) {
         api_list_get(x);
         return;

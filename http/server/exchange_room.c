@@ -9,13 +9,14 @@
 
 enum {
     /* Bytes of JSON without the texts in it: a node with its numbers and 16 attributes, the result
-     * of one operation of a batch, a member of the cluster, an environment, and what surrounds
-     * them. */
+     * of one operation of a batch, a member of the cluster, an environment, what surrounds them,
+     * and the node of an entry in a list. */
     NODE_BYTES = 400,
     RESULT_BYTES = 32,
     MEMBER_BYTES = 256,
     ENVIRONMENT_BYTES = 64,
     FRAME_BYTES = 1024,
+    HOLDER_BYTES = 64,
     METRICS_BYTES = 64 * 1024, /* twice their usual size */
     OPERATORS_PART = 16,       /* invariant 2 */
     BODIES_PART = 4,           /* invariant 3 */
@@ -34,10 +35,16 @@ static size_t escaped(size_t n)
 
 /* --- How long answers may get ------------------------------------------------------ */
 
-/* Bytes of all the names of a page. */
-static size_t names_bytes(unsigned limit)
+/* Bytes of JSON for one entry of a page, without its texts. */
+static size_t entry_bytes(const struct service_list *list)
 {
-    return min((size_t)limit * COMMAND_NAME_MAX, SERVICE_PAGE_NAMES_MAX);
+    return ENTRY_BYTES_MAX + (list->with_addresses ? HOLDER_BYTES : 0);
+}
+
+/* Bytes of JSON for the texts of one entry, at most. */
+static size_t entry_texts_bytes(const struct service_list *list)
+{
+    return escaped(COMMAND_NAME_MAX + (list->with_addresses ? COMMAND_ADDRESS_MAX : 0));
 }
 
 static size_t node_texts_bytes(unsigned limit)
@@ -45,9 +52,10 @@ static size_t node_texts_bytes(unsigned limit)
     return min((size_t)limit * SERVICE_NODE_TEXT_MAX, SERVICE_PAGE_NAMES_MAX);
 }
 
-static size_t entries_room(unsigned limit)
+static size_t entries_room(const struct service_list *list)
 {
-    return limit * (size_t)ENTRY_BYTES_MAX + names_bytes(limit) + escaped(COMMAND_NAME_MAX);
+    return list->limit * entry_bytes(list) + service_page_texts_bytes(list) +
+           entry_texts_bytes(list);
 }
 
 static size_t nodes_room(unsigned limit)
@@ -57,8 +65,9 @@ static size_t nodes_room(unsigned limit)
 
 bool exchange_room_for_entry(const struct exchange *x)
 {
-    return x->out.len + ENTRY_BYTES_MAX + escaped(COMMAND_NAME_MAX) <=
-           entries_room(x->request.list.limit);
+    const struct service_list *list = &x->request.list;
+
+    return x->out.len + entry_bytes(list) + entry_texts_bytes(list) <= entries_room(list);
 }
 
 bool exchange_room_for_node(const struct exchange *x)
@@ -68,10 +77,9 @@ bool exchange_room_for_node(const struct exchange *x)
 }
 
 /* The page that the core copies, and its text with the cursor. */
-static size_t list_bytes(unsigned limit)
+static size_t list_bytes(const struct service_list *list)
 {
-    return sizeof(struct service_page) + limit * sizeof(struct entry) + names_bytes(limit) +
-           entries_room(limit) + 2 * COMMAND_NAME_MAX + FRAME_BYTES;
+    return service_page_bytes(list) + entries_room(list) + 2 * COMMAND_NAME_MAX + FRAME_BYTES;
 }
 
 static size_t nodes_bytes(unsigned limit)
@@ -108,7 +116,7 @@ static size_t answer_bytes(const struct exchange *x)
 
     switch (r->op) {
     case SERVICE_LIST:
-        return list_bytes(r->list.limit);
+        return list_bytes(&r->list);
     case SERVICE_NODES:
         return nodes_bytes(r->list.limit);
     case SERVICE_ENVS:

@@ -11,8 +11,8 @@ struct name_paging {
     const struct registry *registry;
     const struct service_list *list;
     struct service_page *page;
-    char *names; /* where the next name is copied to */
-    size_t names_left;
+    char *texts; /* where the next name or address is copied to */
+    size_t texts_left;
     unsigned looked_at;
 };
 
@@ -31,33 +31,59 @@ static bool wanted(const struct name_paging *g, const struct entry *e)
            (!list->unleased || is_unleased(g->registry, e->owner.node_id));
 }
 
-static void add(struct name_paging *g, const struct entry *e)
+static struct service_address address_of(const struct registry *r, uint64_t node_id)
 {
-    struct entry *to = &g->page->entries[g->page->count++];
+    struct node_info info;
 
-    *to = *e;
-    to->name = memcpy(g->names, e->name, e->name_len);
-    g->names += e->name_len;
-    g->names_left -= e->name_len;
+    if (!registry_nodes_find(r, node_id, &info) || info.address_len == 0) {
+        return (struct service_address){.text = ""};
+    }
+    return (struct service_address){.text = info.address, .len = info.address_len};
+}
+
+static const char *keep_text(struct name_paging *g, const char *text, size_t len)
+{
+    const char *copy = memcpy(g->texts, text, len);
+
+    g->texts += len;
+    g->texts_left -= len;
+    return copy;
+}
+
+/* False: the page is full. */
+static bool add(struct name_paging *g, const struct entry *e)
+{
+    struct service_page *page = g->page;
+    struct service_address address = {.text = ""};
+
+    if (page->addresses != NULL) {
+        address = address_of(g->registry, e->owner.node_id);
+    }
+    if (page->count == g->list->limit || e->name_len + address.len > g->texts_left) {
+        return false;
+    }
+    page->entries[page->count] = *e;
+    page->entries[page->count].name = keep_text(g, e->name, e->name_len);
+    if (page->addresses != NULL) {
+        address.text = keep_text(g, address.text, address.len);
+        page->addresses[page->count] = address;
+    }
+    page->count++;
+    return true;
 }
 
 static bool on_entry(void *data, const struct entry *e)
 {
     struct name_paging *g = data;
     struct service_page *page = g->page;
-    bool take = wanted(g, e);
 
-    if (g->looked_at == SERVICE_PAGE_SCAN_MAX ||
-        (take && (page->count == g->list->limit || e->name_len > g->names_left))) {
+    if (g->looked_at == SERVICE_PAGE_SCAN_MAX || (wanted(g, e) && !add(g, e))) {
         page->more = true;
         return false;
     }
     g->looked_at++;
     memcpy(page->next, e->name, e->name_len);
     page->next_len = e->name_len;
-    if (take) {
-        add(g, e);
-    }
     return true;
 }
 
@@ -72,18 +98,17 @@ struct service_page *core_list(const struct registry *r, uint64_t env_id,
         .after_len = list->after_len,
         .gone_too = true,
     };
-    size_t names = (size_t)list->limit * COMMAND_NAME_MAX;
-    size_t entries = list->limit * sizeof(struct entry);
+    const size_t bytes = service_page_bytes(list);
     struct name_paging g = {.registry = r, .list = list};
 
     CHECK(list->limit > 0 && list->limit <= SERVICE_PAGE_MAX);
-    names = names < SERVICE_PAGE_NAMES_MAX ? names : SERVICE_PAGE_NAMES_MAX;
-    g.page = mem_alloc(sizeof *g.page + entries + names);
+    g.page = mem_alloc(bytes);
     g.page->count = 0;
     g.page->more = false;
     g.page->next_len = 0;
-    g.names = (char *)g.page + sizeof *g.page + entries;
-    g.names_left = names;
+    g.page->addresses = list->with_addresses ? (void *)&g.page->entries[list->limit] : NULL;
+    g.texts_left = service_page_texts_bytes(list);
+    g.texts = (char *)g.page + bytes - g.texts_left;
     registry_walk(r, &range, on_entry, &g);
     return g.page;
 }

@@ -1,8 +1,8 @@
 /*
  * core_list.h - returns one page of names from the registry.
  *
- * Invariant: a page shows one state of the registry. A client that follows `next` sees each name
- * that stays registered meanwhile exactly once.
+ * Invariant: a page, including its addresses, shows one state of the registry. A client that
+ * follows `next` sees each name that stays registered meanwhile exactly once.
  *
  * Threads: the core thread, which it blocks for at most SERVICE_PAGE_SCAN_MAX entries. Memory: the
  * caller frees the page with free().

@@ -86,6 +86,22 @@ def test_going_on_after_a_removal(filled):
         assert second["revision"] > first["revision"]
 
 
+def test_addresses_make_pages_shorter(filled):
+    """Every name appears once, with the address that another replica has just acknowledged."""
+    count = 600
+    ops = [{"op": "put", "name": f"{i:03}", "node_id": 80, "process_id": i} for i in range(count)]
+    for i in range(0, count, 100):
+        assert filled[1].ask("POST", "/api/batch?env_id=80", {"ops": ops[i:i + 100]}).status == 200
+    for address, pages_count in ("10.0.0.1:4000", 1), ("a" * 255, 2):
+        lease = {"ttl_ms": 600000, "address": address}
+        assert filled[1].ask("PUT", "/api/nodes/80", lease).status == 200
+        found = pages(filled[2], env_id=80, limit=1000, node="true")
+        assert len(found) == pages_count
+        assert names(found) == [op["name"] for op in ops]
+        assert [entry["node"] for page in found for entry in page["entries"]] == \
+            [{"node_id": 80, "address": address}] * count
+
+
 def test_without_a_quorum(new_cluster):
     """Stale lists are answered, all others get 503. A list is never empty by mistake."""
     one = new_cluster().start().wait_ready()

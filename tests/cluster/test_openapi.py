@@ -168,7 +168,8 @@ def contradicts_itself(request):
             or ("incarnation" in query | body
                 and any("node_id" not in op for op in body.get("ops", ())))
             or ("incarnation" in query and "incarnation" in body)
-            or (path == "/api/registry" and query.get("node") == "true" and "name" not in query)
+            or (path == "/api/registry" and query.get("node") == "true" and "name" not in query
+                and "after" in query)
             or "csr_pem" in body  # random text is never a valid certificate request
             or {"at_least", "consistency"} <= query.keys()
             or ("after" in query and {"at_least", "consistency"} & query.keys())

@@ -63,6 +63,9 @@ with Client(base_url=sys.argv[1], httpx_args={"trust_env": False}) as client:
     page = call(200, get_name_by_query_or_list, prefix="w/", env_id=MAX, node_id=MAX)
     assert [e.to_dict() for e in page.entries] == [a.to_dict(), b.to_dict()]
     call(304, get_name_by_query_or_list, env_id=MAX, after=page.revision)
+    page = call(200, get_name_by_query_or_list, env_id=MAX,
+                node=models.GetNameByQueryOrListNode.TRUE)
+    assert [(e.node.node_id, e.node.address) for e in page.entries] == [(MAX, "here")] * 2
 
     assert call(200, delete_name, "w/a", env_id=MAX, node_id=MAX, process_id=MAX) == a
     assert call(404, get_name, "w/a", env_id=MAX).code == "process_not_found"

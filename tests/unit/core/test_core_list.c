@@ -145,11 +145,51 @@ static void long_names_shorten_a_page(void **state)
     registry_free(r);
 }
 
+/* The longest name with the longest address fits into a page of one entry. */
+static void addresses_shorten_a_page(void **state)
+{
+    struct service_list list = {.with_addresses = true, .limit = SERVICE_PAGE_MAX};
+    char name[COMMAND_NAME_MAX + 1], address[COMMAND_ADDRESS_MAX];
+    const struct command lease = {
+        .op = COMMAND_NODE_UP,
+        .node_id = 1,
+        .node = {.ttl_ms = COMMAND_TTL_MIN_MS, .address = address, .address_len = sizeof address}};
+    struct registry *r = registry_new(hash_key);
+    struct service_page *page, *single;
+    struct verdict v;
+
+    (void)state;
+    memset(address, 'a', sizeof address);
+    registry_apply(r, &lease, 0, &v);
+    assert_int_equal(v.err, ERR_OK);
+    for (unsigned i = 0; i < LONG_NAMES; i++) {
+        memset(name, 'x', sizeof name);
+        snprintf(name + COMMAND_NAME_MAX - 4, 5, "%04u", i);
+        put(r, ENV, name, 1);
+    }
+    page = core_list(r, ENV, &list);
+    list.limit = 1;
+    single = core_list(r, ENV, &list);
+    registry_free(r); /* pages have their own copies */
+
+    assert_int_equal(single->count, 1);
+    assert_int_equal(page->count, SERVICE_PAGE_NAMES_MAX / (COMMAND_NAME_MAX + sizeof address));
+    assert_true(page->more);
+    assert_memory_equal(page->next, page->entries[page->count - 1].name, COMMAND_NAME_MAX);
+    for (unsigned i = 0; i < page->count; i++) {
+        assert_int_equal(page->addresses[i].len, sizeof address);
+        assert_memory_equal(page->addresses[i].text, address, sizeof address);
+    }
+    free(single);
+    free(page);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(pages_have_all_and_nothing_else),
         cmocka_unit_test(long_names_shorten_a_page),
+        cmocka_unit_test(addresses_shorten_a_page),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

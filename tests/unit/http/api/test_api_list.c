@@ -123,6 +123,31 @@ static void says_whether_a_list_has_changed(void **state)
     expect(state, "/api/registry?after=1&unleased=true", 400, "bad_query");
 }
 
+static void a_list_has_the_addresses_of_nodes(void **state)
+{
+    const struct rawhttp_call lease = {"PUT", "/api/nodes/31", "",
+                                       "{\"ttl_ms\":60000,\"address\":\"a\\\"b\"}"};
+    const struct rawhttp_call move = {"PUT", "/api/nodes/31", "",
+                                      "{\"ttl_ms\":60000,\"address\":\"c\"}"};
+
+    httpfixture_expect(*state, &lease, 200, NULL, &answer);
+    put(state, "/api/registry/a?env_id=5", "{\"node_id\":31,\"process_id\":1}");
+    put(state, "/api/registry/b?env_id=5", "{\"node_id\":32,\"process_id\":2}");
+    expect(state, "/api/registry?env_id=5&node=true", 200, NULL);
+    assert_non_null(strstr(answer.body, ",\"node\":{\"node_id\":31,\"address\":\"a\\\"b\"}},{"));
+    assert_non_null(strstr(answer.body, ",\"node\":{\"node_id\":32,\"address\":\"\"}}],"));
+
+    httpfixture_expect(*state, &move, 200, NULL, &answer);
+    expect(state, "/api/registry?env_id=5&node=true&limit=1&ids=string", 200, NULL);
+    assert_non_null(strstr(answer.body, ",\"node\":{\"node_id\":\"31\",\"address\":\"c\"}}],"));
+    assert_non_null(strstr(answer.body, "\"next\":\"0161\""));
+
+    expect(state, "/api/registry?env_id=5&node=false", 200, NULL);
+    assert_null(strstr(answer.body, "\"node\":"));
+    expect_since(state, "env_id=5&node=false", answered_revision(), 304);
+    expect(state, "/api/registry?env_id=5&node=true&after=1", 400, "bad_query");
+}
+
 static void cursors_carry_any_name(void **state)
 {
     char name[COMMAND_NAME_MAX];
@@ -151,6 +176,7 @@ int main(void)
         cmocka_unit_test(pages_follow_each_other),
         cmocka_unit_test(what_is_malformed_is_refused),
         cmocka_unit_test(says_whether_a_list_has_changed),
+        cmocka_unit_test(a_list_has_the_addresses_of_nodes),
         cmocka_unit_test(cursors_carry_any_name),
     };
 

@@ -215,7 +215,6 @@ static void a_look_up_has_the_node(void **state)
     expect(state, "GET", "/api/registry/at?node=true&after=0", 200, NULL);
     assert_non_null(strstr(answer.body, ",\"node\":{"));
     expect(state, "GET", "/api/registry/none?node=true", 404, "process_not_found");
-    expect(state, "GET", "/api/registry?node=true", 400, "bad_query");
 }
 
 int main(void)

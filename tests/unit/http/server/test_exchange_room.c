@@ -231,7 +231,7 @@ static void escapes_make_pages_shorter(void **state)
     start(&f, 60000);
     buf_init(&body, 64 * 1024);
     for (unsigned i = 0; i < ESCAPED; i++) {
-        buf_printf(&body, "{\"node_id\":1,\"process_id\":1,\"name\":\"%02u", i);
+        buf_printf(&body, "{\"node_id\":%u,\"process_id\":1,\"name\":\"%02u", 100 + i, i);
         put_control_bytes(&body, COMMAND_NAME_MAX - 2);
         buf_put_string(&body, "\"}");
         send(&f, "POST", "/api/registry", &body, 201);
@@ -248,6 +248,7 @@ static void escapes_make_pages_shorter(void **state)
         send(&f, "PUT", target, &body, 200);
     }
     expect_short_pages(&f, "/api/registry?limit=20", "\"process_id\":");
+    expect_short_pages(&f, "/api/registry?limit=20&node=true", "\"address\":\"\\u0001");
     expect_short_pages(&f, "/api/nodes?limit=20", "\"ttl_ms\":");
     buf_fini(&body);
     httpfixture_stop(&f, 1000);
