@@ -95,7 +95,7 @@ bool call_check_name(struct callsign_answer *a, const char *name)
 
     if (len == 0 || len > CALLSIGN_NAME_MAX || !utf8_valid(name, len)) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_name",
-                          "a name must be 1 to 1024 bytes of UTF-8 without NUL");
+                          "a name is 1 to 1024 bytes of UTF-8 without NUL");
         return false;
     }
     return true;

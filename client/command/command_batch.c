@@ -92,7 +92,7 @@ static const char *split(char *line, char *words[WORDS_MAX], int *ret_count)
     *ret_count = 1;
     while ((word = next_word(&line, &whole)) != NULL) {
         if (!whole) {
-            return "a closing quote is missing";
+            return "a quote has no end";
         }
         if (*ret_count == 1 && word[0] == '#') {
             return NULL;
@@ -228,7 +228,7 @@ static bool read_lines(struct command_state *r, FILE *file, struct lines *lines)
             wrong = "with --incarnation, it needs --if-owner, which names the node";
         }
         if (wrong == NULL && is_op && lines->count == CALLSIGN_BATCH_MAX && !r->o->chunk) {
-            wrong = "a batch must have at most 128 operations; --chunk splits longer files";
+            wrong = "a batch has up to 128 operations; --chunk splits longer files";
         }
         if (wrong != NULL) {
             return refuse(r, CALLSIGN_INVALID, number, wrong);

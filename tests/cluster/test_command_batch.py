@@ -54,7 +54,7 @@ def test_from_a_file(shared, folder):
 
 
 @pytest.mark.parametrize("line, why", [
-    ("frob n", "is not a command"),
+    ("frob n", "is no command"),
     ("list", "put, get and remove"),
     ("put n 1", "takes exactly"),
     ("put n 1 x", "PROCESS_ID 'x'"),
@@ -63,11 +63,11 @@ def test_from_a_file(shared, folder):
     ("put n 1 2 --if-owner 1:1", "does not take --if-owner"),
     ("get n --if-absent", "does not take --if-absent"),
     ("get n --help", "put, get and remove"),
-    ("put 'n 1 2", "closing quote is missing"),
-    ("put '' 1 2", "a name must be 1 to 1024 bytes"),
+    ("put 'n 1 2", "no end"),
+    ("put '' 1 2", "a name is 1 to 1024 bytes"),
     (" ".join("x" * 20), "too many words"),
     ("get a\0b", "NUL"),
-    ("get n\n" * 128, "at most 128"),
+    ("get n\n" * 128, "up to 128"),
 ])
 def test_an_invalid_file_is_not_sent(shared, line, why):
     done = batch(shared[1], f"put wrong 1 1\n{line}\n")
