@@ -438,6 +438,17 @@ void consensus_on_link_lost(struct consensus *c, uint64_t id)
     }
 }
 
+void consensus_on_founded(struct consensus *c)
+{
+    struct raft *r = &c->raft;
+    const raft_time now_ms = c->raftio.io.time(&c->raftio.io);
+
+    if (r->state == RAFT_FOLLOWER && now_ms >= r->election_timeout &&
+        now_ms - r->election_timeout < r->election_timer_start) {
+        r->election_timer_start = now_ms - r->election_timeout;
+    }
+}
+
 /* --- State ---------------------------------------------------------------------- */
 
 bool consensus_leads(const struct consensus *c)

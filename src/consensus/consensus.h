@@ -192,6 +192,9 @@ enum err consensus_transfer(struct consensus *c, uint64_t to);
  * a pre-vote instead of waiting for the election timeout; the voters try one after the other. A
  * leader that is still alive is accepted again with its next message. */
 void consensus_on_link_lost(struct consensus *c, uint64_t id);
+/* The cluster is new, so there is no leader to wait for: only the random part of the election
+ * timeout remains. */
+void consensus_on_founded(struct consensus *c);
 
 /*
  * Changes of the configuration. ERR_AGAIN: not now, nothing was begun (does not

@@ -367,6 +367,7 @@ enum err probation_turn(struct probation *p)
     }
     if (p->state == PROBATION_FORMING && census_complete(&p->census)) {
         if (all_pristine(p)) {
+            consensus_on_founded(p->consensus);
             return end(p, 0);
         }
         if (census_suffices(&p->census)) {
