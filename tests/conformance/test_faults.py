@@ -112,13 +112,42 @@ class Election:
         return [token for _, token in sorted(step for c in self.candidates for step in c.work())]
 
 
-def change_names(env, expected, number):
-    """Registers one name, and removes an earlier one every other time."""
-    assert drivers.call("c", env, "put", f"w/{number}", 1, number).startswith("ok")
-    expected[f"w/{number}"] = 1, number
-    if number % 2 == 1:
-        assert drivers.call("c", env, "remove", f"w/{number - 1}") == "ok"
-        del expected[f"w/{number - 1}"]
+class Changes:
+    """The changes that were made, as watchers print them, and the names after each."""
+
+    def __init__(self, env):
+        self.env, self.numbers, self.events, self.states = env, itertools.count(), [], [set()]
+
+    def make(self):
+        """Registers one name, and removes an earlier one every other time."""
+        number = next(self.numbers)
+        put = drivers.call("c", self.env, "put", f"w/{number}", 1, number).split()
+        assert put[0] == "ok"
+        self.events.append(["put", f"w/{number}", *put[1:]])
+        self.states.append(self.states[-1] | {f"w/{number}"})
+        if number % 2 == 1:
+            assert drivers.call("c", self.env, "remove", f"w/{number - 1}") == "ok"
+            self.events.append(["remove", f"w/{number - 1}"])
+            self.states.append(self.states[-1] - {f"w/{number - 1}"})
+
+    def count_seen(self, watcher):
+        """The number of changes that it has reported: each once, and in order. It may depart from
+        them only if "synced" follows with a state that has existed. None until then."""
+        names, seen, reached = set(), None, 0
+        for line in watcher.lines():
+            event = line[:2] if line[0] == "remove" else line
+            if line[0] == "synced":
+                seen = self.states.index(names, reached)
+            elif seen is not None and line[0] != "node_down":  # the nodes of candidates
+                seen = seen + 1 if self.events[seen:seen + 1] == [event] else None
+            reached = seen or reached
+            if line[0] == "put":
+                names.add(line[1])
+            elif line[0] == "remove":
+                names.remove(line[1])
+            elif line[0] == "reset":
+                names = set()
+        return seen
 
 
 @pytest.mark.parametrize("seed", range(1, ROUNDS + 1))
@@ -126,17 +155,18 @@ def test_no_overlap_and_no_missed_change(folder, seed):
     with scheduled_faults(folder, seed) as env, contextlib.ExitStack() as stack:
         watchers = [stack.enter_context(drivers.Running(c, env, folder / c, "watch", "w/"))
                     for c in drivers.COMPLETE]
-        election, expected, numbers = Election(stack, env, folder), {}, itertools.count()
+        election, changes = Election(stack, env, folder), Changes(env)
+
+        def have_seen_all():
+            return all(changes.count_seen(watcher) == len(changes.events) for watcher in watchers)
+        clusters.eventually("the watchers have begun", have_seen_all, clusters.LONG_WAIT_S)
         end = time.monotonic() + ROUND_S
 
         def is_over():
-            change_names(env, expected, next(numbers))
+            changes.make()
             election.turn()
             return time.monotonic() > end and len(set(election.tokens())) >= 3
         clusters.eventually("three leaders have worked", is_over, 3 * clusters.LONG_WAIT_S)
-        for watcher in watchers:
-            clusters.eventually(f"{watcher.client} has all changes",
-                                lambda watcher=watcher: watcher.names() == expected,
-                                clusters.LONG_WAIT_S)
+        clusters.eventually("the watchers have all changes", have_seen_all, clusters.LONG_WAIT_S)
     tokens = election.tokens()
     assert tokens == sorted(tokens)
