@@ -371,7 +371,5 @@ enum callsign_result command_lead(struct command_state *r)
     if (j.is_lost) {
         return CALLSIGN_UNAVAILABLE;
     }
-    /* The exit status is that of a shell: of the command, or 128 and the number of the signal. */
-    return (enum callsign_result)(WIFSIGNALED(j.status) ? SHELL_SIGNALED + WTERMSIG(j.status)
-                                                        : WEXITSTATUS(j.status));
+    return (enum callsign_result)command_shell_status(j.status);
 }

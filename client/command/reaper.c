@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "client/command/command.h"
 #include "client/command/descendants.h"
 
 enum {
@@ -22,7 +23,6 @@ enum {
     LOOK_MS = 100,
     KILL_AGAIN_MS = 10, /* doubled up to KILL_AGAIN_MAX_MS while descendants are left */
     KILL_AGAIN_MAX_MS = 1000,
-    SHELL_NOT_FOUND = 127,
 };
 
 /* The state of the reaper itself. */

@@ -25,7 +25,7 @@
 #include "client/command/sandbox/sandbox_internal.h"
 #include "client/text.h"
 
-enum { WAIT_MS = 5, SHELL_NOT_EXECUTABLE = 126, SHELL_NOT_FOUND = 127 };
+enum { WAIT_MS = 5 };
 
 /* The signals that both processes read. */
 static sigset_t handled_signals(void)
@@ -38,11 +38,6 @@ static sigset_t handled_signals(void)
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
     return set;
-}
-
-static int shell_status(int status)
-{
-    return WIFSIGNALED(status) ? SHELL_SIGNALED + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
 bool sandbox_fail(struct sandbox *s, const char *format, ...)
@@ -63,7 +58,7 @@ static void on_child(struct sandbox *s, pid_t pid, int status)
 
     if (pid == s->command && has_ended) {
         s->command = 0;
-        s->status = shell_status(status);
+        s->status = command_shell_status(status);
         s->ends = true;
     }
     for (unsigned id = 1; id <= s->count; id++) {
@@ -391,7 +386,7 @@ static int await_supervisor(const struct sandbox_options *o, pid_t supervisor, i
     if (read(link, &detached, 1) == 1) {
         return SANDBOX_DONE;
     }
-    return waitpid(supervisor, &status, 0) > 0 ? shell_status(status) : SANDBOX_FAILED;
+    return waitpid(supervisor, &status, 0) > 0 ? command_shell_status(status) : SANDBOX_FAILED;
 }
 
 int sandbox_supervise(const struct sandbox_options *o)
