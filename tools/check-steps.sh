@@ -152,8 +152,14 @@ step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
 
 # Prints the totals, and exits with 1 if a step has failed.
 end_steps() {
+    local name
     echo "== $passed passed, $failed failed, $skipped skipped in $SECONDS s"
     if [ "${#failed_steps[@]}" -ne 0 ]; then
+        # Again, because CI and an outer ./check show only the end of the output.
+        for name in "${failed_steps[@]}"; do
+            grep -E '^ *((FAIL|ERROR|XPASS): |(FAILED|ERROR) tests/|E  )' "$logs/$name.log" |
+                sed 's/^ *//' | awk '!seen[$0]++' | tail -n $((log_tail_lines / 2)) | indent
+        done
         echo "== check FAILED in: ${failed_steps[*]}; logs: $logs"
         exit 1
     elif [ "$unexpected_skips" -ne 0 ]; then
