@@ -24,6 +24,7 @@
 #include "client/command/command.h"
 #include "client/command/command_state.h"
 #include "client/command/reaper.h"
+#include "client/command/shell.h"
 
 enum {
     ASK_AT = 3,   /* SIGTERM when a third of the lease is left */
@@ -371,5 +372,5 @@ enum callsign_result command_lead(struct command_state *r)
     if (j.is_lost) {
         return CALLSIGN_UNAVAILABLE;
     }
-    return (enum callsign_result)command_shell_status(j.status);
+    return (enum callsign_result)shell_status(j.status);
 }

@@ -23,6 +23,7 @@
 #include "client/command/print.h"
 #include "client/command/sandbox/sandbox.h"
 #include "client/command/settings.h"
+#include "client/command/shell.h"
 #include "client/token_file.h"
 
 static bool wants_colors(const struct options *o)

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "client/command/command.h"
 #include "client/command/descendants.h"
+#include "client/command/shell.h"
 
 enum {
     /* The time of poll() stops while the machine is suspended, and that of the deadline does not.

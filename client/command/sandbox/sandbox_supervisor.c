@@ -20,9 +20,9 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
-#include "client/command/command.h"
 #include "client/command/descendants.h"
 #include "client/command/sandbox/sandbox_internal.h"
+#include "client/command/shell.h"
 #include "client/text.h"
 
 enum { WAIT_MS = 5 };
@@ -58,7 +58,7 @@ static void on_child(struct sandbox *s, pid_t pid, int status)
 
     if (pid == s->command && has_ended) {
         s->command = 0;
-        s->status = command_shell_status(status);
+        s->status = shell_status(status);
         s->ends = true;
     }
     for (unsigned id = 1; id <= s->count; id++) {
@@ -386,7 +386,7 @@ static int await_supervisor(const struct sandbox_options *o, pid_t supervisor, i
     if (read(link, &detached, 1) == 1) {
         return SANDBOX_DONE;
     }
-    return waitpid(supervisor, &status, 0) > 0 ? command_shell_status(status) : SANDBOX_FAILED;
+    return waitpid(supervisor, &status, 0) > 0 ? shell_status(status) : SANDBOX_FAILED;
 }
 
 int sandbox_supervise(const struct sandbox_options *o)

@@ -1,0 +1,18 @@
+/*
+ * shell.h - the exit statuses that a shell reports for a command.
+ */
+#ifndef CALLSIGN_CLIENT_SHELL_H
+#define CALLSIGN_CLIENT_SHELL_H
+
+#include <sys/wait.h>
+
+/* For a command that a signal has ended, a shell adds the signal to SHELL_SIGNALED. */
+enum { SHELL_NOT_EXECUTABLE = 126, SHELL_NOT_FOUND = 127, SHELL_SIGNALED = 128 };
+
+/* `status` is that of waitpid(2). */
+static inline int shell_status(int status)
+{
+    return WIFSIGNALED(status) ? SHELL_SIGNALED + WTERMSIG(status) : WEXITSTATUS(status);
+}
+
+#endif
