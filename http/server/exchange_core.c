@@ -1,6 +1,7 @@
 #include "http/server/exchange_core.h"
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "http/control/node_call.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_room.h"
@@ -68,7 +69,8 @@ void exchange_core_ask(struct exchange *x)
     CHECK(x->state == EXCHANGE_WAIT);
     x->request.timeout_ms = x->call != NULL ? node_call_left_ms(x->call, h->conns.now_ms)
                                             : timeout_ms + x->request.wait_ms;
-    x->request.since_ms = h->conns.now_ms;
+    /* Not the time of the loop: the process may have been paused since this turn began. */
+    x->request.since_ms = clock_now_ms();
     x->request.owner = x;
     x->answer_room = exchange_room_needed(x);
     if ((list_empty(&h->unreserved) || skips_queue(x)) && exchange_room_for_answer(x)) {
