@@ -658,6 +658,10 @@ struct callsign_event {
     uint64_t removed;                   /* NODE_DOWN: how many names */
     uint64_t mark;                      /* history mark for `revision`; 0: none */
     char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the current one; "": none */
+    /* Of a change; "" if the cluster does not tell. */
+    char time[32];  /* as in 2026-12-17T20:00:00.000Z */
+    char cause[32]; /* request, lease_expired, new_incarnation or environment_removed */
+    char by[72];    /* the name of the token */
 };
 
 struct callsign_watch {

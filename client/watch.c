@@ -213,6 +213,10 @@ static bool parse_event(struct event_stream *s)
 
     e->has_previous = previous != JSON_DOC_NONE;
     e->mark = parse_mark(&s->doc);
+    e->time[0] = e->cause[0] = e->by[0] = '\0';
+    (void)json_doc_string(&s->doc, 0, "time", e->time, sizeof(e->time));
+    (void)json_doc_string(&s->doc, 0, "cause", e->cause, sizeof(e->cause));
+    (void)json_doc_string(&s->doc, 0, "by", e->by, sizeof(e->by));
     if (!json_doc_u64(&s->doc, 0, "revision", &e->revision) ||
         (e->has_previous &&
          (!json_doc_u64(&s->doc, previous, "node_id", &e->previous_node_id) ||

@@ -48,6 +48,16 @@ static bool refuse_unknown(struct exchange *x)
                   "the token is not known to this replica");
 }
 
+const char *auth_bearer(const struct exchange *x)
+{
+    return x->head.authorization == NULL ? NULL : bearer_text(x->head.authorization);
+}
+
+void auth_refuse_invitation(struct exchange *x, enum err err)
+{
+    (void)refuse(x, err, "Bearer realm=\"callsign\", error=\"invalid_token\"", NULL);
+}
+
 /* --- Lunatic nodes ------------------------------------------------------------ */
 
 /* The token of every lunatic node has these rights. x->caller_id says which node it is. */
@@ -61,7 +71,7 @@ static bool is_for_nodes(enum route_id route)
 /* The token of a lunatic node in the request, or NULL. */
 static const char *node_text(const struct exchange *x)
 {
-    const char *text = x->head.authorization == NULL ? NULL : bearer_text(x->head.authorization);
+    const char *text = auth_bearer(x);
 
     return text != NULL && caller_is_node(text, head_value_len(text)) ? text : NULL;
 }
@@ -148,6 +158,43 @@ static const struct token *find_password(const struct tokens *tokens, const char
     return found;
 }
 
+static bool is_stale(const struct exchange_host *h)
+{
+    return h->conns.now_ms >= service_stale_from_ms(h->service);
+}
+
+/* Whether the cluster may have a token that this thread does not know yet. */
+static bool may_lack_tokens(const struct exchange_host *h)
+{
+    return (h->config->is_managed || h->vault.len > 0) &&
+           (is_stale(h) || h->tokens_changes != service_vault_changes(h->service));
+}
+
+/* False: refused. */
+static bool judge_token(struct exchange *x)
+{
+    const struct token *t = x->token;
+
+    if (t == NULL && may_lack_tokens(x->host)) {
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP,
+                        "the token is not known to this replica, which is not up to date");
+        return false;
+    }
+    if (t == NULL) {
+        return refuse_unknown(x);
+    }
+    if (t->has_expired) {
+        return refuse(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"",
+                      "the token has expired");
+    }
+    /* The write would wait for a leader, and might then be applied long after a revocation. */
+    if (t->is_replicated && route_changes(route_get(x->route)) && is_stale(x->host)) {
+        exchange_refuse(x, ERR_NO_LEADER, NULL);
+        return false;
+    }
+    return true;
+}
+
 static bool find_token(struct exchange *x)
 {
     bool joins = route_get(x->route)->role == ROLE_JOIN;
@@ -165,17 +212,14 @@ static bool find_token(struct exchange *x)
     } else if (joins) {
         x->token = find_password(x->host->tokens, x->head.authorization);
     }
-    if (x->token == NULL) {
-        return refuse_unknown(x);
-    }
     x->tokens = tokens_hold(x->host->tokens);
-    return true;
+    return judge_token(x);
 }
 
 static bool has_role(const struct token *t, const struct route *route)
 {
-    if (route->role == ROLE_JOIN) {
-        return t->role == ROLE_JOIN || t->role == ROLE_ADMIN;
+    if (route->role == ROLE_JOIN || route->role == ROLE_BACKUP) {
+        return t->role == route->role || t->role == ROLE_ADMIN;
     }
     return route->role != ROLE_NOBODY && t->role >= route->role;
 }
@@ -323,13 +367,23 @@ bool auth_permits_node(const struct exchange *x, const struct token *t)
 
 /* --- The audit -------------------------------------------------------------- */
 
+static bool is_administrative(const struct exchange *x)
+{
+    const enum role role = route_get(x->route)->role;
+
+    return role == ROLE_ADMIN || role == ROLE_BACKUP || x->route == ROUTE_JOIN ||
+           x->route == ROUTE_ENVIRONMENT_DELETE;
+}
+
 void auth_audit(struct exchange *x)
 {
     const struct route *route = route_get(x->route);
+    const bool is_stranger =
+        x->token == NULL && x->host->tokens != NULL && x->status >= MHD_HTTP_BAD_REQUEST;
     char client[INET6_ADDRSTRLEN], body[BODY_TOLD_MAX + 1] = "", target[REDACT_URL_MAX];
 
-    if (route->role != ROLE_ADMIN ||
-        (x->challenge != NULL && !access_may_log(x->host, &x->host->refusals))) {
+    if (!is_administrative(x) ||
+        ((x->challenge != NULL || is_stranger) && !access_may_log(x->host, &x->host->refusals))) {
         return;
     }
     if (x->body.len > 0 && x->body.len <= BODY_TOLD_MAX) {

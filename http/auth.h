@@ -5,7 +5,10 @@
  * role that each route needs; a route without a role is closed. A token that is bound to
  * environments or a node is accepted only by routes that have a rule for it (`permits`).
  *
- * Requests to routes that need an admin are logged when they are answered: event=audit with client,
+ * A replica that is not up to date keeps the last tokens of the cluster that it has known, but they
+ * change nothing there. It responds to an unknown token with 503, because it cannot know.
+ *
+ * Administrative requests are logged when they are answered: event=audit with client,
  * request and result.
  *
  * Threads: the HTTP thread of the exchange.
@@ -15,6 +18,8 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "base/err.h"
 
 struct exchange;
 struct exchange_host;
@@ -47,7 +52,12 @@ const struct token *auth_renew_stream(const struct exchange_host *h, const struc
 /* Whether the last roster of the host shows that the token of this lunatic node has ended. */
 bool auth_node_is_removed(const struct exchange_host *h, uint64_t node_id);
 
-/* Logs the request if its route needs an admin. Called when the answer is queued. */
+/* The text of the request's bearer token, or NULL. */
+const char *auth_bearer(const struct exchange *x);
+/* Refuses an invitation, and counts that like a wrong token. */
+void auth_refuse_invitation(struct exchange *x, enum err err);
+
+/* Logs the request if it is administrative. Called when the answer is queued. */
 void auth_audit(struct exchange *x);
 
 /* Releases the token of the request. */

@@ -85,7 +85,7 @@ struct backup *backup_start(const struct backup_wish *wish, const struct wakeup 
     int failure;
 
     b->view = wish->view;
-    b->write = wish->without_authority ? snapshot_write_public : snapshot_write;
+    b->write = wish->without_authority ? snapshot_write_public : snapshot_write_backup;
     b->wake = wake;
     b->fd = backup_open_file(wish->folder);
     if (b->fd < 0) {

@@ -23,6 +23,9 @@ struct http_config {
     const char *cert_file;           /* tls.h; NULL: plain HTTP */
     const char *key_file;            /* NULL: in cert_file */
     const char *token_file;          /* token.h; NULL: requests need no token */
+    bool is_managed;                 /* the cluster has its own CA (trust/ca.h) */
+    uint32_t certificate_lifetime_s; /* for hosts that join */
+    const char *audit_log;           /* auditlog.h; NULL: none */
     const char *names;               /* site.h: of this replica, separated by commas; NULL: none */
     bool own_hosts_only;             /* site.h: rule 2 */
     const char *data_dir;            /* where backups are made (backup.h) */

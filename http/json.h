@@ -98,6 +98,8 @@ void json_put_text(struct buf *out, const char *text, size_t len);
 /* The number of bytes that json_put_text() appends. */
 size_t json_text_len(const char *text, size_t len);
 void json_put_string(struct buf *out, const char *text);
+/* Appends milliseconds since 1970 as "2026-12-17T20:00:00.000Z". */
+void json_put_time(struct buf *out, uint64_t time_ms);
 
 /* Puts the ids in JSON that this program wrote, without blanks, into quotes: the numbers of the
  * members "id" and "leader" and of those that end in "_id". Many parsers round numbers above 2^53

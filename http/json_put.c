@@ -1,4 +1,5 @@
 #include <string.h>
+#include <time.h>
 
 #include "base/buf.h"
 #include "http/json.h"
@@ -52,4 +53,15 @@ void json_put_text(struct buf *out, const char *text, size_t len)
 void json_put_string(struct buf *out, const char *text)
 {
     json_put_text(out, text, strlen(text));
+}
+
+void json_put_time(struct buf *out, uint64_t time_ms)
+{
+    const uint64_t last_ms = UINT64_C(253402300799999); /* of the year 9999 */
+    const time_t seconds = (time_t)((time_ms < last_ms ? time_ms : last_ms) / 1000);
+    struct tm t = {.tm_year = 0};
+
+    (void)gmtime_r(&seconds, &t);
+    buf_printf(out, "\"%04d-%02d-%02dT%02d:%02d:%02d.%03uZ\"", t.tm_year + 1900, t.tm_mon + 1,
+               t.tm_mday, t.tm_hour, t.tm_min, t.tm_sec, (unsigned)(time_ms % 1000));
 }

@@ -20,7 +20,6 @@
 #include "base/plaintext.h"
 
 enum {
-    SECRET_BYTES = 32,
     WORDS_MAX = 7,    /* name, role, hash, four bindings */
     DIGEST_BITS = 48, /* of tokens_digest(): exact in the floating-point numbers of Prometheus */
 };
@@ -34,13 +33,11 @@ struct tokens {
     struct token *at; /* sorted by digest */
 };
 
-static const char *const roles[] = {[ROLE_JOIN] = "join",
-                                    [ROLE_METRICS] = "metrics",
-                                    [ROLE_READ] = "read",
-                                    [ROLE_WRITE] = "write",
-                                    [ROLE_ADMIN] = "admin"};
+static const char *const roles[] = {
+    [ROLE_JOIN] = "join", [ROLE_BACKUP] = "backup", [ROLE_METRICS] = "metrics",
+    [ROLE_READ] = "read", [ROLE_WRITE] = "write",   [ROLE_ADMIN] = "admin"};
 
-static void hash(const char *text, size_t len, uint8_t ret_digest[TOKEN_DIGEST_LEN])
+void token_hash(const char *text, size_t len, uint8_t ret_digest[TOKEN_DIGEST_LEN])
 {
     CHECK(gnutls_hash_fast(GNUTLS_DIG_SHA256, text, len, ret_digest) == 0);
 }
@@ -155,7 +152,7 @@ static const char *read_words(char *const *words, bool with_digest, struct token
         return "the first word must be a name of 1 to 64 letters, digits and any of ._@-";
     }
     if (words[1] == NULL || !read_role(words[1], t)) {
-        return "the second word must be a role: join, metrics, read, write or admin";
+        return "the second word must be a role: join, backup, metrics, read, write or admin";
     }
     words += 2;
     if (with_digest) {
@@ -173,7 +170,26 @@ static const char *read_words(char *const *words, bool with_digest, struct token
     if ((t->role == ROLE_ADMIN || t->role == ROLE_JOIN) && token_bound(t)) {
         return "a token with the role admin or join cannot be bound to environments or a node";
     }
+    if (t->role == ROLE_BACKUP && token_bound(t)) {
+        return "a token with the role backup cannot be bound to environments or a node";
+    }
     return NULL;
+}
+
+/* A comment is refused: it could hide a binding. */
+const char *token_parse(char *line, struct token *ret_token)
+{
+    char *words[WORDS_MAX + 1];
+
+    if (strchr(line, '#') != NULL || !cut(line, words)) {
+        return "a token must be NAME ROLE [env=ID,ID...] [node=ID] [names=N] [leases]";
+    }
+    return read_words(words, false, ret_token);
+}
+
+const char *token_role(const struct token *t)
+{
+    return roles[t->role];
 }
 
 bool token_bound(const struct token *t)
@@ -281,6 +297,18 @@ enum err tokens_load(const char *path, char *errmsg, size_t errmsg_len, struct t
     return ERR_OK;
 }
 
+struct tokens *tokens_combine(const struct tokens *file, const struct token *more, size_t count)
+{
+    struct tokens *t = mem_zalloc(1, sizeof(*t));
+
+    *t = (struct tokens){.holders = 1, .at = mem_zalloc(file->count + count + 1, sizeof(*more))};
+    for (size_t i = 0; i < file->count + count; i++) {
+        t->at[t->count++] = i < count ? more[i] : file->at[i - count];
+    }
+    qsort(t->at, t->count, sizeof(t->at[0]), compare);
+    return t;
+}
+
 struct tokens *tokens_hold(struct tokens *t)
 {
     if (t != NULL) {
@@ -315,7 +343,7 @@ static uint64_t digest_of(const struct token *t)
     for (unsigned i = 0; i < t->envs_count; i++) {
         buf_printf(&text, " %" PRIu64, t->envs[i]);
     }
-    hash((const char *)text.data, text.len, digest);
+    token_hash((const char *)text.data, text.len, digest);
     buf_fini(&text);
     for (unsigned i = 0; i < DIGEST_BITS / 8; i++) {
         sum = sum << 8 | digest[i];
@@ -366,32 +394,32 @@ const struct token *tokens_find(const struct tokens *t, const char *text, size_t
 {
     uint8_t digest[TOKEN_DIGEST_LEN];
 
-    hash(text, len, digest);
+    token_hash(text, len, digest);
     return find(t, digest);
 }
 
 const struct token *tokens_find_again(const struct tokens *t, const struct token *earlier)
 {
-    return find(t, earlier->digest);
+    const struct token *found = find(t, earlier->digest);
+
+    return found != NULL && !found->has_expired ? found : NULL;
 }
 
 /* --- Making one ------------------------------------------------------------- */
 
 /* Makes TEXT_PREFIX and 43 characters of base64url (RFC 4648, 5). */
-static void make_text(struct buf *out)
+void token_put_text(const uint8_t secret[TOKEN_SECRET_BYTES], struct buf *out)
 {
     static const char alphabet[] =
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    uint8_t secret[SECRET_BYTES + 1] = {0};
 
-    CHECK(getrandom(secret, SECRET_BYTES, 0) == SECRET_BYTES);
     buf_put_string(out, TEXT_PREFIX);
-    for (unsigned bit = 0; bit < SECRET_BYTES * 8; bit += 6) {
-        unsigned pair = (unsigned)secret[bit / 8] << 8 | secret[bit / 8 + 1];
+    for (unsigned bit = 0; bit < TOKEN_SECRET_BYTES * 8; bit += 6) {
+        const unsigned next = bit / 8 + 1 < TOKEN_SECRET_BYTES ? secret[bit / 8 + 1] : 0;
+        const unsigned pair = (unsigned)secret[bit / 8] << 8 | next;
 
         buf_put_char(out, alphabet[pair >> (10 - bit % 8) & 63]);
     }
-    explicit_bzero(secret, sizeof(secret));
 }
 
 static void make_line(char *const *words, const struct buf *text, struct buf *out)
@@ -399,7 +427,7 @@ static void make_line(char *const *words, const struct buf *text, struct buf *ou
     uint8_t digest[TOKEN_DIGEST_LEN];
     char hex[2 * TOKEN_DIGEST_LEN + 1];
 
-    hash((const char *)text->data, text->len, digest);
+    token_hash((const char *)text->data, text->len, digest);
     hex_format(digest, TOKEN_DIGEST_LEN, hex);
     buf_printf(out, "%s %s %s", words[0], words[1], hex);
     for (words += 2; *words != NULL; words++) {
@@ -484,6 +512,7 @@ static enum err check_plain(const char *path, char *errmsg, size_t errmsg_len)
 
 enum err token_new(const char *path, char *const *words, FILE *out, char *errmsg, size_t errmsg_len)
 {
+    uint8_t secret[TOKEN_SECRET_BYTES];
     struct token ignored;
     struct buf text, line;
     const char *why = read_words(words, false, &ignored);
@@ -498,7 +527,9 @@ enum err token_new(const char *path, char *const *words, FILE *out, char *errmsg
     }
     buf_init(&text, TOKEN_LINE_MAX);
     buf_init(&line, TOKEN_LINE_MAX);
-    make_text(&text);
+    CHECK(getrandom(secret, sizeof(secret), 0) == sizeof(secret));
+    token_put_text(secret, &text);
+    explicit_bzero(secret, sizeof(secret));
     make_line(words, &text, &line);
     if (!append(path, &line)) {
         (void)snprintf(errmsg, errmsg_len, "%s: %s", path, strerror(errno));

@@ -6,16 +6,16 @@
  *     NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases]
  *
  * NAME is for logs; several tokens may have the same, while one replaces another. ROLE is metrics,
- * read, write or admin, each of which includes those before it, or join, which only admin includes.
- * SHA256 is the hash of the token's text in 64 hexadecimal digits. Empty lines are ignored, and
- * comments, which begin with #.
+ * read, write or admin, each of which includes those before it, or join or backup, which only admin
+ * includes. SHA256 is the hash of the token's text in 64 hexadecimal digits. Empty lines are
+ * ignored, and comments, which begin with #.
  *
  * Invariants
  *   1. Only the hash of a token is stored. Tokens are 256 random bits, which cannot be guessed, so
  *      a fast hash without salt is sufficient.
  *   2. Comparing a hash takes the same time wherever it differs. The first bytes of the hash select
  *      what it is compared with; they reveal nothing about any token.
- *   3. Tokens with the roles admin and join are never bound.
+ *   3. Tokens with the roles admin, join and backup are never bound.
  *
  * Threads: a struct tokens belongs to one thread at a time. Memory: some 250 bytes for each token,
  * at most TOKENS_MAX.
@@ -30,12 +30,16 @@
 
 #include "base/err.h"
 
-/* In ascending order, except JOIN, which only ADMIN includes. Tokens have a role from JOIN to
- * ADMIN. */
+struct buf;
+
+/* In ascending order, except JOIN and BACKUP, which only ADMIN includes. Tokens have a role from
+ * JOIN to ADMIN. */
 enum role {
     ROLE_NOBODY, /* of a route without a role: closed if there are tokens */
     ROLE_OPEN,   /* a route that needs no token */
+    ROLE_ANY,    /* a route that takes every token */
     ROLE_JOIN,   /* lunatic nodes may register, which gives them a token of their own */
+    ROLE_BACKUP, /* may make backups */
     ROLE_METRICS,
     ROLE_READ,
     ROLE_WRITE,
@@ -48,6 +52,7 @@ enum {
     TOKEN_NAME_MAX = 64,   /* bytes without NUL, letters, digits and "._@-" */
     TOKEN_ENVS_MAX = 16,   /* environments a token may be bound to */
     TOKEN_DIGEST_LEN = 32, /* SHA-256 */
+    TOKEN_SECRET_BYTES = 32,
     TOKEN_LINE_MAX = 1024,
 };
 
@@ -59,9 +64,19 @@ struct token {
     uint64_t node_id;
     unsigned envs_count; /* 0: all environments */
     uint64_t envs[TOKEN_ENVS_MAX];
-    uint64_t names_max; /* no new name in an environment that has as many; 0: no limit */
-    bool leases;        /* may take leases although it is bound to environments */
+    uint64_t names_max;            /* no new name in an environment that has as many; 0: no limit */
+    bool leases;                   /* may take leases although it is bound to environments */
+    bool is_replicated;            /* from the vault (token_vault.h), not from the file */
+    bool has_expired;              /* as of tokens_combine() */
+    uint64_t created_s, expires_s; /* if it is replicated; since 1970; 0: never */
 };
+
+/* Reads NAME ROLE [BINDING...], and changes the line. Returns what is wrong with it, or NULL. */
+const char *token_parse(char *line, struct token *ret_token);
+/* Appends the text of the token with this secret. */
+void token_put_text(const uint8_t secret[TOKEN_SECRET_BYTES], struct buf *out);
+void token_hash(const char *text, size_t len, uint8_t ret_digest[TOKEN_DIGEST_LEN]);
+const char *token_role(const struct token *t);
 
 /* Whether the token is bound to environments or to a node. */
 bool token_bound(const struct token *t);
@@ -77,6 +92,9 @@ struct tokens;
  */
 enum err tokens_load(const char *path, char *errmsg, size_t errmsg_len, struct tokens **ret_tokens);
 
+/* The tokens of `file` and `count` more. The caller holds the result once. */
+struct tokens *tokens_combine(const struct tokens *file, const struct token *more, size_t count);
+
 /* Tokens are freed with the last release. NULL-safe. */
 struct tokens *tokens_hold(struct tokens *t);
 void tokens_release(struct tokens *t);
@@ -89,7 +107,8 @@ uint64_t tokens_digest(const struct tokens *t);
 /* Returns the token with this text, or NULL; valid while `t` is held. */
 const struct token *tokens_find(const struct tokens *t, const char *text, size_t len);
 
-/* Returns the entry in `t` of a token from an earlier file, or NULL. */
+/* Returns the entry in `t` of a token from earlier tokens; NULL if there is none, or it has
+ * expired. */
 const struct token *tokens_find_again(const struct tokens *t, const struct token *earlier);
 
 /*

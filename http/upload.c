@@ -235,7 +235,8 @@ static unsigned guard(const struct upload *u)
 static void make_commit(struct upload *u, const struct snapshot_summary *s)
 {
     u->commit = (struct command){.op = COMMAND_RESTORE_COMMIT,
-                                 .flags = guard(u) | COMMAND_KEYED,
+                                 .flags = guard(u) | COMMAND_KEYED | COMMAND_AUTHORED,
+                                 .author = u->wish.author,
                                  .key = u->key,
                                  .key_len = u->wish.key_len,
                                  .restore = {.number = u->parts, .digest = s->digest}};

@@ -18,6 +18,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "command.h"
 
 struct service;
 struct upload;
@@ -37,11 +38,12 @@ int upload_write(struct upload *u, const void *bytes, size_t n);
 
 /* How to restore the backup. */
 struct upload_wish {
-    struct service *service;   /* borrowed until it is done */
-    const struct wakeup *wake; /* signalled when the thread is done */
-    bool replace;              /* registered names are removed first */
-    const char *key;           /* copied; NULL: none */
-    size_t key_len;            /* at most COMMAND_KEY_MAX */
+    struct service *service;      /* borrowed until it is done */
+    const struct wakeup *wake;    /* signalled when the thread is done */
+    bool replace;                 /* registered names are removed first */
+    const char *key;              /* copied; NULL: none */
+    size_t key_len;               /* at most COMMAND_KEY_MAX */
+    struct command_author author; /* borrowed until it is done */
 };
 
 /* Begins to restore the complete file. Returns 0, or an errno if nothing began. */

@@ -3,6 +3,8 @@
  *
  *   u8 version = 2, u8 op, u8 flags
  *   u8 key_len, key                only with KEYED
+ *   u8 removes_environment, u8 has_time, with it u64 time_ms, u8 name_len, name
+ *                                only with AUTHORED
  *   u64 incarnation                only with INCARNATION
  *   then, of a put, a remove and a get:
  *     u16 name_len, u64 env_id
@@ -19,15 +21,7 @@
  *   of a restore: command_restore.c
  *   about the cluster: command_origin.c
  *   about lunatic nodes: command_control.c
- *
- * A log entry:
- *
- *   0  u8 version = 2, u8 zero, u16 count of commands
- *   4  u32 CRC32C of all bytes of the entry but these four
- *   8  u64 now_ms
- *  16  u32 bytes of the commands, without the padding
- *  20  the commands, each as u32 length and its bytes
- *      zeros up to a multiple of 8
+ *   of a vault set: a record (vault.c)
  *
  * Only the operation and the flags decide which fields are present, so each command has one
  * encoding (invariant 2).
@@ -39,39 +33,38 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/codec.h"
-#include "base/crc32c.h"
 #include "table/siphash.h"
 
 enum {
     COMMAND_VERSION = 2,
-    ENTRY_VERSION = 2,
-    ENTRY_HEAD_BYTES = 20,
-    ENTRY_CRC_AT = 4,
-    ENTRY_NOW_AT = 8,
-    ENTRY_BODY_AT = 16,
-    LENGTH_BYTES = 4,
     /* Bytes of an operation of a batch without its length. */
     OP_BYTES_MAX = 3 + 2 + 8 + 16 + 8 + COMMAND_NAME_MAX,
 };
 
-_Static_assert(3 + 1 + COMMAND_KEY_MAX + 8 + 8 + 1 + COMMAND_OPS_MAX * (2 + OP_BYTES_MAX) <=
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 1 +
+                       COMMAND_OPS_MAX * (2 + OP_BYTES_MAX) <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
 /* Public and part of the format. Each key gives one half of a print of 128 bits. */
 static const uint8_t print_keys[2][16] = {"callsign print", "callsign PRINT"};
 
-bool command_key_valid(const char *key, size_t len)
+static bool is_printable(const char *text, size_t len)
 {
     for (size_t i = 0; i < len; i++) {
-        if (key[i] < ' ' || key[i] > '~') {
+        if (text[i] < ' ' || text[i] > '~') {
             return false;
         }
     }
-    return len >= 1 && len <= COMMAND_KEY_MAX;
+    return true;
 }
 
-static unsigned flags_allowed(enum command_op op)
+bool command_key_valid(const char *key, size_t len)
+{
+    return len >= 1 && len <= COMMAND_KEY_MAX && is_printable(key, len);
+}
+
+static unsigned flags_of_op(enum command_op op)
 {
     switch (op) {
     case COMMAND_PUT:
@@ -110,9 +103,15 @@ static unsigned flags_allowed(enum command_op op)
     case COMMAND_AUTHORITY_SET:
     case COMMAND_MODULE_ADD:
     case COMMAND_MODULE_USE:
+    case COMMAND_VAULT_SET:
         return 0;
     }
     return 0;
+}
+
+static unsigned flags_allowed(enum command_op op)
+{
+    return flags_of_op(op) | COMMAND_AUTHORED;
 }
 
 /* Whether it is an operation that can be outside a batch. */
@@ -120,7 +119,8 @@ static bool op_known(unsigned op)
 {
     return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_BATCH ||
            op == COMMAND_NODE_UP || op == COMMAND_NODE_DOWN || command_claims(op) ||
-           command_restores(op) || command_originates(op) || command_controls(op);
+           command_restores(op) || command_originates(op) || command_controls(op) ||
+           op == COMMAND_VAULT_SET;
 }
 
 static bool op_known_in_batch(unsigned op)
@@ -183,7 +183,7 @@ void command_ops_add(struct buf *out, const struct command *op)
     size_t before = out->len;
     struct command coded = *op;
 
-    DCHECK(op_known_in_batch(op->op) && (op->flags & COMMAND_KEYED) == 0);
+    DCHECK(op_known_in_batch(op->op) && (op->flags & (COMMAND_KEYED | COMMAND_AUTHORED)) == 0);
     DCHECK(check_named(op) == ERR_OK);
     buf_put_u16(out, 0);
     put_head(op, out);
@@ -216,7 +216,8 @@ static enum err decode_op(const uint8_t *bytes, size_t n, struct command *ret_op
     }
     c.op = (enum command_op)op;
     code_named(codec_reader(&in), &c);
-    if (in.bad || cursor_left(&in) != 0 || (c.flags & (COMMAND_KEYED | COMMAND_INCARNATION)) != 0 ||
+    if (in.bad || cursor_left(&in) != 0 ||
+        (c.flags & (COMMAND_KEYED | COMMAND_AUTHORED | COMMAND_INCARNATION)) != 0 ||
         check_named(&c) != ERR_OK) {
         return ERR_MALFORMED;
     }
@@ -260,6 +261,27 @@ static enum err check_key(const struct command *c)
         return c->key_len == 0 ? ERR_OK : ERR_MALFORMED;
     }
     return command_key_valid(c->key, c->key_len) ? ERR_OK : ERR_MALFORMED;
+}
+
+static bool is_author_valid(const struct command *c)
+{
+    return (c->flags & COMMAND_AUTHORED) == 0 || (c->author.name_len <= COMMAND_AUTHOR_MAX &&
+                                                  is_printable(c->author.name, c->author.name_len));
+}
+
+static void code_author(struct codec x, struct command *c)
+{
+    if ((c->flags & COMMAND_AUTHORED) != 0) {
+        c->author.removes_environment = codec_bool(x, c->author.removes_environment);
+        if (codec_bool(x, c->author.time_ms != 0)) {
+            c->author.time_ms = codec_u64(x, c->author.time_ms);
+            if (c->author.time_ms == 0 && x.in != NULL) {
+                x.in->bad = true;
+            }
+        }
+        c->author.name_len = codec_u8(x, c->author.name_len);
+        c->author.name = codec_bytes(x, c->author.name, c->author.name_len);
+    }
 }
 
 /* Only a node up may have incarnation 0. A remove has to name the node. */
@@ -314,6 +336,8 @@ static enum err check_members(const struct command *c)
     case COMMAND_MODULE_USE:
     case COMMAND_MODULE_REMOVE:
         return command_control_valid(c) ? ERR_OK : ERR_MALFORMED;
+    case COMMAND_VAULT_SET:
+        return c->env_id == 0 && vault_record_valid(&c->record) ? ERR_OK : ERR_MALFORMED;
     case COMMAND_GET:
         break;
     }
@@ -323,7 +347,7 @@ static enum err check_members(const struct command *c)
 enum err command_check(const struct command *c)
 {
     if (!op_known(c->op) || (c->flags & ~flags_allowed(c->op)) != 0 || check_key(c) != ERR_OK ||
-        check_incarnation(c) != ERR_OK) {
+        !is_author_valid(c) || check_incarnation(c) != ERR_OK) {
         return ERR_MALFORMED;
     }
     return check_members(c);
@@ -356,6 +380,8 @@ static void code_members(struct codec x, struct command *c)
         command_origin_code(x, c);
     } else if (command_controls(c->op)) {
         command_control_code(x, c);
+    } else if (c->op == COMMAND_VAULT_SET) {
+        vault_code_record(x, &c->record);
     } else {
         code_named(x, c);
     }
@@ -372,6 +398,7 @@ void command_encode(const struct command *c, struct buf *out)
         buf_put_u8(out, (uint8_t)c->key_len);
         buf_put(out, c->key, c->key_len);
     }
+    code_author(codec_writer(out), &coded);
     code_members(codec_writer(out), &coded);
 }
 
@@ -397,6 +424,7 @@ enum err command_decode(const void *bytes, size_t n, struct command *ret_command
         c.key_len = cursor_u8(&in);
         c.key = (const char *)cursor_bytes(&in, c.key_len);
     }
+    code_author(codec_reader(&in), &c);
     code_members(codec_reader(&in), &c);
     if (in.bad || cursor_left(&in) != 0 || n > COMMAND_ENCODED_MAX) {
         return ERR_MALFORMED;
@@ -416,7 +444,7 @@ struct command_print command_print(const struct command *c)
     struct buf bytes;
 
     /* A client may repeat its request with another token. */
-    asked.flags &= ~(unsigned)(COMMAND_KEYED | COMMAND_BOUND);
+    asked.flags &= ~(unsigned)(COMMAND_KEYED | COMMAND_BOUND | COMMAND_AUTHORED);
     /* The replica that took the request has chosen these, not the client. */
     if (c->op == COMMAND_CLAIM) {
         asked.claim.nonce = 0;
@@ -433,138 +461,4 @@ struct command_print command_print(const struct command *c)
     }
     buf_fini(&bytes);
     return print;
-}
-
-static size_t pad_to_8(size_t n)
-{
-    return (n + 7) & ~(size_t)7;
-}
-
-void command_batch_begin(struct command_batch *b, struct buf *out)
-{
-    b->out = out;
-    b->start = out->len;
-    b->count = 0;
-    for (unsigned i = 0; i < ENTRY_HEAD_BYTES; i++) {
-        buf_put_u8(out, 0);
-    }
-}
-
-bool command_batch_fits(const struct command_batch *b, size_t n)
-{
-    size_t len = b->out->len - b->start;
-
-    return b->count < COMMAND_BATCH_COUNT_MAX && n <= COMMAND_ENCODED_MAX &&
-           pad_to_8(len + LENGTH_BYTES + n) <= COMMAND_BATCH_BYTES_MAX;
-}
-
-void command_batch_add(struct command_batch *b, const void *encoded, size_t n)
-{
-    CHECK(command_batch_fits(b, n));
-    buf_put_u32(b->out, (uint32_t)n);
-    buf_put(b->out, encoded, n);
-    b->count++;
-}
-
-/* The checksum of an entry of n bytes. */
-static uint32_t entry_crc(const uint8_t *entry, size_t n)
-{
-    return crc32c(crc32c(0, entry, ENTRY_CRC_AT), entry + ENTRY_NOW_AT, n - ENTRY_NOW_AT);
-}
-
-void command_batch_end(struct command_batch *b, uint64_t now_ms)
-{
-    struct buf *out = b->out;
-    size_t len = out->len - b->start;
-
-    CHECK(b->count > 0);
-    for (size_t i = len; i < pad_to_8(len); i++) {
-        buf_put_u8(out, 0);
-    }
-    CHECK(!out->overflow);
-    buf_patch_u32(out, b->start, ENTRY_VERSION | (uint32_t)b->count << 16);
-    buf_patch_u32(out, b->start + ENTRY_NOW_AT, (uint32_t)now_ms);
-    buf_patch_u32(out, b->start + ENTRY_NOW_AT + 4, (uint32_t)(now_ms >> 32));
-    buf_patch_u32(out, b->start + ENTRY_BODY_AT, (uint32_t)(len - ENTRY_HEAD_BYTES));
-    buf_patch_u32(out, b->start + ENTRY_CRC_AT,
-                  entry_crc(out->data + b->start, out->len - b->start));
-}
-
-static bool all_zero(const uint8_t *at, const uint8_t *end)
-{
-    for (; at != end; at++) {
-        if (*at != 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Whether there are exactly `count` commands between `at` and `end`, going by their lengths. */
-static bool lengths_add_up(const uint8_t *at, const uint8_t *end, unsigned count)
-{
-    struct cursor in;
-
-    cursor_init(&in, at, (size_t)(end - at));
-    for (unsigned i = 0; i < count; i++) {
-        cursor_bytes(&in, cursor_u32(&in));
-    }
-    return !in.bad && cursor_left(&in) == 0;
-}
-
-enum err command_reader_open(struct command_reader *r, const void *bytes, size_t n)
-{
-    const uint8_t *entry = bytes;
-    const uint8_t *body, *body_end;
-    struct cursor in;
-    unsigned version, zero, count;
-    uint32_t crc, body_bytes;
-    uint64_t now_ms;
-
-    cursor_init(&in, bytes, n);
-    version = cursor_u8(&in);
-    zero = cursor_u8(&in);
-    count = cursor_u16(&in);
-    crc = cursor_u32(&in);
-    now_ms = cursor_u64(&in);
-    body_bytes = cursor_u32(&in);
-    if (in.bad) {
-        return ERR_MALFORMED;
-    }
-    if (version != ENTRY_VERSION) {
-        return ERR_VERSION;
-    }
-    if (n > COMMAND_BATCH_BYTES_MAX || body_bytes > cursor_left(&in) ||
-        n != pad_to_8(ENTRY_HEAD_BYTES + (size_t)body_bytes) || crc != entry_crc(entry, n)) {
-        return ERR_MALFORMED;
-    }
-    body = entry + ENTRY_HEAD_BYTES;
-    body_end = body + body_bytes;
-    if (zero != 0 || count == 0 || count > COMMAND_BATCH_COUNT_MAX ||
-        !all_zero(body_end, entry + n) || !lengths_add_up(body, body_end, count)) {
-        return ERR_MALFORMED;
-    }
-    *r = (struct command_reader){
-        .at = body, .end = body_end, .left = count, .count = count, .now_ms = now_ms};
-    return ERR_OK;
-}
-
-enum err command_reader_next(struct command_reader *r, struct command *ret_command)
-{
-    struct cursor in;
-    size_t n;
-    const uint8_t *bytes;
-    enum err err;
-
-    CHECK(r->left > 0);
-    cursor_init(&in, r->at, (size_t)(r->end - r->at));
-    n = cursor_u32(&in);
-    bytes = cursor_bytes(&in, n);
-    CHECK(!in.bad);
-    err = command_decode(bytes, n, ret_command);
-    if (err == ERR_OK) {
-        r->at = in.at;
-        r->left--;
-    }
-    return err;
 }

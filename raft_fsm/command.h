@@ -30,12 +30,14 @@
 #include "command_node.h"
 #include "command_origin.h"
 #include "command_restore.h"
+#include "vault.h"
 
 struct buf;
 
 enum {
-    COMMAND_KEY_MAX = 64,  /* bytes of an idempotency key */
-    COMMAND_OPS_MAX = 128, /* operations of one COMMAND_BATCH */
+    COMMAND_KEY_MAX = 64,    /* bytes of an idempotency key */
+    COMMAND_AUTHOR_MAX = 64, /* bytes of the name of a token */
+    COMMAND_OPS_MAX = 128,   /* operations of one COMMAND_BATCH */
     /* Bytes of one encoded command: COMMAND_OPS_MAX operations of 39 bytes with
      * length and COMMAND_NAME_MAX bytes of name are 136,064; then the head. */
     COMMAND_ENCODED_MAX = 136 * 1024,
@@ -74,6 +76,7 @@ enum command_op {
     COMMAND_MODULE_ADD = 43,     /* a majority of the replicas has the file */
     COMMAND_MODULE_USE = 44,     /* a node loads the module */
     COMMAND_MODULE_REMOVE = 45,  /* the files may be deleted */
+    COMMAND_VAULT_SET = 48,      /* with FEATURE_VAULT: changes one record of vault.h */
 };
 
 enum {
@@ -88,6 +91,8 @@ enum {
     COMMAND_INCARNATION = 1 << 4, /* put, remove (with IF_OWNER), batch, claim, node up and down,
                                      with FEATURE_INCARNATIONS: only if `incarnation` is the
                                      present one of the node; node up: 0 begins a new one */
+    COMMAND_AUTHORED = 1 << 5,    /* with FEATURE_AUTHORS: has an author, which is only for the
+                                  history; not for operations of a batch */
     COMMAND_KEYED = 1 << 7,       /* has an idempotency key; not for operations of a batch */
 };
 
@@ -99,6 +104,15 @@ struct command_ops {
     unsigned count; /* 1 to COMMAND_OPS_MAX */
 };
 
+struct command_author {
+    const char *name;         /* of the token: printable bytes, not NUL-terminated; borrowed */
+    uint8_t name_len;         /* 0 to COMMAND_AUTHOR_MAX */
+    bool removes_environment; /* the command is a step of that */
+    /* The wall clock of the leader, in ms since 1970, also for the rest of the log entry. The time
+     * of the entry itself lags behind after an outage. 0: none. */
+    uint64_t time_ms;
+};
+
 struct command {
     enum command_op op;
     unsigned flags; /* COMMAND_IF_* and the others above */
@@ -106,6 +120,8 @@ struct command {
     /* With COMMAND_KEYED. */
     const char *key; /* printable bytes, not NUL-terminated; borrowed */
     size_t key_len;  /* 1 to COMMAND_KEY_MAX */
+
+    struct command_author author; /* with COMMAND_AUTHORED */
 
     uint64_t incarnation; /* with COMMAND_INCARNATION; of a batch: of all nodes in it */
 
@@ -128,6 +144,7 @@ struct command {
         struct command_restore restore;
         struct command_origin origin;   /* LEVEL, FOUND, MARK */
         struct command_control control; /* commands about lunatic nodes */
+        struct vault_record record;     /* VAULT_SET */
     };
 };
 
@@ -175,8 +192,8 @@ void command_ops_add(struct buf *out, const struct command *op);
  */
 void command_ops_next(const struct command_ops *ops, size_t *at, struct command *ret_op);
 
-/* A digest of the request without its key. Two requests with the same digest count as equal. It is
- * the same on every machine. */
+/* A digest of the request without key and author. Two requests with the same digest count as equal.
+ * It is the same on every machine. */
 struct command_print {
     uint64_t words[2];
 };

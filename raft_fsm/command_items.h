@@ -32,6 +32,7 @@ enum snapshot_kind {
     SNAPSHOT_AUTHORITY = 48,
     SNAPSHOT_RUNTIMES = 49,
     SNAPSHOT_MODULES = 50,
+    SNAPSHOT_VAULT = 64, /* with FEATURE_VAULT; at most one section */
 };
 
 enum { SNAPSHOT_ENTRY_HEAD_BYTES = 34 }; /* without the name */

@@ -69,6 +69,28 @@ static void restart_history(struct fsm *f)
     history_restart(f->history, registry_revision(f->registry));
 }
 
+static enum history_cause cause_of(const struct command *c)
+{
+    if (c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_REVISION) != 0) {
+        return HISTORY_BY_EXPIRY; /* only the leader names the revision of a lease */
+    }
+    if (c->op == COMMAND_NODE_UP) {
+        return HISTORY_BY_INCARNATION;
+    }
+    if (c->op == COMMAND_RESTORE_COMMIT) {
+        return HISTORY_BY_RESTORE;
+    }
+    return c->author.removes_environment ? HISTORY_BY_ENVIRONMENT : HISTORY_BY_REQUEST;
+}
+
+/* `stamp` is that of the previous command in the entry. */
+static void stamp_history(struct fsm *f, const struct command *c, struct history_stamp *stamp)
+{
+    *stamp = (struct history_stamp){c->author.time_ms != 0 ? c->author.time_ms : stamp->time_ms,
+                                    cause_of(c), c->author.name, c->author.name_len};
+    history_set_stamp(f->history, stamp);
+}
+
 static void apply_command(struct fsm *f, const struct command *c, uint64_t now_ms,
                           struct verdict *v)
 {
@@ -86,6 +108,7 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
     struct command_reader reader;
     struct command command;
     enum err err = command_reader_open(&reader, buffer->base, buffer->len);
+    struct history_stamp stamp;
     unsigned i;
 
     if (err != ERR_OK) {
@@ -93,11 +116,13 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
     }
     CHECK(reader.count <= COMMAND_BATCH_COUNT_MAX);
     clear_verdicts(f);
+    stamp = (struct history_stamp){.time_ms = reader.now_ms};
     for (i = 0; i < reader.count; i++) {
         err = command_reader_next(&reader, &command);
         if (err != ERR_OK) {
             fail(f, err, "a command in a log entry cannot be decoded");
         }
+        stamp_history(f, &command, &stamp);
         apply_command(f, &command, reader.now_ms, &f->verdicts[i]);
         history_set_mark(f->history, registry_marks_current(f->registry));
         history_commit(f->history, registry_revision(f->registry));
@@ -283,6 +308,7 @@ static int restore(struct raft_fsm *raft_fsm, struct raft_buffer *buffer)
     registry_free(f->registry);
     restore_drop(&f->restore);
     f->registry = restored;
+    history_set_stamp(f->history, &(struct history_stamp){.time_ms = 0});
     restart_history(f);
     f->restores++;
     raft_free(buffer->base);
@@ -312,6 +338,7 @@ void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,
     memcpy(f->hash_key, hash_key, sizeof f->hash_key);
     restore_init(&f->restore, hash_key);
     f->result.verdicts = f->verdicts;
+    history_keep_departed(f->history);
     registry_set_history(f->registry, f->history);
 }
 

@@ -21,13 +21,16 @@
 struct item {
     uint64_t revision;
     uint64_t env_id;
-    uint64_t node_id; /* PUT: the owner; changes of a node: that node */
-    uint64_t process_id;
+    uint64_t node_id;      /* PUT: the owner; changes of a node: that node */
+    uint64_t process_id;   /* of a departed name: ended_by */
     struct owner previous; /* NODE_DOWN: its process_id is the number of names */
+    uint64_t time_ms;
     uint16_t name_len;
     uint8_t kind;
     uint8_t last;
-    char name[];
+    uint8_t cause;
+    uint8_t author_len;
+    char name[]; /* and then the author */
 };
 
 struct history_chunk {
@@ -37,6 +40,7 @@ struct history_chunk {
     atomic_bool ended;                    /* nothing will follow it */
     uint64_t first_revision;
     uint64_t last_revision; /* the writer's */
+    uint64_t last_ms;       /* the writer's */
     uint64_t count;         /* the writer's */
     size_t used;            /* the writer's: bytes filled, published or not */
     _Alignas(8) uint8_t bytes[];
@@ -53,14 +57,19 @@ struct history {
     struct history_chunk *newest;
     pthread_mutex_t mutex;
     struct history_chunk *oldest; /* under mutex; held, and with it all the others */
-    uint64_t begin;               /* under mutex: all changes after this revision are kept */
+    struct history_start start;   /* under mutex: all changes after it are kept */
+    struct history_stamp stamp;
+    struct history *departed; /* owned, or NULL */
 };
 
-_Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX <= HISTORY_ITEM_MAX, "an item");
+_Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX + COMMAND_AUTHOR_MAX <=
+                       HISTORY_ITEM_MAX &&
+                   (int)COMMAND_AUTHOR_MAX == (int)HISTORY_AUTHOR_MAX,
+               "an item");
 
-static size_t item_bytes(size_t name_len)
+static size_t item_bytes(size_t texts_len)
 {
-    return (offsetof(struct item, name) + name_len + 7) & ~(size_t)7;
+    return (offsetof(struct item, name) + texts_len + 7) & ~(size_t)7;
 }
 
 /* --- Chunks ----------------------------------------------------------------- */
@@ -75,6 +84,7 @@ static struct history_chunk *make_chunk(const struct history *h, uint64_t first_
     atomic_init(&c->ended, false);
     c->first_revision = first_revision;
     c->last_revision = first_revision;
+    c->last_ms = 0;
     c->count = 0;
     c->used = 0;
     return c;
@@ -111,7 +121,12 @@ static void begin_at(struct history *h, uint64_t revision)
     h->oldest = make_chunk(h, revision);
     h->newest = h->oldest;
     h->unpublished = h->oldest;
-    h->begin = revision;
+    h->start = (struct history_start){.revision = revision,
+                                      .time_ms = h->stamp.time_ms,
+                                      .is_restore = h->stamp.cause == HISTORY_BY_RESTORE};
+    if (h->stamp.author_len > 0) {
+        memcpy(h->start.author, h->stamp.author, h->stamp.author_len);
+    }
     h->open = NULL;
     atomic_store_explicit(&h->count, 0, memory_order_relaxed);
 }
@@ -133,6 +148,7 @@ void history_free(struct history *h)
     if (h == NULL) {
         return;
     }
+    history_free(h->departed);
     release_chunk(h->oldest);
     CHECK(pthread_mutex_destroy(&h->mutex) == 0);
     free(h);
@@ -150,7 +166,7 @@ static void trim(struct history *h)
         struct history_chunk *old = h->oldest;
 
         count -= old->count;
-        h->begin = old->last_revision;
+        h->start = (struct history_start){.revision = old->last_revision, .time_ms = old->last_ms};
         h->oldest = atomic_load_explicit(&old->next, memory_order_relaxed);
         hold(h->oldest);
         release_chunk(old);
@@ -170,11 +186,16 @@ static void add_chunk(struct history *h, uint64_t first_revision)
 
 static void append(struct history *h, const struct item *item, const char *name)
 {
-    size_t bytes = item_bytes(item->name_len);
+    size_t bytes = item_bytes(item->name_len + h->stamp.author_len);
     struct history_chunk *c = h->newest;
     struct item *to;
 
     CHECK(item->revision > history_revision(h));
+    if (history_count(h) == 0 && !h->start.is_restore) {
+        lock(h);
+        h->start.time_ms = h->stamp.time_ms;
+        unlock(h);
+    }
     if (bytes > h->chunk_bytes - c->used) {
         add_chunk(h, item->revision);
         c = h->newest;
@@ -182,7 +203,17 @@ static void append(struct history *h, const struct item *item, const char *name)
     to = (struct item *)(void *)(c->bytes + c->used);
     memcpy(to, item, offsetof(struct item, name));
     memcpy(to->name, name, item->name_len);
+    if (h->stamp.author_len > 0) {
+        memcpy(to->name + item->name_len, h->stamp.author, h->stamp.author_len);
+    }
+    to->author_len = (uint8_t)h->stamp.author_len;
+    to->time_ms = h->stamp.time_ms;
+    /* A new incarnation is the cause only for the end of the last one. */
+    to->cause = (uint8_t)(item->kind == HISTORY_NODE_UP || item->kind == HISTORY_NODE_CHANGED
+                              ? HISTORY_BY_REQUEST
+                              : h->stamp.cause);
     h->open = to;
+    c->last_ms = to->time_ms;
     c->used += bytes;
     c->count++;
     c->last_revision = item->revision;
@@ -195,6 +226,12 @@ static struct item make_item(enum history_kind kind, const struct entry *e, uint
                          .env_id = e->env_id,
                          .name_len = (uint16_t)e->name_len,
                          .kind = (uint8_t)kind};
+}
+
+void history_set_stamp(struct history *h, const struct history_stamp *stamp)
+{
+    CHECK(stamp->author_len <= HISTORY_AUTHOR_MAX);
+    h->stamp = *stamp;
 }
 
 void history_put(struct history *h, const struct entry *e, const struct owner *previous)
@@ -248,6 +285,23 @@ void history_node_changed(struct history *h, uint64_t node_id, const char *addre
     append(h, &item, address_len > 0 ? address : "");
 }
 
+void history_keep_departed(struct history *h)
+{
+    h->departed = history_new(h->changes_min, h->chunk_bytes);
+}
+
+void history_depart(struct history *h, const struct entry *e)
+{
+    if (h->departed != NULL) {
+        struct item item = make_item(HISTORY_REMOVE, e, history_revision(h->departed) + 1);
+
+        item.previous = e->owner;
+        item.process_id = history_revision(h);
+        append(h->departed, &item, e->name);
+        history_commit(h->departed, item.revision);
+    }
+}
+
 /* Relaxed: history_commit() or history_restart() follows with a release. */
 void history_set_mark(struct history *h, uint64_t mark)
 {
@@ -282,6 +336,9 @@ void history_restart(struct history *h, uint64_t revision)
     begin_at(h, revision);
     unlock(h);
     release_chunk(old);
+    if (h->departed != NULL) {
+        history_restart(h->departed, 0);
+    }
     atomic_store_explicit(&h->revision, revision, memory_order_release);
 }
 
@@ -307,9 +364,21 @@ uint64_t history_begin(struct history *h)
     uint64_t begin;
 
     lock(h);
-    begin = h->begin;
+    begin = h->start.revision;
     unlock(h);
     return begin;
+}
+
+void history_get_start(struct history *h, struct history_start *ret_start)
+{
+    lock(h);
+    *ret_start = h->start;
+    unlock(h);
+}
+
+struct history *history_departed(const struct history *h)
+{
+    return h->departed;
 }
 
 bool history_holds(struct history *h, uint64_t after)
@@ -327,7 +396,7 @@ bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_
     struct history_chunk *c = NULL, *next;
 
     lock(h);
-    if (after >= h->begin) {
+    if (after >= h->start.revision) {
         /* Finds the last chunk that may contain changes up to `after`. */
         for (c = h->oldest; (next = next_of(c)) != NULL && next->first_revision <= after;
              c = next) {
@@ -346,6 +415,7 @@ static void show(const struct item *i, struct history_change *ret_change)
 {
     *ret_change = (struct history_change){
         .kind = i->kind,
+        .stamp = {i->time_ms, i->cause, i->name + i->name_len, i->author_len},
         .revision = i->revision,
         .last = i->last != 0,
         .has_previous = i->previous.revision != 0,
@@ -359,6 +429,8 @@ static void show(const struct item *i, struct history_change *ret_change)
     ret_change->previous = i->previous;
     if (i->kind == HISTORY_PUT) {
         ret_change->entry.owner = (struct owner){i->node_id, i->process_id, i->revision};
+    } else {
+        ret_change->ended_by = i->process_id;
     }
 }
 
@@ -397,7 +469,7 @@ enum history_next history_next(struct history_cursor *c, struct history_change *
             return ended ? HISTORY_GONE : HISTORY_END;
         }
         item = (const struct item *)(const void *)(c->chunk->bytes + c->at);
-        c->at += item_bytes(item->name_len);
+        c->at += item_bytes((size_t)item->name_len + item->author_len);
         if (item->revision > c->after) {
             show(item, ret_change);
             return HISTORY_CHANGE;

@@ -14,10 +14,10 @@
  *   3. As long as history_next() returns HISTORY_CHANGE, a reader gets each change after its first
  *      revision exactly once.
  *
- * Threads: one appends, any may read. Memory: 64 bytes and the name for each change, in chunks that
- * are freed as a whole. 100,000 changes take 9 MiB with names of 32 bytes, 104 MiB with the longest
- * names, plus one chunk. A cursor keeps all chunks from its position on, so readers have to move
- * on or close it.
+ * Threads: one appends, any may read. Memory: 72 bytes, the name and the author for each change, in
+ * chunks that are freed as a whole. 100,000 changes take 11 MiB with names of 32 bytes, 111 MiB
+ * with the longest texts, plus two chunks; as much again for the departed names. A cursor keeps
+ * all chunks from its position on, so readers have to move on or close it.
  */
 #ifndef CALLSIGN_RAFT_FSM_HISTORY_H
 #define CALLSIGN_RAFT_FSM_HISTORY_H
@@ -34,7 +34,9 @@ struct history_chunk;
 enum {
     HISTORY_CHANGES_MIN = 100000,     /* what the API promises to keep */
     HISTORY_CHUNK_BYTES = 256 * 1024, /* of the daemon's; a test takes smaller ones */
-    HISTORY_ITEM_MAX = 64 + 1024,     /* bytes of a change with the longest name */
+    HISTORY_AUTHOR_MAX = 64,
+    HISTORY_ITEM_MAX =
+        72 + 1024 + HISTORY_AUTHOR_MAX, /* bytes of a change with the longest texts */
 };
 
 enum history_kind {
@@ -47,8 +49,25 @@ enum history_kind {
                              the name of `entry` is the address */
 };
 
+enum history_cause {
+    HISTORY_BY_REQUEST,
+    HISTORY_BY_EXPIRY,      /* of the lease */
+    HISTORY_BY_INCARNATION, /* a new one of the node has begun */
+    HISTORY_BY_ENVIRONMENT, /* it was removed as a whole */
+    HISTORY_BY_RESTORE,
+};
+
+/* When a change was made, why, and by whom. */
+struct history_stamp {
+    uint64_t time_ms; /* since 1970; 0: not known */
+    enum history_cause cause;
+    const char *author; /* the name of a token, not NUL-terminated; borrowed */
+    size_t author_len;  /* 0: there is none */
+};
+
 struct history_change {
     enum history_kind kind;
+    struct history_stamp stamp; /* its author lives as long as the name */
     uint64_t revision;
     bool last; /* of its revision */
     bool has_previous;
@@ -57,6 +76,7 @@ struct history_change {
     struct owner previous;
     uint64_t node_id;       /* of changes of a node */
     uint64_t names_removed; /* NODE_DOWN: number of removed names */
+    uint64_t ended_by;      /* of a departed name: its node went down at this revision or before */
 };
 
 /* chunk_bytes: at least HISTORY_ITEM_MAX. */
@@ -72,6 +92,10 @@ static inline bool history_is_of_node(const struct history_change *c)
 
 /* --- The thread that applies ------------------------------------------- */
 
+/* Sets the stamp of the changes up to the next commit, or of the next restart. The author is
+ * borrowed until then. */
+void history_set_stamp(struct history *h, const struct history_stamp *stamp);
+
 /* Readers see a change after history_commit(). previous: NULL if the name was free. */
 void history_put(struct history *h, const struct entry *e, const struct owner *previous);
 /* `e` is what was removed. */
@@ -81,6 +105,12 @@ void history_node_down(struct history *h, uint64_t node_id, uint64_t names_remov
 void history_node_up(struct history *h, uint64_t node_id, uint64_t revision);
 void history_node_changed(struct history *h, uint64_t node_id, const char *address,
                           size_t address_len, uint64_t revision);
+
+/* The end of a node is one change, however many names it had. From this call on, before any other
+ * thread reads, the history also keeps these names: see history_departed(). */
+void history_keep_departed(struct history *h);
+/* `e` has ended with its node, at some earlier time. */
+void history_depart(struct history *h, const struct entry *e);
 
 /* Sets the mark (marks.h) that belongs to the next commit or restart. */
 void history_set_mark(struct history *h, uint64_t mark);
@@ -102,6 +132,20 @@ uint64_t history_mark(const struct history *h);
 uint64_t history_count(const struct history *h);
 /* All changes after this revision are kept. */
 uint64_t history_begin(struct history *h);
+
+/* The last change that is not kept. */
+struct history_start {
+    uint64_t revision; /* history_begin() */
+    uint64_t time_ms;  /* all later changes are kept; 0: not known */
+    bool is_restore;
+    char author[HISTORY_AUTHOR_MAX + 1]; /* of the restore */
+};
+
+void history_get_start(struct history *h, struct history_start *ret_start);
+
+/* A history with one HISTORY_REMOVE for each name that has ended with its node, numbered from 1
+ * instead of by revision. It belongs to `h`. NULL: none is kept. */
+struct history *history_departed(const struct history *h);
 
 /* Whether all changes after that revision are still kept. */
 bool history_holds(struct history *h, uint64_t after);

@@ -62,6 +62,7 @@ void registry_free(struct registry *r)
     claims_fini(&r->claims);
     nodes_fini(&r->nodes);
     control_fini(&r->control);
+    vault_fini(&r->vault);
     shares_fini(&r->environments);
     registry_heap_fini(&r->heap);
     registry_heap_fini(r->kept);
@@ -122,6 +123,18 @@ bool registry_find(const struct registry *r, uint64_t env_id, const char *name, 
     return true;
 }
 
+bool registry_find_last(const struct registry *r, const struct entry *name, struct owner *ret_owner)
+{
+    const struct record_key key = {name->env_id, name->name, name->name_len};
+    const struct record *found =
+        registry_hash_find(&r->hash, registry_hash_value(&r->hash, &key), &key);
+
+    if (found != NULL) {
+        *ret_owner = registry_owner_of(found);
+    }
+    return found != NULL;
+}
+
 uint64_t registry_revision(const struct registry *r)
 {
     return r->revision;
@@ -166,7 +179,7 @@ uint64_t registry_digest(const struct registry *r)
 {
     return r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
-           control_digest(&r->control) + mix_revision(r->revision);
+           control_digest(&r->control) + r->vault.digest + mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -179,19 +192,28 @@ const struct origin *registry_origin(const struct registry *r)
     return &r->origin;
 }
 
+const struct vault *registry_vault(const struct registry *r)
+{
+    return &r->vault;
+}
+
 bool registry_permits(const struct registry *r, const struct command *c)
 {
-    return (c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS);
+    return ((c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS)) &&
+           (c->op != COMMAND_VAULT_SET || registry_has(r, FEATURE_VAULT));
 }
 
 const struct command *registry_writable(const struct registry *r, const struct command *c,
                                         struct command *room)
 {
-    if ((c->flags & COMMAND_BOUND) == 0 || registry_has(r, FEATURE_BOUND_CLAIMS)) {
+    const unsigned unknown = (registry_has(r, FEATURE_BOUND_CLAIMS) ? 0 : COMMAND_BOUND) |
+                             (registry_has(r, FEATURE_AUTHORS) ? 0 : COMMAND_AUTHORED);
+
+    if ((c->flags & unknown) == 0) {
         return c;
     }
     *room = *c;
-    room->flags &= ~(unsigned)COMMAND_BOUND;
+    room->flags &= ~unknown;
     return room;
 }
 
@@ -274,8 +296,8 @@ struct registry_view *registry_view_new(struct registry *r)
 {
     const size_t keys_bytes = keys_view_bytes(&r->keys);
     const size_t nodes_bytes = nodes_view_bytes(&r->nodes);
-    struct registry_view *v =
-        mem_zalloc(1, sizeof *v + keys_bytes + nodes_bytes + control_view_bytes(&r->control));
+    const size_t bytes = keys_bytes + nodes_bytes + control_view_bytes(&r->control);
+    struct registry_view *v = mem_zalloc(1, sizeof *v + bytes + r->vault.len);
     char *memory = (char *)(v + 1);
 
     registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
@@ -290,6 +312,10 @@ struct registry_view *registry_view_new(struct registry *r)
     v->origin = r->origin;
     marks_keep(&r->marks, r->revision, &v->marks);
     control_view_init(&r->control, &v->control, memory + keys_bytes + nodes_bytes);
+    v->vault = r->vault;
+    if (r->vault.len > 0) {
+        v->vault.bytes = memcpy(memory + bytes, r->vault.bytes, r->vault.len);
+    }
     v->log_time_ms = r->log_time_ms;
     v->count = r->count;
     v->digest = registry_digest(r);

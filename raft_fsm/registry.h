@@ -34,6 +34,7 @@ struct history;
 struct origin;
 struct registry;
 struct registry_view;
+struct vault;
 
 /* hash_key: 16 random bytes of this process, so that no client can choose names that collide. They
  * affect only the speed. */
@@ -59,6 +60,11 @@ void registry_set_history(struct registry *r, struct history *h);
 bool registry_find(const struct registry *r, uint64_t env_id, const char *name, size_t name_len,
                    struct owner *ret_owner);
 
+/* The same, but also finds a name of a dead node, until its record is freed. From then on the
+ * history has it (history_depart()). */
+bool registry_find_last(const struct registry *r, const struct entry *name,
+                        struct owner *ret_owner);
+
 uint64_t registry_revision(const struct registry *r);
 uint64_t registry_log_time_ms(const struct registry *r);
 uint64_t registry_count(const struct registry *r);
@@ -74,6 +80,7 @@ bool registry_marks_cover(const struct registry *r, uint64_t mark, uint64_t revi
 bool registry_has(const struct registry *r, enum feature f);
 /* Level and identity of the cluster. */
 const struct origin *registry_origin(const struct registry *r);
+const struct vault *registry_vault(const struct registry *r);
 
 /* Bytes of the entries in a snapshot. From REGISTRY_ENTRIES_BYTES_MAX on no further name is
  * registered. Otherwise the state could become too large for a snapshot; then the log would grow

@@ -8,6 +8,7 @@
  *   level, found  the cluster itself             origin.c
  *   mark          revisions of a new leader      marks.c
  *   lunatic nodes                                registry_control.c
+ *   secrets                                      vault.c
  */
 #include "base/check.h"
 #include "command.h"
@@ -104,6 +105,7 @@ enum err registry_judge(const struct registry *r, const struct command *c, const
     case COMMAND_MODULE_ADD:
     case COMMAND_MODULE_USE:
     case COMMAND_MODULE_REMOVE:
+    case COMMAND_VAULT_SET:
         break;
     }
     CHECK(!"a command on one name");
@@ -221,6 +223,11 @@ void registry_free_gone(struct registry *r, struct record *record, uint64_t revi
 {
     const struct record_key key = record_key(record);
 
+    if (r->history != NULL) {
+        const struct entry e = registry_entry_of(record);
+
+        history_depart(r->history, &e);
+    }
     registry_hash_remove(&r->hash, registry_hash_value(&r->hash, &key), record);
     registry_tree_remove(&r->tree, &key, revision);
     nodes_remove_gone(&r->nodes, record);
@@ -296,6 +303,9 @@ static void apply(struct registry *r, const struct command *c, struct verdict *v
         origin_apply(&r->origin, c);
     } else if (command_controls(c->op)) {
         registry_control_apply(r, c, v);
+    } else if (c->op == COMMAND_VAULT_SET) {
+        v->err = registry_has(r, FEATURE_VAULT) ? vault_set(&r->vault, &c->record)
+                                                : ERR_PRECONDITION_FAILED;
     } else {
         apply_named(r, c, v);
     }

@@ -19,6 +19,7 @@
 #include "table/registry_hash.h"
 #include "table/registry_heap.h"
 #include "table/registry_tree.h"
+#include "vault.h"
 
 /* Objects of freed views that each command sweeps. One command on one name retires fewer (a path,
  * two neighbours and a record). Takes a few microseconds. */
@@ -47,6 +48,7 @@ struct registry {
     struct claims claims;
     struct origin origin;
     struct marks marks;
+    struct vault vault;
     struct control control;
     uint64_t control_version; /* counts the changes; not part of the state */
     struct history *history;  /* borrowed; NULL: none */
@@ -73,6 +75,7 @@ struct registry_view {
     struct origin origin;
     struct marks_kept marks;
     struct control_view control;
+    struct vault vault; /* its bytes are in the memory of the view */
     uint64_t log_time_ms;
     uint64_t count;
     uint64_t digest;

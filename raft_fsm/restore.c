@@ -208,6 +208,7 @@ static struct registry *finish_table(struct restore *s, struct registry *old)
     CHECK(registry_load_end(r, s->revision, old->log_time_ms) == ERR_OK);
     registry_succeed(r, old);
     r->origin = old->origin;
+    vault_copy(&r->vault, &old->vault);
     registry_nodes_end_runs(r, old); /* before claims end on names that are registered */
     if (registry_has(old, FEATURE_KEYED_RESTORES)) {
         registry_keep(r, old);

@@ -8,8 +8,8 @@
  *
  * So a reader sees the whole backup or nothing of it, and no log entry takes long to apply. A
  * restore brings back the names, all at one new revision, and the leases that were running, which
- * start again. The cluster keeps its own claims and idempotency keys; those of the backup are not
- * restored. registry_control_keep() says what happens to lunatic nodes.
+ * start again. The cluster keeps its own claims, idempotency keys and vault; those of the backup
+ * are not restored. registry_control_keep() says what happens to lunatic nodes.
  *
  * If a client sends the same request with the same key to two replicas, both restore the backup.
  * Their commands have the same id (command_restore_id()), so each part is loaded once, whichever

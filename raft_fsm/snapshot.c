@@ -33,8 +33,9 @@
  *   AUTHORITY    the secrets by which lunatic nodes are recognised, one item (authority.c)
  *   RUNTIMES     lunatic nodes, rising by id (runtimes.c)
  *   MODULES      their modules, rising by id (modules.c)
+ *   VAULT        only if it was ever changed, and not in backups: one item (vault.c)
  *
- * The last three are empty below FEATURE_CONTROL, and have at most one section each.
+ * The last four are empty below FEATURE_CONTROL, and have at most one section each.
  *
  * The reader trusts nothing. Checksums detect damage; the counts and the digest detect what
  * checksums cannot: sections that are missing or swapped.
@@ -62,7 +63,8 @@ enum {
 };
 
 _Static_assert(SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= RUNTIMES_MAX * RUNTIME_BYTES &&
-                   SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= MODULES_MAX * MODULE_BYTES,
+                   SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= MODULES_MAX * MODULE_BYTES &&
+                   SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= sizeof(uint64_t) + VAULT_BYTES_MAX,
                "one section has room for all");
 
 static const char magic[MAGIC_BYTES] = {'C', 'S', 'R', 'E', 'G', 'S', 'N', 'P'};
@@ -252,13 +254,26 @@ static void write_modules(struct snapshot_writer *w, const struct control_view *
     }
 }
 
-static enum err write_view(const struct registry_view *v, bool with_secrets, snapshot_sink_cb sink,
-                           void *data)
+static void write_vault(struct snapshot_writer *w, const struct vault *vault)
 {
+    if (vault->version != 0 && begin_item(w, SNAPSHOT_VAULT, vault->len)) {
+        vault_write(vault, &w->section);
+    }
+}
+
+/* Each leaves out more than the one before. */
+enum snapshot_extent { EXTENT_ALL, EXTENT_BACKUP, EXTENT_PUBLIC };
+
+static enum err write_view(const struct registry_view *v, enum snapshot_extent extent,
+                           snapshot_sink_cb sink, void *data)
+{
+    const bool with_secrets = extent != EXTENT_PUBLIC, with_vault = extent == EXTENT_ALL;
     struct snapshot_writer w = {.sink = sink, .data = data};
 
     buf_init(&w.section, SNAPSHOT_PIECE_MAX);
-    write_head(&w, v, registry_view_digest(v) - (with_secrets ? 0 : v->control.secret_digest));
+    write_head(&w, v,
+               registry_view_digest(v) - (with_secrets ? 0 : v->control.secret_digest) -
+                   (with_vault ? 0 : v->vault.digest));
     if (w.err == ERR_OK) {
         registry_view_walk(v, on_entry, &w);
     }
@@ -283,6 +298,9 @@ static enum err write_view(const struct registry_view *v, bool with_secrets, sna
     if (w.err == ERR_OK) {
         write_modules(&w, &v->control);
     }
+    if (w.err == ERR_OK && with_vault) {
+        write_vault(&w, &v->vault);
+    }
     if (w.err == ERR_OK && w.kind != 0) {
         end_section(&w);
     }
@@ -296,12 +314,17 @@ static enum err write_view(const struct registry_view *v, bool with_secrets, sna
 
 enum err snapshot_write(const struct registry_view *v, snapshot_sink_cb sink, void *data)
 {
-    return write_view(v, true, sink, data);
+    return write_view(v, EXTENT_ALL, sink, data);
+}
+
+enum err snapshot_write_backup(const struct registry_view *v, snapshot_sink_cb sink, void *data)
+{
+    return write_view(v, EXTENT_BACKUP, sink, data);
 }
 
 enum err snapshot_write_public(const struct registry_view *v, snapshot_sink_cb sink, void *data)
 {
-    return write_view(v, false, sink, data);
+    return write_view(v, EXTENT_PUBLIC, sink, data);
 }
 
 /* --- Reading ------------------------------------------------------------ */
@@ -444,6 +467,8 @@ static enum err read_item(struct snapshot_reader *r, struct cursor *in)
         return read_runtime(in, r->registry);
     case SNAPSHOT_MODULES:
         return read_module(in, r->registry);
+    case SNAPSHOT_VAULT:
+        return vault_read(in, &r->registry->vault);
     default:
         return ERR_MALFORMED;
     }

@@ -128,7 +128,7 @@ static enum err check_section(struct scan *s)
     s->names += r->count;
     s->digest += r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
-                 control_digest(&r->control);
+                 control_digest(&r->control) + r->vault.digest;
     registry_free(r);
     return err;
 }

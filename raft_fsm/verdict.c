@@ -65,6 +65,7 @@ static const struct {
     {25, ERR_RESTORE_ENDED},
     {40, ERR_MODULE_NOT_FOUND},
     {41, ERR_MODULES_FULL},
+    {48, ERR_VAULT_FULL},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

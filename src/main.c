@@ -12,9 +12,11 @@
 #include "base/log.h"
 #include "base/standard.h"
 #include "daemon/config.h"
+#include "daemon/keystore.h"
 #include "daemon/replica.h"
 #include "http/server/server.h"
 #include "http/token.h"
+#include "setup/setup.h"
 #include "storage/storage.h"
 
 /* Descriptors for links, log segments, snapshots and the loops. */
@@ -56,6 +58,9 @@ static struct http_config front_config(const struct front *f)
         .cert_file = path_or_null(f->config->http_cert),
         .key_file = path_or_null(f->config->http_key),
         .token_file = path_or_null(f->config->token_file),
+        .is_managed = f->config->managed,
+        .certificate_lifetime_s = f->config->certificate_lifetime_s,
+        .audit_log = path_or_null(f->config->audit_log),
         .names = f->config->http_names,
         .own_hosts_only = f->config->token_file[0] == '\0' && config_is_loopback(f->config->http),
         .data_dir = f->config->data_dir,
@@ -187,7 +192,7 @@ static int make_token(char **words)
     bool asked = asks_for_help(words[is_new]);
 
     if (!is_new || words[1] == NULL || asked) {
-        return print_usage("token new FILE NAME metrics|read|write|admin|join "
+        return print_usage("token new FILE NAME metrics|read|write|admin|join|backup "
                            "[env=ID,ID...] [node=ID] [names=N] [leases]",
                            asked);
     }
@@ -214,6 +219,9 @@ int main(int argc, char **argv, char **envp)
     if (argc >= 2 && strcmp(argv[1], "token") == 0) {
         return make_token(argv + 2);
     }
+    if (argc >= 2 && (strcmp(argv[1], "init") == 0 || strcmp(argv[1], "join") == 0)) {
+        return setup_main(argc - 1, argv + 1);
+    }
     switch (config_parse(argv + recover, envp, &config, why, sizeof why)) {
     case CONFIG_EXIT_OK:
         return EXIT_SUCCESS;
@@ -221,11 +229,13 @@ int main(int argc, char **argv, char **envp)
         fprintf(stderr, "callsignd: %s\n", why);
         return REPLICA_EXIT_CONFIG;
     case CONFIG_CHECK:
+        keystore_name_files(&config);
         warn_of_literals(&config);
         rc = check_files(&front);
         config_fini(&config);
         return rc;
     case CONFIG_RUN:
+        keystore_name_files(&config);
         break;
     }
     signal(SIGPIPE, SIG_IGN);

@@ -50,7 +50,9 @@ struct service {
     struct list inbox; /* protected by mutex */
     struct list ports; /* protected by mutex */
     pthread_mutex_t roster_mutex;
-    struct roster *roster; /* owned; protected by roster_mutex */
+    struct roster *roster;              /* owned; protected by roster_mutex */
+    struct vault vault;                 /* protected by roster_mutex */
+    atomic_uint_fast64_t vault_changes; /* changed under roster_mutex */
 };
 
 static void lock(pthread_mutex_t *m)
@@ -89,6 +91,7 @@ void service_free(struct service *s)
     CHECK(pthread_mutex_destroy(&s->mutex) == 0);
     CHECK(pthread_mutex_destroy(&s->roster_mutex) == 0);
     roster_release(s->roster);
+    vault_fini(&s->vault);
     free(s);
 }
 
@@ -244,6 +247,22 @@ struct roster *service_roster(const struct service_port *p)
     return held;
 }
 
+uint64_t service_vault_changes(const struct service *s)
+{
+    return atomic_load_explicit(&s->vault_changes, memory_order_acquire);
+}
+
+uint64_t service_vault(struct service *s, struct vault *ret_vault)
+{
+    uint64_t changes;
+
+    lock(&s->roster_mutex);
+    vault_copy(ret_vault, &s->vault);
+    changes = service_vault_changes(s);
+    unlock(&s->roster_mutex);
+    return changes;
+}
+
 /* --- The core thread's side -------------------------------------------------- */
 
 void service_take(struct service *s, struct list *ret_requests)
@@ -327,6 +346,15 @@ void service_set_roster(struct service *s, struct roster *roster)
     s->roster = roster;
     unlock(&s->roster_mutex);
     roster_release(old);
+    wake_ports(s, false);
+}
+
+void service_set_vault(struct service *s, const struct vault *vault)
+{
+    lock(&s->roster_mutex);
+    vault_copy(&s->vault, vault);
+    atomic_fetch_add_explicit(&s->vault_changes, 1, memory_order_release);
+    unlock(&s->roster_mutex);
     wake_ports(s, false);
 }
 

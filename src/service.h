@@ -54,13 +54,15 @@ enum service_op {
     SERVICE_CLUSTER,   /* the state of the cluster as this replica sees it */
     SERVICE_METRICS,   /* counters of the core */
     SERVICE_MEMBERS,   /* add or remove a member, or change the leader, as `members` says */
+    SERVICE_LAST,      /* as READ, but also finds the name of a dead node (registry_find_last()) */
+    SERVICE_CATCH_UP,  /* reads nothing; afterwards service_vault() is as new as a read would be */
 };
 
 /* Whether the answer comes from the state that this replica has applied. */
 static inline bool service_op_reads(enum service_op op)
 {
     return op == SERVICE_READ || op == SERVICE_LIST || op == SERVICE_WATCH || op == SERVICE_NODES ||
-           op == SERVICE_ENVS;
+           op == SERVICE_ENVS || op == SERVICE_LAST || op == SERVICE_CATCH_UP;
 }
 
 /* Whether the request is about this replica itself. Such a request has no deadline, and is answered
@@ -354,7 +356,7 @@ struct service_request {
     enum err err;
     struct verdict verdict; /* WRITE, if err comes from the state machine; the caller frees it with
                              * verdict_clear() */
-    struct owner found;     /* READ, ERR_OK */
+    struct owner found;     /* READ, LAST, ERR_OK */
     uint64_t revision;      /* that the answer reflects; 0: none */
     bool is_foreign;        /* READ, LIST, WATCH, NODES: at_least belongs to the history of another
                              * cluster; the answer is then as recent as a linearizable one */
@@ -433,6 +435,11 @@ struct modstore *service_modules(const struct service *s);
 /* What is known of lunatic nodes (roster.h); never NULL. The caller releases it. */
 struct roster *service_roster(const struct service_port *p);
 
+/* Counts the calls of service_set_vault(). */
+uint64_t service_vault_changes(const struct service *s);
+/* Copies the newest vault that this replica knows, and returns service_vault_changes() of it. */
+uint64_t service_vault(struct service *s, struct vault *ret_vault);
+
 /* --- Claims, after the request was collected --------------------------- */
 
 /* Whether the answer tells the client to start its process. */
@@ -465,5 +472,7 @@ void service_changed(struct service *s);
 void service_set_draining(struct service *s);
 /* Takes over the caller's reference and wakes all ports. */
 void service_set_roster(struct service *s, struct roster *roster);
+/* Copies the vault and wakes all ports. */
+void service_set_vault(struct service *s, const struct vault *vault);
 
 #endif

@@ -35,6 +35,12 @@ static const char *advise(const struct options *o, const struct callsign_answer 
 static const char *where_to_look(enum options_command command)
 {
     switch (command) {
+    case OPTIONS_TOKEN_CREATE:
+    case OPTIONS_TOKEN_REVOKE:
+        return "token list";
+    case OPTIONS_CA_ROTATE:
+        return "ca status";
+    case OPTIONS_MEMBER_INVITE:
     case OPTIONS_MEMBER_ADD:
     case OPTIONS_MEMBER_REMOVE:
     case OPTIONS_MEMBER_LEAD:
@@ -101,6 +107,14 @@ enum callsign_result command_fail(const struct command_state *r)
         }
     }
     return r->answer.result;
+}
+
+enum callsign_result command_fail_here(struct command_state *r, const char *what, const char *why)
+{
+    r->answer.result = CALLSIGN_FAILED;
+    (void)snprintf(r->answer.code, sizeof(r->answer.code), "file");
+    (void)snprintf(r->answer.message, sizeof(r->answer.message), "%s: %s", what, why);
+    return command_fail(r);
 }
 
 void command_warn(const char *what, const char *why)
@@ -412,8 +426,10 @@ static enum callsign_result claim_abort(struct command_state *r)
 /* --- Answers in JSON -------------------------------------------------------------------- */
 
 /* Without a sink, so that another endpoint is asked if this one is silent. */
-bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body)
+bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
+                    struct command_body *ret_body)
 {
+    const enum transport_kind kind = strcmp(method, "GET") == 0 ? TRANSPORT_READ : TRANSPORT_ONCE;
     struct call call;
 
     text_init(&ret_body->text, CHANNEL_BODY_MAX);
@@ -422,11 +438,19 @@ bool command_fetch(struct command_state *r, const char *path, struct command_bod
         return false;
     }
     text_put_string(call.target, path);
-    if (call_send(&call, "GET", TRANSPORT_READ, NULL, NULL) == CALLSIGN_DONE) {
+    if (json[0] != '\0') {
+        text_put_string(call.body, json);
+    }
+    if (call_send(&call, method, kind, NULL, NULL) == CALLSIGN_DONE) {
         text_put_string(&ret_body->text, text_string(&call.from->body));
         (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
     }
     return call_end(&call) == CALLSIGN_DONE;
+}
+
+bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body)
+{
+    return command_change(r, "GET", path, "", ret_body);
 }
 
 void command_free_body(struct command_body *body)
@@ -486,6 +510,7 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_LIST] = command_list,
         [OPTIONS_BATCH] = command_batch,
         [OPTIONS_WATCH] = command_watch,
+        [OPTIONS_HISTORY] = command_history,
         [OPTIONS_CLAIM] = claim,
         [OPTIONS_CLAIM_CONFIRM] = claim_confirm,
         [OPTIONS_CLAIM_ABORT] = claim_abort,
@@ -504,6 +529,13 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_MEMBER_ADD] = command_member_add,
         [OPTIONS_MEMBER_REMOVE] = command_member_remove,
         [OPTIONS_MEMBER_LEAD] = command_member_lead,
+        [OPTIONS_MEMBER_INVITE] = command_member_invite,
+        [OPTIONS_TOKEN_CREATE] = command_token_create,
+        [OPTIONS_TOKEN_LIST] = command_token_list,
+        [OPTIONS_TOKEN_REVOKE] = command_token_revoke,
+        [OPTIONS_CA_STATUS] = command_ca_status,
+        [OPTIONS_CA_ROTATE] = command_ca_rotate,
+        [OPTIONS_CA_UPDATE] = command_ca_update,
         [OPTIONS_SNAPSHOT_SAVE] = command_snapshot_save,
         [OPTIONS_SNAPSHOT_RESTORE] = command_snapshot_restore,
         [OPTIONS_SNAPSHOT_INSPECT] = command_snapshot_inspect,

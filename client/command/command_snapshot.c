@@ -1,10 +1,14 @@
 /* Commands for backups. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -13,15 +17,6 @@
 #include "client/command/command_state.h"
 
 enum { PATH_BYTES_MAX = 64 << 10, WHY_MAX = 256, WHEN_MAX = 32 };
-
-/* Reports a local failure, such as a file that cannot be written. */
-static enum callsign_result fail_here(struct command_state *r, const char *what, const char *why)
-{
-    r->answer.result = CALLSIGN_FAILED;
-    (void)snprintf(r->answer.code, sizeof(r->answer.code), "file");
-    (void)snprintf(r->answer.message, sizeof(r->answer.message), "%s: %s", what, why);
-    return command_fail(r);
-}
 
 /* --- save ------------------------------------------------------------------------------- */
 
@@ -68,7 +63,7 @@ static enum callsign_result fetch(struct command_state *r, struct backup_target 
         out, &r->answer);
     progress_end(&r->progress);
     if (out->failure != 0) {
-        return fail_here(r, r->o->name, strerror(out->failure));
+        return command_fail_here(r, r->o->name, strerror(out->failure));
     }
     return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
 }
@@ -76,23 +71,13 @@ static enum callsign_result fetch(struct command_state *r, struct backup_target 
 /* Syncs the folder, so that the new name survives a loss of power. */
 static bool sync_folder(const char *path)
 {
-    char *folder = strdup(path);
-    char *slash = folder != NULL ? strrchr(folder, '/') : NULL;
-    int fd = -1;
-    bool done;
+    const char *name;
+    const int fd = file_open_parent(path, &name);
+    const bool done = fd >= 0 && file_sync(fd);
 
-    if (folder == NULL) {
-        return false;
-    }
-    if (slash != NULL) {
-        slash[slash == folder ? 1 : 0] = '\0';
-    }
-    fd = open(slash != NULL ? folder : ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    done = fd >= 0 && file_sync(fd);
     if (fd >= 0) {
         (void)close(fd);
     }
-    free(folder);
     return done;
 }
 
@@ -103,10 +88,10 @@ static enum callsign_result keep(struct command_state *r, int fd, const char *pa
     char why[WHY_MAX];
 
     if (lseek(fd, 0, SEEK_SET) != 0 || !backup_file_read(fd, &file, why, sizeof(why))) {
-        return fail_here(r, "the replica sent an incomplete backup", why);
+        return command_fail_here(r, "the replica sent an incomplete backup", why);
     }
     if (!file_sync(fd) || rename(part, r->o->name) != 0 || !sync_folder(r->o->name)) {
-        return fail_here(r, r->o->name, strerror(errno));
+        return command_fail_here(r, r->o->name, strerror(errno));
     }
     return command_finish(r, "saved %" PRIu64 " names at revision %" PRIu64 ", %" PRIu64 " bytes",
                           file.names, file.revision, file.bytes);
@@ -124,7 +109,7 @@ static enum callsign_result save_file(struct command_state *r)
     text_put_string(&part, ".part");
     out.fd = open(text_string(&part), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (out.fd < 0) {
-        result = fail_here(r, text_string(&part), strerror(errno));
+        result = command_fail_here(r, text_string(&part), strerror(errno));
         text_fini(&part);
         return result;
     }
@@ -140,10 +125,72 @@ static enum callsign_result save_file(struct command_state *r)
     return result;
 }
 
+/* --- save --keep ------------------------------------------------------------------------ */
+
+#define SERIES "callsign-[0-9]*T[0-9]*Z.backup"
+
+static int is_of_series(const struct dirent *e)
+{
+    return fnmatch(SERIES, e->d_name, 0) == 0 || fnmatch(SERIES ".part", e->d_name, 0) == 0;
+}
+
+/* Also removes what interrupted commands have left. The new backup stays even if the clock was set
+ * back. */
+static void remove_old(const char *dir, int dir_fd, const char *newest, uint64_t keep)
+{
+    struct dirent **found = NULL;
+    uint64_t kept = 1;
+
+    for (int i = scandir(dir, &found, is_of_series, alphasort); i > 0; i--) {
+        const char *name = found[i - 1]->d_name;
+
+        if (strcmp(name, newest) != 0 && (fnmatch(SERIES, name, 0) != 0 || ++kept > keep) &&
+            unlinkat(dir_fd, name, 0) != 0) {
+            command_warn("an old backup cannot be removed", strerror(errno));
+        }
+        free(found[i - 1]);
+    }
+    free(found);
+}
+
+/* Older backups are removed only when the new one is verified and on disk. */
+static enum callsign_result save_in_series(struct command_state *r)
+{
+    const struct options *given = r->o;
+    const int fd = open(given->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    char name[NAME_MAX], path[PATH_MAX + NAME_MAX + 1];
+    struct options one = *given;
+    enum callsign_result result;
+    struct timespec now;
+    struct tm tm;
+    size_t len;
+
+    if (fd < 0) {
+        return command_fail_here(r, given->name, strerror(errno));
+    }
+    (void)flock(fd, LOCK_EX); /* another command would remove the file that this one writes */
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    len = strftime(name, sizeof(name), "callsign-%Y%m%dT%H%M%S", gmtime_r(&now.tv_sec, &tm));
+    (void)snprintf(name + len, sizeof(name) - len, ".%03dZ.backup", (int)(now.tv_nsec / 1000000));
+    (void)snprintf(path, sizeof(path), "%s/%s", given->name, name);
+    one.name = path;
+    r->o = &one;
+    result = save_file(r);
+    r->o = given;
+    if (result == CALLSIGN_DONE) {
+        remove_old(given->name, fd, name, given->keep);
+    }
+    (void)close(fd);
+    return result;
+}
+
 enum callsign_result command_snapshot_save(struct command_state *r)
 {
     struct backup_target out = {.fd = STDOUT_FILENO, .once = true};
 
+    if (r->o->keep != 0) {
+        return save_in_series(r);
+    }
     return strcmp(r->o->name, "-") == 0 ? fetch(r, &out) : save_file(r);
 }
 
@@ -185,7 +232,7 @@ static enum callsign_result send_file(struct command_state *r, int fd,
     (void)callsign_restore(r->c, &wish, &r->answer);
     progress_end(&r->progress);
     if (in.failure != 0) {
-        return fail_here(r, r->o->name, strerror(in.failure));
+        return command_fail_here(r, r->o->name, strerror(in.failure));
     }
     if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
@@ -205,10 +252,10 @@ enum callsign_result command_snapshot_restore(struct command_state *r)
     int fd = open(r->o->name, O_RDONLY | O_CLOEXEC);
 
     if (fd < 0) {
-        return fail_here(r, r->o->name, strerror(errno));
+        return command_fail_here(r, r->o->name, strerror(errno));
     }
     result = backup_file_read(fd, &file, why, sizeof(why)) ? send_file(r, fd, &file)
-                                                           : fail_here(r, r->o->name, why);
+                                                           : command_fail_here(r, r->o->name, why);
     (void)close(fd);
     return result;
 }
@@ -257,12 +304,12 @@ enum callsign_result command_snapshot_inspect(struct command_state *r)
     bool whole;
 
     if (fd < 0) {
-        return fail_here(r, r->o->name, strerror(errno));
+        return command_fail_here(r, r->o->name, strerror(errno));
     }
     whole = backup_file_read(fd, &file, why, sizeof(why));
     (void)close(fd);
     if (!whole) {
-        return fail_here(r, r->o->name, why);
+        return command_fail_here(r, r->o->name, why);
     }
     print_file(r, &file);
     return CALLSIGN_DONE;

@@ -26,6 +26,8 @@ struct command_state {
 
 /* Prints the failure in the chosen form, and returns the result. */
 enum callsign_result command_fail(const struct command_state *r);
+/* The same for a local failure, such as a file that cannot be written. */
+enum callsign_result command_fail_here(struct command_state *r, const char *what, const char *why);
 /* Prints a message while the command goes on; `why` may be empty. It is left out if the reader of
  * standard error is stuck: waiting could cost a lease. */
 void command_warn(const char *what, const char *why);
@@ -47,6 +49,9 @@ struct command_body {
 
 /* False: the request failed. Always call command_free_body() afterwards. */
 bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body);
+/* The same for a change, which is sent once; `json` is its body, or "". */
+bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
+                    struct command_body *ret_body);
 void command_free_body(struct command_body *body);
 /* Fails because the answer is not what it should be. */
 void command_refuse_body(struct command_state *r);
@@ -61,6 +66,7 @@ enum callsign_result command_fetch_list(struct command_state *r, const char *pat
 
 enum callsign_result command_list(struct command_state *r);
 enum callsign_result command_watch(struct command_state *r);
+enum callsign_result command_history(struct command_state *r);
 
 enum callsign_result command_batch(struct command_state *r);
 enum callsign_result command_remove_names(struct command_state *r);
@@ -89,6 +95,13 @@ enum callsign_result command_member_list(struct command_state *r);
 enum callsign_result command_member_add(struct command_state *r);
 enum callsign_result command_member_remove(struct command_state *r);
 enum callsign_result command_member_lead(struct command_state *r);
+enum callsign_result command_member_invite(struct command_state *r);
+enum callsign_result command_token_create(struct command_state *r);
+enum callsign_result command_token_list(struct command_state *r);
+enum callsign_result command_token_revoke(struct command_state *r);
+enum callsign_result command_ca_status(struct command_state *r);
+enum callsign_result command_ca_rotate(struct command_state *r);
+enum callsign_result command_ca_update(struct command_state *r);
 enum callsign_result command_snapshot_save(struct command_state *r);
 enum callsign_result command_snapshot_restore(struct command_state *r);
 enum callsign_result command_snapshot_inspect(struct command_state *r);

@@ -21,12 +21,12 @@ enum {
 /* Bits of the commands that take an option. */
 #define ON(command) OPTIONS_BIT(OPTIONS_##command)
 
-/* Options may be shortened. These were unique in release 0.1, and keep their meaning. */
+/* Options may be shortened. These were unique in a release, and keep their meaning. */
 static const struct {
     const char *name;
     const char *meant;
-} shortened[] = {{"h", "help"},    {"he", "help"}, {"p", "prefix"},
-                 {"pr", "prefix"}, {"w", "wait"},  {"at", "at-least"}};
+} shortened[] = {{"h", "help"}, {"he", "help"},     {"p", "prefix"}, {"pr", "prefix"},
+                 {"w", "wait"}, {"at", "at-least"}, {"k", "key"},    {"ke", "key"}};
 
 enum { SHORTENED_N = sizeof(shortened) / sizeof(shortened[0]) };
 
@@ -144,14 +144,15 @@ static enum options_action parse_numbers(char **words, struct options *o, char *
         {ON(CLAIM_CONFIRM), 1, "PROCESS_ID", offsetof(struct options, process_id)},
         {ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN), 0, "NODE_ID",
          offsetof(struct options, node_id)},
-        {ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD), 0, "ID",
+        {ON(MEMBER_INVITE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD), 0, "ID",
          offsetof(struct options, node_id)},
     };
 
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         const char *word;
 
-        if ((numbers[i].commands & OPTIONS_BIT(o->command)) == 0) {
+        if ((numbers[i].commands & OPTIONS_BIT(o->command)) == 0 ||
+            numbers[i].index >= o->names_count) {
             continue;
         }
         word = words[numbers[i].index];
@@ -242,6 +243,9 @@ static enum options_action check(struct options *o, uint64_t used, char *ret_why
     }
     if (o->command == OPTIONS_LIST && o->name != NULL && o->prefix != NULL) {
         return wrong(ret_why, "list takes PREFIX or --prefix, not both");
+    }
+    if (o->command == OPTIONS_MEMBER_INVITE && o->replace != (o->name != NULL)) {
+        return wrong(ret_why, "member invite takes no arguments, or --replace ID");
     }
     if (o->command == OPTIONS_LIST && o->name != NULL) {
         o->prefix = o->name;

@@ -27,6 +27,7 @@ enum options_command {
     OPTIONS_LIST,
     OPTIONS_BATCH,
     OPTIONS_WATCH,
+    OPTIONS_HISTORY,
     OPTIONS_CLAIM,
     OPTIONS_CLAIM_CONFIRM,
     OPTIONS_CLAIM_ABORT,
@@ -42,9 +43,16 @@ enum options_command {
     OPTIONS_ENV_LIST,
     OPTIONS_ENV_REMOVE,
     OPTIONS_MEMBER_LIST,
+    OPTIONS_MEMBER_INVITE,
     OPTIONS_MEMBER_ADD,
     OPTIONS_MEMBER_REMOVE,
     OPTIONS_MEMBER_LEAD,
+    OPTIONS_TOKEN_CREATE,
+    OPTIONS_TOKEN_LIST,
+    OPTIONS_TOKEN_REVOKE,
+    OPTIONS_CA_STATUS,
+    OPTIONS_CA_ROTATE,
+    OPTIONS_CA_UPDATE,
     OPTIONS_SNAPSHOT_SAVE,
     OPTIONS_SNAPSHOT_RESTORE,
     OPTIONS_SNAPSHOT_INSPECT,
@@ -140,6 +148,10 @@ struct options {
     bool if_absent;
     bool replace;
     bool without_authority;
+    uint64_t keep;      /* backups; 0: not given */
+    uint64_t expires_s; /* 0: not given */
+    bool has_grace;
+    uint64_t grace_s;
     bool has_if_revision;
     uint64_t if_revision;
     bool has_if_owner;

@@ -4,10 +4,12 @@
 #define ON_WRITES                                                                                  \
     (ON(PUT) | ON(REMOVE) | ON(BATCH) | ON(CLAIM) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) |          \
      ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN) |              \
-     ON(ENV_REMOVE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) | ON(SNAPSHOT_RESTORE))
+     ON(ENV_REMOVE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |                       \
+     ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(TOKEN_CREATE) | ON(TOKEN_REVOKE) |              \
+     ON(CA_ROTATE))
 #define ON_FINDS                                                                                   \
     (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
-     ON(NODE_DOWN) | ON(MEMBER_REMOVE))
+     ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(TOKEN_REVOKE))
 #define ON_OTHERS (OPTIONS_COMMANDS_ALL & ~ON(DOCTOR))
 
 /* The texts are also in client/callsign.h and docs/libcallsign.3. */
@@ -15,7 +17,7 @@ const struct options_status options_statuses[] = {
     {0, ON_OTHERS, "done"},
     {1, ON_FINDS, "not found: the name is not registered, or the object does not exist"},
     {2, ON_OTHERS, "invalid: the request or an option is wrong; a retry fails again"},
-    {3, ON_WRITES | ON(LEAD),
+    {3, ON_WRITES | ON(LEAD) | ON(CA_STATUS) | ON(CA_UPDATE),
      "refused: a condition was not met; the response has the current entry, if\nthere is one"},
     {4, ON_OTHERS, "unavailable: no replica could serve the request; nothing was changed"},
     {5, ON_WRITES | ON(LEAD),

@@ -15,8 +15,8 @@ enum { TIMEOUT_MAX_MS = 3600000 };
 #define ON_GROUP    (ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(GROUP_LIST) | ON(GROUP_WATCH))
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
-     ON_GROUP)
-#define ON_READ  (ON(GET) | ON(LIST) | ON(GROUP_LIST))
+     ON(HISTORY) | ON_GROUP)
+#define ON_READ  (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY))
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
 
 const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
@@ -31,6 +31,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_BATCH] = {"batch", NULL, "[FILE]", 0, 1,
                        "run lines such as 'put NAME 3 42', all or none"},
     [OPTIONS_WATCH] = {"watch", NULL, "[NAME]", 0, 1, "print every change until interrupted"},
+    [OPTIONS_HISTORY] = {"history", NULL, "NAME", 1, 1, "show who changed a name, when and why"},
     [OPTIONS_CLAIM] = {"claim", "take", "NAME NODE_ID", 2, 2,
                        "show the process, or get the right to start it"},
     [OPTIONS_CLAIM_CONFIRM] = {"claim", "confirm", "CLAIM_ID PROCESS_ID", 2, 2,
@@ -56,10 +57,20 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                           "list the environments, with the number of names"},
     [OPTIONS_ENV_REMOVE] = {"env", "remove", "ENV_ID", 1, 1, "remove all names of an environment"},
     [OPTIONS_MEMBER_LIST] = {"member", "list", "", 0, 0, "list the replicas of the cluster"},
+    [OPTIONS_MEMBER_INVITE] = {"member", "invite", "[--replace ID]", 0, 1,
+                               "print the command with which a host joins"},
     [OPTIONS_MEMBER_ADD] = {"member", "add", "ID PEER_ADDRESS HTTP_ADDRESS", 3, 3,
                             "add a replica; it votes once it has caught up"},
     [OPTIONS_MEMBER_REMOVE] = {"member", "remove", "ID", 1, 1, "remove a replica"},
     [OPTIONS_MEMBER_LEAD] = {"member", "lead", "ID", 1, 1, "make a replica the leader"},
+    [OPTIONS_TOKEN_CREATE] = {"token", "create", "NAME ROLE [BINDING...]", 2, 6,
+                              "print a new token for the whole cluster"},
+    [OPTIONS_TOKEN_LIST] = {"token", "list", "", 0, 0, "list the tokens of the cluster"},
+    [OPTIONS_TOKEN_REVOKE] = {"token", "revoke", "NAME|FINGERPRINT", 1, 1,
+                              "revoke a token on all replicas"},
+    [OPTIONS_CA_STATUS] = {"ca", "status", "", 0, 0, "show how far a rotation of the CA has come"},
+    [OPTIONS_CA_ROTATE] = {"ca", "rotate", "", 0, 0, "replace the CA of the cluster, in steps"},
+    [OPTIONS_CA_UPDATE] = {"ca", "update", "", 0, 0, "write the cluster's CAs to the file of --ca"},
     [OPTIONS_SNAPSHOT_SAVE] = {"snapshot", "save", "FILE", 1, 1,
                                "write a backup to a file; - is standard output"},
     [OPTIONS_SNAPSHOT_RESTORE] = {"snapshot", "restore", "FILE", 1, 1,
@@ -245,6 +256,36 @@ static bool set_ttl(struct options *o, char *value)
            o->ttl_ms <= CALLSIGN_TTL_MAX_MS;
 }
 
+/* Whole seconds, or another unit: "90", "30m", "12h", "7d". */
+static bool to_s(const char *value, uint64_t *ret_s)
+{
+    const size_t len = strspn(value, "0123456789");
+    const uint64_t unit_s = strcmp(value + len, "d") == 0 ? 86400 : ms_of_unit(value + len) / 1000;
+    uint64_t count;
+
+    if (!decimal_parse(value, len, &count) || count > UINT32_MAX || unit_s == 0) {
+        return false;
+    }
+    *ret_s = count * unit_s;
+    return true;
+}
+
+static bool set_expires(struct options *o, char *value)
+{
+    return to_s(value, &o->expires_s) && o->expires_s > 0;
+}
+
+static bool set_grace(struct options *o, char *value)
+{
+    o->has_grace = true;
+    return to_s(value, &o->grace_s);
+}
+
+static bool set_keep(struct options *o, char *value)
+{
+    return to_u64(value, &o->keep) && o->keep > 0;
+}
+
 static bool set_after(struct options *o, char *value)
 {
     o->has_after = true;
@@ -271,8 +312,15 @@ static bool set_color(struct options *o, char *value)
 const struct options_spec options_specs[] = {
     {"env", "N", ON_ENV, set_env, 0, "environment of the names (1)"},
     {"if-absent", NULL, ON(PUT), NULL, TO(if_absent), "only if the name is free"},
-    {"replace", NULL, ON(SNAPSHOT_RESTORE), NULL, TO(replace),
-     "also if names are registered; they are removed"},
+    {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
+     "restore: also if names are registered; they are\nremoved. invite: the host takes the place "
+     "of a\ndead replica"},
+    {"expires", "DURATION", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,
+     "how long it is valid, as in 30m, 12h or 90d\n(an invitation: 1h; a token: without a limit)"},
+    {"grace", "DURATION", ON(CA_ROTATE), set_grace, 0,
+     "time for the clients to get the new CA before the\nreplicas use it (7d)"},
+    {"keep", "N", ON(SNAPSHOT_SAVE), set_keep, 0,
+     "FILE is a directory: add a backup with the time in\nits name, and keep only the newest N"},
     {"without-authority", NULL, ON(SNAPSHOT_SAVE), NULL, TO(without_authority),
      "leave out lunatic nodes, and the secrets that let\na reader of the backup add nodes"},
     {"if-revision", "N", ON(PUT) | ON(REMOVE), set_if_revision, 0,

@@ -327,6 +327,13 @@ static void print_event_json(FILE *out, const struct callsign_event *e)
         call_put_number(&t, ",\"revision\":", e->previous_revision);
         text_put_string(&t, "}");
     }
+    if (e->cause[0] != '\0') {
+        print_put_member(&t, ",\"time\":", e->time);
+        print_put_member(&t, ",\"cause\":", e->cause);
+    }
+    if (e->by[0] != '\0') {
+        print_put_member(&t, ",\"by\":", e->by);
+    }
     text_put_string(&t, "}");
     print_line(out, &t);
 }

@@ -38,6 +38,9 @@ void api_nodes_add_holder(struct exchange *x);
 /* Appends members to a JSON object that has some: the trouble in words, and its stable name. */
 void api_cluster_put_trouble(struct buf *out, enum service_trouble trouble, const char *why);
 
+/* Reads the body that describes a new member. False: refused. */
+bool api_members_read(struct exchange *x, struct service_members *ret_member);
+
 /* For struct route_body. */
 void api_snapshot_begin_body(struct exchange *x);
 void api_snapshot_receive(struct exchange *x, const char *bytes, size_t n);

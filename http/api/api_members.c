@@ -50,7 +50,7 @@ static bool copy_address(const struct json_text *text, char ret_address[SERVICE_
     return true;
 }
 
-void api_members_post(struct exchange *x)
+bool api_members_read(struct exchange *x, struct service_members *ret_member)
 {
     struct service_members m = {.op = SERVICE_MEMBERS_ADD};
     struct add_body body;
@@ -59,11 +59,11 @@ void api_members_post(struct exchange *x)
 
     if (err != ERR_OK) {
         write_refuse_json(x, err, &result);
-        return;
+        return false;
     }
     if (result.seen != ADD_ALL) {
         exchange_refuse(x, ERR_BAD_JSON, "the body takes id, peer_address and http_address");
-        return;
+        return false;
     }
     m.id = body.id;
     if (!copy_address(&body.peer_address, m.peer_address) ||
@@ -71,9 +71,19 @@ void api_members_post(struct exchange *x)
         exchange_refuse(x, ERR_BAD_REQUEST,
                         "an id must be 1 to 9223372036854775807, an address HOST:PORT or "
                         "[IPv6]:PORT of at most 255 bytes");
-        return;
+        return false;
     }
-    ask(x, &m);
+    *ret_member = m;
+    return true;
+}
+
+void api_members_post(struct exchange *x)
+{
+    struct service_members m;
+
+    if (api_members_read(x, &m)) {
+        ask(x, &m);
+    }
 }
 
 void api_members_delete(struct exchange *x)

@@ -184,7 +184,8 @@ void api_snapshot_put_answer(struct exchange *x)
                                      .wake = x->host->wake,
                                      .replace = x->query.replace,
                                      .key = (c->flags & COMMAND_KEYED) != 0 ? c->key : NULL,
-                                     .key_len = c->key_len};
+                                     .key_len = c->key_len,
+                                     .author = exchange_author(x)};
     int failure;
 
     if (x->host->draining) {

@@ -15,6 +15,7 @@ void node_call_free(struct node_call *c)
         free(c->registration->ca_certificate);
         free(c->registration);
     }
+    free(c->state);
     buf_fini(&c->texts);
     roster_release(c->roster);
     nodelist_release(c->list);

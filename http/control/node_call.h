@@ -49,6 +49,7 @@ struct node_call {
     struct buf texts;                       /* what the command points to ... */
     struct roster *roster;                  /* held: ... or this, or what a poll saw; or NULL */
     struct nodelist *list;                  /* held: the answer; or NULL */
+    void *state; /* owned, in one piece: of a route about the vault (api/vault_call.h); or NULL */
 };
 
 /* NULL-safe. */

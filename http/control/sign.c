@@ -1,6 +1,5 @@
 #include "http/control/sign.h"
 
-#include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
 #include <stdbool.h>
@@ -10,20 +9,16 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "http/control/node_name.h"
+#include "trust/certify.h"
 
 #define DAY_S INT64_C(86400)
 
-/* The clock of a node may be behind, also by a wrong time zone. */
-#define EARLY_S DAY_S
 /* A node never renews its certificate, so this limits how long it can run. */
 #define NODE_VALID_S (3653 * DAY_S)
 /* Longer than the certificates of nodes that register while this process runs. */
 #define CA_VALID_S (3 * NODE_VALID_S)
 
-enum {
-    KEY_BITS = 256,
-    SERIAL_BYTES = 16,
-};
+enum { KEY_BITS = 256 };
 
 /* What lunatic nodes look for in each other's certificates: all environments are allowed. */
 #define ENVIRONMENTS_OID "2.5.29.9"
@@ -47,8 +42,7 @@ size_t sign_make_key(uint8_t ret_key[SIGN_KEY_MAX])
     gnutls_x509_privkey_t key;
 
     CHECK(gnutls_x509_privkey_init(&key) == 0);
-    CHECK(gnutls_x509_privkey_generate(key, GNUTLS_PK_ECDSA,
-                                       GNUTLS_CURVE_TO_BITS(GNUTLS_ECC_CURVE_SECP256R1), 0) == 0);
+    CHECK(certify_make_key(key));
     CHECK(gnutls_x509_privkey_export_pkcs8(key, GNUTLS_X509_FMT_DER, NULL, GNUTLS_PKCS_PLAIN,
                                            ret_key, &len) == 0);
     gnutls_x509_privkey_deinit(key);
@@ -84,21 +78,6 @@ static const char *import_key(struct sign_authority *a, const void *bytes, size_
 
 /* --- Certificates --------------------------------------------------------------- */
 
-/* Sets what certificates of the authority and of nodes have in common. */
-static bool set_serial_and_time(gnutls_x509_crt_t cert, int64_t now_s, int64_t valid_s)
-{
-    uint8_t serial[SERIAL_BYTES];
-
-    if (gnutls_rnd(GNUTLS_RND_NONCE, serial, sizeof(serial)) != 0) {
-        return false;
-    }
-    serial[0] = (serial[0] & 0x3f) | 0x40; /* a positive number of the full length */
-    return gnutls_x509_crt_set_version(cert, 3) == 0 &&
-           gnutls_x509_crt_set_serial(cert, serial, sizeof(serial)) == 0 &&
-           gnutls_x509_crt_set_activation_time(cert, (time_t)(now_s - EARLY_S)) == 0 &&
-           gnutls_x509_crt_set_expiration_time(cert, (time_t)(now_s + valid_s)) == 0;
-}
-
 /* Signs `cert`; the certificate in PEM, or NULL. */
 static char *sign_certificate(const struct sign_authority *a, gnutls_x509_crt_t cert)
 {
@@ -119,7 +98,7 @@ static const char *make_ca_certificate(struct sign_authority *a, int64_t now_s)
 {
     static const char name[] = "callsign nodes"; /* the same on all replicas */
 
-    if (set_serial_and_time(a->cert, now_s, CA_VALID_S) &&
+    if (certify_set_period(a->cert, now_s, CA_VALID_S) &&
         gnutls_x509_crt_set_dn_by_oid(a->cert, GNUTLS_OID_X520_COMMON_NAME, 0, name,
                                       sizeof(name) - 1) == 0 &&
         gnutls_x509_crt_set_basic_constraints(a->cert, 1, 0) == 0 &&
@@ -219,7 +198,7 @@ static char *make_certificate(const struct sign_authority *a, gnutls_x509_crq_t 
     CHECK(gnutls_x509_crt_init(&cert) == 0);
     /* The request gives its subject and public key, but no extensions. */
     if (gnutls_x509_crt_set_crq(cert, request) == 0 &&
-        set_serial_and_time(cert, r->now_s, NODE_VALID_S) &&
+        certify_set_period(cert, r->now_s, NODE_VALID_S) &&
         gnutls_x509_crt_set_subject_alt_name(cert, GNUTLS_SAN_DNSNAME, r->node_name,
                                              (unsigned)strlen(r->node_name),
                                              GNUTLS_FSAN_SET) == 0 &&

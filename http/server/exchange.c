@@ -42,7 +42,15 @@ void exchange_host_fini(struct exchange_host *h)
     CHECK(h->live == 0 && h->in_core == 0 && h->backup == NULL);
     tokens_release(h->tokens);
     control_thread_fini(&h->control);
+    vault_fini(&h->vault);
     exchange_pool_empty(h);
+}
+
+void exchange_refresh_vault(struct exchange_host *h)
+{
+    if (h->vault_changes != service_vault_changes(h->service)) {
+        h->vault_changes = service_vault(h->service, &h->vault);
+    }
 }
 
 /* --- For the handlers ----------------------------------------------------- */
@@ -120,8 +128,24 @@ void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
     refuse(x, &p);
 }
 
+/* A copy: the token may be freed before the core is done. */
+struct command_author exchange_author(struct exchange *x)
+{
+    const char *name = x->token != NULL ? x->token->name : "";
+    const size_t len = strlen(name);
+
+    _Static_assert((int)TOKEN_NAME_MAX <= (int)COMMAND_AUTHOR_MAX, "a name fits");
+    return (struct command_author){.name = memcpy(x->author, name, len),
+                                   .name_len = (uint8_t)len,
+                                   .removes_environment = x->route == ROUTE_ENVIRONMENT_DELETE};
+}
+
 void exchange_ask(struct exchange *x, enum service_op op)
 {
+    if (op == SERVICE_WRITE && (x->token != NULL || x->route == ROUTE_ENVIRONMENT_DELETE)) {
+        x->request.command.flags |= COMMAND_AUTHORED;
+        x->request.command.author = exchange_author(x);
+    }
     x->request.op = op;
     x->request.mark = x->query.mark != 0 ? x->query.mark : x->head.mark;
     x->asked = true;

@@ -78,6 +78,9 @@ struct exchange_host {
     struct list jobs;                    /* exchanges whose job runs, by job_link */
     struct exchange *backup;             /* the exchange that makes or restores a backup, or NULL */
     struct tokens *tokens;               /* held; NULL: requests need no token */
+    struct vault vault;                  /* see exchange_refresh_vault() */
+    uint64_t vault_changes;              /* service_vault_changes() of it */
+    uint64_t tokens_changes;             /* the same of the one in `tokens` */
     struct exchange_logged refusals;     /* of requests that need an admin */
     struct exchange_logged failures;     /* of any request */
     struct exchange_logged nodes_refused;
@@ -203,6 +206,7 @@ struct exchange {
     struct stream *stream; /* sent instead of `out`; owned until it is queued */
 
     char name_buffer[COMMAND_NAME_MAX]; /* a name from a JSON body */
+    char author[COMMAND_AUTHOR_MAX];    /* of request.command */
     char uri[EXCHANGE_LINE_MAX + 1];    /* the raw target, decoded in place */
 };
 
@@ -210,6 +214,9 @@ void exchange_host_init(struct exchange_host *h, struct service *service,
                         const struct http_config *config);
 /* No exchange is live or in the core. */
 void exchange_host_fini(struct exchange_host *h);
+
+/* Updates h->vault; records of the earlier one are not valid any more. */
+void exchange_refresh_vault(struct exchange_host *h);
 
 /* --- For the handlers (api.h) ------------------------------------------ */
 
@@ -235,6 +242,9 @@ void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
 
 /* Asks the core for x->request once the handler returns. Timeout and owner are filled in then. */
 void exchange_ask(struct exchange *x, enum service_op op);
+
+/* Names the client's token as the author of a command. The command points into x. */
+struct command_author exchange_author(struct exchange *x);
 
 /* --- For those that end a wait ------------------------------------------ */
 

@@ -48,14 +48,12 @@ void exchange_pool_drop_answer(struct exchange *x)
     free(x->ops);
     x->ops = NULL;
     free(x->request.page);
-    free(x->request.members);
     free(x->request.nodes);
     free(x->request.environments);
     free(x->request.cluster);
     free(x->request.metrics);
     registry_view_free(x->request.view);
     x->request.page = NULL;
-    x->request.members = NULL;
     x->request.nodes = NULL;
     x->request.environments = NULL;
     x->request.cluster = NULL;
@@ -72,6 +70,8 @@ void exchange_pool_release(struct exchange *x)
     }
     exchange_pool_drop_answer(x);
     exchange_room_return(x);
+    free(x->request.members);
+    x->request.members = NULL;
     free(x->location);
     x->location = NULL;
     free(x->node_refusal);

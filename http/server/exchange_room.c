@@ -15,6 +15,7 @@ enum {
     RESULT_BYTES = 32,
     MEMBER_BYTES = 256,
     ENVIRONMENT_BYTES = 64,
+    CHANGE_BYTES = 320, /* in the history of a name, with its author */
     FRAME_BYTES = 1024,
     HOLDER_BYTES = 64,
     METRICS_BYTES = 64 * 1024, /* twice their usual size */
@@ -129,6 +130,9 @@ static size_t answer_bytes(const struct exchange *x)
         return sizeof(struct service_metrics) + METRICS_BYTES;
     case SERVICE_READ:
         return r->list.by_node ? nodes_bytes(r->list.limit) : 0;
+    case SERVICE_LAST:
+        return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES;
+    case SERVICE_CATCH_UP:
     case SERVICE_WATCH:
     case SERVICE_HEARTBEAT:
     case SERVICE_MEMBERS:

@@ -16,7 +16,7 @@ void request_answer_late(struct exchange *x)
 {
     const struct route *route = route_get(x->route);
 
-    if (route->role == ROLE_ADMIN && x->route != ROUTE_SNAPSHOT) {
+    if ((route->role == ROLE_ADMIN && route_changes(route)) || x->route == ROUTE_JOIN) {
         exchange_refuse(x, ERR_OUTCOME_UNKNOWN,
                         "the replica did not answer in time: the change may still be made; check "
                         "with GET /api/cluster");

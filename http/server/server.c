@@ -12,6 +12,7 @@
 #include "base/listen.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "http/auditlog.h"
 #include "http/server/server_thread.h"
 
 enum { BACKLOG = 4096 }; /* a connection beyond this is retried by its client a second later */
@@ -24,6 +25,7 @@ struct http_server {
     void (*stopped)(void *data);
     void *stopped_data;
     const struct metrics_http **metrics;
+    struct auditlog *audit; /* NULL: none */
     struct server_thread threads[];
 };
 
@@ -98,7 +100,8 @@ static void warn_of_certificate(const struct tls_store *tls)
 }
 
 /* Loads the files before the threads run, so that the start reports errors in them. */
-static enum err load_files(struct http_server *s, char *errmsg, size_t errmsg_len)
+static enum err load_files(struct http_server *s, struct service *service, char *errmsg,
+                           size_t errmsg_len)
 {
     enum err err = ERR_OK;
 
@@ -107,6 +110,9 @@ static enum err load_files(struct http_server *s, char *errmsg, size_t errmsg_le
     }
     if (err == ERR_OK) {
         warn_of_certificate(&s->threads[0].tls);
+    }
+    if (err == ERR_OK && s->config.audit_log != NULL) {
+        err = auditlog_start(s->config.audit_log, service, errmsg, errmsg_len, &s->audit);
     }
     return err;
 }
@@ -159,7 +165,7 @@ enum err http_server_start(struct service *service, const struct http_config *co
     s->port = listen_port(&l);
     err = open_threads(s, service, &l);
     if (err == ERR_OK) {
-        err = load_files(s, errmsg, errmsg_len);
+        err = load_files(s, service, errmsg, errmsg_len);
     }
     if (err == ERR_OK) {
         err = start_threads(s);
@@ -201,6 +207,7 @@ void http_server_reload(struct http_server *s)
     for (unsigned i = 0; i < s->threads_count; i++) {
         server_thread_reload(&s->threads[i]);
     }
+    auditlog_reopen(s->audit);
 }
 
 void http_server_stop(struct http_server *s, uint32_t grace_ms, void (*stopped)(void *data),
@@ -221,6 +228,7 @@ void http_server_free(struct http_server *s)
         }
         server_thread_close(&s->threads[i]);
     }
+    auditlog_stop(s->audit);
     free(s->metrics);
     free(s);
 }

@@ -211,6 +211,7 @@ static void on_prepare(uv_prepare_t *prepare)
         request_collect(&t->host);
     }
     if (t->daemon != NULL) {
+        server_thread_follow_tokens(t);
         t->sweeping = t->sweeping && conn_sweep(&t->host.conns);
         t->asks = disconnect_turn(&t->disconnect);
         run_daemon(t); /* answers before events */
@@ -263,7 +264,7 @@ static void reload(struct server_thread *t)
             LOG_Q("correct the file and send SIGHUP again; until then the previous one is used"));
     } else if (t->host.all_metrics[0] == &t->host.metrics) {
         log_event(LOG_INFO, "http_reloaded", "tokens=%zu not_after=%s",
-                  t->host.tokens == NULL ? (size_t)0 : tokens_count(t->host.tokens),
+                  t->file_tokens == NULL ? (size_t)0 : tokens_count(t->file_tokens),
                   log_utc((int64_t)atomic_load_explicit(&t->host.metrics.cert_not_after,
                                                         memory_order_relaxed)));
     }
@@ -462,6 +463,7 @@ void server_thread_close(struct server_thread *t)
     close_loop(t);
     fini_host(t);
     tls_store_fini(&t->tls);
+    tokens_release(t->file_tokens);
 }
 
 enum err server_thread_start(struct server_thread *t, void (*ended)(void *data), void *data)

@@ -53,6 +53,8 @@ struct server_thread {
     bool watches_more; /* watches_turn() has more to do */
     bool asks;         /* clients are being asked whether they are connected (disconnect.h) */
     struct tls_store tls;
+    struct tokens *file_tokens; /* held; host.tokens also has those of the vault */
+    uint64_t tokens_until_s;    /* when the next of them expires; 0: never */
 
     uv_thread_t id;
     bool started;
@@ -87,7 +89,9 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
 /* Reads the files that the configuration names. Each replaces what was read from it before, if it
  * is good. On the thread, or before it runs. ERR_CONFIG: one is not; errmsg says why. */
 enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len);
-/* The same without a thread. With ERR_OK, errmsg has tls_fault() or is empty. */
+/* Updates host.tokens if the vault has changed or a token has expired. Not during MHD_run(). */
+void server_thread_follow_tokens(struct server_thread *t);
+/* As server_thread_load(), without a thread. With ERR_OK, errmsg has tls_fault() or is empty. */
 enum err server_thread_check(const struct http_config *config, char *errmsg, size_t errmsg_len);
 
 /* Undoes server_thread_open(), or frees everything after the thread has ended. */

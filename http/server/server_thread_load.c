@@ -5,25 +5,40 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/log.h"
 #include "base/mem.h"
 #include "http/control/sign.h"
 #include "http/server/server_thread.h"
-#include "http/token.h"
+#include "http/token_vault.h"
 #include "http/watch/watches.h"
 
 /* Ends the watches whose token was removed or may do less now. */
-static void replace_tokens(struct server_thread *t, struct tokens *tokens)
+static void replace_tokens(struct server_thread *t)
 {
     struct tokens *before = t->host.tokens;
     unsigned ended;
 
-    t->host.tokens = tokens;
+    t->host.tokens = token_vault_combine(t->file_tokens, &t->host.vault, (uint64_t)time(NULL),
+                                         &t->tokens_until_s);
+    t->host.tokens_changes = t->host.vault_changes;
     ended = before != NULL ? watches_renew(&t->hub) : 0;
     tokens_release(before);
     if (ended > 0) {
         log_event(LOG_INFO, "watches_revoked", "watches=%u", ended);
+    }
+}
+
+void server_thread_follow_tokens(struct server_thread *t)
+{
+    if (t->file_tokens == NULL) {
+        return;
+    }
+    exchange_refresh_vault(&t->host);
+    if (t->host.tokens_changes != t->host.vault_changes ||
+        (t->tokens_until_s != 0 && (uint64_t)time(NULL) >= t->tokens_until_s)) {
+        replace_tokens(t);
     }
 }
 
@@ -35,7 +50,9 @@ static enum err load_tokens(struct server_thread *t, char *errmsg, size_t errmsg
 
     if (tokens != NULL) {
         metrics_set(&t->host.metrics.tokens_digest, tokens_digest(tokens));
-        replace_tokens(t, tokens);
+        tokens_release(t->file_tokens);
+        t->file_tokens = tokens;
+        replace_tokens(t);
     }
     return err;
 }
@@ -107,6 +124,7 @@ enum err server_thread_check(const struct http_config *config, char *errmsg, siz
     }
     tls_store_fini(&t->tls);
     tokens_release(t->host.tokens);
+    tokens_release(t->file_tokens);
     sign_authority_free(t->host.control.file);
     free(t);
     return err;

@@ -8,6 +8,7 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "history.h"
+#include "http/change.h"
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/position.h"
@@ -45,60 +46,13 @@ static void put_mark(struct buf *out, uint64_t mark)
     }
 }
 
-/* Appends the object without its closing brace. */
-static void put_entry(struct buf *out, const struct entry *e)
-{
-    entry_put(out, e);
-    CHECK(out->len > 0 && out->data[out->len - 1] == '}');
-    out->len--;
-}
-
-static void put_removed(struct buf *out, const struct history_change *c)
-{
-    buf_put_string(out, "event: remove\ndata: {\"name\":");
-    json_put_text(out, c->entry.name, c->entry.name_len);
-    put_number(out, ",\"env_id\":", c->entry.env_id);
-    put_number(out, ",\"revision\":", c->revision);
-}
-
-static void put_previous(struct buf *out, const struct owner *previous)
-{
-    put_number(out, ",\"previous\":{\"node_id\":", previous->node_id);
-    put_number(out, ",\"process_id\":", previous->process_id);
-    put_number(out, ",\"revision\":", previous->revision);
-    buf_put_char(out, '}');
-}
-
 struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark)
 {
     buf_reset(scratch);
-    switch (c->kind) {
-    case HISTORY_PUT:
-        buf_put_string(scratch, "event: put\ndata: ");
-        put_entry(scratch, &c->entry);
-        break;
-    case HISTORY_REMOVE:
-        put_removed(scratch, c);
-        break;
-    case HISTORY_NODE_DOWN:
-        put_number(scratch, "event: node_down\ndata: {\"node_id\":", c->node_id);
-        put_number(scratch, ",\"removed\":", c->names_removed);
-        put_number(scratch, ",\"revision\":", c->revision);
-        break;
-    case HISTORY_NODE_UP:
-        put_number(scratch, "event: node_up\ndata: {\"node_id\":", c->node_id);
-        put_number(scratch, ",\"revision\":", c->revision);
-        break;
-    case HISTORY_NODE_CHANGED:
-        put_number(scratch, "event: node_changed\ndata: {\"node_id\":", c->node_id);
-        buf_put_string(scratch, ",\"address\":");
-        json_put_text(scratch, c->entry.name, c->entry.name_len);
-        put_number(scratch, ",\"revision\":", c->revision);
-        break;
-    }
-    if (c->has_previous) {
-        put_previous(scratch, &c->previous);
-    }
+    buf_put_string(scratch, "event: ");
+    buf_put_string(scratch, change_type(c));
+    buf_put_string(scratch, "\ndata: ");
+    change_put(scratch, c);
     put_mark(scratch, mark);
     buf_put_string(scratch, "}\n");
     return make(scratch, c->revision, mark);

@@ -77,7 +77,7 @@ static inline bool codec_bool(struct codec x, bool value)
 {
     const uint8_t byte = codec_u8(x, value);
 
-    if (byte > 1) {
+    if (byte > 1 && x.in != NULL) {
         x.in->bad = true;
     }
     return byte == 1;

@@ -46,6 +46,14 @@ bool file_write_all(int fd, const void *bytes, size_t n);
  * errno. */
 bool file_sync(int fd);
 
+/* Replaces the file `name` in the directory `dir_fd` by way of NAME.new. Also after a power
+ * failure, a reader finds the old content or the new. If root calls it, a secret (`mode` 0600) gets
+ * the owner of the directory. False with errno: either content may be there. */
+bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode);
+
+/* Opens the directory that `path` is in, and points to the rest of the path. -1 with errno. */
+int file_open_parent(const char *path, const char **ret_name);
+
 /* Lets writes to this new, empty file always overwrite the same place, where a file system would
  * otherwise copy on write. */
 void file_overwrite_in_place(int fd);

@@ -252,6 +252,22 @@ static bool add_command(struct consensus *c, struct consensus_flight *f,
     return true;
 }
 
+/* The first command of an entry has the time for the history. `room` has space for a copy. */
+static const struct command *add_time(const struct consensus *c, const struct command *command,
+                                      struct command *room)
+{
+    if (!registry_has(c->fsm.registry, FEATURE_AUTHORS)) {
+        return command;
+    }
+    *room = *command;
+    if ((room->flags & COMMAND_AUTHORED) == 0) {
+        room->flags |= COMMAND_AUTHORED;
+        room->author = (struct command_author){.name_len = 0};
+    }
+    room->author.time_ms = c->wall_ms(c->data);
+    return room;
+}
+
 /* Encodes as many waiting proposals as one entry takes and binds them to `f`. */
 static void fill(struct consensus *c, struct consensus_flight *f, struct raft_buffer *ret_entry)
 {
@@ -264,10 +280,13 @@ static void fill(struct consensus *c, struct consensus_flight *f, struct raft_bu
     f->count = 0;
     while (!list_empty(&c->queue)) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
-        struct command mark, room;
+        struct command mark, room, timed;
         const struct command *command =
             p->forwarded ? p->command : registry_writable(c->fsm.registry, p->command, &room);
 
+        if (f->count == 0) {
+            command = add_time(c, command, &timed);
+        }
         /* A mark precedes the first write of the entry, so it always fits. */
         CHECK(!consensus_mark_due(c, p->command, &mark) || add_command(c, f, &batch, &mark));
         if (!add_command(c, f, &batch, command)) {

@@ -43,7 +43,11 @@ static void look_up(struct core *c, struct service_request *r)
     } else if (r->op == SERVICE_ENVS) {
         r->environments = mem_alloc(sizeof *r->environments);
         registry_environments_list(registry(c), k->env_id, r->list.limit, r->environments);
-    } else {
+    } else if (r->op == SERVICE_LAST) {
+        const struct entry name = {.env_id = k->env_id, .name = k->name, .name_len = k->name_len};
+
+        found = registry_find_last(registry(c), &name, &r->found);
+    } else if (r->op != SERVICE_CATCH_UP) {
         found = registry_find(registry(c), k->env_id, k->name, k->name_len, &r->found);
         if (found && r->list.by_node) {
             r->list.node_id = r->found.node_id;

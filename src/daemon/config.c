@@ -14,7 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/plaintext.h"
@@ -395,22 +394,6 @@ static bool check_times(struct gather *g)
                          c->heartbeat_ms);
 }
 
-/* Whether a replica that the others reach at `address` may listen at `listen`. Certainly if both
- * are the same, or `listen` is all interfaces. If one of them is a name, only the ports are
- * compared, as no name is resolved here. Two different numeric addresses mean that --id is probably
- * wrong. */
-static bool may_listen(const char *listen, const char *address)
-{
-    struct address l;
-    struct address a;
-
-    CHECK(address_parse(listen, &l) && address_parse(address, &a));
-    if (strcmp(listen, address) == 0 || config_is_wildcard(listen)) {
-        return true;
-    }
-    return l.port == a.port && !(address_is_numeric(&l) && address_is_numeric(&a));
-}
-
 static bool check_join(struct gather *g)
 {
     const struct config *c = &g->config;
@@ -455,7 +438,7 @@ static bool check_members(struct gather *g)
         return refuse_winner(g, CONFIG_OPTION_members,
                              "must name this replica too, whose --id is %" PRIu64, g->config.id);
     }
-    if (!may_listen(g->config.peer, self->address)) {
+    if (!config_may_listen(g->config.peer, self->address)) {
         return refuse_winner(g, CONFIG_OPTION_peer,
                              "must be %.200s, the address of replica %" PRIu64
                              " in --initial-cluster, or listen on all interfaces (0.0.0.0:PORT)",
@@ -482,18 +465,24 @@ static bool check_file(struct gather *g)
 static bool check_listeners(struct gather *g)
 {
     const struct config *c = &g->config;
+    const bool checks = !c->insecure && !c->managed;
 
+    if (c->managed && (c->peer_cert[0] != '\0' || c->peer_key[0] != '\0' || c->peer_ca[0] != '\0' ||
+                       c->http_cert[0] != '\0' || c->http_key[0] != '\0')) {
+        return refuse_winner(g, CONFIG_OPTION_managed,
+                             "does not go with certificates, keys or a CA of your own");
+    }
     if (c->peer_cert[0] != '\0' && c->peer_ca[0] == '\0') {
         return refuse_winner(g, CONFIG_OPTION_peer_cert,
                              "needs --peer-ca, with the CAs of the other replicas");
     }
-    if (!c->insecure && !config_is_loopback(c->peer) && c->peer_cert[0] == '\0') {
+    if (checks && !config_is_loopback(c->peer) && c->peer_cert[0] == '\0') {
         return refuse_winner(g, CONFIG_OPTION_peer,
                              "is not a loopback address, and anyone who reaches it can read and "
                              "change everything: needs --peer-cert and --peer-ca "
                              "(make-certificates makes them), unless --insecure is given");
     }
-    if (!c->insecure && !config_is_loopback(c->http) &&
+    if (checks && !config_is_loopback(c->http) &&
         (c->http_cert[0] == '\0' || c->token_file[0] == '\0')) {
         return refuse_winner(
             g, CONFIG_OPTION_http,

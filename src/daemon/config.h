@@ -20,7 +20,9 @@
  *      addresses, and contains this replica. With `join`, `members` has only this replica,
  *      `cluster_id` is set, and `join` does not contain this replica.
  *   3. Three heartbeats fit into an election timeout.
- *   4. Without `insecure`, `peer` is a loopback address or has a certificate, and `http` is a
+ *   4. With `managed`, no certificate, key or CA is named.
+ *   5. Without `managed` and `insecure`, `peer` is a loopback address or has a certificate, and
+ * `http` is a
  *      loopback address or has a certificate and tokens.
  *
  * Threads: config_parse() uses getopt_long(), one thread at a time; the rest in any thread.
@@ -84,6 +86,8 @@ struct config {
     bool fixed_peers;
     char *cluster_id; /* "" or 32 hexadecimal digits */
     char *cluster_name;
+    bool managed;
+    uint32_t certificate_lifetime_s;
     char *peer_cert;  /* "" none: plain TCP */
     char *peer_key;   /* "": in peer_cert */
     char *peer_ca;    /* not "" with peer_cert */
@@ -108,6 +112,7 @@ struct config {
     bool require_leases;
     uint32_t modules_max_mib;
     bool accept_data_loss;
+    char *audit_log; /* "" none */
     enum log_level log_level;
     bool insecure;
     enum config_source sources[CONFIG_VALUES_N]; /* the source of each value */
@@ -153,6 +158,12 @@ const struct config_members *config_contacts(const struct config *c);
 /* Whether the host of a valid address is the loopback interface, or all interfaces. */
 bool config_is_loopback(const char *address);
 bool config_is_wildcard(const char *address);
+
+/* Whether a replica that the others reach at `address` may listen at `listen`. Certainly if both
+ * are the same, or `listen` is all interfaces. If one of them is a name, only the ports are
+ * compared, as no name is resolved here. Two different numeric addresses mean that --id is probably
+ * wrong. */
+bool config_may_listen(const char *listen, const char *address);
 
 /* The id of the cluster: `cluster_id` or, if it is "", the first 16 bytes of a SHA-256 over the
  * cluster's name and the ids of its initial members. It does not depend on addresses, so that a

@@ -22,6 +22,18 @@ bool config_is_wildcard(const char *address)
     return address_parse(address, &a) && address_is_wildcard(&a);
 }
 
+bool config_may_listen(const char *listen, const char *address)
+{
+    struct address l;
+    struct address a;
+
+    CHECK(address_parse(listen, &l) && address_parse(address, &a));
+    if (strcmp(listen, address) == 0 || config_is_wildcard(listen)) {
+        return true;
+    }
+    return l.port == a.port && !(address_is_numeric(&l) && address_is_numeric(&a));
+}
+
 const struct config_member *config_find_member(const struct config_members *m, uint64_t id)
 {
     for (unsigned i = 0; i < m->count; i++) {

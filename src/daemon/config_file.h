@@ -1,5 +1,5 @@
 /*
- * config_file.h - reads a configuration file and its values. Used by config*.c only; see config.h.
+ * config_file.h - reads a configuration file and its values. For config*.c and src/setup.
  */
 #ifndef CALLSIGN_CONFIG_FILE_H
 #define CALLSIGN_CONFIG_FILE_H

@@ -284,6 +284,7 @@ static void on_prepare(uv_prepare_t *handle)
     replica_sync_members(r);
     replica_sync_identity(r);
     replica_sync_modules(r);
+    replica_sync_vault(r);
     leave_if_removed(r);
     begin_again_if_held(r);
     plan_next_turn(r);
@@ -329,6 +330,8 @@ static void on_beat(uv_timer_t *handle)
 
     watch_space(r); /* the beat also starts a turn */
     replica_presence_beat(r);
+    replica_vault_beat(r);
+    replica_duties_beat(r);
     notify_beat(&r->notify, uv_now(&r->loop));
 }
 
@@ -508,6 +511,7 @@ static int start(struct replica *r)
     service_beat(r->service, uv_now(&r->loop));
     service_set_history(r->service, r->core.consensus.fsm.history);
     replica_start_modules(r);
+    replica_start_vault(r);
     e = r->front->start(r->front->front, r->service, why, sizeof why);
     if (e != ERR_OK) {
         return replica_refuse(r, "http_port", e, why);
@@ -558,6 +562,8 @@ static int run(const struct config *config, const struct replica_front *front, b
     if (r->core_open) {
         core_fini(&r->core);
     }
+    replica_end_duties(r);
+    replica_free_vault(r);
     modstore_free(r->modules);
     service_free(r->service);
     datadir_close(r->datadir);

@@ -12,12 +12,14 @@
 #include "daemon/config.h"
 #include "daemon/datadir.h"
 #include "daemon/datadir_presence.h"
+#include "daemon/keystore.h"
 #include "daemon/notify.h"
 #include "daemon/replica.h"
 #include "peer/net.h"
 #include "peer/peer.h"
 #include "service.h"
 #include "storage/storage.h"
+#include "trust/ca.h"
 
 struct modstore;
 struct peertls;
@@ -38,6 +40,36 @@ struct replica_strangers {
 struct replica_modules {
     bool enabled, up_to_date;
     uint64_t newest, digest, members;
+};
+
+/* replica_vault.c */
+struct replica_vault {
+    struct vault known; /* what the HTTP threads have */
+    bool is_replicated; /* it is that of the registry, and not from the file */
+    bool is_unsaved;
+    struct ca ca;         /* of `known`, if the replica is managed */
+    uint64_t issued_step; /* of the CA that made the files */
+    uint64_t loaded_step; /* of the files that the links use */
+    int64_t issued_s;
+    uint64_t again_ms, logged_ms; /* after a failure */
+    struct {
+        uv_work_t work;
+        bool running;
+        struct vault vault; /* to save; version 0: none */
+        struct ca ca;       /* to make a certificate with; step 0: none */
+        int64_t now_s;
+        enum err saved, issued;
+        char why[KEYSTORE_WHY_MAX];
+    } job;
+};
+
+/* replica_duties.c */
+struct replica_duties {
+    struct service_port *port;
+    struct service_request request;
+    bool proposing;
+    uint8_t key[VAULT_KEY_MAX];
+    struct buf value;
 };
 
 enum replica_state { STARTING, RUNNING, DRAINING, CLOSING };
@@ -79,6 +111,8 @@ struct replica {
     struct service *service;
     struct modstore *modules;
     struct replica_modules seen_modules;
+    struct replica_vault vault;
+    struct replica_duties duties;
     struct core core;
     uint64_t seen_leader;
     bool was_ready;
@@ -100,6 +134,7 @@ struct replica {
         enum err err;
         char why[512];
         struct peertls *tls;
+        uint64_t ca_step; /* of the files when it began */
     } reload;
     struct {
         struct raft_io_async_work work;
@@ -193,6 +228,21 @@ void replica_start_modules(struct replica *r);
 /* Tells it what has changed, and sends its frames. Call it before the answers of the core are
  * published. */
 void replica_sync_modules(struct replica *r);
+/* replica_vault.c: reads the file of the vault. Returns the exit code; errors are logged. */
+int replica_read_vault(struct replica *r);
+/* Gives a managed replica a new certificate. Call it when the data directory is locked. */
+void replica_issue_first(struct replica *r);
+/* Call it before the front starts. */
+void replica_start_vault(struct replica *r);
+/* Passes a changed vault on. Call it before the answers of the core are published. */
+void replica_sync_vault(struct replica *r);
+/* Saves the vault and renews the certificate, if that is due. */
+void replica_vault_beat(struct replica *r);
+void replica_free_vault(struct replica *r);
+/* replica_duties.c: proposes the next change of the vault that needs no client. */
+void replica_duties_beat(struct replica *r);
+/* Call it after the core has closed. */
+void replica_end_duties(struct replica *r);
 /* replica_presence.c: checks that the data directory still exists. Called at the start and on each
  * beat. */
 void replica_presence_start(struct replica *r);

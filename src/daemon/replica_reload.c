@@ -58,8 +58,9 @@ static enum err check_parent(const struct config *config, char *errmsg, size_t e
 enum err replica_check(const struct config *config, char *errmsg, size_t errmsg_len)
 {
     struct datadir_identity identity = {.replica_id = config->id};
-    struct peertls *tls;
-    enum err err = replica_load_tls(config, errmsg, errmsg_len, &tls);
+    struct peertls *tls = NULL;
+    /* A managed replica gets a new certificate when it starts. */
+    enum err err = config->managed ? ERR_OK : replica_load_tls(config, errmsg, errmsg_len, &tls);
     bool found;
 
     if (err != ERR_OK) {
@@ -101,6 +102,7 @@ static void on_loaded(uv_work_t *work, int status)
     } else if (r->peers != NULL) {
         r->peer_cert_not_after = peertls_not_after(tls);
         peers_set_tls(r->peers, tls);
+        r->vault.loaded_step = r->reload.ca_step;
         log_event(LOG_INFO, "peer_reloaded", "not_after=%s", log_utc(r->peer_cert_not_after));
     }
     peertls_release(tls);
@@ -121,6 +123,7 @@ void replica_reload(struct replica *r)
     r->front->reload(r->front->front);
     if (r->config->peer_cert[0] != '\0') {
         r->reload.running = true;
+        r->reload.ca_step = r->vault.issued_step;
         r->reload.work.data = r;
         CHECK(uv_queue_work(&r->loop, &r->reload.work, load, on_loaded) == 0);
     }

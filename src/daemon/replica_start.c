@@ -256,6 +256,7 @@ static int open_datadir(struct replica *r)
     if (e != ERR_OK) {
         return replica_refuse(r, "data_directory", e, why);
     }
+    replica_issue_first(r);
     if (!datadir_is_fresh(r->datadir)) {
         e = read_cluster_id(r);
         return e == ERR_OK ? replica_check_second(r)
@@ -442,8 +443,9 @@ int replica_start_core(struct replica *r)
     uint64_t ids[CONFIG_MEMBERS_MAX];
     char why[DATADIR_WHY_MAX] = "";
     enum err e;
-    int rc = open_datadir(r);
+    int rc = replica_read_vault(r); /* first: a lost directory must stay empty */
 
+    rc = rc == REPLICA_EXIT_OK ? open_datadir(r) : rc;
     if (rc != REPLICA_EXIT_OK) {
         return rc;
     }
@@ -492,6 +494,7 @@ int replica_open_links(struct replica *r, const struct peers_events *events,
         .http_address = r->config->http,
         .peer_address = own_address(r->config),
         .fixed_addresses = r->config->fixed_peers,
+        .keeps_links = r->config->managed,
         .events = *events,
     };
     char why[512] = "";

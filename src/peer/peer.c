@@ -157,7 +157,7 @@ static void judge_certificate(const struct peers *p, struct peer_link *l)
 static void judge_certificates(struct peers *p)
 {
     p->judged_ms = now(p);
-    for (struct list *l = p->peers.next; l != &p->peers; l = l->next) {
+    for (struct list *l = p->peers.next; l != &p->peers && !p->keeps_links; l = l->next) {
         struct peer *q = LIST_ENTRY(l, struct peer, list);
 
         judge_certificate(p, q->out);
@@ -239,6 +239,7 @@ enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *e
     p->tls = peertls_hold(config->tls);
     memcpy(p->cluster_id, config->cluster_id, sizeof p->cluster_id);
     p->fixed_addresses = config->fixed_addresses;
+    p->keeps_links = config->keeps_links;
     snprintf(p->http_address, sizeof p->http_address, "%s", config->http_address);
     snprintf(p->peer_address, sizeof p->peer_address, "%s",
              config->peer_address == NULL ? "" : config->peer_address);

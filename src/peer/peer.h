@@ -101,6 +101,7 @@ struct peers_config {
     const char *peer_address; /* sent to the peers: where they reach this replica; NULL: unknown */
     struct peertls *tls;      /* peer_tls.h; NULL: links are plain TCP */
     bool fixed_addresses;     /* peers are dialled only where peers_add() says, not where they do */
+    bool keeps_links; /* a link stays when the certificate of its handshake is no longer accepted */
     struct peers_events events;
 };
 

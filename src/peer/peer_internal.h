@@ -66,7 +66,7 @@ struct peers {
     uint8_t cluster_id[16];
     char http_address[PEER_ADDRESS_MAX];
     char peer_address[PEER_ADDRESS_MAX];
-    bool fixed_addresses;
+    bool fixed_addresses, keeps_links;
     struct peers_events events;
     struct greeting own, adopted; /* peer_identity.c */
     unsigned cluster_level;

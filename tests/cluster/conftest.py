@@ -4,6 +4,7 @@ CALLSIGN_BUILDDIR names the build to test. The folders with data and logs are ke
 and the report names them. CALLSIGN_KEEP=1 always keeps them.
 """
 
+import contextlib
 import itertools
 import os
 import pathlib
@@ -19,6 +20,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import cluster as clusters  # noqa: E402
 import release  # noqa: E402
+from managed import Managed  # noqa: E402
 
 # In the environment, because the processes of pytest-xdist must have the same seed.
 SEED = os.environ.setdefault("CALLSIGN_SEED", str(time.time_ns() % 2**32))
@@ -111,6 +113,22 @@ def new_cluster(folder):
         one.stop()
     for one in made:
         one.check_logs()
+
+
+@pytest.fixture
+def new_managed(folder):
+    """Creates clusters for init and join, which are stopped after the test."""
+    with contextlib.ExitStack() as made:
+        yield lambda name=".", flags=(): made.enter_context(Managed(folder / name, flags))
+
+
+@pytest.fixture
+def managed(new_managed):
+    """Three replicas, from one init and two joins."""
+    cluster = new_managed().init()
+    cluster.join()
+    cluster.join()
+    return cluster
 
 
 @pytest.fixture(params=[1, 2, 3])

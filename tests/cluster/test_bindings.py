@@ -18,12 +18,13 @@ TOKENS = {"env": ["write", f"env=1,{ENV}"], "node": ["write", f"node={NODE}"],
           "one of both": ["write", f"env={ENV}", f"node={NODE + 1}"]}
 # Operations about the cluster as a whole. Every bound token may use them.
 FOR_ALL = {"getNode", "listNodes", "getCluster", "getMetrics", "getLivez", "getReadyz",
-           "getVersion", "getConsole", "getConsoleFile", "getOpenapi", "listLunaticNodes"}
+           "getVersion", "getConsole", "getConsoleFile", "getOpenapi", "listLunaticNodes",
+           "getCa"}
 # Operations that no bound token may use.
-FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments"}
+FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnapshot"}
 # Values for the path, the query and the body.
 VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "ttl_ms": 60_000,
-          "id": 99, "file": "console.js",
+          "id": 99, "token": "admin", "file": "console.js",
           "ops": [{"op": "put", "name": "theirs", "node_id": NODE, "process_id": 1}]}
 
 # Parameters that cannot select another environment.
@@ -132,6 +133,8 @@ def test_each_operation_keeps_to_what_a_token_is_bound_to(theirs, method, path, 
         ["other env", "other node", "one of both"]
     # An operation without a role takes only the token of a lunatic node.
     refusal = (403, "forbidden") if needed(operation) else (401, "unauthorized")
+    if operation["operationId"] == "join":
+        refusal = (403, "invitation_unknown")
     for who, request in itertools.product(strangers, requests):
         for _ in data.cluster:
             answer = data.ask(*request, tokens[who])

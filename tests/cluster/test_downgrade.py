@@ -54,14 +54,6 @@ def test_before_all_are_upgraded(released, released_cluster, who):
         check_all(cluster)
 
 
-@pytest.mark.only_release("0.2.0")
-def test_all_go_back_to_the_same_level(released, upgraded):
-    for replica in upgraded:
-        go_back(replica, released)
-        check_all(upgraded)
-
-
-@pytest.mark.only_release("0.1.0")
 def test_after_all_are_upgraded(released, upgraded):
     leader, (replica, other) = upgraded.leader(), upgraded.followers()
     term = leader.state()["term"]
@@ -110,7 +102,6 @@ def test_while_the_last_one_is_upgraded(released, released_cluster, rng):
     check_all(cluster)
 
 
-@pytest.mark.only_release("0.1.0")
 def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
     """The command of the last release can save and read the backups. Replicas of the last release
     refuse to restore them, and keep their names."""

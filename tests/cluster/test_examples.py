@@ -22,8 +22,8 @@ RANDOM = re.compile(r"\b[0-9a-f]{16,32}\b")
 # Values that differ from run to run, and that no other command uses. A claim has less time left
 # after a slow answer, which is then shorter.
 CHANGING = re.compile(r"(?<=^Date: ).*|(?<=_index\":)\d+|(?<=\"term\":)\d+|(?<=contact_ms\":)\d+"
-                      r"|(?<=\"lag\":)\w+|(?<=expires_in_ms\":)\d+|(?<=^Content-Length: )\d+",
-                      re.M)
+                      r"|(?<=\"lag\":)\w+|(?<=expires_in_ms\":)\d+|(?<=^Content-Length: )\d+"
+                      r"|(?<=\"time\":\")[^\"]+", re.M)
 
 
 class Examples:

@@ -123,7 +123,7 @@ def requests(draw, operation_id):
     elif content:
         schema = content["application/json"]["schema"]
         body = value_of(schema)
-        if isinstance(body, dict) and spoil and draw(st.booleans()):
+        if isinstance(body, dict) and body and spoil and draw(st.booleans()):
             junk = st.sampled_from(JUNK + [None, [], {}, 1.5])
             body[draw(st.sampled_from(sorted(body)))] = draw(junk)
             sound = False

@@ -50,7 +50,7 @@ def test_each_operation_needs_the_role_that_the_document_says(guarded, method, p
     replica, tokens, _ = guarded
     needed = [role for entry in operation["security"] for role in entry.get("token", [])]
     assert len(needed) <= 1
-    needed = ["admin"] if needed == ["join"] else needed  # no other role includes this one
+    needed = ["admin"] if needed in (["join"], ["backup"]) else needed  # only it includes these
     lowest = ROLES.index(needed[0]) if needed else -1
     assert replica.ask(method, concrete(path)).status == 401 or lowest == -1
     for i, role in enumerate(ROLES[:max(lowest, 0)]):

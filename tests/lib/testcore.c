@@ -168,6 +168,10 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
     case SERVICE_READ:
         find_name(core, r);
         break;
+    case SERVICE_LAST:
+    case SERVICE_CATCH_UP:
+        CHECK(!"a request that tests/cluster covers");
+        break;
     case SERVICE_LIST:
         if (r->consistency == SERVICE_AT_LEAST && r->at_least > r->revision) {
             r->err = ERR_NOT_CAUGHT_UP;

@@ -115,6 +115,34 @@ static void fill_batch(struct world *w, struct client_call *c)
     w->seen[SEEN_BATCH]++;
 }
 
+/* Creates, replaces or removes a token; sometimes with a version that is no longer the latest. */
+static void fill_vault(struct world *w, struct client_call *c)
+{
+    const uint64_t key = rng_below(&w->rng, MODEL_VAULT_KEYS);
+
+    c->text[0] = (char)key;
+    c->request.command = (struct command){
+        .op = COMMAND_VAULT_SET,
+        .record = {.kind = VAULT_TOKEN,
+                   .key = (const uint8_t *)c->text,
+                   .key_len = 1,
+                   .value = (const uint8_t *)c->name,
+                   .value_len = rng_chance(&w->rng, 300) ? 0 : strlen("name/0"),
+                   .version = rng_chance(&w->rng, 100) ? 0 : w->history.vault.versions[key]}};
+}
+
+static void fill_author(struct world *w, struct client_call *c)
+{
+    static const char name[] = "an-author";
+    struct command *k = &c->request.command;
+
+    if (rng_chance(&w->rng, 500)) {
+        k->flags |= COMMAND_AUTHORED;
+        k->author = (struct command_author){.name = name,
+                                            .name_len = (uint8_t)rng_below(&w->rng, sizeof name)};
+    }
+}
+
 /* Gives some writes an idempotency key of their own, and a few the key of an earlier write. */
 static void fill_key(struct world *w, struct client_call *c)
 {
@@ -122,7 +150,8 @@ static void fill_key(struct world *w, struct client_call *c)
     uint64_t chance = rng_below(&w->rng, 100);
     uint64_t back = chance < 5 ? rng_below(&w->rng, 20) : 0;
 
-    if (chance >= 50 || k->op == COMMAND_RUNTIME_JOIN || k->op == COMMAND_AUTHORITY_SET) {
+    if (chance >= 50 || k->op == COMMAND_RUNTIME_JOIN || k->op == COMMAND_AUTHORITY_SET ||
+        k->op == COMMAND_VAULT_SET) {
         return;
     }
     if (back == 0) {
@@ -266,7 +295,9 @@ static void submit_any(struct world *w)
     c = clients_call(n, (uint32_t)rng_between(&w->rng, TIMEOUT_MIN_MS, TIMEOUT_MAX_MS));
     fill_name(w, c);
     c->request.op = SERVICE_WRITE;
-    if (chance < 40) {
+    if (chance < 2) {
+        fill_vault(w, c);
+    } else if (chance < 40) {
         fill_put(w, c);
     } else if (chance < 52) {
         fill_remove(w, c);
@@ -285,6 +316,7 @@ static void submit_any(struct world *w)
     }
     if (c->request.op == SERVICE_WRITE) {
         fill_key(w, c);
+        fill_author(w, c);
     }
     clients_submit(c);
 }

@@ -96,10 +96,12 @@ static struct history_command *command_row(struct history *h, uint64_t key)
 
 uint64_t history_key(struct history *h, const struct command *c)
 {
+    struct command anonymous = *c; /* the leader adds the time, or removes the author */
     uint64_t key;
 
+    anonymous.flags &= ~(unsigned)COMMAND_AUTHORED;
     buf_reset(&h->scratch);
-    command_encode(c, &h->scratch);
+    command_encode(&anonymous, &h->scratch);
     key = history_hash(h->scratch.data, h->scratch.len);
     return key == 0 ? 1 : key;
 }
@@ -283,6 +285,9 @@ void history_applied(struct history *h, struct node *n, uint64_t index, const vo
     }
     CHECK(command_reader_open(&reader, bytes, len) == ERR_OK);
     extend(h, n, index, &reader);
+    if (!model_vault_matches(&h->vault, registry_vault(f->registry))) {
+        world_fail(h->world, "entry %" PRIu64 ": the vault differs from the model", index);
+    }
     *entry_row(h, index) = now;
 }
 

@@ -27,6 +27,7 @@
 #include "model_keys.h"
 #include "model_nodes.h"
 #include "model_restore.h"
+#include "model_vault.h"
 #include "registry.h"
 
 struct node;
@@ -91,6 +92,7 @@ struct history {
     struct history_command *commands; /* open hash table */
     size_t commands_count, commands_capacity;
     struct model_nodes nodes;
+    struct model_vault vault;
     uint64_t revision;      /* of the model */
     uint64_t last_index;    /* of the newest entry with commands */
     uint64_t last_commit;   /* highest index known to be committed */

@@ -336,6 +336,10 @@ static struct verdict apply_any(struct history *h, const struct command *c)
     case COMMAND_AUTHORITY_SET:
     case COMMAND_RUNTIME_JOIN:
         return model_nodes_join(&h->nodes, c, &h->revision);
+    case COMMAND_VAULT_SET:
+        v.err = model_vault_apply(&h->vault, c);
+        h->world->seen[SEEN_VAULT] += v.err == ERR_OK;
+        return v;
     case COMMAND_CLAIM:
         return apply_claim(h, c);
     case COMMAND_CLAIM_CONFIRM:
@@ -418,6 +422,7 @@ void model_originate(struct history *h, const struct command *c)
     h->nodes.control |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CONTROL);
     h->nodes.incarnations |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_INCARNATIONS);
+    h->vault.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_VAULT);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
 }

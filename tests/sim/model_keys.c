@@ -39,7 +39,7 @@ static uint64_t request_of(const struct command *c)
     if (c->op == COMMAND_RESTORE_COMMIT) {
         return c->restore.digest; /* identifies the backup, not the attempt */
     }
-    plain.flags &= ~(unsigned)COMMAND_KEYED;
+    plain.flags &= ~(unsigned)(COMMAND_KEYED | COMMAND_AUTHORED);
     plain.key_len = 0;
     buf_init(&bytes, COMMAND_ENCODED_MAX);
     command_encode(&plain, &bytes);

@@ -14,17 +14,12 @@
 
 #include "base/hex.h"
 #include "client/command/sandbox/sandbox_internal.h"
+#include "trust/certify.h"
 
 enum {
     VALID_S = 10 * 365 * 86400,
-    EARLY_S = 3600, /* for clocks that are set back */
     NAME_MAX_BYTES = 64,
     SECRET_BYTES = 32,
-};
-
-struct sandbox_identity {
-    gnutls_x509_privkey_t key;
-    gnutls_x509_crt_t certificate;
 };
 
 static bool write_secret(struct sandbox *s, const char *name, const void *bytes, size_t n)
@@ -61,75 +56,24 @@ static bool write_pem(struct sandbox *s, const char *name, const char *suffix, i
     return is_written;
 }
 
-/* A key, and a certificate without purposes and signature. Always call fini_identity(). */
-static bool init_identity(struct sandbox_identity *i, const char *name)
+static bool init_identity(struct certify_identity *i, const char *name)
 {
-    const unsigned curve = GNUTLS_CURVE_TO_BITS(GNUTLS_ECC_CURVE_SECP256R1);
-    uint8_t serial[16] = {1};
-
-    *i = (struct sandbox_identity){0};
-    return gnutls_x509_privkey_init(&i->key) == 0 && gnutls_x509_crt_init(&i->certificate) == 0 &&
-           gnutls_x509_privkey_generate(i->key, GNUTLS_PK_ECDSA, curve, 0) == 0 &&
-           gnutls_rnd(GNUTLS_RND_NONCE, serial + 1, sizeof(serial) - 1) == 0 &&
-           gnutls_x509_crt_set_version(i->certificate, 3) == 0 &&
-           gnutls_x509_crt_set_serial(i->certificate, serial, sizeof(serial)) == 0 &&
-           gnutls_x509_crt_set_key(i->certificate, i->key) == 0 &&
-           gnutls_x509_crt_set_dn_by_oid(i->certificate, GNUTLS_OID_X520_COMMON_NAME, 0, name,
-                                         (unsigned)strlen(name)) == 0 &&
-           gnutls_x509_crt_set_activation_time(i->certificate, time(NULL) - EARLY_S) == 0 &&
-           gnutls_x509_crt_set_expiration_time(i->certificate, time(NULL) + VALID_S) == 0;
-}
-
-static void fini_identity(struct sandbox_identity *i)
-{
-    gnutls_x509_crt_deinit(i->certificate);
-    gnutls_x509_privkey_deinit(i->key);
-}
-
-/* Strict clients, such as those of Python 3.13, require the key identifiers. */
-static bool sign(gnutls_x509_crt_t certificate, const struct sandbox_identity *ca)
-{
-    uint8_t own[SECRET_BYTES], issuer[SECRET_BYTES];
-    size_t own_size = sizeof(own), issuer_size = sizeof(issuer);
-
-    return gnutls_x509_crt_get_key_id(certificate, 0, own, &own_size) == 0 &&
-           gnutls_x509_crt_get_key_id(ca->certificate, 0, issuer, &issuer_size) == 0 &&
-           gnutls_x509_crt_set_subject_key_id(certificate, own, own_size) == 0 &&
-           gnutls_x509_crt_set_authority_key_id(certificate, issuer, issuer_size) == 0 &&
-           gnutls_x509_crt_sign2(certificate, ca->certificate, ca->key, GNUTLS_DIG_SHA256, 0) == 0;
-}
-
-static bool add_name(gnutls_x509_crt_t certificate, gnutls_x509_subject_alt_name_t type,
-                     const void *name, size_t size)
-{
-    return gnutls_x509_crt_set_subject_alt_name(certificate, type, name, (unsigned)size,
-                                                GNUTLS_FSAN_APPEND) == 0;
+    return certify_init(i, &(struct certify_subject){"callsign", name, time(NULL), VALID_S});
 }
 
 /* `id` 0: the certificate for HTTPS. */
 static bool describe(gnutls_x509_crt_t certificate, unsigned id)
 {
-    static const uint8_t loopback[] = {127, 0, 0, 1};
-    char uri[NAME_MAX_BYTES];
-
-    if (gnutls_x509_crt_set_basic_constraints(certificate, 0, -1) != 0 ||
-        gnutls_x509_crt_set_key_usage(certificate, GNUTLS_KEY_DIGITAL_SIGNATURE) != 0 ||
-        gnutls_x509_crt_set_key_purpose_oid(certificate, GNUTLS_KP_TLS_WWW_SERVER, 0) != 0) {
-        return false;
-    }
-    if (id == 0) {
-        return add_name(certificate, GNUTLS_SAN_DNSNAME, "localhost", strlen("localhost")) &&
-               add_name(certificate, GNUTLS_SAN_IPADDRESS, loopback, sizeof(loopback));
-    }
-    (void)snprintf(uri, sizeof(uri), "spiffe://callsign/callsign/replica/%u", id);
-    return gnutls_x509_crt_set_key_purpose_oid(certificate, GNUTLS_KP_TLS_WWW_CLIENT, 0) == 0 &&
-           add_name(certificate, GNUTLS_SAN_URI, uri, strlen(uri));
+    return certify_as_server(certificate) &&
+           (id != 0 ? certify_add_replica(certificate, "callsign", id)
+                    : certify_add_host(certificate, "localhost") &&
+                          certify_add_host(certificate, "127.0.0.1"));
 }
 
-static bool make_leaf(struct sandbox *s, const struct sandbox_identity *ca, unsigned id)
+static bool make_leaf(struct sandbox *s, const struct certify_identity *ca, unsigned id)
 {
     char name[NAME_MAX_BYTES / 2] = "http";
-    struct sandbox_identity leaf;
+    struct certify_identity leaf;
     gnutls_datum_t pem;
     bool is_made;
 
@@ -137,24 +81,21 @@ static bool make_leaf(struct sandbox *s, const struct sandbox_identity *ca, unsi
         (void)snprintf(name, sizeof(name), "replica-%u", id);
     }
     is_made = init_identity(&leaf, name) && describe(leaf.certificate, id) &&
-              sign(leaf.certificate, ca) &&
+              certify_sign(leaf.certificate, ca) &&
               write_pem(s, name, "key",
                         gnutls_x509_privkey_export2(leaf.key, GNUTLS_X509_FMT_PEM, &pem), &pem) &&
               write_pem(s, name, "crt",
                         gnutls_x509_crt_export2(leaf.certificate, GNUTLS_X509_FMT_PEM, &pem), &pem);
-    fini_identity(&leaf);
+    certify_fini(&leaf);
     return is_made;
 }
 
 /* ca.crt is written last, and shows that the others are complete. */
 static bool make_certificates(struct sandbox *s)
 {
-    struct sandbox_identity ca;
+    struct certify_identity ca;
     gnutls_datum_t pem;
-    bool is_made = init_identity(&ca, "callsign sandbox") &&
-                   gnutls_x509_crt_set_basic_constraints(ca.certificate, 1, 0) == 0 &&
-                   gnutls_x509_crt_set_key_usage(ca.certificate, GNUTLS_KEY_KEY_CERT_SIGN) == 0 &&
-                   sign(ca.certificate, &ca);
+    bool is_made = init_identity(&ca, "callsign sandbox") && certify_as_ca(&ca);
 
     for (unsigned id = 0; is_made && id <= s->count; id++) {
         is_made = make_leaf(s, &ca, id);
@@ -162,7 +103,7 @@ static bool make_certificates(struct sandbox *s)
     is_made = is_made &&
               write_pem(s, "ca", "crt",
                         gnutls_x509_crt_export2(ca.certificate, GNUTLS_X509_FMT_PEM, &pem), &pem);
-    fini_identity(&ca);
+    certify_fini(&ca);
     return is_made;
 }
 

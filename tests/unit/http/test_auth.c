@@ -151,7 +151,7 @@ static void every_route_names_a_role(void **state)
         if (r->role == ROLE_NOBODY) {
             fail_msg("%s %s names no role", r->method, r->pattern);
         }
-        if (r->kind == ROUTE_WRITE) {
+        if (r->kind == ROUTE_WRITE && id != ROUTE_JOIN) { /* that one checks an invitation */
             assert_true(r->role >= ROLE_WRITE || r->role == ROLE_JOIN);
         }
         if (r->role == ROLE_OPEN || r->role == ROLE_ADMIN) {

@@ -275,6 +275,33 @@ static void seeds_of_incarnations(void **state)
     registry_free(r);
 }
 
+static void seeds_of_the_vault(void **state)
+{
+    static const uint8_t key[16] = "test_seeds";
+    static const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 7},
+        {.op = COMMAND_VAULT_SET, .record = {VAULT_TOKEN, key, 4, key, 10, .expires_s = 5}},
+        {.op = COMMAND_VAULT_SET,
+         .flags = COMMAND_AUTHORED,
+         .author = {.name = "admin", .name_len = 5, .time_ms = 1700000000000u},
+         .record = {.kind = VAULT_CA, .value = key, .value_len = 10}},
+    };
+    struct registry *r = registry_new(key);
+    struct verdict verdict;
+    struct buf b;
+
+    (void)state;
+    settle_commands("vault", all, 3);
+    for (unsigned i = 0; i < 3; i++) {
+        registry_apply(r, &all[i], 1700000000000u, &verdict);
+        assert_int_equal(verdict.err, ERR_OK);
+    }
+    testsnapshot_of(r, &b);
+    settle("snapshot", "vault", &b);
+    buf_fini(&b);
+    registry_free(r);
+}
+
 /* All commands as one batch, and one with a key. */
 static void seeds_of_batches(void **state)
 {
@@ -387,7 +414,7 @@ int main(void)
         cmocka_unit_test(seeds_of_claims),       cmocka_unit_test(seeds_of_restores),
         cmocka_unit_test(seeds_of_nodes),        cmocka_unit_test(seeds_of_entries),
         cmocka_unit_test(seeds_of_snapshots),    cmocka_unit_test(seeds_of_control),
-        cmocka_unit_test(seeds_of_incarnations),
+        cmocka_unit_test(seeds_of_incarnations), cmocka_unit_test(seeds_of_the_vault),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -90,7 +90,7 @@ static void it_begins_with_the_current_entries(void **state)
     follows(c, "event: synced\ndata: {\"revision\":0}\nid: 0\n\n");
     put(state, "a", 1, 2);
     follows(c, "event: put\ndata: {\"node_id\":1,\"process_id\":2,\"name\":\"a\",\"env_id\":1,"
-               "\"revision\":1}\nid: 1\n\n");
+               "\"revision\":1,\"cause\":\"request\"}\nid: 1\n\n");
     rawhttp_close(c);
 
     /* It may begin with a view that another began with, and change from there. */
@@ -99,17 +99,17 @@ static void it_begins_with_the_current_entries(void **state)
         rawhttp_await(c, "event: synced\ndata: {\"revision\":1}\n", WAIT_MS, text, sizeof(text)));
     assert_memory_equal(text, "event: put\n", 11);
     assert_non_null(strstr(text, "{\"node_id\":1,\"process_id\":2,\"name\":\"a\",\"env_id\":1,"
-                                 "\"revision\":1}\n\n"));
+                                 "\"revision\":1"));
     assert_null(strstr(text, "\nid:"));
     follows(c, "id: 1\n\n");
     put(state, "a", 3, 4);
     follows(c, "event: put\ndata: {\"node_id\":3,\"process_id\":4,\"name\":\"a\",\"env_id\":1,"
-               "\"revision\":2,\"previous\":{\"node_id\":1,\"process_id\":2,\"revision\":1}}\n"
-               "id: 2\n\n");
+               "\"revision\":2,\"previous\":{\"node_id\":1,\"process_id\":2,\"revision\":1}"
+               ",\"cause\":\"request\"}\nid: 2\n\n");
     put(state, "a", 3, 4); /* no change */
     drop(state, "a");
     follows(c, "event: remove\ndata: {\"name\":\"a\",\"env_id\":1,\"revision\":3,\"previous\":{"
-               "\"node_id\":3,\"process_id\":4,\"revision\":2}}\nid: 3\n\n");
+               "\"node_id\":3,\"process_id\":4,\"revision\":2},\"cause\":\"request\"}\nid: 3\n\n");
     rawhttp_close(c);
 }
 
@@ -265,7 +265,7 @@ static void an_event_is_a_chunk(void **state)
     revision = revision_of(&answer);
     snprintf(event, sizeof(event),
              "event: remove\ndata: {\"name\":\"a\",\"env_id\":9,\"revision\":%u,\"previous\":{"
-             "\"node_id\":1,\"process_id\":2,\"revision\":%u}}\nid: %u\n\n",
+             "\"node_id\":1,\"process_id\":2,\"revision\":%u},\"cause\":\"request\"}\nid: %u\n\n",
              revision, revision - 1, revision);
     snprintf(wanted, sizeof(wanted), "%zx\r\n%s\r\n", strlen(event), event);
     assert_true(rawhttp_await(c, "\n\n\r\n", WAIT_MS, text, sizeof(text)));

@@ -1,0 +1,178 @@
+/*
+ * /api/history: the changes of one name, with their time, cause and author.
+ *
+ * The end of a node is one change, which does not list its names. So the handler follows who holds
+ * the name, and reports the end of that node as a removal. If the name was registered before the
+ * history begins, its holder is in the registry, or among the departed names (history.h).
+ */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "history.h"
+#include "http/api/api.h"
+#include "http/change.h"
+#include "http/json.h"
+#include "http/server/exchange.h"
+
+enum { LIMIT_DEFAULT = 100 };
+
+struct history_line {
+    bool is_put;
+    uint64_t revision;
+    struct owner owner; /* that got or lost the name */
+    struct history_stamp stamp;
+    char author[HISTORY_AUTHOR_MAX];
+};
+
+struct history_scan {
+    const struct command *name;
+    struct history_start start;
+    struct owner holder; /* revision 0: none is known */
+    uint64_t held_until; /* it has lost the name at this revision or before */
+    uint64_t count;      /* of lines; the last `limit` of them are in the ring */
+    unsigned limit;
+    struct history_line ring[];
+};
+
+void api_history_get(struct exchange *x)
+{
+    struct service_request *r = &x->request;
+
+    if (x->name == NULL) {
+        exchange_refuse(x, ERR_BAD_QUERY, "name= is missing");
+        return;
+    }
+    r->command = (struct command){
+        .env_id = query_env_id(&x->query), .name = x->name, .name_len = x->name_len};
+    r->consistency = x->query.consistency;
+    r->at_least = x->query.at_least;
+    exchange_ask(x, SERVICE_LAST);
+}
+
+/* --- Reading the history ------------------------------------------------------------ */
+
+static bool is_of_name(const struct history_scan *s, const struct history_change *c)
+{
+    return !history_is_of_node(c) && c->entry.env_id == s->name->env_id &&
+           c->entry.name_len == s->name->name_len &&
+           memcmp(c->entry.name, s->name->name, s->name->name_len) == 0;
+}
+
+/* Notes the last holder that is older than the history. */
+static void consider_holder(struct history_scan *s, const struct owner *holder, uint64_t until)
+{
+    if (holder->revision <= s->start.revision && holder->revision > s->holder.revision) {
+        s->holder = *holder;
+        s->held_until = until;
+    }
+}
+
+/* Opens a cursor at the beginning, which the core moves meanwhile. */
+static void seek_start(struct history *h, struct history_start *ret_start,
+                       struct history_cursor *ret_cursor)
+{
+    do {
+        history_get_start(h, ret_start);
+    } while (!history_seek(h, ret_start->revision, ret_cursor));
+}
+
+static void find_departed(struct history_scan *s, struct history *departed)
+{
+    const uint64_t end = history_revision(departed);
+    struct history_cursor cursor;
+    struct history_start ignored;
+    struct history_change c;
+
+    seek_start(departed, &ignored, &cursor);
+    while (history_next(&cursor, &c) == HISTORY_CHANGE && c.revision <= end) {
+        if (is_of_name(s, &c)) {
+            consider_holder(s, &c.previous, c.ended_by);
+        }
+    }
+    history_close(&cursor);
+}
+
+static void add_line(struct history_scan *s, const struct history_change *c,
+                     const struct owner *owner)
+{
+    struct history_line *line = &s->ring[s->count++ % s->limit];
+
+    *line = (struct history_line){.is_put = c->kind == HISTORY_PUT,
+                                  .revision = c->revision,
+                                  .owner = *owner,
+                                  .stamp = c->stamp};
+    line->stamp.author = memcpy(line->author, c->stamp.author, c->stamp.author_len);
+    s->holder = c->entry.owner;
+    s->held_until = UINT64_MAX;
+}
+
+static void scan(struct history_scan *s, struct history *h, const struct service_request *r)
+{
+    struct history_cursor cursor;
+    struct history_change c;
+
+    seek_start(h, &s->start, &cursor);
+    if (r->err == ERR_OK) {
+        consider_holder(s, &r->found, UINT64_MAX);
+    }
+    if (history_departed(h) != NULL) {
+        find_departed(s, history_departed(h));
+    }
+    while (history_next(&cursor, &c) == HISTORY_CHANGE && c.revision <= r->revision) {
+        if (is_of_name(s, &c)) {
+            add_line(s, &c, c.kind == HISTORY_PUT ? &c.entry.owner : &c.previous);
+        } else if (c.kind == HISTORY_NODE_DOWN && s->holder.revision != 0 &&
+                   c.node_id == s->holder.node_id && c.revision <= s->held_until) {
+            add_line(s, &c, &s->holder);
+        }
+    }
+    history_close(&cursor);
+}
+
+/* --- The response -------------------------------------------------------------------- */
+
+static void put_lines(struct buf *out, const struct history_scan *s)
+{
+    const uint64_t first = s->count > s->limit ? s->count - s->limit : 0;
+
+    buf_put_string(out, ",\"changes\":[");
+    for (uint64_t i = first; i < s->count; i++) {
+        const struct history_line *line = &s->ring[i % s->limit];
+
+        buf_printf(out,
+                   "%s{\"event\":\"%s\",\"revision\":%" PRIu64 ",\"node_id\":%" PRIu64
+                   ",\"process_id\":%" PRIu64,
+                   i > first ? "," : "", line->is_put ? "put" : "remove", line->revision,
+                   line->owner.node_id, line->owner.process_id);
+        change_put_stamp(out, &line->stamp);
+        buf_put_char(out, '}');
+    }
+    buf_printf(out, "],\"omitted\":%" PRIu64, first);
+}
+
+void api_history_get_answer(struct exchange *x)
+{
+    const struct service_request *r = &x->request;
+    const unsigned limit = x->query.seen & QUERY_LIMIT ? (unsigned)x->query.limit : LIMIT_DEFAULT;
+    struct history_scan *s = mem_zalloc(1, sizeof(*s) + limit * sizeof(s->ring[0]));
+    struct buf *out = &x->out;
+
+    s->name = &r->command;
+    s->limit = limit;
+    scan(s, service_history(x->host->service), r);
+    buf_put_string(out, "{\"name\":");
+    json_put_text(out, x->name, x->name_len);
+    buf_printf(out, ",\"env_id\":%" PRIu64 ",\"revision\":%" PRIu64, r->command.env_id,
+               r->revision);
+    put_lines(out, s);
+    buf_printf(out, ",\"since\":{\"revision\":%" PRIu64, s->start.revision);
+    change_put_start(out, &s->start);
+    buf_put_string(out, "}}\n");
+    free(s);
+    x->no_cache = true;
+    x->has_staleness = r->consistency == SERVICE_STALE;
+    x->staleness_ms = r->staleness_ms;
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}

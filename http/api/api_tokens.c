@@ -1,0 +1,253 @@
+/*
+ * /api/tokens: creates, lists and revokes the tokens of the whole cluster.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/random.h>
+#include <time.h>
+
+#include "base/check.h"
+#include "base/hex.h"
+#include "http/api/api.h"
+#include "http/api/vault_call.h"
+#include "http/control/node_call.h"
+#include "http/cursor.h"
+#include "http/json.h"
+#include "http/server/exchange.h"
+#include "http/token_vault.h"
+#include "http/write.h"
+
+enum {
+    FINGERPRINT_BYTES = 8, /* of the hash */
+    LIMIT_DEFAULT = 100,
+    TTL_MAX_S = 3650 * 86400,
+};
+
+struct token_call {
+    struct vault_call call;
+    struct token token;
+    uint8_t secret[TOKEN_SECRET_BYTES]; /* of a new token */
+};
+
+/* Appends the object without its closing brace. */
+static void put_token(struct buf *out, const struct token *t)
+{
+    char fingerprint[2 * FINGERPRINT_BYTES + 1];
+
+    hex_format(t->digest, FINGERPRINT_BYTES, fingerprint);
+    buf_printf(out, "{\"fingerprint\":\"%s\",\"name\":\"%s\",\"role\":\"%s\",\"bindings\":\"",
+               fingerprint, t->name, token_role(t));
+    token_vault_put_bindings(t, out);
+    buf_put_string(out, "\",\"created\":");
+    json_put_time(out, t->created_s * 1000);
+    if (t->expires_s != 0) {
+        buf_put_string(out, ",\"expires\":");
+        json_put_time(out, t->expires_s * 1000);
+    }
+}
+
+/* --- Creating ---------------------------------------------------------------------- */
+
+struct token_body {
+    struct json_text name, role, bindings;
+    uint64_t ttl_s;
+};
+
+static const struct json_member token_members[] = {
+    {"name", JSON_TEXT, offsetof(struct token_body, name)},
+    {"role", JSON_TEXT, offsetof(struct token_body, role)},
+    {"bindings", JSON_TEXT, offsetof(struct token_body, bindings)},
+    {"ttl_s", JSON_ID, offsetof(struct token_body, ttl_s)},
+};
+
+enum { HAS_NAME_AND_ROLE = 3, HAS_BINDINGS = 4, HAS_TTL = 8 };
+
+/* Appends the text and a blank. False: it is too long, or not as many words as it should be. */
+static bool add_words(const struct json_text *text, bool is_one, char line[TOKEN_LINE_MAX])
+{
+    const size_t at = strlen(line);
+    size_t len;
+
+    if (at + 2 >= TOKEN_LINE_MAX ||
+        !json_text_copy(text, line + at, TOKEN_LINE_MAX - at - 2, &len)) {
+        return false;
+    }
+    memcpy(line + at + len, " ", 2);
+    return is_one ? len > 0 && strcspn(line + at, " \t") == len : strlen(line + at) == len + 1;
+}
+
+/* Returns what is wrong, or NULL. */
+static const char *read_token(const struct token_body *body, uint32_t seen, struct token *t)
+{
+    char line[TOKEN_LINE_MAX] = "";
+    const char *why;
+
+    if ((seen & HAS_NAME_AND_ROLE) != HAS_NAME_AND_ROLE || !add_words(&body->name, true, line) ||
+        !add_words(&body->role, true, line) ||
+        ((seen & HAS_BINDINGS) != 0 && !add_words(&body->bindings, false, line))) {
+        return "a token needs a name and a role of one word each, and may have bindings";
+    }
+    if ((seen & HAS_TTL) != 0 && (body->ttl_s == 0 || body->ttl_s > TTL_MAX_S)) {
+        return "a token can be valid for one second to ten years, or without a limit";
+    }
+    why = token_parse(line, t);
+    t->created_s = (uint64_t)time(NULL);
+    t->expires_s = (seen & HAS_TTL) != 0 ? t->created_s + body->ttl_s + 1 : 0;
+    return why;
+}
+
+static void create(struct exchange *x)
+{
+    const struct token_call *c = x->call->state;
+    const struct vault_record change = token_vault_change(&c->token, &x->call->texts);
+
+    vault_call_change(x, &change);
+}
+
+static void on_created(struct exchange *x)
+{
+    struct token_call *c = x->call->state;
+
+    put_token(&x->out, &c->token);
+    buf_put_string(&x->out, ",\"token\":\"");
+    token_put_text(c->secret, &x->out);
+    buf_put_string(&x->out, "\"}\n");
+    explicit_bzero(c->secret, sizeof(c->secret));
+    exchange_reply(x, MHD_HTTP_CREATED, "application/json");
+}
+
+void api_tokens_post(struct exchange *x)
+{
+    static const struct json_schema schema = {token_members,
+                                              sizeof(token_members) / sizeof(token_members[0])};
+    struct token_call c = {.call = {create, on_created}};
+    struct token_body body;
+    struct buf text;
+    const char *why;
+    uint32_t seen;
+
+    if (!vault_call_read_body(x, &schema, &body, &seen)) {
+        return;
+    }
+    /* Otherwise anyone could leave a token for the time when tokens are needed. */
+    if (x->host->tokens == NULL) {
+        exchange_refuse(x, ERR_TOKENS_UNUSED, NULL);
+        return;
+    }
+    why = read_token(&body, seen, &c.token);
+    if (why != NULL) {
+        exchange_refuse(x, ERR_BAD_REQUEST, why);
+        return;
+    }
+    CHECK(getrandom(c.secret, sizeof(c.secret), 0) == sizeof(c.secret));
+    buf_init(&text, TOKEN_LINE_MAX);
+    token_put_text(c.secret, &text);
+    token_hash((const char *)text.data, text.len, c.token.digest);
+    buf_fini(&text);
+    vault_call_begin(x, &c.call, sizeof(c));
+}
+
+/* --- Listing ----------------------------------------------------------------------- */
+
+/* The cursor is the hash of the last token, which is in the state. */
+static void list(struct exchange *x)
+{
+    const struct token_call *c = x->call->state;
+    const unsigned limit = x->query.seen & QUERY_LIMIT ? (unsigned)x->query.limit : LIMIT_DEFAULT;
+    char last[2 * TOKEN_DIGEST_LEN + 1];
+    struct vault_record record;
+    unsigned count = 0;
+    bool more = false;
+    struct token t;
+
+    buf_put_string(&x->out, "{\"tokens\":[");
+    for (size_t at = 0; !more && vault_next(&x->host->vault, VAULT_TOKEN, &at, &record);) {
+        if (!token_vault_read(&record, &t) ||
+            memcmp(t.digest, c->token.digest, sizeof(t.digest)) <= 0) {
+            continue;
+        }
+        more = count++ == limit;
+        if (!more) {
+            buf_put_string(&x->out, count > 1 ? "," : "");
+            put_token(&x->out, &t);
+            buf_put_char(&x->out, '}');
+            hex_format(t.digest, sizeof(t.digest), last);
+        }
+    }
+    buf_put_char(&x->out, ']');
+    if (more) {
+        buf_put_string(&x->out, ",\"next\":\"");
+        cursor_text_put(&x->out, last, strlen(last));
+        buf_put_char(&x->out, '"');
+    }
+    buf_put_string(&x->out, "}\n");
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}
+
+void api_tokens_get(struct exchange *x)
+{
+    const struct query *q = &x->query;
+    struct token_call c = {.call = {list, NULL}};
+
+    if ((q->seen & QUERY_CURSOR) != 0 && (q->after_len != (size_t)2 * TOKEN_DIGEST_LEN ||
+                                          !hex_parse(q->after, TOKEN_DIGEST_LEN, c.token.digest))) {
+        exchange_refuse(x, ERR_BAD_QUERY,
+                        "cursor= is not the `next` of a response of this version");
+        return;
+    }
+    vault_call_begin(x, &c.call, sizeof(c));
+}
+
+/* --- Revoking ---------------------------------------------------------------------- */
+
+static bool is_named(const struct exchange *x, const char *text)
+{
+    return strlen(text) == x->name_len && memcmp(text, x->name, x->name_len) == 0;
+}
+
+static void revoke_token(struct exchange *x)
+{
+    struct token_call *c = x->call->state;
+    struct vault_record record,
+        change = {.kind = VAULT_TOKEN, .key = c->token.digest, .key_len = TOKEN_DIGEST_LEN};
+    unsigned count = 0;
+    struct token t;
+
+    for (size_t at = 0; vault_next(&x->host->vault, VAULT_TOKEN, &at, &record);) {
+        char fingerprint[2 * FINGERPRINT_BYTES + 1];
+
+        if (!token_vault_read(&record, &t)) {
+            continue;
+        }
+        hex_format(t.digest, FINGERPRINT_BYTES, fingerprint);
+        if (is_named(x, fingerprint) || is_named(x, t.name)) {
+            c->token = t;
+            change.version = record.version;
+            count++;
+        }
+    }
+    if (count == 1) {
+        vault_call_change(x, &change);
+    } else {
+        exchange_refuse(x, count == 0 ? ERR_TOKEN_NOT_FOUND : ERR_TOKEN_AMBIGUOUS, NULL);
+    }
+}
+
+static void on_revoked(struct exchange *x)
+{
+    const struct token_call *c = x->call->state;
+
+    put_token(&x->out, &c->token);
+    buf_put_string(&x->out, "}\n");
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}
+
+void api_tokens_delete(struct exchange *x)
+{
+    const struct token_call c = {.call = {revoke_token, on_revoked}};
+
+    if (write_take_no_conditions(x)) {
+        vault_call_begin(x, &c.call, sizeof(c));
+    }
+}

@@ -1,0 +1,132 @@
+#include "http/api/vault_call.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "feature.h"
+#include "http/json.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_call.h"
+#include "http/write.h"
+#include "trust/ca.h"
+
+static const struct vault_call *call_of(const struct exchange *x)
+{
+    return x->call->state;
+}
+
+static void ask_then(struct exchange *x, enum service_op op, void (*then)(struct exchange *x))
+{
+    x->call->then = then;
+    exchange_ask(x, op);
+}
+
+/* Whether the core succeeded; otherwise refuses the request. */
+static bool has_succeeded(struct exchange *x)
+{
+    if (x->request.err != ERR_OK) {
+        exchange_refuse(x, x->request.err, NULL);
+    }
+    return x->request.err == ERR_OK;
+}
+
+/* --- Reading --------------------------------------------------------------------- */
+
+static void on_cluster(struct exchange *x)
+{
+    if (!has_succeeded(x)) {
+        return;
+    }
+    exchange_refresh_vault(x->host);
+    if (x->request.cluster->level < feature_level(FEATURE_VAULT)) {
+        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
+    } else if (x->host->config->is_managed && x->host->vault.version == 0) {
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the cluster is a moment old */
+    } else if (x->host->conns.now_ms >= x->call->end_ms) {
+        exchange_refuse(x, ERR_OVERLOADED, NULL);
+    } else {
+        call_of(x)->decide(x);
+    }
+}
+
+static void on_caught_up(struct exchange *x)
+{
+    if (has_succeeded(x)) {
+        ask_then(x, SERVICE_CLUSTER, on_cluster);
+    }
+}
+
+static void catch_up(struct exchange *x, void (*then)(struct exchange *x))
+{
+    x->request.command = (struct command){.op = COMMAND_GET};
+    ask_then(x, SERVICE_CATCH_UP, then);
+}
+
+bool vault_call_read_body(struct exchange *x, const struct json_schema *schema, void *values,
+                          uint32_t *ret_seen)
+{
+    struct json_result result = {.seen = 0};
+
+    if (x->body.len > 0 &&
+        json_read((const char *)x->body.data, x->body.len, schema, values, &result) != ERR_OK) {
+        write_refuse_json(x, result.err, &result);
+        return false;
+    }
+    *ret_seen = result.seen;
+    return write_take_no_conditions(x);
+}
+
+void vault_call_begin(struct exchange *x, const struct vault_call *call, size_t size)
+{
+    exchange_call_begin(x);
+    x->call->end_ms = x->host->conns.now_ms + x->host->config->request_timeout_ms;
+    x->call->state = mem_copy(call, size);
+    x->no_cache = true;
+    catch_up(x, on_caught_up);
+}
+
+bool vault_call_find_ca(struct exchange *x, struct ca *ret_ca)
+{
+    if (!ca_find(&x->host->vault, ret_ca)) {
+        exchange_refuse(x, ERR_NOT_MANAGED, NULL);
+        return false;
+    }
+    return true;
+}
+
+/* --- Changing -------------------------------------------------------------------- */
+
+/* This replica catches up before it responds, so that the client's next request sees the change.
+ * The change is made whether that succeeds or not. */
+static void on_changed(struct exchange *x)
+{
+    if (x->request.err == ERR_PRECONDITION_FAILED) {
+        catch_up(x, on_caught_up);
+    } else if (has_succeeded(x)) {
+        catch_up(x, call_of(x)->done != NULL ? call_of(x)->done : on_caught_up);
+    }
+}
+
+void vault_call_change(struct exchange *x, const struct vault_record *change)
+{
+    x->request.command = (struct command){.op = COMMAND_VAULT_SET, .record = *change};
+    ask_then(x, SERVICE_WRITE, on_changed);
+}
+
+static void on_members_changed(struct exchange *x)
+{
+    const char *why = x->request.members->why;
+
+    if (x->request.err == ERR_OK || x->request.err == ERR_MEMBER_NOT_FOUND) {
+        catch_up(x, on_caught_up);
+    } else {
+        exchange_refuse(x, x->request.err, why[0] != '\0' ? why : NULL);
+    }
+}
+
+void vault_call_change_members(struct exchange *x, const struct service_members *change)
+{
+    free(x->request.members);
+    x->request.members = mem_copy(change, sizeof(*change));
+    ask_then(x, SERVICE_MEMBERS, on_members_changed);
+}

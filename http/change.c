@@ -1,0 +1,98 @@
+#include "http/change.h"
+
+#include <string.h>
+
+#include "base/buf.h"
+#include "base/check.h"
+#include "history.h"
+#include "http/entry.h"
+#include "http/json.h"
+
+static void put_number(struct buf *out, const char *before, uint64_t value)
+{
+    buf_put_string(out, before);
+    buf_put_decimal(out, value);
+}
+
+static void put_time(struct buf *out, uint64_t time_ms)
+{
+    if (time_ms != 0) {
+        buf_put_string(out, ",\"time\":");
+        json_put_time(out, time_ms);
+    }
+}
+
+void change_put_stamp(struct buf *out, const struct history_stamp *stamp)
+{
+    static const char *const causes[] = {[HISTORY_BY_REQUEST] = "request",
+                                         [HISTORY_BY_EXPIRY] = "lease_expired",
+                                         [HISTORY_BY_INCARNATION] = "new_incarnation",
+                                         [HISTORY_BY_ENVIRONMENT] = "environment_removed",
+                                         [HISTORY_BY_RESTORE] = "restore"};
+
+    put_time(out, stamp->time_ms);
+    buf_put_string(out, ",\"cause\":");
+    json_put_string(out, causes[stamp->cause]);
+    if (stamp->author_len > 0) {
+        buf_put_string(out, ",\"by\":");
+        json_put_text(out, stamp->author, stamp->author_len);
+    }
+}
+
+void change_put_start(struct buf *out, const struct history_start *start)
+{
+    if (start->is_restore) {
+        change_put_stamp(out, &(struct history_stamp){start->time_ms, HISTORY_BY_RESTORE,
+                                                      start->author, strlen(start->author)});
+    } else {
+        put_time(out, start->time_ms);
+    }
+}
+
+const char *change_type(const struct history_change *c)
+{
+    static const char *const types[] = {[HISTORY_PUT] = "put",
+                                        [HISTORY_REMOVE] = "remove",
+                                        [HISTORY_NODE_DOWN] = "node_down",
+                                        [HISTORY_NODE_UP] = "node_up",
+                                        [HISTORY_NODE_CHANGED] = "node_changed"};
+
+    return types[c->kind];
+}
+
+/* Appends all that precedes the revision. */
+static void put_subject(struct buf *out, const struct history_change *c)
+{
+    if (c->kind == HISTORY_REMOVE) {
+        buf_put_string(out, "{\"name\":");
+        json_put_text(out, c->entry.name, c->entry.name_len);
+        put_number(out, ",\"env_id\":", c->entry.env_id);
+        return;
+    }
+    put_number(out, "{\"node_id\":", c->node_id);
+    if (c->kind == HISTORY_NODE_DOWN) {
+        put_number(out, ",\"removed\":", c->names_removed);
+    } else if (c->kind == HISTORY_NODE_CHANGED) {
+        buf_put_string(out, ",\"address\":");
+        json_put_text(out, c->entry.name, c->entry.name_len);
+    }
+}
+
+void change_put(struct buf *out, const struct history_change *c)
+{
+    if (c->kind == HISTORY_PUT) {
+        entry_put(out, &c->entry);
+        CHECK(out->len > 0 && out->data[out->len - 1] == '}');
+        out->len--;
+    } else {
+        put_subject(out, c);
+        put_number(out, ",\"revision\":", c->revision);
+    }
+    if (c->has_previous) {
+        put_number(out, ",\"previous\":{\"node_id\":", c->previous.node_id);
+        put_number(out, ",\"process_id\":", c->previous.process_id);
+        put_number(out, ",\"revision\":", c->previous.revision);
+        buf_put_char(out, '}');
+    }
+    change_put_stamp(out, &c->stamp);
+}

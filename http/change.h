@@ -1,0 +1,26 @@
+/*
+ * change.h - a change of the history as JSON: for events, the history of a name, and the audit log.
+ *
+ * Threads: pure functions. Memory: none.
+ */
+#ifndef CALLSIGN_HTTP_CHANGE_H
+#define CALLSIGN_HTTP_CHANGE_H
+
+struct buf;
+struct history_change;
+struct history_stamp;
+struct history_start;
+
+/* "put", "remove", "node_down" and so on. */
+const char *change_type(const struct history_change *c);
+
+/* Appends the object without its closing brace. The first member called "revision" is that of the
+ * change. */
+void change_put(struct buf *out, const struct history_change *c);
+
+/* These append members to an object that has some: "time", "cause" and "by", as far as they are
+ * known. */
+void change_put_stamp(struct buf *out, const struct history_stamp *stamp);
+void change_put_start(struct buf *out, const struct history_start *start);
+
+#endif

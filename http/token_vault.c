@@ -1,0 +1,91 @@
+#include "http/token_vault.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buf.h"
+#include "base/check.h"
+#include "base/mem.h"
+
+void token_vault_put_bindings(const struct token *t, struct buf *out)
+{
+    const size_t start = out->len;
+
+    for (unsigned i = 0; i < t->envs_count; i++) {
+        buf_printf(out, "%s%" PRIu64, i == 0 ? "env=" : ",", t->envs[i]);
+    }
+    if (t->node_bound) {
+        buf_printf(out, "%snode=%" PRIu64, out->len > start ? " " : "", t->node_id);
+    }
+    if (t->names_max != 0) {
+        buf_printf(out, "%snames=%" PRIu64, out->len > start ? " " : "", t->names_max);
+    }
+    if (t->leases) {
+        buf_put_string(out, out->len > start ? " leases" : "leases");
+    }
+}
+
+struct vault_record token_vault_change(const struct token *t, struct buf *value)
+{
+    buf_reset(value);
+    buf_put_u64(value, t->created_s);
+    buf_printf(value, "%s %s ", t->name, token_role(t));
+    token_vault_put_bindings(t, value);
+    CHECK(!value->overflow);
+    return (struct vault_record){.kind = VAULT_TOKEN,
+                                 .key = t->digest,
+                                 .key_len = sizeof(t->digest),
+                                 .value = value->data,
+                                 .value_len = value->len,
+                                 .expires_s = t->expires_s};
+}
+
+bool token_vault_read(const struct vault_record *record, struct token *ret_token)
+{
+    char line[TOKEN_LINE_MAX] = "";
+    uint64_t created_s;
+    struct cursor in;
+
+    cursor_init(&in, record->value, record->value_len);
+    created_s = cursor_u64(&in);
+    if (in.bad || record->key_len != TOKEN_DIGEST_LEN || cursor_left(&in) >= sizeof(line)) {
+        return false;
+    }
+    memcpy(line, in.at, cursor_left(&in));
+    if (strlen(line) != cursor_left(&in) || token_parse(line, ret_token) != NULL) {
+        return false;
+    }
+    memcpy(ret_token->digest, record->key, TOKEN_DIGEST_LEN);
+    ret_token->is_replicated = true;
+    ret_token->created_s = created_s;
+    ret_token->expires_s = record->expires_s;
+    return true;
+}
+
+struct tokens *token_vault_combine(const struct tokens *file, const struct vault *v, uint64_t now_s,
+                                   uint64_t *ret_until_s)
+{
+    struct vault_record record;
+    struct tokens *combined;
+    struct token *more;
+    size_t count = 0, at = 0;
+
+    while (vault_next(v, VAULT_TOKEN, &at, &record)) {
+        count++;
+    }
+    more = mem_zalloc(count + 1, sizeof(*more));
+    *ret_until_s = 0;
+    for (count = 0, at = 0; vault_next(v, VAULT_TOKEN, &at, &record);) {
+        if (!token_vault_read(&record, &more[count])) {
+            continue;
+        }
+        more[count++].has_expired = record.expires_s != 0 && record.expires_s <= now_s;
+        if (record.expires_s > now_s && (*ret_until_s == 0 || record.expires_s < *ret_until_s)) {
+            *ret_until_s = record.expires_s;
+        }
+    }
+    combined = tokens_combine(file, more, count);
+    free(more);
+    return combined;
+}

@@ -1,0 +1,32 @@
+/*
+ * token_vault.h - tokens of the whole cluster, as records of the vault (raft_fsm/vault.h).
+ *
+ * The key is the hash of the token. The value is u64 created_s, and NAME ROLE [BINDING...] as text.
+ *
+ * Threads: pure functions. Memory: that of the caller.
+ */
+#ifndef CALLSIGN_HTTP_TOKEN_VAULT_H
+#define CALLSIGN_HTTP_TOKEN_VAULT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "http/token.h"
+#include "vault.h"
+
+/* The command that stores a new token. `value` is overwritten; the result points to it and to `t`.
+ */
+struct vault_record token_vault_change(const struct token *t, struct buf *value);
+
+/* False: this version cannot read the record, so the token is not valid. */
+bool token_vault_read(const struct vault_record *record, struct token *ret_token);
+
+/* Appends the bindings, with blanks between them. */
+void token_vault_put_bindings(const struct token *t, struct buf *out);
+
+/* The tokens of `file` and of the vault. The caller holds the result once. *ret_until_s is when the
+ * next of them expires; 0: never. */
+struct tokens *token_vault_combine(const struct tokens *file, const struct vault *v, uint64_t now_s,
+                                   uint64_t *ret_until_s);
+
+#endif

@@ -1,0 +1,92 @@
+/*
+ * vault.h - the replicated secrets of a cluster: hashes of tokens, invitations, and its CA.
+ *
+ * The state machine does not interpret them. It keeps a small table of records, which a command
+ * changes only if the record still has the version that its sender has read.
+ * docs/internals/protocol.md describes the values.
+ *
+ * Invariants
+ *   1. Records rise by (kind, key), and are kept in their encoding.
+ *   2. Each change raises the version of the vault by one, and gives it to the record. So a version
+ *      is never used twice. The revision of the registry does not change.
+ *   3. Backups do not contain the vault, and a restore does not change it.
+ *
+ * Threads: none of its own. Memory: at most VAULT_BYTES_MAX. Each call takes linear time.
+ */
+#ifndef CALLSIGN_RAFT_FSM_VAULT_H
+#define CALLSIGN_RAFT_FSM_VAULT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/codec.h"
+#include "base/err.h"
+
+/* The numbers are part of the format. */
+enum vault_kind {
+    VAULT_TOKEN = 1,
+    VAULT_INVITATION = 2,
+    VAULT_CA = 3,
+    VAULT_CA_STEP = 4, /* how far a replica has followed a rotation of the CA */
+};
+
+enum {
+    VAULT_KEY_MAX = 32,
+    VAULT_VALUE_MAX = 4096,
+    VAULT_BYTES_MAX = 1000 << 10, /* fits one section of a snapshot */
+    /* Tokens leave room for the other records, so that hosts can always be replaced. */
+    VAULT_TOKENS_BYTES_MAX = 768 << 10,
+};
+
+/* `key` and `value` are borrowed. */
+struct vault_record {
+    enum vault_kind kind;
+    const uint8_t *key;
+    size_t key_len;
+    const uint8_t *value;
+    size_t value_len;   /* in a command, 0 removes the record */
+    uint64_t version;   /* in a command, the one that the record must have; 0: there is no record */
+    uint64_t expires_s; /* since 1970; 0: never */
+};
+
+/* All zero is an empty vault that never changed. */
+struct vault {
+    uint64_t version;
+    uint64_t digest; /* part of the digest of the registry; 0 at version 0 */
+    uint8_t *bytes;  /* owned */
+    size_t len;
+};
+
+/* Overwrites and frees the records; the vault is all zero afterwards. */
+void vault_fini(struct vault *v);
+/* Replaces the content of `to`. */
+void vault_copy(struct vault *to, const struct vault *from);
+
+/* Writes or reads a record, without a check of what was read. */
+void vault_code_record(struct codec x, struct vault_record *record);
+bool vault_record_valid(const struct vault_record *record);
+
+/* Applies a valid change. ERR_PRECONDITION_FAILED: the record has another version;
+ * ERR_VAULT_FULL. */
+enum err vault_set(struct vault *v, const struct vault_record *change);
+
+/* Reads the next record of that kind from offset `*at`, at first 0. False: there is none. The
+ * record is valid until the vault changes. */
+bool vault_next(const struct vault *v, enum vault_kind kind, size_t *at,
+                struct vault_record *ret_record);
+/* Completes a record of which kind and key are set. False: there is none, and it is unchanged. */
+bool vault_find(const struct vault *v, struct vault_record *record);
+
+/* Records about replicas have the id as their key, big-endian so that they rise by id. */
+enum { VAULT_ID_BYTES = 8 };
+void vault_put_id(uint64_t id, uint8_t ret_key[VAULT_ID_BYTES]);
+/* 0: the key is not an id. */
+uint64_t vault_get_id(const struct vault_record *record);
+
+/* Writes the vault, or reads the rest of `in` into an empty one. ERR_MALFORMED, also for version 0.
+ */
+void vault_write(const struct vault *v, struct buf *out);
+enum err vault_read(struct cursor *in, struct vault *ret_vault);
+
+#endif

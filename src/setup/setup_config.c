@@ -1,0 +1,231 @@
+/* The configuration of a replica that is being prepared, and the profile of its first client. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "daemon/config_file.h"
+#include "daemon/replica.h"
+#include "setup/setup_internal.h"
+
+enum { SETTINGS_N = 10, FLAG_BYTES_MAX = 16 << 10, FILE_NAME_MAX = CERTIFY_CLUSTER_MAX + 8 };
+
+/* A value of "" removes the line of the configuration; NULL leaves it. */
+struct setup_settings {
+    struct {
+        const char *name, *value;
+    } at[SETTINGS_N];
+    char id[DECIMAL_MAX], lifetime[DECIMAL_MAX];
+};
+
+static void list_settings(const struct setup *s, struct setup_settings *ret)
+{
+    const struct setup_welcome *w = &s->welcome;
+
+    *ret = (struct setup_settings){
+        {
+            {"id", ret->id},
+            {"data-dir", s->data_dir},
+            {"peer", s->peer},
+            {"http", s->http},
+            {"managed", "yes"},
+            {"cluster-name", s->cluster},
+            {"cluster-id", w->cluster_id},
+            {"join", w->join},
+            {"http-name", s->names},
+            {"certificate-lifetime-s",
+             s->lifetime != NULL || w->lifetime_s == 0 ? s->lifetime : ret->lifetime},
+        },
+        "",
+        ""};
+    decimal_format(s->invitation.id, ret->id);
+    decimal_format(w->lifetime_s, ret->lifetime);
+}
+
+static bool fail_path(struct setup *s, const char *path)
+{
+    s->status = REPLICA_EXIT_BROKEN;
+    return setup_fail(s, "cannot write %s: %s", path, strerror(errno));
+}
+
+/* --- The replica -------------------------------------------------------------------- */
+
+bool setup_check_settings(struct setup *s)
+{
+    static char flags[SETTINGS_N + 1][FLAG_BYTES_MAX];
+    char *argv[SETTINGS_N + 2] = {flags[0]}, *const envp[] = {NULL};
+    struct setup_settings settings;
+    unsigned count = 1;
+
+    list_settings(s, &settings);
+    for (unsigned i = 0; i < SETTINGS_N; i++) {
+        const char *value = settings.at[i].value;
+
+        if (value != NULL && value[0] != '\0') {
+            (void)snprintf(flags[count], FLAG_BYTES_MAX, "--%s=%s", settings.at[i].name, value);
+            argv[count] = flags[count];
+            count++;
+        }
+    }
+    config_fini(&s->config);
+    return config_parse(argv, envp, &s->config, s->why, sizeof s->why) == CONFIG_RUN;
+}
+
+bool setup_read_config(struct setup *s, bool *ret_is_same)
+{
+    char name[] = "callsignd", flag[] = "--config";
+    char *const argv[] = {name, flag, s->config_path, NULL}, *const envp[] = {NULL};
+    struct config c;
+    bool is_other;
+
+    if (access(s->config_path, F_OK) != 0 && errno == ENOENT) {
+        return true;
+    }
+    if (config_parse(argv, envp, &c, s->why, sizeof s->why) != CONFIG_RUN) {
+        return false;
+    }
+    if (c.sources[CONFIG_OPTION_data_dir] == CONFIG_FILE) {
+        (void)snprintf(s->data_dir, sizeof s->data_dir, "%s", c.data_dir);
+    }
+    *ret_is_same = c.managed && c.id == s->invitation.id && strcmp(c.peer, s->peer) == 0 &&
+                   strcmp(c.http, s->http) == 0;
+    is_other = c.peer_cert[0] != '\0' || c.peer_key[0] != '\0' || c.peer_ca[0] != '\0' ||
+               c.http_cert[0] != '\0' || c.http_key[0] != '\0' ||
+               c.sources[CONFIG_OPTION_members] == CONFIG_FILE;
+    config_fini(&c);
+    return !is_other ||
+           setup_fail(s,
+                      "%s has certificates or initial-cluster, and nothing was changed: "
+                      "remove these lines, or use --dir",
+                      s->config_path);
+}
+
+static void put_setting(struct buf *out, const char *name, const char *value)
+{
+    if (value != NULL && value[0] != '\0') {
+        buf_printf(out, "%s = ", name);
+        config_file_quote(value, out);
+        buf_put_char(out, '\n');
+    }
+}
+
+/* Copies the line, or replaces it by its new value; further lines of that setting are dropped. */
+static void put_line(struct buf *out, const char *line, size_t len, struct setup_settings *settings)
+{
+    const char *name = line + strspn(line, " \t");
+    const size_t name_len = strcspn(name, " \t=\n");
+
+    for (unsigned i = 0; i < SETTINGS_N; i++) {
+        if (settings->at[i].value != NULL && strlen(settings->at[i].name) == name_len &&
+            memcmp(settings->at[i].name, name, name_len) == 0) {
+            put_setting(out, settings->at[i].name, settings->at[i].value);
+            settings->at[i].value = "";
+            return;
+        }
+    }
+    buf_put(out, line, len);
+    buf_put_char(out, '\n');
+}
+
+bool setup_write_config(struct setup *s)
+{
+    struct setup_settings settings;
+    const char *name = NULL;
+    char *old = NULL;
+    struct buf out;
+    bool is_done;
+    int fd;
+
+    if (access(s->config_path, F_OK) == 0 &&
+        (old = config_file_read(s->config_path, s->why, sizeof s->why)) == NULL) {
+        return false;
+    }
+    list_settings(s, &settings);
+    buf_init(&out, (size_t)2 * CONFIG_FILE_BYTES_MAX);
+    for (const char *at = old != NULL ? old : ""; *at != '\0';) {
+        const size_t len = strcspn(at, "\n");
+
+        put_line(&out, at, len, &settings);
+        at += len + (at[len] == '\n');
+    }
+    buf_put_string(&out, old != NULL ? "" : "# One replica of callsign: see callsignd --help.\n");
+    for (unsigned i = 0; i < SETTINGS_N; i++) {
+        put_setting(&out, settings.at[i].name, settings.at[i].value);
+    }
+    fd = file_open_parent(s->config_path, &name);
+    is_done = (fd >= 0 && file_replace(fd, name, out.data, out.len, 0644)) ||
+              fail_path(s, s->config_path);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    buf_fini(&out);
+    free(old);
+    return is_done;
+}
+
+/* --- The client ---------------------------------------------------------------------- */
+
+/* Other profiles stay as they are. The first one is the default. */
+static bool add_section(struct setup *s, int dir_fd, const char *token_file)
+{
+    char *old =
+        access(s->profile, F_OK) == 0 ? config_file_read(s->profile, s->why, sizeof s->why) : NULL;
+    char section[CERTIFY_CLUSTER_MAX + 2];
+    const bool is_there = old != NULL && strstr(old, token_file) != NULL;
+    struct buf text;
+    bool is_done;
+    int fd;
+
+    if (old == NULL && access(s->profile, F_OK) == 0) {
+        return false;
+    }
+    (void)snprintf(section, sizeof section, "[%s]", s->cluster);
+    s->is_default_profile =
+        old == NULL || old[0] == '\0' || (is_there && strstr(old, section) == NULL);
+    free(old);
+    if (is_there) {
+        return true;
+    }
+    buf_init(&text, CONFIG_FILE_BYTES_MAX);
+    buf_printf(&text, "%s%s\nendpoint = https://%s\ntoken-file = %s\nca = %s.crt\n",
+               s->is_default_profile ? "" : "\n", s->is_default_profile ? "[default]" : section,
+               s->http, token_file, s->cluster);
+    fd = openat(dir_fd, "config", O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    is_done = (fd >= 0 && file_write_all(fd, text.data, text.len) && file_sync(fd) &&
+               file_sync(dir_fd)) ||
+              fail_path(s, s->profile);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    buf_fini(&text);
+    return is_done;
+}
+
+bool setup_write_profile(struct setup *s, const struct buf *token)
+{
+    const char *pem = s->welcome.ca.signer.certificate;
+    char dir[PATH_MAX], token_file[FILE_NAME_MAX], ca_file[FILE_NAME_MAX];
+    bool is_done;
+    int fd;
+
+    if (!setup_user_directory(s, "XDG_CONFIG_HOME", ".config", "callsign", dir)) {
+        return false;
+    }
+    (void)snprintf(s->profile, sizeof s->profile, "%.4000s/config", dir);
+    (void)snprintf(token_file, sizeof token_file, "%s.token", s->cluster);
+    (void)snprintf(ca_file, sizeof ca_file, "%s.crt", s->cluster);
+    fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return fail_path(s, dir);
+    }
+    is_done = ((file_replace(fd, token_file, token->data, token->len, 0600) &&
+                file_replace(fd, ca_file, pem, strlen(pem), 0644)) ||
+               fail_path(s, dir)) &&
+              add_section(s, fd, token_file);
+    (void)close(fd);
+    return is_done;
+}

@@ -1,0 +1,151 @@
+/*
+ * One request over HTTPS. The daemon does not link libcurl, which could not check the server
+ * either: a host that joins knows only a hash of the CA.
+ */
+#include <errno.h>
+#include <gnutls/gnutls.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "daemon/replica.h"
+#include "setup/setup_internal.h"
+
+enum { CONNECT_S = 5, RESPONSE_MS = 20000, CHAIN_MAX = 4 };
+
+static int connect_to(struct setup *s, const char *address)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    const struct timeval limit = {.tv_sec = CONNECT_S};
+    struct addrinfo *found;
+    char port[DECIMAL_MAX];
+    struct address a;
+    int fd = -1, rv;
+
+    CHECK(address_parse(address, &a));
+    decimal_format(a.port, port);
+    rv = getaddrinfo(a.host, port, &hints, &found);
+    if (rv != 0) {
+        (void)setup_fail(s, "%s: %s", address, gai_strerror(rv));
+        return -1;
+    }
+    for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
+        fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) == 0 &&
+            connect(fd, at->ai_addr, at->ai_addrlen) == 0) {
+            break;
+        }
+        (void)setup_fail(s, "cannot connect to %s: %s", address,
+                         strerror(errno == EINPROGRESS ? ETIMEDOUT : errno));
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        fd = -1;
+    }
+    freeaddrinfo(found);
+    return fd;
+}
+
+/* Returns why the first certificate is not one of the CA with that pin, or NULL. That CA signs only
+ * for members, so the host name does not matter. */
+static const char *judge_chain(const gnutls_x509_crt_t *chain, unsigned count, const uint8_t *pin)
+{
+    for (unsigned i = 1; i < count; i++) {
+        uint8_t own[CA_PIN_BYTES];
+        unsigned status = 0;
+
+        if (!ca_pin_of(chain[i], own) || memcmp(own, pin, sizeof own) != 0 ||
+            gnutls_x509_crt_verify(chain[0], &chain[i], 1, 0, &status) != 0) {
+            continue;
+        }
+        if (status == 0) {
+            return NULL;
+        }
+        if ((status & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0) {
+            return "its certificate is not valid at this time: check the clocks";
+        }
+    }
+    return "it does not have the CA of the invitation, which is of another cluster, or older than "
+           "a "
+           "rotation of the CA";
+}
+
+static const char *judge_server(gnutls_session_t session, const uint8_t *pin)
+{
+    unsigned count = 0, imported = 0;
+    const gnutls_datum_t *raw = gnutls_certificate_get_peers(session, &count);
+    gnutls_x509_crt_t chain[CHAIN_MAX];
+    const char *why;
+
+    for (; raw != NULL && imported < count && imported < CHAIN_MAX; imported++) {
+        CHECK(gnutls_x509_crt_init(&chain[imported]) == 0);
+        if (gnutls_x509_crt_import(chain[imported], &raw[imported], GNUTLS_X509_FMT_DER) != 0) {
+            gnutls_x509_crt_deinit(chain[imported]);
+            break;
+        }
+    }
+    why = judge_chain(chain, imported, pin);
+    while (imported > 0) {
+        gnutls_x509_crt_deinit(chain[--imported]);
+    }
+    return why;
+}
+
+static enum setup_outcome talk(struct setup *s, gnutls_session_t session, const char *address,
+                               const struct buf *request, struct buf *response)
+{
+    const uint64_t end_ms = clock_now_ms() + RESPONSE_MS;
+    const char *why;
+    char piece[4096];
+    ssize_t n;
+
+    do {
+        n = gnutls_handshake(session);
+    } while (n < 0 && gnutls_error_is_fatal((int)n) == 0 && clock_now_ms() < end_ms);
+    why = n < 0 ? gnutls_strerror((int)n) : judge_server(session, s->invitation.pin);
+    if (why != NULL) {
+        s->status = n < 0 ? s->status : REPLICA_EXIT_CONFIG;
+        (void)setup_fail(s, "the invitation was not sent to %s: %s", address, why);
+        return SETUP_NOT_SENT;
+    }
+    n = gnutls_record_send(session, request->data, request->len); /* one record */
+    while ((n > 0 || n == GNUTLS_E_AGAIN || n == GNUTLS_E_INTERRUPTED) && !response->overflow &&
+           clock_now_ms() < end_ms) {
+        n = gnutls_record_recv(session, piece, sizeof piece);
+        buf_put(response, piece, n > 0 ? (size_t)n : 0);
+    }
+    (void)setup_fail(s, "%s did not respond", address);
+    return response->len > 0 ? SETUP_RESPONDED : SETUP_LOST;
+}
+
+enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
+                                 struct buf *response)
+{
+    const int fd = connect_to(s, address);
+    gnutls_certificate_credentials_t credentials;
+    enum setup_outcome outcome = SETUP_NOT_SENT;
+    gnutls_session_t session;
+
+    if (fd < 0) {
+        return SETUP_NOT_SENT;
+    }
+    CHECK(gnutls_certificate_allocate_credentials(&credentials) == 0 &&
+          gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NO_SIGNAL) == 0 &&
+          gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials) == 0);
+    gnutls_transport_set_int(session, fd);
+    gnutls_handshake_set_timeout(session, CONNECT_S * 1000);
+    gnutls_record_set_timeout(session, RESPONSE_MS);
+    if (gnutls_priority_set_direct(session, "NORMAL:-VERS-ALL:+VERS-TLS1.3", NULL) == 0) {
+        outcome = talk(s, session, address, request, response);
+    } else {
+        (void)setup_fail(s, "the system's policy for GnuTLS does not permit TLS 1.3");
+    }
+    gnutls_deinit(session);
+    gnutls_certificate_free_credentials(credentials);
+    (void)close(fd);
+    return outcome;
+}

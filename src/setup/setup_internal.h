@@ -1,0 +1,113 @@
+/*
+ * setup_internal.h - shared by the files of `callsignd init` and `callsignd join`.
+ *
+ * A function that returns false has left the reason in `why`.
+ */
+#ifndef CALLSIGN_SETUP_SETUP_INTERNAL_H
+#define CALLSIGN_SETUP_SETUP_INTERNAL_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/address.h"
+#include "base/buf.h"
+#include "base/decimal.h"
+#include "daemon/config.h"
+#include "trust/invitation.h"
+
+enum {
+    SETUP_WHY_MAX = 2048,
+    SETUP_SEED_BYTES = 32,
+    SETUP_JOIN_MAX = CONFIG_MEMBERS_MAX * (DECIMAL_MAX + ADDRESS_TEXT_MAX + 1),
+    SETUP_RESPONSE_MAX = 32 << 10,
+};
+
+/* What a replica is told when it joins. */
+struct setup_welcome {
+    struct ca ca;
+    char cluster_id[2 * DATADIR_CLUSTER_ID_BYTES + 1];
+    char join[SETUP_JOIN_MAX];
+    uint64_t lifetime_s;
+};
+
+struct setup {
+    bool joins;
+    const char *dir;      /* of --dir, or NULL */
+    const char *names;    /* of --http-name, or NULL */
+    const char *lifetime; /* of --certificate-lifetime-s, or NULL */
+    char peer[ADDRESS_TEXT_MAX], http[ADDRESS_TEXT_MAX];
+    char text[INVITATION_TEXT_MAX + 1];
+    struct invitation invitation; /* with `init` only the id is set */
+
+    char config_path[PATH_MAX], data_dir[DATADIR_PATH_BYTES_MAX + 1];
+    bool is_service;  /* the paths are those of the systemd unit, whose user exists */
+    bool is_prepared; /* an earlier attempt was completed */
+    int data_fd;      /* locked; -1: not open */
+    uint8_t seed[SETUP_SEED_BYTES];
+    char cluster[CERTIFY_CLUSTER_MAX];
+    struct setup_welcome welcome; /* with `init` only the CA is set */
+    struct config config;         /* the settings of this command */
+    char profile[PATH_MAX];       /* the file of the client; with `init` */
+    bool is_default_profile;
+
+    int status; /* the exit status after a failure */
+    char why[SETUP_WHY_MAX];
+};
+
+/* setup.c */
+
+/* Sets `why`, and returns false. */
+bool setup_fail(struct setup *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* A secret for one purpose, from the seed. */
+void setup_derive(const struct setup *s, const char *purpose, uint8_t ret[SETUP_SEED_BYTES]);
+
+/* setup_directory.c */
+
+/* Chooses the paths, and creates and locks the data directory. Sets `is_prepared`. */
+bool setup_open_directory(struct setup *s);
+/* Reads the seed of an earlier attempt, or writes a new one. */
+bool setup_take_seed(struct setup *s);
+/* Writes the vault unless an earlier attempt did, the certificate, and an empty file of tokens. */
+bool setup_write_keys(struct setup *s, const struct vault *vault);
+bool setup_remove_seed(struct setup *s);
+/* The directory `variable`, or else `fallback` in the home directory, with /`name` behind it. It is
+ * created. */
+bool setup_user_directory(struct setup *s, const char *variable, const char *fallback,
+                          const char *name, char ret_path[PATH_MAX]);
+
+/* setup_config.c */
+
+/* Checks the settings that are known so far, and stores them in `config`. */
+bool setup_check_settings(struct setup *s);
+/* Reads the configuration, if there is one: its `data-dir` is used. Sets *ret_is_same if it is that
+ * of a managed replica with the id and the addresses of this command. */
+bool setup_read_config(struct setup *s, bool *ret_is_same);
+/* Changes or adds the settings of this command, and keeps all other lines. */
+bool setup_write_config(struct setup *s);
+/* Writes the token, the CA and a profile for the command `callsign`. */
+bool setup_write_profile(struct setup *s, const struct buf *token);
+
+/* setup_join.c */
+
+/* Asks the members in the invitation until one sends s->welcome. */
+bool setup_join(struct setup *s);
+/* Reads a whole HTTP response, and returns its status; 0: it is malformed. 200 sets *ret_welcome,
+ * others set `ret_why` (SETUP_WHY_MAX bytes). */
+int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_welcome,
+                        char *ret_why);
+
+/* setup_https.c */
+
+enum setup_outcome {
+    SETUP_RESPONDED,
+    SETUP_NOT_SENT, /* the member is not reachable, or does not have the CA of the invitation */
+    SETUP_LOST,     /* the request may have arrived */
+};
+
+/* Sends the request if the server has a certificate of the CA that the invitation pins, and reads
+ * until it closes the connection. Sets `why` unless it has responded. */
+enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
+                                 struct buf *response);
+
+#endif

@@ -1,0 +1,275 @@
+/*
+ * All numbers little-endian:
+ *
+ *   u8 phase, u64 step, u64 switch_s, then key and certificate of the signer and of the other CA,
+ *   each as u16 length and PEM
+ *
+ * The value of a VAULT_CA_STEP is a u64 step.
+ */
+#include "trust/ca.h"
+
+#include <gnutls/crypto.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+
+/* Clients cannot be relied on to fetch a new one. */
+#define CA_VALID_S (INT64_C(30) * 365 * 86400)
+
+enum { NAME_BYTES_MAX = 48 };
+
+_Static_assert(1 + 8 + 8 + 4 * (2 + CA_PEM_MAX) <= VAULT_VALUE_MAX, "a CA fits a record");
+
+/* --- Keys and certificates in PEM ------------------------------------------------- */
+
+static bool export_pair(const struct certify_identity *i, struct buf *key, struct buf *certificate)
+{
+    gnutls_datum_t a = {NULL, 0}, b = {NULL, 0};
+    const bool is_done = gnutls_x509_privkey_export2_pkcs8(i->key, GNUTLS_X509_FMT_PEM, NULL,
+                                                           GNUTLS_PKCS_PLAIN, &a) == 0 &&
+                         gnutls_x509_crt_export2(i->certificate, GNUTLS_X509_FMT_PEM, &b) == 0;
+
+    if (is_done) {
+        buf_put(key, a.data, a.size);
+        buf_put(certificate, b.data, b.size);
+        gnutls_memset(a.data, 0, a.size);
+    }
+    gnutls_free(a.data);
+    gnutls_free(b.data);
+    return is_done && !key->overflow && !certificate->overflow;
+}
+
+static gnutls_datum_t datum_of(const char *text)
+{
+    return (gnutls_datum_t){(unsigned char *)(uintptr_t)text, (unsigned)strlen(text)};
+}
+
+/* Call certify_fini() also after a failure. */
+static bool import_pair(const struct ca_pair *pair, struct certify_identity *ret)
+{
+    const gnutls_datum_t key = datum_of(pair->key), certificate = datum_of(pair->certificate);
+
+    *ret = (struct certify_identity){0};
+    return gnutls_x509_privkey_init(&ret->key) == 0 &&
+           gnutls_x509_crt_init(&ret->certificate) == 0 &&
+           gnutls_x509_privkey_import2(ret->key, &key, GNUTLS_X509_FMT_PEM, NULL, 0) == 0 &&
+           gnutls_x509_crt_import(ret->certificate, &certificate, GNUTLS_X509_FMT_PEM) == 0;
+}
+
+/* Both CAs of a rotation need different names: some clients try only the first with a name. */
+static void make_pair(const char *cluster, uint64_t step, int64_t now_s, struct ca_pair *ret_pair)
+{
+    char name[NAME_BYTES_MAX];
+    const struct certify_subject subject = {cluster, name, now_s, CA_VALID_S};
+    struct certify_identity made;
+    struct buf key, certificate;
+
+    (void)snprintf(name, sizeof name, "callsign CA %" PRIu64, step / 3 + 1);
+    buf_init(&key, CA_PEM_MAX - 1);
+    buf_init(&certificate, CA_PEM_MAX - 1);
+    CHECK(certify_init(&made, &subject) && certify_as_ca(&made) &&
+          export_pair(&made, &key, &certificate));
+    *ret_pair = (struct ca_pair){.key = ""};
+    memcpy(ret_pair->key, key.data, key.len);
+    memcpy(ret_pair->certificate, certificate.data, certificate.len);
+    explicit_bzero(key.data, key.len);
+    buf_fini(&key);
+    buf_fini(&certificate);
+    certify_fini(&made);
+}
+
+void ca_init(struct ca *ca, const char *cluster, int64_t now_s)
+{
+    *ca = (struct ca){.phase = CA_STEADY, .step = 1};
+    make_pair(cluster, ca->step, now_s, &ca->signer);
+}
+
+void ca_fini(struct ca *ca)
+{
+    explicit_bzero(ca, sizeof *ca);
+}
+
+/* --- The record ------------------------------------------------------------------- */
+
+void ca_encode(const struct ca *ca, struct buf *out)
+{
+    buf_put_u8(out, (uint8_t)ca->phase);
+    buf_put_u64(out, ca->step);
+    buf_put_u64(out, ca->switch_s);
+    buf_put_text(out, ca->signer.key);
+    buf_put_text(out, ca->signer.certificate);
+    buf_put_text(out, ca->other.key);
+    buf_put_text(out, ca->other.certificate);
+}
+
+/* Whether there is a text, and it is ASCII. */
+static bool take_pem(struct cursor *in, char ret_pem[CA_PEM_MAX])
+{
+    const size_t len = cursor_u16(in);
+    const uint8_t *bytes = cursor_bytes(in, len);
+
+    in->bad = in->bad || len >= CA_PEM_MAX;
+    for (size_t i = 0; !in->bad && i < len; i++) {
+        in->bad = bytes[i] == 0 || bytes[i] > '~';
+        ret_pem[i] = (char)bytes[i];
+    }
+    return !in->bad && len > 0;
+}
+
+bool ca_decode(const void *bytes, size_t n, struct ca *ret_ca)
+{
+    struct cursor in;
+    unsigned phase;
+
+    cursor_init(&in, bytes, n);
+    phase = cursor_u8(&in);
+    *ret_ca = (struct ca){.phase = (enum ca_phase)phase};
+    ret_ca->step = cursor_u64(&in);
+    ret_ca->switch_s = cursor_u64(&in);
+    return phase <= CA_SWITCHING && take_pem(&in, ret_ca->signer.key) &&
+           take_pem(&in, ret_ca->signer.certificate) &&
+           take_pem(&in, ret_ca->other.key) == (phase != CA_STEADY) &&
+           take_pem(&in, ret_ca->other.certificate) == (phase != CA_STEADY) && !in.bad &&
+           cursor_left(&in) == 0;
+}
+
+bool ca_find(const struct vault *v, struct ca *ret_ca)
+{
+    struct vault_record record = {.kind = VAULT_CA};
+
+    if (!vault_find(v, &record) || !ca_decode(record.value, record.value_len, ret_ca)) {
+        return false;
+    }
+    ret_ca->version = record.version;
+    return true;
+}
+
+struct vault_record ca_change(const struct ca *ca, struct buf *value)
+{
+    buf_reset(value);
+    ca_encode(ca, value);
+    CHECK(!value->overflow);
+    return (struct vault_record){
+        .kind = VAULT_CA, .value = value->data, .value_len = value->len, .version = ca->version};
+}
+
+/* --- Rotating --------------------------------------------------------------------- */
+
+bool ca_rotate(struct ca *ca, int64_t now_s)
+{
+    char cluster[CERTIFY_CLUSTER_MAX];
+
+    CHECK(ca->phase == CA_STEADY);
+    if (!ca_get_cluster(ca, cluster)) {
+        return false;
+    }
+    ca->phase = CA_TRUSTING;
+    ca->step++;
+    make_pair(cluster, ca->step + 2, now_s, &ca->other);
+    return true;
+}
+
+void ca_advance(struct ca *ca)
+{
+    struct ca_pair old = ca->signer;
+
+    CHECK(ca->phase != CA_STEADY);
+    if (ca->phase == CA_TRUSTING) {
+        ca->signer = ca->other;
+        ca->other = old;
+        ca->phase = CA_SWITCHING;
+    } else {
+        ca->other = (struct ca_pair){.key = ""};
+        ca->phase = CA_STEADY;
+    }
+    ca->switch_s = 0;
+    ca->step++;
+    explicit_bzero(&old, sizeof old);
+}
+
+bool ca_is_installed(const struct ca *ca, const struct vault *v, uint64_t id)
+{
+    uint8_t key[VAULT_ID_BYTES];
+    struct vault_record record = {.kind = VAULT_CA_STEP, .key = key, .key_len = sizeof key};
+    struct cursor in;
+
+    vault_put_id(id, key);
+    if (!vault_find(v, &record)) {
+        return false;
+    }
+    cursor_init(&in, record.value, record.value_len);
+    return cursor_u64(&in) == ca->step;
+}
+
+/* --- Using it --------------------------------------------------------------------- */
+
+void ca_put_trusted(const struct ca *ca, struct buf *out)
+{
+    buf_put_string(out, ca->signer.certificate);
+    buf_put_string(out, ca->other.certificate);
+}
+
+bool ca_get_cluster(const struct ca *ca, char ret_cluster[CERTIFY_CLUSTER_MAX])
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyz0123456789-";
+    struct certify_identity signer;
+    const bool is_done =
+        import_pair(&ca->signer, &signer) && certify_get_cluster(signer.certificate, ret_cluster);
+
+    certify_fini(&signer);
+    /* It becomes a part of URIs and of a configuration. */
+    return is_done && ret_cluster[0] != '\0' && ret_cluster[strspn(ret_cluster, plain)] == '\0';
+}
+
+bool ca_pin_of(gnutls_x509_crt_t certificate, uint8_t ret_pin[CA_PIN_BYTES])
+{
+    size_t size = CA_PIN_BYTES;
+
+    return gnutls_x509_crt_get_key_id(certificate, GNUTLS_KEYID_USE_SHA256, ret_pin, &size) == 0;
+}
+
+bool ca_get_pin(const struct ca *ca, uint8_t ret_pin[CA_PIN_BYTES])
+{
+    struct certify_identity signer;
+    const bool is_done =
+        import_pair(&ca->signer, &signer) && ca_pin_of(signer.certificate, ret_pin);
+
+    certify_fini(&signer);
+    return is_done;
+}
+
+static bool add_hosts(gnutls_x509_crt_t certificate, const char *hosts)
+{
+    char *list = mem_string(hosts), *rest = NULL;
+    bool is_done = true;
+
+    for (const char *host = strtok_r(list, ",", &rest); host != NULL && is_done;
+         host = strtok_r(NULL, ",", &rest)) {
+        is_done = certify_add_host(certificate, host);
+    }
+    free(list);
+    return is_done;
+}
+
+bool ca_issue(const struct ca *ca, const struct ca_replica *replica, struct buf *out)
+{
+    char cluster[CERTIFY_CLUSTER_MAX], name[NAME_BYTES_MAX];
+    const struct certify_subject subject = {cluster, name, replica->now_s, replica->valid_s};
+    struct certify_identity signer = {0}, made = {0};
+    bool is_done;
+
+    (void)snprintf(name, sizeof name, "replica %" PRIu64, replica->id);
+    is_done = ca_get_cluster(ca, cluster) && import_pair(&ca->signer, &signer) &&
+              certify_init(&made, &subject) && certify_as_server(made.certificate) &&
+              certify_add_replica(made.certificate, cluster, replica->id) &&
+              add_hosts(made.certificate, replica->hosts) &&
+              certify_sign(made.certificate, &signer) && export_pair(&made, out, out);
+    buf_put_string(out, ca->signer.certificate); /* a host that joins knows only its hash */
+    certify_fini(&made);
+    certify_fini(&signer);
+    return is_done && !out->overflow;
+}

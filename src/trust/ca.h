@@ -1,0 +1,87 @@
+/*
+ * ca.h - the certificate authority (CA) of a managed cluster, as the value of a record in the
+ * vault.
+ *
+ * Every replica has its key, and signs its own certificate. A rotation has three steps; the next
+ * one begins when every member has installed the last one (daemon/replica_duties.c):
+ *
+ *     CA_STEADY     trusted: A       signs: A
+ *     CA_TRUSTING   trusted: A, B    signs: A    lasts until `switch_s`, for the clients
+ *     CA_SWITCHING  trusted: A, B    signs: B
+ *     CA_STEADY     trusted: B       signs: B
+ *
+ * So replicas at adjacent steps accept each other. docs/decisions/0111-managed-clusters.md has the
+ * threat model.
+ *
+ * Threads: none of its own. Memory: that of the caller; 4 KiB for a struct ca.
+ */
+#ifndef CALLSIGN_TRUST_CA_H
+#define CALLSIGN_TRUST_CA_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+#include "trust/certify.h"
+#include "vault.h"
+
+enum { CA_PIN_BYTES = 32, CA_PEM_MAX = 1000 };
+
+/* The numbers are part of the format. */
+enum ca_phase { CA_STEADY = 0, CA_TRUSTING = 1, CA_SWITCHING = 2 };
+
+struct ca_pair {
+    char key[CA_PEM_MAX], certificate[CA_PEM_MAX]; /* PEM */
+};
+
+struct ca {
+    enum ca_phase phase;
+    uint64_t step;     /* counts the changes of `phase`, from 1 */
+    uint64_t switch_s; /* CA_TRUSTING: the earliest end of it, since 1970 */
+    struct ca_pair signer;
+    struct ca_pair other; /* empty with CA_STEADY */
+    uint64_t version;     /* of the record; not encoded */
+};
+
+/* Makes the CA of a new cluster. */
+void ca_init(struct ca *ca, const char *cluster, int64_t now_s);
+/* Overwrites the keys. */
+void ca_fini(struct ca *ca);
+
+void ca_encode(const struct ca *ca, struct buf *out);
+/* False: the bytes are malformed, and *ret_ca is undefined. The keys are not checked. */
+bool ca_decode(const void *bytes, size_t n, struct ca *ret_ca);
+/* False: the vault has no CA. */
+bool ca_find(const struct vault *v, struct ca *ret_ca);
+/* The command that stores `ca` instead of the version that it was read from. `value` is
+ * overwritten, and the result points to it. */
+struct vault_record ca_change(const struct ca *ca, struct buf *value);
+
+/* Begins a rotation of a steady CA. False: it is damaged. */
+bool ca_rotate(struct ca *ca, int64_t now_s);
+/* Takes the next step of a rotation. */
+void ca_advance(struct ca *ca);
+/* Whether the replica has reported that it has installed the present step. */
+bool ca_is_installed(const struct ca *ca, const struct vault *v, uint64_t id);
+
+/* Appends the certificates that replicas and clients have to trust, in PEM. */
+void ca_put_trusted(const struct ca *ca, struct buf *out);
+
+/* These return false if the CA is damaged. */
+bool ca_get_cluster(const struct ca *ca, char ret_cluster[CERTIFY_CLUSTER_MAX]);
+/* The SHA-256 of the public key that signs. */
+bool ca_get_pin(const struct ca *ca, uint8_t ret_pin[CA_PIN_BYTES]);
+/* The same for any certificate. */
+bool ca_pin_of(gnutls_x509_crt_t certificate, uint8_t ret_pin[CA_PIN_BYTES]);
+
+struct ca_replica {
+    uint64_t id;
+    const char *hosts; /* names and IP addresses, separated by commas */
+    int64_t now_s, valid_s;
+};
+
+/* Appends a new key, its certificate for both ports, and that of the signer, in PEM. */
+bool ca_issue(const struct ca *ca, const struct ca_replica *replica, struct buf *out);
+
+#endif

@@ -1,0 +1,55 @@
+/*
+ * certify.h - makes keys and X.509 certificates with GnuTLS: for replicas, for lunatic nodes, and
+ * for a sandbox. All keys are P-256.
+ *
+ * Functions return false if GnuTLS fails. They use nothing else, so the command can link them.
+ *
+ * Threads: an identity belongs to one thread at a time. Memory: some KiB for an identity.
+ */
+#ifndef CALLSIGN_TRUST_CERTIFY_H
+#define CALLSIGN_TRUST_CERTIFY_H
+
+#include <gnutls/x509.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* All zero, or what certify_init() has left. */
+struct certify_identity {
+    gnutls_x509_privkey_t key;
+    gnutls_x509_crt_t certificate;
+};
+
+struct certify_subject {
+    const char *cluster; /* the organization */
+    const char *name;    /* the common name */
+    int64_t now_s;       /* since 1970 */
+    int64_t valid_s;
+};
+
+bool certify_make_key(gnutls_x509_privkey_t key);
+/* Sets version, serial number and validity. That begins a day before `now_s`, because other clocks
+ * may be behind, also by a wrong time zone. */
+bool certify_set_period(gnutls_x509_crt_t certificate, int64_t now_s, int64_t valid_s);
+
+/* Makes a key, and a certificate without purposes and signature. Call certify_fini() also after a
+ * failure. */
+bool certify_init(struct certify_identity *i, const struct certify_subject *subject);
+void certify_fini(struct certify_identity *i);
+
+/* Completes and signs the certificate of a CA. */
+bool certify_as_ca(const struct certify_identity *ca);
+/* Lets a certificate serve TLS. */
+bool certify_as_server(gnutls_x509_crt_t certificate);
+/* Adds a host name or an IP address. */
+bool certify_add_host(gnutls_x509_crt_t certificate, const char *host);
+/* Lets the certificate of a server also connect as a replica (peer/peer_tls.h). `cluster` must need
+ * no escapes in a URI. */
+bool certify_add_replica(gnutls_x509_crt_t certificate, const char *cluster, uint64_t id);
+bool certify_sign(gnutls_x509_crt_t certificate, const struct certify_identity *ca);
+
+enum { CERTIFY_CLUSTER_MAX = 65 }; /* bytes with NUL */
+
+/* Reads the organization. False: there is none, or it is too long. */
+bool certify_get_cluster(gnutls_x509_crt_t certificate, char ret_cluster[CERTIFY_CLUSTER_MAX]);
+
+#endif

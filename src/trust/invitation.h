@@ -1,0 +1,59 @@
+/*
+ * invitation.h - what lets a host join a managed cluster: the text that the operator gives it, and
+ * the record in the vault, whose key is the id of the new replica.
+ *
+ *     INVITATION_OPEN  ->  INVITATION_TAKEN  ->  INVITATION_ADMITTED
+ *
+ * The first host that shows the secret takes the invitation, and is recognised by a random number
+ * of its own if it has to ask again. It is admitted when it is a member, and gets the CA only then.
+ *
+ * Threads: pure functions. Memory: that of the caller.
+ */
+#ifndef CALLSIGN_TRUST_INVITATION_H
+#define CALLSIGN_TRUST_INVITATION_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/address.h"
+#include "base/buf.h"
+#include "trust/ca.h"
+
+/* Begins like a token, so that logs and messages hide it (base/redact.h). */
+#define INVITATION_PREFIX "callsign_join_"
+
+enum {
+    INVITATION_SECRET_BYTES = 32,
+    INVITATION_ADDRESSES_MAX = 3,
+    INVITATION_TEXT_MAX = 2048, /* bytes without NUL */
+};
+
+struct invitation {
+    uint64_t id;
+    uint8_t secret[INVITATION_SECRET_BYTES];
+    uint8_t pin[CA_PIN_BYTES];
+    unsigned count;                                             /* 1 or more */
+    char addresses[INVITATION_ADDRESSES_MAX][ADDRESS_TEXT_MAX]; /* of members, for HTTPS */
+};
+
+/* Appends one word that needs no quotes in a shell. */
+void invitation_format(const struct invitation *i, struct buf *out);
+/* False: the text is incomplete or damaged, and *ret_invitation is undefined. */
+bool invitation_parse(const char *text, struct invitation *ret_invitation);
+
+/* The numbers are part of the format. */
+enum invitation_state { INVITATION_OPEN = 0, INVITATION_TAKEN = 1, INVITATION_ADMITTED = 2 };
+
+struct invitation_record {
+    enum invitation_state state;
+    uint64_t replaces;                       /* the member to remove first; 0: none */
+    uint8_t secret[INVITATION_SECRET_BYTES]; /* its SHA-256 */
+    uint8_t host[INVITATION_SECRET_BYTES];   /* SHA-256 of the number of the host that took it */
+};
+
+void invitation_encode(const struct invitation_record *record, struct buf *out);
+/* False: the bytes are malformed, and *ret_record is undefined. */
+bool invitation_decode(const void *bytes, size_t n, struct invitation_record *ret_record);
+
+#endif

@@ -1,0 +1,118 @@
+"""Clusters that are created with `callsignd init` and `callsignd join`."""
+
+import configparser
+import datetime
+import json
+import os
+import ssl
+
+import api
+import cluster as clusters
+from command import DONE, callsign
+
+
+def now():
+    """In the format of the API, in which times can be compared as texts."""
+    return datetime.datetime.now(datetime.timezone.utc).strftime("%FT%T.%f")[:-3] + "Z"
+
+
+class Host(clusters.Replica):
+    """A replica that has only what init or join has written to its directory."""
+
+    def __init__(self, folder, replica_id, flags=()):
+        self.dir = folder / f"host-{replica_id}"
+        super().__init__(folder, replica_id, flags, self.dir / "data")
+
+    def command(self):
+        return [*map(str, self.wrapper), str(self.daemon), "--config",
+                str(self.dir / "callsignd.conf"), *self.flags]
+
+    def prepare(self, *words, wrapper=(), **more):
+        """Runs `callsignd WORDS` for this host. The home directory is the folder of the cluster."""
+        return clusters.run(*wrapper, self.daemon, *words, "--address", api.HOST, "--peer-port",
+                            self.peer_port, "--http-port", self.http_port, "--dir", self.dir,
+                            env={"PATH": os.environ["PATH"], "HOME": str(self.folder)}, **more)
+
+    def events(self, name):
+        return self.log.count(f" event={name} ")
+
+
+class Managed(clusters.Cluster):
+    """Begins with one replica, which is not started. All requests have the admin token."""
+
+    def __init__(self, folder, flags=()):
+        super().__init__(folder, 0, flags)
+        self.access = api.Access()
+        self.ca_file = None
+        self.new_host()
+
+    def new_host(self):
+        host = Host(self.folder, len(self.replicas) + 1, self.flags)
+        host.access = self.access
+        self.replicas.append(host)
+        return host
+
+    def init(self, *options):
+        done = self[1].prepare("init", *options)
+        assert done.returncode == 0, done.stderr
+        profiles = self.folder / ".config/callsign"
+        profile = configparser.ConfigParser()
+        profile.read(profiles / "config")
+        self.ca_file = profiles / profile["default"]["ca"]
+        self.access.token = (profiles / profile["default"]["token-file"]).read_text().strip()
+        self.load_ca()
+        return self.start().wait_ready()
+
+    def load_ca(self):
+        """New connections of the tests trust what the file of the profile has now."""
+        self.access.context = ssl.create_default_context(cafile=self.ca_file)
+        self.access.context.verify_flags |= ssl.VERIFY_X509_STRICT
+
+    def run(self, *words, token=None):
+        """Runs `callsign WORDS` with the profile that init has written, or with this token."""
+        if token:
+            (self.folder / "token").touch(0o600)
+            (self.folder / "token").write_text(token)
+            words += ("--token-file", self.folder / "token")
+        return callsign(*words, "--profile", "default", endpoints=self.running(),
+                        env={"HOME": str(self.folder), "XDG_CONFIG_HOME": ""})
+
+    def output(self, *words):
+        done = self.run(*words)
+        assert done.returncode == DONE, done.stderr
+        return done.stdout.strip()
+
+    def json(self, *words):
+        return json.loads(self.output(*words, "--json"))
+
+    def invite(self, *options):
+        """Returns the invitation in the line that the command prints."""
+        program, command, invitation, *rest = self.output("member", "invite", *options).split()
+        assert (program, command, rest) == ("callsignd", "join", ["--address", "HOST"])
+        return invitation
+
+    def join(self, *options):
+        """Adds a host, and waits until it votes."""
+        invitation = self.invite(*options)
+        host = self.new_host()
+        done = host.prepare("join", invitation)
+        assert done.returncode == 0, done.stderr
+        return self.start_joined(host)
+
+    def start_joined(self, host):
+        host.start()
+        host.wait_ready()
+        clusters.eventually(f"replica {host.id} votes",
+                            lambda: self.roles().get(host.id) == "voter")
+        return host
+
+    def roles(self):
+        return {m["id"]: m["role"] for m in self.leader().state().get("members", [])}
+
+    def wait_phase(self, phase):
+        clusters.eventually(f"the CA is {phase}",
+                            lambda: self.json("ca", "status")["phase"] == phase)
+
+    def status_with(self, token, replica, target="/api/registry/absent"):
+        with api.Api(replica.http_port, access=api.Access(self.access.context, token)) as a:
+            return a.request("GET", target).status
