@@ -1,7 +1,7 @@
 // Recent changes while the page was open; for a single name also what the replica
 // remembers from before.
 
-import {byId, clock, fill} from "./dom.js";
+import {byId, clock, fill, say} from "./dom.js";
 
 const SHOWN_MAX = 200;
 
@@ -13,6 +13,7 @@ const owner = (o) => `${o.node_id} / ${o.process_id}`;
 export function startChanges(name) {
   kept = [];
   holder = undefined;
+  say("reach", "");
   byId("changes").parentElement.classList.toggle("single", name !== null);
   byId("changes-title").textContent = name === null ? "Recent changes" : `History of ${name}`;
 }
@@ -43,7 +44,25 @@ function describe(event, change) {
   return [change.previous ? `${owner(change.previous)} → ${owner(change)}` : `registered: ${owner(change)}`, "good"];
 }
 
-// isOld: from before the page was opened. Nothing tells when that was.
+// Of a change without a time, only those since the page was opened have one.
+function when({change, isOld, at}) {
+  if (change.time !== undefined) {
+    return change.time.slice(0, 10) === new Date().toISOString().slice(0, 10)
+      ? clock(change.time) : `${change.time.slice(0, 10)} ${clock(change.time)}`;
+  }
+  return isOld ? "earlier" : clock(new Date(at).toISOString());
+}
+
+const why = ({cause = "", by}) => cause.replaceAll("_", " ") + (by === undefined ? "" : ` by ${by}`);
+
+// since: that of GET /api/history.
+export function showReach({revision, time, cause, by}) {
+  const start = cause === undefined ? `revision ${revision}` : `the ${why({cause, by})}`;
+  say("reach", revision === 0 ? "The history reaches back to the start of the cluster."
+    : `The history reaches back to ${start}${time === undefined ? "" : `, at ${time}`}.`);
+}
+
+// isOld: from before the page was opened.
 export function addChange(event, change, isOld, isSingle) {
   if (concerns(event, change, isSingle)) {
     kept.push({event, change, isOld, at: Date.now()});
@@ -56,8 +75,9 @@ export function addChange(event, change, isOld, isSingle) {
 // linkOf: returns the address with the history of a name.
 export function drawChanges(linkOf) {
   fill("changes", kept.slice(-SHOWN_MAX).reverse().map(({event, change, isOld, at}) => [
-    [isOld ? "earlier" : clock(new Date(at).toISOString()), "quiet time"],
+    [when({change, isOld, at}), "quiet time"],
     [String(change.revision), "number quiet"],
     change.name === undefined ? [""] : [change.name, "name", linkOf(change.name)],
-    describe(event, change)]));
+    describe(event, change),
+    [why(change), "quiet"]]));
 }

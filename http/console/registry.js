@@ -3,8 +3,8 @@
 // GET /api/watch keeps them up to date. When the replica or the majority is lost,
 // the names stay: console.js says how old they are.
 
-import {getStale, getText, hasToken, stream} from "./api.js";
-import {addChange, drawChanges, startChanges} from "./changes.js";
+import {getStale, hasToken, stream} from "./api.js";
+import {addChange, drawChanges, showReach, startChanges} from "./changes.js";
 import {cluster} from "./cluster.js";
 import {byId, fill, say} from "./dom.js";
 
@@ -160,7 +160,9 @@ async function load(signal) {
 async function findBeginning(signal) {
   if (wanted.name !== null) {
     startChanges(wanted.name);
-    return /^callsign_history_begin (\d+)$/m.exec(await getText("/metrics", signal))[1];
+    const {since} = await getStale("/api/history", {env_id: wanted.env, name: wanted.name, limit: 1}, signal);
+    showReach(since);
+    return since.revision;
   }
   const after = seen <= loaded ? seen : loaded;
   seen = undefined; // if that revision is not known any more, the next attempt begins at the list

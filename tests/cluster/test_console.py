@@ -141,7 +141,7 @@ def test_it_shows_changes(page, shared):
         shown = [["live/1", "6", "18446744073709551615"], ["live/2", "5", "102"],
                  ["live/3", "7", "1"]]
         clusters.eventually("the table keeps up", lambda: owners(page) == shown)
-        told = [row[2:] for row in rows(page, "changes")]
+        told = [row[2:4] for row in rows(page, "changes")]
         assert told == [["live/0", "removed: 5 / 100"], ["live/3", "registered: 7 / 1"],
                         ["live/1", "5 / 101 → 6 / 18446744073709551615"]]
     screenshot(page, "console.png")
@@ -169,10 +169,11 @@ def test_a_name_and_its_history(page, shared):
 
         clusters.eventually("its history is there", lambda: history()[:len(old)] == old)
         assert "History of of/one" in text(page, "changes-title")
-        assert rows(page, "changes")[0][0] == "earlier"
+        assert re.search(r"\d\d:\d\d:\d\d", rows(page, "changes")[0][0])
+        assert rows(page, "changes")[0][4] == "request"
+        assert "reaches back to the start of the cluster" in text(page, "reach")
         assert a.remove("of/one", "env_id=12").status == 200
         clusters.eventually("it goes on", lambda: history() == ["removed: 71 / 3", *old])
-    assert rows(page, "changes")[0][0] != "earlier"
     clusters.eventually("the name is free", lambda: "“of/one” is not registered in environment 12"
                         in text(page, "none"))
     screenshot(page, "console-history.png")
