@@ -92,6 +92,7 @@ def test_the_watchdog_starves_when_the_core_stands_still(managed):
 
 
 @pytest.mark.parametrize("unit, program", (("callsignd", "/usr/sbin/callsignd"),
+                                           ("callsign-backup", "/usr/bin/callsign"),
                                            ("lunatic-node", "/usr/local/bin/lunatic")))
 def test_the_units_are_sound(folder, unit, program):
     analyze = needs("systemd-analyze")
@@ -340,6 +341,26 @@ def test_kubernetes_objects_fit_each_other():
     claims = [c["metadata"]["name"] for c in stateful["volumeClaimTemplates"]]
     volumes = [v["name"] for v in pod["volumes"]]
     assert [m["name"] for m in container["volumeMounts"]] == claims + volumes
+
+
+def test_the_command_of_the_cron_job(new_managed, folder):
+    cluster = new_managed().init()
+    _, job = yaml.safe_load_all((DEPLOY / "kubernetes/backup.yaml").read_text())
+    (container,) = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
+    for mount in container["volumeMounts"]:
+        (folder / mount["mountPath"][1:]).mkdir()
+    shutil.copy(cluster.ca_file, folder / "secret/ca.crt")
+    (folder / "secret/backup.token").write_text(cluster.output("token", "create", "job", "backup"))
+    (folder / "secret/backup.token").chmod(0o440)
+
+    def here(word):
+        word = word.replace("callsign:8101", f"{api.HOST}:{cluster[1].http_port}")
+        return f"{folder}{word}" if word.startswith("/") else word
+
+    done = clusters.run(clusters.COMMAND, *map(here, container["command"][1:]),
+                        env={v["name"]: here(v["value"]) for v in container["env"]})
+    assert done.returncode == 0, done.stderr
+    assert len(list((folder / "backups").iterdir())) == 1
 
 
 def assert_valid_but_for_files(checked):
