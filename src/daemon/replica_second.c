@@ -25,7 +25,7 @@
  * it does not wait, as a single replica there is used for development.
  *
  * If the replica was removed from the cluster, no member connects to it, and it cannot know.
- * See "Prevent a second bootstrap" in docs/operations/members.md.
+ * See "Prevent a second bootstrap" in docs/operations/own-certificates.md.
  */
 #include <inttypes.h>
 #include <stdio.h>

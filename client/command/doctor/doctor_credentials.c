@@ -52,9 +52,10 @@ static void judge_end(struct doctor *d, const struct doctor_look *l, int64_t end
     doctor_say(f->why, "this is the earliest expiry of it and the CAs that sign it; %s",
                of_links ? "then the other replicas close their connections to this one"
                         : "then clients refuse to connect");
-    doctor_say(f->advice,
-               "make new certificates and copy them to the replicas (docs/operations/security.md, "
-               "Renew certificates); then let it read them");
+    doctor_say(
+        f->advice,
+        "make new certificates and copy them to the replicas (docs/operations/own-certificates.md, "
+        "Renew certificates); then let it read them");
     doctor_add_job(d, f->command, DOCTOR_RELOAD, l->url);
 }
 

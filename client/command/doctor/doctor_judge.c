@@ -272,7 +272,7 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
         doctor_say(f->advice,
                    "if they should be one cluster, set the same initial-cluster on both, and start "
                    "them with empty data directories, which removes their names "
-                   "(docs/operations/setup.md, Bootstrap a cluster); otherwise ");
+                   "(docs/operations/own-certificates.md); otherwise ");
     }
     doctor_add(f->advice, "use only the right one in --endpoint and CALLSIGN_ENDPOINTS of every "
                           "client; to compare them");

@@ -75,9 +75,10 @@ static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
     doctor_say(f->what, "the certificate of %s is refused", doctor_name(l));
     if (!named) {
         doctor_say(f->why, "it is not made for %s: %s", doctor_host(l->url), l->why);
-        doctor_say(f->advice,
-                   "use a name of the certificate in --endpoint, or make a certificate with this "
-                   "one (docs/operations/security.md, Renew certificates); it has the names");
+        doctor_say(
+            f->advice,
+            "use a name of the certificate in --endpoint, or make a certificate with this "
+            "one (docs/operations/own-certificates.md, Renew certificates); it has the names");
         doctor_add_job(d, f->command, DOCTOR_NAMES, l->url);
         return;
     }
@@ -172,8 +173,9 @@ void doctor_judge_scheme(struct doctor *d)
             doctor_say(f->advice, "write %s:// in --endpoint and CALLSIGN_ENDPOINTS",
                        plain ? "https" : "http");
         } else {
-            doctor_say(f->advice, "switch TLS on (docs/operations/security.md, Certificates); or, "
-                                  "in a private network");
+            doctor_say(f->advice,
+                       "switch TLS on (docs/operations/own-certificates.md, Certificates); or, "
+                       "in a private network");
             access.insecure_token = true;
         }
     }
@@ -291,7 +293,7 @@ static void judge_exposed(struct doctor *d, unsigned how, const char *lacks)
                (how & NO_TOKENS) != 0 ? "read and change every name" : "read the tokens");
     doctor_say(f->advice,
                "set http-cert, http-key and tokens in place of insecure, on one replica after the "
-               "other (docs/operations/setup.md, Bootstrap a cluster); a certificate is made by");
+               "other (docs/operations/own-certificates.md); a certificate is made by");
     doctor_say(f->command, "%s certs http%s",
                d->certifier != NULL ? d->certifier : "deploy/make-certificates", hosts);
 }

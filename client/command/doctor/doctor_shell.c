@@ -32,7 +32,8 @@ static const struct {
     [DOCTOR_SPACE] = {"df -h /var/lib/callsignd", "df -h @/replica-#"},
     [DOCTOR_NAMES] = {"openssl x509 -in /etc/callsignd/http.crt -noout -ext subjectAltName",
                       "openssl x509 -in @/certs/http.crt -noout -ext subjectAltName"},
-    [DOCTOR_CA] = {"cat /etc/callsignd/ca.crt", "cat @/certs/ca.crt"},
+    [DOCTOR_CA] = {"find /etc/callsignd /var/lib/callsignd -maxdepth 1 -name ca.crt -exec cat {} +",
+                   "cat @/certs/ca.crt"},
     [DOCTOR_TOKEN] = {"callsignd token new /etc/callsignd/tokens doctor read && "
                       "systemctl reload callsignd",
                       "cat @/admin.token"},
