@@ -248,7 +248,6 @@ static void test_a_value_that_another_beats_is_checked(void **state)
     assert_refused("--id 4", "CALLSIGN_ID=0", "CALLSIGN_ID \"0\": ", "must be an integer");
 }
 
-/* Two values of every option, by each way, seen through --check-config. */
 static const char *const VALUES[CONFIG_VALUES_N] = {
     [CONFIG_OPTION_id] = "9223372036854775807",
     [CONFIG_OPTION_data_dir] = "/var/lib/callsign",
@@ -290,6 +289,7 @@ static const char *const VALUES[CONFIG_VALUES_N] = {
     [CONFIG_OPTION_insecure] = "yes",
 };
 
+/* Two values of every option, by each way, seen through --check-config. */
 static void test_every_option_by_every_way(void **state)
 {
     char text[800];
