@@ -70,8 +70,7 @@ static const char *judge_chain(const gnutls_x509_crt_t *chain, unsigned count, c
         }
     }
     return "it does not have the CA of the invitation, which is of another cluster, or older than "
-           "a "
-           "rotation of the CA";
+           "a rotation of the CA";
 }
 
 static const char *judge_server(gnutls_session_t session, const uint8_t *pin)
