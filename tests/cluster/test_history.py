@@ -45,7 +45,7 @@ def test_requests(secured):
     assert story(secured, "a") == [("put", "request", "test"), ("remove", "request", "test")]
     changes = history(secured[1], "a")["changes"]
     assert began <= changes[0]["time"] <= changes[1]["time"] <= now()
-    for event, change in zip(events, changes):
+    for event, change in zip(events, changes, strict=True):
         assert all(event[member] == change[member] for member in ("time", "cause", "by"))
     last = history(secured[1], "a", "&limit=1")
     assert (last["changes"], last["omitted"], last["since"]["revision"]) == (changes[1:], 1, 0)

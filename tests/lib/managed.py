@@ -13,7 +13,7 @@ from command import DONE, callsign
 
 def now():
     """In the format of the API, in which times can be compared as texts."""
-    return datetime.datetime.now(datetime.timezone.utc).strftime("%FT%T.%f")[:-3] + "Z"
+    return datetime.datetime.now(datetime.UTC).strftime("%FT%T.%f")[:-3] + "Z"
 
 
 class Host(clusters.Replica):
