@@ -1,5 +1,5 @@
 """Replicas are downgraded to the last release. This works while at least one replica still runs it.
-Later the old program refuses to start, logs the reason, and does not disturb the others."""
+Later the old program ends or is refused, logs the reason, and does not disturb the others."""
 
 import shutil
 import time
@@ -36,6 +36,12 @@ def upgraded(released_cluster):
     return cluster
 
 
+def check_ended(replica, log):
+    """0.1.0 refuses the data directory; 0.2.0 ends when it reads an entry or snapshot."""
+    assert replica.wait_exit() == 3
+    assert "use the newer program" in log() or "a version this program does not know" in log()
+
+
 def check_all(cluster):
     cluster.wait_ready().wait_same()
     for replica in cluster:
@@ -58,8 +64,12 @@ def test_after_all_are_upgraded(released, upgraded):
     leader, (replica, other) = upgraded.leader(), upgraded.followers()
     term = leader.state()["term"]
     log = go_back(replica, released)
-    assert replica.wait_exit() == 3
-    assert "use the newer program" in log()
+    clusters.eventually("it ends or is refused", lambda: not replica.running or TOO_OLD in log())
+    assert not replica.is_ready()
+    if replica.running:
+        replica.kill()
+    else:
+        check_ended(replica, log)
     # With an empty data directory it would behave like a replica that lost its disk.
     shutil.rmtree(replica.data_dir)
     log = go_back(replica, released)
@@ -71,6 +81,19 @@ def test_after_all_are_upgraded(released, upgraded):
         upgraded.contents.check(one)
     upgrade(replica)
     check_all(upgraded)
+
+
+def test_all_go_back_and_return(released, upgraded):
+    for replica in upgraded:
+        assert replica.terminate() == 0
+    logs = {replica: go_back(replica, released) for replica in upgraded}
+    clusters.eventually("a majority ends", lambda: len(upgraded.running()) <= 1,
+                        clusters.LONG_WAIT_S)
+    upgraded.stop()
+    for replica, log in logs.items():
+        assert "event=ready" not in log()
+        replica.daemon = clusters.DAEMON
+    check_all(upgraded.start())
 
 
 def test_while_the_last_one_is_upgraded(released, released_cluster, rng):
@@ -92,7 +115,7 @@ def test_while_the_last_one_is_upgraded(released, released_cluster, rng):
         clusters.eventually("it is taken or refused", lambda: (
             not replica.running or replica.is_ready() or TOO_OLD in log()))
         if not replica.running:
-            assert replica.wait_exit() == 3 and "use the newer program" in log()
+            check_ended(replica, log)
         if not replica.running or not replica.is_ready():
             break
     if replica.running:
