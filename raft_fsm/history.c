@@ -33,6 +33,9 @@ struct item {
     char name[]; /* and then the author */
 };
 
+/* Added to `published`, a multiple of 8: this chunk is complete, and the next one is published. */
+enum { CHUNK_SEALED = 1 };
+
 struct history_chunk {
     atomic_size_t holders;
     atomic_size_t published;
@@ -308,15 +311,28 @@ void history_set_mark(struct history *h, uint64_t mark)
     atomic_store_explicit(&h->mark, mark, memory_order_relaxed);
 }
 
+static struct history_chunk *next_of(struct history_chunk *c)
+{
+    return atomic_load_explicit(&c->next, memory_order_acquire);
+}
+
+static void publish(const struct history *h, struct history_chunk *c)
+{
+    atomic_store_explicit(&c->published, c->used | (c != h->newest ? CHUNK_SEALED : 0),
+                          memory_order_release);
+}
+
 void history_commit(struct history *h, uint64_t revision)
 {
     if (h->open != NULL) {
         h->open->last = true;
         h->open = NULL;
-        for (struct history_chunk *c = h->unpublished; c != NULL;
-             c = atomic_load_explicit(&c->next, memory_order_relaxed)) {
-            atomic_store_explicit(&c->published, c->used, memory_order_release);
+        /* The first chunk comes last: readers reach the others only through it, so they see all
+         * changes of the revision or none. */
+        for (struct history_chunk *c = next_of(h->unpublished); c != NULL; c = next_of(c)) {
+            publish(h, c);
         }
+        publish(h, h->unpublished);
         if (h->unpublished != h->newest) {
             h->unpublished = h->newest;
             lock(h);
@@ -386,11 +402,6 @@ bool history_holds(struct history *h, uint64_t after)
     return after >= history_begin(h);
 }
 
-static struct history_chunk *next_of(struct history_chunk *c)
-{
-    return atomic_load_explicit(&c->next, memory_order_acquire);
-}
-
 bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_cursor)
 {
     struct history_chunk *c = NULL, *next;
@@ -438,20 +449,16 @@ static void show(const struct item *i, struct history_change *ret_change)
 static bool advance(struct history_cursor *c)
 {
     for (;;) {
-        struct history_chunk *next = next_of(c->chunk);
+        const size_t published = atomic_load_explicit(&c->chunk->published, memory_order_acquire);
+        struct history_chunk *next;
 
-        /* Read after `next`: once there is a next chunk, no bytes are added to this one, but some
-         * may still have to be published. */
-        if (c->at < atomic_load_explicit(&c->chunk->published, memory_order_acquire)) {
+        if (c->at < (published & ~(size_t)CHUNK_SEALED)) {
             return true;
         }
-        if (next == NULL || atomic_load_explicit(&next->published, memory_order_acquire) == 0) {
+        if ((published & CHUNK_SEALED) == 0) {
             return false;
         }
-        /* Chunks are published in order: if the next one is, so is all of this one. */
-        if (c->at < atomic_load_explicit(&c->chunk->published, memory_order_acquire)) {
-            return true;
-        }
+        next = next_of(c->chunk);
         hold(next);
         release_chunk(c->chunk);
         c->chunk = next;
