@@ -110,9 +110,14 @@ int modfile_new(const char *folder, struct modfile *ret)
     return ret->fd >= 0 ? 0 : errno;
 }
 
+bool modfile_fits(const struct modfile *f, size_t n, uint64_t spare)
+{
+    return file_space(f->fd) >= spare + n;
+}
+
 int modfile_write(const struct modfile *f, const void *bytes, size_t n, uint64_t spare)
 {
-    if (file_space(f->fd) < spare + n) {
+    if (!modfile_fits(f, n, spare)) {
         return ENOSPC;
     }
     return file_write_all(f->fd, bytes, n) ? 0 : errno;

@@ -40,7 +40,9 @@ int modfile_prepare(const char *folder);
 
 /* Creates an empty file to be written through ret->fd, and the folder if there is none. */
 int modfile_new(const char *folder, struct modfile *ret);
-/* Appends to the file. ENOSPC: also if less than `spare` bytes are free on the disk. */
+/* Would `spare` bytes still be free on the disk after `n` more were written? */
+bool modfile_fits(const struct modfile *f, size_t n, uint64_t spare);
+/* Appends to the file. ENOSPC: also if the bytes do not fit. */
 int modfile_write(const struct modfile *f, const void *bytes, size_t n, uint64_t spare);
 /* EFBIG: it is larger than MODULE_SIZE_MAX. */
 int modfile_read(int fd, struct modfile_sum *ret);

@@ -122,6 +122,7 @@ static void ask_part(struct modstore *s, struct modstore_fetch *t)
 /* failure: 0, or an errno; ENOENT: no replica that can be reached has the module. */
 static void end(struct modstore *s, struct modstore_fetch *t, int failure)
 {
+    modfile_drop(&t->file);
     if (failure == 0) {
         atomic_fetch_add_explicit(&s->fetched, 1, memory_order_relaxed);
         s->upkeep_ms = 0; /* fewer are missing now */
@@ -132,7 +133,6 @@ static void end(struct modstore *s, struct modstore_fetch *t, int failure)
     if (t->asker != 0 && failure != ENOENT) {
         tell_kept(s, t->asker, t->hash, t->size, failure == 0);
     }
-    modfile_drop(&t->file);
     list_remove(&t->link);
     free(t);
 }
@@ -247,6 +247,10 @@ bool modstore_fetch(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], u
     memcpy(t->hash, hash, sizeof t->hash);
     list_push_back(&s->fetches, &t->link);
     failure = modfile_new(s->folder, &t->file);
+    /* A copy that cannot be completed would take the space that smaller modules need. */
+    if (failure == 0 && !modfile_fits(&t->file, size, s->config.spare_bytes)) {
+        failure = ENOSPC;
+    }
     if (failure != 0) {
         end(s, t, failure);
     } else if (from == 0) {
