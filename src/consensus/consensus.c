@@ -8,8 +8,6 @@
 #include "base/mem.h"
 #include "command.h"
 #include "consensus/consensus_heap.h"
-#include "consensus/consensus_mark.h"
-#include "consensus/consensus_room.h"
 #include "consensus/consensus_stats.h"
 #include "registry.h"
 
@@ -69,10 +67,6 @@ enum err consensus_init(struct consensus *c, const struct consensus_config *conf
     c->data = env->data;
     list_init(&c->queue);
     buf_init(&c->encoded, COMMAND_BATCH_BYTES_MAX + COMMAND_ENCODED_MAX);
-    for (unsigned i = 0; i < CONSENSUS_IN_FLIGHT_MAX; i++) {
-        c->flights[i].consensus = c;
-        c->flights[i].slots = mem_zalloc(COMMAND_BATCH_COUNT_MAX, sizeof(struct proposal *));
-    }
     fsm_init(&c->fsm, config->hash_key, on_fsm_fatal, on_may_snapshot, c);
     consensus_stats_init(c);
     raftio_init(&c->raftio, &c->raft, &rio);
@@ -134,7 +128,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data))
 
 void consensus_fini(struct consensus *c)
 {
-    for (unsigned i = 0; i < CONSENSUS_IN_FLIGHT_MAX; i++) {
+    for (unsigned i = 0; i < WINDOW_ENTRIES_MAX; i++) {
         free(c->flights[i].slots);
     }
     buf_fini(&c->encoded);
@@ -186,180 +180,6 @@ void consensus_take_queue(struct consensus *c, struct list *ret_queue)
 {
     list_splice_back(ret_queue, &c->queue);
     c->queued = 0;
-}
-
-static struct consensus_flight *free_flight(struct consensus *c)
-{
-    for (unsigned i = 0; i < CONSENSUS_IN_FLIGHT_MAX; i++) {
-        if (!c->flights[i].busy) {
-            return &c->flights[i];
-        }
-    }
-    return NULL;
-}
-
-static void on_applied(struct raft_apply *req, int status, void *result)
-{
-    struct consensus_flight *f = req->data;
-    struct consensus *c = f->consensus;
-    const struct fsm_result *r = result;
-
-    CHECK(f->busy);
-    CHECK(status != 0 || (r != NULL && r->count == f->count));
-    for (unsigned i = 0; i < f->count; i++) {
-        struct proposal *p = f->slots[i];
-
-        if (p == NULL) {
-            continue;
-        }
-        f->slots[i] = NULL;
-        p->slot = NULL;
-        if (status == 0) {
-            p->done(p, ERR_OK, &r->verdicts[i]);
-        } else {
-            c->stats.outcomes_unknown++;
-            p->done(p, ERR_OUTCOME_UNKNOWN, NULL);
-        }
-    }
-    if (status == 0) {
-        histogram_add(&c->stats.commit, consensus_stats_now_ns() - f->began_ns);
-    }
-    f->busy = false;
-}
-
-static uint64_t stamp(struct consensus *c)
-{
-    const struct registry *r = c->fsm.registry;
-    const struct logclock_sight s = {c->raft.current_term, c->raftio.io.time(&c->raftio.io),
-                                     c->wall_ms(c->data), registry_log_time_ms(r),
-                                     /* No key is stored, and no entry in flight can add one. */
-                                     registry_keys(r) == 0 && consensus_leads_for_sure(c)};
-
-    _Static_assert(CONSENSUS_IN_FLIGHT_MAX == 1, "the state tells whether there are keys");
-    return logclock_stamp(&c->clock, &s);
-}
-
-static bool add_command(struct consensus *c, struct consensus_flight *f,
-                        struct command_batch *batch, const struct command *command)
-{
-    buf_reset(&c->encoded);
-    command_encode(command, &c->encoded);
-    if (!command_batch_fits(batch, c->encoded.len)) {
-        return false;
-    }
-    command_batch_add(batch, c->encoded.data, c->encoded.len);
-    f->slots[f->count++] = NULL;
-    return true;
-}
-
-/* The first command of an entry has the time for the history. `room` has space for a copy. */
-static const struct command *add_time(const struct consensus *c, const struct command *command,
-                                      struct command *room)
-{
-    if (!registry_has(c->fsm.registry, FEATURE_AUTHORS)) {
-        return command;
-    }
-    *room = *command;
-    if ((room->flags & COMMAND_AUTHORED) == 0) {
-        room->flags |= COMMAND_AUTHORED;
-        room->author = (struct command_author){.name_len = 0};
-    }
-    room->author.time_ms = c->wall_ms(c->data);
-    return room;
-}
-
-/* Encodes as many waiting proposals as one entry takes and binds them to `f`. */
-static void fill(struct consensus *c, struct consensus_flight *f, struct raft_buffer *ret_entry)
-{
-    struct command_batch batch;
-    struct buf out;
-    uint8_t *bytes;
-
-    buf_init(&out, COMMAND_BATCH_BYTES_MAX);
-    command_batch_begin(&batch, &out);
-    f->count = 0;
-    while (!list_empty(&c->queue)) {
-        struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
-        struct command mark, room, timed;
-        const struct command *command =
-            p->forwarded ? p->command : registry_writable(c->fsm.registry, p->command, &room);
-
-        if (f->count == 0) {
-            command = add_time(c, command, &timed);
-        }
-        /* A mark precedes the first write of the entry, so it always fits. */
-        CHECK(!consensus_mark_due(c, p->command, &mark) || add_command(c, f, &batch, &mark));
-        if (!add_command(c, f, &batch, command)) {
-            break;
-        }
-        list_remove(&p->link);
-        c->queued--;
-        p->slot = &f->slots[f->count - 1];
-        *p->slot = p;
-    }
-    command_batch_end(&batch, stamp(c));
-    CHECK(!out.overflow && f->count > 0);
-    bytes = raft_malloc(out.len);
-    CHECK(bytes != NULL);
-    memcpy(bytes, out.data, out.len);
-    *ret_entry = (struct raft_buffer){.base = bytes, .len = out.len};
-    buf_fini(&out);
-}
-
-/* libraft refused the entry, so nothing happened. Puts the proposals back at the head of the queue,
- * in their order. */
-static void unfill(struct consensus *c, struct consensus_flight *f)
-{
-    struct list back;
-
-    list_init(&back);
-    for (unsigned i = 0; i < f->count; i++) {
-        struct proposal *p = f->slots[i];
-
-        if (p != NULL) {
-            p->slot = NULL;
-            list_push_back(&back, &p->link);
-            f->slots[i] = NULL;
-            c->queued++;
-        }
-    }
-    c->marked_term = 0;
-    c->levelled_term = 0;
-    f->count = 0;
-    list_splice_back(&back, &c->queue);
-    list_splice_back(&c->queue, &back);
-}
-
-void consensus_flush(struct consensus *c)
-{
-    struct consensus_flight *f;
-    struct raft_buffer entry;
-    int rv;
-
-    while (!list_empty(&c->queue) && !c->closing && consensus_leads(c) &&
-           consensus_mark_settled(c) && consensus_room_settled(c) && (f = free_flight(c)) != NULL) {
-        consensus_room_refuse(c);
-        if (list_empty(&c->queue)) {
-            return;
-        }
-        fill(c, f, &entry);
-        f->apply.data = f;
-        f->busy = true;
-        f->began_ns = consensus_stats_now_ns();
-        rv = raft_apply(&c->raft, &f->apply, &entry, 1, on_applied);
-        if (rv != 0) {
-            raft_free(entry.base);
-            f->busy = false;
-            unfill(c, f);
-            if (rv != RAFT_NOTLEADER) {
-                /* libraft keeps a pointer to the request that failed. */
-                c->fatal(c->data, ERR_STORAGE, raft_strerror(rv));
-            }
-            return;
-        }
-        c->stats.entries_proposed++;
-        c->stats.commands_proposed += f->count;
-    }
 }
 
 void consensus_bound_log(struct consensus *c)

@@ -4,10 +4,10 @@
  *
  * Proposals are collected, and once per loop turn they become one log entry.
  * While an entry is in flight the next batch fills: batches grow with the load,
- * and an idle system does not wait.
+ * and an idle system does not wait. If commits are slow, several entries are in flight.
  *
  * Invariants
- *   1. At most CONSENSUS_IN_FLIGHT_MAX entries are in flight.
+ *   1. The entries in flight are bounded as window.h says, and end in their order.
  *   2. A proposal is refused with an error of class DEFINITE only if none of its
  *      bytes were given to raft_apply. After that its outcome is a verdict or
  *      ERR_OUTCOME_UNKNOWN.
@@ -19,7 +19,7 @@
  *      barrier of this leader's term is applied (R10).
  *
  * Threads: the core thread. Memory: CONSENSUS_QUEUE_MAX proposals, which belong
- * to the callers, and one entry of COMMAND_BATCH_BYTES_MAX bytes per flight.
+ * to the callers, and COMMAND_BATCH_BYTES_MAX bytes in flight.
  */
 #ifndef CALLSIGN_CONSENSUS_H
 #define CALLSIGN_CONSENSUS_H
@@ -36,13 +36,13 @@
 #include "consensus/logclock.h"
 #include "consensus/proposal.h"
 #include "consensus/raftio.h"
+#include "consensus/window.h"
 #include "fsm.h"
 
 struct net;
 
 enum {
     CONSENSUS_QUEUE_MAX = 65536, /* proposals that wait for a batch */
-    CONSENSUS_IN_FLIGHT_MAX = 1,
     CONSENSUS_MEMBERS_MAX = 15,
     CONSENSUS_ADDRESS_MAX = 520, /* bytes with NUL of what the configuration says of one */
 };
@@ -63,10 +63,9 @@ struct consensus_config {
 struct consensus_flight {
     struct raft_apply apply;
     struct consensus *consensus;
-    bool busy;
     uint64_t began_ns; /* when libraft got it; for the statistics only */
     unsigned count;
-    struct proposal **slots; /* NULL: withdrawn, or a mark */
+    struct proposal **slots; /* allocated at the first use. A NULL slot: withdrawn, or a mark */
 };
 
 /* A member of the cluster, as a configuration describes it. */
@@ -112,7 +111,9 @@ struct consensus {
     struct consensus_config config;
     struct list queue;
     unsigned queued;
-    struct consensus_flight flights[CONSENSUS_IN_FLIGHT_MAX];
+    struct window window;
+    struct consensus_flight flights[WINDOW_ENTRIES_MAX]; /* by their place in the window */
+    bool lets_land; /* no entry is submitted until none is in flight */
     struct buf encoded;
     struct raft_transfer transfer;
     bool transferring;
@@ -178,8 +179,9 @@ void consensus_observe(struct consensus *c);
 /* Sets when libraft takes its next snapshot and how many entries before it are kept: libraft counts
  * entries, callsign also counts their bytes (logbound.h). Once per loop turn. */
 void consensus_bound_log(struct consensus *c);
-/* Submits the next batch if possible. Called last in each loop turn. */
-void consensus_flush(struct consensus *c);
+/* Submits the next batch if possible. Called last in each loop turn. True: call it again in a
+ * millisecond, even if nothing happens. */
+bool consensus_flush(struct consensus *c);
 /* When this replica no longer leads: moves the proposals that were never
  * submitted to `ret_queue` (linked by `link`). */
 void consensus_take_queue(struct consensus *c, struct list *ret_queue);

@@ -43,6 +43,29 @@ bool consensus_room_settled(const struct consensus *c)
     return !c->config.require_leases || consensus_leads_for_sure(c);
 }
 
+static bool has_conditions(const struct consensus *c)
+{
+    return (!has_room(c) || c->config.require_leases) && consensus_leads_for_sure(c);
+}
+
+bool consensus_room_would_refuse(const struct consensus *c)
+{
+    const struct list *link = c->queue.next;
+    struct verdict v;
+
+    if (!has_conditions(c)) {
+        return false;
+    }
+    for (unsigned n = 0; n < COMMAND_BATCH_COUNT_MAX && link != &c->queue; n++) {
+        if (refuses(c, LIST_ENTRY(link, struct proposal, link)->command, &v)) {
+            verdict_clear(&v);
+            return true;
+        }
+        link = link->next;
+    }
+    return false;
+}
+
 void consensus_room_refuse(struct consensus *c)
 {
     unsigned count = 0; /* the next entry has at most COMMAND_BATCH_COUNT_MAX of them */
@@ -50,8 +73,8 @@ void consensus_room_refuse(struct consensus *c)
     struct list *link;
     struct verdict v;
 
-    _Static_assert(CONSENSUS_IN_FLIGHT_MAX == 1, "no command is on its way to the registry");
-    if ((has_room(c) && !c->config.require_leases) || !consensus_leads_for_sure(c)) {
+    CHECK(c->window.count == 0);
+    if (!has_conditions(c)) {
         return;
     }
     /* `done` may change the queue, so each proposal is taken out of it before it is judged. */

@@ -17,4 +17,9 @@ bool consensus_room_settled(const struct consensus *c);
  * options exclude, with a verdict as the state machine has it. */
 void consensus_room_refuse(struct consensus *c);
 
+/* Called instead while entries are in flight: whether the next entry must wait for their end,
+ * because the options exclude one of its proposals at present. It cannot be refused yet, since an
+ * earlier attempt with the same key may be in flight, and succeed. */
+bool consensus_room_would_refuse(const struct consensus *c);
+
 #endif

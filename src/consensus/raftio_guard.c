@@ -202,6 +202,35 @@ void guard_forget_follower(struct guard *g, const struct raft_message *m)
     guard_hit(g, 14);
 }
 
+/* --- R18: commits while further entries are in flight ---------------------- */
+
+/* Raft, figure 2, last rule for leaders. As in libraft, the own disk must have the entry too:
+ * probation.h and consent.h rely on that. */
+void guard_advance_commit(struct guard *g, const struct raft_message *m)
+{
+    const struct raft_append_entries_result *a = &m->append_entries_result;
+    const raft_index index = a->last_log_index;
+    struct raft *r = g->raft;
+    unsigned holders = 0;
+
+    if (!guard_on(g, 18) || r->state != RAFT_LEADER || a->term != r->current_term ||
+        a->rejected != 0 || index <= r->commit_index || index >= r->last_stored ||
+        guard_server_at(r, m->server_id) == r->configuration.n ||
+        index <= guard_match_index(r, m->server_id) || guard_term_of(r, index) != r->current_term) {
+        return;
+    }
+    for (unsigned i = 0; i < r->configuration.n; i++) {
+        const struct raft_server *s = &r->configuration.servers[i];
+
+        holders += s->role == RAFT_VOTER &&
+                   (s->id == m->server_id || r->leader_state.progress[i].match_index >= index);
+    }
+    if (holders > guard_voters(r) / 2) {
+        r->commit_index = index;
+        guard_hit(g, 18);
+    }
+}
+
 /* --- R4, R7: storage that failed ---------------------------------------- */
 
 void guard_stop_on_error(struct guard *g, const char *what, int status)

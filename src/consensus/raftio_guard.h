@@ -3,7 +3,7 @@
  *
  * libraft has errors that break Raft's guarantees. The guard stands between libraft
  * and disk and network. It drops, delays or shortens messages, which Raft always
- * permits, or ends the process. docs/internals/libraft.md describes each error and the test
+ * permits, or ends the process; only R18 adds a step of Raft. docs/internals/libraft.md describes each error and the test
  * that shows it.
  *
  *        error in libraft                 what the guard does
@@ -47,6 +47,9 @@
  *        without a new term               or sent
  *   R17  sends a configuration change     delays it until it is on the own disk
  *        that its own disk may still lose
+ *   R18  commits only its newest stored   commits the entry that a follower acknowledges
+ *        entry, and so nothing while      if a majority and the own disk have it
+ *        further ones follow
  *
  * Threads: the core thread. Only the simulation sets `off`, to prove that each rule
  * is needed.
@@ -60,7 +63,7 @@
 
 #include "base/err.h"
 
-enum { GUARD_RULES = 18, GUARD_PARKED_MAX = 16 };
+enum { GUARD_RULES = 19, GUARD_PARKED_MAX = 16 };
 
 /* Must not return. */
 typedef void (*guard_fatal_cb)(void *data, enum err err, const char *what);
@@ -165,6 +168,8 @@ bool guard_next_parked(struct guard *g, struct raft_message *ret_message);
 /* R14: if the follower's log ends before what it acknowledged, it lost its disk and came back
  * (probation.h). */
 void guard_forget_follower(struct guard *g, const struct raft_message *m);
+/* R18: before a result of AppendEntries reaches libraft, which then applies what is committed. */
+void guard_advance_commit(struct guard *g, const struct raft_message *m);
 /* R5: whether this RequestVote must be dropped. */
 bool guard_refuse_second_vote(struct guard *g, const struct raft_message *m);
 /* R6: true if this RequestVote must be dropped, or this TimeoutNow was kept for later: a leader

@@ -361,6 +361,8 @@ void raftio_net_hand_over(struct raftio *x, struct raft_message *m)
         g->context = GUARD_RECEIVING;
         g->context_term = m->install_snapshot.term;
         g->context_max = m->install_snapshot.last_index;
+    } else if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
+        guard_advance_commit(g, m);
     }
     receive(x, m);
     g->context = GUARD_NONE;

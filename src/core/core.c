@@ -405,7 +405,7 @@ void core_turn(struct core *c)
     if (c->before_pause_ms != 0) {
         return;
     }
-    consensus_flush(&c->consensus);
+    c->busy |= consensus_flush(&c->consensus);
     if (c->seen_leader != c->id) {
         relay_flush(&c->forward.relay, c->seen_leader, now(c));
     }

@@ -133,7 +133,7 @@ struct core {
     uint64_t before_pause_ms; /* after a pause: the last turn before it; otherwise 0 */
     struct core_view cut;
     struct core_lanes lanes;
-    bool busy;    /* background work is left: another turn is needed soon */
+    bool busy;    /* work is left: another turn is needed soon */
     bool hurried; /* requests are queued: the next turn should begin immediately */
     struct core_claims claims;
     struct core_runtimes runtimes;

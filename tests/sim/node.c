@@ -164,6 +164,10 @@ static void count(struct node *n)
     count_difference(w, SEEN_SNAPSHOT, &n->snapshots, c->consensus.fsm.snapshots_taken);
     count_difference(w, SEEN_FORWARD_DOUBLE, &n->duplicates, c->forward.stats.duplicates);
     count_difference(w, SEEN_WRITE_FORWARDED, &n->forwarded, c->forward.relay.sent);
+    w->seen[SEEN_PIPELINED] += c->consensus.window.count > 1;
+    w->seen[SEEN_WINDOW_FULL] += c->consensus.window.count == WINDOW_ENTRIES_MAX;
+    w->seen[SEEN_WINDOW_LOST] += n->in_flight > 1 && c->consensus.raft.state != RAFT_LEADER;
+    n->in_flight = c->consensus.window.count;
 }
 
 static void reset_counts(struct node *n)
@@ -175,6 +179,8 @@ static void reset_counts(struct node *n)
 /* The process has ended. Its memory is not freed. */
 static void go_down(struct node *n)
 {
+    n->world->seen[SEEN_WINDOW_LOST] += n->in_flight > 1;
+    n->in_flight = 0;
     n->up = false;
     n->draining = n->closing = n->closed = false;
     n->turn_due = false;
@@ -231,13 +237,14 @@ static void end_orderly(struct node *n)
 
 static void on_late_turn(struct world *w, struct node *n, void *data);
 
-/* The next turn begins immediately if steps of requests are queued. */
+/* The next turn begins immediately if steps of requests are queued, and soon if other work is
+ * left. */
 static void hurry(struct node *n)
 {
-    if (n->core->hurried && !n->turn_due) {
+    if ((n->core->hurried || n->core->busy) && !n->turn_due) {
         n->turn_due = true;
-        n->world->seen[SEEN_STEP_LEFT]++;
-        node_after(n, HURRY_US, on_late_turn, NULL);
+        n->world->seen[SEEN_STEP_LEFT] += n->core->hurried;
+        node_after(n, n->core->hurried ? HURRY_US : MS(1), on_late_turn, NULL);
     }
 }
 

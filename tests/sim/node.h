@@ -63,6 +63,7 @@ struct node {
     uint64_t judged_commit, judged_applied, judged_revision, judged_term;
     bool judged_leader;
     uint64_t guard_hits[GUARD_RULES];
+    unsigned in_flight;
     uint64_t restores, snapshots, duplicates, forwarded, batched;
     bool was_without_past;
 };

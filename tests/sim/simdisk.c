@@ -479,29 +479,6 @@ static int on_random(struct raft_io *io, int min, int max)
 
 /* --- Closing ---------------------------------------------------------------------------- */
 
-static void cancel_queue(struct node *n, void *arg)
-{
-    struct simdisk *d = &n->disk;
-    struct list *link = d->queue.next;
-
-    (void)arg;
-    /* The current write continues. The operations behind it are cancelled. */
-    if (d->busy && link != &d->queue) {
-        link = link->next;
-    }
-    while (link != &d->queue) {
-        struct simdisk_op *op = LIST_ENTRY(link, struct simdisk_op, link);
-
-        link = link->next;
-        list_remove(&op->link);
-        if (op->kind == OP_APPEND) {
-            op->req.append->cb(op->req.append, RAFT_CANCELED);
-        } else if (op->kind == OP_INSTALL) {
-            op->req.put->cb(op->req.put, RAFT_CANCELED);
-        }
-    }
-}
-
 static void report_closed(struct node *n, void *arg)
 {
     (void)arg;
@@ -521,11 +498,10 @@ static void on_closing(struct world *w, struct node *n, void *data)
 {
     (void)w;
     (void)data;
-    if (node_run(n, cancel_queue, NULL)) {
-        maybe_closed(&n->disk);
-    }
+    maybe_closed(&n->disk);
 }
 
+/* Like the real storage, it completes all writes first. */
 static void on_close(struct raft_io *io, raft_io_close_cb cb)
 {
     struct simdisk *d = of_io(io);

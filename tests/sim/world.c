@@ -166,6 +166,13 @@ static void draw_tuning(struct world *w)
         t->fault_gap_us /= 4;
         t->snapshot_threshold = 20;
         t->snapshot_trailing = 1;
+    } else if (rng_chance(&w->rng, 100)) {
+        /* Distant replicas and frequent writes fill the window of entries in flight. */
+        t->election_timeout_ms = 1000;
+        t->heartbeat_ms = 100;
+        t->latency_us = CHOOSE(w, 15000, 40000, 75000);
+        t->op_gap_us = 2000;
+        t->calm_us = SECONDS(4);
     }
     /* An entry with a few commands is smaller than 200 bytes, and a full one is larger. */
     t->log_bytes_max = 200 * (uint64_t)t->snapshot_threshold;

@@ -423,6 +423,36 @@ static void test_r17_holds_a_change_back(void **state)
     assert_true(guard_adjust_outgoing(&w->guard, &m));
 }
 
+static void test_r18_commits_what_a_majority_and_the_own_disk_have(void **state)
+{
+    struct world *w = *state;
+    struct raft_server servers[] = {
+        {1, NULL, RAFT_VOTER}, {2, NULL, RAFT_VOTER}, {3, NULL, RAFT_STANDBY}};
+    struct raft_progress progress[] = {{.match_index = 9}, {.match_index = 1}, {.match_index = 1}};
+    /* Too old a term of the entry or of the result, no voter, no member, not on the own disk. */
+    const struct raft_message refused[] = {result_from(2, 5, 6), result_from(2, 4, 8),
+                                           result_from(3, 5, 8), result_from(4, 5, 8),
+                                           result_from(2, 5, 10)};
+    struct raft_message m = result_from(2, 5, 8);
+
+    w->raft.state = RAFT_LEADER;
+    w->raft.configuration = (struct raft_configuration){.servers = servers, .n = 3};
+    w->raft.leader_state.progress = progress;
+    w->raft.last_stored = 9;
+    for (unsigned i = 6; i < 10; i++) {
+        w->entries[i].term = 5;
+    }
+    for (unsigned i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        guard_advance_commit(&w->guard, &refused[i]);
+    }
+    m.append_entries_result.rejected = 9;
+    guard_advance_commit(&w->guard, &m);
+    assert_int_equal(w->raft.commit_index, 0);
+    m.append_entries_result.rejected = 0;
+    guard_advance_commit(&w->guard, &m);
+    assert_int_equal(w->raft.commit_index, 8);
+}
+
 static void test_r15_forgets_a_silent_leader(void **state)
 {
     struct world *w = *state;
@@ -548,6 +578,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_r12_clamps_commit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r15_lends_its_vote, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r17_holds_a_change_back, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_r18_commits_what_a_majority_and_the_own_disk_have,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r16_takes_a_term_of_its_own, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r15_forgets_a_silent_leader, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r13_trims_below_the_snapshot, set_up, tear_down),

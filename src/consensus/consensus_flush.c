@@ -1,0 +1,218 @@
+/*
+ * Turns the queued proposals into log entries, and gives them their outcomes.
+ */
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "command.h"
+#include "consensus/consensus.h"
+#include "consensus/consensus_mark.h"
+#include "consensus/consensus_room.h"
+#include "consensus/consensus_stats.h"
+#include "registry.h"
+
+static uint64_t now(struct consensus *c)
+{
+    return c->raftio.io.time(&c->raftio.io);
+}
+
+static void on_applied(struct raft_apply *req, int status, void *result)
+{
+    struct consensus_flight *f = req->data;
+    struct consensus *c = f->consensus;
+    const struct fsm_result *r = result;
+
+    CHECK(f == &c->flights[c->window.first]);
+    CHECK(status != 0 || (r != NULL && r->count == f->count));
+    for (unsigned i = 0; i < f->count; i++) {
+        struct proposal *p = f->slots[i];
+
+        if (p == NULL) {
+            continue;
+        }
+        f->slots[i] = NULL;
+        p->slot = NULL;
+        if (status == 0) {
+            p->done(p, ERR_OK, &r->verdicts[i]);
+        } else {
+            c->stats.outcomes_unknown++;
+            p->done(p, ERR_OUTCOME_UNKNOWN, NULL);
+        }
+    }
+    if (status == 0) {
+        histogram_add(&c->stats.commit, consensus_stats_now_ns() - f->began_ns);
+    }
+    window_remove(&c->window, status == 0, now(c));
+}
+
+static uint64_t stamp(struct consensus *c)
+{
+    const struct registry *r = c->fsm.registry;
+    const struct logclock_sight s = {
+        .term = c->raft.current_term,
+        .now_ms = now(c),
+        .wall_ms = c->wall_ms(c->data),
+        .log_ms = registry_log_time_ms(r),
+        /* No key is stored, and no entry in flight can add one. */
+        .free = registry_keys(r) == 0 && consensus_leads_for_sure(c) && c->window.count == 0,
+    };
+
+    return logclock_stamp(&c->clock, &s);
+}
+
+static bool add_command(struct consensus *c, struct consensus_flight *f,
+                        struct command_batch *batch, const struct command *command)
+{
+    buf_reset(&c->encoded);
+    command_encode(command, &c->encoded);
+    if (!command_batch_fits(batch, c->encoded.len) ||
+        (c->window.count > 0 &&
+         !window_fits(&c->window, f->count + 1, batch->out->len + c->encoded.len))) {
+        return false;
+    }
+    command_batch_add(batch, c->encoded.data, c->encoded.len);
+    f->slots[f->count++] = NULL;
+    return true;
+}
+
+/* The first command of an entry has the time for the history. `room` has space for a copy. */
+static const struct command *add_time(const struct consensus *c, const struct command *command,
+                                      struct command *room)
+{
+    if (!registry_has(c->fsm.registry, FEATURE_AUTHORS)) {
+        return command;
+    }
+    *room = *command;
+    if ((room->flags & COMMAND_AUTHORED) == 0) {
+        room->flags |= COMMAND_AUTHORED;
+        room->author = (struct command_author){.name_len = 0};
+    }
+    room->author.time_ms = c->wall_ms(c->data);
+    return room;
+}
+
+/* Encodes as many waiting proposals as one entry takes and binds them to `f`. */
+static void fill(struct consensus *c, struct consensus_flight *f, struct raft_buffer *ret_entry)
+{
+    struct command_batch batch;
+    struct buf out;
+    uint8_t *bytes;
+
+    buf_init(&out, COMMAND_BATCH_BYTES_MAX);
+    command_batch_begin(&batch, &out);
+    f->count = 0;
+    while (!list_empty(&c->queue)) {
+        struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
+        struct command mark, room, timed;
+        const struct command *command =
+            p->forwarded ? p->command : registry_writable(c->fsm.registry, p->command, &room);
+
+        if (f->count == 0) {
+            command = add_time(c, command, &timed);
+        }
+        /* A mark precedes the first write of the entry, so it always fits. */
+        CHECK(!consensus_mark_due(c, p->command, &mark) || add_command(c, f, &batch, &mark));
+        if (!add_command(c, f, &batch, command)) {
+            break;
+        }
+        list_remove(&p->link);
+        c->queued--;
+        p->slot = &f->slots[f->count - 1];
+        *p->slot = p;
+    }
+    command_batch_end(&batch, stamp(c));
+    CHECK(!out.overflow && f->count > 0);
+    bytes = raft_malloc(out.len);
+    CHECK(bytes != NULL);
+    memcpy(bytes, out.data, out.len);
+    *ret_entry = (struct raft_buffer){.base = bytes, .len = out.len};
+    buf_fini(&out);
+}
+
+/* libraft refused the entry, so nothing happened. Puts the proposals back at the head of the queue,
+ * in their order. */
+static void unfill(struct consensus *c, struct consensus_flight *f)
+{
+    struct list back;
+
+    list_init(&back);
+    for (unsigned i = 0; i < f->count; i++) {
+        struct proposal *p = f->slots[i];
+
+        if (p != NULL) {
+            p->slot = NULL;
+            list_push_back(&back, &p->link);
+            f->slots[i] = NULL;
+            c->queued++;
+        }
+    }
+    c->marked_term = 0;
+    c->levelled_term = 0;
+    f->count = 0;
+    list_splice_back(&back, &c->queue);
+    list_splice_back(&c->queue, &back);
+}
+
+/* False: libraft did not take the entry. */
+static bool submit(struct consensus *c)
+{
+    struct consensus_flight *f = &c->flights[window_next(&c->window)];
+    struct raft_buffer entry;
+    int rv;
+
+    if (f->slots == NULL) {
+        f->slots = mem_zalloc(COMMAND_BATCH_COUNT_MAX, sizeof(struct proposal *));
+    }
+    fill(c, f, &entry);
+    f->consensus = c;
+    f->apply.data = f;
+    f->began_ns = consensus_stats_now_ns();
+    rv = raft_apply(&c->raft, &f->apply, &entry, 1, on_applied);
+    if (rv != 0) {
+        raft_free(entry.base);
+        unfill(c, f);
+        if (rv != RAFT_NOTLEADER) {
+            /* libraft keeps a pointer to the request that failed. */
+            c->fatal(c->data, ERR_STORAGE, raft_strerror(rv));
+        }
+        return false;
+    }
+    window_add(&c->window, &(struct window_entry){now(c), f->count, entry.len});
+    c->stats.entries_proposed++;
+    c->stats.commands_proposed += f->count;
+    return true;
+}
+
+/* Whether an entry may be submitted before the earlier ones are applied. What goes into it is
+ * decided from the applied state. So that state must have everything from earlier terms, and it
+ * must have marks, which do not depend on a LEVEL command in flight then. Later levels only permit
+ * more, and the entry does not use them yet. */
+static bool may_follow(const struct consensus *c)
+{
+    return !c->lets_land && consensus_leads_for_sure(c) &&
+           registry_has(c->fsm.registry, FEATURE_MARKS);
+}
+
+bool consensus_flush(struct consensus *c)
+{
+    while (!list_empty(&c->queue) && !c->closing && consensus_leads(c) &&
+           consensus_mark_settled(c) && consensus_room_settled(c)) {
+        if (c->window.count == 0) {
+            c->lets_land = false;
+            consensus_room_refuse(c);
+        } else {
+            const enum window_state state =
+                may_follow(c) ? window_state(&c->window, now(c)) : WINDOW_CLOSED;
+
+            if (state != WINDOW_OPEN) {
+                return state == WINDOW_SOON;
+            }
+            c->lets_land = consensus_room_would_refuse(c);
+        }
+        if (list_empty(&c->queue) || c->lets_land || !submit(c)) {
+            break;
+        }
+    }
+    return false;
+}

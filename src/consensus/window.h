@@ -1,0 +1,58 @@
+/*
+ * window.h - decides whether a leader submits another log entry while others are in flight.
+ *
+ * With one entry in flight, a write waits for the commit of that entry and then for its own. This
+ * is best on a fast network, where large entries save more time than the wait costs. If commits are
+ * slow, further entries follow at short intervals, so that a write takes about one round trip.
+ *
+ * Invariants
+ *   1. At most WINDOW_ENTRIES_MAX entries are in flight.
+ *   2. Together they have no more commands and bytes than one entry may have. So the memory of a
+ *      leader, and the amount by which a limit can be exceeded, do not depend on their number.
+ *   3. Nothing is added while the oldest entry is overdue. A leader that has lost its majority
+ *      keeps later writes in its queue, where they certainly had no effect.
+ *
+ * Threads: the core thread. Memory: none of its own.
+ */
+#ifndef CALLSIGN_WINDOW_H
+#define CALLSIGN_WINDOW_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { WINDOW_ENTRIES_MAX = 32 };
+
+struct window_entry {
+    uint64_t submitted_ms;
+    unsigned commands;
+    size_t bytes;
+};
+
+/* A new window is all zeros. */
+struct window {
+    struct window_entry entries[WINDOW_ENTRIES_MAX]; /* a ring */
+    unsigned first, count;
+    unsigned commands; /* of all entries */
+    size_t bytes;
+    uint64_t commit_us; /* moving average of the time from submitting an entry to applying it */
+};
+
+enum window_state {
+    WINDOW_OPEN,
+    WINDOW_SOON,   /* it opens in a few milliseconds, without any event */
+    WINDOW_CLOSED, /* until an entry leaves */
+};
+
+enum window_state window_state(const struct window *w, uint64_t now_ms);
+
+/* Whether an entry that follows others may have this many commands and bytes. */
+bool window_fits(const struct window *w, unsigned commands, size_t bytes);
+
+/* The place in the ring that the next entry gets. */
+unsigned window_next(const struct window *w);
+void window_add(struct window *w, const struct window_entry *e);
+/* The oldest entry leaves: it was applied, or this replica does not lead any more. */
+void window_remove(struct window *w, bool applied, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,197 @@
+/*
+ * Several log entries in flight (consensus/window.h), between real replicas that are far apart.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "directed.h"
+
+enum { ROUND_TRIP_MS = 150, WRITES = 600, TIMEOUT_MS = 10000 };
+
+static struct world world;
+static struct world *const w = &world;
+
+static struct write {
+    bool done;
+    enum err err;
+    uint64_t began_us, took_us;
+} writes[WRITES];
+static unsigned begun, most_in_flight;
+
+static struct consensus *consensus_of(struct node *n)
+{
+    return &n->core->consensus;
+}
+
+/* Returns the leader, which has seen how long a commit takes. */
+static struct node *begin(uint64_t round_trip_us)
+{
+    struct node *leader;
+
+    directed_begin_real(w, 3);
+    w->tuning.latency_us = round_trip_us / 2;
+    world_pass(w, SECONDS(2));
+    leader = world_leader(w);
+    for (unsigned i = 0; i < 12; i++) {
+        clients_put(leader, "name", TIMEOUT_MS, NULL, NULL);
+        world_pass(w, 2 * round_trip_us + MS(5));
+    }
+    begun = most_in_flight = 0;
+    return leader;
+}
+
+/* One millisecond passes. */
+static void watch(struct node *leader)
+{
+    world_pass(w, MS(1));
+    for (unsigned i = 0; i < begun; i++) {
+        if (!writes[i].done) {
+            writes[i].took_us = w->now_us - writes[i].began_us;
+        }
+    }
+    if (leader->up && consensus_of(leader)->window.count > most_in_flight) {
+        most_in_flight = consensus_of(leader)->window.count;
+    }
+}
+
+/* One write in each millisecond. */
+static void write_steadily(struct node *leader, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        struct write *next = &writes[begun++];
+
+        *next = (struct write){.began_us = w->now_us};
+        clients_put(leader, "name", TIMEOUT_MS, &next->done, &next->err);
+        watch(leader);
+    }
+}
+
+static void finish(struct node *leader)
+{
+    for (unsigned i = 0; i < begun; i++) {
+        while (!writes[i].done) {
+            assert_true(w->now_us - writes[i].began_us < 2 * MS(TIMEOUT_MS));
+            watch(leader);
+        }
+    }
+}
+
+static unsigned count_with(enum err err)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < begun; i++) {
+        n += writes[i].err == err;
+    }
+    return n;
+}
+
+static uint64_t longest_ms(void)
+{
+    uint64_t us = 0;
+
+    for (unsigned i = 0; i < begun; i++) {
+        us = writes[i].took_us > us ? writes[i].took_us : us;
+    }
+    return us / 1000;
+}
+
+static int end(void **state)
+{
+    const bool failed = w->failed;
+
+    (void)state;
+    world_fini(w);
+    return failed ? -1 : 0;
+}
+
+static void a_write_takes_one_round_trip(void **state)
+{
+    struct node *leader = begin(MS(ROUND_TRIP_MS));
+
+    (void)state;
+    write_steadily(leader, WRITES);
+    finish(leader);
+    assert_int_equal(count_with(ERR_OK), WRITES);
+    assert_in_range(longest_ms(), ROUND_TRIP_MS - 1, ROUND_TRIP_MS * 11 / 10);
+    assert_in_range(most_in_flight, WINDOW_ENTRIES_MAX * 3 / 4, WINDOW_ENTRIES_MAX);
+}
+
+/* libraft commits nothing until the window is full, and its newest entry has been acknowledged. */
+static void r18_off_takes_two_round_trips(void **state)
+{
+    struct node *leader = begin(MS(ROUND_TRIP_MS));
+
+    (void)state;
+    consensus_of(leader)->raftio.guard.off = RULE(18);
+    write_steadily(leader, WRITES);
+    finish(leader);
+    assert_true(longest_ms() > ROUND_TRIP_MS * 19 / 10);
+}
+
+static void a_fast_network_has_one_entry_in_flight(void **state)
+{
+    struct node *leader = begin(1500);
+
+    (void)state;
+    write_steadily(leader, WRITES);
+    finish(leader);
+    assert_int_equal(count_with(ERR_OK), WRITES);
+    assert_int_equal(most_in_flight, 1);
+}
+
+/* The writes in the window have an unknown outcome. Later ones stay in the queue, and certainly had
+ * no effect. */
+static void a_leader_without_a_majority_fills_the_window_once(void **state)
+{
+    struct node *leader = begin(MS(ROUND_TRIP_MS));
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++) {
+        if (&w->nodes[i] != leader) {
+            node_crash(&w->nodes[i]);
+        }
+    }
+    write_steadily(leader, WRITES);
+    finish(leader);
+    assert_int_equal(most_in_flight, WINDOW_ENTRIES_MAX);
+    assert_in_range(count_with(ERR_OUTCOME_UNKNOWN), WINDOW_ENTRIES_MAX, 2 * ROUND_TRIP_MS);
+    assert_int_equal(count_with(ERR_OUTCOME_UNKNOWN) + count_with(ERR_NO_LEADER), WRITES);
+}
+
+/* An earlier attempt of the write might be in flight. */
+static void a_refusal_waits_for_the_entries_in_flight(void **state)
+{
+    struct node *leader = begin(MS(ROUND_TRIP_MS));
+
+    (void)state;
+    write_steadily(leader, 1);
+    world_pass(w, MS(20));
+    consensus_of(leader)->config.require_leases = true;
+    write_steadily(leader, 1);
+    while (!writes[1].done) {
+        assert_false(writes[0].done);
+        watch(leader);
+    }
+    assert_true(writes[0].done);
+    assert_int_equal(writes[0].err, ERR_OK);
+    assert_int_equal(writes[1].err, ERR_NODE_DOWN);
+    assert_int_equal(most_in_flight, 1);
+    w->failed = false; /* the model of the history does not know this option */
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(a_write_takes_one_round_trip, end),
+        cmocka_unit_test_teardown(r18_off_takes_two_round_trips, end),
+        cmocka_unit_test_teardown(a_fast_network_has_one_entry_in_flight, end),
+        cmocka_unit_test_teardown(a_leader_without_a_majority_fills_the_window_once, end),
+        cmocka_unit_test_teardown(a_refusal_waits_for_the_entries_in_flight, end),
+    };
+
+    return cmocka_run_group_tests_name("window, directed", tests, NULL, NULL);
+}

@@ -1,0 +1,92 @@
+/*
+ * When a further log entry may be submitted, and how large it may be.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "command.h"
+#include "consensus/window.h"
+
+static void add(struct window *w, uint64_t now_ms, unsigned commands, size_t bytes)
+{
+    window_add(w, &(struct window_entry){now_ms, commands, bytes});
+}
+
+/* An empty window that has seen commits of this duration. */
+static struct window after_commits_of(uint64_t ms)
+{
+    struct window w = {.count = 0};
+
+    for (unsigned i = 0; i < 100; i++) {
+        add(&w, 0, 1, 100);
+        window_remove(&w, true, ms);
+    }
+    return w;
+}
+
+static void test_fast_commits_are_not_overlapped(void **state)
+{
+    struct window w = after_commits_of(2);
+
+    (void)state;
+    assert_int_equal(window_state(&w, 0), WINDOW_OPEN);
+    add(&w, 0, 1, 100);
+    for (uint64_t now_ms = 0; now_ms < 100; now_ms++) {
+        assert_int_equal(window_state(&w, now_ms), WINDOW_CLOSED);
+    }
+}
+
+static void test_entries_are_spread_until_one_is_overdue(void **state)
+{
+    struct window w = after_commits_of(150);
+
+    (void)state;
+    add(&w, 1000, 1, 100);
+    assert_int_equal(window_state(&w, 1004), WINDOW_SOON);
+    assert_int_equal(window_state(&w, 1005), WINDOW_OPEN);
+    assert_int_equal(window_state(&w, 1299), WINDOW_OPEN);
+    assert_int_equal(window_state(&w, 1301), WINDOW_CLOSED);
+}
+
+static void test_all_entries_together_are_no_larger_than_one(void **state)
+{
+    struct window w = after_commits_of(150);
+
+    (void)state;
+    add(&w, 0, COMMAND_BATCH_COUNT_MAX - 5, 1000);
+    assert_true(window_fits(&w, 5, 1000));
+    assert_false(window_fits(&w, 6, 1000));
+    assert_false(window_fits(&w, 1, COMMAND_BATCH_BYTES_MAX - 1000));
+    add(&w, 10, 4, 1000);
+    assert_int_equal(window_state(&w, 20), WINDOW_CLOSED);
+    window_remove(&w, false, 20);
+    assert_int_equal(window_state(&w, 20), WINDOW_OPEN);
+    add(&w, 20, 1, COMMAND_BATCH_BYTES_MAX - COMMAND_ENCODED_MAX);
+    assert_int_equal(window_state(&w, 30), WINDOW_CLOSED);
+}
+
+static void test_lost_entries_say_nothing_about_commits(void **state)
+{
+    struct window w = after_commits_of(1);
+
+    (void)state;
+    add(&w, 0, 1, 100);
+    window_remove(&w, false, 5000);
+    add(&w, 5000, 1, 100);
+    assert_int_equal(window_state(&w, 5100), WINDOW_CLOSED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_fast_commits_are_not_overlapped),
+        cmocka_unit_test(test_entries_are_spread_until_one_is_overdue),
+        cmocka_unit_test(test_all_entries_together_are_no_larger_than_one),
+        cmocka_unit_test(test_lost_entries_say_nothing_about_commits),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
