@@ -9,6 +9,7 @@
 #include "command.h"
 #include "consensus/consensus_heap.h"
 #include "consensus/consensus_stats.h"
+#include "consensus/raftio_election.h"
 #include "registry.h"
 
 enum {
@@ -17,8 +18,6 @@ enum {
     INSTALL_SNAPSHOT_TIMEOUT_MS = 10000,
     CATCH_UP_ROUNDS_MAX = 10,
     CATCH_UP_ROUND_MS = 10000,
-    /* Time for an election before the next voter tries, in heartbeats (libraft's ticks). */
-    TURN_HEARTBEATS = 3,
 };
 
 static void on_fsm_fatal(void *data, enum err err, const char *what)
@@ -242,50 +241,16 @@ enum err consensus_transfer(struct consensus *c, uint64_t to)
 
 /* --- Elections ------------------------------------------------------------------ */
 
-/* Number of voters that may start an election before this one when `id` is gone. The order is a
- * ring by id that starts after `id`. */
-static unsigned voters_before(const struct consensus *c, uint64_t id)
-{
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
-        uint64_t other = c->raft.configuration.servers[i].id;
-
-        n += c->raft.configuration.servers[i].role == RAFT_VOTER && other != id &&
-             other - id < c->config.id - id;
-    }
-    return n;
-}
-
-/* Only the pre-vote starts early. It succeeds only if a majority has lost the leader as well, and
- * it changes no term. Safety never depends on timers. */
 void consensus_on_link_lost(struct consensus *c, uint64_t id)
 {
-    struct raft *r = &c->raft;
-    raft_time now_ms, wait_ms, early_ms;
-
-    if (!c->started || c->closing || r->state != RAFT_FOLLOWER ||
-        r->follower_state.current_leader.id != id) {
-        return;
-    }
-    r->follower_state.current_leader.id = 0;
-    now_ms = c->raftio.io.time(&c->raftio.io);
-    wait_ms = (raft_time)voters_before(c, id) * TURN_HEARTBEATS * c->config.heartbeat_ms;
-    early_ms = r->follower_state.randomized_election_timeout;
-    if (wait_ms < early_ms && now_ms >= early_ms) {
-        r->election_timer_start = now_ms - early_ms + wait_ms;
+    if (c->started && !c->closing) {
+        raftio_election_link_lost(&c->raftio, id);
     }
 }
 
 void consensus_on_founded(struct consensus *c)
 {
-    struct raft *r = &c->raft;
-    const raft_time now_ms = c->raftio.io.time(&c->raftio.io);
-
-    if (r->state == RAFT_FOLLOWER && now_ms >= r->election_timeout &&
-        now_ms - r->election_timeout < r->election_timer_start) {
-        r->election_timer_start = now_ms - r->election_timeout;
-    }
+    raftio_election_founded(&c->raftio);
 }
 
 /* --- State ---------------------------------------------------------------------- */

@@ -190,12 +190,9 @@ void consensus_take_queue(struct consensus *c, struct list *ret_queue);
  * lead, or no replica can take over. */
 enum err consensus_transfer(struct consensus *c, uint64_t to);
 
-/* The connection from `id` was lost. If `id` is the leader, this replica forgets it and soon starts
- * a pre-vote instead of waiting for the election timeout; the voters try one after the other. A
- * leader that is still alive is accepted again with its next message. */
+/* The connection from `id` was lost; the cluster is new. Both may bring an election forward
+ * (raftio_election.h). */
 void consensus_on_link_lost(struct consensus *c, uint64_t id);
-/* The cluster is new, so there is no leader to wait for: only the random part of the election
- * timeout remains. */
 void consensus_on_founded(struct consensus *c);
 
 /*

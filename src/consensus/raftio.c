@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "consensus/raftio_election.h"
 #include "consensus/raftio_net.h"
 #include "peer/frame.h"
 
@@ -76,6 +77,7 @@ static void leave_out_pause(struct raftio *x, raft_time now_ms)
     if (gap_ms != 0) {
         /* One interval counts: a replica that is always late also has to notice a dead leader. */
         guard_leave_out_pause(&x->guard, gap_ms - x->tick_ms, now_ms);
+        raftio_election_paused(x, now_ms);
     }
 }
 
@@ -86,6 +88,7 @@ static void on_tick(struct raft_io *disk)
     bool waits = x->gate.closed || x->gate.no_votes || log_is_too_short(x);
 
     leave_out_pause(x, now_ms);
+    raftio_election_tick(x, now_ms);
     guard_hold_elections(&x->guard, now_ms);
     guard_forget_leader(&x->guard, now_ms, waits);
     if (waits) {

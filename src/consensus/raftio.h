@@ -92,6 +92,8 @@ struct raftio {
     /* The highest entry acknowledged to the leader of `verified_term`. */
     raft_term verified_term;
     raft_index verified_index;
+    raft_term heard_term;      /* of the last message of a leader */
+    raft_time regular_from_ms; /* from then on, the messages of the leader count as regular */
     struct raftio_peer peers[RAFTIO_PEERS_MAX];
 };
 

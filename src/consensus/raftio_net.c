@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "consensus/raftio.h"
+#include "consensus/raftio_election.h"
 #include "consensus/raftio_gate.h"
 #include "consensus/raftio_wire.h"
 #include "peer/frame.h"
@@ -336,7 +337,7 @@ static void receive(struct raftio *x, struct raft_message *m)
     }
     x->recv(&x->io, m);
     if (r->state == RAFT_FOLLOWER && r->follower_state.current_leader.id == from) {
-        g->leader_heard_ms = x->disk->time(x->disk);
+        raftio_election_heard(x, x->disk->time(x->disk));
     }
 }
 

@@ -362,6 +362,16 @@ static void on_members_answer(void *data, struct service_request *r)
     answer(data, r, r->err);
 }
 
+static void flush(struct core *c)
+{
+    const uint64_t last = consensus_last_index(&c->consensus);
+
+    c->busy |= consensus_flush(&c->consensus);
+    if (consensus_last_index(&c->consensus) != last) {
+        disklag_follow(&c->disklag, last + 1, now(c));
+    }
+}
+
 void core_turn(struct core *c)
 {
     enum err e;
@@ -405,7 +415,7 @@ void core_turn(struct core *c)
     if (c->before_pause_ms != 0) {
         return;
     }
-    c->busy |= consensus_flush(&c->consensus);
+    flush(c);
     if (c->seen_leader != c->id) {
         relay_flush(&c->forward.relay, c->seen_leader, now(c));
     }

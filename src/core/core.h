@@ -38,6 +38,7 @@
 #include "core/core_lanes.h"
 #include "core/core_runtimes.h"
 #include "core/core_view.h"
+#include "core/disklag.h"
 #include "core/forward.h"
 #include "core/leases.h"
 #include "core/readgate.h"
@@ -83,6 +84,7 @@ struct core_env {
 
 struct core_stats {
     uint64_t reads_linearizable, reads_local, refused_no_leader, refused_overloaded;
+    uint64_t offers_for_disk; /* of the leadership, because the disk was slow or did not answer */
 };
 
 /* When a voter answered this replica last, while it leads. */
@@ -143,6 +145,7 @@ struct core {
     uint64_t hand_over_wait_ms;
     uint64_t stall_stored; /* the last index on the disk */
     uint64_t stall_ms;     /* when it changed, or nothing else had to be stored */
+    struct disklag disklag;
     struct core_stats stats;
 };
 

@@ -31,14 +31,73 @@ static bool is_stalled(struct core *c)
     return now_ms - c->stall_ms >= (elections_ms > STALL_MS ? elections_ms : STALL_MS);
 }
 
+/* The newest entry that a majority has without this replica; 0: there is no such majority. */
+static uint64_t held_by_others(const struct core *c)
+{
+    const struct consensus *k = &c->consensus;
+    uint64_t matches[CONSENSUS_MEMBERS_MAX], newest = 0;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < consensus_members(k) && count < CONSENSUS_MEMBERS_MAX; i++) {
+        int role;
+        const uint64_t id = consensus_member(k, i, &role);
+
+        if (role == RAFT_VOTER && id != c->id) {
+            matches[count++] = consensus_match_index(k, id);
+        }
+    }
+    for (unsigned i = 0; i < count; i++) {
+        unsigned holders = 0;
+
+        for (unsigned j = 0; j < count; j++) {
+            holders += matches[j] >= matches[i];
+        }
+        if (holders > (count + 1) / 2 && matches[i] > newest) {
+            newest = matches[i];
+        }
+    }
+    return newest;
+}
+
+static bool is_slow(struct core *c, uint64_t now_ms)
+{
+    if (!consensus_leads_for_sure(&c->consensus) || c->before_pause_ms != 0) {
+        c->disklag = (struct disklag){.index = 0};
+    }
+    return c->disklag.index != 0 &&
+           disklag_turn(&c->disklag,
+                        &(struct disklag_sight){.now_ms = now_ms,
+                                                .stored = consensus_stored_index(&c->consensus),
+                                                .others = held_by_others(c)});
+}
+
+/* The other voter that has acknowledged most. libraft would choose by what it has sent, also to a
+ * replica that is gone. */
+static uint64_t most_advanced(const struct core *c)
+{
+    const struct consensus *k = &c->consensus;
+    uint64_t best = 0;
+
+    for (unsigned i = 0; i < consensus_members(k); i++) {
+        int role;
+        const uint64_t id = consensus_member(k, i, &role);
+
+        if (role == RAFT_VOTER && id != c->id &&
+            consensus_match_index(k, id) > consensus_match_index(k, best)) {
+            best = id;
+        }
+    }
+    return best;
+}
+
 /* The next leader may have the same trouble and hand leadership back, so the time between two
  * offers doubles. */
 void core_space_turn(struct core *c)
 {
     const uint64_t now_ms = c->env.now_ms(c->env.data);
-    const bool stalled = is_stalled(c);
+    const bool stalled = is_stalled(c), slow = is_slow(c, now_ms);
 
-    if ((!stalled && !c->short_of_space) || !consensus_leads_for_sure(&c->consensus) ||
+    if ((!stalled && !slow && !c->short_of_space) || !consensus_leads_for_sure(&c->consensus) ||
         now_ms < c->hand_over_ms || consensus_voters(&c->consensus) < 2) {
         return;
     }
@@ -49,5 +108,7 @@ void core_space_turn(struct core *c)
     if (c->hand_over_wait_ms < HAND_OVER_MAX_MS) {
         c->hand_over_wait_ms *= 2;
     }
-    (void)consensus_transfer(&c->consensus, 0); /* if this fails, it is offered again */
+    c->stats.offers_for_disk += stalled || slow;
+    /* If this fails, it is offered again. */
+    (void)consensus_transfer(&c->consensus, stalled || slow ? most_advanced(c) : 0);
 }

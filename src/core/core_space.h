@@ -1,5 +1,6 @@
 /*
- * core_space.h - keeps a replica from leading whose disk is short of space, or does not answer.
+ * core_space.h - keeps a replica from leading whose disk is short of space, does not answer, or is
+ * much slower than those of the others.
  *
  * Threads: the core thread.
  */

@@ -156,6 +156,16 @@ static void on_wake(uv_poll_t *handle, int status, int events)
     take_requests(r);
 }
 
+static void log_slow_disk(struct replica *r)
+{
+    if (r->core.stats.offers_for_disk != r->told_offers) {
+        r->told_offers = r->core.stats.offers_for_disk;
+        log_event(LOG_WARN, "disk_slow", "data_dir=%s action=%s", LOG_Q(r->config->data_dir),
+                  LOG_Q("check this disk; it delays all writes, so this replica transfers "
+                        "leadership"));
+    }
+}
+
 static void log_changes(struct replica *r)
 {
     uint64_t leader = r->core.seen_leader;
@@ -288,6 +298,7 @@ static void on_prepare(uv_prepare_t *handle)
     leave_if_removed(r);
     begin_again_if_held(r);
     plan_next_turn(r);
+    log_slow_disk(r);
     log_changes(r);
     replica_log_rivals(r);
     report_changes(r);

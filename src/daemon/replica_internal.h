@@ -118,6 +118,7 @@ struct replica {
     bool was_ready;
     uint64_t seen_rivals;
     uint64_t told_revision, told_restores; /* last reported with service_changed() */
+    uint64_t told_offers;                  /* of the leadership, for the disk */
     bool front_gone;                       /* DRAINING: all requests are answered */
     uint64_t linger_until_ms;              /* DRAINING: wait until then for another leader */
     uint64_t turn_end_us;                  /* end of the last turn */

@@ -1,0 +1,40 @@
+/*
+ * disklag.h - notices that the disk of the leader is consistently much slower than those of the
+ * other voters. Each commit waits for that disk, although they could form a majority without it.
+ *
+ * One entry at a time is followed, until this disk has it. The others are measured with the network
+ * between them, so a transfer of leadership that this causes always shortens commits. The next
+ * leader cannot see the reverse, so leadership does not move back and forth.
+ *
+ * Threads: the core thread. Memory: none of its own.
+ */
+#ifndef CALLSIGN_DISKLAG_H
+#define CALLSIGN_DISKLAG_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Indexes in the log of a leader. */
+struct disklag_sight {
+    uint64_t now_ms;
+    uint64_t stored; /* of the newest entry on its disk */
+    uint64_t others; /* of the newest one that a majority without this replica has */
+};
+
+/* A new disklag is all zeros. */
+struct disklag {
+    uint64_t index; /* of the entry that is followed; 0: none */
+    uint64_t began_ms;
+    bool others_have;
+    uint64_t others_ms; /* how long they took */
+    unsigned slow;      /* entries in a row for which this disk was much slower */
+    uint64_t slow_since_ms;
+};
+
+/* The entry has just been submitted. It is followed unless another one is. */
+void disklag_follow(struct disklag *d, uint64_t index, uint64_t now_ms);
+
+/* Once per loop turn. True: another replica should lead. */
+bool disklag_turn(struct disklag *d, const struct disklag_sight *s);
+
+#endif
