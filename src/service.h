@@ -109,6 +109,7 @@ struct readgate_waiter {
     struct list link;
     uint64_t from;  /* the replica that asks; 0: this replica */
     uint64_t id;    /* of its question */
+    uint64_t round; /* of the gate: the first one that began after it was submitted */
     uint64_t index; /* the read may be answered when this index is applied */
 };
 

@@ -400,12 +400,12 @@ void core_turn(struct core *c)
     reroute(c);
     core_lanes_run(c, CORE_LANE_NEW, begin);
     leases_turn(&c->leases, c->seen_leader);
-    readgate_turn(&c->readgate);
+    c->busy = readgate_turn(&c->readgate);
     core_reads_turn(c);
     core_view_turn(&c->cut, registry(c), now(c));
     core_claims_turn(c);
     scan_deadlines(c);
-    c->busy = registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
+    c->busy |= registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
     c->busy |= fsm_reclaim(&c->consensus.fsm);
     c->busy |= core_runtimes_turn(c);
     c->busy |= c->unscanned > 0;
@@ -456,7 +456,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     c->consensus.life = config->life;
     readgate_init(&c->readgate, &c->consensus, env->net, id, heartbeat_ms);
     c->readgate.now_ms = env->now_ms;
-    c->readgate.round = config->life >> 1;
+    c->readgate.round = c->readgate.ended = config->life >> 1;
     c->readgate.ready = on_gate_open;
     c->readgate.clock = env->data;
     c->readgate.data = c;

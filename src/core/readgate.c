@@ -19,6 +19,9 @@
  * A follower asks the leader for c after t (READ_INDEX), and waits until its own state has applied
  * c. Steps 1 to 4 hold for this question.
  *
+ * If answers are slow, further rounds begin before the first one has ended. The answer to a round
+ * also counts for the reads of earlier ones, because its question was asked after their t as well.
+ *
  * No clock is trusted. A replica without a past (probation.h) does not answer questions about its
  * term (`no_answers`), because it may have persisted T' before it lost its disk.
  *
@@ -62,7 +65,13 @@
 #include "peer/frame.h"
 #include "peer/net.h"
 
-enum { MESSAGE_BYTES_MAX = 64 };
+enum {
+    MESSAGE_BYTES_MAX = 64,
+    /* A round begins while others are open only if the last one began this long ago. So a fast
+     * network has one round at a time, which all reads share. */
+    OVERLAP_MS = 5,
+    OPEN_ROUNDS_MAX = 64,
+};
 
 void readgate_init(struct readgate *g, struct consensus *consensus, const struct net *net,
                    uint64_t id, unsigned retry_ms)
@@ -111,6 +120,59 @@ static void answer_remote(struct readgate *g, struct readgate_waiter *w, bool ok
     free(w);
 }
 
+/* --- Rounds -------------------------------------------------------------------- */
+
+static bool is_busy(const struct readgate *g)
+{
+    return g->ended != g->round;
+}
+
+static bool is_open(const struct readgate *g, uint64_t round)
+{
+    return g->ended < round && round <= g->round;
+}
+
+static bool wants_round(const struct readgate *g)
+{
+    return !list_empty(&g->pending) && g->round - g->ended < OPEN_ROUNDS_MAX;
+}
+
+static bool may_begin(const struct readgate *g)
+{
+    return wants_round(g) && (!is_busy(g) || g->now_ms(g->clock) - g->round_began_ms >= OVERLAP_MS);
+}
+
+/* The pending reads join a new round. As leader, `index` is what they have to see. */
+static void begin_round(struct readgate *g, uint64_t index)
+{
+    g->round++;
+    g->round_began_ms = g->now_ms(g->clock);
+    for (struct list *link = g->pending.next; link != &g->pending; link = link->next) {
+        struct readgate_waiter *w = LIST_ENTRY(link, struct readgate_waiter, link);
+
+        w->round = g->round;
+        w->index = index;
+    }
+    list_splice_back(&g->confirming, &g->pending);
+}
+
+/* The oldest read that waits for `round` or an earlier one; NULL: there is none. */
+static struct readgate_waiter *first_up_to(struct readgate *g, uint64_t round)
+{
+    struct readgate_waiter *w = LIST_ENTRY(g->confirming.next, struct readgate_waiter, link);
+
+    return !list_empty(&g->confirming) && w->round <= round ? w : NULL;
+}
+
+/* Answers to the open rounds are of no use any more. Their reads wait for a new one. */
+static void abandon_rounds(struct readgate *g)
+{
+    g->ended = g->round;
+    g->asked = 0;
+    list_splice_back(&g->confirming, &g->pending);
+    list_splice_back(&g->pending, &g->confirming);
+}
+
 /* --- As leader ----------------------------------------------------------------- */
 
 static void ask_terms(struct readgate *g)
@@ -132,62 +194,53 @@ static void ask_terms(struct readgate *g)
     g->round_asked_ms = g->now_ms(g->clock);
 }
 
-static void begin_round(struct readgate *g)
-{
-    g->busy = true;
-    g->asked = 0;
-    g->round++;
-    g->round_term = consensus_term(g->consensus);
-    g->round_index = consensus_commit_index(g->consensus);
-    memset(g->yes, 0, sizeof g->yes);
-    list_splice_back(&g->confirming, &g->pending);
-    ask_terms(g);
-}
-
-static bool majority_said_yes(const struct readgate *g)
+static bool majority_said_yes(const struct readgate *g, uint64_t round)
 {
     unsigned n = consensus_is_voter(g->consensus, g->id);
 
     for (unsigned i = 0; i < READGATE_VOTERS_MAX; i++) {
-        n += g->yes[i] != 0 && consensus_is_voter(g->consensus, g->yes[i]);
+        n += g->yes[i].id != 0 && g->yes[i].round >= round &&
+             consensus_is_voter(g->consensus, g->yes[i].id);
     }
     return n > consensus_voters(g->consensus) / 2;
 }
 
-static void end_round(struct readgate *g)
+static void end_confirmed_rounds(struct readgate *g)
 {
-    struct list *link;
+    struct readgate_waiter *w;
 
-    g->busy = false;
-    g->stats.confirmations++;
-    while (!list_empty(&g->confirming)) {
-        struct readgate_waiter *w;
-
-        link = g->confirming.next;
-        w = LIST_ENTRY(link, struct readgate_waiter, link);
-        w->index = g->round_index;
+    while (is_busy(g) && majority_said_yes(g, g->ended + 1)) {
+        g->ended++;
+        g->stats.confirmations++;
+    }
+    while ((w = first_up_to(g, g->ended)) != NULL) {
         if (w->from != 0) {
             answer_remote(g, w, true);
-            continue;
+        } else {
+            list_remove(&w->link);
+            list_push_back(&g->applying, &w->link);
         }
-        list_remove(link);
-        list_push_back(&g->applying, link);
     }
 }
 
 static void on_answer(struct readgate *g, uint64_t from, uint64_t round, uint64_t term, bool yes)
 {
-    if (!g->busy || !yes || round != g->round || term != g->round_term) {
+    unsigned at = READGATE_VOTERS_MAX;
+
+    if (!yes || g->asked != 0 || !is_open(g, round) || term != g->round_term) {
         return;
     }
+    /* The place of this voter, or one that says nothing about an open round. */
     for (unsigned i = 0; i < READGATE_VOTERS_MAX; i++) {
-        if (g->yes[i] == from) {
-            return;
+        if (g->yes[i].id == from) {
+            at = i;
+            break;
         }
-        if (g->yes[i] == 0) {
-            g->yes[i] = from;
-            return;
-        }
+        at = g->yes[i].round <= g->ended ? i : at;
+    }
+    if (at < READGATE_VOTERS_MAX && g->yes[at].round < round) {
+        g->yes[at].id = from;
+        g->yes[at].round = round;
     }
 }
 
@@ -195,16 +248,13 @@ static void turn_as_leader(struct readgate *g)
 {
     struct consensus *c = g->consensus;
 
-    for (;;) {
-        if (g->busy && majority_said_yes(g)) {
-            end_round(g);
-        }
-        if (g->busy || list_empty(&g->pending) || !consensus_leads_for_sure(c)) {
-            break;
-        }
-        begin_round(g);
-    }
-    if (g->busy && g->now_ms(g->clock) - g->round_asked_ms >= g->retry_ms) {
+    end_confirmed_rounds(g);
+    if (may_begin(g) && consensus_leads_for_sure(c)) {
+        g->round_term = consensus_term(c);
+        begin_round(g, consensus_commit_index(c));
+        ask_terms(g);
+        end_confirmed_rounds(g); /* if this replica is the only voter */
+    } else if (is_busy(g) && g->now_ms(g->clock) - g->round_asked_ms >= g->retry_ms) {
         ask_terms(g);
     }
 }
@@ -230,22 +280,17 @@ static void turn_as_follower(struct readgate *g)
     uint64_t leader = consensus_leader(g->consensus);
     uint64_t now_ms = g->now_ms(g->clock);
 
-    if (g->busy && leader != g->asked) {
-        g->busy = false;
-        list_splice_back(&g->pending, &g->confirming);
+    if (is_busy(g) && leader != g->asked) {
+        abandon_rounds(g);
     }
     if (leader == 0 || leader == g->id) {
         return;
     }
-    if (g->busy) {
-        if (now_ms - g->round_asked_ms >= g->retry_ms) {
-            ask_leader(g);
-        }
-    } else if (!list_empty(&g->pending) && now_ms - g->refused_ms >= g->retry_ms) {
-        g->busy = true;
+    if (may_begin(g) && now_ms - g->refused_ms >= g->retry_ms) {
         g->asked = leader;
-        g->round++;
-        list_splice_back(&g->confirming, &g->pending);
+        begin_round(g, 0);
+        ask_leader(g);
+    } else if (is_busy(g) && now_ms - g->round_asked_ms >= g->retry_ms) {
         ask_leader(g);
     }
 }
@@ -253,22 +298,22 @@ static void turn_as_follower(struct readgate *g)
 static void on_read_index_result(struct readgate *g, uint64_t from, uint64_t id, bool ok,
                                  uint64_t index)
 {
-    if (!g->busy || g->asked != from || id != g->round) {
+    struct readgate_waiter *w;
+
+    if (g->asked != from || !is_open(g, id)) {
         return;
     }
-    g->busy = false;
-    g->asked = 0;
     if (!ok) {
         g->refused_ms = g->now_ms(g->clock);
-        list_splice_back(&g->pending, &g->confirming);
+        abandon_rounds(g);
         return;
     }
-    while (!list_empty(&g->confirming)) {
-        struct list *link = g->confirming.next;
-
-        LIST_ENTRY(link, struct readgate_waiter, link)->index = index;
-        list_remove(link);
-        list_push_back(&g->applying, link);
+    g->ended = id;
+    g->asked = is_busy(g) ? from : 0;
+    while ((w = first_up_to(g, id)) != NULL) {
+        w->index = index;
+        list_remove(&w->link);
+        list_push_back(&g->applying, &w->link);
     }
 }
 
@@ -400,17 +445,14 @@ static void open_applied(struct readgate *g)
     }
 }
 
-void readgate_turn(struct readgate *g)
+bool readgate_turn(struct readgate *g)
 {
     bool leads = consensus_leads(g->consensus);
 
     /* A round belongs to one leadership, a question to one leader. */
-    if (g->busy &&
+    if (is_busy(g) &&
         ((g->asked == 0) != leads || (leads && g->round_term != consensus_term(g->consensus)))) {
-        g->busy = false;
-        g->asked = 0;
-        list_splice_back(&g->confirming, &g->pending);
-        list_splice_back(&g->pending, &g->confirming);
+        abandon_rounds(g);
     }
     if (leads) {
         turn_as_leader(g);
@@ -420,6 +462,7 @@ void readgate_turn(struct readgate *g)
         turn_as_follower(g);
     }
     open_applied(g);
+    return is_busy(g) && wants_round(g);
 }
 
 void readgate_fini(struct readgate *g)

@@ -39,19 +39,23 @@ struct readgate {
     bool no_answers; /* without a past (probation.h): answers no questions about its term */
 
     struct list pending;    /* waiters for the next round */
-    struct list confirming; /* waiters for the current round */
+    struct list confirming; /* waiters for the open rounds, oldest first */
     struct list applying;   /* confirmed; wait until `index` is applied */
     unsigned remote;        /* waiters of other replicas */
 
-    /* As leader: the current round. */
-    bool busy;
-    uint64_t round; /* its number; begins at random, to differ from those before a restart */
-    uint64_t round_term;
-    uint64_t round_index;
-    uint64_t round_asked_ms;
-    uint64_t yes[READGATE_VOTERS_MAX]; /* voters that confirmed; 0: free */
+    /* Rounds are questions to the voters or to the leader. Those after `ended` are open. */
+    uint64_t round; /* the newest; begins at random, to differ from those before a restart */
+    uint64_t ended;
+    uint64_t round_began_ms, round_asked_ms; /* of the newest */
 
-    /* As follower: the current question. */
+    /* As leader. */
+    uint64_t round_term;
+    struct {
+        uint64_t id; /* 0: free */
+        uint64_t round;
+    } yes[READGATE_VOTERS_MAX]; /* the newest round that a voter has confirmed */
+
+    /* As follower. */
     uint64_t asked;      /* the leader that was asked; 0: none */
     uint64_t refused_ms; /* when a replica last answered that it does not lead */
     struct readgate_stats stats;
@@ -67,8 +71,9 @@ enum err readgate_on_frame(struct readgate *g, uint64_t from, const struct frame
 /* The link to or from `id` was lost. */
 void readgate_link_down(struct readgate *g, uint64_t id);
 
-/* Begins rounds, and calls `ready` for reads that may be answered. Call it once per loop turn. */
-void readgate_turn(struct readgate *g);
+/* Begins rounds, and calls `ready` for reads that may be answered. Call it once per loop turn.
+ * True: call it again in a millisecond, even if nothing happens. */
+bool readgate_turn(struct readgate *g);
 
 /* Refuses the questions of other replicas. The waiters of this replica still belong to their
  * callers. */

@@ -239,7 +239,7 @@ static void far_leader_is_understood(void **state)
         last = id != 0 ? id : last;
     }
     assert_int_not_equal(last, 0); /* the question was repeated */
-    assert_int_equal(first, last); /* with the same id */
+    assert_in_range(last, first, first + 1); /* only the replica's own confirmation has a new id */
     answer_read_index(first);
     assert_true(done);
     assert_int_equal(err, ERR_PROCESS_NOT_FOUND);

@@ -1,5 +1,6 @@
 /*
- * Several log entries in flight (consensus/window.h), between real replicas that are far apart.
+ * Several log entries (consensus/window.h) and rounds of the read gate in flight, between real
+ * replicas that are far apart.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,16 +10,16 @@
 
 #include "directed.h"
 
-enum { ROUND_TRIP_MS = 150, WRITES = 600, TIMEOUT_MS = 10000 };
+enum { ROUND_TRIP_MS = 150, CALLS = 600, TIMEOUT_MS = 10000 };
 
 static struct world world;
 static struct world *const w = &world;
 
-static struct write {
+static struct call {
     bool done;
     enum err err;
     uint64_t began_us, took_us;
-} writes[WRITES];
+} calls[CALLS];
 static unsigned begun, most_in_flight;
 
 static struct consensus *consensus_of(struct node *n)
@@ -48,8 +49,8 @@ static void watch(struct node *leader)
 {
     world_pass(w, MS(1));
     for (unsigned i = 0; i < begun; i++) {
-        if (!writes[i].done) {
-            writes[i].took_us = w->now_us - writes[i].began_us;
+        if (!calls[i].done) {
+            calls[i].took_us = w->now_us - calls[i].began_us;
         }
     }
     if (leader->up && consensus_of(leader)->window.count > most_in_flight) {
@@ -61,9 +62,9 @@ static void watch(struct node *leader)
 static void write_steadily(struct node *leader, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
-        struct write *next = &writes[begun++];
+        struct call *next = &calls[begun++];
 
-        *next = (struct write){.began_us = w->now_us};
+        *next = (struct call){.began_us = w->now_us};
         clients_put(leader, "name", TIMEOUT_MS, &next->done, &next->err);
         watch(leader);
     }
@@ -72,8 +73,8 @@ static void write_steadily(struct node *leader, unsigned count)
 static void finish(struct node *leader)
 {
     for (unsigned i = 0; i < begun; i++) {
-        while (!writes[i].done) {
-            assert_true(w->now_us - writes[i].began_us < 2 * MS(TIMEOUT_MS));
+        while (!calls[i].done) {
+            assert_true(w->now_us - calls[i].began_us < 2 * MS(TIMEOUT_MS));
             watch(leader);
         }
     }
@@ -84,7 +85,7 @@ static unsigned count_with(enum err err)
     unsigned n = 0;
 
     for (unsigned i = 0; i < begun; i++) {
-        n += writes[i].err == err;
+        n += calls[i].err == err;
     }
     return n;
 }
@@ -94,7 +95,7 @@ static uint64_t longest_ms(void)
     uint64_t us = 0;
 
     for (unsigned i = 0; i < begun; i++) {
-        us = writes[i].took_us > us ? writes[i].took_us : us;
+        us = calls[i].took_us > us ? calls[i].took_us : us;
     }
     return us / 1000;
 }
@@ -113,9 +114,9 @@ static void a_write_takes_one_round_trip(void **state)
     struct node *leader = begin(MS(ROUND_TRIP_MS));
 
     (void)state;
-    write_steadily(leader, WRITES);
+    write_steadily(leader, CALLS);
     finish(leader);
-    assert_int_equal(count_with(ERR_OK), WRITES);
+    assert_int_equal(count_with(ERR_OK), CALLS);
     assert_in_range(longest_ms(), ROUND_TRIP_MS - 1, ROUND_TRIP_MS * 11 / 10);
     assert_in_range(most_in_flight, WINDOW_ENTRIES_MAX * 3 / 4, WINDOW_ENTRIES_MAX);
 }
@@ -127,7 +128,7 @@ static void r18_off_takes_two_round_trips(void **state)
 
     (void)state;
     consensus_of(leader)->raftio.guard.off = RULE(18);
-    write_steadily(leader, WRITES);
+    write_steadily(leader, CALLS);
     finish(leader);
     assert_true(longest_ms() > ROUND_TRIP_MS * 19 / 10);
 }
@@ -137,9 +138,9 @@ static void a_fast_network_has_one_entry_in_flight(void **state)
     struct node *leader = begin(1500);
 
     (void)state;
-    write_steadily(leader, WRITES);
+    write_steadily(leader, CALLS);
     finish(leader);
-    assert_int_equal(count_with(ERR_OK), WRITES);
+    assert_int_equal(count_with(ERR_OK), CALLS);
     assert_int_equal(most_in_flight, 1);
 }
 
@@ -155,11 +156,11 @@ static void a_leader_without_a_majority_fills_the_window_once(void **state)
             node_crash(&w->nodes[i]);
         }
     }
-    write_steadily(leader, WRITES);
+    write_steadily(leader, CALLS);
     finish(leader);
     assert_int_equal(most_in_flight, WINDOW_ENTRIES_MAX);
     assert_in_range(count_with(ERR_OUTCOME_UNKNOWN), WINDOW_ENTRIES_MAX, 2 * ROUND_TRIP_MS);
-    assert_int_equal(count_with(ERR_OUTCOME_UNKNOWN) + count_with(ERR_NO_LEADER), WRITES);
+    assert_int_equal(count_with(ERR_OUTCOME_UNKNOWN) + count_with(ERR_NO_LEADER), CALLS);
 }
 
 /* An earlier attempt of the write might be in flight. */
@@ -172,15 +173,34 @@ static void a_refusal_waits_for_the_entries_in_flight(void **state)
     world_pass(w, MS(20));
     consensus_of(leader)->config.require_leases = true;
     write_steadily(leader, 1);
-    while (!writes[1].done) {
-        assert_false(writes[0].done);
+    while (!calls[1].done) {
+        assert_false(calls[0].done);
         watch(leader);
     }
-    assert_true(writes[0].done);
-    assert_int_equal(writes[0].err, ERR_OK);
-    assert_int_equal(writes[1].err, ERR_NODE_DOWN);
+    assert_true(calls[0].done);
+    assert_int_equal(calls[0].err, ERR_OK);
+    assert_int_equal(calls[1].err, ERR_NODE_DOWN);
     assert_int_equal(most_in_flight, 1);
     w->failed = false; /* the model of the history does not know this option */
+}
+
+static void a_read_does_not_wait_for_an_earlier_round(void **state)
+{
+    struct node *leader = begin(MS(ROUND_TRIP_MS));
+    struct node *through[] = {leader, &w->nodes[(leader->index + 1) % 3]};
+
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        for (begun = 0; begun < CALLS; watch(leader)) {
+            struct call *next = &calls[begun++];
+
+            *next = (struct call){.began_us = w->now_us};
+            clients_read(through[i], "name", TIMEOUT_MS, &next->done, &next->err);
+        }
+        finish(leader);
+        assert_int_equal(count_with(ERR_OK), CALLS);
+        assert_in_range(longest_ms(), ROUND_TRIP_MS - 1, (i + 1) * ROUND_TRIP_MS * 11 / 10);
+    }
 }
 
 int main(void)
@@ -191,6 +211,7 @@ int main(void)
         cmocka_unit_test_teardown(a_fast_network_has_one_entry_in_flight, end),
         cmocka_unit_test_teardown(a_leader_without_a_majority_fills_the_window_once, end),
         cmocka_unit_test_teardown(a_refusal_waits_for_the_entries_in_flight, end),
+        cmocka_unit_test_teardown(a_read_does_not_wait_for_an_earlier_round, end),
     };
 
     return cmocka_run_group_tests_name("window, directed", tests, NULL, NULL);
