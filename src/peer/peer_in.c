@@ -51,6 +51,7 @@ struct introduction {
 };
 
 static const char NOT_A_MEMBER[] = "you are not a member of this cluster";
+static const char ID_IN_USE[] = "another process with your id is connected";
 
 /* `h` may be NULL: the other side has not identified itself. */
 static void refuse(struct peers *p, struct peer_link *l, const struct hello *h, const char *reason)
@@ -97,7 +98,7 @@ static const char *fault_of(const struct peer_link *l, const struct hello *h, co
     /* Both processes would vote, each without knowing the votes of the other. A dead process counts
      * as connected for at most PEER_DEAD_MS. */
     if (q->in != NULL && q->in_life != h->life) {
-        return "another process with your id is connected";
+        return ID_IN_USE;
     }
     return NULL;
 }
@@ -240,7 +241,8 @@ static void on_hello(struct peer_link *l, const struct frame *f)
         return;
     }
     fault = fault_of(l, &i.hello, peer_find(p, i.hello.from));
-    if (fault != NULL && fault != NOT_A_MEMBER) {
+    /* These two may be the consequence of another cluster, which the greeting shows. */
+    if (fault != NULL && fault != NOT_A_MEMBER && fault != ID_IN_USE) {
         refuse(p, l, &i.hello, fault);
         return;
     }

@@ -66,6 +66,20 @@ def test_an_address_is_used_again(two):
     two.check(without=[gone])
 
 
+def test_another_cluster_is_named_although_the_id_is_connected(two):
+    """Replica 2 of production comes back after replica 2 of staging has connected to the replica
+    that both dial."""
+    gone, moved, late = two.production[3], two.staging[3], two.production[2]
+    for replica in gone, moved, late:
+        replica.terminate()
+    moved.peer_port = gone.peer_port
+    moved.members = ",".join(f"{r.id}={r.peer_address}" for r in two.staging)
+    moved.start()
+    moved.wait_ready()
+    late.start()
+    wait_refused(moved, [late])
+
+
 def test_a_copied_disk(two):
     """Replica 3 of production is started with a copy of the disk of replica 3 of staging."""
     replica = two.production[3]
