@@ -88,6 +88,7 @@ void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         c = mem_zalloc(1, sizeof(*c));
         c->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+        c->tls = t->tls != NULL ? tls_link_new(t->tls, connection, c->fd) : NULL;
         list_init(&c->phase_link);
         c->surplus = t->count - t->cut_count - t->streams_count >= t->max && !make_room(t);
         c->sweep = t->sweep;
@@ -108,6 +109,7 @@ void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_
         t->count--;
         t->cut_count -= c->phase == CONN_CUT;
         t->streams_count -= c->phase == CONN_STREAM;
+        tls_link_free(c->tls);
         free(c);
         *socket_context = NULL;
     }
@@ -137,6 +139,14 @@ void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase)
     c->large_ms = 0;
     c->sampled = false;
     c->receiving_ms = 0;
+}
+
+void conn_end_request(struct conn_table *t, struct conn *c)
+{
+    conn_enter(t, c, CONN_IDLE);
+    if (!tls_link_flush(c->tls)) {
+        cut(t, c);
+    }
 }
 
 /* Returns false for connections that are not TCP. */

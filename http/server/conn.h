@@ -34,6 +34,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "http/server/tls_link.h"
 
 struct exchange;
 
@@ -54,6 +55,7 @@ struct conn {
     unsigned sweep;         /* the last one that checked it */
     struct list phase_link; /* connections in the same phase, oldest first */
     int fd; /* belongs to libmicrohttpd; valid until its CLOSED notification returns */
+    struct tls_link *tls; /* owned; NULL: plain HTTP */
     enum conn_phase phase;
     uint64_t since_ms;         /* when the phase began */
     uint64_t large_ms;         /* REQUEST, SENDING: additional time for a large body or answer */
@@ -67,6 +69,7 @@ struct conn {
 struct conn_table {
     struct list conns;
     struct list phases[CONN_PHASE_N];
+    struct tls_links *tls; /* NULL: plain HTTP */
     unsigned count;
     unsigned sweep;         /* counts them */
     unsigned cut_count;     /* being closed */
@@ -85,7 +88,7 @@ struct conn_table {
     void (*lost)(struct exchange *x);
 };
 
-/* The caller sets `lost` and `max`. */
+/* The caller sets `lost`, `max` and `tls`. */
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms);
 
 /* For MHD_OPTION_NOTIFY_CONNECTION, with the table as cls. Stores the struct conn as the socket
@@ -104,6 +107,9 @@ bool conn_lay_unread(const struct conn_table *t, const struct conn *c, uint32_t 
 struct conn *conn_of(struct MHD_Connection *connection);
 
 void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase);
+
+/* libmicrohttpd has sent the response, or given up: the connection is IDLE. */
+void conn_end_request(struct conn_table *t, struct conn *c);
 
 /* Begins to look for connections whose time is over. */
 void conn_sweep_begin(struct conn_table *t);

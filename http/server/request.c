@@ -552,7 +552,7 @@ void request_complete(struct exchange *x)
     }
     /* A resumed connection returns to the epoll set in the next run, after an idle recv. */
     h->again = h->again || x->resumed;
-    conn_enter(&h->conns, x->conn, CONN_IDLE);
+    conn_end_request(&h->conns, x->conn);
     if (x->stream != NULL) {
         stream_free(x->stream);
         x->stream = NULL;

@@ -241,11 +241,20 @@ struct exchange *request_answer_unparsed(const struct exchange_host *h)
     return NULL;
 }
 
+/* SIZE_MAX: the body is not in x->out. */
+static size_t body_bytes(const struct exchange *x)
+{
+    return x->stream != NULL || x->backup != NULL || x->response != NULL || x->document != NULL
+               ? SIZE_MAX
+               : x->out.len;
+}
+
 enum MHD_Result request_answer_queue(struct exchange *x)
 {
     struct MHD_Response *r;
     enum MHD_Result queued;
     unsigned status = x->as_event ? MHD_HTTP_OK : (unsigned)x->status;
+    const size_t bytes = body_bytes(x);
     bool past_library;
 
     CHECK(x->status != 0 && !x->out.overflow);
@@ -254,6 +263,9 @@ enum MHD_Result request_answer_queue(struct exchange *x)
     past_library = x->disconnect.ahead > 0 || x->state == EXCHANGE_NEW;
     x->closes = x->closes || past_library;
     add_headers(x, r);
+    if (!past_library) {
+        tls_link_hold(x->conn->tls, bytes);
+    }
     queued = past_library ? disconnect_answer(x, r) : MHD_queue_response(x->connection, status, r);
     MHD_destroy_response(r);
     return queued;

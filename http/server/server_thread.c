@@ -40,6 +40,11 @@ enum {
 
 /* --- libmicrohttpd -------------------------------------------------------- */
 
+static bool has_tls(const struct server_thread *t)
+{
+    return t->host.conns.tls != NULL;
+}
+
 static bool has_more(struct server_thread *t)
 {
     MHD_UNSIGNED_LONG_LONG timeout_ms;
@@ -64,6 +69,9 @@ static void run_daemon(struct server_thread *t)
         t->runnable = false;
         t->host.again = false;
         MHD_run(t->daemon);
+        if (has_tls(t)) {
+            tls_links_after_run(&t->links);
+        }
         /* At its connection limit libmicrohttpd removes the listening socket from its epoll set.
          * Only a run that begins below the limit puts it back, and no event would cause that
          * run. */
@@ -96,6 +104,10 @@ static void end_daemon(struct server_thread *t)
     uv_close((uv_handle_t *)&t->poll, NULL);
     uv_close((uv_handle_t *)&t->gone, NULL);
     uv_close((uv_handle_t *)&t->left, NULL);
+    if (has_tls(t)) {
+        uv_close((uv_handle_t *)&t->shaken, NULL);
+        tls_links_resume_all(&t->links);
+    }
     MHD_stop_daemon(t->daemon);
     t->daemon = NULL;
     CHECK(t->host.live == 0 && t->host.conns.count == 0);
@@ -187,7 +199,8 @@ static void on_again(uv_timer_t *again)
 static void plan_again(struct server_thread *t)
 {
     if (t->runnable || must_run(t) || t->sweeping || t->watches_more ||
-        watches_have_work(&t->hub) || !list_empty(&t->host.pages)) {
+        watches_have_work(&t->hub) || !list_empty(&t->host.pages) ||
+        (has_tls(t) && tls_links_have_work(&t->links))) {
         uv_timer_start(&t->again, on_again, 0, 0);
     } else if ((t->host.unsuspended != 0 || t->asks) && !uv_is_active((uv_handle_t *)&t->again)) {
         uv_timer_start(&t->again, on_again, REQUEST_SUSPEND_AFTER_MS, 0);
@@ -214,6 +227,7 @@ static void on_prepare(uv_prepare_t *prepare)
         server_thread_follow_tokens(t);
         t->sweeping = t->sweeping && conn_sweep(&t->host.conns);
         t->asks = disconnect_turn(&t->disconnect);
+        t->runnable |= has_tls(t) && tls_links_turn(&t->links);
         run_daemon(t); /* answers before events */
         flush(t);
         t->watches_more = watches_turn(&t->hub);
@@ -294,6 +308,15 @@ static void on_left(uv_poll_t *left, int status, int events)
         update_clock(t);
         disconnect_on_event(&t->disconnect);
     }
+}
+
+static void on_shaken(uv_poll_t *shaken, int status, int events)
+{
+    struct server_thread *t = shaken->data;
+
+    (void)status;
+    (void)events;
+    tls_links_on_event(&t->links);
 }
 
 static void on_control(uv_async_t *control)
@@ -402,6 +425,9 @@ static void init_host(struct server_thread *t, struct service *service,
 
 static void fini_host(struct server_thread *t)
 {
+    if (has_tls(t)) {
+        tls_links_fini(&t->links);
+    }
     hub_fini(&t->hub);
     disconnect_table_fini(&t->disconnect);
     exchange_host_fini(&t->host);
@@ -412,6 +438,13 @@ static void close_loop(struct server_thread *t)
     uv_run(&t->loop, UV_RUN_DEFAULT);
     CHECK(uv_loop_close(&t->loop) == 0);
     wakeup_close(&t->answered);
+}
+
+static void watch(struct server_thread *t, uv_poll_t *poll, int fd, uv_poll_cb on_readable)
+{
+    CHECK(uv_poll_init(&t->loop, poll, fd) == 0);
+    poll->data = t;
+    CHECK(uv_poll_start(poll, UV_READABLE, on_readable) == 0);
 }
 
 enum err server_thread_open(struct server_thread *t, struct service *service,
@@ -427,7 +460,12 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
     init_host(t, service, config);
     update_clock(t);
     h->port = service_attach(service, wake, t);
-    t->daemon = server_daemon_start(h, l->fds[0]);
+    if (config->cert_file != NULL && tls_links_init(&t->links)) {
+        h->conns.tls = &t->links;
+    }
+    if (config->cert_file == NULL || has_tls(t)) {
+        t->daemon = server_daemon_start(h, l->fds[0]);
+    }
     if (t->daemon == NULL) {
         close_handles(t);
         close_loop(t);
@@ -438,15 +476,12 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
     t->listeners.accepted = &t->runnable;
     server_listeners_open(&t->listeners, &t->loop, l);
     epoll_fd = MHD_get_daemon_info(t->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
-    CHECK(uv_poll_init(&t->loop, &t->poll, epoll_fd) == 0);
-    t->poll.data = t;
-    CHECK(uv_poll_start(&t->poll, UV_READABLE, on_ready) == 0);
-    CHECK(uv_poll_init(&t->loop, &t->gone, h->hub->gone_fd) == 0);
-    t->gone.data = t;
-    CHECK(uv_poll_start(&t->gone, UV_READABLE, on_gone) == 0);
-    CHECK(uv_poll_init(&t->loop, &t->left, t->disconnect.fd) == 0);
-    t->left.data = t;
-    CHECK(uv_poll_start(&t->left, UV_READABLE, on_left) == 0);
+    watch(t, &t->poll, epoll_fd, on_ready);
+    watch(t, &t->gone, h->hub->gone_fd, on_gone);
+    watch(t, &t->left, t->disconnect.fd, on_left);
+    if (has_tls(t)) {
+        watch(t, &t->shaken, t->links.fd, on_shaken);
+    }
     CHECK(uv_prepare_start(&t->prepare, on_prepare) == 0);
     CHECK(uv_timer_start(&t->sweep, on_sweep, period_ms, period_ms) == 0);
     /* The listening socket joins the epoll set in the first run. */

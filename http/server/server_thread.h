@@ -53,6 +53,7 @@ struct server_thread {
     bool watches_more; /* watches_turn() has more to do */
     bool asks;         /* clients are being asked whether they are connected (disconnect.h) */
     struct tls_store tls;
+    struct tls_links links;     /* only with TLS, as is `shaken` */
     struct tokens *file_tokens; /* held; host.tokens also has those of the vault */
     uint64_t tokens_until_s;    /* when the next of them expires; 0: never */
 
@@ -64,6 +65,7 @@ struct server_thread {
     uv_poll_t poll;         /* libmicrohttpd's epoll set */
     uv_poll_t gone;         /* clients of streams closed their connections */
     uv_poll_t left;         /* clients that wait for a claim may have closed theirs */
+    uv_poll_t shaken;       /* clients have continued their handshakes */
     struct wakeup answered; /* signalled when the core answered or the history grew */
     uv_poll_t wake;         /* readable when `answered` is signalled */
     uv_async_t control;     /* server_thread_drain() or _reload() was called */

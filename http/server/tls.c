@@ -1,7 +1,9 @@
 #include "http/server/tls.h"
 
+#include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +14,8 @@
 #include "base/file.h"
 #include "base/mem.h"
 
+enum { TICKET_KEY_BYTES = 64, TICKET_LIFE_S = 3600 };
+
 struct tls_identity {
     struct tls_identity *next; /* retired earlier */
     uint64_t retired_ms;
@@ -19,6 +23,7 @@ struct tls_identity {
     int64_t chain_end;
     bool is_weak; /* signed with an algorithm that clients refuse */
     gnutls_privkey_t key;
+    unsigned char ticket_key[TICKET_KEY_BYTES];
     unsigned chain_len;
     gnutls_pcert_st chain[TLS_CHAIN_MAX];
 };
@@ -129,6 +134,23 @@ static enum err load_key(struct tls_identity *id, const char *path, char *errmsg
     return check_pair(id, path, errmsg, errmsg_len);
 }
 
+static unsigned char ticket_secret[TICKET_KEY_BYTES];
+
+static void draw_ticket_secret(void)
+{
+    CHECK(gnutls_rnd(GNUTLS_RND_KEY, ticket_secret, sizeof ticket_secret) == 0);
+}
+
+/* All threads get the same key for a certificate, and no other process does. */
+static void derive_ticket_key(struct tls_identity *id)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    CHECK(pthread_once(&once, draw_ticket_secret) == 0);
+    CHECK(gnutls_hmac_fast(GNUTLS_MAC_SHA512, ticket_secret, sizeof ticket_secret,
+                           id->chain[0].cert.data, id->chain[0].cert.size, id->ticket_key) == 0);
+}
+
 /* Without this, it is not clear why the file of a certificate should be secret. */
 static void explain_one_file(char *errmsg, size_t errmsg_len)
 {
@@ -154,6 +176,7 @@ enum err tls_load(const char *cert_file, const char *key_file, char *errmsg, siz
         tls_free(id);
         return err;
     }
+    derive_ticket_key(id);
     *ret_identity = id;
     return ERR_OK;
 }
@@ -169,6 +192,7 @@ void tls_free(struct tls_identity *identity)
     if (identity->key != NULL) {
         gnutls_privkey_deinit(identity->key);
     }
+    gnutls_memset(identity->ticket_key, 0, sizeof identity->ticket_key);
     free(identity);
 }
 
@@ -260,6 +284,16 @@ void tls_store_fini(struct tls_store *s)
 void tls_store_enter(struct tls_store *s)
 {
     entered = s;
+}
+
+void tls_allow_resumption(gnutls_session_t session)
+{
+    /* A client would not notice in a resumed session that the certificate has expired. */
+    if (entered != NULL && entered->current != NULL && time(NULL) < entered->current->chain_end) {
+        gnutls_db_set_cache_expiration(session, TICKET_LIFE_S);
+        (void)gnutls_session_ticket_enable_server(
+            session, &(gnutls_datum_t){entered->current->ticket_key, TICKET_KEY_BYTES});
+    }
 }
 
 int tls_on_certificate(gnutls_session_t session, const gnutls_datum_t *issuers, int issuers_count,

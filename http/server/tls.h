@@ -19,8 +19,13 @@
 
 enum { TLS_CHAIN_MAX = 8, TLS_RETIRED_MS = 60000 };
 
-/* Only versions without known weaknesses: TLS 1.3 and 1.2. */
-#define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
+/* Only versions without known weaknesses: TLS 1.3 and 1.2. Sessions of 1.2 are not resumed, because
+ * the key of their tickets would decrypt them later; older GnuTLS can only refuse all tickets. */
+#if GNUTLS_VERSION_NUMBER >= 0x030705
+#define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:%NO_TICKETS_TLS12"
+#else
+#define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:%NO_TICKETS"
+#endif
 
 struct tls_identity;
 
@@ -63,6 +68,10 @@ void tls_store_fini(struct tls_store *s);
 
 /* Makes `s` the store of the calling thread. */
 void tls_store_enter(struct tls_store *s);
+
+/* Before the handshake: the client may resume a session that this process began within the last
+ * hour, with the current certificate. It still makes a new key exchange. */
+void tls_allow_resumption(gnutls_session_t session);
 
 /* For MHD_OPTION_HTTPS_CERT_CALLBACK: gnutls_certificate_retrieve_function2. */
 int tls_on_certificate(gnutls_session_t session, const gnutls_datum_t *issuers, int issuers_count,

@@ -1,0 +1,287 @@
+#include "http/server/tls_link.h"
+
+#include <errno.h>
+#include <gnutls/gnutls.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "http/server/tls.h"
+#include "http/watch/direct.h"
+
+enum {
+    AHEAD_BYTES = 1024,
+    EVENTS_MAX = 64,
+    HELD_BODY_MAX = 1024,
+    HEAD_BYTES = 512, /* of a response, roughly; direct_fits() has a wide margin */
+    /* One look at the socket permits this many bytes of held responses. */
+    CREDIT_BYTES = DIRECT_BYTES_MAX,
+};
+
+enum state { RUNNING, WAITING, QUEUED, OPEN };
+
+struct tls_link {
+    struct list link; /* in one list of `all`, or in none */
+    struct tls_links *all;
+    struct MHD_Connection *connection;
+    gnutls_session_t session;
+    int fd;
+    enum state state;
+    bool has_step; /* RUNNING: it may read until the socket is empty */
+    bool holds;
+    uint32_t window; /* see direct_window(); 0: not known yet */
+    size_t credit;   /* bytes that surely fit into the socket */
+    size_t ahead_at, ahead_len;
+    uint8_t ahead[AHEAD_BYTES];
+};
+
+/* --- Reading ------------------------------------------------------------------- */
+
+/* GnuTLS asks for the 5 bytes of a record's header first. libmicrohttpd reads until it gets EAGAIN,
+ * so nothing is forgotten in `ahead`. */
+static ssize_t read_ahead(struct tls_link *l, void *to, size_t len)
+{
+    if (l->ahead_len == 0) {
+        const bool is_large = len >= sizeof l->ahead;
+        const ssize_t got =
+            recv(l->fd, is_large ? to : l->ahead, is_large ? len : sizeof l->ahead, 0);
+
+        if (is_large || got <= 0) {
+            return got;
+        }
+        l->ahead_at = 0;
+        l->ahead_len = (size_t)got;
+    }
+    len = len < l->ahead_len ? len : l->ahead_len;
+    memcpy(to, l->ahead + l->ahead_at, len);
+    l->ahead_at += len;
+    l->ahead_len -= len;
+    return (ssize_t)len;
+}
+
+static ssize_t read_handshake(struct tls_link *l, void *to, size_t len)
+{
+    struct tls_links *all = l->all;
+    ssize_t got = -1;
+
+    if (l->state == RUNNING && !l->has_step && all->steps > 0) {
+        all->steps--;
+        l->has_step = true;
+    }
+    errno = EAGAIN;
+    if (l->has_step) {
+        got = read_ahead(l, to, len);
+    }
+    if (got < 0 && errno == EAGAIN && l->state == RUNNING) {
+        l->state = l->has_step ? WAITING : QUEUED;
+        l->has_step = false;
+        list_push_back(&all->stopped, &l->link);
+    }
+    return got;
+}
+
+static ssize_t on_pull(gnutls_transport_ptr_t data, void *to, size_t len)
+{
+    struct tls_link *l = data;
+
+    return l->state == OPEN ? read_ahead(l, to, len) : read_handshake(l, to, len);
+}
+
+/* GnuTLS asks before it reads if a time limit is set. Reading does not block. */
+static int on_pull_timeout(gnutls_transport_ptr_t data, unsigned ms)
+{
+    (void)data;
+    (void)ms;
+    return 1;
+}
+
+/* The client's Finished is the last message that a server reads in any handshake. */
+static int on_finished(gnutls_session_t session, unsigned type, unsigned when, unsigned incoming,
+                       const gnutls_datum_t *message)
+{
+    gnutls_transport_ptr_t for_pull, for_push;
+
+    (void)type;
+    (void)when;
+    (void)message;
+    if (incoming) {
+        gnutls_transport_get_ptr2(session, &for_pull, &for_push);
+        ((struct tls_link *)for_pull)->state = OPEN;
+    }
+    return 0;
+}
+
+/* --- Handshakes ---------------------------------------------------------------- */
+
+static struct tls_link *pop(struct list *list)
+{
+    struct list *link = list_pop_front(list);
+
+    return link != NULL ? LIST_ENTRY(link, struct tls_link, link) : NULL;
+}
+
+static void resume(struct tls_link *l)
+{
+    l->state = RUNNING;
+    l->has_step = true;
+    MHD_resume_connection(l->connection);
+}
+
+/* libmicrohttpd documents suspending only for its callbacks, because other threads could interfere.
+ * This is its own thread, between two runs. */
+void tls_links_after_run(struct tls_links *all)
+{
+    struct tls_link *l;
+
+    while ((l = pop(&all->stopped)) != NULL) {
+        struct epoll_event event = {.events = EPOLLIN, .data.ptr = l};
+
+        MHD_suspend_connection(l->connection);
+        if (l->state == WAITING && epoll_ctl(all->fd, EPOLL_CTL_ADD, l->fd, &event) == 0) {
+            list_push_back(&all->waiting, &l->link);
+        } else {
+            l->state = QUEUED;
+            list_push_back(&all->queued, &l->link);
+        }
+    }
+}
+
+void tls_links_on_event(struct tls_links *all)
+{
+    struct epoll_event events[EVENTS_MAX];
+    const int n = epoll_wait(all->fd, events, EVENTS_MAX, 0);
+
+    for (int i = 0; i < n; i++) {
+        struct tls_link *l = events[i].data.ptr;
+
+        (void)epoll_ctl(all->fd, EPOLL_CTL_DEL, l->fd, NULL);
+        list_remove(&l->link);
+        l->state = QUEUED;
+        /* Handshakes that have begun end first. */
+        list_push_front(&all->queued, &l->link);
+    }
+}
+
+bool tls_links_turn(struct tls_links *all)
+{
+    struct tls_link *l;
+
+    for (all->steps = TLS_LINK_STEPS; all->steps > 0 && (l = pop(&all->queued)) != NULL;
+         all->steps--) {
+        resume(l);
+    }
+    return all->steps != TLS_LINK_STEPS;
+}
+
+bool tls_links_have_work(const struct tls_links *all)
+{
+    return !list_empty(&all->queued);
+}
+
+void tls_links_resume_all(struct tls_links *all)
+{
+    struct tls_link *l;
+
+    while ((l = pop(&all->waiting)) != NULL || (l = pop(&all->queued)) != NULL) {
+        (void)epoll_ctl(all->fd, EPOLL_CTL_DEL, l->fd, NULL);
+        resume(l);
+    }
+}
+
+/* --- Responses ----------------------------------------------------------------- */
+
+/* A held response could not be completed later, so it has to fit (direct.h). */
+void tls_link_hold(struct tls_link *l, size_t body_bytes)
+{
+    size_t bytes;
+
+    if (l == NULL) {
+        return;
+    }
+    if (body_bytes > HELD_BODY_MAX) {
+        l->credit = 0;
+        return;
+    }
+    bytes = HEAD_BYTES + body_bytes;
+    if (l->credit < bytes) {
+        size_t wanted;
+
+        l->window = l->window != 0 ? l->window : direct_window(l->fd);
+        wanted = l->window / 2 < CREDIT_BYTES ? l->window / 2 : CREDIT_BYTES;
+        l->credit = direct_fits(l->fd, l->window, wanted) ? wanted : 0;
+    }
+    l->holds = l->credit >= bytes;
+    if (l->holds) {
+        l->credit -= bytes;
+        gnutls_record_cork(l->session);
+    }
+}
+
+bool tls_link_flush(struct tls_link *l)
+{
+    const int off = 0;
+
+    if (l == NULL || !l->holds) {
+        return true;
+    }
+    l->holds = false;
+    /* libmicrohttpd corks the socket for the head, and believes that it has sent everything. */
+    (void)setsockopt(l->fd, IPPROTO_TCP, TCP_CORK, &off, sizeof off);
+    return gnutls_record_uncork(l->session, 0) >= 0 && gnutls_record_check_corked(l->session) == 0;
+}
+
+/* --- Lifetime ------------------------------------------------------------------ */
+
+struct tls_link *tls_link_new(struct tls_links *all, struct MHD_Connection *connection, int fd)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+    const int on = 1;
+    gnutls_transport_ptr_t for_pull, for_push;
+    struct tls_link *l;
+
+    if (info == NULL || info->tls_session == NULL) {
+        return NULL;
+    }
+    l = mem_alloc(sizeof *l);
+    *l = (struct tls_link){
+        .all = all, .connection = connection, .session = info->tls_session, .fd = fd};
+    list_init(&l->link);
+    gnutls_transport_get_ptr2(l->session, &for_pull, &for_push);
+    gnutls_transport_set_ptr2(l->session, l, for_push);
+    gnutls_transport_set_pull_function(l->session, on_pull);
+    gnutls_transport_set_pull_timeout_function(l->session, on_pull_timeout);
+    gnutls_handshake_set_hook_function(l->session, GNUTLS_HANDSHAKE_FINISHED, GNUTLS_HOOK_POST,
+                                       on_finished);
+    tls_allow_resumption(l->session);
+    /* GnuTLS writes a flight in several parts, and the second would wait for a round trip. */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    return l;
+}
+
+void tls_link_free(struct tls_link *l)
+{
+    if (l != NULL) {
+        list_remove(&l->link);
+        free(l);
+    }
+}
+
+bool tls_links_init(struct tls_links *all)
+{
+    *all = (struct tls_links){.fd = epoll_create1(EPOLL_CLOEXEC)};
+    list_init(&all->stopped);
+    list_init(&all->waiting);
+    list_init(&all->queued);
+    return all->fd >= 0;
+}
+
+void tls_links_fini(struct tls_links *all)
+{
+    (void)close(all->fd);
+}

@@ -1,0 +1,65 @@
+/*
+ * tls_link.h - stands between GnuTLS and the socket of an HTTPS connection, to save work that
+ * libmicrohttpd would cause.
+ *
+ * Handshakes. While it waits for the client's next message, libmicrohttpd tries again without a
+ * pause, so a handshake would cost a round trip of CPU time. Here the connection is suspended until
+ * its socket is readable. Only TLS_LINK_STEPS handshakes advance in each turn of the loop, so that
+ * thousands of new connections do not delay the requests of the others.
+ *
+ *   RUNNING --nothing to read--> WAITING --readable--> QUEUED --its turn--> RUNNING ... --> OPEN
+ *      '---------------------- no step left in this turn --^
+ *
+ * Requests and responses. A small record is read with one system call instead of two, and the head
+ * and the body of a small response are sent as one record.
+ *
+ * Threads: one. Memory: one struct tls_link for each connection.
+ */
+#ifndef CALLSIGN_HTTP_SERVER_TLS_LINK_H
+#define CALLSIGN_HTTP_SERVER_TLS_LINK_H
+
+#include <microhttpd.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "base/list.h"
+
+enum { TLS_LINK_STEPS = 8 };
+
+struct tls_link;
+
+struct tls_links {
+    int fd;              /* an epoll set; readable if the socket of a WAITING link is */
+    struct list stopped; /* to be suspended after this run of libmicrohttpd */
+    struct list waiting;
+    struct list queued;
+    unsigned steps; /* left in this turn */
+};
+
+/* False: no descriptor is free. */
+bool tls_links_init(struct tls_links *all);
+void tls_links_fini(struct tls_links *all);
+
+/* Call it when `fd` is readable. */
+void tls_links_on_event(struct tls_links *all);
+/* At the start of each turn. True: libmicrohttpd has to run. */
+bool tls_links_turn(struct tls_links *all);
+/* After each run of libmicrohttpd. */
+void tls_links_after_run(struct tls_links *all);
+/* Whether handshakes wait for the next turn. */
+bool tls_links_have_work(const struct tls_links *all);
+/* Before libmicrohttpd is stopped, which permits no suspended connection. */
+void tls_links_resume_all(struct tls_links *all);
+
+/* For a connection that has just been accepted. NULL: it has no TLS. */
+struct tls_link *tls_link_new(struct tls_links *all, struct MHD_Connection *connection, int fd);
+/* When the connection is closed. NULL-safe, as are the next two. */
+void tls_link_free(struct tls_link *l);
+
+/* libmicrohttpd is about to send a response with a body of this size; SIZE_MAX: it is not in
+ * memory. If it is small and the socket surely has room, GnuTLS holds it until tls_link_flush(). */
+void tls_link_hold(struct tls_link *l, size_t body_bytes);
+/* Call it when the response is complete. False: the connection has to be cut. */
+bool tls_link_flush(struct tls_link *l);
+
+#endif
