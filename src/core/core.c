@@ -113,10 +113,11 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
     struct service_request *r = LIST_ENTRY(p, struct service_request, proposal);
     struct core *c = r->core;
 
-    if ((err == ERR_NO_LEADER || err == ERR_SHUTTING_DOWN) && !c->draining &&
-        !core_is_hopeless(c) && now(c) < r->deadline_ms) {
-        /* Not applied for certain, and there is time for another attempt. It is the leader that
-         * shuts down, not this replica. */
+    if (err == ERR_SHUTTING_DOWN && !c->draining) {
+        err = ERR_NO_LEADER; /* it is the leader that shuts down, not this replica */
+    }
+    if (err == ERR_NO_LEADER && !c->draining && !core_is_hopeless(c) && now(c) < r->deadline_ms) {
+        /* Not applied for certain, and there is time for another attempt. */
         park(c, p);
     } else if (err == ERR_OK) {
         on_verdict(c, r, v);
