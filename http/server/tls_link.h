@@ -24,7 +24,7 @@
 
 #include "base/list.h"
 
-enum { TLS_LINK_STEPS = 8 };
+enum { TLS_LINK_STEPS = 2 };
 
 struct tls_link;
 
