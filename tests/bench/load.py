@@ -2,6 +2,7 @@
 
 import collections
 import json
+import os
 import subprocess
 
 import systems
@@ -10,22 +11,13 @@ import systems
 # request, and the answers that were errors.
 Run = collections.namedtuple("Run", "rate p50 p99 cpu_us errors")
 
-# The ways to drive a system: label, the system's name, how.
-DRIVERS = {
-    "callsign": ("callsign", "wrk"),
-    "etcd v2 HTTP": ("etcd", "wrk-v2"),
-    "etcd v3 JSON": ("etcd", "wrk-v3"),
-    "etcd gRPC": ("etcd", "grpc"),
-    "ZooKeeper": ("zookeeper", "c-client"),
-}
-
-WRK_KINDS = {"wrk": "callsign", "wrk-v2": "etcd-v2", "wrk-v3": "etcd-v3"}
+WRK_KINDS = {"wrk": "callsign", "wrk-v3": "etcd-v3"}
 
 
 def command(how, member, work, connections, keys, seconds):
     """The command line that drives `member`."""
     if how == "grpc":
-        return [systems.TOOLS / "etcdload", "--endpoint", member.endpoint, "--work", work,
+        return [systems.TOOLS / "etcdload", *systems.Etcd.load_options(member), "--work", work,
                 "--keys", keys, "--connections", connections, "--seconds", seconds]
     if how == "c-client":
         return [systems.TOOLS / "zkload", member.endpoint, work, connections, keys, seconds]
@@ -33,14 +25,16 @@ def command(how, member, work, connections, keys, seconds):
     return ["wrk", "--threads", 1, "--connections", connections, "--duration", f"{seconds}s",
             "--timeout", "10s", "--script", systems.BENCH / "wrk" / "load.lua",
             *(["--header", f"Authorization: Bearer {member.token}"] if member.token else []),
-            f"http://{member.endpoint}", "--", WRK_KINDS[how], work, keys]
+            member.url, "--", WRK_KINDS[how], work, keys]
 
 
 def run(system, how, member, work, connections, keys, seconds):
     """Drives the member and measures all of them."""
     line = [str(part) for part in command(how, member, work, connections, keys, seconds)]
     before = system.cpu_s()
-    done = subprocess.run(line, check=True, capture_output=True, text=True)
+    # A system's configuration of OpenSSL may make wrk choose a slower key exchange than etcdload.
+    done = subprocess.run(line, check=True, capture_output=True, text=True,
+                          env={**os.environ, "OPENSSL_CONF": os.devnull})
     spent_s = system.cpu_s() - before
     result = json.loads(done.stdout.splitlines()[-1])
     requests = max(1, result["requests"])

@@ -1,12 +1,8 @@
-"""Other measurements: failover, many names, many connections, more replicas."""
+"""Other measurements: many names, many connections, more replicas."""
 
-import http.client
 import json
-import signal
 import subprocess
-import threading
 import time
-import urllib.parse
 import urllib.request
 
 import load
@@ -18,106 +14,6 @@ MILLION = 1000000
 FILL_MAX_S = 1500
 CONNECTIONS = (1, 16, 64, 256, 1024)
 SIZES = (1, 3, 5)
-
-
-# --- Failover --------------------------------------------------------------------------------
-
-def callsign_put(n):
-    return "POST", "/api/registry", json.dumps(
-        {"name": f"gap/{n % 100}", "node_id": 1, "process_id": n}), {}
-
-
-def etcd_put(n):
-    return "PUT", f"/v2/keys/gap/{n % 100}", urllib.parse.urlencode({"value": n}), {
-        "Content-Type": "application/x-www-form-urlencoded"}
-
-
-class Prober(threading.Thread):
-    """Puts again and again through one member that lives on, each value until it is taken."""
-
-    def __init__(self, member, put):
-        super().__init__(daemon=True)
-        self.member = member
-        self.put = put
-        self.taken = []  # when
-        self.refused = 0  # 503: a retry is safe
-        self.failed = 0  # any other answer, or none
-        self._stopping = threading.Event()
-
-    def attempt(self, connection, n):
-        method, path, body, headers = self.put(n)
-        try:
-            connection.request(method, path, body, headers)
-            answer = connection.getresponse()
-            answer.read()
-            return answer.status
-        except (OSError, http.client.HTTPException):
-            connection.close()
-            return None
-
-    def run(self):
-        connection = http.client.HTTPConnection(systems.HOST, self.member.port, timeout=20)
-        n = 0
-        while not self._stopping.is_set():
-            status = self.attempt(connection, n)
-            if status in (200, 201):
-                self.taken.append(time.monotonic())
-                n += 1
-                continue
-            if status == 503:
-                self.refused += 1
-            else:
-                self.failed += 1
-            self._stopping.wait(0.005)
-        connection.close()
-
-    def stop(self):
-        self._stopping.set()
-        self.join()
-
-    def gap_s(self):
-        return max(b - a for a, b in zip(self.taken, self.taken[1:]))
-
-
-def one_gap(system, put, number):
-    """Sends the signal to the leader. Returns (gap, refused, failed). All members run again
-    afterwards."""
-    leader = system.leader()
-    prober = Prober(next(m for m in system.members if m is not leader), put)
-    prober.start()
-    systems.eventually("writes get through", lambda: len(prober.taken) > 100)
-    began = time.monotonic()
-    leader.process.send_signal(number)
-    leader.process.wait()
-    systems.eventually("writes get through again",
-                       lambda: prober.taken[-1] > began + 0.1 and
-                       time.monotonic() - prober.taken[-1] < 0.1 and
-                       time.monotonic() > began + 1, 60)
-    prober.stop()
-    system.launch(leader)
-    systems.eventually("the member is back", lambda: system.is_ready(leader), 60)
-    return prober.gap_s(), prober.refused, prober.failed
-
-
-def gap(options, folder):
-    page = report.Report(options.results, "gap", "Failover")
-    kills = 3 if options.quick else 7
-    rows, data = [], []
-    for cls, put in ((systems.Callsign, callsign_put), (systems.Etcd, etcd_put)):
-        with cls(folder) as system:
-            for number in (signal.SIGKILL, signal.SIGTERM):
-                results = [one_gap(system, put, number) for _ in range(kills)]
-                gaps = [r[0] for r in results]
-                rows.append([system.name, number.name, report.figure(report.median(gaps)),
-                             report.figure(max(gaps)), sum(r[1] for r in results),
-                             sum(r[2] for r in results)])
-                data.append({"system": system.name, "signal": number.name, "runs": results})
-    page.say("The longest time between two accepted puts, sent through a surviving member, when "
-             f"the leader gets a signal. {kills} runs each, with one client that retries failed "
-             "puts.")
-    page.say(report.table(["system", "signal to the leader", "gap, median s", "max s",
-                           "503 responses", "other failures"], rows))
-    page.end(data)
 
 
 # --- Many names ------------------------------------------------------------------------------

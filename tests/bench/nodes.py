@@ -101,19 +101,25 @@ def loading_mb(system, nodes):
     return leader.memory_mb("VmHWM") - before
 
 
-def lookup_us(folder, member):
-    """Median and 99th percentile of a guest's lookups. Without a member: in lunatic's registry."""
-    wasm = folder / "measure.wasm"
-    if member is None:
-        done = clusters.run(lunatic_node.program(), "run", wasm)
-        found = [int(line.split()[1]) for line in done.stdout.splitlines() if "us " in line]
-    else:
-        node = lunatic_node.Node(folder, "measure", f"http://{member.endpoint}/", wasm)
-        node.wait_for(r"measured (\d+)", timeout=60)
-        found = [int(us) for us in node.printed(r"us (\d+)")]
-        node.interrupt()
-    found.sort()
-    return found[len(found) // 2], found[len(found) * 99 // 100]
+def guest_us(folder, member):
+    """Median and 99th percentile of each call of a guest. Without a member: in lunatic's own
+    registry."""
+    times = {}
+    for role, calls in (("measure", ["hit"]), ("time", ["miss", "put"])):
+        wasm = folder / f"{role}.wasm"
+        if member is None:
+            lines = clusters.run(lunatic_node.program(), "run", wasm).stdout.splitlines()
+            found = {c: [line.split()[1] for line in lines if line.startswith(c + " ")]
+                     for c in calls}
+        else:
+            node = lunatic_node.Node(folder, role, f"http://{member.endpoint}/", wasm)
+            node.wait_for(r"measured (\d+)", timeout=60)
+            found = {c: node.printed(c + r" (\d+)") for c in calls}
+            node.interrupt()
+        for call, texts in found.items():
+            us = sorted(map(int, texts))
+            times[call] = f"{us[len(us) // 2]:,} ({us[len(us) * 99 // 100]:,})"
+    return times
 
 
 def run(options, folder):
@@ -133,13 +139,15 @@ def run(options, folder):
                          report.figure(size / 1024),
                          report.figure(count / POLL_PERIOD_S * cpu_us / 1e4)])
         module_mb = loading_mb(system, nodes)
-        local, shared = lookup_us(folder, None), lookup_us(folder, system.leader())
+        local, shared = guest_us(folder, None), guest_us(folder, system.leader())
     page.say(f"Three replicas. Each node asks for the list of all nodes every {POLL_PERIOD_S} s. "
              "The last column is what this takes of one CPU, for all replicas together.")
     page.say(report.table(["nodes", "joins/s", "CPU us/poll", "KiB/response", "% of a CPU"],
                           rows))
-    page.say(f"A lookup by a guest takes {shared[0]} us (p99 {shared[1]} us), in lunatic's local "
-             f"registry {local[0]} us (p99 {local[1]} us). While {LOADERS} nodes load a module of "
-             f"{MODULE_MB} MiB, a replica needs {module_mb:.0f} MiB more.")
-    page.end({"nodes": rows, "lookup_us": shared, "local_lookup_us": local,
-              "loading_mb": module_mb})
+    page.say(report.table(["a guest's call, median us (p99)", "callsign", "lunatic on one node"], [
+        [what, shared[call], local[call]] for call, what in (
+            ("hit", "lookup of a registered name"), ("miss", "lookup of a missing name"),
+            ("put", "registration"))]))
+    page.say(f"While {LOADERS} nodes load a module of {MODULE_MB} MiB, a replica needs "
+             f"{module_mb:.0f} MiB more.")
+    page.end({"nodes": rows, "guest_us": shared, "local_guest_us": local, "loading_mb": module_mb})

@@ -3,12 +3,11 @@
 import json
 import pathlib
 import re
-import shutil
 import statistics
 from xml.sax.saxutils import escape
 
 COLOURS = ["#1b6ca8", "#d1495b", "#edae49", "#66a182", "#8d6a9f", "#7f7f7f"]
-BAR, GAP, LEFT, WIDTH = 16, 22, 190, 900
+BAR, GAP, LEFT, WIDTH = 16, 22, 290, 960
 PAGES = ("performance.md", "internals/benchmarks.md")
 
 
@@ -68,17 +67,12 @@ def bars(title, unit, groups):
 
 
 def publish(results: pathlib.Path, name: str, machine: str, docs: pathlib.Path) -> None:
-    """Writes one report into its block in the documentation, and copies its charts."""
-    _, text = (results / f"{name}.md").read_text().split("\n", 1)  # without the heading
+    """Writes one report into its block in the documentation, if it has one."""
     place = re.compile(rf"(<!-- ./bench {name} -->\n).*?(<!-- end -->)", re.DOTALL)
-    page = next((docs / page for page in PAGES if place.search((docs / page).read_text())), None)
-    if page is None:
-        raise SystemExit(f"no page in {docs} has a block for the results of {name}")
-    old = page.read_text()
-    page.write_text(place.sub(
-        lambda match: f"{match[1]}{text.strip()}\n\nMeasured with {machine}.\n{match[2]}", old))
-    for picture in results.glob(f"{name}-*.svg"):
-        shutil.copy(picture, docs / "performance")
+    for page in (docs / page for page in PAGES if place.search((docs / page).read_text())):
+        _, text = (results / f"{name}.md").read_text().split("\n", 1)  # without the heading
+        block = f"{text.strip()}\n\nMeasured with {machine}.\n"
+        page.write_text(place.sub(lambda match: match[1] + block + match[2], page.read_text()))
 
 
 class Report:

@@ -18,6 +18,14 @@ WORKS = [
     ("get", 64, "follower"),
     ("stale", 64, "follower"),
 ]
+# label: the system, whether it is secured, how it is driven.
+DRIVERS = {
+    "callsign, secured": (systems.Callsign, True, "wrk"),
+    "etcd, secured": (systems.Etcd, True, "grpc"),
+    "callsign": (systems.Callsign, False, "wrk"),
+    "etcd": (systems.Etcd, False, "grpc"),
+    "ZooKeeper": (systems.ZooKeeper, False, "c-client"),
+}
 LABELS = {"put": "put", "get": "linearizable get", "stale": "stale get"}
 
 
@@ -30,10 +38,10 @@ def measure(options, clusters):
     runs = {}
     for work in WORKS:
         what, connections, through = work
-        runs[work] = {label: [] for label in load.DRIVERS}
+        runs[work] = {label: [] for label in DRIVERS}
         for _ in range(options.runs):
-            for label, (name, how) in load.DRIVERS.items():
-                system = clusters[name]
+            for label, (_, _, how) in DRIVERS.items():
+                system = clusters[label]
                 member = system.leader() if through == "leader" else system.follower()
                 runs[work][label].append(
                     load.run(system, how, member, what, connections, KEYS, options.seconds))
@@ -42,10 +50,9 @@ def measure(options, clusters):
 
 def put_names(clusters):
     """Every key exists before anything is read, and every system has warmed up."""
-    for label, (name, how) in load.DRIVERS.items():
-        system = clusters[name]
-        if name != "callsign":
-            system.fill(KEYS)
+    for label, (_, _, how) in DRIVERS.items():
+        system = clusters[label]
+        system.fill(KEYS)
         load.run(system, how, system.leader(), "put", 64, KEYS, 2)
 
 
@@ -58,31 +65,34 @@ def ratio(ours, theirs):
 
 def rows_of(runs):
     for work, by_driver in runs.items():
-        ours = by_driver["callsign"]
         for label, theirs in by_driver.items():
             yield [label_of(work), label, report.spread([r.rate for r in theirs]),
                    report.spread([r.p50 for r in theirs], True),
                    report.spread([r.p99 for r in theirs], True),
-                   report.spread([r.cpu_us for r in theirs]),
-                   "" if label == "callsign" else ratio(ours, theirs),
-                   sum(r.errors for r in theirs)]
+                   report.spread([r.cpu_us for r in theirs]), sum(r.errors for r in theirs)]
 
 
 def summary_rows(runs):
-    """Compares callsign with the fastest other system in each workload."""
+    """Compares callsign with the fastest other system in each workload, secured and plain."""
     for work, by_driver in runs.items():
         rates = {label: report.median([r.rate for r in of_driver])
                  for label, of_driver in by_driver.items()}
-        fastest = max((label for label in rates if label != "callsign"), key=rates.get)
-        yield [label_of(work), report.figure(rates["callsign"]), fastest,
-               ratio(by_driver["callsign"], by_driver[fastest])]
+        row = [label_of(work)]
+        for ours in ("callsign, secured", "callsign"):
+            fastest = max((label for label, (_, secured, _) in DRIVERS.items()
+                           if label != ours and secured == DRIVERS[ours][1]), key=rates.get)
+            row += [report.figure(rates[ours]),
+                    f"{ratio(by_driver[ours], by_driver[fastest])} ({fastest.split(',')[0]})"]
+        yield row
 
 
 def summarize(options, runs):
     page = report.Report(options.results, "summary", "Summary")
-    head = ["workload", "callsign, req/s", "fastest other system", "rate / CPU ratio"]
+    head = ["workload", "secured, req/s", "ratio to the best other", "plain, req/s", "ratio"]
     rows = list(summary_rows(runs))
+    errors = sum(r.errors for by in runs.values() for of_driver in by.values() for r in of_driver)
     page.say(report.table(head, rows))
+    page.say(f"Medians of {options.runs} runs of {options.seconds} s, with {errors} errors.")
     page.end([dict(zip(head, row)) for row in rows])
 
 
@@ -96,18 +106,17 @@ def plot(page, runs, name, title, unit, value):
 def run(options, folder):
     page = report.Report(options.results, "side-by-side", "Side by side")
     with contextlib.ExitStack() as stack:
-        clusters = {c.name: stack.enter_context(c(folder))
-                    for c in (systems.Callsign, systems.Etcd, systems.ZooKeeper)}
+        clusters = {label: stack.enter_context(kind(folder, secured=secured))
+                    for label, (kind, secured, _) in DRIVERS.items()}
         put_names(clusters)
         runs = measure(options, clusters)
         memory = {name: c.rss_mb() for name, c in clusters.items()}
     page.say(f"3 members each, {KEYS:,} names, {options.runs} runs of {options.seconds} s each, "
-             "median (min to max). CPU is that of all members. The ratios are callsign's rate "
-             "divided by the system's, and the system's CPU divided by callsign's.")
+             "median (min to max). CPU is that of all members.")
     page.say(report.table(["work", "system", "req/s", "p50 ms", "p99 ms", "CPU us/request",
-                           "rate / CPU ratio", "errors"], rows_of(runs)))
+                           "errors"], rows_of(runs)))
     page.say("RSS of the largest member afterwards, MB: " +
-             ", ".join(f"{name} {mb:.0f}" for name, mb in memory.items()) + ".")
+             "; ".join(f"{name} {mb:.0f}" for name, mb in memory.items()) + ".")
     plot(page, runs, "rate", "Requests a second", "more is better", lambda r: r.rate)
     plot(page, runs, "cpu", "CPU of all members", "us per request, less is better",
          lambda r: r.cpu_us)

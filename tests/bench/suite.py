@@ -3,10 +3,12 @@
 
     suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [--minutes M] [MODE...]
 
-Modes, up to features by default:
+Modes, up to million by default:
     floor         what a server costs that does nothing
-    side-by-side  rates, latency, CPU and memory of callsign, etcd and ZooKeeper, run by run in turn
-    gap           how long no write gets through when the leader is killed, or told to stop
+    side-by-side  rates, latency and CPU of callsign, etcd and ZooKeeper, secured and plain
+    gap           how long no write gets through when the leader ends, is silent or slow (as root)
+    distance      rates with round trips of 2, 30 and 150 ms between the members (as root)
+    handshakes    CPU of a new HTTPS connection, and 4,000 clients that reconnect at once
     million       RSS, disk and restart with 1,000,000 names
     connections   1 to 1024 of them
     replicas      1, 3 and 5
@@ -16,16 +18,18 @@ Modes, up to features by default:
     crowd         a writer and a reader under all loads that another tenant can produce
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
     mirror        lookups from memory, next to Erlang's ETS and global, and a table with a lock
+    memory        four million names, written three times, next to the sizing rule
     scale         ten million names, ten thousand nodes and event streams
     backup        saving and restoring a million names, and the latency meanwhile
     node-death    the end of a lease with a million names, and the latency meanwhile
     watch         memory of idle event streams, and the time until 1,000 have a change
---quick is floor and side-by-side alone with fewer and shorter runs, and gap with fewer kills; crowd
-with --quick is a small one that shows only that the benchmark works.
---publish writes the results into docs/performance.md and docs/internals/benchmarks.md.
+--quick is floor and side-by-side alone with fewer and shorter runs; crowd with --quick is a small
+one that shows only that the benchmark works.
+--publish writes results into their blocks in docs/performance.md and docs/internals/benchmarks.md.
 """
 
 import argparse
+import contextlib
 import os
 import pathlib
 import platform
@@ -38,6 +42,10 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import crowd  # noqa: E402
+import distance  # noqa: E402
+import gaps  # noqa: E402
+import handshakes  # noqa: E402
+import memory  # noqa: E402
 import mirror  # noqa: E402
 import modes  # noqa: E402
 import nodes  # noqa: E402
@@ -52,7 +60,9 @@ PROGRAMS = ("backup", "node-death", "watch")
 MODES = {
     "floor": modes.floor,
     "side-by-side": side_by_side.run,
-    "gap": modes.gap,
+    "gap": gaps.run,
+    "distance": distance.run,
+    "handshakes": handshakes.run,
     "million": modes.million,
     "connections": modes.connections,
     "replicas": modes.replicas,
@@ -62,10 +72,11 @@ MODES = {
     "crowd": crowd.run,
     "lunatic": nodes.run,
     "mirror": mirror.run,
+    "memory": memory.run,
     "scale": scale.run,
 }
-BY_DEFAULT = list(MODES)[:list(MODES).index("soak")]
-QUICK = ("floor", "side-by-side", "gap")
+BY_DEFAULT = list(MODES)[:list(MODES).index("connections")]
+QUICK = ("floor", "side-by-side")
 
 
 def arguments():
@@ -90,32 +101,48 @@ def arguments():
     return options
 
 
-def machine():
-    load = os.getloadavg()[0]
-    return (f"{os.cpu_count()} CPUs, Linux {platform.release()}, load average before the "
-            f"first run {load:.1f}; client and members share them")
+@contextlib.contextmanager
+def awake(wanted):
+    """Keeps the CPUs busy at the lowest priority. An idle CPU of a virtual machine may need
+    milliseconds to wake, which would be measured instead of the systems."""
+    command = ["chrt", "--idle", "0", "sh", "-c", "while kill -0 $PPID; do :; done"]
+    loops = [subprocess.Popen(command) for _ in range(os.cpu_count() if wanted else 0)]
+    try:
+        yield
+    finally:
+        for loop in loops:
+            loop.kill()
+            loop.wait()
+
+
+def machine(chosen):
+    with_peers = {"side-by-side", "gap", "distance", "handshakes", "million", "features"} & chosen
+    return (f"{systems.versions() + '; ' if with_peers else ''}{os.cpu_count()} CPUs, "
+            f"Linux {platform.release().partition('-')[0]}")
 
 
 def main():
     options = arguments()
     # A signal that ends this process also ends the members.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    measured_with = machine()
-    print(measured_with + "\n", flush=True)
+    print(f"{machine(set(options.modes))}, load average {os.getloadavg()[0]:.1f}\n", flush=True)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
             if mode in PROGRAMS:
                 subprocess.run([systems.TOP / "tests" / "bench" / mode], check=True)
             else:
-                MODES[mode](options, folder)
+                with awake(mode in BY_DEFAULT):
+                    MODES[mode](options, folder)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     print(f"written to {options.results}")
     if options.publish:
-        for name in options.modes + ["summary"] * ("side-by-side" in options.modes):
-            if name not in ("soak", *PROGRAMS):  # soak only passes or fails
-                report.publish(options.results, name, measured_with, systems.TOP / "docs")
+        for name in options.modes:
+            report.publish(options.results, "summary" if name == "side-by-side" else name,
+                           machine({name}), systems.TOP / "docs")
+        for picture in options.results.glob("side-by-side-rate.svg"):
+            shutil.copy(picture, systems.TOP / "docs" / "performance")
 
 
 if __name__ == "__main__":

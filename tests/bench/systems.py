@@ -1,12 +1,16 @@
-"""The compared systems: starts their members on loopback, finds their leaders, and measures the
-resources that they use."""
+"""The compared systems: starts their members, finds their leaders, and measures the resources that
+they use."""
 
+import base64
+import contextlib
+import http.client
 import json
 import os
 import pathlib
 import shutil
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import time
@@ -19,27 +23,57 @@ TOOLS = pathlib.Path(os.environ.get("CALLSIGN_BENCH_TOOLS", BUILD / "tools"))
 os.environ["CALLSIGN_BUILDDIR"] = str(BUILD)
 sys.path.insert(0, str(TOP / "tests" / "lib"))
 
+import certs  # noqa: E402
 import cluster as clusters  # noqa: E402
+import network as networks  # noqa: E402
 
 HOST = "127.0.0.1"
 TICKS = os.sysconf("SC_CLK_TCK")
+ETCD_PASSWORD = "bench"
 eventually = clusters.eventually
+
+# For questions about the state of the members, which this process has started itself.
+UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+UNVERIFIED.check_hostname, UNVERIFIED.verify_mode = False, ssl.CERT_NONE
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}),
+                                     urllib.request.HTTPSHandler(context=UNVERIFIED))
 
 
 def get_json(url, data=None, timeout=2):
     """What a URL answers, or {} while it does not."""
     try:
-        with urllib.request.urlopen(url, data=data, timeout=timeout) as answer:
+        with OPENER.open(url, data=data, timeout=timeout) as answer:
             return json.load(answer)
     except (OSError, ValueError):
         return {}
 
 
+def connection(member, timeout):
+    if member.ca is None:
+        return http.client.HTTPConnection(member.host, member.port, timeout=timeout)
+    return http.client.HTTPSConnection(member.host, member.port, timeout=timeout,
+                                       context=ssl.create_default_context(cafile=member.ca))
+
+
+def versions():
+    """Of the systems, in one line."""
+    def last_word(*command):
+        return subprocess.run(command, check=True, capture_output=True, text=True).stdout \
+            .splitlines()[0].split()[-1]
+    zookeeper = last_word("dpkg-query", "--show", "zookeeper").partition("-")[0]
+    return (f"callsign {last_word(BUILD / 'callsignd', '--version')}, "
+            f"etcd {last_word(TOOLS / 'etcd', '--version')}, ZooKeeper {zookeeper}")
+
+
 class Member:
     """One process of a system."""
 
-    def __init__(self, index, folder):
+    def __init__(self, index, folder, network=None):
         self.index = index
+        self.network = network
+        self.machine = index + 1
+        self.host = networks.address(self.machine) if network else HOST
+        self.ca = None  # with TLS: the file of the CA
         self.folder = folder
         self.process = None
         self.token = None  # with which requests to it are made
@@ -49,11 +83,24 @@ class Member:
 
     @property
     def endpoint(self):
-        return f"{HOST}:{self.port}"
+        return f"{self.host}:{self.port}"
+
+    @property
+    def peer(self):
+        return f"{self.host}:{self.peer_port}"
+
+    @property
+    def url(self):
+        return f"{'https' if self.ca else 'http'}://{self.endpoint}"
+
+    @property
+    def headers(self):
+        return {"Authorization": f"Bearer {self.token}"} if self.token else {}
 
     def spawn(self, command, env=None):
         self.folder.mkdir(parents=True, exist_ok=True)
-        with open(self.folder / "log", "ab") as log:
+        with (open(self.folder / "log", "ab") as log,
+              self.network.on(self.machine) if self.network else contextlib.nullcontext()):
             self.process = subprocess.Popen(
                 [str(part) for part in command], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 cwd=self.folder, env={**os.environ, **(env or {})}, start_new_session=True)
@@ -83,13 +130,21 @@ class Member:
 
 
 class System:
-    """Members that are one cluster. Use as a context manager."""
+    """Members that are one cluster. Use as a context manager. `secured`: with TLS for clients and
+    between the members, and with tokens. `network`: see network.py; None: loopback."""
 
     name = ""
 
-    def __init__(self, folder, count=3):
-        self.folder = pathlib.Path(folder) / self.name
-        self.members = [Member(i, self.folder / str(i)) for i in range(count)]
+    def __init__(self, folder, count=3, secured=False, network=None):
+        self.folder = pathlib.Path(folder) / (self.name + "-secured" * secured)
+        self.members = [Member(i, self.folder / str(i), network) for i in range(count)]
+        self.network = network
+        self.certs = self.folder / "certs" if secured else None
+        if secured:
+            self.folder.mkdir(parents=True)
+            certs.make(self.certs, "http", *{m.host for m in self.members})
+            for member in self.members:
+                member.ca = self.certs / "ca.crt"
 
     def __enter__(self):
         for member in self.members:
@@ -104,6 +159,9 @@ class System:
 
     def launch(self, member):
         raise NotImplementedError
+
+    def log_in(self):
+        """Renews the tokens of the members, if they can be lost."""
 
     def leads(self, member):
         raise NotImplementedError
@@ -144,16 +202,37 @@ class Callsign(System):
 
     name = "callsign"
 
-    def __init__(self, folder, count=3, flags=(), binary=None):
-        super().__init__(folder, count)
+    def __init__(self, folder, count=3, flags=(), **how):
+        super().__init__(folder, count, **how)
         self.flags = list(flags)
-        self.binary = binary or BUILD / "callsignd"
+        if self.certs:
+            certs.make(self.certs, "replica", *range(1, count + 1))
+            self.flags += certs.http_flags(self.certs)
+            tokens = self.folder / "tokens"
+            self.require_tokens(tokens, certs.new_token(clusters.DAEMON, tokens, "bench", "admin"))
 
     def launch(self, member):
-        everybody = ",".join(f"{m.index + 1}={HOST}:{m.peer_port}" for m in self.members)
-        member.spawn([self.binary, "--id", member.index + 1, "--data-dir", member.folder / "data",
-                      "--peer", f"{HOST}:{member.peer_port}", "--http", member.endpoint,
-                      "--initial-cluster", everybody, *self.flags])
+        everybody = ",".join(f"{m.index + 1}={m.peer}" for m in self.members)
+        member.spawn([clusters.DAEMON, "--id", member.index + 1, "--data-dir",
+                      member.folder / "data", "--peer", member.peer, "--http", member.endpoint,
+                      "--initial-cluster", everybody, *self.flags,
+                      *(certs.peer_flags(self.certs, member.index + 1) if self.certs else [])])
+
+    @staticmethod
+    def put_request(number):
+        """Path and body of a POST."""
+        return "/api/registry", json.dumps(
+            {"name": f"gap/{number % 100}", "node_id": 1, "process_id": number})
+
+    def fill(self, keys):
+        """Registers the names that the load generators use."""
+        leader = self.leader()
+        for first in range(0, keys, 128):
+            ops = [{"op": "put", "name": f"bench/{n}", "node_id": 1, "process_id": 0}
+                   for n in range(first, min(first + 128, keys))]
+            body = json.dumps({"ops": ops}).encode()
+            eventually("the names are registered",
+                       lambda body=body: get_json(self.request(leader, "/api/batch"), body))
 
     def require_tokens(self, path: pathlib.Path, token: str) -> None:
         """To be called before the start: requests then need a token of this file, and the load
@@ -164,8 +243,7 @@ class Callsign(System):
 
     @staticmethod
     def request(member: Member, path: str) -> urllib.request.Request:
-        headers = {"Authorization": f"Bearer {member.token}"} if member.token else {}
-        return urllib.request.Request(f"http://{member.endpoint}{path}", headers=headers)
+        return urllib.request.Request(member.url + path, headers=member.headers)
 
     def state(self, member):
         return get_json(self.request(member, "/api/cluster"))
@@ -175,7 +253,7 @@ class Callsign(System):
         return state.get("state") == "leader" and state.get("leader") == member.index + 1
 
     def metric(self, member, name):
-        with urllib.request.urlopen(self.request(member, "/metrics"), timeout=10) as answer:
+        with OPENER.open(self.request(member, "/metrics"), timeout=10) as answer:
             for line in answer.read().decode().splitlines():
                 if line.startswith(name + " "):
                     return float(line.split()[1])
@@ -183,7 +261,7 @@ class Callsign(System):
 
     def is_ready(self, member):
         try:
-            urllib.request.urlopen(f"http://{member.endpoint}/readyz", timeout=2).close()
+            OPENER.open(f"{member.url}/readyz", timeout=2).close()
             return True
         except OSError:
             return False
@@ -221,31 +299,74 @@ class BareLog(Bare):
 
 
 class Etcd(System):
-    """Debian's etcd-server with both of its APIs; every write is synced."""
+    """The etcd that etcdload/go.mod names, with its own defaults; every write is synced. If it is
+    secured, clients are its root user with a simple token, which costs etcd least."""
 
     name = "etcd"
 
     def launch(self, member):
-        everybody = ",".join(f"m{m.index}=http://{HOST}:{m.peer_port}" for m in self.members)
-        client, peer = f"http://{member.endpoint}", f"http://{HOST}:{member.peer_port}"
-        member.spawn(["etcd", "--name", f"m{member.index}", "--data-dir", member.folder / "data",
-                      "--listen-client-urls", client, "--advertise-client-urls", client,
-                      "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                      "--initial-cluster", everybody, "--initial-cluster-token", "bench",
-                      "--initial-cluster-state", "new", "--enable-v2=true",
-                      "--quota-backend-bytes", str(8 << 30), "--log-level", "error"])
+        scheme = "https" if self.certs else "http"
+        everybody = ",".join(f"m{m.index}={scheme}://{m.peer}" for m in self.members)
+        peer = f"{scheme}://{member.peer}"
+        tls = ["--cert-file", self.certs / "http.crt", "--key-file", self.certs / "http.key",
+               "--peer-auto-tls", "--bcrypt-cost", 4] if self.certs else []
+        member.spawn([TOOLS / "etcd", "--name", f"m{member.index}", "--data-dir",
+                      member.folder / "data", "--listen-client-urls", member.url,
+                      "--advertise-client-urls", member.url, "--listen-peer-urls", peer,
+                      "--initial-advertise-peer-urls", peer, "--initial-cluster", everybody,
+                      "--initial-cluster-token", "bench", "--initial-cluster-state", "new",
+                      "--quota-backend-bytes", str(8 << 30), "--auth-token-ttl", 86400,
+                      "--log-level", "error", *tls])
+
+    def __enter__(self):
+        super().__enter__()
+        if self.certs:
+            root = {"name": "root", "password": ETCD_PASSWORD}
+            for path, body in (("user/add", root), ("role/add", {"name": "root"}),
+                               ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
+                answer = self.ask(self.leader(), f"/v3/auth/{path}", body)
+                assert answer, f"etcd refuses {path}"
+            self.log_in()
+        return self
+
+    def log_in(self):
+        """A simple token is lost when a member restarts."""
+        root = {"name": "root", "password": ETCD_PASSWORD}
+        answer = eventually("etcd gives a token", lambda: get_json(
+            f"{self.members[0].url}/v3/auth/authenticate", json.dumps(root).encode()), 60)
+        for member in self.members:
+            member.token = answer["token"]
+
+    @staticmethod
+    def ask(member, path, body):
+        return get_json(urllib.request.Request(member.url + path, headers=member.headers),
+                        json.dumps(body).encode())
 
     def leads(self, member):
-        state = get_json(f"http://{member.endpoint}/v3/maintenance/status", data=b"{}")
-        header = state.get("header", {})
-        return "leader" in state and state["leader"] == header.get("member_id")
+        try:
+            with OPENER.open(f"{member.url}/metrics", timeout=2) as answer:
+                return b"\netcd_server_is_leader 1\n" in answer.read()
+        except OSError:
+            return False
+
+    @staticmethod
+    def put_request(number):
+        key, value = (base64.b64encode(text.encode()).decode()
+                      for text in (f"gap/{number % 100}", str(number)))
+        return "/v3/kv/put", json.dumps({"key": key, "value": value})
+
+    @staticmethod
+    def load_options(member):
+        """How etcdload reaches the member."""
+        secure = ["--ca", member.ca, "--password", ETCD_PASSWORD] if member.ca else []
+        return ["--endpoint", member.endpoint, *secure]
 
     def fill(self, keys):
-        subprocess.run([TOOLS / "etcdload", "--endpoint", self.leader().endpoint,
+        subprocess.run([TOOLS / "etcdload", *self.load_options(self.leader()),
                         "--work", "fill", "--keys", str(keys)], check=True)
 
     def is_ready(self, member):
-        return get_json(f"http://{member.endpoint}/health").get("health") == "true"
+        return get_json(f"{member.url}/health").get("health") == "true"
 
 
 class ZooKeeper(System):

@@ -12,8 +12,8 @@ import api
 import cluster as clusters
 
 GUEST = clusters.TOP / "tests" / "lunatic" / "guest.c"
-ROLES = ("visit", "hold", "seek", "single", "measure", "renew", "lead", "meet", "crew", "retire",
-         "probe")
+ROLES = ("visit", "hold", "seek", "single", "measure", "time", "renew", "lead", "meet", "crew",
+         "retire", "probe")
 
 
 class Missing(Exception):

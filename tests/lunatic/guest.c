@@ -8,7 +8,8 @@
  *           changed
  *   single  asks for a process by name every 500 ms, and prints "got NODE/PROCESS" if it is another
  *           one; that process prints "single NODE/PROCESS"
- *   measure looks the name up LOOKUPS times and prints the microseconds that each took
+ *   measure looks the name up LOOKUPS times, and prints the microseconds of each as "hit US"
+ *   time    prints the same for a missing name as "miss US", and for registering as "put US"
  *   renew   registers itself and another process in turn, and looks the name up each time; prints
  *           "stale" if it gets the other one, and "renewed" at the end
  *   lead    has two processes that want to lead; the one that does prints "leads TOKEN/MS", then
@@ -270,7 +271,24 @@ static void measure(void)
     for (int i = 0; i < LOOKUPS; i++) {
         uint64_t began = now_us(CLOCK_STEADY);
         registry_get(name, sizeof(name) - 1, &place.node, &place.process);
-        print_number("us ", now_us(CLOCK_STEADY) - began);
+        print_number("hit ", now_us(CLOCK_STEADY) - began);
+    }
+    print_number("measured ", LOOKUPS);
+}
+
+static void time_others(void)
+{
+    struct place place;
+
+    for (int i = 0; i < LOOKUPS; i++) {
+        uint64_t began = now_us(CLOCK_STEADY);
+        registry_get("missing", sizeof("missing") - 1, &place.node, &place.process);
+        print_number("miss ", now_us(CLOCK_STEADY) - began);
+    }
+    for (uint64_t i = 0; i < LOOKUPS; i++) {
+        uint64_t began = now_us(CLOCK_STEADY);
+        registry_put(name, sizeof(name) - 1, node_id(), process_id() + i % 2);
+        print_number("put ", now_us(CLOCK_STEADY) - began);
     }
     print_number("measured ", LOOKUPS);
 }
@@ -412,7 +430,7 @@ static const struct role {
     {"measure.wasm", measure}, {"renew.wasm", renew},
     {"lead.wasm", lead},       {"meet.wasm", meet},
     {"crew.wasm", crew},       {"retire.wasm", retire},
-    {"probe.wasm", probe},
+    {"probe.wasm", probe},     {"time.wasm", time_others},
 };
 
 static bool is_same(const char *a, const char *b)

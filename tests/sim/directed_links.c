@@ -238,7 +238,7 @@ static void far_leader_is_understood(void **state)
         id = directed_take_id(w, 2, FRAME_READ_INDEX);
         last = id != 0 ? id : last;
     }
-    assert_int_not_equal(last, 0); /* the question was repeated */
+    assert_int_not_equal(last, 0);           /* the question was repeated */
     assert_in_range(last, first, first + 1); /* only the replica's own confirmation has a new id */
     answer_read_index(first);
     assert_true(done);

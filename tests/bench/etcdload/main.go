@@ -1,7 +1,7 @@
 // Drives etcd over gRPC:
 //
 //	etcdload --endpoint HOST:PORT --work put|get|stale|fill --keys N
-//	         [--connections N --sockets N --seconds S]
+//	         [--connections N --sockets N --seconds S] [--ca FILE --password OF-ROOT]
 //
 // Each connection is a worker with one request under way; the workers share
 // the sockets, over which gRPC multiplexes: the client uses the less CPU the
@@ -11,6 +11,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"flag"
 	"fmt"
 	"os"
@@ -99,14 +101,27 @@ func main() {
 	connections := flag.Int("connections", 64, "")
 	sockets := flag.Int("sockets", 8, "")
 	seconds := flag.Float64("seconds", 4, "")
+	ca := flag.String("ca", "", "for TLS")
+	password := flag.String("password", "", "of the user root")
 	flag.Parse()
+
+	config := clientv3.Config{Endpoints: []string{*endpoint}, DialTimeout: 5 * time.Second}
+	if *ca != "" {
+		pem, err := os.ReadFile(*ca)
+		if err != nil {
+			fail(err)
+		}
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		config.TLS.RootCAs.AppendCertsFromPEM(pem)
+		config.Username, config.Password = "root", *password
+	}
 
 	if *sockets > *connections {
 		*sockets = *connections
 	}
 	clients := make([]*clientv3.Client, *sockets)
 	for i := range clients {
-		c, err := clientv3.New(clientv3.Config{Endpoints: []string{*endpoint}, DialTimeout: 5 * time.Second})
+		c, err := clientv3.New(config)
 		if err != nil {
 			fail(err)
 		}

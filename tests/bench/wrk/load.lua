@@ -2,7 +2,7 @@
 --
 --   wrk ... --script load.lua URL -- KIND WORK KEYS
 --
--- KIND is callsign, etcd-v2 or etcd-v3, WORK put, get (linearizable), stale, or
+-- KIND is callsign or etcd-v3, WORK put, get (linearizable), stale, or
 -- with callsign batch (16 puts; with etcd-v3 too), keyed (a put with an
 -- Idempotency-Key of its own), claim (of a name nobody has) or heartbeat.
 -- Every put gives its key another value. The last line is one JSON object.
@@ -71,18 +71,6 @@ local make = {
         end,
         stale = function(key)
             return wrk.format("GET", "/api/registry/bench%2F" .. key .. "?consistency=stale")
-        end,
-    },
-    ["etcd-v2"] = {
-        put = function(key, n)
-            local headers = { ["Content-Type"] = "application/x-www-form-urlencoded" }
-            return wrk.format("PUT", "/v2/keys/bench/" .. key, headers, "value=" .. value(n))
-        end,
-        get = function(key)
-            return wrk.format("GET", "/v2/keys/bench/" .. key .. "?quorum=true")
-        end,
-        stale = function(key)
-            return wrk.format("GET", "/v2/keys/bench/" .. key)
         end,
     },
     ["etcd-v3"] = {

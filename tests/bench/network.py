@@ -1,0 +1,110 @@
+"""Machines for the members of a system, with a network that delays or drops their packets.
+
+Each machine is a network namespace with one TUN device, and a process passes the packets on. So the
+faults are those of a real network, with TCP's retransmissions, and need no netem. Machine 0 has the
+clients, and its packets are not delayed. Needs root.
+"""
+
+import collections
+import contextlib
+import ctypes
+import fcntl
+import mmap
+import multiprocessing
+import os
+import select
+import struct
+import subprocess
+import time
+
+CLONE_NEWNET = 0x40000000
+TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
+FIRST_HOST = 10  # the last byte of the address of machine 0
+MACHINES = 4
+DELAY = MACHINES * MACHINES  # in `state`, after a byte for each link that is 1 if it is cut
+
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def must(result):
+    if result != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def is_possible():
+    return os.geteuid() == 0 and os.path.exists("/dev/net/tun")
+
+
+def address(machine):
+    return f"10.77.0.{FIRST_HOST + machine}"
+
+
+def own_namespace():
+    return os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+
+
+def route(devices, state):
+    late = collections.deque()
+    while True:
+        wait = max(0, late[0][0] - time.monotonic()) if late else None
+        for device in select.select(devices, [], [], wait)[0]:
+            packet = os.read(device, 2048)
+            source, target = devices.index(device), packet[19] - FIRST_HOST
+            if packet[0] >> 4 != 4 or not 0 <= target < MACHINES:
+                continue
+            if state[source * MACHINES + target]:
+                continue
+            if source and target and state[DELAY]:
+                late.append((time.monotonic() + state[DELAY] / 1000, devices[target], packet))
+            else:
+                os.write(devices[target], packet)
+        while late and late[0][0] <= time.monotonic():
+            os.write(*late.popleft()[1:])
+
+
+class Network:
+    """Within this context, the calling thread and those that it starts are on machine 0."""
+
+    def __enter__(self):
+        self.outside = own_namespace()
+        self.namespaces, self.devices = [], []
+        self.state = mmap.mmap(-1, DELAY + 1)
+        for machine in range(MACHINES):
+            must(libc.unshare(CLONE_NEWNET))
+            self.namespaces.append(own_namespace())
+            self.devices.append(os.open("/dev/net/tun", os.O_RDWR))
+            fcntl.ioctl(self.devices[-1], TUNSETIFF, struct.pack("16sH22x", b"tun", IFF_TUN_NO_PI))
+            subprocess.run(["ip", "-batch", "-"], check=True, text=True, input=(
+                f"link set lo up\naddress add {address(machine)}/24 dev tun\n"
+                "link set dev tun up txqueuelen 10000\n"))
+        must(libc.setns(self.namespaces[0], CLONE_NEWNET))
+        self.router = multiprocessing.get_context("fork").Process(
+            target=route, args=(self.devices, self.state), daemon=True)
+        self.router.start()
+        return self
+
+    def __exit__(self, *_):
+        self.router.kill()
+        self.router.join()
+        must(libc.setns(self.outside, CLONE_NEWNET))
+        for descriptor in (self.outside, *self.namespaces, *self.devices):
+            os.close(descriptor)
+
+    @contextlib.contextmanager
+    def on(self, machine):
+        """Programs that are started within this context run on the machine."""
+        must(libc.setns(self.namespaces[machine], CLONE_NEWNET))
+        try:
+            yield
+        finally:
+            must(libc.setns(self.namespaces[0], CLONE_NEWNET))
+
+    def set_round_trip(self, ms):
+        self.state[DELAY] = ms // 2
+
+    def cut(self, machine, others):
+        for other in others:
+            self.state[machine * MACHINES + other] = self.state[other * MACHINES + machine] = 1
+
+    def mend(self):
+        self.state[:DELAY] = bytes(DELAY)
