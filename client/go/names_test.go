@@ -1,11 +1,15 @@
 package callsign_test
 
 import (
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"math"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -190,4 +194,26 @@ func TestTLSAndTokens(t *testing.T) {
 
 	cfg.CAFile = ""
 	result(ok(callsign.New(cfg))(t).Put(ctx, "a", 1, 1))(t, "unavailable")
+}
+
+func TestSessionsAreResumed(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Secure(), callsigntest.Replicas(1))
+	c := ok(callsign.New(box.Config()))(t)
+	defer c.Close()
+	var resumed atomic.Bool
+	ctx := httptrace.WithClientTrace(testContext(t), &httptrace.ClientTrace{
+		TLSHandshakeDone: func(s tls.ConnectionState, _ error) { resumed.CompareAndSwap(false, s.DidResume) },
+	})
+	result(c.Put(ctx, "a", 1, 1))(t, "ok")
+
+	// The stream occupies the first connection, so the put needs another one.
+	watching, stop := context.WithCancel(ctx)
+	_ = c.Watch(watching, "", func(callsign.Event) {
+		result(c.Put(ctx, "a", 1, 1))(t, "ok")
+		stop()
+	})
+	if !resumed.Load() {
+		t.Error("no session was resumed")
+	}
 }
