@@ -1,10 +1,10 @@
 /*
  * raftio_guard.h - the rules that make libraft 0.15 a safe Raft.
  *
- * libraft has errors that break Raft's guarantees. The guard stands between libraft
- * and disk and network. It drops, delays or shortens messages, which Raft always
- * permits, or ends the process; only R18 adds a step of Raft. docs/internals/libraft.md describes each error and the test
- * that shows it.
+ * libraft has errors that break Raft's guarantees. The guard stands between libraft and disk and
+ * network. It drops, delays or shortens messages, which Raft always permits, or ends the process;
+ * only R18 adds a step of Raft. docs/internals/libraft.md describes each error and the test that
+ * shows it.
  *
  *        error in libraft                 what the guard does
  *   R1   commits entries of older terms   submits a barrier when this replica becomes
