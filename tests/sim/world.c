@@ -170,8 +170,9 @@ static void draw_tuning(struct world *w)
         /* Distant replicas and frequent writes fill the window of entries in flight. */
         t->election_timeout_ms = 1000;
         t->heartbeat_ms = 100;
-        t->latency_us = CHOOSE(w, 15000, 40000, 75000);
-        t->op_gap_us = 2000;
+        t->latency_us = CHOOSE(w, 40000, 120000, 160000);
+        t->op_gap_us = t->latency_us / 16;
+        t->burst_max = 1;
         t->calm_us = SECONDS(4);
     }
     /* An entry with a few commands is smaller than 200 bytes, and a full one is larger. */
