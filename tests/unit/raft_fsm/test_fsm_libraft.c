@@ -185,10 +185,12 @@ static void snapshot_and_log_give_the_state_back(void **state)
     uint64_t digest, revision;
 
     open_replica(f, true);
-    apply_entries(f, 6 * THRESHOLD);
-    /* The last one may still be on its way to the disk. */
-    while (f->fsm.snapshot != NULL) {
-        uv_run(&f->loop, UV_RUN_ONCE);
+    for (unsigned i = 0; i < 3; i++) {
+        apply_entries(f, 2 * THRESHOLD);
+        /* No snapshot begins while the last one is on its way to the disk. */
+        while (f->fsm.snapshot != NULL) {
+            uv_run(&f->loop, UV_RUN_ONCE);
+        }
     }
     assert_true(f->fsm.snapshots_taken >= 2);
     apply_entries(f, THRESHOLD / 2);
