@@ -314,8 +314,7 @@ void api_batch_post_answer(struct exchange *x)
         refuse_batch(x);
         return;
     }
-    if (x->request.err != ERR_OK) {
-        exchange_refuse(x, x->request.err, NULL);
+    if (!exchange_has_succeeded(x)) {
         return;
     }
     CHECK(v->results != NULL && v->results->count == c->ops.count);

@@ -100,8 +100,7 @@ void api_cluster_get_answer(struct exchange *x)
     const struct service_cluster *c = x->request.cluster;
     struct buf *out = &x->out;
 
-    if (x->request.err != ERR_OK) {
-        exchange_refuse(x, x->request.err, NULL);
+    if (!exchange_has_succeeded(x)) {
         return;
     }
     buf_put_string(out, "{\"id\":");

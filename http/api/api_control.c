@@ -83,15 +83,6 @@ static void propose(struct exchange *x, enum command_op op, void (*then)(struct 
     exchange_ask(x, SERVICE_WRITE);
 }
 
-/* Whether the core succeeded; otherwise refuses the request. */
-static bool is_done(struct exchange *x)
-{
-    if (x->request.err != ERR_OK) {
-        exchange_refuse(x, x->request.err, NULL);
-    }
-    return x->request.err == ERR_OK;
-}
-
 /* --- POST / ------------------------------------------------------------------------- */
 
 /* Signs the certificate before anything is written, so that a bad request leaves no record. */
@@ -121,7 +112,7 @@ static void on_joined(struct exchange *x)
     const struct roster *roster = x->host->control.roster;
     char token[NODE_TOKEN_MAX];
 
-    if (!is_done(x)) {
+    if (!exchange_has_succeeded(x)) {
         return;
     }
     node_token_format(roster->authority.secret, r->body.name, x->request.verdict.revision, token);
@@ -154,7 +145,7 @@ static bool has_authority(const struct exchange *x, const struct roster *r)
 /* Another replica may have set its own authority at the same time: the one in the state is used. */
 static void on_authority_set(struct exchange *x)
 {
-    if (is_done(x)) {
+    if (exchange_has_succeeded(x)) {
         exchange_call_wait(x, has_authority, join);
     }
 }
@@ -235,7 +226,7 @@ void api_control_register(struct exchange *x)
 
 static void on_started(struct exchange *x)
 {
-    if (is_done(x)) {
+    if (exchange_has_succeeded(x)) {
         bodies_put_started(&x->out, x->caller_id);
         exchange_reply(x, MHD_HTTP_OK, JSON_CONTENT_TYPE);
     }
@@ -281,7 +272,7 @@ void api_control_started(struct exchange *x)
 
 static void on_stopped(struct exchange *x)
 {
-    if (x->request.err == ERR_NODE_NOT_FOUND || is_done(x)) {
+    if (x->request.err == ERR_NODE_NOT_FOUND || exchange_has_succeeded(x)) {
         buf_put_string(&x->out, "null");
         exchange_reply(x, MHD_HTTP_OK, JSON_CONTENT_TYPE);
     }

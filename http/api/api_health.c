@@ -70,8 +70,7 @@ void api_health_readyz_answer(struct exchange *x)
 {
     const struct service_cluster *c = x->request.cluster;
 
-    if (x->request.err != ERR_OK) {
-        exchange_refuse(x, x->request.err, NULL);
+    if (!exchange_has_succeeded(x)) {
         return;
     }
     if (c->ready || c->trouble != SERVICE_NO_TROUBLE) {
@@ -104,8 +103,7 @@ void api_health_metrics(struct exchange *x)
 
 void api_health_metrics_answer(struct exchange *x)
 {
-    if (x->request.err != ERR_OK) {
-        exchange_refuse(x, x->request.err, NULL);
+    if (!exchange_has_succeeded(x)) {
         return;
     }
     metrics_put(&x->out, x->request.metrics, x->host->all_metrics, x->host->threads);

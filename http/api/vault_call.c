@@ -21,20 +21,11 @@ static void ask_then(struct exchange *x, enum service_op op, void (*then)(struct
     exchange_ask(x, op);
 }
 
-/* Whether the core succeeded; otherwise refuses the request. */
-static bool has_succeeded(struct exchange *x)
-{
-    if (x->request.err != ERR_OK) {
-        exchange_refuse(x, x->request.err, NULL);
-    }
-    return x->request.err == ERR_OK;
-}
-
 /* --- Reading --------------------------------------------------------------------- */
 
 static void on_cluster(struct exchange *x)
 {
-    if (!has_succeeded(x)) {
+    if (!exchange_has_succeeded(x)) {
         return;
     }
     exchange_refresh_vault(x->host);
@@ -51,7 +42,7 @@ static void on_cluster(struct exchange *x)
 
 static void on_caught_up(struct exchange *x)
 {
-    if (has_succeeded(x)) {
+    if (exchange_has_succeeded(x)) {
         ask_then(x, SERVICE_CLUSTER, on_cluster);
     }
 }
@@ -102,7 +93,7 @@ static void on_changed(struct exchange *x)
 {
     if (x->request.err == ERR_PRECONDITION_FAILED) {
         catch_up(x, on_caught_up);
-    } else if (has_succeeded(x)) {
+    } else if (exchange_has_succeeded(x)) {
         catch_up(x, call_of(x)->done != NULL ? call_of(x)->done : on_caught_up);
     }
 }

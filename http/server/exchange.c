@@ -112,6 +112,14 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail)
     refuse(x, &p);
 }
 
+bool exchange_has_succeeded(struct exchange *x)
+{
+    if (x->request.err != ERR_OK) {
+        exchange_refuse(x, x->request.err, NULL);
+    }
+    return x->request.err == ERR_OK;
+}
+
 void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry *current)
 {
     struct problem p = {.err = err, .current = current};

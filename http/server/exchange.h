@@ -243,6 +243,9 @@ void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
 /* Asks the core for x->request once the handler returns. Timeout and owner are filled in then. */
 void exchange_ask(struct exchange *x, enum service_op op);
 
+/* Whether the core succeeded; otherwise refuses the request. */
+bool exchange_has_succeeded(struct exchange *x);
+
 /* Names the client's token as the author of a command. The command points into x. */
 struct command_author exchange_author(struct exchange *x);
 
