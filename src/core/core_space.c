@@ -31,11 +31,14 @@ static bool is_stalled(struct core *c)
     return now_ms - c->stall_ms >= (elections_ms > STALL_MS ? elections_ms : STALL_MS);
 }
 
-/* The newest entry that a majority has without this replica; 0: there is no such majority. */
-static uint64_t held_by_others(const struct core *c)
+/* A voter, and the newest entry that it has acknowledged. */
+struct voter {
+    uint64_t id, match;
+};
+
+static unsigned other_voters(const struct core *c, struct voter ret_voters[CONSENSUS_MEMBERS_MAX])
 {
     const struct consensus *k = &c->consensus;
-    uint64_t matches[CONSENSUS_MEMBERS_MAX], newest = 0;
     unsigned count = 0;
 
     for (unsigned i = 0; i < consensus_members(k) && count < CONSENSUS_MEMBERS_MAX; i++) {
@@ -43,17 +46,27 @@ static uint64_t held_by_others(const struct core *c)
         const uint64_t id = consensus_member(k, i, &role);
 
         if (role == RAFT_VOTER && id != c->id) {
-            matches[count++] = consensus_match_index(k, id);
+            ret_voters[count++] = (struct voter){.id = id, .match = consensus_match_index(k, id)};
         }
     }
+    return count;
+}
+
+/* The newest entry that a majority has without this replica; 0: there is no such majority. */
+static uint64_t held_by_others(const struct core *c)
+{
+    struct voter voters[CONSENSUS_MEMBERS_MAX];
+    const unsigned count = other_voters(c, voters);
+    uint64_t newest = 0;
+
     for (unsigned i = 0; i < count; i++) {
         unsigned holders = 0;
 
         for (unsigned j = 0; j < count; j++) {
-            holders += matches[j] >= matches[i];
+            holders += voters[j].match >= voters[i].match;
         }
-        if (holders > (count + 1) / 2 && matches[i] > newest) {
-            newest = matches[i];
+        if (holders > (count + 1) / 2 && voters[i].match > newest) {
+            newest = voters[i].match;
         }
     }
     return newest;
@@ -75,19 +88,15 @@ static bool is_slow(struct core *c, uint64_t now_ms)
  * replica that is gone. */
 static uint64_t most_advanced(const struct core *c)
 {
-    const struct consensus *k = &c->consensus;
-    uint64_t best = 0;
+    struct voter voters[CONSENSUS_MEMBERS_MAX], best = {.id = 0};
+    const unsigned count = other_voters(c, voters);
 
-    for (unsigned i = 0; i < consensus_members(k); i++) {
-        int role;
-        const uint64_t id = consensus_member(k, i, &role);
-
-        if (role == RAFT_VOTER && id != c->id &&
-            consensus_match_index(k, id) > consensus_match_index(k, best)) {
-            best = id;
+    for (unsigned i = 0; i < count; i++) {
+        if (voters[i].match > best.match) {
+            best = voters[i];
         }
     }
-    return best;
+    return best.id;
 }
 
 /* The next leader may have the same trouble and hand leadership back, so the time between two
