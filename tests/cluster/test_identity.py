@@ -51,15 +51,19 @@ def wait_refused(stranger, others):
                             lambda log=replica: APART in log.log)
 
 
+def start_at_address_of(gone, moved, its_cluster):
+    moved.peer_port = gone.peer_port
+    moved.members = ",".join(f"{r.id}={r.peer_address}" for r in its_cluster)
+    moved.start()
+
+
 def test_an_address_is_used_again(two):
     """Replica 3 of production has ended. Replica 3 of staging moves to its address, while replica 1
     of staging is down."""
     gone, moved, down = two.production[3], two.staging[3], two.staging[1]
     for replica in gone, moved, down:
         replica.terminate()
-    moved.peer_port = gone.peer_port
-    moved.members = ",".join(f"{r.id}={r.peer_address}" for r in two.staging)
-    moved.start()
+    start_at_address_of(gone, moved, two.staging)
     wait_refused(moved, [two.production[1], two.production[2]])
     moved.wait_ready()
     down.start()
@@ -72,9 +76,7 @@ def test_another_cluster_is_named_although_the_id_is_connected(two):
     gone, moved, late = two.production[3], two.staging[3], two.production[2]
     for replica in gone, moved, late:
         replica.terminate()
-    moved.peer_port = gone.peer_port
-    moved.members = ",".join(f"{r.id}={r.peer_address}" for r in two.staging)
-    moved.start()
+    start_at_address_of(gone, moved, two.staging)
     moved.wait_ready()
     late.start()
     wait_refused(moved, [late])
