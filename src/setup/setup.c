@@ -11,21 +11,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/file.h"
-#include "base/hex.h"
 #include "base/listen.h"
 #include "base/mem.h"
 #include "base/plaintext.h"
 #include "base/redact.h"
 #include "daemon/replica.h"
-#include "http/token_vault.h"
 #include "setup/setup_internal.h"
-
-enum { NAME_BYTES = 6 }; /* random ones in the name of a cluster */
 
 static const char usage[] =
     "Usage: callsignd init --address HOST [OPTION]...\n"
@@ -204,38 +199,9 @@ static bool can_listen(struct setup *s, const char *address)
 
 /* --- The two commands ---------------------------------------------------------------- */
 
-static void add_record(struct vault *v, struct vault_record change)
+void setup_add_record(struct vault *v, struct vault_record change)
 {
     CHECK(vault_set(v, &change) == ERR_OK);
-}
-
-static bool prepare_first(struct setup *s)
-{
-    struct token admin = {.name = "admin", .role = ROLE_ADMIN, .created_s = (uint64_t)time(NULL)};
-    uint8_t secret[SETUP_SEED_BYTES];
-    char digits[2 * NAME_BYTES + 1];
-    struct vault vault = {.version = 0};
-    struct buf text, value;
-    bool is_done;
-
-    setup_derive(s, "name", secret);
-    hex_format(secret, NAME_BYTES, digits);
-    (void)snprintf(s->cluster, sizeof s->cluster, "callsign-%s", digits);
-    ca_init(&s->welcome.ca, s->cluster, time(NULL));
-    buf_init(&text, TOKEN_LINE_MAX);
-    buf_init(&value, VAULT_VALUE_MAX);
-    setup_derive(s, "token", secret);
-    token_put_text(secret, &text);
-    token_hash((const char *)text.data, text.len, admin.digest);
-    buf_put_char(&text, '\n');
-    add_record(&vault, token_vault_change(&admin, &value));
-    add_record(&vault, ca_change(&s->welcome.ca, &value));
-    is_done =
-        setup_check_settings(s) && setup_write_keys(s, &vault) && setup_write_profile(s, &text);
-    buf_fini(&text);
-    buf_fini(&value);
-    vault_fini(&vault);
-    return is_done;
 }
 
 static bool prepare_further(struct setup *s)
@@ -251,7 +217,7 @@ static bool prepare_further(struct setup *s)
         return setup_fail(s, "the member has sent a damaged CA");
     }
     buf_init(&value, VAULT_VALUE_MAX);
-    add_record(&vault, ca_change(&s->welcome.ca, &value));
+    setup_add_record(&vault, ca_change(&s->welcome.ca, &value));
     is_done = setup_check_settings(s) && setup_write_keys(s, &vault);
     buf_fini(&value);
     vault_fini(&vault);
@@ -265,7 +231,7 @@ static bool prepare(struct setup *s)
     }
     return s->is_prepared ||
            (setup_check_settings(s) && can_listen(s, s->peer) && can_listen(s, s->http) &&
-            setup_take_seed(s) && (s->joins ? prepare_further(s) : prepare_first(s)) &&
+            setup_take_seed(s) && (s->joins ? prepare_further(s) : setup_first(s)) &&
             setup_write_config(s) && setup_remove_seed(s));
 }
 

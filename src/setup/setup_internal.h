@@ -61,6 +61,13 @@ struct setup {
 bool setup_fail(struct setup *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* A secret for one purpose, from the seed. */
 void setup_derive(const struct setup *s, const char *purpose, uint8_t ret[SETUP_SEED_BYTES]);
+/* Applies a change that cannot fail. */
+void setup_add_record(struct vault *v, struct vault_record change);
+
+/* setup_first.c */
+
+/* Makes the CA and the admin token of a new cluster, and writes them and the profile. */
+bool setup_first(struct setup *s);
 
 /* setup_directory.c */
 
