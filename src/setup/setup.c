@@ -42,6 +42,8 @@ static const char usage[] =
     "  --certificate-lifetime-s SECONDS\n"
     "                      how long certificates are valid (init: 90 days; join: as\n"
     "                      on the member that responds)\n"
+    "  --from-backup FILE  init only: a backup that was saved --with-credentials; the\n"
+    "                      new cluster gets its CA, tokens and names\n"
     "Exit status: 0 prepared; 2 refused; 3 failed, and a retry may help.\n";
 
 bool setup_fail(struct setup *s, const char *format, ...)
@@ -126,13 +128,15 @@ static bool read_invitation(struct setup *s, const char *word)
 static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps)
 {
     const char *host = NULL, *peer_port = "7101", *http_port = "8101";
-    const char **const values[] = {&host, &peer_port, &http_port, &s->names, &s->dir, &s->lifetime};
+    const char **const values[] = {&host,   &peer_port,   &http_port, &s->names,
+                                   &s->dir, &s->lifetime, &s->backup};
     static const struct option options[] = {{"address", required_argument, NULL, 1},
                                             {"peer-port", required_argument, NULL, 2},
                                             {"http-port", required_argument, NULL, 3},
                                             {"http-name", required_argument, NULL, 4},
                                             {"dir", required_argument, NULL, 5},
                                             {"certificate-lifetime-s", required_argument, NULL, 6},
+                                            {"from-backup", required_argument, NULL, 7},
                                             {"help", no_argument, NULL, 'h'},
                                             {NULL, 0, NULL, 0}};
     int code;
@@ -156,6 +160,10 @@ static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps
     if (host == NULL || argc - optind != s->joins) {
         return setup_fail(s, "it takes %s--address HOST: --help explains it",
                           s->joins ? "an invitation and " : "");
+    }
+    if (s->joins && s->backup != NULL) {
+        return setup_fail(s,
+                          "--from-backup is for init: a host that joins gets all from the cluster");
     }
     s->invitation.id = 1;
     return make_address(s, host, peer_port, s->peer) && make_address(s, host, http_port, s->http) &&
@@ -251,6 +259,9 @@ static void report(const struct setup *s)
                      "member invite\n",
                      s->profile, s->is_default_profile ? "" : " --profile ",
                      s->is_default_profile ? "" : s->cluster);
+    }
+    if (s->advice[0] != '\0') {
+        (void)printf("%s\n", s->advice);
     }
 }
 

@@ -18,6 +18,7 @@
 
 enum {
     SETUP_WHY_MAX = 2048,
+    SETUP_ADVICE_MAX = 2 * PATH_MAX,
     SETUP_SEED_BYTES = 32,
     SETUP_JOIN_MAX = CONFIG_MEMBERS_MAX * (DECIMAL_MAX + ADDRESS_TEXT_MAX + 1),
     SETUP_RESPONSE_MAX = 32 << 10,
@@ -36,6 +37,7 @@ struct setup {
     const char *dir;      /* of --dir, or NULL */
     const char *names;    /* of --http-name, or NULL */
     const char *lifetime; /* of --certificate-lifetime-s, or NULL */
+    const char *backup;   /* of --from-backup, or NULL */
     char peer[ADDRESS_TEXT_MAX], http[ADDRESS_TEXT_MAX];
     char text[INVITATION_TEXT_MAX + 1];
     struct invitation invitation; /* with `init` only the id is set */
@@ -50,6 +52,7 @@ struct setup {
     struct config config;         /* the settings of this command */
     char profile[PATH_MAX];       /* the file of the client; with `init` */
     bool is_default_profile;
+    char advice[SETUP_ADVICE_MAX]; /* ends the report, unless empty; no newline at its end */
 
     int status; /* the exit status after a failure */
     char why[SETUP_WHY_MAX];
