@@ -59,7 +59,8 @@ LONG_OF_0_2_0 = (
     "test_restore.py::test_the_replica_that_restores_dies",
 )
 LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG),
-            "0.2.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
+            "0.2.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0),
+            "0.3.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
 
 
 def judge(released, folder, daemon, command, modules):

@@ -14,10 +14,11 @@ import subprocess
 import sys
 
 COMMITS = {"0.1.0": "7c9d336798976a2467054ec3695a43d8c972ca32",
-           "0.2.0": "71e0c16215e9e474b5554fcedbb6e407d55e29e9"}
+           "0.2.0": "71e0c16215e9e474b5554fcedbb6e407d55e29e9",
+           "0.3.0": "099deb9e70adf63efe0479f70b566dc48ab4da75"}
 VERSION = os.environ.get("CALLSIGN_RELEASE", list(COMMITS)[-1])
 COMMIT = COMMITS[VERSION]
-LEVEL = {"0.1.0": 1, "0.2.0": 6}[VERSION]  # the highest feature level that it knows
+LEVEL = {"0.1.0": 1, "0.2.0": 6, "0.3.0": 7}[VERSION]  # the highest feature level that it knows
 TOP = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "callsign")
 
@@ -34,7 +35,8 @@ COMMAND = BUILD / "callsign"
 # Programs that use its libcallsign.
 CLIENTS = {"0.1.0": "client/examples/follow client/examples/lookup client/examples/singleton "
                     "client/examples/spawn tests/client/compare tests/client/hammer",
-           "0.2.0": "cluster-programs"}[VERSION]
+           "0.2.0": "cluster-programs",
+           "0.3.0": "cluster-programs"}[VERSION]
 _DONE = "build/complete"  # written last: an interrupted build starts again
 
 
