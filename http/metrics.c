@@ -1,5 +1,6 @@
 #include "http/metrics.h"
 
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
@@ -239,6 +240,12 @@ static void put_core(struct buf *out, const struct service_metrics *core)
         buf_printf(out, "callsign_guard_hits_total{rule=\"%u\"} ", i);
         buf_put_decimal(out, core->guard_hits[i]);
         buf_put_char(out, '\n');
+    }
+    put_head(out, "callsign_peer_clock_offset_seconds", "gauge",
+             "By how much the clock of another member is ahead of this replica's.");
+    for (unsigned i = 0; i < core->clocks_count; i++) {
+        buf_printf(out, "callsign_peer_clock_offset_seconds{peer=\"%" PRIu64 "\"} %.3f\n",
+                   core->clocks[i].id, (double)core->clocks[i].offset_ms / 1e3);
     }
 }
 

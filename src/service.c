@@ -17,6 +17,7 @@
 
 #include "base/address.h"
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "roster.h"
 
@@ -42,6 +43,8 @@ struct service {
     void *data;
     atomic_uint_fast64_t beat_ms;
     atomic_uint_fast64_t confirmed_ms, stale_from_ms;
+    atomic_int_fast64_t time_base_ms;
+    atomic_bool time_is_set, time_is_disputed;
     atomic_bool draining;
     struct list answered; /* ports with answers to publish; used only by the core */
     struct history *history;
@@ -206,6 +209,22 @@ uint64_t service_replica_id(const struct service *s)
     return s->replica_id;
 }
 
+uint64_t service_time_s(const struct service *s)
+{
+    int64_t time_ms;
+
+    if (s == NULL || !atomic_load(&s->time_is_set)) {
+        return clock_wall_ms() / 1000;
+    }
+    time_ms = (int64_t)clock_now_ms() + atomic_load(&s->time_base_ms);
+    return time_ms > 0 ? (uint64_t)time_ms / 1000 : 0;
+}
+
+bool service_time_is_agreed(const struct service *s)
+{
+    return !atomic_load(&s->time_is_disputed);
+}
+
 uint64_t service_core_beat_ms(const struct service *s)
 {
     return atomic_load_explicit(&s->beat_ms, memory_order_relaxed);
@@ -291,6 +310,13 @@ void service_publish(struct service *s)
 
         hand_over(p, &p->answering);
     }
+}
+
+void service_set_time(struct service *s, int64_t base_ms, bool is_agreed)
+{
+    atomic_store(&s->time_base_ms, base_ms);
+    atomic_store(&s->time_is_set, true);
+    atomic_store(&s->time_is_disputed, !is_agreed);
 }
 
 void service_beat(struct service *s, uint64_t now_ms)

@@ -248,6 +248,8 @@ struct service_member {
     uint64_t lag;                           /* log entries behind the leader */
     uint64_t last_contact_ms;               /* since it last sent anything; UINT64_MAX: never */
     unsigned level; /* of the features that its program supports; 0: not known yet */
+    bool clock_known;
+    int64_t clock_offset_ms; /* by how much its wall clock is ahead of this replica's */
 };
 
 struct service_cluster {
@@ -294,6 +296,12 @@ struct service_members {
     uint64_t until_ms; /* deadline of a request from another replica */
 };
 
+/* By how much the wall clock of another member is ahead of this replica's. */
+struct service_clock {
+    uint64_t id;
+    int64_t offset_ms;
+};
+
 /* Counters of the core since it started; see http/metrics.c for the names. */
 struct service_metrics {
     uint64_t term, commit_index, applied_index, revision, names;
@@ -318,6 +326,8 @@ struct service_metrics {
     uint64_t nodes_up, nodes_known, names_gone;
     uint64_t modules, modules_bytes, modules_missing, modules_fetched, modules_damaged;
     uint64_t leases_renewed, leases_not_found, leases_expired, leases_asked, leases_deaf;
+    unsigned clocks_count;
+    struct service_clock clocks[SERVICE_MEMBERS_MAX];
 };
 
 /* Whether the fields are valid; they come from clients and other replicas. */
@@ -424,6 +434,11 @@ uint64_t service_core_beat_ms(const struct service *s);
 uint64_t service_confirmed_ms(const struct service *s);
 /* From this time on, the replica cannot know whether it is up to date. */
 uint64_t service_stale_from_ms(const struct service *s);
+/* The time of the cluster (trust/clocks.h), in seconds since 1970. Before service_set_time(), and
+ * if `s` is NULL, it is that of this machine. */
+uint64_t service_time_s(const struct service *s);
+/* Whether the clocks of a majority of the voters confirm that time. */
+bool service_time_is_agreed(const struct service *s);
 /* Whether the replica is stopping. New reads and writes are then answered with ERR_SHUTTING_DOWN;
  * CLUSTER and METRICS still work. */
 bool service_draining(const struct service *s);
@@ -461,6 +476,8 @@ void service_answer(struct service_request *r);
 /* Delivers all answers since the last call, with one wake-up for each port. */
 void service_publish(struct service *s);
 void service_beat(struct service *s, uint64_t now_ms);
+/* The time of the cluster is clock_now_ms() + base_ms. */
+void service_set_time(struct service *s, int64_t base_ms, bool is_agreed);
 void service_confirm(struct service *s, uint64_t confirmed_ms, uint64_t stale_from_ms);
 /* To be called before a port follows the history. The history is borrowed until the last port is
  * detached. */

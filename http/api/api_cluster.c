@@ -1,6 +1,7 @@
 /*
  * /api/cluster: the cluster as this replica sees it, with or without a quorum.
  */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "http/api/api.h"
@@ -80,6 +81,9 @@ static void put_member(struct buf *out, const struct service_cluster *c,
     put_number_or_null(out, "lag", m->lag_known, m->lag);
     put_number_or_null(out, "last_contact_ms", heard, m->last_contact_ms);
     put_number_or_null(out, "level", m->level != 0, m->level);
+    if (m->clock_known) {
+        buf_printf(out, ",\"clock_offset_ms\":%" PRId64, m->clock_offset_ms);
+    }
     put_string(out, "why", m->why);
     buf_put_char(out, '}');
 }

@@ -20,6 +20,11 @@ uint64_t clock_awake_ms(void)
     return read_us(CLOCK_MONOTONIC) / 1000;
 }
 
+uint64_t clock_wall_ms(void)
+{
+    return read_us(CLOCK_REALTIME) / 1000;
+}
+
 struct timespec clock_deadline(uint64_t us)
 {
     uint64_t until_us = read_us(CLOCK_MONOTONIC) + us;

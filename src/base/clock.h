@@ -18,6 +18,9 @@ uint64_t clock_now_ms(void);
 /* The same without the time for which it was suspended: CLOCK_MONOTONIC. */
 uint64_t clock_awake_ms(void);
 
+/* Milliseconds since 1970 on the wall clock, which can be wrong and can jump. */
+uint64_t clock_wall_ms(void);
+
 /* The time in `us`, for pthread_cond_timedwait() with a condition that uses CLOCK_MONOTONIC. */
 struct timespec clock_deadline(uint64_t us);
 

@@ -14,7 +14,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 #include <uv.h>
 
@@ -39,6 +38,9 @@ static enum err hand_over_frame(struct replica *r, uint64_t from, const struct f
 {
     if (f->type >= FRAME_MODULE_READ && f->type <= FRAME_MODULE_KEPT) {
         return r->modules == NULL ? ERR_OK : modstore_on_frame(r->modules, from, f);
+    }
+    if (f->type == FRAME_CLOCK || f->type == FRAME_CLOCK_RESULT) {
+        return replica_on_clock(r, from, f);
     }
     return core_on_frame(&r->core, from, f);
 }
@@ -188,42 +190,6 @@ static void log_changes(struct replica *r)
     report_status(r);
 }
 
-/* Measures how long the loop was busy without sleeping. libuv gives the start of the turn in
- * milliseconds; a more precise time would need two more system calls per turn. */
-static void measure_turn(struct replica *r)
-{
-    uint64_t now_us = uv_hrtime() / 1000;
-    uint64_t woken_us = r->woken_ms * 1000;
-    uint64_t busy_us = now_us - (woken_us > r->turn_end_us ? woken_us : r->turn_end_us);
-
-    if (r->turn_end_us != 0 &&
-        busy_us > r->stall_max_us) { /* the start of the first turn is unknown */
-        r->stall_max_us = busy_us;
-    }
-    r->turn_end_us = now_us;
-}
-
-static uint64_t thread_cpu_us(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
-/* Measures the CPU time of a turn. Together with the elapsed time, it distinguishes too much work
- * from an overloaded machine. Sleeping needs no CPU time, so the difference between the ends of two
- * turns belongs to the second. */
-static void measure_cpu(struct replica *r)
-{
-    uint64_t now_us = thread_cpu_us();
-
-    if (r->cpu_us != 0 && now_us - r->cpu_us > r->turn_cpu_max_us) {
-        r->turn_cpu_max_us = now_us - r->cpu_us;
-    }
-    r->cpu_us = now_us;
-}
-
 static void on_check(uv_check_t *handle)
 {
     struct replica *r = handle->loop->data;
@@ -306,8 +272,7 @@ static void on_prepare(uv_prepare_t *handle)
                     r->held_by == 0 ? core_confirmed_until_ms(&r->core) : 0);
     service_beat(r->service, uv_now(&r->loop));
     service_publish(r->service);
-    measure_turn(r);
-    measure_cpu(r);
+    replica_measure_turn(r);
     maybe_close(r);
 }
 
@@ -341,6 +306,7 @@ static void on_beat(uv_timer_t *handle)
 
     watch_space(r); /* the beat also starts a turn */
     replica_presence_beat(r);
+    replica_clocks_beat(r);
     replica_vault_beat(r);
     replica_duties_beat(r);
     notify_beat(&r->notify, uv_now(&r->loop));
@@ -522,6 +488,7 @@ static int start(struct replica *r)
     service_beat(r->service, uv_now(&r->loop));
     service_set_history(r->service, r->core.consensus.fsm.history);
     replica_start_modules(r);
+    replica_update_time(r);
     replica_start_vault(r);
     e = r->front->start(r->front->front, r->service, why, sizeof why);
     if (e != ERR_OK) {

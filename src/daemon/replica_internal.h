@@ -20,6 +20,7 @@
 #include "service.h"
 #include "storage/storage.h"
 #include "trust/ca.h"
+#include "trust/clocks.h"
 
 struct modstore;
 struct peertls;
@@ -61,6 +62,19 @@ struct replica_vault {
         enum err saved, issued;
         char why[KEYSTORE_WHY_MAX];
     } job;
+};
+
+/* replica_clocks.c */
+struct replica_reading {
+    uint64_t id;       /* of a member; 0: none */
+    int64_t base_ms;   /* its wall clock minus clock_now_ms() */
+    uint64_t taken_ms; /* of clock_now_ms() */
+};
+
+struct replica_clocks {
+    struct replica_reading readings[CONSENSUS_MEMBERS_MAX];
+    struct clocks time;
+    uint64_t asked_ms, logged_ms;
 };
 
 /* replica_duties.c */
@@ -112,6 +126,7 @@ struct replica {
     struct modstore *modules;
     struct replica_modules seen_modules;
     struct replica_vault vault;
+    struct replica_clocks clocks;
     struct replica_duties duties;
     struct core core;
     uint64_t seen_leader;
@@ -240,6 +255,16 @@ void replica_sync_vault(struct replica *r);
 /* Saves the vault and renews the certificate, if that is due. */
 void replica_vault_beat(struct replica *r);
 void replica_free_vault(struct replica *r);
+/* replica_clocks.c: asks the other members for their time, and calls replica_update_time(). */
+void replica_clocks_beat(struct replica *r);
+/* Handles CLOCK and CLOCK_RESULT. ERR_MALFORMED. */
+enum err replica_on_clock(struct replica *r, uint64_t from, const struct frame *f);
+/* Derives the time of the cluster again, and passes it to the HTTP threads. */
+void replica_update_time(struct replica *r);
+/* The time of the cluster, in seconds since 1970. */
+uint64_t replica_time_s(const struct replica *r);
+/* By how much the clock of member `id` is ahead of this replica's. False: that is not known. */
+bool replica_clock_offset(const struct replica *r, uint64_t id, int64_t *ret_offset_ms);
 /* replica_duties.c: proposes the next change of the vault that needs no client. */
 void replica_duties_beat(struct replica *r);
 /* Call it after the core has closed. */
@@ -264,6 +289,8 @@ int replica_refuse(const struct replica *r, const char *step, enum err e, const 
 
 /* Completes an answer of the core with what the links and the storage know, and sends it. */
 void replica_answer(void *data, struct service_request *request);
+/* Updates the metrics of the longest turn. Call it at the end of each one. */
+void replica_measure_turn(struct replica *r);
 void replica_publish_roster(void *data, struct roster *made);
 /* Warns if lunatic nodes that run have the same address. */
 void replica_log_rivals(struct replica *r);

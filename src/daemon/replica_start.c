@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/buf.h"
@@ -38,11 +37,8 @@ static uint64_t clock_us(void *data)
 
 static uint64_t wall_ms(void *data)
 {
-    struct timespec t;
-
     (void)data;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+    return clock_wall_ms();
 }
 
 static void fatal(void *data, enum err err, const char *what)

@@ -1,6 +1,7 @@
 /* Answers about the state of the cluster, and metrics. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "base/hex.h"
 #include "base/log.h"
@@ -21,6 +22,7 @@ static void fill_member(struct replica *r, struct service_member *m)
         return;
     }
     m->last_contact_ms = UINT64_MAX;
+    m->clock_known = replica_clock_offset(r, m->id, &m->clock_offset_ms);
     if (r->peers == NULL) {
         return;
     }
@@ -91,6 +93,22 @@ static void fill_cluster(struct replica *r, struct service_cluster *k)
     replica_explain_held(r, k);
 }
 
+static void fill_clocks(const struct replica *r, struct service_metrics *m)
+{
+    const struct consensus *c = &r->core.consensus;
+
+    m->clocks_count = 0;
+    for (unsigned i = 0; i < consensus_members(c); i++) {
+        struct service_clock *clock = &m->clocks[m->clocks_count];
+        int role;
+
+        clock->id = consensus_member(c, i, &role);
+        if (replica_clock_offset(r, clock->id, &clock->offset_ms)) {
+            m->clocks_count++;
+        }
+    }
+}
+
 static void fill_metrics(const struct replica *r, struct service_metrics *m)
 {
     struct peers_stats stats = {0};
@@ -134,8 +152,53 @@ void replica_answer(void *data, struct service_request *request)
         fill_cluster(r, request->cluster);
     } else if (request->op == SERVICE_METRICS) {
         fill_metrics(r, request->metrics);
+        fill_clocks(r, request->metrics);
     }
     service_answer(request);
+}
+
+/* --- The duration of turns --- */
+
+/* Measures how long the loop was busy without sleeping. libuv gives the start of the turn in
+ * milliseconds; a more precise time would need two more system calls per turn. */
+static void measure_stall(struct replica *r)
+{
+    uint64_t now_us = uv_hrtime() / 1000;
+    uint64_t woken_us = r->woken_ms * 1000;
+    uint64_t busy_us = now_us - (woken_us > r->turn_end_us ? woken_us : r->turn_end_us);
+
+    if (r->turn_end_us != 0 &&
+        busy_us > r->stall_max_us) { /* the start of the first turn is unknown */
+        r->stall_max_us = busy_us;
+    }
+    r->turn_end_us = now_us;
+}
+
+static uint64_t thread_cpu_us(void)
+{
+    struct timespec t;
+
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+/* Measures the CPU time of a turn. Together with the elapsed time, it distinguishes too much work
+ * from an overloaded machine. Sleeping needs no CPU time, so the difference between the ends of two
+ * turns belongs to the second. */
+static void measure_cpu(struct replica *r)
+{
+    uint64_t now_us = thread_cpu_us();
+
+    if (r->cpu_us != 0 && now_us - r->cpu_us > r->turn_cpu_max_us) {
+        r->turn_cpu_max_us = now_us - r->cpu_us;
+    }
+    r->cpu_us = now_us;
+}
+
+void replica_measure_turn(struct replica *r)
+{
+    measure_stall(r);
+    measure_cpu(r);
 }
 
 /* --- Lunatic nodes --- */
