@@ -120,22 +120,49 @@ void text_put_percent(struct text_buf *t, const char *s)
     text_put(t, piece, n);
 }
 
+static bool is_plain_ascii(char c)
+{
+    return (unsigned char)c >= 0x20 && (unsigned char)c < 0x80 && c != '"' && c != '\\';
+}
+
+/* Writes the first character of `left` > 0 bytes, and returns its length. */
+static size_t put_json_character(struct text_buf *t, const char *s, size_t left)
+{
+    const size_t n = utf8_sequence(s, left);
+    uint32_t code_point;
+
+    if (n == 0) {
+        text_put(t, s, 1); /* the receiver refuses it */
+        return 1;
+    }
+    code_point = utf8_decode(s, n);
+    if (utf8_is_control(code_point)) {
+        put_hex(t, "\\u", (unsigned char)(code_point >> 8));
+        put_hex(t, "", (unsigned char)code_point);
+        return n;
+    }
+    if (*s == '"' || *s == '\\') {
+        text_put(t, "\\", 1);
+    }
+    text_put(t, s, n);
+    return n;
+}
+
 void text_put_json(struct text_buf *t, const char *s)
 {
+    const char *end = s + strlen(s);
+
     text_put(t, "\"", 1);
-    while (*s != '\0') {
+    while (s < end) {
         size_t n = 0;
 
-        while ((unsigned char)s[n] >= 0x20 && s[n] != '"' && s[n] != '\\') {
+        while (is_plain_ascii(s[n])) {
             n++;
         }
         text_put(t, s, n);
         s += n;
-        if (*s == '"' || *s == '\\') {
-            text_put(t, "\\", 1);
-            text_put(t, s++, 1);
-        } else if (*s != '\0') {
-            put_hex(t, "\\u00", (unsigned char)*s++);
+        if (s < end) {
+            s += put_json_character(t, s, (size_t)(end - s));
         }
     }
     text_put(t, "\"", 1);
@@ -147,19 +174,15 @@ void text_put_visible(struct text_buf *t, const char *s)
 
     while (left > 0) {
         size_t n = utf8_sequence(s, left);
-        unsigned char first = (unsigned char)s[0];
-        /* C1 controls are U+0080 to U+009F: C2 80 to C2 9F. */
-        bool control = first < 0x20 || first == 0x7f ||
-                       (n == 2 && first == 0xc2 && (unsigned char)s[1] < 0xa0);
 
         if (n == 0) {
             n = 1;
-            control = true;
-        }
-        for (size_t i = 0; control && i < n; i++) {
-            put_hex(t, "\\x", (unsigned char)s[i]);
-        }
-        if (!control) {
+            put_hex(t, "\\x", (unsigned char)s[0]);
+        } else if (utf8_is_control(utf8_decode(s, n))) {
+            for (size_t i = 0; i < n; i++) {
+                put_hex(t, "\\x", (unsigned char)s[i]);
+            }
+        } else {
             text_put(t, s, n);
         }
         s += n;

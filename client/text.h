@@ -40,12 +40,12 @@ void text_put_u64(struct text_buf *t, uint64_t value);
 /* Writes all but the unreserved characters of RFC 3986 as %XX. */
 void text_put_percent(struct text_buf *t, const char *s);
 
-/* Adds quotes and escapes; `s` must be UTF-8. */
+/* Adds quotes and escapes, also for control characters (utf8.h) except DEL; `s` must be UTF-8. */
 void text_put_json(struct text_buf *t, const char *s);
 
 /*
- * Writes control characters (C0, DEL, C1) and bytes that are not UTF-8 as \xNN, so that
- * a name cannot send commands to the terminal.
+ * Writes control characters (utf8.h) and bytes that are not UTF-8 as \xNN, so that
+ * a name cannot send commands to the terminal, or reorder its line.
  */
 void text_put_visible(struct text_buf *t, const char *s);
 

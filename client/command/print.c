@@ -442,8 +442,9 @@ static void print_state(FILE *out, enum print_form form, const struct callsign_c
     print_visible(out, levels->identity[0] != '\0' ? levels->identity : "none yet");
     (void)fprintf(out, ", level %" PRIu64 "\n", levels->cluster);
     put_label(out, form, "seen by");
-    (void)fprintf(out, "replica %" PRIu64 ", %s, %s\n", cluster->replica_id, cluster->state,
-                  cluster->ready ? "ready" : "not ready");
+    (void)fprintf(out, "replica %" PRIu64 ", ", cluster->replica_id);
+    print_visible(out, cluster->state);
+    (void)fprintf(out, ", %s\n", cluster->ready ? "ready" : "not ready");
     put_label(out, form, "leader");
     if (cluster->leader_id != 0) {
         (void)fprintf(out, "replica %" PRIu64, cluster->leader_id);

@@ -1,7 +1,7 @@
 // Recent changes while the page was open; for a single name also what the replica
 // remembers from before.
 
-import {byId, clock, fill, say} from "./dom.js";
+import {byId, clock, fill, say, visible} from "./dom.js";
 
 const SHOWN_MAX = 200;
 
@@ -15,7 +15,7 @@ export function startChanges(name) {
   holder = undefined;
   say("reach", "");
   byId("changes").parentElement.classList.toggle("single", name !== null);
-  byId("changes-title").textContent = name === null ? "Recent changes" : `History of ${name}`;
+  byId("changes-title").textContent = name === null ? "Recent changes" : `History of ${visible(name)}`;
 }
 
 // The end of a node concerns a single name only if that was held by the node. Until

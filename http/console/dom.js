@@ -2,9 +2,15 @@
 
 export const byId = (id) => document.getElementById(id);
 
+// Escapes the bidirectional controls, with which a name could look like another one.
+export function visible(text) {
+  const escape = (c) => `\\u${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`;
+  return String(text).replace(/\p{Bidi_Control}/gu, escape);
+}
+
 // Shows a text, or nothing for "".
 export function say(id, text) {
-  byId(id).textContent = text;
+  byId(id).textContent = visible(text);
   byId(id).hidden = text === "";
 }
 
@@ -15,7 +21,8 @@ function link(text, href) {
   return made;
 }
 
-function setCell(td, [text, className = "", href]) {
+function setCell(td, [value, className = "", href]) {
+  const text = visible(value);
   if (td.textContent !== text || td.firstElementChild?.getAttribute("href") !== href) {
     td.replaceChildren(href === undefined ? text : link(text, href));
   }

@@ -397,15 +397,13 @@ void log_event(enum log_level level, const char *event, const char *format, ...)
 /* --- Quoting ------------------------------------------------------------ */
 
 /* Writes one character, or one byte of bad text, escaped where it has to be;
- * returns how many bytes it wrote, at most 8, and how many it used up. */
+ * returns how many bytes it wrote, at most 12, and how many it used up. */
 static size_t quote_one(const char *at, bool is_utf8, char *out, size_t *ret_used)
 {
     static const char digits[] = "0123456789abcdef";
     unsigned char c = (unsigned char)at[0];
     size_t n = is_utf8 ? utf8_sequence(at, 4) : 1;
-    /* U+0080 to U+009F are control characters too: C2 80 to C2 9F. */
-    bool is_control =
-        c < 0x20 || c == 0x7f || (c >= 0x80 && !is_utf8) || (c == 0xc2 && (at[1] & 0xe0) == 0x80);
+    bool is_control = (c >= 0x80 && !is_utf8) || utf8_is_control(utf8_decode(at, n));
 
     *ret_used = n;
     if (c == '"' || c == '\\') {
@@ -442,7 +440,7 @@ const char *log_quote(const char *text)
     is_utf8 = utf8_valid(text, strlen(text));
     out[len++] = '"';
     while (*text != '\0') {
-        char one[8];
+        char one[12];
         size_t used;
         size_t n = quote_one(text, is_utf8, one, &used);
 

@@ -72,6 +72,41 @@ size_t utf8_sequence(const void *bytes, size_t n)
     return text[0] < 0x80 ? 1 : match_sequence(text, n);
 }
 
+uint32_t utf8_decode(const void *bytes, size_t n)
+{
+    const uint8_t *text = bytes;
+    uint32_t code_point = text[0];
+
+    if (n > 1) {
+        code_point &= 0x7fu >> n; /* the lead byte begins with n ones and a zero */
+    }
+    for (size_t i = 1; i < n; i++) {
+        code_point = code_point << 6 | (text[i] & 0x3fu);
+    }
+    return code_point;
+}
+
+bool utf8_is_control(uint32_t code_point)
+{
+    static const struct {
+        uint32_t first, last;
+    } controls[] = {
+        {0x0000, 0x001f}, /* C0 */
+        {0x007f, 0x009f}, /* DEL, C1 */
+        {0x061c, 0x061c}, /* Arabic letter mark */
+        {0x200e, 0x200f}, /* left-to-right and right-to-left marks */
+        {0x2028, 0x202e}, /* separators, embeddings, overrides */
+        {0x2066, 0x2069}, /* isolates */
+    };
+
+    for (size_t i = 0; i < sizeof controls / sizeof controls[0]; i++) {
+        if (code_point <= controls[i].last) {
+            return code_point >= controls[i].first;
+        }
+    }
+    return false;
+}
+
 bool utf8_valid(const void *bytes, size_t n)
 {
     const uint8_t *text = bytes;

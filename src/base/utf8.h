@@ -1,17 +1,25 @@
 /*
  * utf8.h - checks for well-formed UTF-8 (RFC 3629: no overlong forms, no surrogates, nothing above
- * U+10FFFF).
+ * U+10FFFF), and finds the characters that must be escaped for display.
  */
 #ifndef CALLSIGN_BASE_UTF8_H
 #define CALLSIGN_BASE_UTF8_H
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 bool utf8_valid(const void *bytes, size_t n);
 
 /* Bytes of the well-formed character at the beginning of n > 0 bytes; 0 when
  * there is none. */
 size_t utf8_sequence(const void *bytes, size_t n);
+
+/* The code point of a well-formed character of n bytes. */
+uint32_t utf8_decode(const void *bytes, size_t n);
+
+/* Whether a character controls a display: C0, DEL, C1, the separators of lines and paragraphs, and
+ * the bidirectional controls, which reorder the text around them. All are below U+10000. */
+bool utf8_is_control(uint32_t code_point);
 
 #endif

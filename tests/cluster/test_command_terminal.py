@@ -184,3 +184,16 @@ def test_a_profile(shared, folder):
     assert replica(CALLSIGN_ENDPOINTS=url(shared[3])) == 3
     missing = callsign("status", "--profile", "third", env=env)
     assert missing.returncode == USAGE and "has no section [third]" in missing.stderr
+
+
+def test_a_name_cannot_reorder_its_line(shared):
+    """Bidirectional controls are escaped; letters that are written from right to left are not."""
+    name, shown = "bidi/\u202egpj.\u2066\u05d0", "bidi/\\xE2\\x80\\xAEgpj.\\xE2\\x81\\xA6\u05d0"
+    for words in (["put", name, "3", "1"], ["get", name], ["list", "bidi/"], ["history", name]):
+        said = "\n".join(on_terminal(shared[1], *words))
+        assert "\u202e" not in said and "\u2066" not in said, words
+        assert shown in said or words[0] == "history", words
+    as_json = callsign("get", name, "--json", endpoints=[shared[1]]).stdout
+    assert "\u202e" not in as_json and json.loads(as_json)["name"] == name
+    assert callsign("remove", name, endpoints=[shared[1]]).returncode == DONE
+    assert shown in callsign("get", name, endpoints=[shared[1]]).stderr

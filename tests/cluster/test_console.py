@@ -249,7 +249,7 @@ def test_hostile_names_stay_text(page, shared):
             assert a.put(name, 1, 1, env_id=10).status in (200, 201)
     search(page, 10, "")
     clusters.eventually("all names are there", lambda: sorted(r[0] for r in rows(page, "entries"))
-                        == sorted(HOSTILE))
+                        == sorted(name.replace("\u202e", "\\u202E") for name in HOSTILE))
     for i in range(len(HOSTILE)):
         name = shown_names(page)[i]
         page.find_elements("css selector", "#entries a")[i].click()

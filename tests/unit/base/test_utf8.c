@@ -132,12 +132,30 @@ static void every_short_sequence(void **state)
     assert_int_equal(valid[3], one * one * one + 2 * one * two_byte_form + three_byte_form);
 }
 
+static void finds_controls(void **state)
+{
+    unsigned controls = 0;
+
+    (void)state;
+    assert_int_equal(utf8_decode("a", 1), 'a');
+    assert_int_equal(utf8_decode("\xd8\x9c", 2), 0x61c);
+    assert_int_equal(utf8_decode("\xef\xbf\xbf", 3), 0xffff);
+    assert_int_equal(utf8_decode("\xf4\x8f\xbf\xbf", 4), 0x10ffff);
+    for (uint32_t code_point = 0; code_point <= 0x10ffff; code_point++) {
+        controls += utf8_is_control(code_point);
+    }
+    assert_int_equal(controls, 65 + 2 + 12); /* Unicode's Cc, Zl and Zp, Bidi_Control */
+    assert_true(utf8_is_control(0x202e));
+    assert_false(utf8_is_control(0x200d)); /* joins emoji and letters */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(table_of_cases),
         cmocka_unit_test(every_code_point),
         cmocka_unit_test(every_short_sequence),
+        cmocka_unit_test(finds_controls),
     };
 
     return cmocka_run_group_tests_name("utf8", tests, NULL, NULL);
