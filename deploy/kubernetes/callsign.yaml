@@ -5,7 +5,8 @@
 #   umask 077
 #   mkdir -p ~/callsign-kubernetes && cd ~/callsign-kubernetes
 #   "$deploy"/make-certificates secrets replica 1 2 3
-#   "$deploy"/make-certificates secrets http callsign localhost '*.callsign-peers'
+#   "$deploy"/make-certificates secrets http callsign localhost \
+#     callsign-0.callsign-peers callsign-1.callsign-peers callsign-2.callsign-peers
 #   callsignd token new secrets/tokens pods  admin   > secrets/pods.token
 #   callsignd token new secrets/tokens metrics metrics > secrets/metrics.token
 #   kubectl create secret generic callsign-peers --from-file=secrets/ca.crt \
@@ -21,7 +22,9 @@
 # name is the URI spiffe://callsign/callsign/replica/ID, with both purposes.
 #
 # Clients in the cluster use https://callsign:8101 with ca.crt and a token. This address leads to
-# replicas that are ready. Notes:
+# replicas that are ready. To change replicas faster after a failure, give a client all three:
+# https://callsign-0.callsign-peers:8101 and so on. For clients in other namespaces, add
+# callsign.NAMESPACE.svc and '*.callsign-peers.NAMESPACE.svc' to the certificate. Notes:
 # - The replicas start at the same time, and find each other before they are ready
 #   (publishNotReadyAddresses), because at the first start each one needs the others.
 # - The liveness probe does not need a quorum. So if a majority is down, the other replicas are not

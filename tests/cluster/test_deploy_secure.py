@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import signal
+import socket
 
 import pytest
 import yaml
@@ -220,6 +221,9 @@ def test_kubernetes(pods):
     three, container, secrets = pods
     assert diagnose(three, secrets, "pods.token") == ""
     for replica in three:
+        with socket.create_connection((api.HOST, replica.http_port)) as plain:
+            name = f"callsign-{replica.id - 1}.callsign-peers"
+            certs.client(secrets).wrap_socket(plain, server_hostname=name).close()
         peer = os.listdir(replica.tree / "etc/callsignd/peer")
         assert sorted(peer) == ["ca.crt", "replica.crt", "replica.key"]
     hook = container["lifecycle"]["preStop"]["exec"]["command"]
