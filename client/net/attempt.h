@@ -21,6 +21,7 @@ enum {
     CHANNEL_CODE_MAX = 64,
     CHANNEL_KEY_MAX = 40,
     CHANNEL_TYPE_MAX = 64,
+    CHANNEL_DATE_MAX = 32,
 };
 
 enum { CHANNEL_STATUS_LIMITED = 429 }; /* a gateway limits the requests; nothing was done */
@@ -91,6 +92,7 @@ struct channel_answer {
     uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
     uint64_t leader;             /* from an error; 0: not known */
     uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
+    char date[CHANNEL_DATE_MAX]; /* Date, "" if there is none */
     bool denied;                 /* this replica does not accept the token; others may */
     bool pings;                  /* Callsign-Ping */
     bool unwanted;               /* the sink ended the transfer */
@@ -103,6 +105,9 @@ struct channel_answer {
 #define CHANNEL_GUARDED                                                                            \
     "a token is not sent unencrypted to another machine: use https://, or --insecure-token (in a " \
     "program: insecure_token) in a private network"
+
+/* The end of the reason if a certificate is not valid at the time of this machine. */
+#define CHANNEL_CLOCKS "check the clocks"
 
 /* Returns an endpoint in the form "http://host:port", on the heap; NULL if it is malformed. The
  * default scheme is https if `config` has a file for it, otherwise http. */

@@ -126,6 +126,13 @@ bool channel_is_type(const struct channel *ch, const char *type)
     return strncasecmp(is, type, n) == 0 && (is[n] == '\0' || is[n] == ';' || is[n] == ' ');
 }
 
+int64_t channel_date(const struct channel *ch)
+{
+    const time_t date = curl_getdate(ch->answer.date, NULL);
+
+    return date > 0 ? (int64_t)date : 0;
+}
+
 struct text_buf *channel_target(struct channel *ch)
 {
     return &ch->target;

@@ -56,6 +56,9 @@ void channel_swap_answers(struct channel *a, struct channel *b);
 /* Whether the last answer has that media type; parameters are ignored. */
 bool channel_is_type(const struct channel *ch, const char *type);
 
+/* The time of the server in the last answer, in seconds since 1970; 0: not known. */
+int64_t channel_date(const struct channel *ch);
+
 /* Appends "endpoint: status reason" to `why` (CHANNEL_WHY_MAX bytes), cut if it does not fit. */
 void channel_explain(char *why, const char *endpoint, const char *reason, long status);
 

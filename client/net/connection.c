@@ -203,6 +203,42 @@ static void read_certificates(struct connection *c)
     }
 }
 
+/* Returns what is wrong with the period of the refused certificate, or NULL. libcurl reports the
+ * result of its TLS library: a number of OpenSSL, or bits of GnuTLS. They do not overlap. */
+static const char *find_period_fault(const struct connection *c)
+{
+    enum { OPENSSL_EARLY = 9, OPENSSL_LATE = 10, GNUTLS_EARLY = 1 << 9, GNUTLS_LATE = 1 << 10 };
+    long result = 0;
+
+    if (curl_easy_getinfo(c->curl, CURLINFO_SSL_VERIFYRESULT, &result) != CURLE_OK || result < 0) {
+        return NULL;
+    }
+    if (result == OPENSSL_EARLY || (result & GNUTLS_EARLY) != 0) {
+        return "is not yet valid";
+    }
+    if (result == OPENSSL_LATE || (result & GNUTLS_LATE) != 0) {
+        return "has expired";
+    }
+    return NULL;
+}
+
+/* Names the clock if it may be the reason why a certificate was refused. */
+static void explain_period(struct connection *c)
+{
+    const char *fault = find_period_fault(c);
+    const time_t now = time(NULL);
+    char text[32] = "";
+    struct tm utc;
+
+    if (fault == NULL || gmtime_r(&now, &utc) == NULL) {
+        return;
+    }
+    (void)strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &utc);
+    (void)snprintf(c->error, sizeof(c->error),
+                   "the certificate or its CA %s at %s, the time of this machine: " CHANNEL_CLOCKS,
+                   fault, text);
+}
+
 /* --- Connecting ----------------------------------------------------------------------- */
 
 static bool set_path(CURL *curl, CURLoption option, const char *path)
@@ -318,6 +354,9 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
     }
     if (c->keeps_certificate && c->curl != NULL) {
         read_certificates(c);
+    }
+    if (code == CURLE_PEER_FAILED_VERIFICATION) {
+        explain_period(c);
     }
     if (code == CURLE_OK) {
         code = take_socket(c);

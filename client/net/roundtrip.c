@@ -53,6 +53,7 @@ static void forget(struct channel_answer *a)
     a->pings = false;
     a->retry_after_ms = 0;
     a->type[0] = '\0';
+    a->date[0] = '\0';
 }
 
 static void append(char *to, size_t size, size_t *len, const char *bytes, size_t n)
@@ -101,6 +102,8 @@ static void take_header(struct talk *t)
         a->pings = true;
     } else if (is_name(t, "Retry-After") && t->parser.status_code == CHANNEL_STATUS_LIMITED) {
         a->retry_after_ms = read_delay_ms(t->value, t->value_len);
+    } else if (is_name(t, "Date")) {
+        (void)text_copy(a->date, sizeof(a->date), t->value, t->value_len);
     } else if (is_name(t, "Content-Type")) {
         (void)text_copy(a->type, sizeof(a->type), t->value, t->value_len);
     }
