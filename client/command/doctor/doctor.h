@@ -5,6 +5,8 @@
  *   doctor_follow   does the same for all members in the answers
  *   doctor_again    reads the state again, to see what changes
  *   doctor_judge    derives the findings                      (doctor_judge.c,
+ *                                                              doctor_ca.c,
+ *                                                              doctor_clock.c,
  *                                                              doctor_level.c,
  *                                                              doctor_link.c,
  *                                                              doctor_replica.c)
@@ -67,6 +69,24 @@ enum doctor_metric {
     DOCTOR_METRICS_N,
 };
 
+/* How far one wall clock is ahead of another one. */
+struct doctor_offset {
+    bool known;
+    int64_t seconds;
+};
+
+struct doctor_ids {
+    unsigned count;
+    uint64_t at[CALLSIGN_MEMBERS_MAX]; /* further ones are left out */
+};
+
+/* The CA of a managed cluster. Empty if the replica did not tell. */
+struct doctor_ca {
+    bool is_rotating;
+    struct doctor_ids waits_for; /* members that have not installed the step of the rotation */
+    struct doctor_ids former;    /* removed members that have a key which the cluster trusts */
+};
+
 /* The state that changes. It is read twice. */
 struct doctor_state {
     bool known; /* `cluster`, `levels` and `digest` are set */
@@ -76,6 +96,8 @@ struct doctor_state {
     char trouble[CALLSIGN_CODE_MAX]; /* code of the problem; "": none */
     /* Why it has no connection to each member, in the order of `cluster`; "": not known. */
     char links[CALLSIGN_MEMBERS_MAX][CALLSIGN_ADDRESS_MAX];
+    /* The clock of each member minus that of this replica, in the order of `cluster`. */
+    struct doctor_offset clocks[CALLSIGN_MEMBERS_MAX];
     bool counted; /* `metrics` is set */
     uint64_t metrics[DOCTOR_METRICS_N];
 };
@@ -92,6 +114,9 @@ struct doctor_look {
     bool open;               /* the state can be read without a token */
     int64_t certificate_end; /* earliest in its chain, in seconds since 1970; 0: there is none */
     uint64_t unleased;       /* names without a lease; 0 also if it does not tell */
+    bool managed;            /* its cluster was created by callsignd init */
+    struct doctor_ca ca;
+    struct doctor_offset clock; /* from that of this machine */
     struct doctor_state first, last;
     /* A replica of the cluster that it should be in, but is not; or NULL. */
     const struct doctor_look *home;
@@ -146,6 +171,8 @@ void doctor_read_metrics(const char *page, uint64_t ret_metrics[DOCTOR_METRICS_N
 /* When the authority in `ca_file` ends that has signed this certificate, in seconds since 1970; 0:
  * not known, or one of them is NULL. */
 int64_t doctor_authority_end(const char *ca_file, const char *pem);
+/* Whether this certificate was signed by the CA of a managed cluster. False for NULL. */
+bool doctor_is_managed_certificate(const char *pem);
 /* The same URL with http in place of https, and the other way round. */
 void doctor_other_scheme(const char *url, char ret_url[DOCTOR_URL_MAX]);
 /* The URL of a member, with the scheme of `via`. False: its address is not known. */
@@ -156,6 +183,8 @@ bool doctor_member_url(const struct callsign_member *m, const char *via,
  * state of one is not known. */
 bool doctor_same_cluster(const struct doctor *d, const struct doctor_look *a,
                          const struct doctor_look *b);
+/* Whether `l` belongs to a managed cluster. If its state is unknown, the others decide. */
+bool doctor_is_managed(const struct doctor *d, const struct doctor_look *l);
 /* The identity of the cluster of `l`; "": not known. Borrowed. */
 const char *doctor_identity(const struct doctor *d, const struct doctor_look *l);
 /* The member with this id, or NULL. Borrowed. */
@@ -174,6 +203,7 @@ struct doctor_view {
     const struct callsign_cluster *cluster;
     unsigned voters, needed, answering;
     bool led;
+    bool managed;
     char missing[DOCTOR_LIST_MAX]; /* "2, 3": voters that do not answer */
     bool many;                     /* `missing` has more than one */
 };
@@ -193,6 +223,9 @@ void doctor_judge(struct doctor *d);
 void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool links);
 /* Reports a replica that wants to join and is no member. `led`: the cluster works without it. */
 void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool led);
+/* The same for a replica whose state is not known: one that is no member has never received the
+ * tokens of the cluster. False: it does not say that it is no member. */
+bool doctor_judge_mute_outsider(struct doctor *d, const struct doctor_look *l);
 /* Finds members that prevent a higher feature level, or can be confused with another cluster.
  * `source` is the leader, if there is one. */
 void doctor_judge_levels(struct doctor *d, const struct doctor_look *source);
@@ -209,6 +242,10 @@ unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v);
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
 /* Finds problems of its certificates and tokens. */
 void doctor_judge_credentials(struct doctor *d, const struct doctor_look *l);
+/* Finds keys of former members, and rotations that cannot continue. */
+void doctor_judge_ca(struct doctor *d, const struct doctor_view *v);
+/* Finds clocks that differ from those of most replicas, also that of this machine. */
+void doctor_judge_clocks(struct doctor *d);
 /* Finds endpoints with http in place of https, or the other way round. */
 void doctor_judge_scheme(struct doctor *d);
 /* Finds replicas that refuse the token. */
@@ -249,7 +286,17 @@ enum doctor_job {
     DOCTOR_LOAD,
     DOCTOR_CLIENTS,
     DOCTOR_LISTENERS,
+    DOCTOR_CLOCK,
+    DOCTOR_MANAGED_NAMES,  /* as DOCTOR_NAMES, for a managed replica */
+    DOCTOR_MANAGED_TOKENS, /* print the tokens that only this managed replica accepts */
     DOCTOR_JOBS_N,
+};
+
+/* The strings are borrowed. */
+struct doctor_rejoin {
+    const char *peer_address, *http_address; /* of the host, with ports */
+    const char *cluster_url;                 /* NULL: the endpoints of the environment */
+    uint64_t replaces;                       /* the id of a member; 0: none */
 };
 
 /* Finds out what commands can use here: the clusters of deploy/local-cluster in the current folder,
@@ -266,6 +313,12 @@ void doctor_add_jobs(const struct doctor *d, const struct doctor_view *v, enum d
 /* "callsign WORDS --endpoint URL" with the options of this call. */
 void doctor_add_call(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *words,
                      const char *url);
+/* Lets a host join a managed cluster with an empty data directory; the old one is kept. */
+void doctor_add_rejoin(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
+                       const struct doctor_rejoin *rejoin);
+/* Prints a new token with the role read, from the cluster at `url`. The user names the file of an
+ * admin token in a variable. */
+void doctor_add_new_token(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *url);
 /* Copies the file of tokens to another replica. */
 void doctor_add_tokens(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *from,
                        const char *to);

@@ -86,6 +86,18 @@ bool doctor_same_cluster(const struct doctor *d, const struct doctor_look *a,
            (doctor_identity(d, a)[0] != '\0' || may_be_related(a, b));
 }
 
+bool doctor_is_managed(const struct doctor *d, const struct doctor_look *l)
+{
+    for (const struct doctor_look *o = d->looks; o < d->looks + d->looks_count; o++) {
+        const bool may_be_peer = !l->first.known || doctor_same_cluster(d, l, o);
+
+        if (o->managed && may_be_peer) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void doctor_list_voters(const struct callsign_cluster *c, char ret_list[DOCTOR_TEXT_MAX])
 {
     ret_list[0] = '\0';
@@ -153,7 +165,7 @@ static void count_voters(const struct doctor *d, struct doctor_view *v)
 void doctor_fill_view(const struct doctor *d, const struct doctor_look *first,
                       struct doctor_view *ret)
 {
-    *ret = (struct doctor_view){.source = first};
+    *ret = (struct doctor_view){.source = first, .managed = doctor_is_managed(d, first)};
     for (unsigned i = 0; i < d->looks_count; i++) {
         const struct doctor_look *l = &d->looks[i];
         const struct callsign_cluster *best = &ret->source->first.cluster;

@@ -2,6 +2,7 @@
 #include <gnutls/x509.h>
 #include <inttypes.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/issuer.h"
 #include "client/command/doctor/doctor.h"
@@ -32,6 +33,58 @@ int64_t doctor_authority_end(const char *ca_file, const char *pem)
     return end;
 }
 
+/* The name that trust/ca.c gives its CAs is the only sign that needs neither token nor leader. */
+bool doctor_is_managed_certificate(const char *pem)
+{
+    static const char prefix[] = "callsign CA ";
+    gnutls_datum_t text = {(unsigned char *)(uintptr_t)pem, 0};
+    gnutls_x509_crt_t certificate = NULL;
+    char name[64] = "";
+    size_t size = sizeof(name);
+
+    if (pem == NULL || gnutls_x509_crt_init(&certificate) != 0) {
+        return false;
+    }
+    text.size = (unsigned)strlen(pem);
+    if (gnutls_x509_crt_import(certificate, &text, GNUTLS_X509_FMT_PEM) == 0) {
+        (void)gnutls_x509_crt_get_issuer_dn_by_oid(certificate, GNUTLS_OID_X520_COMMON_NAME, 0, 0,
+                                                   name, &size);
+    }
+    gnutls_x509_crt_deinit(certificate);
+    return strncmp(name, prefix, strlen(prefix)) == 0;
+}
+
+/* A wrong clock of this machine looks the same as a certificate that expires. */
+static void add_own_time(const struct doctor *d, char text[DOCTOR_TEXT_MAX])
+{
+    const time_t now = (time_t)d->now_s;
+    char formatted[32] = "";
+    struct tm utc;
+
+    if (gmtime_r(&now, &utc) != NULL) {
+        (void)strftime(formatted, sizeof(formatted), "%Y-%m-%dT%H:%M:%SZ", &utc);
+        doctor_add(text, ". The clock of this machine has %s", formatted);
+    }
+}
+
+static void advise_renewal(const struct doctor *d, const struct doctor_look *l,
+                           struct doctor_finding *f)
+{
+    if (doctor_is_managed(d, l)) {
+        doctor_say(f->advice,
+                   "it renews its certificate after half of certificate-lifetime-s. If that is "
+                   "overdue, check the clocks, and look for keystore_failed in its log; a restart "
+                   "renews it too");
+        doctor_add_job(d, f->command, DOCTOR_START, l->url);
+        return;
+    }
+    doctor_say(
+        f->advice,
+        "make new certificates and copy them to the replicas (docs/operations/own-certificates.md, "
+        "Renew certificates); then let it read them");
+    doctor_add_job(d, f->command, DOCTOR_RELOAD, l->url);
+}
+
 static void judge_end(struct doctor *d, const struct doctor_look *l, int64_t end_s, bool of_links)
 {
     int64_t left_s = end_s - d->now_s;
@@ -52,11 +105,8 @@ static void judge_end(struct doctor *d, const struct doctor_look *l, int64_t end
     doctor_say(f->why, "this is the earliest expiry of it and the CAs that sign it; %s",
                of_links ? "then the other replicas close their connections to this one"
                         : "then clients refuse to connect");
-    doctor_say(
-        f->advice,
-        "make new certificates and copy them to the replicas (docs/operations/own-certificates.md, "
-        "Renew certificates); then let it read them");
-    doctor_add_job(d, f->command, DOCTOR_RELOAD, l->url);
+    add_own_time(d, f->why);
+    advise_renewal(d, l, f);
 }
 
 /* --- Reloads and tokens --------------------------------------------------------------- */
@@ -113,6 +163,16 @@ static void judge_own_tokens(struct doctor *d, const struct doctor_look *l)
     }
     f = doctor_find(d, DOCTOR_WARNING, "tokens_differ");
     doctor_say(f->what, "%s has other tokens than %s", doctor_name(l), doctor_name(usual));
+    if (doctor_is_managed(d, l)) {
+        doctor_say(f->why, "a replica accepts the tokens in its own file in addition to those of "
+                           "the cluster, and callsign token revoke does not end them");
+        doctor_say(f->advice,
+                   "replace them with callsign token create, empty the files, and send SIGHUP "
+                   "(docs/operations/security.md, A lost admin token); the two files are shown by");
+        doctor_add_job(d, f->command, DOCTOR_MANAGED_TOKENS, l->url);
+        doctor_add_job(d, f->command, DOCTOR_MANAGED_TOKENS, usual->url);
+        return;
+    }
     doctor_say(f->why, "a revoked token may still be accepted, or a new one refused");
     doctor_say(f->advice,
                "copy the right file to all replicas, and send them SIGHUP; the two files "

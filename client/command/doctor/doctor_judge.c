@@ -50,6 +50,30 @@ static void judge_silent(struct doctor *d, const struct doctor_look *l, const st
     doctor_add_job(d, f->command, DOCTOR_START, l->url);
 }
 
+/* For a member that was added, but does not run. */
+static void advise_start(const struct doctor *d, const struct doctor_view *v,
+                         const struct callsign_member *m, struct doctor_finding *f)
+{
+    char join[DOCTOR_TEXT_MAX];
+
+    doctor_say(f->why, "it was added but does not run: no replica has a connection to it");
+    if (v->managed) {
+        doctor_say(f->advice,
+                   "start it; or, if callsignd join did not finish on its host, repeat that with "
+                   "callsign member invite --replace %" PRIu64,
+                   m->id);
+    } else {
+        doctor_list_voters(v->cluster, join);
+        doctor_say(f->advice,
+                   "start it with id = %" PRIu64 ", cluster-id = %s and join = %s in its "
+                   "configuration",
+                   m->id, v->cluster->cluster_id, join);
+    }
+    doctor_add(f->advice, "; or, if it was added by mistake, callsign member remove %" PRIu64,
+               m->id);
+    doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
+}
+
 static void judge_role(struct doctor *d, const struct doctor_view *v,
                        const struct callsign_member *m)
 {
@@ -61,15 +85,7 @@ static void judge_role(struct doctor *d, const struct doctor_view *v,
     f = doctor_find(d, DOCTOR_WARNING, "not_a_voter");
     doctor_say(f->what, "replica %" PRIu64 " is a %s and does not vote", m->id, m->role);
     if (!m->connected) {
-        char join[DOCTOR_TEXT_MAX];
-
-        doctor_list_voters(v->cluster, join);
-        doctor_say(f->why, "it was added but does not run: no replica has a connection to it");
-        doctor_say(f->advice,
-                   "start it with id = %" PRIu64 ", cluster-id = %s and join = %s in its "
-                   "configuration; or, if it was added by mistake, callsign member remove %" PRIu64,
-                   m->id, v->cluster->cluster_id, join, m->id);
-        doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
+        advise_start(d, v, m, f);
         return;
     }
     doctor_say(
@@ -190,10 +206,14 @@ static void judge_pair(struct doctor *d, const struct doctor_look *a, const stru
         doctor_say(f->what, "%s and %s have different registries", doctor_name(a), doctor_name(b));
         doctor_say(f->why,
                    "their digests differ after the same log entry, which is a bug in callsign");
-        doctor_say(f->advice,
-                   "copy the data directories of all replicas and report the error; then start the "
-                   "replica that differs from the majority with an empty directory. To compare "
-                   "them");
+        doctor_say(
+            f->advice,
+            "copy the data directories of all replicas and report the error; then %s. To "
+            "compare them",
+            doctor_is_managed(d, a)
+                ? "stop the replica that differs from the majority, and replace it with "
+                  "callsign member invite --replace ID"
+                : "start the replica that differs from the majority with an empty directory");
         doctor_add_call(d, f->command, "status --json", a->url);
         doctor_add_call(d, f->command, "status --json", b->url);
     }
@@ -266,7 +286,13 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
     doctor_say(f->why, "%s and %s: names that are registered in one cluster are not in the other",
                alike ? name_cluster(d, a) : a->first.cluster.cluster_id,
                alike ? name_cluster(d, b) : b->first.cluster.cluster_id);
-    if (alone) {
+    if (doctor_is_managed(d, a) && doctor_is_managed(d, b)) {
+        doctor_add(f->why, "; each callsignd init creates a cluster");
+        doctor_say(f->advice,
+                   "if they should be one cluster, empty the data directory of one host, which "
+                   "removes its names, and add it with callsign member invite "
+                   "(docs/operations/members.md, Add a replica); otherwise ");
+    } else if (alone) {
         doctor_add(f->why,
                    "; each has one replica, as after a first start without initial-cluster");
         doctor_say(f->advice,
@@ -308,6 +334,7 @@ static void judge_cluster(struct doctor *d, const struct doctor_look *first)
     judge_elections(d, &v);
     judge_unleased(d, v.source);
     doctor_judge_levels(d, v.source);
+    doctor_judge_ca(d, &v);
 }
 
 /* Whether it is a member of a known cluster. */
@@ -363,6 +390,7 @@ void doctor_judge(struct doctor *d)
         }
         doctor_judge_replica(d, l);
     }
+    doctor_judge_clocks(d);
     doctor_judge_scheme(d);
     doctor_judge_tokens(d);
     doctor_judge_exposure(d);

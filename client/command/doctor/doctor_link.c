@@ -68,6 +68,21 @@ static uint64_t id_at(const struct doctor_look *home, const struct doctor_look *
     return 0;
 }
 
+/* A managed replica does not start with an empty directory, and its options are not the cause. */
+static void advise_managed_stray(const struct doctor *d, const struct doctor_look *l,
+                                 struct doctor_finding *f)
+{
+    const struct callsign_member *own = doctor_member(&l->first.cluster, l->id);
+    const struct doctor_rejoin rejoin = {.peer_address = own != NULL ? own->peer_address : l->url,
+                                         .http_address = l->url,
+                                         .cluster_url = l->home->url,
+                                         .replaces = id_at(l->home, l)};
+
+    doctor_say(f->why, "its data directory is that of another cluster");
+    doctor_say(f->advice, "mount the right disk; or, with an admin token, let its host join again");
+    doctor_add_rejoin(d, f->command, &rejoin);
+}
+
 static void judge_stray(struct doctor *d, const struct doctor_look *l)
 {
     const struct callsign_cluster *c = &l->first.cluster;
@@ -77,6 +92,10 @@ static void judge_stray(struct doctor *d, const struct doctor_look *l)
 
     doctor_say(f->what, "%s is in no cluster with %s, but should be", doctor_name(l),
                doctor_name(l->home));
+    if (doctor_is_managed(d, l->home)) {
+        advise_managed_stray(d, l, f);
+        return;
+    }
     if (strcmp(c->cluster_id, home->cluster_id) == 0) {
         doctor_say(f->why, "its data directory is that of another cluster");
         doctor_say(f->advice, "mount the right disk; or, to start it with an empty directory");
@@ -133,39 +152,52 @@ bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint6
 
 /* --- Replicas that refuse each other --------------------------------------------------------- */
 
-#define OTHER_ID "another id"
+#define OTHER_ID      "another id"
+#define FOREIGN_FILES "its configuration or data directory is not of this cluster, or too old"
+#define COPIED_FILES  "two replicas have the same id, as after a copy of a disk"
+#define DISTRUST                                                                                   \
+    "one of them refuses the certificate of the other: a clock is wrong, or its data directory "   \
+    "has another CA"
 
 /* The reasons of src/peer, and of GnuTLS, if the other side runs. */
-static const struct {
+static const struct link_cause {
     const char *part, *cause, *advice;
+    /* In a managed cluster: replaces `cause`, and the advice is to replace the replica. NULL: both
+     * apply there too. */
+    const char *managed_cause;
 } causes[] = {
     {"another cluster",
      "they have different values of cluster-name or cluster-id, or other ids in "
      "initial-cluster",
-     "make these options equal"},
+     "make these options equal", FOREIGN_FILES},
     {"founded apart", "they belong to different clusters",
-     "correct the address, or give it the "
-     "data directory of this cluster"},
+     "correct the address, or give it the data directory of this cluster", FOREIGN_FILES},
     {"data of another cluster", "its data directory is that of another cluster, or too old",
-     "give it the right data directory, or an empty one"},
-    {OTHER_ID, "the replica at this address has another id", NULL}, /* advise_id() */
-    {"claim the id", "both have the same id", "give each replica an id of its own"},
+     "give it the right data directory, or an empty one", FOREIGN_FILES},
+    {OTHER_ID, "the replica at this address has another id", NULL, /* advise_id() */
+     "the replica at this address has another id"},
+    {"claim the id", "both have the same id", "give each replica an id of its own", COPIED_FILES},
     {"with your id", "another process with the same id is connected",
-     "stop one of the two, and give each replica an id of its own"},
+     "stop one of the two, and give each replica an id of its own", COPIED_FILES},
     {"another replica's", "a certificate for the links is that of another replica",
-     "set peer-cert and peer-key to the files of its own id"},
-    {"not a member", "it is not a member of this cluster", "add it with callsign member add"},
-    {"too old", "its program is too old for this cluster", "install the version of the others"},
+     "set peer-cert and peer-key to the files of its own id",
+     "the replica at this address has another id"},
+    {"not a member", "it is not a member of this cluster", "add it with callsign member add",
+     "it is not a member of this cluster"},
+    {"too old", "its program is too old for this cluster", "install the version of the others",
+     NULL},
+    {"at this time", "a clock is wrong, or a certificate for the links has expired",
+     "check the clocks of both machines, and the expiry of their certificates", NULL},
     {"is no HELLO", "only one of them uses TLS for the links",
-     "set peer-cert, peer-key and peer-ca on all replicas, or on none"},
+     "set peer-cert, peer-key and peer-ca on all replicas, or on none", FOREIGN_FILES},
     {"TLS packet", "only one of them uses TLS for the links",
-     "set peer-cert, peer-key and peer-ca on all replicas, or on none"},
+     "set peer-cert, peer-key and peer-ca on all replicas, or on none", FOREIGN_FILES},
     {"closed by the other side",
      "only one of them uses TLS for the links, or does not trust the "
      "certificate of the other one",
-     "use peer-cert, peer-key and peer-ca of the same CA on all replicas"},
+     "use peer-cert, peer-key and peer-ca of the same CA on all replicas", DISTRUST},
     {"ertificate", "they do not trust each other's certificates for the links",
-     "use peer-cert, peer-key and peer-ca of the same CA on all replicas"},
+     "use peer-cert, peer-key and peer-ca of the same CA on all replicas", DISTRUST},
 };
 
 enum {
@@ -220,6 +252,43 @@ static void advise_id(const struct doctor *d, const struct doctor_view *v,
     doctor_add_job(d, f->command, fresh ? DOCTOR_AFRESH : DOCTOR_START, doctor_place(d, v, m));
 }
 
+static void advise_link(const struct doctor *d, const struct doctor_view *v,
+                        const struct callsign_member *m, const struct link_cause *cause,
+                        struct doctor_finding *f)
+{
+    if (v->managed && cause->managed_cause != NULL) {
+        doctor_say(f->why, "%s", cause->managed_cause);
+        doctor_say(f->advice,
+                   "remove the cause, and restart it; or replace it with callsign member invite "
+                   "--replace %" PRIu64
+                   " (docs/operations/members.md, Replace a dead replica). Its "
+                   "log has the details",
+                   m->id);
+        doctor_add_job(d, f->command, DOCTOR_LOG, doctor_place(d, v, m));
+        return;
+    }
+    doctor_say(f->why, "%s", cause->cause);
+    if (cause->advice == NULL) {
+        advise_id(d, v, m, f);
+        return;
+    }
+    doctor_say(f->advice, "%s; then restart replica %" PRIu64, cause->advice, m->id);
+    doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
+}
+
+/* The replicas tell no known reason. */
+static void advise_address(const struct doctor *d, const struct doctor_view *v,
+                           const struct callsign_member *m, struct doctor_finding *f)
+{
+    doctor_say(f->why,
+               "the peer port is closed, the address is wrong, or the certificates do not match");
+    doctor_say(f->advice,
+               "open the peer port in the firewall, or correct the address in %s; then restart "
+               "replica %" PRIu64,
+               v->managed ? "its option peer" : "initial-cluster", m->id);
+    doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
+}
+
 /* False: it is not known that the member runs. */
 static bool judge_link(struct doctor *d, const struct doctor_view *v,
                        const struct callsign_member *m)
@@ -244,21 +313,14 @@ static bool judge_link(struct doctor *d, const struct doctor_view *v,
         doctor_say(f->what, "replica %" PRIu64 " at %s runs, but %s has no connection to it", m->id,
                    m->peer_address, doctor_name(from));
     }
-    doctor_say(f->why, "%s%s%s%s",
-               i < CAUSES_N ? causes[i].cause
-                            : "the peer port is closed, the address is wrong, or the certificates "
-                              "do not match",
-               why[0] != '\0' ? " (" : "", why, why[0] != '\0' ? ")" : "");
-    if (i < CAUSES_N && causes[i].advice == NULL) {
-        advise_id(d, v, m, f);
-        return true;
+    if (i < CAUSES_N) {
+        advise_link(d, v, m, &causes[i], f);
+    } else {
+        advise_address(d, v, m, f);
     }
-    doctor_say(f->advice, "%s; then restart replica %" PRIu64,
-               i < CAUSES_N ? causes[i].advice
-                            : "open the peer port in the firewall, or correct the address in "
-                              "initial-cluster",
-               m->id);
-    doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
+    if (why[0] != '\0') {
+        doctor_add(f->why, " (%s)", why);
+    }
     return true;
 }
 

@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "base/decimal.h"
@@ -161,16 +162,33 @@ static enum doctor_reach explain_silence(const struct asking *a,
     return early ? DOCTOR_STRANGER : DOCTOR_STUCK;
 }
 
+/* The last answer was made between `asked_s` and now, so a slow one is not taken for an offset. */
+static void read_clock(const struct asking *a, int64_t asked_s)
+{
+    const int64_t date_s = channel_date(a->channel);
+    const int64_t now_s = (int64_t)time(NULL);
+    struct doctor_offset *clock = &a->look->clock;
+
+    *clock = (struct doctor_offset){.known = date_s != 0};
+    if (date_s < asked_s) {
+        clock->seconds = date_s - asked_s;
+    } else if (date_s > now_s) {
+        clock->seconds = date_s - now_s;
+    }
+}
+
 static void ask_whether_it_lives(const struct asking *a, const struct channel_config *config)
 {
     struct doctor_look *l = a->look;
     uint64_t until_ms = clock_now_ms() + a->timeout_ms;
+    const int64_t asked_s = (int64_t)time(NULL);
     enum channel_attempt attempt;
     long status = ask(a, "/livez", l->why, &attempt);
     const struct channel_answer *answer = channel_answer(a->channel);
     const int64_t authority_end =
         doctor_authority_end(config->ca_file, channel_last_certificate(a->channel));
 
+    l->managed = doctor_is_managed_certificate(channel_last_certificate(a->channel));
     l->certificate_end = channel_certificate_end(a->channel);
     if (authority_end != 0 && authority_end < l->certificate_end) {
         l->certificate_end = authority_end;
@@ -183,6 +201,7 @@ static void ask_whether_it_lives(const struct asking *a, const struct channel_co
                        "it answers %ld to /livez, without the id of a replica", status);
     } else {
         l->id = answer->served_by;
+        read_clock(a, asked_s);
         l->reach = status == 200 ? DOCTOR_ANSWERS : DOCTOR_STUCK;
         if (status != 200) {
             (void)snprintf(l->why, sizeof(l->why), "%.*s",
@@ -208,7 +227,27 @@ static void read_trouble(const struct json_doc *doc, struct doctor_state *s)
     }
 }
 
-/* Release 0.1.0 does not tell them. */
+static struct doctor_offset read_offset(const struct json_doc *doc, unsigned member)
+{
+    const unsigned node = json_doc_member(doc, member, "clock_offset_ms");
+    const struct json_text *text = &doc->nodes[node].text;
+    struct doctor_offset offset = {.known = false};
+    uint64_t ms = 0;
+    size_t sign_len;
+
+    if (node == JSON_DOC_NONE || doc->nodes[node].type != JSON_TYPE_NUMBER) {
+        return offset;
+    }
+    sign_len = text->raw[0] == '-';
+    offset.known = decimal_parse(text->raw + sign_len, text->raw_len - sign_len, &ms);
+    offset.seconds = (int64_t)(ms / 1000);
+    if (sign_len > 0) {
+        offset.seconds = -offset.seconds;
+    }
+    return offset;
+}
+
+/* Release 0.1.0 tells no reasons, and those before 0.4.0 no clocks. */
 static void read_links(const struct json_doc *doc, struct doctor_state *s)
 {
     unsigned members = json_doc_member(doc, 0, "members");
@@ -217,6 +256,7 @@ static void read_links(const struct json_doc *doc, struct doctor_state *s)
     for (unsigned i = json_doc_first(doc, members); i != JSON_DOC_NONE;
          i = json_doc_after(doc, members, i)) {
         (void)json_doc_string(doc, i, "why", s->links[n], sizeof(s->links[n]));
+        s->clocks[n] = read_offset(doc, i);
         n++;
     }
 }
@@ -257,6 +297,37 @@ static void ask_unleased(const struct asking *a)
     if (got(a, "/api/environments?limit=1&consistency=stale")) {
         (void)json_doc_u64(&channel_answer(a->channel)->doc, 0, "unleased", &a->look->unleased);
     }
+}
+
+static void read_ids(const struct json_doc *doc, const char *name, struct doctor_ids *ids)
+{
+    const unsigned list = json_doc_member(doc, 0, name);
+
+    for (unsigned i = json_doc_first(doc, list);
+         i != JSON_DOC_NONE && ids->count < CALLSIGN_MEMBERS_MAX;
+         i = json_doc_after(doc, list, i)) {
+        if (json_doc_u64(doc, i, "id", &ids->at[ids->count])) {
+            ids->count++;
+        }
+    }
+}
+
+/* A replica that is not ready would let the request wait. Only managed clusters have a CA. */
+static void ask_ca(const struct asking *a)
+{
+    const struct json_doc *doc = &channel_answer(a->channel)->doc;
+    struct doctor_look *l = a->look;
+    char phase[16] = "";
+
+    if (!l->first.known || !l->first.cluster.ready || !got(a, "/api/cluster/ca")) {
+        return;
+    }
+    l->managed = true;
+    if (json_doc_string(doc, 0, "phase", phase, sizeof(phase))) {
+        l->ca.is_rotating = strcmp(phase, "steady") != 0;
+    }
+    read_ids(doc, "waits_for", &l->ca.waits_for);
+    read_ids(doc, "former_members", &l->ca.former);
 }
 
 /* Whether the state can be read without a token. */
@@ -300,6 +371,7 @@ bool doctor_look(struct doctor *d, const char *url, const struct channel_config 
         ask_readiness(&a);
         ask_state(&a, &l->first);
         ask_unleased(&a);
+        ask_ca(&a);
         l->open = is_open(&a, config);
     }
     channel_free(a.channel);

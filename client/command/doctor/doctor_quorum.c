@@ -23,16 +23,36 @@ static void judge_lost_majority(struct doctor *d, const struct doctor_view *v)
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
 }
 
-/* The address in `why`, or, if it is that of all interfaces, the same port on the host of `url`. */
-static void add_place(char text[DOCTOR_TEXT_MAX], const char *address, const char *url)
+/* Returns the address in `why`, or, if it is that of all interfaces, the same port on the host of
+ * `url`. */
+static void find_place(const char *address, const char *url, char ret_place[DOCTOR_URL_MAX])
 {
     struct callsign_member m = {.id = 0};
-    char place[DOCTOR_URL_MAX];
+    char found[DOCTOR_URL_MAX];
 
     (void)snprintf(m.http_address, sizeof(m.http_address), "%s", address);
     (void)snprintf(m.peer_address, sizeof(m.peer_address), "%s:", doctor_host(url));
-    doctor_add(text, " ");
-    doctor_add_word(text, doctor_member_url(&m, url, place) ? strstr(place, "://") + 3 : address);
+    if (doctor_member_url(&m, url, found)) {
+        address = strstr(found, "://") + 3;
+    }
+    (void)snprintf(ret_place, DOCTOR_URL_MAX, "%s", address);
+}
+
+/* The reason why a replica is not ready. /readyz tells it without a token. */
+static const char *why_of(const struct doctor_look *l)
+{
+    return l->first.known ? l->first.cluster.why : l->ready_why;
+}
+
+/* The URL of a replica that has a leader, or NULL. */
+static const char *find_led(const struct doctor *d)
+{
+    for (const struct doctor_look *l = d->looks; l < d->looks + d->looks_count; l++) {
+        if (l->first.known && l->first.cluster.leader_id != 0) {
+            return l->url;
+        }
+    }
+    return NULL;
 }
 
 /* Advises to add the replica. The command must be sent to the cluster that the replica wants to
@@ -42,28 +62,37 @@ static void judge_stranger(const struct doctor *d, const struct doctor_look *l,
 {
     char words[DOCTOR_TEXT_MAX];
     char peer[CALLSIGN_ADDRESS_MAX] = "PEER_ADDRESS", http[CALLSIGN_ADDRESS_MAX] = "HTTP_ADDRESS";
-    const char *add = strstr(l->first.cluster.why, "member add ");
-    const char *cluster = NULL;
+    char peer_place[DOCTOR_URL_MAX], http_place[DOCTOR_URL_MAX];
+    const char *add = strstr(why_of(l), "member add ");
+    const char *cluster = find_led(d);
 
-    for (unsigned i = 0; i < d->looks_count && cluster == NULL; i++) {
-        cluster = d->looks[i].first.known && d->looks[i].first.cluster.leader_id != 0
-                      ? d->looks[i].url
-                      : NULL;
-    }
     if (add != NULL) {
         (void)sscanf(add, "member add %*u %255s %255s", peer, http);
     }
-    doctor_say(words, "member add %" PRIu64, l->id);
-    add_place(words, peer, l->url);
-    add_place(words, http, l->url);
-    doctor_say(f->advice, "add it%s",
-               cluster != NULL ? "" : "; CALLSIGN_ENDPOINTS must name replicas of the cluster");
-    doctor_add_call(d, f->command, words, cluster);
+    find_place(peer, l->url, peer_place);
+    find_place(http, l->url, http_place);
+    if (doctor_is_managed(d, l)) {
+        const struct doctor_rejoin rejoin = {peer_place, http_place, cluster, 0};
+
+        doctor_say(f->why, "the cluster does not count this replica as a member");
+        doctor_say(f->advice, "let its host join again; this needs an admin token");
+        doctor_add_rejoin(d, f->command, &rejoin);
+    } else {
+        doctor_say(words, "member add %" PRIu64 " ", l->id);
+        doctor_add_word(words, peer_place);
+        doctor_add(words, " ");
+        doctor_add_word(words, http_place);
+        doctor_say(f->advice, "add it");
+        doctor_add_call(d, f->command, words, cluster);
+    }
+    if (cluster == NULL) {
+        doctor_add(f->advice, "; CALLSIGN_ENDPOINTS must name replicas of the cluster");
+    }
 }
 
 void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool led)
 {
-    const char *why = l->first.cluster.why;
+    const char *why = why_of(l);
     struct doctor_finding *f =
         doctor_find(d, led ? DOCTOR_WARNING : DOCTOR_BROKEN, led ? "not_a_member" : "no_leader");
 
@@ -76,6 +105,15 @@ void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool l
     doctor_say(f->advice, "start the replicas in its option join, or name running members of the "
                           "cluster there; then restart it");
     doctor_add_job(d, f->command, DOCTOR_START, l->url);
+}
+
+bool doctor_judge_mute_outsider(struct doctor *d, const struct doctor_look *l)
+{
+    if (strstr(l->ready_why, "member add ") == NULL) {
+        return false;
+    }
+    doctor_judge_outsider(d, l, find_led(d) != NULL);
+    return true;
 }
 
 /* A replica without data that does not vote until it has heard from all other voters, or NULL. */
@@ -134,6 +172,7 @@ static void judge_leaderless(struct doctor *d, const struct doctor_view *v)
 
 static void judge_few_left(struct doctor *d, const struct doctor_view *v)
 {
+    const char *id = v->many ? "ID" : v->missing;
     struct doctor_finding *f = doctor_find(d, DOCTOR_WARNING, "no_failure_left");
 
     doctor_say(
@@ -143,9 +182,15 @@ static void judge_few_left(struct doctor *d, const struct doctor_view *v)
     doctor_say(f->why, "replica%s %s %s not answer", v->many ? "s" : "", v->missing,
                v->many ? "do" : "does");
     doctor_say(f->advice,
-               "start replica%s %s. If it is lost permanently, replace it: callsign member remove "
-               "%s, then callsign member add with a new id",
-               v->many ? "s" : "", v->missing, v->many ? "ID" : v->missing);
+               "start replica%s %s. If it is lost permanently, replace it: ", v->many ? "s" : "",
+               v->missing);
+    if (v->managed) {
+        doctor_add(f->advice,
+                   "callsign member invite --replace %s, then callsignd join on the new host", id);
+    } else {
+        doctor_add(f->advice, "callsign member remove %s, then callsign member add with a new id",
+                   id);
+    }
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
 }
 
@@ -165,6 +210,12 @@ static void judge_count(struct doctor *d, const struct doctor_view *v)
         doctor_say(f->what, "the cluster stops if %u of its %u voters fail%s", v->voters / 2,
                    v->voters, v->voters == 2 ? "s" : ", as with one voter less");
         doctor_say(f->why, "the majority of %u is %u", v->voters, v->needed);
+    }
+    if (v->managed) {
+        doctor_say(f->advice, "add a replica (docs/operations/members.md, Add a replica); with an "
+                              "admin token, the command for the new host is printed by");
+        doctor_add_call(d, f->command, "member invite", v->source->url);
+        return;
     }
     doctor_say(
         f->advice,

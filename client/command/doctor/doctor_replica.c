@@ -56,6 +56,22 @@ const char *doctor_host(const char *url)
 
 /* --- Connections ------------------------------------------------------------------- */
 
+static void advise_name(const struct doctor *d, const struct doctor_look *l,
+                        struct doctor_finding *f)
+{
+    doctor_say(f->why, "it is not made for %s: %s", doctor_host(l->url), l->why);
+    if (doctor_is_managed(d, l)) {
+        doctor_say(f->advice, "use a name of the certificate in --endpoint, or add this one to "
+                              "http-name in its configuration and restart it; it has the names");
+        doctor_add_job(d, f->command, DOCTOR_MANAGED_NAMES, l->url);
+        return;
+    }
+    doctor_say(f->advice,
+               "use a name of the certificate in --endpoint, or make a certificate with this "
+               "one (docs/operations/own-certificates.md, Renew certificates); it has the names");
+    doctor_add_job(d, f->command, DOCTOR_NAMES, l->url);
+}
+
 static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
 {
     /* OpenSSL and GnuTLS, as libcurl reports them. */
@@ -73,13 +89,15 @@ static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
     }
     f = doctor_find(d, DOCTOR_WARNING, "certificate_refused");
     doctor_say(f->what, "the certificate of %s is refused", doctor_name(l));
+    if (strstr(l->why, CHANNEL_CLOCKS) != NULL) {
+        doctor_say(f->why, "%s", l->why);
+        doctor_say(f->advice, "set the clock that is wrong; both times are shown by");
+        doctor_say(f->command, "date -u");
+        doctor_add_job(d, f->command, DOCTOR_CLOCK, l->url);
+        return;
+    }
     if (!named) {
-        doctor_say(f->why, "it is not made for %s: %s", doctor_host(l->url), l->why);
-        doctor_say(
-            f->advice,
-            "use a name of the certificate in --endpoint, or make a certificate with this "
-            "one (docs/operations/own-certificates.md, Renew certificates); it has the names");
-        doctor_add_job(d, f->command, DOCTOR_NAMES, l->url);
+        advise_name(d, l, f);
         return;
     }
     doctor_say(f->why, "%s: %s",
@@ -190,8 +208,20 @@ static bool refuses_token(const struct doctor_look *l)
            (strcmp(l->refused, "unauthorized") == 0 || strcmp(l->refused, "forbidden") == 0);
 }
 
-/* A new token is made on the first replica, unless another one accepts the present token. The
- * others get the same file, so that the token is valid on all. */
+/* The tokens of a managed cluster are valid on all replicas. */
+static void advise_new_token(const struct doctor *d, const struct doctor_look *l,
+                             struct doctor_finding *f)
+{
+    doctor_say(f->advice, "give a token with the role read in --token-file. To create one, set "
+                          "ADMIN_TOKEN_FILE to the file of an admin token (if there is none: "
+                          "docs/operations/security.md, A lost admin token)");
+    doctor_say(f->command, "install -m 600 /dev/null doctor.token");
+    doctor_add_new_token(d, f->command, l->url);
+    doctor_add(f->command, " >doctor.token");
+}
+
+/* With token files, a new token is made on the first replica, unless another one accepts the
+ * present token. The others get the same file, so that the token is valid on all. */
 void doctor_judge_tokens(struct doctor *d)
 {
     struct doctor_access access = d->access;
@@ -223,6 +253,11 @@ void doctor_judge_tokens(struct doctor *d)
         } else {
             doctor_add(f->what, ", %s", doctor_name(l));
         }
+        if (doctor_is_managed(d, l)) {
+            advise_new_token(d, l, f);
+            access.token_file = "doctor.token";
+            continue;
+        }
         if (from != NULL) {
             doctor_add_tokens(d, f->command, from->url, l->url);
             continue;
@@ -234,7 +269,7 @@ void doctor_judge_tokens(struct doctor *d)
         from = l;
     }
     if (f != NULL) {
-        doctor_add(f->command, " && sleep 1"); /* until the file is read */
+        doctor_add(f->command, " && sleep 1"); /* until all replicas have the token */
         doctor_add_retry(d, f->command, &access);
     }
 }
@@ -244,6 +279,9 @@ static void judge_access(struct doctor *d, const struct doctor_look *l)
     struct doctor_finding *f;
 
     if (l->reach != DOCTOR_ANSWERS || l->first.known || refuses_token(l)) {
+        return;
+    }
+    if (doctor_judge_mute_outsider(d, l)) {
         return;
     }
     f = doctor_find(d, DOCTOR_BROKEN, "state_not_told");

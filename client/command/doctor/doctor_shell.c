@@ -44,6 +44,11 @@ static const struct {
                      "grep . /proc/loadavg /proc/pressure/*"},
     [DOCTOR_CLIENTS] = {"ss -Htn state established", "ss -Htn state established"},
     [DOCTOR_LISTENERS] = {"ss -Hltnp", "ss -Hltnp"},
+    [DOCTOR_CLOCK] = {"date -u", "date -u"},
+    [DOCTOR_MANAGED_NAMES] =
+        {"openssl x509 -in /var/lib/callsignd/replica.pem -noout -ext subjectAltName",
+         "openssl x509 -in @/replica-#/replica.pem -noout -ext subjectAltName"},
+    [DOCTOR_MANAGED_TOKENS] = {"cat /var/lib/callsignd/tokens", "cat @/replica-#/tokens"},
 };
 
 /* --- Text --------------------------------------------------------------------------- */
@@ -214,30 +219,41 @@ static void add_local(char command[DOCTOR_TEXT_MAX], const char *job, const char
     }
 }
 
-void doctor_add_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], enum doctor_job job,
-                    const char *address)
+/* Runs `script` as root on the machine at `address`. `grouped`: it has a redirection. */
+static void add_script(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *script,
+                       const char *address, bool grouped)
 {
-    uint64_t id;
-    const struct doctor_local *local = find_local(d, address, &id);
-    const char *host = doctor_host(address);
-
-    begin_command(command);
-    if (local != NULL) {
-        add_local(command, jobs[job].local, local->folder, id);
-    } else if (is_loopback(address)) {
-        const bool grouped = job == DOCTOR_TOKEN; /* its output is redirected */
-
-        doctor_add(command, "%s", d->sudo ? "sudo sh -c '" : grouped ? "{ " : "");
-        doctor_add(command, "%s", jobs[job].service);
-        doctor_add(command, "%s", d->sudo ? "'" : grouped ? "; }" : "");
-    } else {
+    if (!is_loopback(address)) {
+        const char *host = doctor_host(address);
         char login[DOCTOR_URL_MAX + 8];
 
         host += host[0] == '['; /* ssh takes an IPv6 address without brackets */
         (void)snprintf(login, sizeof(login), "root@%.*s", (int)strcspn(host, "]"), host);
         doctor_add(command, "ssh ");
         doctor_add_word(command, login);
-        doctor_add(command, " '%s'", jobs[job].service);
+        doctor_add(command, " ");
+        doctor_add_word(command, script);
+    } else if (d->sudo) {
+        doctor_add(command, "sudo sh -c ");
+        doctor_add_word(command, script);
+    } else if (grouped) {
+        doctor_add(command, "{ %s; }", script);
+    } else {
+        doctor_add(command, "%s", script);
+    }
+}
+
+void doctor_add_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], enum doctor_job job,
+                    const char *address)
+{
+    uint64_t id;
+    const struct doctor_local *local = find_local(d, address, &id);
+
+    begin_command(command);
+    if (local != NULL) {
+        add_local(command, jobs[job].local, local->folder, id);
+    } else {
+        add_script(d, command, jobs[job].service, address, job == DOCTOR_TOKEN);
     }
 }
 
@@ -265,6 +281,53 @@ void doctor_add_call(const struct doctor *d, char command[DOCTOR_TEXT_MAX], cons
     doctor_add(command, "callsign %s", words);
     add_option(command, "endpoint", url);
     add_access(command, &d->access);
+}
+
+/* Adds the option for the port of `address`, unless that is `usual`. */
+static void add_port(char script[DOCTOR_TEXT_MAX], const char *name, const char *address,
+                     const char *usual)
+{
+    const char *colon = strrchr(address, ':');
+
+    if (colon != NULL && strcmp(colon + 1, usual) != 0) {
+        add_option(script, name, colon + 1);
+    }
+}
+
+void doctor_add_rejoin(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
+                       const struct doctor_rejoin *rejoin)
+{
+    char text[DOCTOR_TEXT_MAX] = "";
+
+    /* The host is not touched unless there is an invitation, which is in no process argument. */
+    begin_command(command);
+    doctor_add(command, "invitation=$(callsign member invite");
+    if (rejoin->replaces != 0) {
+        doctor_add(command, " --replace %" PRIu64, rejoin->replaces);
+    }
+    add_option(command, "endpoint", rejoin->cluster_url);
+    add_access(command, &d->access);
+    doctor_add(command, ") && echo \"$invitation\" | ");
+
+    doctor_say(text, "systemctl stop callsignd && mv --backup=t -T /var/lib/callsignd "
+                     "/var/lib/callsignd.old && callsignd join -");
+    add_option(text, "address", doctor_host(rejoin->peer_address));
+    add_port(text, "peer-port", rejoin->peer_address, "7101");
+    add_port(text, "http-port", rejoin->http_address, "8101");
+    doctor_add(text, " && systemctl start callsignd");
+    add_script(d, command, text, rejoin->peer_address, true);
+}
+
+void doctor_add_new_token(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *url)
+{
+    struct doctor_access access = d->access;
+
+    access.token_file = NULL;
+    begin_command(command);
+    doctor_add(command, "callsign token create doctor read");
+    add_option(command, "endpoint", url);
+    add_access(command, &access);
+    doctor_add(command, " --token-file \"${ADMIN_TOKEN_FILE:?}\"");
 }
 
 void doctor_add_retry(const struct doctor *d, char command[DOCTOR_TEXT_MAX],

@@ -513,6 +513,86 @@ static void knows_clusters_by_their_addresses(void **state)
     make_healthy();
 }
 
+static void set_clocks(int64_t first_s, int64_t second_s, int64_t third_s)
+{
+    d.looks[0].clock = (struct doctor_offset){true, first_s};
+    d.looks[1].clock = (struct doctor_offset){true, second_s};
+    d.looks[2].clock = (struct doctor_offset){true, third_s};
+}
+
+static void names_the_clock_that_differs(void **state)
+{
+    (void)state;
+    make_healthy();
+    set_clocks(2, -3, 0);
+    assert_null(judge("clock_differs"));
+    set_clocks(-30, 0, 1);
+    expect("clock_differs", DOCTOR_WARNING,
+           "replica 1 (http://127.0.0.1:8101) is 30 seconds behind those of replicas 2, 3");
+    set_clocks(600, 601, 600);
+    expect("own_clock_differs", DOCTOR_NOTE, "10 minutes behind those of replicas 1, 2, 3");
+
+    /* The majority counts, even if this machine agrees with the other replica. */
+    set_clocks(0, 600, 600);
+    assert_non_null(strstr(judge("clock_differs")->what, "the clock of replica 1 "));
+    assert_non_null(judge("own_clock_differs"));
+
+    /* Without a majority, this machine decides. */
+    set_clocks(600, 0, 0);
+    d.looks[2].clock.known = false;
+    expect("clock_differs", DOCTOR_WARNING, "10 minutes ahead of that of replica 2");
+
+    /* Only its peers know the clock of replica 3. */
+    set_clocks(0, 0, 0);
+    d.looks[2].clock.known = false;
+    d.looks[0].first.clocks[2] = (struct doctor_offset){true, (int64_t)-3 * DAY_S};
+    expect("clock_differs", DOCTOR_WARNING, "3 days behind those of replicas 1, 2");
+}
+
+static void finds_keys_of_former_members(void **state)
+{
+    (void)state;
+    make_healthy();
+    d.looks[0].ca = (struct doctor_ca){.former = {2, {4, 5}}};
+    assert_non_null(strstr(judge("former_member_trusted")->what, "replicas 4, 5"));
+    expect("former_member_trusted", DOCTOR_WARNING, "callsign ca rotate ");
+    /* A member that is connected does not hold the rotation. */
+    d.looks[0].ca =
+        (struct doctor_ca){.is_rotating = true, .waits_for = {1, {2}}, .former = {1, {4}}};
+    expect("former_member_trusted", DOCTOR_WARNING, "finish the rotation");
+}
+
+static void advises_a_managed_cluster(void **state)
+{
+    static const char *const reasons[] = {
+        "another cluster",   "founded apart", "another id",   "claim the id",
+        "another replica's", "not a member",  "a TLS packet", "the certificate is not signed by"};
+    const struct doctor_rejoin rejoin = {"10.0.0.3:7101", "https://10.0.0.3:9000", NULL, 3};
+    char command[DOCTOR_TEXT_MAX] = "";
+
+    (void)state;
+    make_healthy();
+    for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+        struct doctor_look *leader = &d.looks[0];
+
+        d.looks[1].managed = true;
+        leader->first.cluster.members[2].connected = false;
+        (void)snprintf(leader->first.links[2], sizeof(leader->first.links[2]), "%s", reasons[i]);
+        leader->last = leader->first;
+        expect("link_down", DOCTOR_WARNING, "callsign member invite --replace 3 ");
+    }
+    d.looks[1].managed = true;
+    d.looks[1].certificate_end = NOW_S + DAY_S;
+    expect("certificate_ends", DOCTOR_WARNING, "it renews its certificate");
+
+    doctor_add_rejoin(&d, command, &rejoin);
+    assert_string_equal(
+        command, "invitation=$(callsign member invite --replace 3) && echo \"$invitation\" | "
+                 "ssh root@10.0.0.3 'systemctl stop callsignd && mv --backup=t -T "
+                 "/var/lib/callsignd /var/lib/callsignd.old && callsignd join - --address "
+                 "10.0.0.3 --http-port 9000 && systemctl start callsignd'");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -531,6 +611,9 @@ int main(void)
         cmocka_unit_test(names_the_replica_with_the_id_of_another),
         cmocka_unit_test(explains_clusters_of_one_replica),
         cmocka_unit_test(knows_clusters_by_their_addresses),
+        cmocka_unit_test(names_the_clock_that_differs),
+        cmocka_unit_test(finds_keys_of_former_members),
+        cmocka_unit_test(advises_a_managed_cluster),
         cmocka_unit_test(reads_a_page_of_metrics),
         cmocka_unit_test(finds_the_address_of_a_member),
     };
