@@ -19,6 +19,8 @@
 
 #include <cmocka.h>
 
+#include "tests/lib/wait.h"
+
 /* Standard error goes into a pipe for the time of a test. */
 struct capture {
     int read_fd;
@@ -63,6 +65,17 @@ static void capture_read(struct capture *c, bool only_present)
     }
 }
 
+/* Waits for more text, and reads until it ends with a complete line. */
+static void capture_read_lines(struct capture *c)
+{
+    struct pollfd p = {.fd = c->read_fd, .events = POLLIN};
+
+    do {
+        assert_int_equal(poll(&p, 1, WAIT_MS), 1);
+        capture_read(c, true);
+    } while (c->text[c->len - 1] != '\n');
+}
+
 static void restore_stderr(struct capture *c)
 {
     assert_true(dup2(c->saved_fd, STDERR_FILENO) >= 0);
@@ -81,10 +94,9 @@ static unsigned count_lines(const char *text, const char *needle)
 
     for (const char *line = text; *line != '\0';) {
         const char *end = strchr(line, '\n');
-        const char *found = strstr(line, needle);
 
         assert_non_null(end);
-        n += found != NULL && found < end;
+        n += memmem(line, (size_t)(end - line), needle, strlen(needle)) != NULL;
         line = end + 1;
     }
     return n;
@@ -266,10 +278,7 @@ static void queued_lines_arrive_in_order(void **state)
     }
     /* The pipe can hold fewer lines than are written, so it has to be read at the same time. */
     while (count_lines(c.text, "event=threaded") < WRITERS * LINES_EACH) {
-        capture_read(&c, true);
-        while (c.len != 0 && c.text[c.len - 1] != '\n') {
-            capture_read(&c, true);
-        }
+        capture_read_lines(&c);
     }
     log_stop();
     restore_stderr(&c);
@@ -302,9 +311,14 @@ static uint64_t sum_reported(const char *text)
 static void read_all(struct capture *c, uint64_t lines)
 {
     while (count_lines(c->text, "event=flood") + sum_reported(c->text) < lines) {
-        do {
-            capture_read(c, true);
-        } while (c->len != 0 && c->text[c->len - 1] != '\n');
+        capture_read_lines(c);
+    }
+}
+
+static void flood(int lines)
+{
+    for (int i = 0; i < lines; i++) {
+        log_event(LOG_INFO, "flood", "line=%d", i);
     }
 }
 
@@ -316,26 +330,27 @@ static void a_full_pipe_blocks_no_thread(void **state)
     struct capture c;
     uint64_t before = log_dropped();
     uint64_t dropped;
-    uint64_t began_ms = now_ms();
+    uint64_t began_ms;
+    uint64_t took_ms;
 
     (void)state;
     capture_begin(&c);
     log_start();
-    for (int i = 0; i < LINES; i++) {
-        log_event(LOG_INFO, "flood", "line=%d", i);
-    }
+    began_ms = now_ms();
+    flood(LINES);
+    took_ms = now_ms() - began_ms;
     dropped = log_dropped() - before;
     assert_true(dropped > 0 && dropped < LINES);
     read_all(&c, LINES);
     assert_int_equal(sum_reported(c.text), dropped);
     assert_int_equal(count_lines(c.text, "event=flood"), LINES - dropped);
 
-    for (int i = 0; i < LINES; i++) {
-        log_event(LOG_INFO, "flood", "line=%d", i);
-    }
+    began_ms = now_ms();
+    flood(LINES);
     log_stop();
-    assert_true(now_ms() - began_ms < 20000);
+    took_ms += now_ms() - began_ms;
     restore_stderr(&c);
+    assert_in_range(took_ms, 0, 20000);
     capture_free(&c);
 }
 
