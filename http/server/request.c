@@ -544,6 +544,10 @@ void request_complete(struct exchange *x)
     if (x->state == EXCHANGE_WAIT) {
         CHECK(x->unsuspended);
         exchange_end_unsuspended(x);
+        disconnect_forget(x);
+        if (x->disconnect.withholds) {
+            drop(x);
+        }
         leave_to_core(x);
         longpoll_drop(x->poll);
     }

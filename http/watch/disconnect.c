@@ -53,6 +53,9 @@ void disconnect_watch(struct exchange *x)
 {
     struct epoll_event event = {.events = EPOLLRDHUP | EPOLLET, .data.ptr = x};
 
+    if (x->disconnect.watched) {
+        return;
+    }
     list_init(&x->disconnect.link);
     x->disconnect.watched = true;
     probe(x->conn->fd);
@@ -102,11 +105,12 @@ static bool is_over(short events)
 
 bool disconnect_withhold(struct exchange *x)
 {
-    short events = x->disconnect.watched ? look(x) : 0;
+    short events = look(x);
 
     if (events == 0) {
         return false;
     }
+    disconnect_watch(x);
     x->disconnect.withholds = true;
     if (is_over(events) || !ask(x)) {
         x->host->disconnect->lose(x);

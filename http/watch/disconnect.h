@@ -1,5 +1,5 @@
 /*
- * disconnect.h - finds out whether a client that waits for a claim is still connected.
+ * disconnect.h - finds out whether a client that asked for a claim is still connected.
  *
  * A claim must not be granted to a client that has gone. libmicrohttpd does not examine suspended
  * connections, so this module does:
@@ -14,6 +14,9 @@
  *
  * If the machine of a client disappears, this is noticed DISCONNECT_PROBES_S seconds after its last
  * sign of life.
+ *
+ * A client that leaves after the last check, while its answer is on the way, keeps the claim: it
+ * may have read the answer.
  *
  * Threads: the HTTP thread. Memory: inside the exchange.
  */
@@ -48,13 +51,13 @@ void disconnect_table_init(struct disconnect_table *t);
 /* No client may be watched. */
 void disconnect_table_fini(struct disconnect_table *t);
 
-/* Call when the connection is suspended until the core answers. */
+/* Call when the connection of a request with `wait` is suspended. Idempotent. */
 void disconnect_watch(struct exchange *x);
 /* Idempotent. */
 void disconnect_forget(struct exchange *x);
 
 /* The answer grants a claim. True: it is withheld until it is known whether the client is
- * connected; then deliver() or lose() is called. */
+ * connected; then deliver() or lose() is called. The client need not be watched. */
 bool disconnect_withhold(struct exchange *x);
 
 /* t->fd is readable. */

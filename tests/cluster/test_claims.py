@@ -143,8 +143,9 @@ def test_claims_continue_after_a_restore(cluster):
 
 def test_a_plain_put_beats_a_claim(shared, replica, name):
     mine = claim(replica, name)
+    before = open_claims(shared.leader())
     waiter = Waiter(shared[2], name, wait=20)
-    time.sleep(0.3)
+    eventually("its ticket", lambda: open_claims(shared.leader()) == before + 1)
     with replica.api() as a:
         put = a.put(name, 5, 5)
     assert put.status == 201

@@ -1,6 +1,8 @@
 """Claims of clients that have disconnected: the next client that waits gets the claim soon."""
 
+import collections
 import json
+import select
 import socket
 import struct
 import threading
@@ -33,6 +35,9 @@ class Waiting:
         self.sock.settimeout(timeout)
         with self.sock.makefile("rb") as stream:
             return api.read_answer(stream)
+
+    def is_answered(self):
+        return bool(select.select([self.sock], [], [], 0)[0])
 
     def close(self):
         self.sock.close()
@@ -103,27 +108,106 @@ def test_a_client_that_left_gets_no_claim(cluster, name, how):
     abort(replica, answer)
 
 
+def catch_up(replica):
+    """Without a read, a follower of an idle cluster learns of a commit with the next heartbeat."""
+    assert replica.ask("GET", "/api/registry/absent").status == 404
+
+
+def abort_and_announce(leader, claimed, replica):
+    abort(leader, claimed)
+    catch_up(replica)
+
+
+def claims_granted(replica):
+    """The responses with status 2xx that the replica has written for claims."""
+    name = 'callsign_http_requests_total{route="/api/claims",method="POST",status="2xx"}'
+    with replica.api() as a:
+        try:
+            return a.metric(name)
+        except KeyError:
+            return 0  # the route was not used yet
+
+
 def test_a_client_that_leaves_while_it_gets_the_claim(cluster, name):
-    """The next client gets the claim, unless the first one may have read that it has the claim."""
-    told = 0
-    for turn in range(60):
-        # The client that left before may still have its ticket for a moment.
-        first = claim(cluster[1], name, wait=20)
-        assert first.status == 201, f"turn {turn}: {first}"
-        left, live = wait_in_order(cluster[1], [lambda: Waiting(cluster[2], name),
-                                               lambda: Waiting(cluster[3], name)])
-        end = threading.Thread(target=abort, args=(cluster[1], first))
+    """Exactly one of two clients is granted the claim. A 201 can cross the disconnect, so that its
+    client never reads it. The replica cannot know that, and the claim stays with that client."""
+    leader, (follower, other) = cluster.leader(), cluster.followers()
+    outcomes = collections.Counter()
+    delay_s = {leader: 0.002, follower: 0.002}
+    for turn, replica in enumerate([leader, follower] * 20):
+        one = f"{name}/{turn}"
+        first = claim(leader, one)
+        left, live = wait_in_order(leader, [lambda: Waiting(replica, one),
+                                            lambda: Waiting(other, one)])
+        before = claims_granted(replica)
+        end = threading.Thread(target=abort_and_announce, args=(leader, first, replica))
         end.start()
-        time.sleep(turn % 20 / 2500)
-        answer = left.leave()
+        time.sleep(delay_s[replica])
+        told = left.leave()
         end.join()
-        if answer is not None:
-            told += 1
-            abort(cluster[1], answer)
+        # The next client leaves closer to the moment of the response.
+        delay_s[replica] *= 1.2 if told is None else 0.8
+
+        def is_granted():
+            catch_up(other)
+            return live.is_answered() or claims_granted(replica) > before
+        eventually("one is granted the claim", is_granted, SOON_S)
+        if live.is_answered():
+            outcome, status = "passed on", 201
+        elif told is not None:
+            outcome, status = "told", 201
+            abort(leader, told)
+        else:
+            outcome, status = "crossed", 200
+            with leader.api() as a:
+                assert a.put(one, 1, 1).status == 201  # this ends all claims on the name
+        catch_up(other)
         answer = live.answer()
-        assert answer.status == 201, f"turn {turn}"
-        abort(cluster[3], answer)
-    print(f"{told} of 60 were told before they left")
+        assert answer.status == status, f"turn {turn}: {outcome}"
+        if status == 201:
+            abort(other, answer)
+        eventually("no ticket is left", lambda: open_claims(leader) == 0)
+        granted = claims_granted(replica) - before
+        assert granted == (outcome != "passed on"), f"turn {turn}: {outcome}"
+        outcomes[outcome] += 1
+        left.close()
+        live.close()
+    print(dict(outcomes))
+
+
+@pytest.mark.parametrize("how", ["close", "reset"])
+def test_a_client_that_leaves_while_its_replica_takes_the_claim(cluster, name, how):
+    leader, follower = cluster.leader(), cluster.followers()[0]
+    first = claim(leader, name)
+    left, = wait_in_order(leader, [lambda: Waiting(follower, name)])
+    catch_up(follower)
+    # The follower sees the offer only when the leader cannot apply its `take`.
+    follower.pause()
+    abort(leader, first)
+    with leader.api() as a:
+        assert a.put(f"{name}/other", 1, 1).status == 201  # announces that the abort is committed
+    leader.pause()
+    follower.resume()
+    eventually("the follower has seen the offer", lambda: open_claims(follower) == 1)
+    getattr(left, how)()
+    leader.resume()
+    assert Waiting(leader, name).answer().status == 201
+
+
+@pytest.mark.parametrize("how", ["close", "reset"])
+@pytest.mark.parametrize("wait", [0, 30])
+def test_a_client_that_leaves_before_a_free_name_is_claimed(cluster, name, wait, how):
+    leader, followers = cluster.leader(), cluster.followers()
+    for follower in followers:
+        follower.pause()
+    with leader.api() as a:
+        idle = a.metric("callsign_requests_waiting")
+        left = Waiting(leader, name, wait=wait)
+        eventually("it waits", lambda: a.metric("callsign_requests_waiting") > idle)
+    getattr(left, how)()
+    for follower in followers:
+        follower.resume()
+    assert Waiting(leader, name).answer().status == 201
 
 
 def test_a_client_that_left_over_tls(new_cluster, name):
@@ -224,3 +308,12 @@ def test_a_client_that_only_sends_no_more_is_answered(cluster, name):
     assert done.status == 201
     found = finds.answer()
     assert (found.status, found.json()) == (200, done.json())
+
+
+def test_a_client_that_only_sends_no_more_gets_a_free_name(cluster, name):
+    for replica in cluster:
+        client = Waiting(replica, f"{name}/{replica.id}", wait=0)
+        client.sock.shutdown(socket.SHUT_WR)
+        told = client.answer()
+        assert told.status == 201
+        abort(replica, told)
