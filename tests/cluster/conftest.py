@@ -40,17 +40,29 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "released: uses the programs of a release (automatic)")
     config.addinivalue_line("markers", "only_release(version): about what that release lacks; runs "
                                        "only if CALLSIGN_RELEASE selects it")
+    config.addinivalue_line("markers", "since_release(version): about what earlier releases lack; "
+                                       "does not run if CALLSIGN_RELEASE selects one of them")
     for program in (clusters.DAEMON, clusters.COMMAND):
         if not os.access(program, os.X_OK):
             pytest.exit(f"{program} is missing: build it, or set CALLSIGN_BUILDDIR", 2)
+
+
+def _fits_release(item):
+    only = item.get_closest_marker("only_release")
+    if only is not None:
+        return only.args[0] == release.VERSION
+    since = item.get_closest_marker("since_release")
+    if since is not None:
+        versions = list(release.COMMITS)
+        return versions.index(since.args[0]) <= versions.index(release.VERSION)
+    return True
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the marks
 def pytest_collection_modifyitems(config, items):
     """With --dist loadgroup, tests that share the cluster of their module run in one process, one
     after the other. Each other test runs in the next free process."""
-    others = [item for item in items for mark in item.iter_markers("only_release")
-              if mark.args[0] != release.VERSION]
+    others = [item for item in items if not _fits_release(item)]
     config.hook.pytest_deselected(items=others)
     items[:] = [item for item in items if item not in others]
     for item in items:

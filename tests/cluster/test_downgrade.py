@@ -37,7 +37,7 @@ def upgraded(released_cluster):
 
 
 def check_ended(replica, log):
-    """0.1.0 refuses the data directory; 0.2.0 ends when it reads an entry or snapshot."""
+    """0.1.0 refuses the data directory; later releases end at an entry or snapshot."""
     assert replica.wait_exit() == 3
     assert "use the newer program" in log() or "a version this program does not know" in log()
 

@@ -80,13 +80,14 @@ class Load:
         for writer in self.keyed:
             writer.stop()
 
-    def wait_progress(self):
-        """Waits until every client has got more answers, through every replica."""
+    def wait_progress(self, keyed=5):
+        """Waits until every client has got more answers, through every replica. Keyed writes are
+        slow with TLS, because each has its own connection."""
         repeated = [k.repeated for k in self.keyed]
         self.register.wait_progress(20)
         self.writers.wait_progress(20)
         clusters.eventually("keyed writes", lambda: all(
-            k.error or k.repeated > before + 5 for k, before in zip(self.keyed, repeated)))
+            k.error or k.repeated > before + keyed for k, before in zip(self.keyed, repeated)))
 
     def check(self):
         """Stops the writes, and checks that nothing was lost, applied twice or ended."""
