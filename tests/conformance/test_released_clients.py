@@ -1,0 +1,31 @@
+"""The clients of the last release work with replicas of this version. The script build-released
+makes their drivers."""
+
+import drivers
+import pytest
+import test_faults
+
+import release
+import sandboxes
+
+RELEASED = tuple(f"released-{client}" for client in drivers.COMPLETE)
+
+
+@pytest.fixture(autouse=True)
+def released():
+    try:
+        release.require()
+    except release.Missing as why:
+        pytest.skip(str(why))
+
+
+@pytest.mark.parametrize("client", RELEASED)
+def test_calls_and_watches(folder, client):
+    with sandboxes.Sandbox(folder, "--secure") as sandbox:
+        test_faults.test_names_arrive_unchanged(sandbox, client)
+        test_faults.test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client)
+
+
+def test_clients_of_both_versions_elect_and_watch_under_faults(folder, monkeypatch):
+    monkeypatch.setattr(drivers, "COMPLETE", (*RELEASED, "c"))
+    test_faults.test_no_overlap_and_no_missed_change(folder, seed=1)
