@@ -9,6 +9,7 @@
 #include "http/cursor.h"
 #include "http/position.h"
 #include "http/uri.h"
+#include "restore_floor.h"
 
 enum { ENV_ID_DEFAULT = 1 };
 
@@ -47,6 +48,7 @@ static const struct param params[] = {
     {"ttl_ms", QUERY_TTL, ERR_BAD_QUERY, 0, "ttl_ms= is not an integer from 1000 to 600000"},
     {"unleased", QUERY_UNLEASED, ERR_BAD_QUERY, 0, "unleased= is neither true nor false"},
     {"replace", QUERY_REPLACE, ERR_BAD_QUERY, 0, "replace= is neither true nor false"},
+    {"above", QUERY_ABOVE, ERR_BAD_QUERY, 0, "above= is not an integer from 0 to 8000000000000000"},
     {"authority", QUERY_AUTHORITY, ERR_BAD_QUERY, 0, "authority= is neither true nor false"},
     {"ids", QUERY_IDS, ERR_BAD_QUERY, 0,
      "ids= is not string or, for events, revisions or positions"},
@@ -149,6 +151,8 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_TTL:
         return decimal_parse(value, len, &q->ttl_ms) && q->ttl_ms >= COMMAND_TTL_MIN_MS &&
                q->ttl_ms <= COMMAND_TTL_MAX_MS;
+    case QUERY_ABOVE:
+        return decimal_parse(value, len, &q->above) && q->above <= RESTORE_FLOOR_ABOVE_MAX;
     case QUERY_CONSISTENCY:
         if (is(value, len, "stale")) {
             q->consistency = SERVICE_STALE;

@@ -45,6 +45,7 @@ enum {
     QUERY_NEW_INCARNATION = 1 << 19, /* with QUERY_INCARNATION: it may be `new` */
     QUERY_NODE = 1 << 20,
     QUERY_TTL = 1 << 21,
+    QUERY_ABOVE = 1 << 22,
 };
 
 enum { QUERY_WAIT_MAX = 30 };
@@ -67,6 +68,7 @@ struct query {
     uint64_t mark;           /* from after=, at_least= or Last-Event-ID; 0: none */
     uint64_t limit;          /* 1 to SERVICE_PAGE_MAX */
     uint64_t ttl_ms;         /* COMMAND_TTL_MIN_MS to COMMAND_TTL_MAX_MS */
+    uint64_t above; /* at most RESTORE_FLOOR_ABOVE_MAX */
     bool ids_are_strings;    /* ids=string: in JSON */
     bool ids_are_positions;  /* ids=positions: of events */
     bool replace;

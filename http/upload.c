@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "base/wakeup.h"
 #include "http/backup.h"
+#include "restore_floor.h"
 #include "service.h"
 #include "snapshot_scan.h"
 
@@ -38,6 +39,7 @@ struct upload {
     struct service_port *port;
     struct service_request request;
     struct command commit; /* the last command of the restore; its id is that of all */
+    uint64_t revision; /* for the command `begin` */
     uint32_t parts;        /* sent; before that, counted */
     struct upload_result result;
     atomic_bool cancelled;
@@ -230,16 +232,18 @@ static unsigned guard(const struct upload *u)
     return u->wish.replace ? 0 : COMMAND_IF_ABSENT;
 }
 
-/* The key and the digest of the backup identify the request: two requests that have the same
- * continue the same restore. */
+/* The key, the digest of the backup and the bound identify the request: two requests that have the
+ * same continue the same restore. The time is no part of it, so a retry is the same request. */
 static void make_commit(struct upload *u, const struct snapshot_summary *s)
 {
+    const uint64_t digest = s->digest + u->wish.above;
+
     u->commit = (struct command){.op = COMMAND_RESTORE_COMMIT,
                                  .flags = guard(u) | COMMAND_KEYED | COMMAND_AUTHORED,
                                  .author = u->wish.author,
                                  .key = u->key,
                                  .key_len = u->wish.key_len,
-                                 .restore = {.number = u->parts, .digest = s->digest}};
+                                 .restore = {.number = u->parts, .digest = digest}};
     u->commit.restore.id = command_restore_id(&u->commit);
     u->parts = 0;
 }
@@ -259,6 +263,22 @@ static bool is_decided(struct upload *u)
     return u->result.err != ERR_RESTORE_ENDED || u->result.replayed;
 }
 
+/* To be called after is_decided(), which has learnt the revision of the cluster. */
+static bool choose_revision(struct upload *u, const struct snapshot_summary *s)
+{
+    const struct restore_floor floor = {.cluster_revision = u->request.revision,
+                                        .backup_revision = s->revision,
+                                        .backup_time_ms = s->log_time_ms,
+                                        .above = u->wish.above,
+                                        .now_ms = service_time_ms(u->wish.service)};
+    const enum err err = restore_floor_choose(&floor, &u->revision);
+
+    if (err != ERR_OK) {
+        fail(u, err, "the revision after the restore would not be below 2^53; nothing was changed");
+    }
+    return err == ERR_OK;
+}
+
 /* Sends the parts without the commit: a failure changes nothing. */
 static bool load(struct upload *u, const struct snapshot_summary *s)
 {
@@ -266,7 +286,7 @@ static bool load(struct upload *u, const struct snapshot_summary *s)
     const struct command c = {.op = COMMAND_RESTORE_BEGIN,
                               .flags = guard(u),
                               .restore = {.id = u->commit.restore.id,
-                                          .revision = s->revision,
+                                          .revision = u->revision,
                                           .names = s->names,
                                           .claims_made = s->claims_made}};
     struct snapshot_summary again;
@@ -318,7 +338,7 @@ static void restore(struct upload *u)
     make_commit(u, &summary);
     if (is_decided(u)) {
         u->result.revision = u->request.revision;
-    } else {
+    } else if (choose_revision(u, &summary)) {
         send_all(u, &summary);
     }
     u->result.leader_id = u->request.leader_id;

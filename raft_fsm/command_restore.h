@@ -25,7 +25,7 @@ struct command_restore {
     uint8_t kind;    /* PART: enum snapshot_kind of the items */
     union {
         struct { /* BEGIN: of the backup */
-            uint64_t revision;
+            uint64_t revision; /* or a higher one: restore_floor.h */
             uint64_t names;
             uint64_t claims_made; /* the highest number of a claim */
         };
@@ -33,7 +33,7 @@ struct command_restore {
             const uint8_t *items;
             size_t items_len; /* 1 to COMMAND_RESTORE_ITEMS_MAX */
         };
-        uint64_t digest; /* COMMIT: of the backup */
+        uint64_t digest; /* COMMIT: of the backup, plus the bound of the operator */
     };
 };
 

@@ -228,7 +228,8 @@ enum err snapshot_scan(const struct snapshot_scan *with, struct snapshot_summary
     }
     free(s.section);
     *ret_summary = (struct snapshot_summary){.revision = s.reader.head.revision,
-                                             .names = s.reader.head.count,
+                                             .log_time_ms = s.reader.head.log_time_ms,
+.names = s.reader.head.count,
                                              .digest = s.reader.head.digest,
                                              .claims_made = s.reader.claims_made,
                                              .bytes = s.bytes,

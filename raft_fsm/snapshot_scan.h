@@ -28,6 +28,7 @@ struct snapshot_scan {
 /* Describes the snapshot, after an error as far as it was read. */
 struct snapshot_summary {
     uint64_t revision;
+    uint64_t log_time_ms;
     uint64_t names;
     uint64_t digest;
     uint64_t claims_made; /* the highest number of a claim */

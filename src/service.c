@@ -209,15 +209,20 @@ uint64_t service_replica_id(const struct service *s)
     return s->replica_id;
 }
 
-uint64_t service_time_s(const struct service *s)
+uint64_t service_time_ms(const struct service *s)
 {
     int64_t time_ms;
 
     if (s == NULL || !atomic_load(&s->time_is_set)) {
-        return clock_wall_ms() / 1000;
+        return clock_wall_ms();
     }
     time_ms = (int64_t)clock_now_ms() + atomic_load(&s->time_base_ms);
-    return time_ms > 0 ? (uint64_t)time_ms / 1000 : 0;
+    return time_ms > 0 ? (uint64_t)time_ms : 0;
+}
+
+uint64_t service_time_s(const struct service *s)
+{
+    return service_time_ms(s) / 1000;
 }
 
 bool service_time_is_agreed(const struct service *s)

@@ -437,6 +437,7 @@ uint64_t service_stale_from_ms(const struct service *s);
 /* The time of the cluster (trust/clocks.h), in seconds since 1970. Before service_set_time(), and
  * if `s` is NULL, it is that of this machine. */
 uint64_t service_time_s(const struct service *s);
+uint64_t service_time_ms(const struct service *s);
 /* Whether the clocks of a majority of the voters confirm that time. */
 bool service_time_is_agreed(const struct service *s);
 /* Whether the replica is stopping. New reads and writes are then answered with ERR_SHUTTING_DOWN;

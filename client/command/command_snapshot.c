@@ -13,10 +13,19 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "client/call.h"
 #include "client/command/backup_file.h"
 #include "client/command/command_state.h"
 
-enum { PATH_BYTES_MAX = 64 << 10, WHY_MAX = 256, WHEN_MAX = 32 };
+enum {
+    PATH_BYTES_MAX = 64 << 10,
+    WHY_MAX = 256,
+    WHEN_MAX = 32,
+    US_PER_S = 1000000,
+    RESTORE_BEGIN_MS = 10000, /* to find a replica that accepts the backup */
+    /* More than a restore takes, and than a few restores in a row gain on the clock. */
+    CLOCK_SLACK_S = 3 * 3600,
+};
 
 /* --- save ------------------------------------------------------------------------------- */
 
@@ -221,6 +230,41 @@ static size_t on_source(void *data, char *bytes, size_t n)
     return (size_t)got;
 }
 
+/* As callsign_restore(), whose struct cannot grow. */
+static void restore_above(struct command_state *r, const struct callsign_restore *wish)
+{
+    struct call call;
+
+    if (!call_check(r->c, &r->answer, NULL, 0) ||
+        !call_begin(&call, r->c, RESTORE_BEGIN_MS, &r->answer)) {
+        return;
+    }
+    call_hold(&call, r->c->timeout_ms);
+    call_put_number(call.target, "/api/snapshot?above=", r->o->above);
+    text_put_string(call.target, wish->replace ? "&replace=true" : "");
+    call.request.http.source = wish->source;
+    call.request.http.source_bytes = wish->bytes;
+    call.request.http.data = wish->data;
+    (void)call_send(&call, "PUT", TRANSPORT_KEYED, NULL, NULL);
+    (void)call_end(&call);
+}
+
+/* A restored revision is the time in microseconds (raft_fsm/restore_floor.h). Otherwise it may not
+ * be above those of a lost cluster, or the next restore may not be above it. */
+static void compare_with_clock(const struct command_state *r)
+{
+    const int64_t ahead_s = (int64_t)(r->answer.revision / US_PER_S) - time(NULL);
+
+    if (ahead_s < -CLOCK_SLACK_S && r->o->above == 0) {
+        command_warn("the new revision is behind this machine's clock",
+                     "a clock is wrong, or the replica has an older release; if a lost cluster may "
+                     "have used higher revisions, restore again with --above");
+    } else if (ahead_s > CLOCK_SLACK_S) {
+        command_warn("the new revision is ahead of this machine's clock",
+                     "after a loss of this cluster, restore with --above");
+    }
+}
+
 static enum callsign_result send_file(struct command_state *r, int fd,
                                       const struct backup_file *file)
 {
@@ -229,7 +273,11 @@ static enum callsign_result send_file(struct command_state *r, int fd,
         .source = on_source, .data = &in, .bytes = file->bytes, .replace = r->o->replace};
 
     progress_begin(&r->progress, "bytes sent", r->form != PRINT_JSON);
-    (void)callsign_restore(r->c, &wish, &r->answer);
+    if (r->o->above != 0) {
+        restore_above(r, &wish);
+    } else {
+        (void)callsign_restore(r->c, &wish, &r->answer);
+    }
     progress_end(&r->progress);
     if (in.failure != 0) {
         return command_fail_here(r, r->o->name, strerror(in.failure));
@@ -240,6 +288,7 @@ static enum callsign_result send_file(struct command_state *r, int fd,
     (void)printf(r->form == PRINT_JSON ? "{\"revision\":%" PRIu64 ",\"names\":%" PRIu64 "}\n"
                                        : "revision\t%" PRIu64 "\nnames\t%" PRIu64 "\n",
                  r->answer.revision, file->names);
+    compare_with_clock(r);
     return CALLSIGN_DONE;
 }
 

@@ -286,6 +286,11 @@ static bool set_keep(struct options *o, char *value)
     return to_u64(value, &o->keep) && o->keep > 0;
 }
 
+static bool set_above(struct options *o, char *value)
+{
+    return to_u64(value, &o->above);
+}
+
 static bool set_after(struct options *o, char *value)
 {
     o->has_after = true;
@@ -315,6 +320,8 @@ const struct options_spec options_specs[] = {
     {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
      "restore: also if names are registered; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},
+    {"above", "REVISION", ON(SNAPSHOT_RESTORE), set_above, 0,
+     "the highest revision that may have been used; the\nnew one is higher, whatever the clocks show"},
     {"expires", "DURATION", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,
      "how long it is valid, as in 30m, 12h or 90d\n(an invitation: 1h; a token: without a limit)"},
     {"grace", "DURATION", ON(CA_ROTATE), set_grace, 0,

@@ -183,6 +183,7 @@ void api_snapshot_put_answer(struct exchange *x)
     const struct upload_wish wish = {.service = x->host->service,
                                      .wake = x->host->wake,
                                      .replace = x->query.replace,
+.above = x->query.above,
                                      .key = (c->flags & COMMAND_KEYED) != 0 ? c->key : NULL,
                                      .key_len = c->key_len,
                                      .author = exchange_author(x)};

@@ -1,8 +1,10 @@
 """Restoring backups: completely or not at all, whichever replica dies meanwhile."""
 
+import glob
 import json
 import socket
 import threading
+import time
 
 import pytest
 
@@ -16,6 +18,7 @@ from command import DONE, FAILED, REFUSED, callsign
 from test_upgrade import wait_switched
 
 BATCH = 128
+BILLION = 10**9
 ANSWER_S = 120  # to restore 100,000 names on a busy machine
 
 
@@ -150,6 +153,100 @@ def test_into_a_new_cluster_by_the_command(new_cluster, tmp_path):
     assert damaged.returncode == FAILED and damaged.stderr
     new.wait_same()
     assert new[1].state()["names"] == 2000
+
+
+def with_clock(setting):
+    """A wrapper that gives a replica another wall clock."""
+    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    if not libraries:
+        pytest.skip("libfaketime is not installed")
+    return ["env", f"LD_PRELOAD={libraries[0]}", f"FAKETIME={setting}",
+            "FAKETIME_DONT_FAKE_MONOTONIC=1", "ASAN_OPTIONS=verify_asan_link_order=0"]
+
+
+def take(replica, process_id):
+    """Returns the fencing token of a new holder."""
+    body = {"node_id": 1, "process_id": process_id}
+    return replica.ask("PUT", "/api/registry/leader", body).json()["revision"]
+
+
+def test_fencing_tokens_rise_through_lost_clusters(new_cluster):
+    """The first backup is restored twice, and again after a later one, which is restored twice."""
+    replica = new_cluster(1).start().wait_ready()[1]
+    tokens = [take(replica, 0)]
+    backups = [replica.ask("GET", "/api/snapshot").body]
+    for number, which in enumerate([0, 0, 0, 1, 1]):
+        replica.kill()
+        replica = new_cluster(1, name=f"new{number}").start().wait_ready()[1]
+        tokens.append(restore(replica, backups[which]).revision)
+        backups[1:] = backups[1:] or [replica.ask("GET", "/api/snapshot").body]
+        tokens += [take(replica, process_id) for process_id in (1, 2, 3)]
+    assert tokens == sorted(set(tokens)) and tokens[-1] < 2**53
+
+
+@pytest.mark.parametrize("year", [1970, 2200])
+def test_a_wrong_clock_is_reported_and_spoils_nothing(new_cluster, tmp_path, year):
+    wrong = new_cluster(1)
+    wrong[1].wrapper = with_clock(f"@{year}-01-02 00:00:00")
+    wrong.start().wait_ready()
+    before = take(wrong[1], 1)
+    path = tmp_path / "backup"
+    assert callsign("snapshot", "save", path, endpoints=wrong).returncode == DONE
+    done = callsign("snapshot", "restore", path, "--replace", "--json", endpoints=wrong)
+    assert done.returncode == DONE and "clock" in done.stderr and "--above" in done.stderr
+    first = json.loads(done.stdout)["revision"]
+    assert before + BILLION <= first < 1000 * BILLION
+    assert callsign("snapshot", "save", path, endpoints=wrong).returncode == DONE
+    right = new_cluster(1, name="right").start().wait_ready()
+    began_us = time.time_ns() // 1000
+    done = callsign("snapshot", "restore", path, "--json", endpoints=right)
+    assert (done.returncode, done.stderr) == (DONE, "")
+    assert abs(json.loads(done.stdout)["revision"] - began_us) < BILLION
+
+
+def test_one_wrong_clock_of_three_does_not_count(new_cluster):
+    cluster = new_cluster(3)
+    cluster[3].wrapper = with_clock("+3650d")
+    cluster.start().wait_ready()
+    backup = cluster[1].ask("GET", "/api/snapshot").body
+    clusters.eventually("it knows the other clocks", lambda: all(
+        m.get("clock_offset_ms") is not None for m in cluster[3].state()["members"]))
+    assert abs(restore(cluster[3], backup).revision - time.time_ns() // 1000) < BILLION
+
+
+def test_the_operator_gives_a_lower_bound(new_cluster, tmp_path):
+    cluster = new_cluster(1).start().wait_ready()
+    bound = 5 * 10**15
+    path = tmp_path / "backup"
+    take(cluster[1], 1)
+    assert callsign("snapshot", "save", path, endpoints=cluster).returncode == DONE
+    done = callsign("snapshot", "restore", path, "--replace", "--above", bound, "--json",
+                    endpoints=cluster)
+    assert json.loads(done.stdout)["revision"] == bound + BILLION and "ahead" in done.stderr
+    backup, key = path.read_bytes(), {"Idempotency-Key": "bound"}
+    first = restore(cluster[1], backup, "?replace=true&above=7", key)
+    assert first.revision == bound + 2 * BILLION
+    assert restore(cluster[1], backup, "?replace=true&above=7", key).body == first.body
+    assert restore(cluster[1], backup, "?replace=true&above=8", key).code == "idempotency_mismatch"
+    for bad in 8 * 10**15 + 1, -1, "":
+        assert restore(cluster[1], backup, f"?replace=true&above={bad}").code == "bad_query"
+    assert cluster[1].state()["revision"] == first.revision
+
+
+def test_older_replicas_follow_the_chosen_revision(released_cluster, tmp_path):
+    """They cannot choose it: they refuse a bound, and the command warns about their revision."""
+    cluster = released_cluster(3)
+    cluster[3].daemon = clusters.DAEMON
+    cluster.start().wait_ready()
+    path = tmp_path / "backup"
+    path.write_bytes(cluster[1].ask("GET", "/api/snapshot").body)
+    assert restore(cluster[1], path.read_bytes(), "?above=7").code == "bad_query"
+    done = callsign("snapshot", "restore", path, endpoints=[cluster[1]])
+    assert done.returncode == DONE and "older release" in done.stderr
+    revision = restore(cluster[3], path.read_bytes()).revision
+    assert abs(revision - time.time_ns() // 1000) < BILLION
+    cluster.wait_same()
+    assert take(cluster[1], 1) == revision + 1
 
 
 def test_lunatic_nodes_continue_in_a_new_cluster(new_cluster, folder, tmp_path):

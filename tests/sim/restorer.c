@@ -7,6 +7,7 @@
 #include "clients.h"
 #include "node.h"
 #include "snapshot.h"
+#include "restore_floor.h"
 #include "world.h"
 
 enum {
@@ -89,6 +90,19 @@ static void put_part(struct client_call *c, uint64_t id, unsigned part)
     r->items_len = c->ops.len;
 }
 
+/* Each driver and each attempt chooses by its own clock; the first `begin` in the log decides. */
+static uint64_t choose_revision(const struct restorer_driver *d, const struct world *w)
+{
+    static const uint64_t clocks_ms[] = {0, UINT64_C(1900000000000), UINT64_C(7300000000000)};
+    const uint64_t now_ms = w->now_us / 1000;
+    const struct restore_floor floor = {.backup_revision = d->id * 100,
+                                        .now_ms = clocks_ms[now_ms % 3] + now_ms};
+    uint64_t revision = 0;
+
+    CHECK(restore_floor_choose(&floor, &revision) == ERR_OK);
+    return revision;
+}
+
 static void fill(const struct restorer_driver *d, struct client_call *c)
 {
     struct command *k = &c->request.command;
@@ -110,7 +124,7 @@ static void fill(const struct restorer_driver *d, struct client_call *c)
     k->key_len = 0;
     k->restore = (struct command_restore){.id = id};
     if (d->step == BEGIN) {
-        k->restore.revision = d->id * 100;
+        k->restore.revision = choose_revision(d, c->node->world);
         k->restore.names = sizeof order / sizeof order[0];
     } else if (d->step != ABORT) {
         put_part(c, d->id, d->step - FIRST_PART);

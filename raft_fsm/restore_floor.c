@@ -1,0 +1,60 @@
+#include "restore_floor.h"
+
+#include "restore.h"
+
+enum {
+    US_PER_MS = 1000,
+    /* Half the speed of the clock, so that the clock catches up. */
+    AGE_REVISIONS_PER_MS = US_PER_MS / 2,
+    /* Limits the effect of a wrong time in the backup. */
+    AGE_MAX_MS = 2 * 3600 * 1000,
+};
+
+/* Programs that read JSON numbers as doubles round from here on. */
+#define EXACT_END    (UINT64_C(1) << 53)
+#define CLOCK_MAX_MS (EXACT_END / 2 / US_PER_MS)
+
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* A backup from shortly after a restore has a revision so close to the clock that its distance of
+ * RESTORE_REVISIONS decides. Its age then keeps two restores of it apart. */
+static uint64_t add_age(const struct restore_floor *f)
+{
+    uint64_t age_ms;
+
+    if (f->now_ms <= f->backup_time_ms) {
+        return f->backup_revision;
+    }
+    age_ms = f->now_ms - f->backup_time_ms;
+    if (age_ms > AGE_MAX_MS) {
+        age_ms = AGE_MAX_MS;
+    }
+    return f->backup_revision + age_ms * AGE_REVISIONS_PER_MS;
+}
+
+static uint64_t follow_clock(const struct restore_floor *f)
+{
+    const uint64_t now_us = f->now_ms * US_PER_MS;
+
+    if (f->now_ms > CLOCK_MAX_MS || now_us < RESTORE_REVISIONS ||
+        f->backup_revision > EXACT_END / 2) {
+        return 0;
+    }
+    return higher(now_us - RESTORE_REVISIONS, add_age(f));
+}
+
+enum err restore_floor_choose(const struct restore_floor *f, uint64_t *ret_revision)
+{
+    uint64_t revision = higher(f->cluster_revision, f->backup_revision);
+
+    revision = higher(revision, f->above);
+    revision = higher(revision, follow_clock(f));
+    if (revision >= EXACT_END - RESTORE_REVISIONS) {
+        return ERR_REVISION_EXHAUSTED;
+    }
+    *ret_revision = revision;
+    return ERR_OK;
+}
