@@ -238,7 +238,7 @@ static bool admit_token(struct exchange *x)
     return true;
 }
 
-bool auth_admit(struct exchange *x)
+static bool admit_client(struct exchange *x)
 {
     const struct route *route = route_get(x->route);
 
@@ -254,6 +254,67 @@ bool auth_admit(struct exchange *x)
         return true;
     }
     return find_token(x) && admit_token(x);
+}
+
+/* Whether the route reads or changes what a restore brings back. An empty backup counts too: a
+ * schedule would remove a good one for it. */
+static bool needs_names(enum route_id id)
+{
+    const struct route *route = route_get(id);
+
+    if (route->kind != ROUTE_ADMIN) {
+        return id != ROUTE_JOIN;
+    }
+    return id == ROUTE_SNAPSHOT || route->lunatic != ROUTE_LUNATIC_NO;
+}
+
+/* False: refused. Clients of all releases know the code, and retry. */
+static bool judge_restore_due(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    if (h->vault.is_restore_due) {
+        exchange_refresh_vault(h);
+    }
+    if (!h->vault.is_restore_due) {
+        return true;
+    }
+    if (needs_names(x->route)) {
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP,
+                        "this cluster replaces a lost one, and waits for its names: "
+                        "run callsign snapshot restore");
+        return false;
+    }
+    /* The record is not in the log yet, so the restore would not remove it. */
+    if (x->route == ROUTE_SNAPSHOT_PUT && h->vault.version == 0) {
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL);
+        return false;
+    }
+    return true;
+}
+
+bool auth_admit(struct exchange *x)
+{
+    return admit_client(x) && judge_restore_due(x);
+}
+
+bool auth_permit_credentials(struct exchange *x)
+{
+    if (x->token != NULL && x->token->role != ROLE_ADMIN) {
+        return forbid(x, "only the role admin may save credentials");
+    }
+    return true;
+}
+
+bool auth_confirm(struct exchange *x, const struct vault *v)
+{
+    struct vault_record record = {.kind = VAULT_TOKEN, .key_len = TOKEN_DIGEST_LEN};
+
+    if (x->token == NULL || !x->token->is_replicated) {
+        return true;
+    }
+    record.key = x->token->digest;
+    return vault_find(v, &record) || refuse_unknown(x);
 }
 
 bool auth_permit(struct exchange *x)

@@ -8,6 +8,9 @@
  * A replica that is not up to date keeps the last tokens of the cluster that it has known, but they
  * change nothing there. It responds to an unknown token with 503, because it cannot know.
  *
+ * A cluster that was started with the credentials of a lost one (VAULT_RESTORE_DUE) can be
+ * administered, but responds with 503 to all requests about names until a backup is restored.
+ *
  * Administrative requests are logged when they are answered: event=audit with client,
  * request and result.
  *
@@ -25,9 +28,10 @@ struct exchange;
 struct exchange_host;
 struct roster;
 struct token;
+struct vault;
 
-/* Called when the headers and the route are known. False: refused with 401 or 403. Sets x->token,
- * until auth_end(), if the route needs a token and there are tokens. */
+/* Called when the headers and the route are known. False: refused with 401, 403 or 503. Sets
+ * x->token, until auth_end(), if the route needs a token and there are tokens. */
 bool auth_admit(struct exchange *x);
 
 /* For lunatic's routes: a node may have registered at another replica just before. auth_admit()
@@ -39,6 +43,13 @@ bool auth_admit_caller(struct exchange *x);
 /* Called when the handler has filled in x->request, to which it adds the limit of the token. False:
  * refused with 403, because the token is bound to another environment or node. */
 bool auth_permit(struct exchange *x);
+
+/* For a backup with credentials. False: refused with 403, because the token is no admin's. */
+bool auth_permit_credentials(struct exchange *x);
+
+/* Checks the token against a vault that may be newer than that of the thread. False: refused with
+ * 401, because it was revoked. */
+bool auth_confirm(struct exchange *x, const struct vault *v);
 
 /* Checks the token again: before a watch begins, and for polls when the host has new tokens. False:
  * refused with 401 or 403, because the token was removed or may do less now. */

@@ -21,9 +21,9 @@ enum { PATH_BYTES_MAX = 4096 };
 struct backup {
     pthread_t thread;
     struct registry_view *view; /* owned; the thread's until it is done */
-    enum err (*write)(const struct registry_view *v, snapshot_sink_cb sink, void *data);
-    const struct wakeup *wake; /* borrowed */
-    int fd;                    /* owned; -1: taken */
+    unsigned with;              /* SNAPSHOT_WITH_* */
+    const struct wakeup *wake;  /* borrowed */
+    int fd;                     /* owned; -1: taken */
     uint64_t bytes;
     int failure; /* errno */
     atomic_bool cancelled;
@@ -49,7 +49,7 @@ static void *run(void *data)
     const struct wakeup *wake = b->wake;
 
     (void)pthread_setname_np(pthread_self(), "callsign-backup");
-    (void)b->write(b->view, on_piece, b);
+    (void)snapshot_write_backup(b->view, b->with, on_piece, b);
     registry_view_free(b->view);
     b->view = NULL;
     atomic_store_explicit(&b->done, true, memory_order_release);
@@ -85,7 +85,7 @@ struct backup *backup_start(const struct backup_wish *wish, const struct wakeup 
     int failure;
 
     b->view = wish->view;
-    b->write = wish->without_authority ? snapshot_write_public : snapshot_write_backup;
+    b->with = wish->with;
     b->wake = wake;
     b->fd = backup_open_file(wish->folder);
     if (b->fd < 0) {

@@ -25,8 +25,8 @@ int backup_open_file(const char *folder);
 
 struct backup_wish {
     struct registry_view *view;
-    const char *folder;     /* for the file */
-    bool without_authority; /* leave out lunatic nodes and the secrets by which they are known */
+    const char *folder; /* for the file */
+    unsigned with;      /* SNAPSHOT_WITH_* */
 };
 
 /* Takes ownership of the view, also on failure. Signals `wake` when the thread is done. NULL: no

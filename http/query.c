@@ -50,6 +50,7 @@ static const struct param params[] = {
     {"replace", QUERY_REPLACE, ERR_BAD_QUERY, 0, "replace= is neither true nor false"},
     {"above", QUERY_ABOVE, ERR_BAD_QUERY, 0, "above= is not an integer from 0 to 8000000000000000"},
     {"authority", QUERY_AUTHORITY, ERR_BAD_QUERY, 0, "authority= is neither true nor false"},
+    {"credentials", QUERY_CREDENTIALS, ERR_BAD_QUERY, 0, "credentials= is neither true nor false"},
     {"ids", QUERY_IDS, ERR_BAD_QUERY, 0,
      "ids= is not string or, for events, revisions or positions"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
@@ -124,6 +125,12 @@ static bool read_incarnation(const char *value, size_t len, struct query *q)
     return decimal_parse(value, len, &q->incarnation) && q->incarnation > 0;
 }
 
+static bool read_boolean(const char *value, size_t len, bool *ret_is_true)
+{
+    *ret_is_true = is(value, len, "true");
+    return *ret_is_true || is(value, len, "false");
+}
+
 static bool read_value(const struct param *p, char *value, size_t len, struct query *q)
 {
     uint64_t number;
@@ -166,14 +173,13 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_INCARNATION:
         return read_incarnation(value, len, q);
     case QUERY_NODE:
-        q->with_node = is(value, len, "true");
-        return q->with_node || is(value, len, "false");
+        return read_boolean(value, len, &q->with_node);
     case QUERY_UNLEASED:
-        q->unleased = is(value, len, "true");
-        return q->unleased || is(value, len, "false");
+        return read_boolean(value, len, &q->unleased);
     case QUERY_REPLACE:
-        q->replace = is(value, len, "true");
-        return q->replace || is(value, len, "false");
+        return read_boolean(value, len, &q->replace);
+    case QUERY_CREDENTIALS:
+        return read_boolean(value, len, &q->with_credentials);
     case QUERY_AUTHORITY:
         q->without_authority = is(value, len, "false");
         return q->without_authority || is(value, len, "true");

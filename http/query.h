@@ -46,6 +46,7 @@ enum {
     QUERY_NODE = 1 << 20,
     QUERY_TTL = 1 << 21,
     QUERY_ABOVE = 1 << 22,
+    QUERY_CREDENTIALS = 1 << 23,
 };
 
 enum { QUERY_WAIT_MAX = 30 };
@@ -68,14 +69,15 @@ struct query {
     uint64_t mark;           /* from after=, at_least= or Last-Event-ID; 0: none */
     uint64_t limit;          /* 1 to SERVICE_PAGE_MAX */
     uint64_t ttl_ms;         /* COMMAND_TTL_MIN_MS to COMMAND_TTL_MAX_MS */
-    uint64_t above; /* at most RESTORE_FLOOR_ABOVE_MAX */
+    uint64_t above;          /* at most RESTORE_FLOOR_ABOVE_MAX */
     bool ids_are_strings;    /* ids=string: in JSON */
     bool ids_are_positions;  /* ids=positions: of events */
     bool replace;
     bool with_node; /* node=true: each entry of the answer has its node */
     bool unleased;
     bool without_authority; /* authority=false */
-    char *attributes;       /* QUERY_ATTRIBUTES: the whole query, not decoded */
+    bool with_credentials;
+    char *attributes; /* QUERY_ATTRIBUTES: the whole query, not decoded */
     size_t attributes_len;
     enum service_consistency consistency; /* also set by at_least */
 };

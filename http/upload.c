@@ -39,7 +39,7 @@ struct upload {
     struct service_port *port;
     struct service_request request;
     struct command commit; /* the last command of the restore; its id is that of all */
-    uint64_t revision; /* for the command `begin` */
+    uint64_t revision;     /* for the command `begin` */
     uint32_t parts;        /* sent; before that, counted */
     struct upload_result result;
     atomic_bool cancelled;

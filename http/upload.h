@@ -41,7 +41,7 @@ struct upload_wish {
     struct service *service;      /* borrowed until it is done */
     const struct wakeup *wake;    /* signalled when the thread is done */
     bool replace;                 /* registered names are removed first */
-    uint64_t above; /* a revision that is known to be used; 0: none */
+    uint64_t above;               /* a revision that is known to be used; 0: none */
     const char *key;              /* copied; NULL: none */
     size_t key_len;               /* at most COMMAND_KEY_MAX */
     struct command_author author; /* borrowed until it is done */

@@ -24,7 +24,7 @@ struct command_restore {
     uint32_t number; /* PART: from 0; COMMIT: number of parts */
     uint8_t kind;    /* PART: enum snapshot_kind of the items */
     union {
-        struct { /* BEGIN: of the backup */
+        struct {               /* BEGIN: of the backup */
             uint64_t revision; /* or a higher one: restore_floor.h */
             uint64_t names;
             uint64_t claims_made; /* the highest number of a claim */

@@ -199,8 +199,12 @@ const struct vault *registry_vault(const struct registry *r)
 
 bool registry_permits(const struct registry *r, const struct command *c)
 {
-    return ((c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS)) &&
-           (c->op != COMMAND_VAULT_SET || registry_has(r, FEATURE_VAULT));
+    if (c->op == COMMAND_VAULT_SET) {
+        const bool is_due = c->record.kind == VAULT_RESTORE_DUE;
+
+        return registry_has(r, is_due ? FEATURE_RESTORE_FLOOR : FEATURE_VAULT);
+    }
+    return (c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS);
 }
 
 const struct command *registry_writable(const struct registry *r, const struct command *c,
@@ -359,6 +363,11 @@ uint64_t registry_view_count(const struct registry_view *v)
 uint64_t registry_view_digest(const struct registry_view *v)
 {
     return v->digest;
+}
+
+const struct vault *registry_view_vault(const struct registry_view *v)
+{
+    return &v->vault;
 }
 
 void registry_view_walk(const struct registry_view *v, registry_visit_cb visit, void *data)

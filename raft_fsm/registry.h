@@ -134,6 +134,7 @@ uint64_t registry_view_revision(const struct registry_view *v);
 uint64_t registry_view_log_time_ms(const struct registry_view *v);
 uint64_t registry_view_count(const struct registry_view *v);
 uint64_t registry_view_digest(const struct registry_view *v);
+const struct vault *registry_view_vault(const struct registry_view *v);
 
 /* All entries in order of (env_id, name). Any thread. */
 void registry_view_walk(const struct registry_view *v, registry_visit_cb visit, void *data);

@@ -209,6 +209,7 @@ static struct registry *finish_table(struct restore *s, struct registry *old)
     registry_succeed(r, old);
     r->origin = old->origin;
     vault_copy(&r->vault, &old->vault);
+    vault_note_restore(&r->vault);
     registry_nodes_end_runs(r, old); /* before claims end on names that are registered */
     if (registry_has(old, FEATURE_KEYED_RESTORES)) {
         registry_keep(r, old);

@@ -33,7 +33,7 @@
  *   AUTHORITY    the secrets by which lunatic nodes are recognised, one item (authority.c)
  *   RUNTIMES     lunatic nodes, rising by id (runtimes.c)
  *   MODULES      their modules, rising by id (modules.c)
- *   VAULT        only if it was ever changed, and not in backups: one item (vault.c)
+ *   VAULT        only if it was ever changed: one item (vault.c). Backups have none, or a part
  *
  * The last four are empty below FEATURE_CONTROL, and have at most one section each.
  *
@@ -261,19 +261,15 @@ static void write_vault(struct snapshot_writer *w, const struct vault *vault)
     }
 }
 
-/* Each leaves out more than the one before. */
-enum snapshot_extent { EXTENT_ALL, EXTENT_BACKUP, EXTENT_PUBLIC };
-
-static enum err write_view(const struct registry_view *v, enum snapshot_extent extent,
-                           snapshot_sink_cb sink, void *data)
+/* `vault` is written in place of the view's. */
+static enum err write_view(const struct registry_view *v, bool with_secrets,
+                           const struct vault *vault, snapshot_sink_cb sink, void *data)
 {
-    const bool with_secrets = extent != EXTENT_PUBLIC, with_vault = extent == EXTENT_ALL;
+    const uint64_t omitted = v->vault.digest + (with_secrets ? 0 : v->control.secret_digest);
     struct snapshot_writer w = {.sink = sink, .data = data};
 
     buf_init(&w.section, SNAPSHOT_PIECE_MAX);
-    write_head(&w, v,
-               registry_view_digest(v) - (with_secrets ? 0 : v->control.secret_digest) -
-                   (with_vault ? 0 : v->vault.digest));
+    write_head(&w, v, registry_view_digest(v) - omitted + vault->digest);
     if (w.err == ERR_OK) {
         registry_view_walk(v, on_entry, &w);
     }
@@ -298,8 +294,8 @@ static enum err write_view(const struct registry_view *v, enum snapshot_extent e
     if (w.err == ERR_OK) {
         write_modules(&w, &v->control);
     }
-    if (w.err == ERR_OK && with_vault) {
-        write_vault(&w, &v->vault);
+    if (w.err == ERR_OK) {
+        write_vault(&w, vault);
     }
     if (w.err == ERR_OK && w.kind != 0) {
         end_section(&w);
@@ -314,17 +310,21 @@ static enum err write_view(const struct registry_view *v, enum snapshot_extent e
 
 enum err snapshot_write(const struct registry_view *v, snapshot_sink_cb sink, void *data)
 {
-    return write_view(v, EXTENT_ALL, sink, data);
+    return write_view(v, true, &v->vault, sink, data);
 }
 
-enum err snapshot_write_backup(const struct registry_view *v, snapshot_sink_cb sink, void *data)
+enum err snapshot_write_backup(const struct registry_view *v, unsigned with, snapshot_sink_cb sink,
+                               void *data)
 {
-    return write_view(v, EXTENT_BACKUP, sink, data);
-}
+    struct vault vault = {.version = 0};
+    enum err err;
 
-enum err snapshot_write_public(const struct registry_view *v, snapshot_sink_cb sink, void *data)
-{
-    return write_view(v, EXTENT_PUBLIC, sink, data);
+    if ((with & SNAPSHOT_WITH_CREDENTIALS) != 0) {
+        vault_copy_credentials(&vault, &v->vault);
+    }
+    err = write_view(v, (with & SNAPSHOT_WITH_AUTHORITY) != 0, &vault, sink, data);
+    vault_fini(&vault);
+    return err;
 }
 
 /* --- Reading ------------------------------------------------------------ */

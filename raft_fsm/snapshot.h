@@ -29,12 +29,17 @@ typedef enum err (*snapshot_sink_cb)(void *data, const void *bytes, size_t n);
 /* Writes `v`. ERR_OK, or what the sink returned. */
 enum err snapshot_write(const struct registry_view *v, snapshot_sink_cb sink, void *data);
 
-/* Writes `v` without the vault (vault.h). */
-enum err snapshot_write_backup(const struct registry_view *v, snapshot_sink_cb sink, void *data);
+/* The secrets that a backup has. */
+enum {
+    /* Those by which lunatic nodes are recognised, and these nodes, whose tokens need them. A
+     * reader of the backup can add nodes. */
+    SNAPSHOT_WITH_AUTHORITY = 1 << 0,
+    SNAPSHOT_WITH_CREDENTIALS = 1 << 1, /* of the vault: vault_copy_credentials() */
+};
 
-/* The same, also without the secrets by which lunatic nodes are recognised, and without these
- * nodes, whose tokens need them. For backups that may be read by people who must not add nodes. */
-enum err snapshot_write_public(const struct registry_view *v, snapshot_sink_cb sink, void *data);
+/* Writes `v` without the vault, and with the secrets in `with`. */
+enum err snapshot_write_backup(const struct registry_view *v, unsigned with, snapshot_sink_cb sink,
+                               void *data);
 
 /* Reads a whole snapshot into a new registry, which the caller owns.
  * ERR_MALFORMED (damaged, with nothing else touched), ERR_VERSION (made by a

@@ -33,7 +33,8 @@ struct scan {
     char last_name[COMMAND_NAME_MAX];
     bool has_node;
     uint64_t last_node;
-    unsigned level; /* that is needed */
+    unsigned level;      /* that is needed */
+    struct vault *vault; /* gets that of the snapshot; may be NULL */
 };
 
 static bool read_bytes(struct scan *s, void *bytes, size_t n)
@@ -129,6 +130,9 @@ static enum err check_section(struct scan *s)
     s->digest += r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
                  control_digest(&r->control) + r->vault.digest;
+    if (s->vault != NULL && s->reader.kind == SNAPSHOT_VAULT) {
+        vault_copy(s->vault, &r->vault);
+    }
     registry_free(r);
     return err;
 }
@@ -214,25 +218,45 @@ static enum err check_whole(struct scan *s)
     return err;
 }
 
+static enum err scan_all(struct scan *s)
+{
+    enum err err = scan_head(s);
+
+    s->section = mem_alloc(SNAPSHOT_PIECE_MAX);
+    if (err == ERR_OK) {
+        err = scan_sections(s);
+    }
+    if (err == ERR_OK) {
+        err = check_whole(s);
+    }
+    free(s->section);
+    return err;
+}
+
 enum err snapshot_scan(const struct snapshot_scan *with, struct snapshot_summary *ret_summary)
 {
-    struct scan s = {
-        .with = with, .section = mem_alloc(SNAPSHOT_PIECE_MAX), .level = FEATURE_LEVEL_RELEASED};
-    enum err err = scan_head(&s);
+    struct scan s = {.with = with, .level = FEATURE_LEVEL_RELEASED};
+    const enum err err = scan_all(&s);
 
-    if (err == ERR_OK) {
-        err = scan_sections(&s);
-    }
-    if (err == ERR_OK) {
-        err = check_whole(&s);
-    }
-    free(s.section);
     *ret_summary = (struct snapshot_summary){.revision = s.reader.head.revision,
                                              .log_time_ms = s.reader.head.log_time_ms,
-.names = s.reader.head.count,
+                                             .names = s.reader.head.count,
                                              .digest = s.reader.head.digest,
                                              .claims_made = s.reader.claims_made,
                                              .bytes = s.bytes,
                                              .level = s.level};
+    return err;
+}
+
+enum err snapshot_scan_vault(const struct snapshot_scan *with, struct vault *ret_vault)
+{
+    struct vault vault = {.version = 0};
+    struct scan s = {.with = with, .vault = &vault};
+    const enum err err = scan_all(&s);
+
+    if (err == ERR_OK) {
+        vault_copy(ret_vault, &vault);
+    }
+    vault_fini(&vault);
     return err;
 }

@@ -16,6 +16,8 @@
 
 #include "base/err.h"
 
+struct vault;
+
 struct snapshot_scan {
     /* Reads the next n bytes. False: there are fewer, or they cannot be read. */
     bool (*read)(void *data, void *ret_bytes, size_t n);
@@ -41,5 +43,9 @@ struct snapshot_summary {
 /* ERR_MALFORMED: damaged, too short or too long. ERR_VERSION: written by a newer program.
  * ERR_SYSTEM: `visit` returned false. */
 enum err snapshot_scan(const struct snapshot_scan *with, struct snapshot_summary *ret_summary);
+
+/* The same, and replaces the content of *ret_vault by the vault of the snapshot, which may be
+ * empty. */
+enum err snapshot_scan_vault(const struct snapshot_scan *with, struct vault *ret_vault);
 
 #endif

@@ -33,7 +33,7 @@ void vault_code_record(struct codec x, struct vault_record *record)
 
 bool vault_record_valid(const struct vault_record *record)
 {
-    return record->kind >= VAULT_TOKEN && record->kind <= VAULT_CA_STEP &&
+    return record->kind >= VAULT_TOKEN && record->kind <= VAULT_RESTORE_DUE &&
            record->key_len <= VAULT_KEY_MAX && record->value_len <= VAULT_VALUE_MAX;
 }
 
@@ -130,6 +130,25 @@ bool vault_find(const struct vault *v, struct vault_record *record)
     return place.to > place.from;
 }
 
+bool vault_find_missing(const struct vault *v, const struct vault *other, enum vault_kind kind,
+                        struct vault_record *ret_record)
+{
+    struct vault_record record, known;
+    size_t other_at = 0;
+    bool has_known = vault_next(other, kind, &other_at, &known);
+
+    for (size_t at = 0; vault_next(v, kind, &at, &record);) {
+        while (has_known && compare_records(&known, &record) < 0) {
+            has_known = vault_next(other, kind, &other_at, &known);
+        }
+        if (!has_known || compare_records(&known, &record) > 0) {
+            *ret_record = record;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- Changing ------------------------------------------------------------------ */
 
 void vault_fini(struct vault *v)
@@ -143,12 +162,15 @@ void vault_fini(struct vault *v)
 
 static void replace(struct vault *v, uint64_t version, const uint8_t *bytes, size_t len)
 {
+    struct vault_record due = {.kind = VAULT_RESTORE_DUE};
+
     vault_fini(v);
     v->version = version;
     v->bytes = len > 0 ? mem_copy(bytes, len) : NULL;
     v->len = len;
     v->digest =
         version == 0 ? 0 : siphash_1_3(digest_key, &version, 1, len > 0 ? bytes : digest_key, len);
+    v->is_restore_due = vault_find(v, &due);
 }
 
 void vault_copy(struct vault *to, const struct vault *from)
@@ -156,6 +178,24 @@ void vault_copy(struct vault *to, const struct vault *from)
     vault_fini(to);
     *to = *from;
     to->bytes = from->len > 0 ? mem_copy(from->bytes, from->len) : NULL;
+}
+
+void vault_copy_credentials(struct vault *to, const struct vault *from)
+{
+    struct buf out;
+
+    buf_init(&out, VAULT_BYTES_MAX);
+    for (size_t at = 0; at < from->len;) {
+        struct vault_record record;
+
+        at = read_at(from, at, &record);
+        if (record.kind == VAULT_TOKEN || record.kind == VAULT_CA) {
+            vault_code_record(codec_writer(&out), &record);
+        }
+    }
+    CHECK(!out.overflow);
+    replace(to, from->version, out.data, out.len);
+    buf_fini(&out);
 }
 
 enum err vault_set(struct vault *v, const struct vault_record *change)
@@ -188,6 +228,16 @@ enum err vault_set(struct vault *v, const struct vault_record *change)
     replace(v, made.version, out.data, out.len);
     buf_fini(&out);
     return ERR_OK;
+}
+
+void vault_note_restore(struct vault *v)
+{
+    struct vault_record due = {.kind = VAULT_RESTORE_DUE};
+
+    if (vault_find(v, &due)) {
+        due.value_len = 0;
+        (void)vault_set(v, &due);
+    }
 }
 
 /* --- Snapshots ----------------------------------------------------------------- */

@@ -9,7 +9,8 @@
  *   1. Records rise by (kind, key), and are kept in their encoding.
  *   2. Each change raises the version of the vault by one, and gives it to the record. So a version
  *      is never used twice. The revision of the registry does not change.
- *   3. Backups do not contain the vault, and a restore does not change it.
+ *   3. Backups do not contain the vault, except for its credentials on request. A restore does not
+ *      change it, except that it removes VAULT_RESTORE_DUE.
  *
  * Threads: none of its own. Memory: at most VAULT_BYTES_MAX. Each call takes linear time.
  */
@@ -29,6 +30,8 @@ enum vault_kind {
     VAULT_INVITATION = 2,
     VAULT_CA = 3,
     VAULT_CA_STEP = 4, /* how far a replica has followed a rotation of the CA */
+    /* The cluster has the credentials of a lost one, but not yet its names. Without a key. */
+    VAULT_RESTORE_DUE = 5,
 };
 
 enum {
@@ -56,12 +59,15 @@ struct vault {
     uint64_t digest; /* part of the digest of the registry; 0 at version 0 */
     uint8_t *bytes;  /* owned */
     size_t len;
+    bool is_restore_due; /* it has that record; each request asks for this */
 };
 
 /* Overwrites and frees the records; the vault is all zero afterwards. */
 void vault_fini(struct vault *v);
 /* Replaces the content of `to`. */
 void vault_copy(struct vault *to, const struct vault *from);
+/* Replaces the content of `to` by the tokens and the CA: what clients need of a cluster. */
+void vault_copy_credentials(struct vault *to, const struct vault *from);
 
 /* Writes or reads a record, without a check of what was read. */
 void vault_code_record(struct codec x, struct vault_record *record);
@@ -70,6 +76,8 @@ bool vault_record_valid(const struct vault_record *record);
 /* Applies a valid change. ERR_PRECONDITION_FAILED: the record has another version;
  * ERR_VAULT_FULL. */
 enum err vault_set(struct vault *v, const struct vault_record *change);
+/* Removes the record VAULT_RESTORE_DUE, if there is one. */
+void vault_note_restore(struct vault *v);
 
 /* Reads the next record of that kind from offset `*at`, at first 0. False: there is none. The
  * record is valid until the vault changes. */
@@ -77,6 +85,9 @@ bool vault_next(const struct vault *v, enum vault_kind kind, size_t *at,
                 struct vault_record *ret_record);
 /* Completes a record of which kind and key are set. False: there is none, and it is unchanged. */
 bool vault_find(const struct vault *v, struct vault_record *record);
+/* Finds the first record of that kind in `v` whose key `other` lacks. False: there is none. */
+bool vault_find_missing(const struct vault *v, const struct vault *other, enum vault_kind kind,
+                        struct vault_record *ret_record);
 
 /* Records about replicas have the id as their key, big-endian so that they rise by id. */
 enum { VAULT_ID_BYTES = 8 };

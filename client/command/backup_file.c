@@ -22,6 +22,7 @@ enum {
     KIND_CLAIMS = 5,
     KIND_NODES = 16,
     KIND_CLUSTER = 32, /* missing at level 1 */
+    KIND_VAULT = 64,
     CLUSTER_BYTES = 20,
     LEVEL_RELEASED = 1,
 };
@@ -146,6 +147,8 @@ static bool read_section(struct backup_reader *in, uint32_t *ret_kind, uint64_t 
     *ret_count = number(head + 4, 4);
     if (*ret_kind == KIND_CLUSTER) {
         take_cluster(in, bytes);
+    } else if (*ret_kind == KIND_VAULT) {
+        in->file.has_credentials = true;
     }
     return true;
 }

@@ -23,8 +23,9 @@ struct backup_file {
     uint64_t claims;
     uint64_t nodes; /* leases */
     uint64_t digest;
-    uint64_t level;    /* feature level of its cluster */
-    char identity[33]; /* of its cluster, 32 hex digits; "": it had none */
+    uint64_t level;       /* feature level of its cluster */
+    char identity[33];    /* of its cluster, 32 hex digits; "": it had none */
+    bool has_credentials; /* the CA and the tokens of its cluster */
 };
 
 /* Reads `fd` to its end. False: it is not a complete backup, or cannot be read; `ret_why` has the

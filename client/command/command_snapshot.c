@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,6 +20,7 @@
 
 enum {
     PATH_BYTES_MAX = 64 << 10,
+    COPY_BYTES = 16 << 10,
     WHY_MAX = 256,
     WHEN_MAX = 32,
     US_PER_S = 1000000,
@@ -62,19 +64,58 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
     return true;
 }
 
+static const char *choose_path(const struct options *o)
+{
+    if (o->with_credentials && o->without_authority) {
+        return "/api/snapshot?credentials=true&authority=false";
+    }
+    if (o->with_credentials) {
+        return "/api/snapshot?credentials=true";
+    }
+    return o->without_authority ? "/api/snapshot?authority=false" : "/api/snapshot";
+}
+
+/* An older replica only says that it does not know a parameter. */
+static void explain_old_replica(struct command_state *r, const char *option)
+{
+    struct callsign_answer *a = &r->answer;
+    const size_t len = strlen(a->message);
+
+    if (strcmp(a->code, "bad_query") == 0) {
+        (void)snprintf(a->message + len, sizeof(a->message) - len,
+                       " (%s needs a replica of release 0.4.0 or later)", option);
+    }
+}
+
 /* Writes the snapshot of a replica to out->fd. */
 static enum callsign_result fetch(struct command_state *r, struct backup_target *out)
 {
     out->progress = &r->progress;
     progress_begin(&r->progress, "bytes", r->form != PRINT_JSON);
-    (void)callsign_fetch(
-        r->c, r->o->without_authority ? "/api/snapshot?authority=false" : "/api/snapshot", on_bytes,
-        out, &r->answer);
+    (void)callsign_fetch(r->c, choose_path(r->o), on_bytes, out, &r->answer);
     progress_end(&r->progress);
     if (out->failure != 0) {
         return command_fail_here(r, r->o->name, strerror(out->failure));
     }
+    if (r->o->with_credentials) {
+        explain_old_replica(r, "--with-credentials");
+    }
     return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+}
+
+/* Checks that the backup is complete, and has what was asked for: a proxy may drop the query. */
+static enum callsign_result verify(struct command_state *r, int fd, struct backup_file *ret_file)
+{
+    char why[WHY_MAX] = "";
+
+    if (lseek(fd, 0, SEEK_SET) != 0 || !backup_file_read(fd, ret_file, why, sizeof(why))) {
+        return command_fail_here(r, "the replica sent an incomplete backup", why);
+    }
+    if (r->o->with_credentials && !ret_file->has_credentials) {
+        return command_fail_here(r, "the replica sent a backup without credentials",
+                                 "nothing was saved");
+    }
+    return CALLSIGN_DONE;
 }
 
 /* Syncs the folder, so that the new name survives a loss of power. */
@@ -93,11 +134,11 @@ static bool sync_folder(const char *path)
 /* Checks and syncs the backup, and gives it its name. */
 static enum callsign_result keep(struct command_state *r, int fd, const char *part)
 {
-    struct backup_file file;
-    char why[WHY_MAX];
+    struct backup_file file = {.bytes = 0};
+    const enum callsign_result result = verify(r, fd, &file);
 
-    if (lseek(fd, 0, SEEK_SET) != 0 || !backup_file_read(fd, &file, why, sizeof(why))) {
-        return command_fail_here(r, "the replica sent an incomplete backup", why);
+    if (result != CALLSIGN_DONE) {
+        return result;
     }
     if (!file_sync(fd) || rename(part, r->o->name) != 0 || !sync_folder(r->o->name)) {
         return command_fail_here(r, r->o->name, strerror(errno));
@@ -116,7 +157,8 @@ static enum callsign_result save_file(struct command_state *r)
     text_init(&part, PATH_BYTES_MAX);
     text_put_string(&part, r->o->name);
     text_put_string(&part, ".part");
-    out.fd = open(text_string(&part), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    (void)unlink(text_string(&part)); /* others may be able to read one that is left over */
+    out.fd = open(text_string(&part), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (out.fd < 0) {
         result = command_fail_here(r, text_string(&part), strerror(errno));
         text_fini(&part);
@@ -131,6 +173,45 @@ static enum callsign_result save_file(struct command_state *r)
         (void)unlink(text_string(&part));
     }
     text_fini(&part);
+    return result;
+}
+
+/* False: see errno. */
+static bool copy_to_output(int fd)
+{
+    char bytes[COPY_BYTES];
+    ssize_t got;
+
+    if (lseek(fd, 0, SEEK_SET) != 0) {
+        return false;
+    }
+    while ((got = read(fd, bytes, sizeof(bytes))) > 0) {
+        if (!file_write_all(STDOUT_FILENO, bytes, (size_t)got)) {
+            return false;
+        }
+    }
+    return got == 0;
+}
+
+/* The credentials are at the end of the backup. It is kept in memory until they are seen, so that
+ * the key of the CA reaches no disk on its way to a program that encrypts it. */
+static enum callsign_result print_verified(struct command_state *r)
+{
+    struct backup_target out = {.fd = memfd_create("backup", MFD_CLOEXEC)};
+    struct backup_file file = {.bytes = 0};
+    enum callsign_result result;
+
+    if (out.fd < 0) {
+        return command_fail_here(r, "memfd_create", strerror(errno));
+    }
+    result = fetch(r, &out);
+    if (result == CALLSIGN_DONE) {
+        result = verify(r, out.fd, &file);
+    }
+    if (result == CALLSIGN_DONE && !copy_to_output(out.fd)) {
+        result = command_fail_here(r, r->o->name, strerror(errno));
+    }
+    (void)close(out.fd);
     return result;
 }
 
@@ -200,7 +281,10 @@ enum callsign_result command_snapshot_save(struct command_state *r)
     if (r->o->keep != 0) {
         return save_in_series(r);
     }
-    return strcmp(r->o->name, "-") == 0 ? fetch(r, &out) : save_file(r);
+    if (strcmp(r->o->name, "-") != 0) {
+        return save_file(r);
+    }
+    return r->o->with_credentials ? print_verified(r) : fetch(r, &out);
 }
 
 /* --- restore --------------------------------------------------------------------------- */
@@ -332,17 +416,17 @@ static void print_file(const struct command_state *r, const struct backup_file *
         (void)printf("{\"revision\":%" PRIu64 ",\"last_change\":\"%s\",\"names\":%" PRIu64
                      ",\"nodes\":%" PRIu64 ",\"claims\":%" PRIu64 ",\"keys\":%" PRIu64
                      ",\"digest\":\"%016" PRIx64 "\",\"bytes\":%" PRIu64 ",\"identity\":%s%s%s"
-                     ",\"level\":%" PRIu64 "}\n",
+                     ",\"level\":%" PRIu64 ",\"credentials\":%s}\n",
                      f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
                      founded ? "\"" : "", founded ? f->identity : "null", founded ? "\"" : "",
-                     f->level);
+                     f->level, f->has_credentials ? "true" : "false");
         return;
     }
     (void)printf("revision\t%" PRIu64 "\nlast change\t%s\nnames\t%" PRIu64 "\nnodes\t%" PRIu64
                  "\nclaims\t%" PRIu64 "\nkeys\t%" PRIu64 "\ndigest\t%016" PRIx64 "\nbytes\t%" PRIu64
-                 "\nidentity\t%s\nlevel\t%" PRIu64 "\n",
+                 "\nidentity\t%s\nlevel\t%" PRIu64 "\ncredentials\t%s\n",
                  f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
-                 founded ? f->identity : "-", f->level);
+                 founded ? f->identity : "-", f->level, f->has_credentials ? "yes" : "no");
 }
 
 enum callsign_result command_snapshot_inspect(struct command_state *r)

@@ -25,8 +25,17 @@ enum {
 static const struct {
     const char *name;
     const char *meant;
-} shortened[] = {{"h", "help"}, {"he", "help"},     {"p", "prefix"}, {"pr", "prefix"},
-                 {"w", "wait"}, {"at", "at-least"}, {"k", "key"},    {"ke", "key"}};
+} shortened[] = {{"h", "help"},
+                 {"he", "help"},
+                 {"p", "prefix"},
+                 {"pr", "prefix"},
+                 {"w", "wait"},
+                 {"at", "at-least"},
+                 {"k", "key"},
+                 {"ke", "key"},
+                 {"wi", "without-authority"},
+                 {"wit", "without-authority"},
+                 {"with", "without-authority"}};
 
 enum { SHORTENED_N = sizeof(shortened) / sizeof(shortened[0]) };
 

@@ -148,7 +148,8 @@ struct options {
     bool if_absent;
     bool replace;
     bool without_authority;
-    uint64_t above; /* a revision; 0: not given */
+    bool with_credentials;
+    uint64_t above;     /* a revision; 0: not given */
     uint64_t keep;      /* backups; 0: not given */
     uint64_t expires_s; /* 0: not given */
     bool has_grace;

@@ -321,7 +321,8 @@ const struct options_spec options_specs[] = {
      "restore: also if names are registered; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},
     {"above", "REVISION", ON(SNAPSHOT_RESTORE), set_above, 0,
-     "the highest revision that may have been used; the\nnew one is higher, whatever the clocks show"},
+     "the highest revision that may have been used; the\nnew one is higher, whatever the clocks "
+     "show"},
     {"expires", "DURATION", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,
      "how long it is valid, as in 30m, 12h or 90d\n(an invitation: 1h; a token: without a limit)"},
     {"grace", "DURATION", ON(CA_ROTATE), set_grace, 0,
@@ -330,6 +331,9 @@ const struct options_spec options_specs[] = {
      "FILE is a directory: add a backup with the time in\nits name, and keep only the newest N"},
     {"without-authority", NULL, ON(SNAPSHOT_SAVE), NULL, TO(without_authority),
      "leave out lunatic nodes, and the secrets that let\na reader of the backup add nodes"},
+    {"with-credentials", NULL, ON(SNAPSHOT_SAVE), NULL, TO(with_credentials),
+     "add the tokens and the key of the CA, for callsignd\ninit --from-backup; a reader can pose "
+     "as a replica"},
     {"if-revision", "N", ON(PUT) | ON(REMOVE), set_if_revision, 0,
      "only if the entry has that revision"},
     {"if-owner", "NODE:PROCESS", ON(REMOVE), set_if_owner, 0, "only if that process has the name"},

@@ -7,14 +7,19 @@
 #include <string.h>
 
 #include "http/api/api.h"
+#include "http/auth.h"
 #include "http/backup.h"
 #include "http/server/exchange.h"
 #include "http/upload.h"
 #include "http/write.h"
+#include "registry.h"
+#include "snapshot.h"
+#include "vault.h"
 
 enum {
     WHY_MAX = 256,
     UPLOAD_BYTES_PER_MS_MIN = 100, /* a client that sends less than 100 kB/s is cut */
+    ADMIN_TOKEN_BYTES = 128,       /* of the record that `callsignd init` adds, at most */
 };
 
 static void refuse_second(struct exchange *x)
@@ -34,10 +39,66 @@ static void refuse_failed(struct exchange *x, int failure)
 
 /* --- Making a backup -------------------------------------------------------------- */
 
+/* False: refused. */
+static bool may_ask_for_credentials(struct exchange *x)
+{
+    if (!auth_permit_credentials(x)) {
+        return false;
+    }
+    if (!x->host->config->is_managed) {
+        exchange_refuse(x, ERR_NOT_MANAGED, NULL);
+        return false;
+    }
+    /* A replica that is cut off would give the key of the CA to a revoked token. */
+    if (x->query.consistency == SERVICE_STALE) {
+        exchange_refuse(x, ERR_BAD_QUERY, "credentials=true excludes consistency=stale");
+        return false;
+    }
+    return true;
+}
+
+/* Whether `callsignd init` could use the vault of the view. False: refused. */
+static bool may_send_credentials(struct exchange *x)
+{
+    const struct vault *vault = registry_view_vault(x->request.view);
+    struct vault_record ca = {.kind = VAULT_CA};
+
+    if (!vault_find(vault, &ca)) {
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the cluster is a moment old */
+        return false;
+    }
+    if (!auth_confirm(x, vault)) {
+        return false;
+    }
+    if (vault->len > VAULT_TOKENS_BYTES_MAX - ADMIN_TOKEN_BYTES) {
+        exchange_refuse(x, ERR_VAULT_FULL,
+                        "a new cluster would have no space for its admin token: revoke some");
+        return false;
+    }
+    x->no_cache = true;
+    return true;
+}
+
+static unsigned choose_secrets(const struct query *q)
+{
+    unsigned with = 0;
+
+    if (!q->without_authority) {
+        with |= SNAPSHOT_WITH_AUTHORITY;
+    }
+    if (q->with_credentials) {
+        with |= SNAPSHOT_WITH_CREDENTIALS;
+    }
+    return with;
+}
+
 void api_snapshot_get(struct exchange *x)
 {
     struct service_request *r = &x->request;
 
+    if (x->query.with_credentials && !may_ask_for_credentials(x)) {
+        return;
+    }
     if (x->host->backup != NULL) {
         refuse_second(x);
         return;
@@ -80,6 +141,9 @@ void api_snapshot_get_answer(struct exchange *x)
     struct service_request *r = &x->request;
     int failure;
 
+    if (x->query.with_credentials && !may_send_credentials(x)) {
+        return;
+    }
     x->has_staleness = r->consistency == SERVICE_STALE;
     x->staleness_ms = r->staleness_ms;
     if (x->host->draining) {
@@ -91,7 +155,7 @@ void api_snapshot_get_answer(struct exchange *x)
     } else {
         const struct backup_wish wish = {.view = r->view,
                                          .folder = x->host->config->data_dir,
-                                         .without_authority = x->query.without_authority};
+                                         .with = choose_secrets(&x->query)};
 
         x->backup = backup_start(&wish, x->host->wake, &failure);
         r->view = NULL;
@@ -183,7 +247,7 @@ void api_snapshot_put_answer(struct exchange *x)
     const struct upload_wish wish = {.service = x->host->service,
                                      .wake = x->host->wake,
                                      .replace = x->query.replace,
-.above = x->query.above,
+                                     .above = x->query.above,
                                      .key = (c->flags & COMMAND_KEYED) != 0 ? c->key : NULL,
                                      .key_len = c->key_len,
                                      .author = exchange_author(x)};

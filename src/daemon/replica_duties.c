@@ -1,7 +1,7 @@
 /*
  * Changes of the vault (raft_fsm/vault.h) that no client asks for:
  *
- *   the first replica   stores the token and the CA that `callsignd init` has made
+ *   the first replica   stores the records that `callsignd init` has written
  *   each replica        reports which step of a rotation (trust/ca.h) it has installed
  *   the leader          takes the next step when all members have reported the last one
  *   the leader          removes tokens and invitations a day after they have expired
@@ -19,9 +19,19 @@ enum {
     KEEP_EXPIRED_S = 86400, /* until then, a refusal can give the reason */
 };
 
+static void on_stored(uv_timer_t *handle)
+{
+    replica_duties_beat(handle->loop->data);
+}
+
+/* The next beat collects the response. The tokens of a backup are too many to store one a beat. */
 static void on_answered(void *data)
 {
-    (void)data; /* the next beat collects it */
+    struct replica *r = data;
+
+    if (r->state == RUNNING && !r->vault.is_replicated && r->duties.request.err == ERR_OK) {
+        uv_timer_start(&r->more, on_stored, 0, 0);
+    }
 }
 
 static void collect(struct replica_duties *d)
@@ -43,7 +53,7 @@ static bool propose(struct replica *r, const struct vault_record *change)
     struct vault_record *record = &d->request.command.record;
 
     if (d->port == NULL) {
-        d->port = service_attach(r->service, on_answered, NULL);
+        d->port = service_attach(r->service, on_answered, r);
         buf_init(&d->value, VAULT_VALUE_MAX);
     }
     d->request = (struct service_request){.op = SERVICE_WRITE,
@@ -67,15 +77,14 @@ static bool propose(struct replica *r, const struct vault_record *change)
 static bool store_first(struct replica *r)
 {
     const struct vault *replicated = registry_vault(r->core.consensus.fsm.registry);
+    static const enum vault_kind kinds[] = {VAULT_RESTORE_DUE, VAULT_TOKEN, VAULT_CA};
 
-    for (enum vault_kind kind = VAULT_TOKEN; kind <= VAULT_CA; kind++) {
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         struct vault_record record;
 
-        for (size_t at = 0; vault_next(&r->vault.known, kind, &at, &record);) {
-            if (!vault_find(replicated, &record)) {
-                record.version = 0;
-                return propose(r, &record);
-            }
+        if (vault_find_missing(&r->vault.known, replicated, kinds[i], &record)) {
+            record.version = 0;
+            return propose(r, &record);
         }
     }
     return false;

@@ -1,38 +1,153 @@
-/* The credentials of the first replica of a new cluster. */
+/*
+ * The credentials of the first replica of a new cluster: new ones, or those of a backup. Both get a
+ * new admin token, because the old ones may be lost with the hosts.
+ */
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
+#include "base/file.h"
 #include "base/hex.h"
+#include "daemon/keystore.h"
 #include "http/token_vault.h"
+#include "setup/setup_backup.h"
 #include "setup/setup_internal.h"
 
-enum { NAME_BYTES = 6 }; /* random ones in the name of a cluster */
+enum {
+    NAME_BYTES = 6,   /* random ones in the name of a cluster */
+    SUFFIX_BYTES = 2, /* random ones that make the name of a token or a profile new */
+};
+
+static void derive_digits(const struct setup *s, size_t bytes, char *ret_digits)
+{
+    uint8_t secret[SETUP_SEED_BYTES];
+
+    setup_derive(s, "name", secret);
+    hex_format(secret, bytes, ret_digits);
+}
+
+/* Appends the text of the token, as a line. */
+static bool add_admin(struct setup *s, const char *name, struct vault *vault, struct buf *text)
+{
+    struct token admin = {.role = ROLE_ADMIN, .created_s = (uint64_t)time(NULL)};
+    uint8_t secret[SETUP_SEED_BYTES];
+    struct vault_record change;
+    struct buf value;
+    enum err err;
+
+    (void)snprintf(admin.name, sizeof admin.name, "%s", name);
+    setup_derive(s, "token", secret);
+    token_put_text(secret, text);
+    token_hash((const char *)text->data, text->len, admin.digest);
+    buf_put_char(text, '\n');
+    buf_init(&value, VAULT_VALUE_MAX);
+    change = token_vault_change(&admin, &value);
+    err = vault_set(vault, &change);
+    buf_fini(&value);
+    return err == ERR_OK || setup_fail(s, "cannot add an admin token: %s", err_text(err));
+}
+
+static bool write_keys(struct setup *s, const struct vault *vault)
+{
+    return setup_check_settings(s) && setup_write_keys(s, vault);
+}
+
+/* --- New credentials ---------------------------------------------------------------- */
+
+static bool begin_cluster(struct setup *s, struct vault *vault, struct buf *token)
+{
+    char digits[2 * NAME_BYTES + 1];
+    struct buf value;
+
+    derive_digits(s, NAME_BYTES, digits);
+    (void)snprintf(s->cluster, sizeof s->cluster, "callsign-%s", digits);
+    ca_init(&s->welcome.ca, s->cluster, time(NULL));
+    if (!add_admin(s, "admin", vault, token)) {
+        return false;
+    }
+    buf_init(&value, VAULT_VALUE_MAX);
+    setup_add_record(vault, ca_change(&s->welcome.ca, &value));
+    buf_fini(&value);
+    return write_keys(s, vault) && setup_write_profile(s, token);
+}
+
+/* --- Those of a backup -------------------------------------------------------------- */
+
+/* Whether this user has a profile with another token under the name of the cluster. */
+static bool has_earlier_profile(struct setup *s, const struct buf *token)
+{
+    char dir[PATH_MAX], path[PATH_MAX + CERTIFY_CLUSTER_MAX + sizeof "/.token"];
+    char why[KEYSTORE_WHY_MAX];
+    struct file_content old;
+    bool is_other;
+
+    if (!setup_user_directory(s, "XDG_CONFIG_HOME", ".config", "callsign", dir)) {
+        return false;
+    }
+    (void)snprintf(path, sizeof path, "%s/%s.token", dir, s->cluster);
+    if (file_read(path, false, &old, why, sizeof why) != ERR_OK) {
+        return false;
+    }
+    is_other = old.len != token->len || memcmp(old.bytes, token->data, old.len) != 0;
+    file_free(&old);
+    return is_other;
+}
+
+/* An earlier profile stays as it is: in a rehearsal, its cluster still runs. */
+static bool write_further_profile(struct setup *s, const struct buf *token, const char *suffix)
+{
+    char cluster[CERTIFY_CLUSTER_MAX];
+    bool is_done;
+
+    memcpy(cluster, s->cluster, sizeof cluster);
+    if (has_earlier_profile(s, token)) {
+        (void)snprintf(s->cluster, sizeof s->cluster, "%.50s-%s", cluster, suffix);
+    }
+    is_done = setup_write_profile(s, token);
+    (void)snprintf(s->advice, sizeof s->advice,
+                   "Clients get 503 until the names are restored, from this backup or a later "
+                   "one:\n    callsign%s%s snapshot restore FILE\n"
+                   "Tokens that were revoked after the backup are valid again, and the lost disks "
+                   "have\nthe key of the CA: check `callsign token list`, and rotate the CA.",
+                   s->is_default_profile ? "" : " --profile ",
+                   s->is_default_profile ? "" : s->cluster);
+    memcpy(s->cluster, cluster, sizeof cluster);
+    return is_done;
+}
+
+/* A rotation of the CA continues from its step, which the new members report again. */
+static bool continue_cluster(struct setup *s, struct vault *vault, struct buf *token)
+{
+    static const uint8_t present = 1;
+    char suffix[2 * SUFFIX_BYTES + 1], name[TOKEN_NAME_MAX + 1];
+
+    if (!setup_backup_read(s, vault)) {
+        return false;
+    }
+    derive_digits(s, SUFFIX_BYTES, suffix);
+    (void)snprintf(name, sizeof name, "admin-%s", suffix);
+    if (!add_admin(s, name, vault, token)) {
+        return false;
+    }
+    setup_add_record(vault, (struct vault_record){.kind = VAULT_RESTORE_DUE,
+                                                  .value = &present,
+                                                  .value_len = sizeof present});
+    return write_keys(s, vault) && write_further_profile(s, token, suffix);
+}
 
 bool setup_first(struct setup *s)
 {
-    struct token admin = {.name = "admin", .role = ROLE_ADMIN, .created_s = (uint64_t)time(NULL)};
-    uint8_t secret[SETUP_SEED_BYTES];
-    char digits[2 * NAME_BYTES + 1];
     struct vault vault = {.version = 0};
-    struct buf text, value;
+    struct buf token;
     bool is_done;
 
-    setup_derive(s, "name", secret);
-    hex_format(secret, NAME_BYTES, digits);
-    (void)snprintf(s->cluster, sizeof s->cluster, "callsign-%s", digits);
-    ca_init(&s->welcome.ca, s->cluster, time(NULL));
-    buf_init(&text, TOKEN_LINE_MAX);
-    buf_init(&value, VAULT_VALUE_MAX);
-    setup_derive(s, "token", secret);
-    token_put_text(secret, &text);
-    token_hash((const char *)text.data, text.len, admin.digest);
-    buf_put_char(&text, '\n');
-    setup_add_record(&vault, token_vault_change(&admin, &value));
-    setup_add_record(&vault, ca_change(&s->welcome.ca, &value));
-    is_done =
-        setup_check_settings(s) && setup_write_keys(s, &vault) && setup_write_profile(s, &text);
-    buf_fini(&text);
-    buf_fini(&value);
+    buf_init(&token, TOKEN_LINE_MAX);
+    if (s->backup != NULL) {
+        is_done = continue_cluster(s, &vault, &token);
+    } else {
+        is_done = begin_cluster(s, &vault, &token);
+    }
+    buf_fini(&token);
     vault_fini(&vault);
     return is_done;
 }

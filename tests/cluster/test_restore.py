@@ -209,8 +209,7 @@ def test_one_wrong_clock_of_three_does_not_count(new_cluster):
     cluster[3].wrapper = with_clock("+3650d")
     cluster.start().wait_ready()
     backup = cluster[1].ask("GET", "/api/snapshot").body
-    clusters.eventually("it knows the other clocks", lambda: all(
-        m.get("clock_offset_ms") is not None for m in cluster[3].state()["members"]))
+    clusters.eventually("it knows the other clocks", lambda: "clock_differs" in cluster[3].log)
     assert abs(restore(cluster[3], backup).revision - time.time_ns() // 1000) < BILLION
 
 

@@ -4,10 +4,11 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/check.h"
 #include "clients.h"
 #include "node.h"
-#include "snapshot.h"
 #include "restore_floor.h"
+#include "snapshot.h"
 #include "world.h"
 
 enum {

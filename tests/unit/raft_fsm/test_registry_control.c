@@ -603,7 +603,7 @@ static void a_public_backup_has_no_secrets(void **state)
     v = registry_view_new(f.registry);
     testsnapshot_of_view(v, &whole);
     buf_init(&public, SNAPSHOT_BYTES_MAX);
-    assert_int_equal(snapshot_write_public(v, testsnapshot_collect, &public), ERR_OK);
+    assert_int_equal(snapshot_write_backup(v, 0, testsnapshot_collect, &public), ERR_OK);
     registry_view_free(v);
     assert_true(contains(&whole, secret, sizeof secret) && contains(&whole, "a private key", 13));
     assert_false(contains(&public, secret, sizeof secret) ||
