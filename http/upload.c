@@ -17,7 +17,7 @@
 #include "base/mem.h"
 #include "base/wakeup.h"
 #include "http/backup.h"
-#include "restore_floor.h"
+#include "http/restore_floor.h"
 #include "service.h"
 #include "snapshot_scan.h"
 

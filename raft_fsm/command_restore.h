@@ -19,13 +19,20 @@ struct command;
  * The longest item, a lease, has 1.3 KiB. */
 enum { COMMAND_RESTORE_ITEMS_MAX = 64 * 1024 };
 
+enum {
+    /* Distance of the new revision from the highest one: enough for the writes until the commit,
+     * and large enough for people to notice the jump. Keepers of libcallsign notice a restore by
+     * it, so it must not become smaller. */
+    RESTORE_REVISIONS = 1000000000,
+};
+
 struct command_restore {
     uint64_t id;     /* command_restore_id(); COMMIT: 0 only asks for the outcome (restore.h) */
     uint32_t number; /* PART: from 0; COMMIT: number of parts */
     uint8_t kind;    /* PART: enum snapshot_kind of the items */
     union {
         struct {               /* BEGIN: of the backup */
-            uint64_t revision; /* or a higher one: restore_floor.h */
+            uint64_t revision; /* or a higher one: http/restore_floor.h */
             uint64_t names;
             uint64_t claims_made; /* the highest number of a claim */
         };

@@ -21,7 +21,7 @@
  *   2. Until its commit, a restore changes nothing that readers see.
  *   3. The restored entries have a revision above all revisions that the registry had, here or
  *      where the backup was made, and above all that it reaches until the commit.
- *      restore_floor.h takes care of those that a lost cluster gave out after the backup.
+ *      http/restore_floor.h takes care of those that a lost cluster gave out after the backup.
  *   4. While a restore is open no snapshot may be taken. Snapshots do not contain the restore, so
  *      the log has to keep all of its commands.
  *   5. Repeating a part has no effect. Repeating a commit has none either, because of its key.
@@ -48,10 +48,6 @@ struct verdict;
 enum {
     /* A restore without progress for this long, in log time, ends. */
     RESTORE_IDLE_MS = 30000,
-    /* Distance of the new revision from the highest one: enough for the writes until the commit,
-     * and large enough for people to notice the jump. Keepers of libcallsign notice a restore by
-     * it, so it must not become smaller. */
-    RESTORE_REVISIONS = 1000000000,
 };
 
 struct restore {

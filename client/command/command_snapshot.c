@@ -333,7 +333,7 @@ static void restore_above(struct command_state *r, const struct callsign_restore
     (void)call_end(&call);
 }
 
-/* A restored revision is the time in microseconds (raft_fsm/restore_floor.h). Otherwise it may not
+/* A restored revision is the time in microseconds (http/restore_floor.h). Otherwise it may not
  * be above those of a lost cluster, or the next restore may not be above it. */
 static void compare_with_clock(const struct command_state *r)
 {

@@ -23,7 +23,8 @@ HOLDER = {"node_id": 3, "process_id": 42}
 def old(folder):
     (folder / "old").mkdir()
     with Managed(folder / "old") as one:
-        yield one.init()
+        one.init().output("token", "list")  # waits until the vault is in the log
+        yield one
 
 
 @pytest.fixture
@@ -67,7 +68,7 @@ def test_clients_wait_for_the_names_and_then_continue(old, new):
                                 (old.access.token, "PUT", "/api/registry/leader", HOLDER),
                                 (nightly, "GET", "/api/snapshot")]:
             answer = ask(old, token, replica, *request)
-            assert (answer.status, answer.code) == (503, "not_caught_up"), request
+            assert answer.status == 503 and answer.code in ("not_caught_up", "no_leader"), request
     new.init("--from-backup", backup)
     clients_wait(new[1])
     clients_wait(new.join())

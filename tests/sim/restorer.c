@@ -4,10 +4,8 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "base/check.h"
 #include "clients.h"
 #include "node.h"
-#include "restore_floor.h"
 #include "snapshot.h"
 #include "world.h"
 
@@ -94,14 +92,10 @@ static void put_part(struct client_call *c, uint64_t id, unsigned part)
 /* Each driver and each attempt chooses by its own clock; the first `begin` in the log decides. */
 static uint64_t choose_revision(const struct restorer_driver *d, const struct world *w)
 {
-    static const uint64_t clocks_ms[] = {0, UINT64_C(1900000000000), UINT64_C(7300000000000)};
-    const uint64_t now_ms = w->now_us / 1000;
-    const struct restore_floor floor = {.backup_revision = d->id * 100,
-                                        .now_ms = clocks_ms[now_ms % 3] + now_ms};
-    uint64_t revision = 0;
+    const uint64_t clock_us = UINT64_C(1900000000000000) + w->now_us;
+    const bool has_clock = w->now_us / 1000 % 2 == 0; /* an older release does not use it */
 
-    CHECK(restore_floor_choose(&floor, &revision) == ERR_OK);
-    return revision;
+    return has_clock ? clock_us : d->id * 100;
 }
 
 static void fill(const struct restorer_driver *d, struct client_call *c)

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "command.h"
+#include "http/restore_floor.h"
 #include "registry.h"
 #include "service.h"
 #include "snapshot.h"
@@ -149,6 +150,85 @@ static void a_failed_write_is_reported(void **state)
     get(f, "", 200, NULL);
 }
 
+/* --- The revision of a restore ------------------------------------------------------- */
+
+#define YEAR_MS(year) (UINT64_C(31557600000) * ((year)-1970))
+
+static uint64_t restored(struct restore_floor f)
+{
+    uint64_t revision = 0;
+
+    assert_int_equal(restore_floor_choose(&f, &revision), ERR_OK);
+    revision += RESTORE_REVISIONS;
+    assert_true(revision >= f.cluster_revision + RESTORE_REVISIONS);
+    assert_true(revision >= f.backup_revision + RESTORE_REVISIONS);
+    assert_true(revision >= f.above + RESTORE_REVISIONS);
+    assert_true(revision < UINT64_C(1) << 53);
+    return revision;
+}
+
+static void the_revision_is_the_time(void **state)
+{
+    struct restore_floor f = {.backup_revision = 77, .now_ms = YEAR_MS(2030)};
+
+    (void)state;
+    assert_int_equal(restored(f), YEAR_MS(2030) * 1000);
+    f.backup_time_ms = YEAR_MS(2200);
+    assert_int_equal(restored(f), YEAR_MS(2030) * 1000);
+    f.above = YEAR_MS(2040) * 1000;
+    assert_int_equal(restored(f), f.above + RESTORE_REVISIONS);
+}
+
+/* Also if the backup was made right after a restore. In the end the clock decides again. */
+static void a_later_restore_of_a_backup_is_higher(void **state)
+{
+    const uint64_t saved_ms = YEAR_MS(2030);
+    struct restore_floor f = {.backup_revision = saved_ms * 1000, .backup_time_ms = saved_ms};
+    uint64_t last = 0;
+
+    (void)state;
+    for (uint64_t age_ms = 1; age_ms < 86400000; age_ms *= 2) {
+        f.now_ms = saved_ms + age_ms;
+        assert_true(restored(f) > last);
+        last = restored(f);
+    }
+    assert_int_equal(last, f.now_ms * 1000);
+}
+
+static void no_clock_uses_up_the_revisions(void **state)
+{
+    const uint64_t wrong_ms[] = {0, 1000, YEAR_MS(2113), YEAR_MS(2200), YEAR_MS(9999), UINT64_MAX};
+    struct restore_floor f = {.cluster_revision = 5, .backup_revision = 77};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof wrong_ms / sizeof wrong_ms[0]; i++) {
+        f.now_ms = wrong_ms[i];
+        assert_int_equal(restored(f), 77 + RESTORE_REVISIONS);
+    }
+    f.now_ms = YEAR_MS(2112);
+    f.cluster_revision = restored(f);
+    f.now_ms = YEAR_MS(2030);
+    assert_int_equal(restored(f), f.cluster_revision + RESTORE_REVISIONS);
+}
+
+static void the_revision_stays_exact_in_json(void **state)
+{
+    const uint64_t last = (UINT64_C(1) << 53) - 1 - RESTORE_REVISIONS;
+    const struct restore_floor refused[] = {
+        {.backup_revision = last + 1},
+        {.cluster_revision = last + 1},
+        {.backup_revision = UINT64_MAX, .now_ms = YEAR_MS(2030)},
+    };
+    uint64_t revision = 0;
+
+    (void)state;
+    (void)restored((struct restore_floor){.backup_revision = last, .now_ms = YEAR_MS(2030)});
+    (void)restored((struct restore_floor){.above = RESTORE_FLOOR_ABOVE_MAX});
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        assert_int_equal(restore_floor_choose(&refused[i], &revision), ERR_REVISION_EXHAUSTED);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -158,6 +238,10 @@ int main(void)
         cmocka_unit_test(nonsense_is_refused),
         cmocka_unit_test(a_failed_write_is_reported),
         cmocka_unit_test(an_unwritable_folder_is_reported),
+        cmocka_unit_test(the_revision_is_the_time),
+        cmocka_unit_test(a_later_restore_of_a_backup_is_higher),
+        cmocka_unit_test(no_clock_uses_up_the_revisions),
+        cmocka_unit_test(the_revision_stays_exact_in_json),
     };
 
     return cmocka_run_group_tests(tests, httpfixture_setup, httpfixture_teardown);

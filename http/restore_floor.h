@@ -5,8 +5,8 @@
  * shows. So a restore also raises the revision to the time in microseconds since 1970, which no
  * cluster overtakes by writing. docs/decisions/0083-restore.md says what this assumes.
  *
- * The result goes into the command `begin` in place of the backup's revision (restore.h). So the
- * state machine needs no clock, and replicas of every release apply it in the same way.
+ * The result goes into the command `begin` in place of the backup's revision. So the state machine
+ * needs no clock, and replicas of every release apply it in the same way.
  *
  * Invariants
  *   1. The restored revision is at least RESTORE_REVISIONS above the cluster's, the backup's and
@@ -16,8 +16,8 @@
  *
  * Threads: a pure function. Memory: none.
  */
-#ifndef CALLSIGN_RAFT_FSM_RESTORE_FLOOR_H
-#define CALLSIGN_RAFT_FSM_RESTORE_FLOOR_H
+#ifndef CALLSIGN_HTTP_RESTORE_FLOOR_H
+#define CALLSIGN_HTTP_RESTORE_FLOOR_H
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
-#include "restore_floor.h"
+#include "http/restore_floor.h"
 
-#include "restore.h"
+#include "command.h"
 
 enum {
     US_PER_MS = 1000,
