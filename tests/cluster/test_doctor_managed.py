@@ -124,6 +124,17 @@ def test_a_replica_with_a_wrong_clock(three):
     assert "own_clock_differs" not in found
 
 
+def test_peers_tell_the_clock_of_a_replica_that_doctor_cannot_ask(new_cluster, folder):
+    cluster = new_cluster(3)
+    certs.make(folder / "certs", "http", api.HOST)
+    cluster[3].flags += certs.http_flags(folder / "certs")
+    cluster[3].wrapper = shifted("-3h")
+    cluster.start()
+    found = expect(cluster, "clock_differs", "--endpoint", url(cluster[1]))
+    assert f"replica 3 ({cluster[3].peer_address}) is 3 hours behind" in \
+        found["clock_differs"]["what"]
+
+
 def test_a_wrong_clock_on_this_machine(one):
     found = expect(one, "own_clock_differs", wrapper=shifted("-10m"))
     assert found["own_clock_differs"]["what"].endswith("10 minutes behind that of replica 1")

@@ -140,8 +140,8 @@ static void judge_replica_clock(struct doctor *d, const struct clock_readings *a
     doctor_say(f->what, "the clock of replica %" PRIu64 " (%s) is ", r->id, r->place);
     add_difference(f->what, r->ahead_s - usual->ahead_s);
     add_usual(f->what, all, usual);
-    doctor_say(f->why, "the clocks are not synchronized, so the replicas disagree on when tokens, "
-                       "invitations and certificates expire");
+    doctor_say(f->why, "the clocks are not synchronized; tokens, invitations and certificates "
+                       "depend on the time, and its log has wrong times");
     doctor_say(f->advice, "synchronize the clocks, for example with timedatectl set-ntp true; its "
                           "time is shown by");
     doctor_add_job(d, f->command, DOCTOR_CLOCK, r->place);
