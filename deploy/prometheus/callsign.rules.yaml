@@ -160,6 +160,14 @@ groups:
         annotations:
           summary: A certificate of {{ $labels.instance }} expires within two weeks.
           action: Replace the file and send SIGHUP to the replica.
+      - alert: CallsignClockDiffers
+        # A replica whose clock differs from those of more than half of its peers.
+        expr: avg by (job, instance) (abs(callsign_peer_clock_offset_seconds) > bool 5) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from those of the other replicas by more than 5 s.
+          action: Synchronize the clocks, because tokens and certificates expire by them. "callsign doctor" shows the difference.
       - alert: CallsignReloadFailed
         expr: callsign_http_reload_failed == 1 or callsign_peer_reload_failed == 1
         for: 5m
