@@ -417,12 +417,13 @@ static bool check_join(struct gather *g)
 
 static bool check_members(struct gather *g)
 {
+    const char *advertised = g->config.advertise_peer;
     struct config_members *m = &g->config.members;
     const struct config_member *self = config_find_member(m, g->config.id);
 
     if (m->count == 0) {
         m->at[0].id = g->config.id;
-        m->at[0].address = mem_string(g->config.peer);
+        m->at[0].address = mem_string(advertised[0] != '\0' ? advertised : g->config.peer);
         m->count = 1;
         return true;
     }
@@ -438,7 +439,11 @@ static bool check_members(struct gather *g)
         return refuse_winner(g, CONFIG_OPTION_members,
                              "must name this replica too, whose --id is %" PRIu64, g->config.id);
     }
-    if (!config_may_listen(g->config.peer, self->address)) {
+    if (advertised[0] != '\0' && strcmp(advertised, self->address) != 0) {
+        return refuse_winner(g, CONFIG_OPTION_advertise_peer,
+                             "must be %.200s, as in --initial-cluster", self->address);
+    }
+    if (advertised[0] == '\0' && !config_may_listen(g->config.peer, self->address)) {
         return refuse_winner(g, CONFIG_OPTION_peer,
                              "must be %.200s, the address of replica %" PRIu64
                              " in --initial-cluster, or listen on all interfaces (0.0.0.0:PORT)",
@@ -489,6 +494,9 @@ static bool check_listeners(struct gather *g)
             "is not a loopback address, and anyone who reaches it can read and change everything: "
             "needs --http-cert and --tokens (make-certificates, callsignd token new), unless "
             "--insecure is given");
+    }
+    if (c->advertise_http[0] != '\0' && strcmp(c->advertise_peer, c->advertise_http) == 0) {
+        return refuse_winner(g, CONFIG_OPTION_advertise_http, "must differ from --advertise-peer");
     }
     if (strcmp(g->config.peer, g->config.http) == 0) {
         return refuse_winner(g, CONFIG_OPTION_http,

@@ -36,6 +36,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/address.h"
 #include "base/log.h"
 #include "daemon/datadir.h"
 
@@ -78,9 +79,10 @@ struct config_members {
 
 struct config {
     uint64_t id;
-    char *data_dir; /* owned, as all strings here */
-    char *peer;     /* where to listen; `members` has the address for the other replicas */
-    char *http;
+    char *data_dir;                        /* owned, as all strings here */
+    char *peer;                            /* where to listen; see config_peer_address() */
+    char *http;                            /* where to listen; see config_http_address() */
+    char *advertise_peer, *advertise_http; /* no wildcards; "" none */
     struct config_members members;
     struct config_members join; /* members of the cluster to join; none: found a new cluster */
     bool fixed_peers;
@@ -154,6 +156,13 @@ const struct config_member *config_find_member(const struct config_members *m, u
 
 /* The members that this replica is configured to contact first: `join` or `members`. */
 const struct config_members *config_contacts(const struct config *c);
+
+/* Where the other replicas reach this one, according to its options. "": unknown, because it
+ * listens on all interfaces and advertises no address. */
+void config_peer_address(const struct config *c, char ret_address[ADDRESS_TEXT_MAX]);
+
+/* Where clients reach this replica. A wildcard stands for the host of its peer address. */
+const char *config_http_address(const struct config *c);
 
 /* Whether the host of a valid address is the loopback interface, or all interfaces. */
 bool config_is_loopback(const char *address);

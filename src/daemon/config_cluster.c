@@ -49,6 +49,34 @@ const struct config_members *config_contacts(const struct config *c)
     return c->join.count > 0 ? &c->join : &c->members;
 }
 
+const char *config_http_address(const struct config *c)
+{
+    return c->advertise_http[0] != '\0' ? c->advertise_http : c->http;
+}
+
+void config_peer_address(const struct config *c, char ret_address[ADDRESS_TEXT_MAX])
+{
+    const char *own = config_find_member(&c->members, c->id)->address;
+    struct address peer, http;
+    int len;
+
+    if (!config_is_wildcard(own)) {
+        (void)snprintf(ret_address, ADDRESS_TEXT_MAX, "%s", own);
+        return;
+    }
+    ret_address[0] = '\0';
+    if (!c->managed || !address_parse(own, &peer) ||
+        !address_parse(config_http_address(c), &http) || address_is_wildcard(&http)) {
+        return;
+    }
+    /* `init` and `join` gave both ports one host, which is among all interfaces. */
+    len = snprintf(ret_address, ADDRESS_TEXT_MAX, http.v6 ? "[%s]:%u" : "%s:%u", http.host,
+                   peer.port);
+    if (len >= ADDRESS_TEXT_MAX) {
+        ret_address[0] = '\0';
+    }
+}
+
 void config_cluster_id(const struct config *c, uint8_t ret_id[DATADIR_CLUSTER_ID_BYTES])
 {
     static const char TITLE[] = "callsign cluster id 1"; /* with its NUL */

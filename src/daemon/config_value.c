@@ -216,11 +216,19 @@ static bool is_address(const char *text)
     return address_parse(text, &address) && address.port != 0;
 }
 
-static bool set_address(char **field, const char *text, char *why, size_t why_len)
+static bool set_address(char **field, const struct config_spec *spec, const char *text, char *why,
+                        size_t why_len)
 {
-    if (!is_address(text)) {
+    const bool is_advertised = spec->fallback[0] == '\0';
+    const bool is_unset = is_advertised && text[0] == '\0';
+
+    if (!is_unset && !is_address(text)) {
         (void)snprintf(why, why_len,
                        "must be HOST:PORT or [IPV6]:PORT, with a port from 1 to 65535");
+        return false;
+    }
+    if (is_advertised && config_is_wildcard(text)) {
+        (void)snprintf(why, why_len, "must be an address at which others reach this replica");
         return false;
     }
     set_string(field, text);
@@ -480,7 +488,7 @@ bool config_value_set(struct config *c, enum config_option option, const char *t
     case CONFIG_TYPE_HTTP_URL:
         return set_url(field, spec, text, why, why_len);
     case CONFIG_TYPE_ADDRESS:
-        return set_address(field, text, why, why_len);
+        return set_address(field, spec, text, why, why_len);
     case CONFIG_TYPE_MEMBERS:
         return set_members(field, text, why, why_len);
     case CONFIG_TYPE_NAMES:

@@ -119,14 +119,21 @@ enum err keystore_write(const char *dir, const struct vault *vault, char *why)
 
 /* --- Certificates ------------------------------------------------------------------ */
 
-/* The names that clients may use, with a NUL. */
+/* The names that clients may use, with a NUL. Those on the replica's own network may also use the
+ * address on which it listens. */
 static void put_hosts(const struct config *c, struct buf *out)
 {
-    struct address a;
+    struct address advertised = {.host = ""}, listening;
+    char peer[ADDRESS_TEXT_MAX];
+    const char *http = config_http_address(c);
 
-    if ((address_parse(c->http, &a) && !address_is_wildcard(&a)) ||
-        (address_parse(c->peer, &a) && !address_is_wildcard(&a))) {
-        buf_printf(out, "%s,", a.host);
+    config_peer_address(c, peer);
+    if (address_parse(config_is_wildcard(http) ? peer : http, &advertised)) {
+        buf_printf(out, "%s,", advertised.host);
+    }
+    if (address_parse(c->http, &listening) && !address_is_wildcard(&listening) &&
+        strcmp(listening.host, advertised.host) != 0) {
+        buf_printf(out, "%s,", listening.host);
     }
     buf_put(out, c->http_names, strlen(c->http_names) + 1);
 }

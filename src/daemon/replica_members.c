@@ -31,6 +31,19 @@ static const struct member *find(const struct replica *r, uint64_t id)
     return NULL;
 }
 
+/* The cluster's configuration has no address for an initial member, nor for one that was recovered.
+ * `peer` is that address, or "". */
+static void choose_own_address(const struct config *c, char *peer)
+{
+    char own[ADDRESS_TEXT_MAX];
+
+    if (peer[0] != '\0' && c->advertise_peer[0] == '\0') {
+        return;
+    }
+    config_peer_address(c, own);
+    snprintf(peer, SERVICE_ADDRESS_MAX, "%s", own[0] != '\0' ? own : c->peer);
+}
+
 /* An address in the cluster's configuration has precedence over the flags of this replica, and
  * these over the address that the other replica said when it connected. */
 void replica_peer_address(const struct replica *r, uint64_t id, char *ret_peer, char *ret_http)
@@ -41,6 +54,11 @@ void replica_peer_address(const struct replica *r, uint64_t id, char *ret_peer, 
     ret_peer[0] = ret_http[0] = '\0';
     if (m != NULL) {
         members_split_address(m->address, ret_peer, ret_http);
+    }
+    if (id == r->config->id) {
+        choose_own_address(r->config, ret_peer);
+        snprintf(ret_http, SERVICE_ADDRESS_MAX, "%s", config_http_address(r->config));
+        return;
     }
     if (ret_peer[0] == '\0' || (r->config->fixed_peers && configured[0] != '\0')) {
         snprintf(ret_peer, SERVICE_ADDRESS_MAX, "%s", configured);
@@ -58,8 +76,11 @@ void replica_places(void *data, uint64_t id, struct members_places *ret)
     members_add_peer_place(ret, configured_address(&r->config->members, id));
     members_add_peer_place(ret, configured_address(&r->config->join, id));
     if (id == r->config->id) {
-        members_add_peer_place(ret, r->config->peer);
-        members_add_http_place(ret, r->config->http);
+        const struct config *c = r->config;
+
+        /* Behind NAT, another host may have the address on which this one listens. */
+        members_add_peer_place(ret, c->advertise_peer[0] != '\0' ? c->advertise_peer : c->peer);
+        members_add_http_place(ret, config_http_address(c));
     }
     if (r->peers == NULL) {
         return;

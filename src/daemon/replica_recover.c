@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/hex.h"
 #include "base/mem.h"
+#include "daemon/keystore.h"
 #include "daemon/replica_internal.h"
 
 static enum err write_generation(struct replica *r)
@@ -20,6 +21,34 @@ static enum err write_generation(struct replica *r)
     CHECK(getrandom(r->cluster_id, sizeof r->cluster_id, 0) == sizeof r->cluster_id);
     return datadir_marker_write(r->datadir, REPLICA_MARKER_GENERATION, r->cluster_id,
                                 sizeof r->cluster_id);
+}
+
+/* The log was opened, so a damaged one was refused before anything is written. */
+static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len)
+{
+    struct replica *r = k->data;
+    enum err e;
+
+    if (storage_last_change(r->storage) == NULL &&
+        storage_snapshot_configuration(r->storage) == NULL) {
+        (void)snprintf(errmsg, errmsg_len,
+                       "there is no log to recover: this replica has received nothing since it "
+                       "joined; use another survivor, or a backup");
+        return ERR_CONFIG;
+    }
+    e = write_generation(r);
+    if (e == ERR_OK) {
+        /* It votes from now on, as no replica is left that could remember an earlier vote. */
+        e = replica_write_number(r, REPLICA_MARKER_VOTER, 0);
+    }
+    if (e == ERR_OK) {
+        e = datadir_marker_remove(r->datadir, REPLICA_MARKER_SECOND);
+    }
+    if (e != ERR_OK) {
+        (void)snprintf(errmsg, errmsg_len, "%s", datadir_why(r->datadir));
+        return ERR_STORAGE;
+    }
+    return consensus_recover(k, errmsg, errmsg_len);
 }
 
 static int change(struct replica *r)
@@ -37,14 +66,32 @@ static int change(struct replica *r)
     if (datadir_is_fresh(r->datadir)) {
         return replica_refuse(r, "data_directory", ERR_CONFIG, "there is no log to recover");
     }
-    /* It votes from now on, as no replica is left that could remember an earlier vote. */
-    if (write_generation(r) != ERR_OK ||
-        replica_write_number(r, REPLICA_MARKER_VOTER, 0) != ERR_OK ||
-        datadir_marker_remove(r->datadir, REPLICA_MARKER_SECOND) != ERR_OK) {
-        return replica_refuse(r, "data_directory", ERR_STORAGE, datadir_why(r->datadir));
-    }
-    e = replica_change_log(r, datadir_log_path(r->datadir), consensus_recover, why, sizeof why);
+    e = replica_change_log(r, datadir_log_path(r->datadir), recover_log, why, sizeof why);
     return e == ERR_OK ? REPLICA_EXIT_OK : replica_refuse(r, "log", e, why);
+}
+
+static void print_next_steps(const struct config *config, FILE *out)
+{
+    char peer[ADDRESS_TEXT_MAX];
+
+    if (!config->managed) {
+        fprintf(out, "start it with its previous options, then add other replicas with empty data "
+                     "directories; the\nreplicas of the old cluster must not serve clients any "
+                     "more\n");
+        return;
+    }
+    fprintf(out,
+            "start it with its previous options, then add hosts with empty data directories by\n"
+            "`callsign member invite`; the replicas of the old cluster must not serve clients any "
+            "more\n"
+            "clients keep their tokens, and the CA is in %s/" KEYSTORE_TRUSTED "\n"
+            "without an admin token, make one before the start:\n"
+            "    callsignd token new %s rescue admin\n",
+            config->data_dir, config->token_file);
+    config_peer_address(config, peer);
+    if (peer[0] == '\0') {
+        fprintf(out, "it listens on all interfaces: set advertise-peer, or no host can join it\n");
+    }
 }
 
 int replica_recover(const struct config *config, FILE *out)
@@ -62,9 +109,7 @@ int replica_recover(const struct config *config, FILE *out)
         hex_format(r->cluster_id, sizeof r->cluster_id, id);
         fprintf(out, "replica %" PRIu64 " is the only member of its cluster now, whose id is %s\n",
                 config->id, id);
-        fprintf(out, "start it with its previous options, then add other replicas with empty data "
-                     "directories; the\nreplicas of the old cluster must not serve clients any "
-                     "more\n");
+        print_next_steps(config, out);
     }
     free(r);
     return rc;

@@ -159,12 +159,13 @@ static enum err open_storage(struct replica *r, const char *path, char *errmsg, 
     return storage_open(&r->loop, &config, errmsg, errmsg_len, ret_storage);
 }
 
-static enum err change_log(struct replica *r, struct storage *storage, replica_change_fn change,
-                           char *errmsg, size_t errmsg_len)
+/* During the change, k->data is the replica, and its storage is open. */
+static enum err change_log(struct replica *r, replica_change_fn change, char *errmsg,
+                           size_t errmsg_len)
 {
     struct consensus_config config = consensus_config(r->config);
     struct net net = {.impl = r, .send = net_send, .queued = net_queued}; /* not connected */
-    struct consensus_env env = {.disk = storage_raft_io(storage),
+    struct consensus_env env = {.disk = storage_raft_io(r->storage),
                                 .net = &net,
                                 .fatal = fatal,
                                 .wall_ms = wall_ms,
@@ -185,16 +186,16 @@ static enum err change_log(struct replica *r, struct storage *storage, replica_c
 enum err replica_change_log(struct replica *r, const char *path, replica_change_fn change,
                             char *errmsg, size_t errmsg_len)
 {
-    struct storage *storage;
-    enum err e = open_storage(r, path, errmsg, errmsg_len, &storage);
+    enum err e = open_storage(r, path, errmsg, errmsg_len, &r->storage);
 
     if (e != ERR_OK) {
         return e;
     }
     if (change != NULL) {
-        e = change_log(r, storage, change, errmsg, errmsg_len);
+        e = change_log(r, change, errmsg, errmsg_len);
     }
-    storage_close(storage);
+    storage_close(r->storage);
+    r->storage = NULL;
     uv_run(&r->loop, UV_RUN_DEFAULT);
     return e;
 }
@@ -472,23 +473,15 @@ int replica_start_core(struct replica *r)
     return REPLICA_EXIT_OK;
 }
 
-/* Where the other replicas reach this one, according to its flags; "" unknown. */
-static const char *own_address(const struct config *config)
-{
-    if (config->join.count == 0) {
-        return config_find_member(&config->members, config->id)->address;
-    }
-    return config_is_wildcard(config->peer) ? "" : config->peer;
-}
-
 int replica_open_links(struct replica *r, const struct peers_events *events,
                        struct peers **ret_peers)
 {
+    char own_address[ADDRESS_TEXT_MAX];
     struct peers_config config = {
         .id = r->config->id,
         .listen_address = r->config->peer,
-        .http_address = r->config->http,
-        .peer_address = own_address(r->config),
+        .http_address = config_http_address(r->config),
+        .peer_address = own_address,
         .fixed_addresses = r->config->fixed_peers,
         .keeps_links = r->config->managed,
         .events = *events,
@@ -499,6 +492,7 @@ int replica_open_links(struct replica *r, const struct peers_events *events,
     if (e != ERR_OK) {
         return replica_refuse(r, "peer_certificate", e, why);
     }
+    config_peer_address(r->config, own_address);
     r->peer_cert_not_after = config.tls == NULL ? 0 : peertls_not_after(config.tls);
     if (config.tls != NULL && peertls_is_early(config.tls)) {
         log_event(LOG_WARN, "clock_behind", "certificate=%s action=%s", LOG_Q(r->config->peer_cert),

@@ -16,7 +16,6 @@ static void fill_member(struct replica *r, struct service_member *m)
 
     replica_peer_address(r, m->id, m->peer_address, m->http_address);
     if (m->id == r->config->id) {
-        snprintf(m->http_address, sizeof m->http_address, "%s", r->config->http);
         m->connected = true;
         m->last_contact_ms = 0;
         return;
@@ -53,11 +52,13 @@ static void explain_no_leader(const struct replica *r, struct service_cluster *k
         reachable += voter && k->members[i].connected;
     }
     if (waits && r->stranger) {
+        const struct config_member *own = config_find_member(&r->config->members, r->config->id);
+
         k->trouble = SERVICE_NOT_A_MEMBER;
         snprintf(k->why, sizeof k->why,
                  "the cluster does not count this replica as a member: callsign member add %" PRIu64
                  " %s %s",
-                 k->replica_id, r->config->peer, r->config->http);
+                 k->replica_id, own->address, config_http_address(r->config));
     } else if (k->trouble == SERVICE_NO_TROUBLE || (!waits && reachable <= voters / 2)) {
         k->trouble = SERVICE_NO_LEADER;
         snprintf(k->why, sizeof k->why,

@@ -22,6 +22,9 @@
 #include "daemon/replica.h"
 #include "setup/setup_internal.h"
 
+/* A larger difference between two clocks is not explained by the time that a response takes. */
+enum { CLOCK_TOLERANCE_S = 60 };
+
 static const char usage[] =
     "Usage: callsignd init --address HOST [OPTION]...\n"
     "       callsignd join INVITATION --address HOST [OPTION]...\n"
@@ -33,6 +36,10 @@ static const char usage[] =
     "                      clients reach this machine\n"
     "  --peer-port N       port for the other replicas (7101)\n"
     "  --http-port N       port for clients (8101)\n"
+    "  --listen HOST       behind NAT or in a container: the address on which the\n"
+    "                      replica listens, such as 0.0.0.0 (that of --address)\n"
+    "  --listen-peer-port N, --listen-http-port N\n"
+    "                      the ports on which it listens (those above)\n"
     "  --http-name NAME,...\n"
     "                      more names for the certificate, such as that of a load\n"
     "                      balancer\n"
@@ -64,22 +71,72 @@ void setup_derive(const struct setup *s, const char *purpose, uint8_t ret[SETUP_
 
 /* --- The command line ---------------------------------------------------------------- */
 
-static bool make_address(struct setup *s, const char *host, const char *port,
-                         char ret_address[ADDRESS_TEXT_MAX])
+/* As given on the command line. */
+struct setup_place {
+    const char *host, *peer_port, *http_port;
+};
+
+/* False: it is not an address with a port. */
+static bool make_address(const char *host, const char *port, char ret_address[ADDRESS_TEXT_MAX])
 {
     const bool needs_brackets = host[0] != '[' && strchr(host, ':') != NULL;
+    const int len =
+        snprintf(ret_address, ADDRESS_TEXT_MAX, needs_brackets ? "[%s]:%s" : "%s:%s", host, port);
     struct address a;
 
-    if (snprintf(ret_address, ADDRESS_TEXT_MAX, needs_brackets ? "[%s]:%s" : "%s:%s", host, port) >=
-            ADDRESS_TEXT_MAX ||
-        !address_parse(ret_address, &a) || a.port == 0 || address_is_wildcard(&a)) {
-        return setup_fail(
-            s,
-            "'%.300s' with port %.20s is not an address at which others reach this machine; "
-            "--peer-port and --http-port set the ports",
-            host, port);
+    return len < ADDRESS_TEXT_MAX && address_parse(ret_address, &a) && a.port != 0;
+}
+
+static bool make_advertised(struct setup *s, const char *host, const char *port,
+                            char ret_address[ADDRESS_TEXT_MAX])
+{
+    if (make_address(host, port, ret_address) && !config_is_wildcard(ret_address)) {
+        return true;
     }
-    return true;
+    return setup_fail(
+        s,
+        "'%.300s' with port %.20s is not an address at which others reach this machine; "
+        "--peer-port and --http-port set the ports, and --listen takes 0.0.0.0",
+        host, port);
+}
+
+static bool make_listening(struct setup *s, const char *host, const char *port,
+                           char ret_address[ADDRESS_TEXT_MAX])
+{
+    if (make_address(host, port, ret_address)) {
+        return true;
+    }
+    return setup_fail(s,
+                      "'%.300s' with port %.20s is not an address to listen on; "
+                      "--listen-peer-port and --listen-http-port set the ports",
+                      host, port);
+}
+
+/* What `inner` lacks is taken from `outer`. */
+static bool make_addresses(struct setup *s, const struct setup_place *outer,
+                           struct setup_place inner)
+{
+    s->has_listen_host = inner.host != NULL;
+    if (inner.host == NULL) {
+        inner.host = outer->host;
+    }
+    if (inner.peer_port == NULL) {
+        inner.peer_port = outer->peer_port;
+    }
+    if (inner.http_port == NULL) {
+        inner.http_port = outer->http_port;
+    }
+    if (!make_advertised(s, outer->host, outer->peer_port, s->peer) ||
+        !make_advertised(s, outer->host, outer->http_port, s->http)) {
+        return false;
+    }
+    if (strcmp(s->peer, s->http) == 0) {
+        return setup_fail(s, "--peer-port and --http-port must differ");
+    }
+    if (!make_listening(s, inner.host, inner.peer_port, s->listen_peer)) {
+        return false;
+    }
+    return make_listening(s, inner.host, inner.http_port, s->listen_http);
 }
 
 /* Takes the word that is an invitation, so the file may have the whole line of `member invite`. */
@@ -127,9 +184,10 @@ static bool read_invitation(struct setup *s, const char *word)
 /* Sets *ret_helps for --help. */
 static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps)
 {
-    const char *host = NULL, *peer_port = "7101", *http_port = "8101";
-    const char **const values[] = {&host,   &peer_port,   &http_port, &s->names,
-                                   &s->dir, &s->lifetime, &s->backup};
+    struct setup_place outer = {NULL, "7101", "8101"}, inner = {NULL, NULL, NULL};
+    const char **const values[] = {
+        &outer.host,  &outer.peer_port, &outer.http_port, &s->names,        &s->dir,
+        &s->lifetime, &s->backup,       &inner.host,      &inner.peer_port, &inner.http_port};
     static const struct option options[] = {{"address", required_argument, NULL, 1},
                                             {"peer-port", required_argument, NULL, 2},
                                             {"http-port", required_argument, NULL, 3},
@@ -137,6 +195,9 @@ static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps
                                             {"dir", required_argument, NULL, 5},
                                             {"certificate-lifetime-s", required_argument, NULL, 6},
                                             {"from-backup", required_argument, NULL, 7},
+                                            {"listen", required_argument, NULL, 8},
+                                            {"listen-peer-port", required_argument, NULL, 9},
+                                            {"listen-http-port", required_argument, NULL, 10},
                                             {"help", no_argument, NULL, 'h'},
                                             {NULL, 0, NULL, 0}};
     int code;
@@ -157,7 +218,7 @@ static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps
         }
         *values[code - 1] = optarg;
     }
-    if (host == NULL || argc - optind != s->joins) {
+    if (outer.host == NULL || argc - optind != s->joins) {
         return setup_fail(s, "it takes %s--address HOST: --help explains it",
                           s->joins ? "an invitation and " : "");
     }
@@ -166,8 +227,10 @@ static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps
                           "--from-backup is for init: a host that joins gets all from the cluster");
     }
     s->invitation.id = 1;
-    return make_address(s, host, peer_port, s->peer) && make_address(s, host, http_port, s->http) &&
-           (!s->joins || read_invitation(s, argv[optind]));
+    if (!make_addresses(s, &outer, inner)) {
+        return false;
+    }
+    return !s->joins || read_invitation(s, argv[optind]);
 }
 
 /* --- Checking the addresses --------------------------------------------------------- */
@@ -182,10 +245,10 @@ static bool is_loopback(const struct sockaddr_storage *at)
 }
 
 /* A mistake is found before it uses up an invitation. Debian's /etc/hosts gives the name of a
- * machine a loopback address. */
+ * machine a loopback address. With --listen that may be meant, for a proxy or tunnel. */
 static bool can_listen(struct setup *s, const char *address)
 {
-    bool is_reachable = config_is_loopback(address);
+    bool is_reachable = s->has_listen_host || config_is_loopback(address);
     struct listen l;
 
     if (listen_start(&l, address, 1) != ERR_OK) {
@@ -195,11 +258,16 @@ static bool can_listen(struct setup *s, const char *address)
         is_reachable = is_reachable || !is_loopback(&l.at[i]);
         (void)close(l.fds[i]);
     }
-    if (l.absent || !is_reachable) {
+    if (l.absent) {
         return setup_fail(s,
-                          l.absent ? "%s is not an address of this machine"
-                                   : "%s is a loopback address on this machine (see /etc/hosts), "
-                                     "which others cannot reach: give its IP address",
+                          "%s is not an address of this machine; behind NAT or in a container, "
+                          "give --listen one that is, or 0.0.0.0",
+                          address);
+    }
+    if (!is_reachable) {
+        return setup_fail(s,
+                          "%s is a loopback address on this machine (see /etc/hosts), which others "
+                          "cannot reach: give its IP address",
                           address);
     }
     return true;
@@ -232,15 +300,79 @@ static bool prepare_further(struct setup *s)
     return is_done;
 }
 
+/* All that can fail without the cluster is tried before a join adds a member. */
+static bool check_machine(struct setup *s)
+{
+    if (!setup_check_settings(s)) {
+        return false;
+    }
+    if (!can_listen(s, s->listen_peer) || !can_listen(s, s->listen_http)) {
+        return false;
+    }
+    return setup_check_writable(s);
+}
+
 static bool prepare(struct setup *s)
 {
+    bool has_keys;
+
     if (!setup_open_directory(s)) {
         return false;
     }
-    return s->is_prepared ||
-           (setup_check_settings(s) && can_listen(s, s->peer) && can_listen(s, s->http) &&
-            setup_take_seed(s) && (s->joins ? prepare_further(s) : setup_first(s)) &&
-            setup_write_config(s) && setup_remove_seed(s));
+    if (s->is_prepared) {
+        return true;
+    }
+    if (!check_machine(s) || !setup_take_seed(s)) {
+        return false;
+    }
+    has_keys = s->joins ? prepare_further(s) : setup_first(s);
+    if (!has_keys || !setup_write_config(s)) {
+        return false;
+    }
+    return setup_remove_seed(s);
+}
+
+/* Says how to complete or undo a join that has failed. */
+static void explain_membership(const struct setup *s)
+{
+    const uint64_t id = s->invitation.id;
+
+    switch (s->membership) {
+    case SETUP_NOT_ADDED:
+        return;
+    case SETUP_PERHAPS_ADDED:
+        (void)fprintf(stderr,
+                      "An attempt may have added this host: then `callsign member list` shows "
+                      "replica %" PRIu64 " at %s.\n",
+                      id, s->peer);
+        break;
+    case SETUP_ADDED:
+        (void)fprintf(
+            stderr,
+            "The cluster has added this host as replica %" PRIu64 ", which does not vote.\n", id);
+        break;
+    }
+    (void)fprintf(stderr,
+                  "To finish, remove the cause, keep %s, and repeat the command.\n"
+                  "To give up, or to use a new invitation, empty that directory; if this host was "
+                  "added, also run:\n"
+                  "    callsign member remove %" PRIu64 "\n",
+                  s->data_dir, id);
+}
+
+static void warn_of_clock(const struct setup *s)
+{
+    const int64_t apart_s = imaxabs(s->clock_ahead_s);
+
+    if (apart_s <= CLOCK_TOLERANCE_S) {
+        return;
+    }
+    (void)fprintf(stderr,
+                  "callsignd join: warning: the clock of this machine is %" PRId64
+                  " s %s that of the member that responded. "
+                  "Set the wrong one before you start the replica: invitations, tokens and "
+                  "certificates expire by these clocks.\n",
+                  apart_s, s->clock_ahead_s > 0 ? "ahead of" : "behind");
 }
 
 static void report(const struct setup *s)
@@ -278,12 +410,14 @@ int setup_main(int argc, char **argv)
     if (!read_options(s, argc, argv, &helps) || (!helps && !prepare(s))) {
         redact_tokens(s->why);
         (void)fprintf(stderr, "callsignd %s: %s\n", argv[0], s->why);
+        explain_membership(s);
         status = s->status;
     } else if (helps) {
         (void)fputs(usage, stdout);
     } else {
         report(s);
     }
+    warn_of_clock(s);
     if (s->data_fd >= 0) {
         (void)close(s->data_fd);
     }

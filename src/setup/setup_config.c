@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -12,7 +13,9 @@
 #include "daemon/replica.h"
 #include "setup/setup_internal.h"
 
-enum { SETTINGS_N = 10, FLAG_BYTES_MAX = 16 << 10, FILE_NAME_MAX = CERTIFY_CLUSTER_MAX + 8 };
+enum { SETTINGS_N = 12, FLAG_BYTES_MAX = 16 << 10, FILE_NAME_MAX = CERTIFY_CLUSTER_MAX + 8 };
+
+enum { FREE_BYTES_MIN = 256 << 10 }; /* for a configuration or the keys, with a margin */
 
 /* A value of "" removes the line of the configuration; NULL leaves it. */
 struct setup_settings {
@@ -22,6 +25,11 @@ struct setup_settings {
     char id[DECIMAL_MAX], lifetime[DECIMAL_MAX];
 };
 
+static const char *advertised(const char *address, const char *listen)
+{
+    return strcmp(address, listen) == 0 ? "" : address;
+}
+
 static void list_settings(const struct setup *s, struct setup_settings *ret)
 {
     const struct setup_welcome *w = &s->welcome;
@@ -30,8 +38,10 @@ static void list_settings(const struct setup *s, struct setup_settings *ret)
         {
             {"id", ret->id},
             {"data-dir", s->data_dir},
-            {"peer", s->peer},
-            {"http", s->http},
+            {"peer", s->listen_peer},
+            {"http", s->listen_http},
+            {"advertise-peer", advertised(s->peer, s->listen_peer)},
+            {"advertise-http", advertised(s->http, s->listen_http)},
             {"managed", "yes"},
             {"cluster-name", s->cluster},
             {"cluster-id", w->cluster_id},
@@ -75,6 +85,13 @@ bool setup_check_settings(struct setup *s)
     return config_parse(argv, envp, &s->config, s->why, sizeof s->why) == CONFIG_RUN;
 }
 
+static bool has_same_addresses(const struct setup *s, const struct config *c)
+{
+    return strcmp(c->peer, s->listen_peer) == 0 && strcmp(c->http, s->listen_http) == 0 &&
+           strcmp(c->advertise_peer, advertised(s->peer, s->listen_peer)) == 0 &&
+           strcmp(c->advertise_http, advertised(s->http, s->listen_http)) == 0;
+}
+
 bool setup_read_config(struct setup *s, bool *ret_is_same)
 {
     char name[] = "callsignd", flag[] = "--config";
@@ -91,8 +108,7 @@ bool setup_read_config(struct setup *s, bool *ret_is_same)
     if (c.sources[CONFIG_OPTION_data_dir] == CONFIG_FILE) {
         (void)snprintf(s->data_dir, sizeof s->data_dir, "%s", c.data_dir);
     }
-    *ret_is_same = c.managed && c.id == s->invitation.id && strcmp(c.peer, s->peer) == 0 &&
-                   strcmp(c.http, s->http) == 0;
+    *ret_is_same = c.managed && c.id == s->invitation.id && has_same_addresses(s, &c);
     is_other = c.peer_cert[0] != '\0' || c.peer_key[0] != '\0' || c.peer_ca[0] != '\0' ||
                c.http_cert[0] != '\0' || c.http_key[0] != '\0' ||
                c.sources[CONFIG_OPTION_members] == CONFIG_FILE;
@@ -102,6 +118,44 @@ bool setup_read_config(struct setup *s, bool *ret_is_same)
                       "%s has certificates or initial-cluster, and nothing was changed: "
                       "remove these lines, or use --dir",
                       s->config_path);
+}
+
+/* False: errno says why no file can be written in the directory. */
+static bool is_writable(int dir_fd)
+{
+    struct statvfs fs;
+    uint64_t blocks;
+
+    if (faccessat(dir_fd, ".", W_OK, 0) != 0) {
+        return false;
+    }
+    if (fstatvfs(dir_fd, &fs) != 0 || fs.f_blocks == 0) {
+        return true; /* the file system does not tell its size */
+    }
+    blocks = geteuid() == 0 ? fs.f_bfree : fs.f_bavail;
+    errno = ENOSPC;
+    return blocks * fs.f_frsize >= FREE_BYTES_MIN;
+}
+
+bool setup_check_writable(struct setup *s)
+{
+    const char *name = NULL;
+    bool is_usable;
+    int fd;
+
+    if (!is_writable(s->data_fd)) {
+        return fail_path(s, s->data_dir);
+    }
+    fd = file_open_parent(s->config_path, &name);
+    if (fd < 0) {
+        return fail_path(s, s->config_path);
+    }
+    is_usable = is_writable(fd);
+    if (!is_usable) {
+        (void)fail_path(s, s->config_path);
+    }
+    (void)close(fd);
+    return is_usable;
 }
 
 static void put_setting(struct buf *out, const char *name, const char *value)

@@ -183,6 +183,9 @@ bool setup_take_seed(struct setup *s)
     if (fd < 0) {
         return fail_file(s, "read", SEED_FILE);
     }
+    if (s->joins) {
+        s->membership = SETUP_PERHAPS_ADDED; /* by the earlier attempt */
+    }
     is_read = file_read_up_to(fd, s->seed, sizeof s->seed) == (ssize_t)sizeof s->seed;
     (void)close(fd);
     return is_read ||

@@ -12,7 +12,6 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "daemon/replica.h"
 #include "setup/setup_internal.h"
 
 enum { CONNECT_S = 5, RESPONSE_MS = 20000, CHAIN_MAX = 4 };
@@ -50,35 +49,34 @@ static int connect_to(struct setup *s, const char *address)
     return fd;
 }
 
-/* Returns why the first certificate is not one of the CA with that pin, or NULL. That CA signs only
- * for members, so the host name does not matter. */
-static const char *judge_chain(const gnutls_x509_crt_t *chain, unsigned count, const uint8_t *pin)
+/* Whether the first certificate is one of the CA with that pin. That CA signs only for members, so
+ * the host name does not matter. Nor does the time: the clock of a new host may be wrong, and the
+ * pin is as recent as the invitation. */
+static bool is_signed_by_pin(const gnutls_x509_crt_t *chain, unsigned count, const uint8_t *pin)
 {
+    const unsigned flags =
+        GNUTLS_VERIFY_DISABLE_TIME_CHECKS | GNUTLS_VERIFY_DISABLE_TRUSTED_TIME_CHECKS;
+
     for (unsigned i = 1; i < count; i++) {
         uint8_t own[CA_PIN_BYTES];
         unsigned status = 0;
 
-        if (!ca_pin_of(chain[i], own) || memcmp(own, pin, sizeof own) != 0 ||
-            gnutls_x509_crt_verify(chain[0], &chain[i], 1, 0, &status) != 0) {
+        if (!ca_pin_of(chain[i], own) || memcmp(own, pin, sizeof own) != 0) {
             continue;
         }
-        if (status == 0) {
-            return NULL;
-        }
-        if ((status & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED)) != 0) {
-            return "its certificate is not valid at this time: check the clocks";
+        if (gnutls_x509_crt_verify(chain[0], &chain[i], 1, flags, &status) == 0 && status == 0) {
+            return true;
         }
     }
-    return "it does not have the CA of the invitation, which is of another cluster, or older than "
-           "a rotation of the CA";
+    return false;
 }
 
-static const char *judge_server(gnutls_session_t session, const uint8_t *pin)
+static bool is_member(gnutls_session_t session, const uint8_t *pin)
 {
     unsigned count = 0, imported = 0;
     const gnutls_datum_t *raw = gnutls_certificate_get_peers(session, &count);
     gnutls_x509_crt_t chain[CHAIN_MAX];
-    const char *why;
+    bool is_signed;
 
     for (; raw != NULL && imported < count && imported < CHAIN_MAX; imported++) {
         CHECK(gnutls_x509_crt_init(&chain[imported]) == 0);
@@ -87,29 +85,35 @@ static const char *judge_server(gnutls_session_t session, const uint8_t *pin)
             break;
         }
     }
-    why = judge_chain(chain, imported, pin);
+    is_signed = is_signed_by_pin(chain, imported, pin);
     while (imported > 0) {
         gnutls_x509_crt_deinit(chain[--imported]);
     }
-    return why;
+    return is_signed;
 }
 
 static enum setup_outcome talk(struct setup *s, gnutls_session_t session, const char *address,
                                const struct buf *request, struct buf *response)
 {
     const uint64_t end_ms = clock_now_ms() + RESPONSE_MS;
-    const char *why;
     char piece[4096];
     ssize_t n;
 
     do {
         n = gnutls_handshake(session);
     } while (n < 0 && gnutls_error_is_fatal((int)n) == 0 && clock_now_ms() < end_ms);
-    why = n < 0 ? gnutls_strerror((int)n) : judge_server(session, s->invitation.pin);
-    if (why != NULL) {
-        s->status = n < 0 ? s->status : REPLICA_EXIT_CONFIG;
-        (void)setup_fail(s, "the invitation was not sent to %s: %s", address, why);
-        return SETUP_NOT_SENT;
+    if (n < 0) {
+        (void)setup_fail(s, "the invitation was not sent to %s: %s", address,
+                         gnutls_strerror((int)n));
+        return SETUP_NO_TLS;
+    }
+    if (!is_member(session, s->invitation.pin)) {
+        (void)setup_fail(
+            s,
+            "the invitation was not sent to %s: it does not have the CA of the invitation, which "
+            "is of another cluster, or older than a rotation of the CA",
+            address);
+        return SETUP_OTHER_CA;
     }
     n = gnutls_record_send(session, request->data, request->len); /* one record */
     while ((n > 0 || n == GNUTLS_E_AGAIN || n == GNUTLS_E_INTERRUPTED) && !response->overflow &&
@@ -126,11 +130,11 @@ enum setup_outcome setup_request(struct setup *s, const char *address, const str
 {
     const int fd = connect_to(s, address);
     gnutls_certificate_credentials_t credentials;
-    enum setup_outcome outcome = SETUP_NOT_SENT;
+    enum setup_outcome outcome = SETUP_NO_TLS;
     gnutls_session_t session;
 
     if (fd < 0) {
-        return SETUP_NOT_SENT;
+        return SETUP_UNREACHABLE;
     }
     CHECK(gnutls_certificate_allocate_credentials(&credentials) == 0 &&
           gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NO_SIGNAL) == 0 &&

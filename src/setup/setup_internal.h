@@ -22,6 +22,7 @@ enum {
     SETUP_SEED_BYTES = 32,
     SETUP_JOIN_MAX = CONFIG_MEMBERS_MAX * (DECIMAL_MAX + ADDRESS_TEXT_MAX + 1),
     SETUP_RESPONSE_MAX = 32 << 10,
+    SETUP_UNUSABLE = 1000, /* above all statuses of HTTP */
 };
 
 /* What a replica is told when it joins. */
@@ -32,13 +33,18 @@ struct setup_welcome {
     uint64_t lifetime_s;
 };
 
+/* Whether the cluster counts the host that joins as a member. */
+enum setup_membership { SETUP_NOT_ADDED, SETUP_PERHAPS_ADDED, SETUP_ADDED };
+
 struct setup {
     bool joins;
-    const char *dir;      /* of --dir, or NULL */
-    const char *names;    /* of --http-name, or NULL */
-    const char *lifetime; /* of --certificate-lifetime-s, or NULL */
-    const char *backup;   /* of --from-backup, or NULL */
-    char peer[ADDRESS_TEXT_MAX], http[ADDRESS_TEXT_MAX];
+    const char *dir;                                     /* of --dir, or NULL */
+    const char *names;                                   /* of --http-name, or NULL */
+    const char *lifetime;                                /* of --certificate-lifetime-s, or NULL */
+    const char *backup;                                  /* of --from-backup, or NULL */
+    char peer[ADDRESS_TEXT_MAX], http[ADDRESS_TEXT_MAX]; /* where others reach the replica */
+    char listen_peer[ADDRESS_TEXT_MAX], listen_http[ADDRESS_TEXT_MAX];
+    bool has_listen_host; /* --listen was given */
     char text[INVITATION_TEXT_MAX + 1];
     struct invitation invitation; /* with `init` only the id is set */
 
@@ -53,6 +59,9 @@ struct setup {
     char profile[PATH_MAX];       /* the file of the client; with `init` */
     bool is_default_profile;
     char advice[SETUP_ADVICE_MAX]; /* ends the report, unless empty; no newline at its end */
+
+    enum setup_membership membership;
+    int64_t clock_ahead_s; /* of this machine, against the member that responded last */
 
     int status; /* the exit status after a failure */
     char why[SETUP_WHY_MAX];
@@ -93,6 +102,8 @@ bool setup_check_settings(struct setup *s);
 /* Reads the configuration, if there is one: its `data-dir` is used. Sets *ret_is_same if it is that
  * of a managed replica with the id and the addresses of this command. */
 bool setup_read_config(struct setup *s, bool *ret_is_same);
+/* Checks that the configuration and the keys can be written, as far as that is known in advance. */
+bool setup_check_writable(struct setup *s);
 /* Changes or adds the settings of this command, and keeps all other lines. */
 bool setup_write_config(struct setup *s);
 /* Writes the token, the CA and a profile for the command `callsign`. */
@@ -100,19 +111,26 @@ bool setup_write_profile(struct setup *s, const struct buf *token);
 
 /* setup_join.c */
 
-/* Asks the members in the invitation until one sends s->welcome. */
+/* Asks the members in the invitation until one sends s->welcome. Sets `membership`, also after a
+ * failure. */
 bool setup_join(struct setup *s);
 /* Reads a whole HTTP response, and returns its status; 0: it is malformed. 200 sets *ret_welcome,
- * others set `ret_why` (SETUP_WHY_MAX bytes). */
+ * others set `ret_why` (SETUP_WHY_MAX bytes). A 200 that cannot be used becomes SETUP_UNUSABLE. */
 int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_welcome,
                         char *ret_why);
 
+/* The time in the header Date of a response, since 1970. False: it has none. */
+bool setup_read_date(const char *bytes, size_t n, int64_t *ret_time_s);
+
 /* setup_https.c */
 
+/* In rising order of how much it tells the operator. */
 enum setup_outcome {
+    SETUP_UNREACHABLE, /* no connection */
+    SETUP_NO_TLS,      /* the handshake failed */
+    SETUP_OTHER_CA,    /* the server does not have the CA of the invitation */
+    SETUP_LOST,        /* from here on, the request may have arrived */
     SETUP_RESPONDED,
-    SETUP_NOT_SENT, /* the member is not reachable, or does not have the CA of the invitation */
-    SETUP_LOST,     /* the request may have arrived */
 };
 
 /* Sends the request if the server has a certificate of the CA that the invitation pins, and reads

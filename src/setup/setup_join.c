@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "base/hex.h"
@@ -14,6 +15,7 @@ enum {
     PATIENCE_MS = 60000, /* while the cluster has no leader, or changes its members */
     PAUSE_MS = 250,
     REQUEST_BYTES_MAX = 8 << 10,
+    DATE_BYTES = 29, /* Sun, 06 Nov 1994 08:49:37 GMT */
 };
 
 struct setup_body {
@@ -76,12 +78,34 @@ int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_w
         return 0;
     }
     if (status == 200) {
-        return (result.seen & HAS_WELCOME) == HAS_WELCOME && read_welcome(&body, ret_welcome) ? 200
-                                                                                              : 0;
+        if ((result.seen & HAS_WELCOME) == HAS_WELCOME && read_welcome(&body, ret_welcome)) {
+            return 200;
+        }
+        (void)snprintf(ret_why, SETUP_WHY_MAX,
+                       "the response lacks the CA or the address of a member: upgrade the cluster");
+        return SETUP_UNUSABLE;
     }
     return (result.seen & HAS_MESSAGE) != 0 && copy_text(&body.message, ret_why, SETUP_WHY_MAX)
                ? (int)status
                : 0;
+}
+
+bool setup_read_date(const char *bytes, size_t n, int64_t *ret_time_s)
+{
+    static const char name[] = "\r\nDate: ";
+    const char *at = memmem(bytes, n, name, strlen(name));
+    char text[DATE_BYTES + 1] = "";
+    struct tm date = {0};
+
+    if (at == NULL || n - (size_t)(at - bytes) < strlen(name) + DATE_BYTES) {
+        return false;
+    }
+    memcpy(text, at + strlen(name), DATE_BYTES);
+    if (strptime(text, "%a, %d %b %Y %H:%M:%S GMT", &date) == NULL) {
+        return false;
+    }
+    *ret_time_s = timegm(&date);
+    return true;
 }
 
 static void put_request(const struct setup *s, const char *address, struct buf *out)
@@ -104,51 +128,91 @@ static void put_request(const struct setup *s, const char *address, struct buf *
     buf_fini(&body);
 }
 
-/* Returns the status; 504 if the outcome is unknown, 0 if nothing was sent. */
-static int ask_member(struct setup *s, const char *address)
+/* With SETUP_RESPONDED, sets *ret_status. Sets `why` unless that is 200. */
+static enum setup_outcome ask_member(struct setup *s, const char *address, int *ret_status)
 {
     struct buf request, response;
     enum setup_outcome outcome;
-    int status = 0;
+    int64_t date_s;
 
     buf_init(&request, REQUEST_BYTES_MAX);
     buf_init(&response, SETUP_RESPONSE_MAX);
     put_request(s, address, &request);
     outcome = setup_request(s, address, &request, &response);
     if (outcome == SETUP_RESPONDED) {
-        status =
-            setup_read_response((const char *)response.data, response.len, &s->welcome, s->why);
+        const char *bytes = (const char *)response.data;
+
+        if (setup_read_date(bytes, response.len, &date_s)) {
+            s->clock_ahead_s = time(NULL) - date_s;
+        }
+        *ret_status = setup_read_response(bytes, response.len, &s->welcome, s->why);
+        if (*ret_status == 0) {
+            (void)setup_fail(s, "the response of %s is incomplete", address);
+            outcome = SETUP_LOST;
+        }
     }
     buf_fini(&request);
     buf_fini(&response);
-    return status == 0 && outcome != SETUP_NOT_SENT ? 504 : status;
+    return outcome;
+}
+
+/* The most telling failure so far. */
+struct setup_failure {
+    enum setup_outcome outcome;
+    char why[SETUP_WHY_MAX];
+};
+
+enum setup_round { ROUND_WELCOMED, ROUND_REFUSED, ROUND_BUSY, ROUND_NOT_SENT };
+
+/* Asks each address once, until a response is final. */
+static enum setup_round ask_members(struct setup *s, struct setup_failure *best)
+{
+    enum setup_round round = ROUND_NOT_SENT;
+
+    for (unsigned i = 0; i < s->invitation.count; i++) {
+        int status = 0;
+        const enum setup_outcome outcome = ask_member(s, s->invitation.addresses[i], &status);
+
+        if (status == 200 || status == SETUP_UNUSABLE) {
+            s->membership = SETUP_ADDED;
+            return status == 200 ? ROUND_WELCOMED : ROUND_REFUSED;
+        }
+        if (outcome == SETUP_RESPONDED && status < 500) {
+            return ROUND_REFUSED;
+        }
+        /* A join has several steps, so even a 503 may follow the one that adds the member. */
+        if (outcome >= SETUP_LOST) {
+            s->membership = SETUP_PERHAPS_ADDED;
+            round = ROUND_BUSY;
+        }
+        if (outcome >= best->outcome) {
+            best->outcome = outcome;
+            memcpy(best->why, s->why, sizeof best->why);
+        }
+    }
+    return round;
 }
 
 bool setup_join(struct setup *s)
 {
     const uint64_t end_ms = clock_now_ms() + PATIENCE_MS;
-    char last[SETUP_WHY_MAX] = ""; /* the reason of a member that was reached */
-    bool is_reached;
+    struct setup_failure best = {.outcome = SETUP_UNREACHABLE};
+    enum setup_round round = ask_members(s, &best);
 
-    s->status = REPLICA_EXIT_BROKEN;
-    do {
-        is_reached = false;
-        for (unsigned i = 0; i < s->invitation.count; i++) {
-            const int status = ask_member(s, s->invitation.addresses[i]);
-
-            if (status != 0 && status < 500) {
-                s->status = REPLICA_EXIT_CONFIG;
-                return status == 200;
-            }
-            if (status != 0) {
-                is_reached = true;
-                memcpy(last, s->why, sizeof last);
-            }
-        }
-    } while (is_reached && clock_now_ms() < end_ms && poll(NULL, 0, PAUSE_MS) == 0);
-    if (last[0] == '\0') {
-        return false;
+    while (round == ROUND_BUSY && clock_now_ms() < end_ms) {
+        (void)poll(NULL, 0, PAUSE_MS);
+        round = ask_members(s, &best);
     }
-    s->status = REPLICA_EXIT_BROKEN;
-    return setup_fail(s, "the join is not complete; repeat the command: %s", last);
+    if (round == ROUND_WELCOMED || round == ROUND_REFUSED) {
+        return round == ROUND_WELCOMED;
+    }
+    s->status = best.outcome == SETUP_OTHER_CA ? REPLICA_EXIT_CONFIG : REPLICA_EXIT_BROKEN;
+    if (best.outcome >= SETUP_LOST) {
+        return setup_fail(s, "the join is not complete; repeat the command: %s", best.why);
+    }
+    if (best.outcome == SETUP_UNREACHABLE && s->invitation.count > 1) {
+        return setup_fail(s, "none of the %u members in the invitation is reachable: %s",
+                          s->invitation.count, best.why);
+    }
+    return setup_fail(s, "%s", best.why);
 }

@@ -1,5 +1,6 @@
 """`callsignd init` and `callsignd join`."""
 
+import contextlib
 import itertools
 import shutil
 import socket
@@ -12,6 +13,7 @@ import api
 import certs
 import cluster as clusters
 from command import REFUSED, callsign
+from links import BEHIND, Link
 from managed import now
 from writers import Writers
 
@@ -26,6 +28,43 @@ def killed_at(call, count, folder):
         pytest.skip("strace is not installed")
     return ["strace", "-qq", "-o", folder / "trace", "-e", f"trace={call}", "-e",
             f"inject={call}:signal=KILL:when={count}"]
+
+
+def recover(cluster, survivor):
+    """All other hosts are lost. Returns what the command has printed."""
+    for host in cluster.running():
+        host.kill()
+    done = clusters.run(survivor.daemon, "recover", "--config", survivor.dir / "callsignd.conf")
+    assert done.returncode == 0, done.stderr
+    survivor.start()
+    survivor.wait_ready()
+    return done.stdout
+
+
+def addresses(host):
+    """Of all members, as this host tells them."""
+    return {m["id"]: (m["peer_address"], m["http_address"]) for m in host.state()["members"]}
+
+
+def assert_all_know_each_other(cluster):
+    expected = {h.id: (h.peer_address, f"{api.HOST}:{h.http_port}") for h in cluster.running()}
+    for host in cluster.running():
+        clusters.eventually(f"replica {host.id} has {expected}",
+                            lambda h=host: addresses(h) == expected)
+
+
+@pytest.fixture
+def behind_nat():
+    """Forwards the ports of a host to others on BEHIND, and returns the options for that."""
+    with contextlib.ExitStack() as stack:
+        def forward(host):
+            options = ["--listen", BEHIND]
+            for name, outer in (("peer", host.peer_port), ("http", host.http_port)):
+                inner = clusters.free_port()
+                stack.callback(Link((api.HOST, outer), (BEHIND, inner)).close)
+                options += [f"--listen-{name}-port", inner]
+            return options
+        yield forward
 
 
 @pytest.mark.smoke
@@ -102,7 +141,7 @@ def test_an_invitation_in_a_file_or_on_standard_input(new_managed, encoding):
         done = host.prepare("join", cluster.folder / "invitation")
     else:
         done = host.prepare("join", "-", input=line)
-    assert done.returncode == 0, done.stderr
+    assert (done.returncode, done.stderr) == (0, "")
     cluster.start_joined(host)
 
 
@@ -178,6 +217,158 @@ def test_a_dead_host_is_replaced_under_load(managed):
         writers.wait_progress(10, [r for r in managed.running() if r is not host])
     assert managed.roles() == {r.id: "voter" for r in managed.running()}
     writers.check(managed.running())
+
+
+def test_hosts_join_a_survivor_that_has_joined(managed):
+    survivor = managed[3]
+    managed.output("put", "kept", "3", "42")
+    managed.wait_same()
+    assert "callsign member invite" in recover(managed, survivor)
+    managed.join()
+    survivor.restart()
+    survivor.wait_ready()
+    last = managed.join()
+    assert_all_know_each_other(managed)
+    assert f"3={survivor.peer_address}" in (last.dir / "callsignd.conf").read_text()
+    survivor.terminate()
+    assert managed.json("get", "kept")["process_id"] == 42
+
+
+def test_hosts_join_a_survivor_that_a_release_has_recovered(new_managed, released):
+    has_init = released.VERSION not in ("0.1.0", "0.2.0")
+    cluster = new_managed()
+    cluster[1].daemon = released.DAEMON if has_init else clusters.DAEMON
+    survivor = cluster.init().new_host()
+    survivor.daemon = cluster[1].daemon
+    assert survivor.prepare("join", cluster.invite()).returncode == 0
+    cluster.start_joined(survivor)
+    recover(cluster, survivor)
+    survivor.daemon = clusters.DAEMON
+    survivor.restart()
+    survivor.wait_ready()
+    cluster.join()
+    assert_all_know_each_other(cluster)
+
+
+def test_hosts_join_a_survivor_that_was_no_voter(new_managed):
+    cluster = new_managed().init()
+    survivor = cluster.join()
+    cluster.output("put", "kept", "3", "42")
+    cluster.wait_same()
+    cluster.output("member", "remove", "2")
+    recover(cluster, survivor)
+    cluster.join()
+    assert cluster.json("get", "kept")["process_id"] == 42
+
+
+def test_a_host_that_has_received_nothing_is_not_recovered(new_managed):
+    cluster = new_managed().init()
+    invitation, host = cluster.invite(), cluster.new_host()
+    assert host.prepare("join", invitation).returncode == 0
+    cluster[1].kill()
+    host.start()
+    clusters.eventually("it has started", lambda: host.events("started"))
+    host.terminate()
+    done = clusters.run(host.daemon, "recover", "--config", host.dir / "callsignd.conf")
+    assert done.returncode == 2 and "no log to recover" in done.stderr, done.stdout
+    cluster[1].start()
+    cluster.start_joined(host)
+
+
+def test_a_rotation_continues_after_recovery(new_managed):
+    cluster = new_managed().init()
+    survivor = cluster.join()
+    cluster.output("ca", "rotate")
+    cluster.output("ca", "update")
+    cluster.load_ca()
+    cluster.wait_same()
+    recover(cluster, survivor)
+    cluster.join()
+    cluster.output("ca", "rotate", "--grace", "0")
+    cluster.wait_phase("steady")
+    cluster.join()
+    assert_all_know_each_other(cluster)
+
+
+def test_hosts_behind_nat(new_managed, behind_nat):
+    cluster = new_managed()
+    cluster.init(*behind_nat(cluster[1]))
+    assert f"https://{api.HOST}:{cluster[1].http_port}\n" in (
+        cluster.folder / ".config/callsign/config").read_text()
+    invitation, second = cluster.invite(), cluster.new_host()
+    options = behind_nat(second)
+    assert second.prepare("join", invitation, *options).returncode == 0
+    assert "already prepared" in second.prepare("join", invitation, *options).stdout
+    cluster.start_joined(second)
+    third = cluster.join()
+    assert BEHIND not in (third.dir / "callsignd.conf").read_text()
+    cluster[1].restart()
+    cluster[1].wait_ready()
+    assert_all_know_each_other(cluster)
+    assert BEHIND not in cluster.run("doctor", "--json").stdout
+
+    # A client on the inner network can verify the certificate too.
+    with (socket.create_connection((BEHIND, options[-1])) as inner,
+          cluster.access.context.wrap_socket(inner, server_hostname=BEHIND)):
+        pass
+
+    recover(cluster, second)
+    assert BEHIND not in (cluster.join().dir / "callsignd.conf").read_text()
+    assert_all_know_each_other(cluster)
+
+
+def test_mistakes_are_found_before_the_cluster_is_asked(new_managed):
+    cluster = new_managed().init()
+    invitation, host = cluster.invite(), cluster.new_host()
+    for options, reason in [(["--listen", "192.0.2.1"], "not an address of this machine"),
+                            (["--listen-http-port", "0"], "not an address to listen on"),
+                            (["--listen-peer-port", cluster[1].peer_port], "in use"),
+                            (["--listen-peer-port", host.http_port], "must differ"),
+                            (["--from-backup", "file"], "is for init")]:
+        done = host.prepare("join", invitation, *options)
+        assert done.returncode == 2 and reason in done.stderr, done.stderr
+    with clusters.mounted(host.dir, "-t", "tmpfs", "-o", "size=16k", "tmpfs") as is_small:
+        if is_small:
+            done = host.prepare("join", invitation)
+            assert done.returncode == 3 and "No space left" in done.stderr, done.stderr
+    assert set(cluster.roles()) == {1}
+
+
+def test_a_failure_after_the_member_was_added_says_what_to_do(new_managed):
+    cluster = new_managed().init()
+    invitation, host = cluster.invite(), cluster.new_host()
+    (host.data_dir / "replica.pem").mkdir(parents=True)
+    done = host.prepare("join", invitation)
+    assert done.returncode == 3 and "has added this host as replica 2" in done.stderr, done.stderr
+    assert "repeat the command" in done.stderr and "callsign member remove 2" in done.stderr
+    (host.data_dir / "replica.pem").rmdir()
+    assert host.prepare("join", invitation).returncode == 0
+    cluster.start_joined(host)
+
+
+def test_the_most_telling_error_of_all_addresses(new_managed):
+    cluster, other = new_managed().init(), new_managed("other").init()
+    cluster.join()
+    invitation, host = cluster.invite(), cluster.new_host()
+    cluster.stop()
+    done = host.prepare("join", invitation)
+    assert done.returncode == 3 and "none of the 2 members" in done.stderr, done.stderr
+    for port in (cluster[1].http_port, cluster[2].http_port):
+        with contextlib.closing(Link((api.HOST, port), (api.HOST, other[1].http_port))):
+            done = host.prepare("join", invitation)
+        assert done.returncode == 2 and f":{port}: it does not have the CA" in done.stderr
+
+
+@pytest.mark.parametrize("offset, word", [("+400d", "ahead of"), ("-400d", "behind")])
+def test_a_host_with_a_wrong_clock_joins_and_is_warned(new_managed, offset, word):
+    if shutil.which("faketime") is None:
+        pytest.skip("faketime is not installed")
+    cluster = new_managed().init()
+    invitation, host = cluster.invite(), cluster.new_host()
+    wrapper = ["env", "ASAN_OPTIONS=verify_asan_link_order=0", "faketime", "-f", offset]
+    done = host.prepare("join", invitation, wrapper=wrapper)
+    assert done.returncode == 0 and f"s {word} that of the member" in done.stderr, done.stderr
+    cluster.start_joined(host)
 
 
 def test_a_cluster_with_its_own_certificates_has_no_invitations(cluster):

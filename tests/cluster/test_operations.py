@@ -18,27 +18,24 @@ done
 KEPT = "[ \"$(callsign get kept | cut -f 1,2)\" = $'3\\t42' ]\n"
 
 # Headings of the pages whose commands are run, in this order, and what happens between them.
-MANAGED = [
+BOOTSTRAP = [
     "Bootstrap a cluster",
     "Get access from your machine",
     READY,
     "Run commands against the cluster",
     "callsign put kept 3 42\n",
+]
+MANAGED = [
+    *BOOTSTRAP,
     "Tokens",
-    "A lost admin token",
     "Rotate the CA",
     "Rolling restart",
     "Add a replica",
     "Remove a replica",
+    "Behind NAT or in a container",
+    "until curl -sf --cacert ca.crt https://10.0.0.4:8104/readyz; do sleep 0.1; done\n",
     "Scheduled backups",
     "ssh root@10.0.0.1 'callsign snapshot inspect /var/lib/callsign-backup/*'\n",
-    "ssh root@10.0.0.3 systemctl stop callsignd\n",
-    "until callsign member list | grep -P '^3\\tvoter\\tno\\tno'; do sleep 0.1; done\n",
-    "Replace a dead replica",
-    "until curl -sf --cacert ca.crt https://10.0.0.5:8101/readyz; do sleep 0.1; done\n",
-    "for n in 2 5; do ssh root@10.0.0.$n systemctl stop callsignd; done\n",
-    "A lost majority",
-    "Add a replica",
     KEPT,
 ]
 OWN_CERTIFICATES = [
@@ -75,6 +72,46 @@ OWN_CERTIFICATES = [
 ]
 
 
+def voters(count):
+    """Waits until that many voters are connected."""
+    pattern = r"^\d+\tvoter\t\w+\t(yes|self)"
+    found = f"$(callsign member list | grep -cP '{pattern}')"
+    return f"until [ {found} = {count} ]; do sleep 0.1; done\n"
+
+
+def emergencies(survivor):
+    """A step (heading, {N: M}) is run with host and replica M in place of N."""
+    wiped, dead = survivor % 3 + 1, (survivor + 1) % 3 + 1
+    return [
+        *BOOTSTRAP,
+        "rm admin.token\n",
+        ("A lost admin token", {1: survivor}),
+        "mv bob.token admin.token\n",
+        f"ssh root@10.0.0.{wiped} rm -r /var/lib/callsignd\n",
+        ("A lost data directory", {3: wiped}),
+        voters(3),
+        f"ssh root@10.0.0.{dead} systemctl kill callsignd\n",
+        voters(2),
+        ("Replace a dead replica", {3: dead}),
+        voters(3),
+        f"for n in {wiped} 5; do ssh root@10.0.0.$n systemctl kill callsignd; done\n",
+        ("A lost majority", {1: survivor}),
+        # The operator has lost all files too.
+        f"rm admin.token; ssh root@10.0.0.{survivor} cat /var/lib/callsignd/ca.crt >ca.crt\n",
+        ("A lost admin token", {1: survivor}),
+        "mv bob.token admin.token\n",
+        "Add a replica",
+        f"ssh root@10.0.0.{dead} rm -r /var/lib/callsignd\n",
+        ("Add a replica", {4: dead}),
+        voters(3),
+        KEPT,
+    ]
+
+
+STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES,
+           **{f"emergencies-{n}": emergencies(n) for n in (1, 2, 3)}}
+
+
 def commands():
     """Returns {heading: blocks of commands}."""
     found = {}
@@ -89,14 +126,28 @@ def commands():
     return found
 
 
-@pytest.mark.parametrize("story", [MANAGED, OWN_CERTIFICATES], ids=["managed", "own"])
+def script(page, step):
+    if isinstance(step, str):
+        return page.get(step, step)
+    heading, hosts = step
+    return re.sub(r"(10\.0\.0\.|--replace )(\d)\b",
+                  lambda m: f"{m[1]}{hosts.get(int(m[2]), m[2])}", page[heading])
+
+
+def test_all_commands_are_run():
+    steps = {s if isinstance(s, str) else s[0] for story in STORIES.values() for s in story}
+    assert set(commands()) - steps == set()
+
+
+@pytest.mark.parametrize("story", STORIES)
 def test_the_commands_of_the_page(folder, story):
     if os.geteuid() != 0:
         pytest.skip("namespaces are made by root only")
     page = commands()
-    assert set(page) <= {*MANAGED, *OWN_CERTIFICATES}, "a heading with commands that are not tried"
-    machines = [clusters.TOP / "tests/lib/machines", folder, clusters.BUILD, clusters.TOP]
-    done = subprocess.run(machines, input="".join(page.get(step, step) for step in story),
+    # The pages wait without a limit.
+    machines = ["timeout", "--signal=KILL", str(5 * clusters.LONG_WAIT_S),
+                clusters.TOP / "tests/lib/machines", folder, clusters.BUILD, clusters.TOP]
+    done = subprocess.run(machines, input="".join(script(page, step) for step in STORIES[story]),
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     if done.returncode == 77:
         pytest.skip(f"no namespaces here: {done.stdout.strip()}")

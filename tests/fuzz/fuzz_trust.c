@@ -104,6 +104,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     buf_init(&b, BYTES_MAX);
     if (data[0] == 'H') {
+        int64_t date_s;
+
+        (void)setup_read_date((const char *)data, size, &date_s);
         CHECK(setup_read_response((const char *)data, size, &welcome, why) != 200 ||
               welcome.join[0] != '\0');
     } else if (data[0] == 'v') {

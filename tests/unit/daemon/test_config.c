@@ -237,6 +237,37 @@ static void test_joining(void **state)
     assert_refused("--cluster-id 12", "", "--cluster-id", "must be 32 hexadecimal digits");
 }
 
+static void assert_reached_at(const char *flags, const char *peer, const char *http)
+{
+    char address[ADDRESS_TEXT_MAX];
+
+    assert_runs(flags, JOIN_ID);
+    config_peer_address(&config, address);
+    assert_string_equal(address, peer);
+    assert_string_equal(config_http_address(&config), http);
+    config_fini(&config);
+}
+
+static void test_advertised_addresses(void **state)
+{
+    (void)state;
+    assert_reached_at("--advertise-peer= --advertise-http=", "127.0.0.1:7101", "127.0.0.1:8101");
+    assert_reached_at("--advertise-peer a:1 --advertise-http a:2", "a:1", "a:2");
+    assert_reached_at("--advertise-peer a:1 --join 2=b:1", "a:1", "127.0.0.1:8101");
+    assert_reached_at("--advertise-peer a:1 --initial-cluster 1=a:1,2=b:1", "a:1",
+                      "127.0.0.1:8101");
+    assert_reached_at("--managed --peer 0.0.0.0:1 --http [::1]:2 --join 2=b:1", "[::1]:1",
+                      "[::1]:2");
+    assert_reached_at("--managed --peer 0.0.0.0:1 --http 0.0.0.0:2", "", "0.0.0.0:2");
+    assert_refused("--advertise-peer a:2 --initial-cluster 1=a:1,2=b:1", "", "--advertise-peer",
+                   "must be a:1");
+    assert_refused("--advertise-peer 0.0.0.0:1", "", "--advertise-peer", "others reach");
+    assert_refused("--advertise-http [::]:1", "", "--advertise-http", "others reach");
+    assert_refused("--advertise-http a", "", "--advertise-http", "must be HOST:PORT");
+    assert_refused("--advertise-peer a:1 --advertise-http a:1", "", "--advertise-http",
+                   "must differ");
+}
+
 static void test_a_value_that_another_beats_is_checked(void **state)
 {
     char flags[400];
@@ -253,6 +284,8 @@ static const char *const VALUES[CONFIG_VALUES_N] = {
     [CONFIG_OPTION_data_dir] = "/var/lib/callsign",
     [CONFIG_OPTION_peer] = "127.0.0.2:7102",
     [CONFIG_OPTION_http] = "[::1]:8102",
+    [CONFIG_OPTION_advertise_peer] = "outer.example:17101",
+    [CONFIG_OPTION_advertise_http] = "[2001:db8::1]:443",
     [CONFIG_OPTION_members] = "1=127.0.0.1:7101,2=b:1,3=[::1]:2",
     [CONFIG_OPTION_join] = "2=b:1,3=[::1]:2",
     [CONFIG_OPTION_cluster_id] = "0123456789abcdef0123456789abcdef",
@@ -872,6 +905,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_defaults),
         cmocka_unit_test(test_precedence),
+        cmocka_unit_test(test_advertised_addresses),
         cmocka_unit_test(test_a_value_that_another_beats_is_checked),
         cmocka_unit_test(test_joining),
         cmocka_unit_test(test_every_option_by_every_way),
