@@ -85,3 +85,24 @@ bool setup_backup_read(struct setup *s, struct vault *ret_vault)
     }
     return true;
 }
+
+bool setup_backup_check_prepared(struct setup *s)
+{
+    char prepared[CERTIFY_CLUSTER_MAX];
+    struct vault vault = {.version = 0};
+    bool is_read;
+
+    memcpy(prepared, s->cluster, sizeof prepared);
+    is_read = setup_backup_read(s, &vault);
+    vault_fini(&vault);
+    if (!is_read) {
+        return false;
+    }
+    if (strcmp(prepared, s->cluster) != 0) {
+        return setup_fail(s,
+                          "%s has a replica of the cluster %s, but the backup is of %s; nothing "
+                          "was changed: stop that replica and empty the directory",
+                          s->data_dir, prepared, s->cluster);
+    }
+    return true;
+}

@@ -15,4 +15,8 @@ struct vault;
  * s->welcome.ca. False: see s->why. The caller frees the vault, also then. */
 bool setup_backup_read(struct setup *s, struct vault *ret_vault);
 
+/* For a directory that was already prepared, for the cluster s->cluster. False: the backup is that
+ * of another cluster, or cannot be read. */
+bool setup_backup_check_prepared(struct setup *s);
+
 #endif
