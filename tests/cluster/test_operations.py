@@ -36,6 +36,10 @@ MANAGED = [
     "until curl -sf --cacert ca.crt https://10.0.0.4:8104/readyz; do sleep 0.1; done\n",
     "Scheduled backups",
     "ssh root@10.0.0.1 'callsign snapshot inspect /var/lib/callsign-backup/*'\n",
+    "Back up the credentials",
+    "for n in 1 2 3 4; do ssh root@10.0.0.$n 'systemctl kill callsignd\n"
+    "rm -rf /var/lib/callsignd /etc/callsignd/* ~/.config'; done\n",
+    "After the loss of all hosts",
     KEPT,
 ]
 OWN_CERTIFICATES = [
