@@ -43,24 +43,30 @@ static bool is_member(const struct consensus *c, uint64_t id)
     return id == c->config.id;
 }
 
-void preamble_note(struct preamble *p, uint64_t id, const struct greeting *g)
+/* The row of `id`, else a free one, else that of a former member. A replica that joins gets
+ * greetings before it knows the members, so the last choice must be rare. Rows are used in order,
+ * and there are twice as many as members. */
+static struct preamble_member *choose_row(struct preamble *p, uint64_t id)
 {
-    struct preamble_member *at = NULL;
+    struct preamble_member *former = NULL;
 
     for (unsigned i = 0; i < 2 * CONSENSUS_MEMBERS_MAX; i++) {
         struct preamble_member *m = &p->members[i];
 
-        if (m->id == id) {
-            at = m;
-            break;
+        if (m->id == id || m->id == 0) {
+            return m;
         }
-        /* A free row always exists, because there are twice as many rows as members. */
-        if (at == NULL && (m->id == 0 || !is_member(p->consensus, m->id))) {
-            at = m;
+        if (former == NULL && !is_member(p->consensus, m->id)) {
+            former = m;
         }
     }
-    CHECK(at != NULL);
-    *at = (struct preamble_member){.id = id, .greeting = *g};
+    CHECK(former != NULL);
+    return former;
+}
+
+void preamble_note(struct preamble *p, uint64_t id, const struct greeting *g)
+{
+    *choose_row(p, id) = (struct preamble_member){.id = id, .greeting = *g};
 }
 
 /* The highest level that a member understands and whose conditions it fulfils. */
