@@ -2,6 +2,7 @@
 
 #include <gnutls/gnutls.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
@@ -53,9 +54,9 @@ const char *auth_bearer(const struct exchange *x)
     return x->head.authorization == NULL ? NULL : bearer_text(x->head.authorization);
 }
 
-void auth_refuse_invitation(struct exchange *x, enum err err)
+void auth_refuse_invitation(struct exchange *x, enum err err, const char *detail)
 {
-    (void)refuse(x, err, "Bearer realm=\"callsign\", error=\"invalid_token\"", NULL);
+    (void)refuse(x, err, "Bearer realm=\"callsign\", error=\"invalid_token\"", detail);
 }
 
 /* --- Lunatic nodes ------------------------------------------------------------ */
@@ -170,6 +171,37 @@ static bool may_lack_tokens(const struct exchange_host *h)
            (is_stale(h) || h->tokens_changes != service_vault_changes(h->service));
 }
 
+void auth_refuse_revoked(struct exchange *x)
+{
+    (void)refuse_unknown(x);
+}
+
+void auth_describe_expiry(const struct exchange *x, const char *what, uint64_t expires_s,
+                          char ret_detail[AUTH_DETAIL_MAX])
+{
+    const int len = snprintf(ret_detail, AUTH_DETAIL_MAX, "the %s has expired at %s", what,
+                             log_utc((int64_t)expires_s));
+
+    (void)snprintf(ret_detail + len, AUTH_DETAIL_MAX - (size_t)len,
+                   "; the cluster's clock shows %s",
+                   log_utc((int64_t)service_time_s(x->host->service)));
+}
+
+static bool refuse_expired(struct exchange *x)
+{
+    char detail[AUTH_DETAIL_MAX];
+
+    if (!service_time_is_agreed(x->host->service)) {
+        exchange_refuse(x, ERR_CLOCKS_DIFFER,
+                        "this replica cannot tell whether the token has expired: no majority of "
+                        "the voters confirms its clock");
+        return false;
+    }
+    auth_describe_expiry(x, "token", x->token->expires_s, detail);
+    return refuse(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"",
+                  detail);
+}
+
 /* False: refused. */
 static bool judge_token(struct exchange *x)
 {
@@ -184,8 +216,7 @@ static bool judge_token(struct exchange *x)
         return refuse_unknown(x);
     }
     if (t->has_expired) {
-        return refuse(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"",
-                      "the token has expired");
+        return refuse_expired(x);
     }
     /* The write would wait for a leader, and might then be applied long after a revocation. */
     if (t->is_replicated && route_changes(route_get(x->route)) && is_stale(x->host)) {

@@ -47,23 +47,48 @@ static void normalize(const struct json_text *key, char ret_name[NORMALIZED_MAX]
     ret_name[len < NORMALIZED_MAX ? len : 0] = '\0';
 }
 
-bool condition_is_member(const struct json_text *key)
+static bool is_one_of(const struct json_text *key, const char *const *names, size_t count)
 {
-    static const char *const names[] = {"absent",   "revision",      "incarnation",
-                                        "ifabsent", "ifrevision",    "ifowner",
-                                        "ifmatch",  "ifincarnation", "ifnonematch"};
     char name[NORMALIZED_MAX];
 
-    if (begins_with_if(key)) {
-        return true;
-    }
     normalize(key, name);
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < count; i++) {
         if (strcmp(name, names[i]) == 0) {
             return true;
         }
     }
     return false;
+}
+
+bool condition_is_member(const struct json_text *key)
+{
+    static const char *const names[] = {"absent",   "revision",      "incarnation",
+                                        "ifabsent", "ifrevision",    "ifowner",
+                                        "ifmatch",  "ifincarnation", "ifnonematch"};
+
+    return begins_with_if(key) || is_one_of(key, names, sizeof(names) / sizeof(names[0]));
+}
+
+bool condition_is_limit(const struct json_text *key)
+{
+    static const char *const beginnings[] = {"expir", "ttl",  "valid", "lifetime", "until",
+                                             "env",   "bind", "scope", "limit",    "max"};
+    char name[NORMALIZED_MAX];
+
+    normalize(key, name);
+    for (size_t i = 0; i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
+        if (strncmp(name, beginnings[i], strlen(beginnings[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool condition_is_remark(const struct json_text *key)
+{
+    static const char *const names[] = {"comment", "description", "label", "labels", "note"};
+
+    return is_one_of(key, names, sizeof(names) / sizeof(names[0]));
 }
 
 static const char *skip_prefix(const char *name, const char *prefix)

@@ -6,7 +6,21 @@
 
 #include "base/buf.h"
 #include "base/check.h"
+#include "base/hex.h"
 #include "base/mem.h"
+
+void token_vault_fingerprint(const uint8_t digest[TOKEN_DIGEST_LEN],
+                             char ret_fingerprint[TOKEN_FINGERPRINT_MAX])
+{
+    hex_format(digest, TOKEN_FINGERPRINT_MAX / 2, ret_fingerprint);
+}
+
+bool token_vault_has(const struct vault *v, const uint8_t digest[TOKEN_DIGEST_LEN])
+{
+    struct vault_record record = {.kind = VAULT_TOKEN, .key = digest, .key_len = TOKEN_DIGEST_LEN};
+
+    return vault_find(v, &record);
+}
 
 void token_vault_put_bindings(const struct token *t, struct buf *out)
 {
@@ -63,8 +77,22 @@ bool token_vault_read(const struct vault_record *record, struct token *ret_token
     return true;
 }
 
+static void note_expiry(struct token *t, uint64_t now_s, struct token_period *period)
+{
+    if (t->expires_s == 0) {
+        return;
+    }
+    t->has_expired = t->expires_s <= now_s;
+    if (t->has_expired && t->expires_s > period->from_s) {
+        period->from_s = t->expires_s;
+    }
+    if (!t->has_expired && t->expires_s < period->until_s) {
+        period->until_s = t->expires_s;
+    }
+}
+
 struct tokens *token_vault_combine(const struct tokens *file, const struct vault *v, uint64_t now_s,
-                                   uint64_t *ret_until_s)
+                                   struct token_period *ret_period)
 {
     struct vault_record record;
     struct tokens *combined;
@@ -75,14 +103,11 @@ struct tokens *token_vault_combine(const struct tokens *file, const struct vault
         count++;
     }
     more = mem_zalloc(count + 1, sizeof(*more));
-    *ret_until_s = 0;
+    *ret_period = (struct token_period){.until_s = UINT64_MAX};
     for (count = 0, at = 0; vault_next(v, VAULT_TOKEN, &at, &record);) {
-        if (!token_vault_read(&record, &more[count])) {
-            continue;
-        }
-        more[count++].has_expired = record.expires_s != 0 && record.expires_s <= now_s;
-        if (record.expires_s > now_s && (*ret_until_s == 0 || record.expires_s < *ret_until_s)) {
-            *ret_until_s = record.expires_s;
+        if (token_vault_read(&record, &more[count])) {
+            note_expiry(&more[count], now_s, ret_period);
+            count++;
         }
     }
     combined = tokens_combine(file, more, count);

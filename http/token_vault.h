@@ -14,6 +14,21 @@
 #include "http/token.h"
 #include "vault.h"
 
+enum { TOKEN_FINGERPRINT_MAX = 17 }; /* bytes with NUL */
+
+/* The time in which the same tokens are expired, in seconds since 1970. */
+struct token_period {
+    uint64_t from_s;
+    uint64_t until_s; /* the first second after it; UINT64_MAX: none */
+};
+
+/* The first digits of the hash, by which operators tell tokens apart. */
+void token_vault_fingerprint(const uint8_t digest[TOKEN_DIGEST_LEN],
+                             char ret_fingerprint[TOKEN_FINGERPRINT_MAX]);
+
+/* Whether the vault has the token with this hash, expired or not. */
+bool token_vault_has(const struct vault *v, const uint8_t digest[TOKEN_DIGEST_LEN]);
+
 /* The command that stores a new token. `value` is overwritten; the result points to it and to `t`.
  */
 struct vault_record token_vault_change(const struct token *t, struct buf *value);
@@ -24,9 +39,8 @@ bool token_vault_read(const struct vault_record *record, struct token *ret_token
 /* Appends the bindings, with blanks between them. */
 void token_vault_put_bindings(const struct token *t, struct buf *out);
 
-/* The tokens of `file` and of the vault. The caller holds the result once. *ret_until_s is when the
- * next of them expires; 0: never. */
+/* The tokens of `file` and of the vault, as of `now_s`. The caller holds the result once. */
 struct tokens *token_vault_combine(const struct tokens *file, const struct vault *v, uint64_t now_s,
-                                   uint64_t *ret_until_s);
+                                   struct token_period *ret_period);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "base/buf.h"
 #include "command.h"
+#include "http/condition.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/token.h"
@@ -166,4 +167,70 @@ void write_refuse_json(struct exchange *x, enum err err, const struct json_resul
     explain_json(result, why);
     snprintf(detail, sizeof(detail), "%s%s, at byte %zu of the body", item, why, result->at);
     exchange_refuse(x, err, detail);
+}
+
+/* The members of the body, which is empty or a valid object. */
+static struct json_map members_of_body(const struct exchange *x)
+{
+    const char *body = (const char *)x->body.data;
+    const char *brace = x->body.len > 0 ? memchr(body, '{', x->body.len) : NULL;
+
+    if (brace == NULL) {
+        return (struct json_map){"", 0};
+    }
+    return (struct json_map){brace + 1, x->body.len - (size_t)(brace + 1 - body)};
+}
+
+static bool is_in_schema(const struct json_schema *schema, const struct json_text *key)
+{
+    for (unsigned i = 0; i < schema->count; i++) {
+        const char *name = schema->members[i].key;
+
+        if (json_text_equal(key, &(struct json_text){name, strlen(name), false})) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool write_take_only(struct exchange *x, const struct json_schema *schema)
+{
+    struct json_map members = members_of_body(x);
+    struct json_text key, value;
+    struct buf detail;
+
+    while (json_members_next(&members, &key, &value)) {
+        if (is_in_schema(schema, &key) || condition_is_remark(&key)) {
+            continue;
+        }
+        buf_init(&detail, WHY_MAX + NAME_SHOWN_MAX);
+        buf_printf(&detail, "\"%.*s\" would be ignored, so nothing was done; the members are",
+                   shown_len(&key), key.raw);
+        for (unsigned i = 0; i < schema->count; i++) {
+            buf_printf(&detail, "%s %s", i > 0 ? "," : "", schema->members[i].key);
+        }
+        buf_put_char(&detail, '\0');
+        exchange_refuse(x, ERR_BAD_JSON, (const char *)detail.data);
+        buf_fini(&detail);
+        return false;
+    }
+    return true;
+}
+
+bool write_take_no_limits(struct exchange *x)
+{
+    struct json_map members = members_of_body(x);
+    struct json_text key, value;
+    char detail[WHY_MAX];
+
+    while (json_members_next(&members, &key, &value)) {
+        if (condition_is_limit(&key)) {
+            snprintf(detail, sizeof(detail),
+                     "\"%.*s\" looks like a limit, and this request grants access without limits",
+                     shown_len(&key), key.raw);
+            exchange_refuse(x, ERR_BAD_JSON, detail);
+            return false;
+        }
+    }
+    return true;
 }

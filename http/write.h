@@ -15,6 +15,7 @@
 
 struct exchange;
 struct json_result;
+struct json_schema;
 
 /* Copies Idempotency-Key into the command. */
 bool write_take_key(struct exchange *x);
@@ -43,5 +44,12 @@ void write_refuse_json(struct exchange *x, enum err err, const struct json_resul
 #define WRITE_LONE_REVISION                                                                        \
     "\"revision\" is not a condition here: the conditions are if_absent and if_revision; only an " \
     "entry sent as it was read has its revision"
+
+/* For requests that grant access, once the body is known to be empty or a valid object. An ignored
+ * limit would grant more than was meant. The first function refuses all members but those of the
+ * schema and remarks; the second only those that look like a limit (condition.h). False: refused.
+ */
+bool write_take_only(struct exchange *x, const struct json_schema *schema);
+bool write_take_no_limits(struct exchange *x);
 
 #endif

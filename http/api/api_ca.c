@@ -2,25 +2,30 @@
  * /api/cluster/ca: shows the CA of a managed cluster, and begins its rotation (trust/ca.h).
  */
 #include <inttypes.h>
-#include <time.h>
 
 #include "http/api/api.h"
 #include "http/api/vault_call.h"
 #include "http/control/node_call.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
-#include "trust/ca.h"
+#include "trust/keyholders.h"
 
 enum { GRACE_DEFAULT_S = 7 * 86400, GRACE_MAX_S = 365 * 86400 };
 
 struct ca_call {
     struct vault_call call;
     uint64_t grace_s;
+    bool is_fresh;       /* the client wants a new key in any case */
+    bool has_new_key;    /* this request has made one */
+    const char *warning; /* static text, or NULL */
+    struct keyholders_change keyholder;
     struct ca ca;
 };
 
-/* `members` is NULL if they were not asked for. */
-static void reply_ca(struct exchange *x, struct ca *ca, const struct service_cluster *members)
+/* --- Showing ----------------------------------------------------------------------- */
+
+/* Begins the response. */
+static void put_ca(struct exchange *x, const struct ca *ca)
 {
     static const char *const phases[] = {
         [CA_STEADY] = "steady", [CA_TRUSTING] = "trusting", [CA_SWITCHING] = "switching"};
@@ -31,23 +36,59 @@ static void reply_ca(struct exchange *x, struct ca *ca, const struct service_clu
     buf_printf(out, "{\"phase\":\"%s\",\"certificates\":", phases[ca->phase]);
     json_put_text(out, (const char *)pem->data, pem->len);
     if (ca->phase == CA_TRUSTING) {
-        buf_put_string(out, ",\"switch_time\":");
-        json_put_time(out, ca->switch_s * 1000);
-    }
-    if (members != NULL && ca->phase != CA_STEADY) {
-        const char *comma = "";
+        const uint64_t now_s = service_time_s(x->host->service);
 
-        buf_put_string(out, ",\"waits_for\":[");
-        for (unsigned i = 0; i < members->members_count; i++) {
-            if (!ca_is_installed(ca, &x->host->vault, members->members[i].id)) {
-                buf_printf(out, "%s{\"id\":%" PRIu64 "}", comma, members->members[i].id);
-                comma = ",";
-            }
-        }
-        buf_put_char(out, ']');
+        buf_put_string(out, ",\"switch_time\":");
+        json_put_time(out, (ca->switch_s != 0 ? ca->switch_s : now_s) * 1000);
     }
-    buf_put_string(out, "}\n");
-    ca_fini(ca);
+}
+
+static void put_missing_members(struct exchange *x, const struct ca *ca)
+{
+    const struct service_cluster *k = x->request.cluster;
+    const char *comma = "";
+
+    if (ca->phase == CA_STEADY) {
+        return;
+    }
+    buf_put_string(&x->out, ",\"waits_for\":[");
+    for (unsigned i = 0; i < k->members_count; i++) {
+        if (!ca_is_installed(ca, &x->host->vault, k->members[i].id)) {
+            buf_printf(&x->out, "%s{\"id\":%" PRIu64 "}", comma, k->members[i].id);
+            comma = ",";
+        }
+    }
+    buf_put_char(&x->out, ']');
+}
+
+static void put_former_members(struct exchange *x, const struct ca *ca)
+{
+    struct keyholders k;
+    unsigned count = 0;
+    uint64_t id;
+
+    if (!vault_call_get_keyholders(x, ca, &k)) {
+        return;
+    }
+    for (size_t at = 0; keyholders_next_former(&k, &at, &id); count++) {
+        buf_put_string(&x->out, count == 0 ? ",\"former_members\":[" : ",");
+        buf_printf(&x->out, "{\"id\":%" PRIu64 "}", id);
+    }
+    if (count == 0) {
+        return;
+    }
+    buf_put_string(&x->out, "],\"warning\":\"a former member has the key of a CA that the "
+                            "cluster trusts; ");
+    if (keyholders_former_has_newest(&k)) {
+        buf_put_string(&x->out, "run `callsign ca rotate`\"");
+    } else {
+        buf_put_string(&x->out, "that ends with this rotation\"");
+    }
+}
+
+static void reply_ca(struct exchange *x)
+{
+    buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 
@@ -55,9 +96,14 @@ static void show_ca(struct exchange *x)
 {
     struct ca ca;
 
-    if (vault_call_find_ca(x, &ca)) {
-        reply_ca(x, &ca, x->request.cluster);
+    if (!vault_call_find_ca(x, &ca)) {
+        return;
     }
+    put_ca(x, &ca);
+    put_missing_members(x, &ca);
+    put_former_members(x, &ca);
+    ca_fini(&ca);
+    reply_ca(x);
 }
 
 void api_ca_get(struct exchange *x)
@@ -67,44 +113,105 @@ void api_ca_get(struct exchange *x)
     vault_call_begin(x, &call, sizeof(call));
 }
 
-/* During a rotation, this only changes the time of the switch. */
+/* --- Rotating ---------------------------------------------------------------------- */
+
+/* Why the new CA of a rotation must not become the only one; NULL: it may. */
+static const char *find_flaw(const struct exchange *x, const struct ca *ca)
+{
+    struct keyholders k;
+
+    if (ca->phase == CA_STEADY) {
+        return NULL;
+    }
+    if (vault_call_get_keyholders(x, ca, &k) && keyholders_former_has_newest(&k)) {
+        return "a former member has the key of the new CA, so the rotation has begun again with "
+               "another one and a full grace period: run `callsign ca update` for each client";
+    }
+    if (!ca_newest_is_valid(ca, (int64_t)service_time_s(x->host->service))) {
+        return "the new CA was made with a wrong clock, so the rotation has begun again with "
+               "another one and a full grace period: run `callsign ca update` for each client";
+    }
+    return NULL;
+}
+
+/* Clients cannot have a key that the operator did not expect, so a short grace would lock them
+ * out. */
+static uint64_t choose_grace(const struct ca_call *c)
+{
+    if (c->warning != NULL && c->grace_s < GRACE_DEFAULT_S) {
+        return GRACE_DEFAULT_S;
+    }
+    return c->grace_s;
+}
+
+/* During a rotation whose new CA is good, this only changes the time of the switch. */
+static void change_ca(struct exchange *x)
+{
+    struct ca_call *c = x->call->state;
+    struct vault_record change;
+    uint64_t grace_s;
+
+    c->warning = c->is_fresh ? NULL : find_flaw(x, &c->ca);
+    c->has_new_key = c->ca.phase == CA_STEADY || c->is_fresh || c->warning != NULL;
+    if (c->ca.phase == CA_SWITCHING) {
+        if (c->has_new_key) {
+            exchange_refuse(x, ERR_CA_SWITCHING, NULL);
+        } else {
+            show_ca(x);
+        }
+        return;
+    }
+    grace_s = choose_grace(c);
+    if (grace_s != 0 && !vault_call_check_time(x)) {
+        return;
+    }
+    if (c->has_new_key && !ca_rotate(&c->ca)) {
+        exchange_refuse(x, ERR_NOT_MANAGED, "the CA of the cluster is damaged");
+        return;
+    }
+    c->ca.switch_s = grace_s == 0 ? 0 : service_time_s(x->host->service) + grace_s;
+    change = ca_change(&c->ca, &x->call->texts);
+    vault_call_change(x, &change);
+}
+
 static void rotate(struct exchange *x)
 {
     struct ca_call *c = x->call->state;
-    const int64_t now_s = time(NULL);
-    struct vault_record change;
+    struct keyholders k;
 
     if (!vault_call_find_ca(x, &c->ca)) {
         return;
     }
-    if (c->ca.phase == CA_SWITCHING) {
-        reply_ca(x, &c->ca, x->request.cluster);
-        return;
+    if (vault_call_get_keyholders(x, &c->ca, &k) && keyholders_find_change(&k, &c->keyholder)) {
+        vault_call_prepare(x, &c->keyholder.record);
+    } else {
+        change_ca(x);
     }
-    if (c->ca.phase == CA_STEADY && !ca_rotate(&c->ca, now_s)) {
-        exchange_refuse(x, ERR_NOT_MANAGED, "the CA of the cluster is damaged");
-        return;
-    }
-    c->ca.switch_s = (uint64_t)now_s + c->grace_s;
-    change = ca_change(&c->ca, &x->call->texts);
-    vault_call_change(x, &change);
 }
 
 static void on_rotating(struct exchange *x)
 {
     struct ca_call *c = x->call->state;
 
-    reply_ca(x, &c->ca, NULL);
+    put_ca(x, &c->ca);
+    ca_fini(&c->ca);
+    buf_printf(&x->out, ",\"new_key\":%s", c->has_new_key ? "true" : "false");
+    if (c->warning != NULL) {
+        buf_printf(&x->out, ",\"warning\":\"%s\"", c->warning);
+    }
+    reply_ca(x);
 }
 
 void api_ca_post(struct exchange *x)
 {
-    static const struct json_member members[] = {{"grace_s", JSON_ID, 0}};
-    static const struct json_schema schema = {members, 1};
+    static const struct json_member members[] = {
+        {"grace_s", JSON_ID, offsetof(struct ca_call, grace_s)},
+        {"fresh", JSON_BOOL, offsetof(struct ca_call, is_fresh)}};
+    static const struct json_schema schema = {members, 2};
     struct ca_call c = {.call = {rotate, on_rotating}, .grace_s = GRACE_DEFAULT_S};
     uint32_t seen;
 
-    if (!vault_call_read_body(x, &schema, &c.grace_s, &seen)) {
+    if (!vault_call_read_body(x, &schema, &c, &seen)) {
         return;
     }
     if (c.grace_s > GRACE_MAX_S) {

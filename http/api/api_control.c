@@ -16,7 +16,6 @@
 #include <gnutls/crypto.h>
 #include <string.h>
 #include <strings.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/log.h"
@@ -90,8 +89,9 @@ static bool sign(struct exchange *x)
 {
     struct node_registration *r = x->call->registration;
     const struct sign_authority *authority;
-    const struct sign_request request = {
-        .node_name = r->body.name_text, .pem = r->body.csr_pem, .now_s = time(NULL)};
+    const struct sign_request request = {.node_name = r->body.name_text,
+                                         .pem = r->body.csr_pem,
+                                         .now_s = (int64_t)service_time_s(x->host->service)};
     const char *why = NULL;
     enum err err = control_thread_authority(&x->host->control, &authority);
 
@@ -207,7 +207,7 @@ static bool read_registration(struct exchange *x)
 
 static void start_register(struct exchange *x)
 {
-    if (!check_prepared(x) || !read_registration(x)) {
+    if (!check_prepared(x) || !read_registration(x) || !write_take_no_limits(x)) {
         return;
     }
     if (x->host->control.roster->authority.kind == AUTHORITY_NONE) {

@@ -74,7 +74,7 @@ bool api_members_read(struct exchange *x, struct service_members *ret_member)
         return false;
     }
     *ret_member = m;
-    return true;
+    return write_take_no_limits(x);
 }
 
 void api_members_post(struct exchange *x)

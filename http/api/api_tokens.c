@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/hex.h"
 #include "http/api/api.h"
+#include "http/api/invitations.h"
 #include "http/api/vault_call.h"
 #include "http/control/node_call.h"
 #include "http/cursor.h"
@@ -19,7 +19,6 @@
 #include "http/write.h"
 
 enum {
-    FINGERPRINT_BYTES = 8, /* of the hash */
     LIMIT_DEFAULT = 100,
     TTL_MAX_S = 3650 * 86400,
 };
@@ -27,15 +26,17 @@ enum {
 struct token_call {
     struct vault_call call;
     struct token token;
-    uint8_t secret[TOKEN_SECRET_BYTES]; /* of a new token */
+    uint8_t secret[TOKEN_SECRET_BYTES];  /* of a new token */
+    uint64_t ttl_s;                      /* of a new token; 0: no limit */
+    struct invitations_entry invitation; /* that a revocation ends */
 };
 
 /* Appends the object without its closing brace. */
 static void put_token(struct buf *out, const struct token *t)
 {
-    char fingerprint[2 * FINGERPRINT_BYTES + 1];
+    char fingerprint[TOKEN_FINGERPRINT_MAX];
 
-    hex_format(t->digest, FINGERPRINT_BYTES, fingerprint);
+    token_vault_fingerprint(t->digest, fingerprint);
     buf_printf(out, "{\"fingerprint\":\"%s\",\"name\":\"%s\",\"role\":\"%s\",\"bindings\":\"",
                fingerprint, t->name, token_role(t));
     token_vault_put_bindings(t, out);
@@ -92,16 +93,23 @@ static const char *read_token(const struct token_body *body, uint32_t seen, stru
         return "a token can be valid for one second to ten years, or without a limit";
     }
     why = token_parse(line, t);
-    t->created_s = (uint64_t)time(NULL);
-    t->expires_s = (seen & HAS_TTL) != 0 ? t->created_s + body->ttl_s + 1 : 0;
+    if (why == NULL && t->role == ROLE_JOIN && t->names_max != 0) {
+        return "a token with the role join cannot limit the names of the nodes that it admits";
+    }
     return why;
 }
 
 static void create(struct exchange *x)
 {
-    const struct token_call *c = x->call->state;
-    const struct vault_record change = token_vault_change(&c->token, &x->call->texts);
+    struct token_call *c = x->call->state;
+    struct vault_record change;
 
+    if (c->ttl_s != 0 && !vault_call_check_time(x)) {
+        return;
+    }
+    c->token.created_s = service_time_s(x->host->service);
+    c->token.expires_s = c->ttl_s != 0 ? c->token.created_s + c->ttl_s + 1 : 0;
+    change = token_vault_change(&c->token, &x->call->texts);
     vault_call_change(x, &change);
 }
 
@@ -122,7 +130,7 @@ void api_tokens_post(struct exchange *x)
     static const struct json_schema schema = {token_members,
                                               sizeof(token_members) / sizeof(token_members[0])};
     struct token_call c = {.call = {create, on_created}};
-    struct token_body body;
+    struct token_body body = {.ttl_s = 0};
     struct buf text;
     const char *why;
     uint32_t seen;
@@ -140,6 +148,7 @@ void api_tokens_post(struct exchange *x)
         exchange_refuse(x, ERR_BAD_REQUEST, why);
         return;
     }
+    c.ttl_s = body.ttl_s;
     CHECK(getrandom(c.secret, sizeof(c.secret), 0) == sizeof(c.secret));
     buf_init(&text, TOKEN_LINE_MAX);
     token_put_text(c.secret, &text);
@@ -206,6 +215,19 @@ static bool is_named(const struct exchange *x, const char *text)
     return strlen(text) == x->name_len && memcmp(text, x->name, x->name_len) == 0;
 }
 
+/* An invitation from before FEATURE_KEY_HOLDERS may have been made by any admin token. */
+static bool find_anonymous_invitation(const struct exchange *x, struct invitations_entry *ret_entry)
+{
+    for (size_t at = 0; invitations_next(x, &at, ret_entry);) {
+        const bool is_anonymous = ret_entry->record.author == INVITATION_BY_UNKNOWN;
+
+        if (is_anonymous && invitations_find_end(x, ret_entry) != INVITATIONS_REVOKED) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void revoke_token(struct exchange *x)
 {
     struct token_call *c = x->call->state;
@@ -215,23 +237,48 @@ static void revoke_token(struct exchange *x)
     struct token t;
 
     for (size_t at = 0; vault_next(&x->host->vault, VAULT_TOKEN, &at, &record);) {
-        char fingerprint[2 * FINGERPRINT_BYTES + 1];
+        char fingerprint[TOKEN_FINGERPRINT_MAX];
 
         if (!token_vault_read(&record, &t)) {
             continue;
         }
-        hex_format(t.digest, FINGERPRINT_BYTES, fingerprint);
+        token_vault_fingerprint(t.digest, fingerprint);
         if (is_named(x, fingerprint) || is_named(x, t.name)) {
             c->token = t;
             change.version = record.version;
             count++;
         }
     }
-    if (count == 1) {
-        vault_call_change(x, &change);
-    } else {
+    if (count != 1) {
         exchange_refuse(x, count == 0 ? ERR_TOKEN_NOT_FOUND : ERR_TOKEN_AMBIGUOUS, NULL);
+    } else if (c->token.role == ROLE_ADMIN && find_anonymous_invitation(x, &c->invitation)) {
+        invitations_revoke(&c->invitation);
+        change = invitations_change(x, &c->invitation);
+        vault_call_prepare(x, &change);
+    } else {
+        vault_call_change(x, &change);
     }
+}
+
+/* Whether the vault has a valid admin token other than `revoked`. */
+static bool has_other_admin(const struct exchange *x, const struct token *revoked)
+{
+    const uint64_t now_s = service_time_s(x->host->service);
+    struct vault_record record;
+    struct token t;
+
+    for (size_t at = 0; vault_next(&x->host->vault, VAULT_TOKEN, &at, &record);) {
+        if (!token_vault_read(&record, &t) || t.role != ROLE_ADMIN) {
+            continue;
+        }
+        if (t.expires_s != 0 && t.expires_s <= now_s) {
+            continue;
+        }
+        if (memcmp(t.digest, revoked->digest, sizeof(t.digest)) != 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void on_revoked(struct exchange *x)
@@ -239,6 +286,12 @@ static void on_revoked(struct exchange *x)
     const struct token_call *c = x->call->state;
 
     put_token(&x->out, &c->token);
+    if (c->token.role == ROLE_ADMIN && !has_other_admin(x, &c->token)) {
+        buf_put_string(&x->out,
+                       ",\"warning\":\"that was the last admin token of the cluster; unless a file "
+                       "of tokens has one, run `callsignd token new` on the host of a replica: see "
+                       "'A lost admin token' in docs/operations/security.md\"");
+    }
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }

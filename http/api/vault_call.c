@@ -4,11 +4,15 @@
 
 #include "base/mem.h"
 #include "feature.h"
+#include "http/auth.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_call.h"
+#include "http/token_vault.h"
 #include "http/write.h"
-#include "trust/ca.h"
+#include "trust/keyholders.h"
+
+_Static_assert((int)SERVICE_MEMBERS_MAX <= (int)KEYHOLDERS_MEMBERS_MAX, "all members fit");
 
 static const struct vault_call *call_of(const struct exchange *x)
 {
@@ -23,6 +27,14 @@ static void ask_then(struct exchange *x, enum service_op op, void (*then)(struct
 
 /* --- Reading --------------------------------------------------------------------- */
 
+/* The token was admitted by what this replica knew before it caught up. */
+static bool is_token_revoked(const struct exchange *x)
+{
+    const struct token *t = x->token;
+
+    return t != NULL && t->is_replicated && !token_vault_has(&x->host->vault, t->digest);
+}
+
 static void on_cluster(struct exchange *x)
 {
     if (!exchange_has_succeeded(x)) {
@@ -33,6 +45,8 @@ static void on_cluster(struct exchange *x)
         exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
     } else if (x->host->config->is_managed && x->host->vault.version == 0) {
         exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the cluster is a moment old */
+    } else if (is_token_revoked(x)) {
+        auth_refuse_revoked(x);
     } else if (x->host->conns.now_ms >= x->call->end_ms) {
         exchange_refuse(x, ERR_OVERLOADED, NULL);
     } else {
@@ -64,6 +78,9 @@ bool vault_call_read_body(struct exchange *x, const struct json_schema *schema, 
         return false;
     }
     *ret_seen = result.seen;
+    if (!write_take_only(x, schema)) {
+        return false;
+    }
     return write_take_no_conditions(x);
 }
 
@@ -80,6 +97,43 @@ bool vault_call_find_ca(struct exchange *x, struct ca *ret_ca)
 {
     if (!ca_find(&x->host->vault, ret_ca)) {
         exchange_refuse(x, ERR_NOT_MANAGED, NULL);
+        return false;
+    }
+    return true;
+}
+
+const struct service_member *vault_call_find_member(const struct exchange *x, uint64_t id)
+{
+    const struct service_cluster *k = x->request.cluster;
+
+    for (unsigned i = 0; i < k->members_count; i++) {
+        if (k->members[i].id == id) {
+            return &k->members[i];
+        }
+    }
+    return NULL;
+}
+
+bool vault_call_get_keyholders(const struct exchange *x, const struct ca *ca,
+                               struct keyholders *ret_keyholders)
+{
+    const struct service_cluster *k = x->request.cluster;
+
+    if (k->level < feature_level(FEATURE_KEY_HOLDERS)) {
+        return false;
+    }
+    *ret_keyholders =
+        (struct keyholders){.vault = &x->host->vault, .ca = ca, .count = k->members_count};
+    for (unsigned i = 0; i < k->members_count; i++) {
+        ret_keyholders->members[i] = k->members[i].id;
+    }
+    return true;
+}
+
+bool vault_call_check_time(struct exchange *x)
+{
+    if (!service_time_is_agreed(x->host->service)) {
+        exchange_refuse(x, ERR_CLOCKS_DIFFER, NULL);
         return false;
     }
     return true;
@@ -104,6 +158,19 @@ void vault_call_change(struct exchange *x, const struct vault_record *change)
     ask_then(x, SERVICE_WRITE, on_changed);
 }
 
+static void on_prepared(struct exchange *x)
+{
+    if (x->request.err == ERR_PRECONDITION_FAILED || exchange_has_succeeded(x)) {
+        catch_up(x, on_caught_up);
+    }
+}
+
+void vault_call_prepare(struct exchange *x, const struct vault_record *change)
+{
+    x->request.command = (struct command){.op = COMMAND_VAULT_SET, .record = *change};
+    ask_then(x, SERVICE_WRITE, on_prepared);
+}
+
 static void on_members_changed(struct exchange *x)
 {
     const char *why = x->request.members->why;
@@ -120,4 +187,9 @@ void vault_call_change_members(struct exchange *x, const struct service_members 
     free(x->request.members);
     x->request.members = mem_copy(change, sizeof(*change));
     ask_then(x, SERVICE_MEMBERS, on_members_changed);
+}
+
+void vault_call_remove_member(struct exchange *x, uint64_t id)
+{
+    vault_call_change_members(x, &(struct service_members){.op = SERVICE_MEMBERS_REMOVE, .id = id});
 }

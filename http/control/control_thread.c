@@ -2,7 +2,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/file.h"
@@ -72,7 +71,7 @@ enum err control_thread_load(const char *path, char *errmsg, size_t errmsg_len,
     if (err != ERR_OK) {
         return err;
     }
-    err = sign_authority_new(f.bytes, f.len, time(NULL), ret_authority, &why);
+    err = sign_authority_new(f.bytes, f.len, ret_authority, &why);
     file_free(&f);
     if (err != ERR_OK) {
         (void)snprintf(errmsg, errmsg_len, "%s: %s", path, why);
@@ -88,7 +87,7 @@ static void make_authority(struct control_thread *t)
     const char *why;
 
     if (t->authority == NULL && record->kind == AUTHORITY_KEY) {
-        (void)sign_authority_new(record->key, record->key_len, time(NULL), &t->authority, &why);
+        (void)sign_authority_new(record->key, record->key_len, &t->authority, &why);
     }
 }
 

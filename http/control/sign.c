@@ -15,8 +15,6 @@
 
 /* A node never renews its certificate, so this limits how long it can run. */
 #define NODE_VALID_S (3653 * DAY_S)
-/* Longer than the certificates of nodes that register while this process runs. */
-#define CA_VALID_S (3 * NODE_VALID_S)
 
 enum { KEY_BITS = 256 };
 
@@ -94,11 +92,11 @@ static char *sign_certificate(const struct sign_authority *a, gnutls_x509_crt_t 
     return pem;
 }
 
-static const char *make_ca_certificate(struct sign_authority *a, int64_t now_s)
+static const char *make_ca_certificate(struct sign_authority *a)
 {
     static const char name[] = "callsign nodes"; /* the same on all replicas */
 
-    if (certify_set_period(a->cert, now_s, CA_VALID_S) &&
+    if (certify_set_period(a->cert, CERTIFY_NEVER_S) &&
         gnutls_x509_crt_set_dn_by_oid(a->cert, GNUTLS_OID_X520_COMMON_NAME, 0, name,
                                       sizeof(name) - 1) == 0 &&
         gnutls_x509_crt_set_basic_constraints(a->cert, 1, 0) == 0 &&
@@ -111,8 +109,8 @@ static const char *make_ca_certificate(struct sign_authority *a, int64_t now_s)
     return a->pem != NULL ? NULL : "GnuTLS cannot sign with it";
 }
 
-enum err sign_authority_new(const void *key, size_t key_len, int64_t now_s,
-                            struct sign_authority **ret_authority, const char **ret_why)
+enum err sign_authority_new(const void *key, size_t key_len, struct sign_authority **ret_authority,
+                            const char **ret_why)
 {
     struct sign_authority *a = mem_zalloc(1, sizeof(*a));
     const char *why;
@@ -121,7 +119,7 @@ enum err sign_authority_new(const void *key, size_t key_len, int64_t now_s,
     CHECK(gnutls_x509_crt_init(&a->cert) == 0);
     why = import_key(a, key, key_len);
     if (why == NULL) {
-        why = make_ca_certificate(a, now_s);
+        why = make_ca_certificate(a);
     }
     if (why != NULL) {
         sign_authority_free(a);
@@ -198,7 +196,7 @@ static char *make_certificate(const struct sign_authority *a, gnutls_x509_crq_t 
     CHECK(gnutls_x509_crt_init(&cert) == 0);
     /* The request gives its subject and public key, but no extensions. */
     if (gnutls_x509_crt_set_crq(cert, request) == 0 &&
-        certify_set_period(cert, r->now_s, NODE_VALID_S) &&
+        certify_set_period(cert, r->now_s + NODE_VALID_S) &&
         gnutls_x509_crt_set_subject_alt_name(cert, GNUTLS_SAN_DNSNAME, r->node_name,
                                              (unsigned)strlen(r->node_name),
                                              GNUTLS_FSAN_SET) == 0 &&

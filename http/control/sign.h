@@ -32,11 +32,11 @@ size_t sign_make_key(uint8_t ret_key[SIGN_KEY_MAX]);
 
 /*
  * The authority with this key: one of sign_make_key(), or a P-256 key in PEM without a password.
- * `now_s` are seconds since 1970. ERR_CONFIG: it is not such a key; *ret_why, static text, says
+ * ERR_CONFIG: it is not such a key; *ret_why, static text, says
  * what is wrong.
  */
-enum err sign_authority_new(const void *key, size_t key_len, int64_t now_s,
-                            struct sign_authority **ret_authority, const char **ret_why);
+enum err sign_authority_new(const void *key, size_t key_len, struct sign_authority **ret_authority,
+                            const char **ret_why);
 
 /* NULL-safe. */
 void sign_authority_free(struct sign_authority *a);

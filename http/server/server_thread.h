@@ -27,6 +27,7 @@
 #include "http/server/exchange.h"
 #include "http/server/server_listeners.h"
 #include "http/server/tls.h"
+#include "http/token_vault.h"
 #include "http/watch/disconnect.h"
 #include "http/watch/hub.h"
 
@@ -53,9 +54,9 @@ struct server_thread {
     bool watches_more; /* watches_turn() has more to do */
     bool asks;         /* clients are being asked whether they are connected (disconnect.h) */
     struct tls_store tls;
-    struct tls_links links;     /* only with TLS, as is `shaken` */
-    struct tokens *file_tokens; /* held; host.tokens also has those of the vault */
-    uint64_t tokens_until_s;    /* when the next of them expires; 0: never */
+    struct tls_links links;            /* only with TLS, as is `shaken` */
+    struct tokens *file_tokens;        /* held; host.tokens also has those of the vault */
+    struct token_period tokens_period; /* of host.tokens */
 
     uv_thread_t id;
     bool started;

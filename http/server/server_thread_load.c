@@ -5,13 +5,11 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/log.h"
 #include "base/mem.h"
 #include "http/control/sign.h"
 #include "http/server/server_thread.h"
-#include "http/token_vault.h"
 #include "http/watch/watches.h"
 
 /* Ends the watches whose token was removed or may do less now. */
@@ -20,8 +18,8 @@ static void replace_tokens(struct server_thread *t)
     struct tokens *before = t->host.tokens;
     unsigned ended;
 
-    t->host.tokens = token_vault_combine(t->file_tokens, &t->host.vault, (uint64_t)time(NULL),
-                                         &t->tokens_until_s);
+    t->host.tokens = token_vault_combine(t->file_tokens, &t->host.vault,
+                                         service_time_s(t->host.service), &t->tokens_period);
     t->host.tokens_changes = t->host.vault_changes;
     ended = before != NULL ? watches_renew(&t->hub) : 0;
     tokens_release(before);
@@ -30,14 +28,26 @@ static void replace_tokens(struct server_thread *t)
     }
 }
 
+/* Whether a token has expired, or is valid again because the time was corrected. */
+static bool has_left_period(const struct server_thread *t)
+{
+    const struct token_period *period = &t->tokens_period;
+    uint64_t now_s;
+
+    if (period->from_s == 0 && period->until_s == UINT64_MAX) {
+        return false; /* saves reading the clock */
+    }
+    now_s = service_time_s(t->host.service);
+    return now_s < period->from_s || now_s >= period->until_s;
+}
+
 void server_thread_follow_tokens(struct server_thread *t)
 {
     if (t->file_tokens == NULL) {
         return;
     }
     exchange_refresh_vault(&t->host);
-    if (t->host.tokens_changes != t->host.vault_changes ||
-        (t->tokens_until_s != 0 && (uint64_t)time(NULL) >= t->tokens_until_s)) {
+    if (t->host.tokens_changes != t->host.vault_changes || has_left_period(t)) {
         replace_tokens(t);
     }
 }

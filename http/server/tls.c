@@ -209,7 +209,8 @@ const char *tls_fault(const struct tls_identity *identity)
         return NULL;
     }
     if (now_s < identity->not_before || identity->not_after < now_s) {
-        return "the certificate for HTTPS is not valid at this time";
+        return "the certificate for HTTPS is not valid at this time: check its dates, and the "
+               "clock";
     }
     return identity->is_weak ? "the certificate for HTTPS has a weak signature, such as SHA-1"
                              : NULL;

@@ -4,20 +4,26 @@
  *   the first replica   stores the records that `callsignd init` has written
  *   each replica        reports which step of a rotation (trust/ca.h) it has installed
  *   the leader          takes the next step when all members have reported the last one
+ *   the leader          notes which replicas have a key of the CA (trust/keyholders.h)
  *   the leader          removes tokens and invitations a day after they have expired
  *
  * Each beat derives the next change from the state, so the outcome of a proposal does not matter.
  */
 #include <string.h>
-#include <time.h>
 
+#include "base/log.h"
 #include "daemon/replica_internal.h"
+#include "feature.h"
 #include "registry.h"
+#include "trust/keyholders.h"
 
 enum {
     PROPOSAL_MS = 3000,
     KEEP_EXPIRED_S = 86400, /* until then, a refusal can give the reason */
+    COMPLAIN_MS = 60000,
 };
+
+_Static_assert((int)CONSENSUS_MEMBERS_MAX <= (int)KEYHOLDERS_MEMBERS_MAX, "all members fit");
 
 static void on_stored(uv_timer_t *handle)
 {
@@ -90,6 +96,20 @@ static bool store_first(struct replica *r)
     return false;
 }
 
+/* Clients would refuse the certificates of a CA that is not valid. */
+static bool can_use_newest(struct replica *r)
+{
+    if (ca_newest_is_valid(&r->vault.ca, (int64_t)replica_time_s(r))) {
+        return true;
+    }
+    if (log_due(&r->duties.logged_ms, uv_now(&r->loop), COMPLAIN_MS)) {
+        log_event(LOG_ERROR, "ca_unusable", "action=%s",
+                  LOG_Q("the new CA is not valid at this time, so the rotation waits: check the "
+                        "clocks, and run callsign ca rotate again"));
+    }
+    return false;
+}
+
 /* A restart must not undo what is reported, so the vault has to be on disk. */
 static bool report_step(struct replica *r)
 {
@@ -100,6 +120,9 @@ static bool report_step(struct replica *r)
 
     if (v->loaded_step != v->ca.step || v->is_unsaved || v->job.running ||
         ca_is_installed(&v->ca, &v->known, r->config->id)) {
+        return false;
+    }
+    if (!can_use_newest(r)) {
         return false;
     }
     vault_put_id(r->config->id, key);
@@ -116,6 +139,7 @@ static bool report_step(struct replica *r)
 static bool advance(struct replica *r)
 {
     const struct consensus *c = &r->core.consensus;
+    const uint64_t switch_s = r->vault.ca.switch_s;
     struct vault_record change;
     struct buf value;
     struct ca next;
@@ -126,7 +150,7 @@ static bool advance(struct replica *r)
             return false;
         }
     }
-    if ((uint64_t)time(NULL) < r->vault.ca.switch_s) {
+    if (switch_s != 0 && !clocks_has_passed(&r->clocks.time, switch_s, clock_now_ms())) {
         return false;
     }
     next = r->vault.ca;
@@ -139,23 +163,44 @@ static bool advance(struct replica *r)
     return true;
 }
 
-static bool is_obsolete(const struct replica *r, const struct vault_record *record, size_t next_at)
+static bool note_keyholders(struct replica *r)
 {
-    const uint64_t now_s = (uint64_t)time(NULL);
-    struct vault_record next;
+    const struct consensus *c = &r->core.consensus;
+    struct keyholders k = {.vault = &r->vault.known, .ca = &r->vault.ca};
+    struct keyholders_change change;
+    int role;
 
-    if (record->kind == VAULT_CA_STEP) {
-        return r->config->managed && r->vault.ca.phase == CA_STEADY;
+    if (!r->config->managed || !registry_has(c->fsm.registry, FEATURE_KEY_HOLDERS)) {
+        return false;
     }
-    /* The last invitation shows which ids were used. */
-    return record->expires_s != 0 && record->expires_s < now_s - KEEP_EXPIRED_S &&
-           (record->kind == VAULT_TOKEN ||
-            vault_next(&r->vault.known, VAULT_INVITATION, &next_at, &next));
+    for (k.count = 0; k.count < consensus_members(c); k.count++) {
+        k.members[k.count] = consensus_member(c, k.count, &role);
+    }
+    if (!keyholders_find_change(&k, &change)) {
+        return false;
+    }
+    return propose(r, &change.record);
 }
 
+static bool is_obsolete(const struct replica *r, const struct vault_record *record, size_t next_at)
+{
+    struct vault_record next;
+
+    if (record->expires_s == 0 || record->expires_s + KEEP_EXPIRED_S >= replica_time_s(r)) {
+        return false;
+    }
+    /* The last invitation shows which ids were used. */
+    return record->kind == VAULT_TOKEN ||
+           vault_next(&r->vault.known, VAULT_INVITATION, &next_at, &next);
+}
+
+/* A removal cannot be undone, so a date that has only just appeared is not enough. */
 static bool remove_obsolete(struct replica *r)
 {
-    for (enum vault_kind kind = VAULT_TOKEN; kind <= VAULT_CA_STEP; kind++) {
+    if (!clocks_is_settled(&r->clocks.time, clock_now_ms())) {
+        return false;
+    }
+    for (enum vault_kind kind = VAULT_TOKEN; kind <= VAULT_INVITATION; kind++) {
         struct vault_record record;
 
         for (size_t at = 0; vault_next(&r->vault.known, kind, &at, &record);) {
@@ -168,12 +213,30 @@ static bool remove_obsolete(struct replica *r)
     return false;
 }
 
+/* Does the first duty that is due. */
+static void do_next_duty(struct replica *r)
+{
+    const bool rotates = r->vault.ca.phase != CA_STEADY;
+
+    if (rotates && report_step(r)) {
+        return;
+    }
+    if (!consensus_leads_for_sure(&r->core.consensus)) {
+        return;
+    }
+    if (note_keyholders(r)) {
+        return;
+    }
+    if (rotates && advance(r)) {
+        return;
+    }
+    (void)remove_obsolete(r);
+}
+
 /* --- Turns ------------------------------------------------------------------------- */
 
 void replica_duties_beat(struct replica *r)
 {
-    const bool rotates = r->vault.ca.phase != CA_STEADY;
-
     if (r->duties.proposing) {
         collect(&r->duties);
     }
@@ -181,10 +244,10 @@ void replica_duties_beat(struct replica *r)
         return;
     }
     replica_sync_vault(r);
-    if (!r->vault.is_replicated) {
-        (void)(r->config->join.count == 0 && store_first(r));
-    } else if (!(rotates && report_step(r)) && consensus_leads_for_sure(&r->core.consensus)) {
-        (void)((rotates && advance(r)) || remove_obsolete(r));
+    if (r->vault.is_replicated) {
+        do_next_duty(r);
+    } else if (r->config->join.count == 0) {
+        (void)store_first(r);
     }
 }
 

@@ -84,6 +84,7 @@ struct replica_duties {
     bool proposing;
     uint8_t key[VAULT_KEY_MAX];
     struct buf value;
+    uint64_t logged_ms;
 };
 
 enum replica_state { STARTING, RUNNING, DRAINING, CLOSING };

@@ -24,6 +24,7 @@ static struct peertls_files files_of(const struct config *c)
         .ca = c->peer_ca,
         .cluster_name = c->cluster_name,
         .id = c->id,
+        .ignores_dates = c->managed,
     };
 }
 

@@ -16,7 +16,7 @@
 #include "daemon/replica_internal.h"
 #include "registry.h"
 
-enum { AGAIN_MS = 1000, COMPLAIN_MS = 60000 };
+enum { AGAIN_MS = 1000, COMPLAIN_MS = 60000, SET_BACK_S = 5 };
 
 static void log_failure(struct replica *r, const char *why)
 {
@@ -166,19 +166,31 @@ static void on_written(uv_work_t *work, int status)
     ca_fini(&v->job.ca);
 }
 
-/* Also if the clock was set back. */
+/* A certificate must be valid for the clients, and also by this machine's clock, which the HTTP
+ * threads check it against. */
+static int64_t time_of_issue(const struct replica *r)
+{
+    const int64_t own_s = time(NULL), cluster_s = (int64_t)replica_time_s(r);
+
+    return own_s > cluster_s ? own_s : cluster_s;
+}
+
 static bool is_renewal_due(const struct replica *r, int64_t now_s)
 {
     const struct replica_vault *v = &r->vault;
+    const int64_t age_s = now_s - v->issued_s;
 
-    return r->config->managed && (v->ca.step != v->issued_step || now_s < v->issued_s ||
-                                  now_s - v->issued_s >= r->config->certificate_lifetime_s / 2);
+    if (!r->config->managed) {
+        return false;
+    }
+    return v->ca.step != v->issued_step || age_s < -SET_BACK_S ||
+           age_s >= r->config->certificate_lifetime_s / 2;
 }
 
 void replica_vault_beat(struct replica *r)
 {
     struct replica_vault *v = &r->vault;
-    const int64_t now_s = time(NULL);
+    const int64_t now_s = time_of_issue(r);
     const bool renews = is_renewal_due(r, now_s);
 
     if (r->state != RUNNING || v->job.running || uv_now(&r->loop) < v->again_ms ||

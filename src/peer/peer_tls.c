@@ -129,7 +129,7 @@ static const char *fault_in(unsigned status)
         {GNUTLS_CERT_INSECURE_ALGORITHM,
          "the certificate or a CA has a weak signature or key, such as SHA-1"},
         {GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED,
-         "the certificate is not valid at this time"},
+         "the certificate is not valid at this time: check its dates, and the clocks"},
         {GNUTLS_CERT_PURPOSE_MISMATCH, "the certificate is not valid for this purpose"},
     };
 
@@ -262,6 +262,7 @@ static int64_t find_chain_end(const struct peertls *t, const gnutls_x509_crt_t *
  * valid yet is accepted: the clock may not be set yet, see peertls_is_early(). */
 static enum err check_own(struct peertls *t, const char *path, char *errmsg, size_t errmsg_len)
 {
+    const unsigned verify_flags = t->verify_flags;
     gnutls_x509_crt_t *chain = NULL;
     gnutls_datum_t raw[CHAIN_MAX] = {{NULL, 0}};
     unsigned count = 0;
@@ -275,11 +276,13 @@ static enum err check_own(struct peertls *t, const char *path, char *errmsg, siz
         }
         t->not_before = gnutls_x509_crt_get_activation_time(chain[0]);
         t->not_after = find_chain_end(t, chain, count);
-        t->verify_flags = peertls_is_early(t) ? GNUTLS_VERIFY_DISABLE_TIME_CHECKS : 0;
+        if (peertls_is_early(t)) {
+            t->verify_flags |= GNUTLS_VERIFY_DISABLE_TIME_CHECKS;
+        }
         as_client = judge(t, raw, count, GNUTLS_KP_TLS_WWW_CLIENT, &why);
         as_server = as_client == 0 ? 0 : judge(t, raw, count, GNUTLS_KP_TLS_WWW_SERVER, &why);
     }
-    t->verify_flags = 0;
+    t->verify_flags = verify_flags;
     for (unsigned i = 0; i < count; i++) {
         if (i < CHAIN_MAX) {
             gnutls_free(raw[i].data);
@@ -310,6 +313,7 @@ enum err peertls_load(const struct peertls_files *files, char *errmsg, size_t er
     }
     t->holders = 1;
     t->id = files->id;
+    t->verify_flags = files->ignores_dates ? GNUTLS_VERIFY_DISABLE_TIME_CHECKS : 0;
     make_prefix(files->cluster_name, t->prefix);
     CHECK(gnutls_certificate_allocate_credentials(&t->credentials) == 0);
     CHECK(gnutls_x509_trust_list_init(&t->trusted, 0) == 0);

@@ -39,6 +39,9 @@ struct peertls_files {
     const char *ca;   /* PEM, the authorities that are trusted */
     const char *cluster_name;
     uint64_t id; /* of this replica */
+    /* Accepts certificates at any time. For replicas that all have the key of the CA: each can sign
+     * itself a new certificate, so checking dates would only let a wrong clock cut the links. */
+    bool ignores_dates;
 };
 
 /* ERR_CONFIG: a file cannot be used, the key does not match, the other replicas would not accept

@@ -61,7 +61,7 @@ static bool begin_cluster(struct setup *s, struct vault *vault, struct buf *toke
 
     derive_digits(s, NAME_BYTES, digits);
     (void)snprintf(s->cluster, sizeof s->cluster, "callsign-%s", digits);
-    ca_init(&s->welcome.ca, s->cluster, time(NULL));
+    ca_init(&s->welcome.ca, s->cluster);
     if (!add_admin(s, "admin", vault, token)) {
         return false;
     }

@@ -4,7 +4,7 @@
  *   u8 phase, u64 step, u64 switch_s, then key and certificate of the signer and of the other CA,
  *   each as u16 length and PEM
  *
- * The value of a VAULT_CA_STEP is a u64 step.
+ * The value of a VAULT_CA_STEP begins with a u64 step (keyholders.c).
  */
 #include "trust/ca.h"
 
@@ -17,10 +17,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* Clients cannot be relied on to fetch a new one. */
-#define CA_VALID_S (INT64_C(30) * 365 * 86400)
-
-enum { NAME_BYTES_MAX = 48 };
+enum { NAME_BYTES_MAX = 48, STEPS_OF_ROTATION = 3 };
 
 _Static_assert(1 + 8 + 8 + 4 * (2 + CA_PEM_MAX) <= VAULT_VALUE_MAX, "a CA fits a record");
 
@@ -60,15 +57,21 @@ static bool import_pair(const struct ca_pair *pair, struct certify_identity *ret
            gnutls_x509_crt_import(ret->certificate, &certificate, GNUTLS_X509_FMT_PEM) == 0;
 }
 
-/* Both CAs of a rotation need different names: some clients try only the first with a name. */
-static void make_pair(const char *cluster, uint64_t step, int64_t now_s, struct ca_pair *ret_pair)
+uint64_t ca_generation(uint64_t step)
+{
+    return (step + 1) / STEPS_OF_ROTATION + 1;
+}
+
+/* Both CAs of a rotation need different names: some clients try only the first with a name. A CA
+ * does not expire, because clients cannot be relied on to fetch a new one. */
+static void make_pair(const char *cluster, uint64_t step, struct ca_pair *ret_pair)
 {
     char name[NAME_BYTES_MAX];
-    const struct certify_subject subject = {cluster, name, now_s, CA_VALID_S};
+    const struct certify_subject subject = {cluster, name, CERTIFY_NEVER_S};
     struct certify_identity made;
     struct buf key, certificate;
 
-    (void)snprintf(name, sizeof name, "callsign CA %" PRIu64, step / 3 + 1);
+    (void)snprintf(name, sizeof name, CERTIFY_CA_PREFIX "%" PRIu64, ca_generation(step));
     buf_init(&key, CA_PEM_MAX - 1);
     buf_init(&certificate, CA_PEM_MAX - 1);
     CHECK(certify_init(&made, &subject) && certify_as_ca(&made) &&
@@ -82,10 +85,10 @@ static void make_pair(const char *cluster, uint64_t step, int64_t now_s, struct 
     certify_fini(&made);
 }
 
-void ca_init(struct ca *ca, const char *cluster, int64_t now_s)
+void ca_init(struct ca *ca, const char *cluster)
 {
     *ca = (struct ca){.phase = CA_STEADY, .step = 1};
-    make_pair(cluster, ca->step, now_s, &ca->signer);
+    make_pair(cluster, ca->step, &ca->signer);
 }
 
 void ca_fini(struct ca *ca)
@@ -159,17 +162,17 @@ struct vault_record ca_change(const struct ca *ca, struct buf *value)
 
 /* --- Rotating --------------------------------------------------------------------- */
 
-bool ca_rotate(struct ca *ca, int64_t now_s)
+bool ca_rotate(struct ca *ca)
 {
     char cluster[CERTIFY_CLUSTER_MAX];
 
-    CHECK(ca->phase == CA_STEADY);
+    CHECK(ca->phase != CA_SWITCHING);
     if (!ca_get_cluster(ca, cluster)) {
         return false;
     }
+    ca->step += ca->phase == CA_STEADY ? 1 : STEPS_OF_ROTATION;
     ca->phase = CA_TRUSTING;
-    ca->step++;
-    make_pair(cluster, ca->step + 2, now_s, &ca->other);
+    make_pair(cluster, ca->step, &ca->other);
     return true;
 }
 
@@ -203,6 +206,27 @@ bool ca_is_installed(const struct ca *ca, const struct vault *v, uint64_t id)
     }
     cursor_init(&in, record.value, record.value_len);
     return cursor_u64(&in) == ca->step;
+}
+
+bool ca_has_changed_since(const struct ca *ca, uint64_t step)
+{
+    const bool only_dropped_old = ca->phase == CA_STEADY && ca->step == step + 1;
+
+    return ca->step != step && !only_dropped_old;
+}
+
+bool ca_newest_is_valid(const struct ca *ca, int64_t now_s)
+{
+    const struct ca_pair *pair = ca->phase == CA_TRUSTING ? &ca->other : &ca->signer;
+    struct certify_identity newest;
+    bool is_valid = import_pair(pair, &newest);
+
+    if (is_valid) {
+        is_valid = gnutls_x509_crt_get_activation_time(newest.certificate) <= now_s &&
+                   now_s < gnutls_x509_crt_get_expiration_time(newest.certificate);
+    }
+    certify_fini(&newest);
+    return is_valid;
 }
 
 /* --- Using it --------------------------------------------------------------------- */
@@ -258,7 +282,7 @@ static bool add_hosts(gnutls_x509_crt_t certificate, const char *hosts)
 bool ca_issue(const struct ca *ca, const struct ca_replica *replica, struct buf *out)
 {
     char cluster[CERTIFY_CLUSTER_MAX], name[NAME_BYTES_MAX];
-    const struct certify_subject subject = {cluster, name, replica->now_s, replica->valid_s};
+    const struct certify_subject subject = {cluster, name, replica->now_s + replica->valid_s};
     struct certify_identity signer = {0}, made = {0};
     bool is_done;
 

@@ -10,7 +10,8 @@
  *     CA_SWITCHING  trusted: A, B    signs: B
  *     CA_STEADY     trusted: B       signs: B
  *
- * So replicas at adjacent steps accept each other. docs/decisions/0111-managed-clusters.md has the
+ * So replicas at adjacent steps accept each other. While CA_TRUSTING, B has signed nothing, and can
+ * be replaced; that counts as three steps. docs/decisions/0111-managed-clusters.md has the
  * threat model.
  *
  * Threads: none of its own. Memory: that of the caller; 4 KiB for a struct ca.
@@ -38,14 +39,14 @@ struct ca_pair {
 struct ca {
     enum ca_phase phase;
     uint64_t step;     /* counts the changes of `phase`, from 1 */
-    uint64_t switch_s; /* CA_TRUSTING: the earliest end of it, since 1970 */
+    uint64_t switch_s; /* CA_TRUSTING: the earliest end of it, since 1970; 0: no wait */
     struct ca_pair signer;
     struct ca_pair other; /* empty with CA_STEADY */
     uint64_t version;     /* of the record; not encoded */
 };
 
 /* Makes the CA of a new cluster. */
-void ca_init(struct ca *ca, const char *cluster, int64_t now_s);
+void ca_init(struct ca *ca, const char *cluster);
 /* Overwrites the keys. */
 void ca_fini(struct ca *ca);
 
@@ -58,12 +59,20 @@ bool ca_find(const struct vault *v, struct ca *ret_ca);
  * overwritten, and the result points to it. */
 struct vault_record ca_change(const struct ca *ca, struct buf *value);
 
-/* Begins a rotation of a steady CA. False: it is damaged. */
-bool ca_rotate(struct ca *ca, int64_t now_s);
+/* Begins a rotation, or replaces the new CA of one; not with CA_SWITCHING. False: the CA is
+ * damaged. */
+bool ca_rotate(struct ca *ca);
 /* Takes the next step of a rotation. */
 void ca_advance(struct ca *ca);
 /* Whether the replica has reported that it has installed the present step. */
 bool ca_is_installed(const struct ca *ca, const struct vault *v, uint64_t id);
+/* The number of the newest key at that step, from 1. */
+uint64_t ca_generation(uint64_t step);
+/* Whether there is a new key, or another signer, since that step. */
+bool ca_has_changed_since(const struct ca *ca, uint64_t step);
+/* Whether the certificate of the newest key is valid at that time. Release 0.3.0 made it valid from
+ * the time on one replica's clock. */
+bool ca_newest_is_valid(const struct ca *ca, int64_t now_s);
 
 /* Appends the certificates that replicas and clients have to trust, in PEM. */
 void ca_put_trusted(const struct ca *ca, struct buf *out);

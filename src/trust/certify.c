@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { EARLY_S = 86400, SERIAL_BYTES = 16, KEY_ID_MAX = 32, URI_MAX = 128 };
+enum { BEGIN_S = 86400, SERIAL_BYTES = 16, KEY_ID_MAX = 32, URI_MAX = 128 };
 
 bool certify_make_key(gnutls_x509_privkey_t key)
 {
@@ -14,8 +14,10 @@ bool certify_make_key(gnutls_x509_privkey_t key)
                                         GNUTLS_CURVE_TO_BITS(GNUTLS_ECC_CURVE_SECP256R1), 0) == 0;
 }
 
-bool certify_set_period(gnutls_x509_crt_t certificate, int64_t now_s, int64_t valid_s)
+bool certify_set_period(gnutls_x509_crt_t certificate, int64_t expires_s)
 {
+    const int64_t latest_s = sizeof(time_t) < sizeof(int64_t) ? INT32_MAX : CERTIFY_NEVER_S;
+    const time_t end = (time_t)(expires_s < latest_s ? expires_s : latest_s);
     uint8_t serial[SERIAL_BYTES];
 
     if (gnutls_rnd(GNUTLS_RND_NONCE, serial, sizeof(serial)) != 0) {
@@ -24,8 +26,8 @@ bool certify_set_period(gnutls_x509_crt_t certificate, int64_t now_s, int64_t va
     serial[0] = (serial[0] & 0x3f) | 0x40; /* a positive number of the full length */
     return gnutls_x509_crt_set_version(certificate, 3) == 0 &&
            gnutls_x509_crt_set_serial(certificate, serial, sizeof(serial)) == 0 &&
-           gnutls_x509_crt_set_activation_time(certificate, (time_t)(now_s - EARLY_S)) == 0 &&
-           gnutls_x509_crt_set_expiration_time(certificate, (time_t)(now_s + valid_s)) == 0;
+           gnutls_x509_crt_set_activation_time(certificate, BEGIN_S) == 0 &&
+           gnutls_x509_crt_set_expiration_time(certificate, end) == 0;
 }
 
 static bool set_name(gnutls_x509_crt_t certificate, const char *oid, const char *text)
@@ -38,7 +40,7 @@ bool certify_init(struct certify_identity *i, const struct certify_subject *subj
     *i = (struct certify_identity){0};
     return gnutls_x509_privkey_init(&i->key) == 0 && gnutls_x509_crt_init(&i->certificate) == 0 &&
            certify_make_key(i->key) && gnutls_x509_crt_set_key(i->certificate, i->key) == 0 &&
-           certify_set_period(i->certificate, subject->now_s, subject->valid_s) &&
+           certify_set_period(i->certificate, subject->expires_s) &&
            set_name(i->certificate, GNUTLS_OID_X520_ORGANIZATION_NAME, subject->cluster) &&
            set_name(i->certificate, GNUTLS_OID_X520_COMMON_NAME, subject->name);
 }

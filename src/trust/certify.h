@@ -22,14 +22,16 @@ struct certify_identity {
 struct certify_subject {
     const char *cluster; /* the organization */
     const char *name;    /* the common name */
-    int64_t now_s;       /* since 1970 */
-    int64_t valid_s;
+    int64_t expires_s;   /* since 1970 */
 };
 
+/* The end of the year 9999, which means that there is no expiry (RFC 5280, 4.1.2.5). */
+#define CERTIFY_NEVER_S INT64_C(253402300799)
+
 bool certify_make_key(gnutls_x509_privkey_t key);
-/* Sets version, serial number and validity. That begins a day before `now_s`, because other clocks
- * may be behind, also by a wrong time zone. */
-bool certify_set_period(gnutls_x509_crt_t certificate, int64_t now_s, int64_t valid_s);
+/* Sets version, serial number and validity. That begins in January 1970: a start that depends on a
+ * clock protects nothing here, and a wrong clock would make the certificate useless. */
+bool certify_set_period(gnutls_x509_crt_t certificate, int64_t expires_s);
 
 /* Makes a key, and a certificate without purposes and signature. Call certify_fini() also after a
  * failure. */
@@ -46,6 +48,13 @@ bool certify_add_host(gnutls_x509_crt_t certificate, const char *host);
  * no escapes in a URI. */
 bool certify_add_replica(gnutls_x509_crt_t certificate, const char *cluster, uint64_t id);
 bool certify_sign(gnutls_x509_crt_t certificate, const struct certify_identity *ca);
+
+/* The common name of a managed cluster's CA is this, and a number that rises with each new one. */
+#define CERTIFY_CA_PREFIX "callsign CA "
+
+/* Begins the first line of a client's file of CAs, if that names the file of a replica on the same
+ * host. Programs that read PEM skip the line. */
+#define CERTIFY_SOURCE_PREFIX "# callsign copies new CAs from "
 
 enum { CERTIFY_CLUSTER_MAX = 65 }; /* bytes with NUL */
 

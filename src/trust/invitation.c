@@ -3,7 +3,8 @@
  *
  *   the text:    INVITATION_PREFIX, then in base64url without padding (RFC 4648, 5): u8 version,
  *                u64 id, secret, pin, each address as u16 length and text, u32 CRC32C of all before
- *   the record:  u8 state, u64 replaces, hash of the secret, hash of the host's number
+ *   the record:  u8 state, u64 replaces, hash of the secret, hash of the host's number; if the
+ *                author is known: u8 author, hash of its token, u64 step of the CA
  */
 #include "trust/invitation.h"
 
@@ -114,11 +115,21 @@ static void code_record(struct codec x, struct invitation_record *record)
     codec_array(x, record->host, sizeof record->host);
 }
 
+static void code_author(struct codec x, struct invitation_record *record)
+{
+    record->author = (enum invitation_author)codec_u8(x, record->author);
+    codec_array(x, record->token, sizeof record->token);
+    record->ca_step = codec_u64(x, record->ca_step);
+}
+
 void invitation_encode(const struct invitation_record *record, struct buf *out)
 {
     struct invitation_record coded = *record;
 
     code_record(codec_writer(out), &coded);
+    if (record->author != INVITATION_BY_UNKNOWN) {
+        code_author(codec_writer(out), &coded);
+    }
 }
 
 bool invitation_decode(const void *bytes, size_t n, struct invitation_record *ret_record)
@@ -128,6 +139,13 @@ bool invitation_decode(const void *bytes, size_t n, struct invitation_record *re
     *ret_record = (struct invitation_record){.state = INVITATION_OPEN};
     cursor_init(&in, bytes, n);
     code_record(codec_reader(&in), ret_record);
+    if (cursor_left(&in) > 0) {
+        code_author(codec_reader(&in), ret_record);
+        if (ret_record->author != INVITATION_BY_CLUSTER_TOKEN &&
+            ret_record->author != INVITATION_BY_FILE_TOKEN) {
+            return false;
+        }
+    }
     return !in.bad && cursor_left(&in) == 0 && ret_record->state <= INVITATION_ADMITTED &&
            ret_record->replaces <= INT64_MAX;
 }

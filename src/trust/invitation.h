@@ -6,6 +6,8 @@
  *
  * The first host that shows the secret takes the invitation, and is recognised by a random number
  * of its own if it has to ask again. It is admitted when it is a member, and gets the CA only then.
+ * An invitation ends when it expires or is revoked, with the token that made it, and when the CA
+ * changes (http/api/invitations.h).
  *
  * Threads: pure functions. Memory: that of the caller.
  */
@@ -45,11 +47,20 @@ bool invitation_parse(const char *text, struct invitation *ret_invitation);
 /* The numbers are part of the format. */
 enum invitation_state { INVITATION_OPEN = 0, INVITATION_TAKEN = 1, INVITATION_ADMITTED = 2 };
 
+enum invitation_author {
+    INVITATION_BY_UNKNOWN = 0, /* made below FEATURE_KEY_HOLDERS */
+    INVITATION_BY_CLUSTER_TOKEN = 1,
+    INVITATION_BY_FILE_TOKEN = 2,
+};
+
 struct invitation_record {
     enum invitation_state state;
     uint64_t replaces;                       /* the member to remove first; 0: none */
     uint8_t secret[INVITATION_SECRET_BYTES]; /* its SHA-256 */
     uint8_t host[INVITATION_SECRET_BYTES];   /* SHA-256 of the number of the host that took it */
+    enum invitation_author author;
+    uint8_t token[INVITATION_SECRET_BYTES]; /* with an author: the hash of its token */
+    uint64_t ca_step;                       /* with an author: of the CA when it was made */
 };
 
 void invitation_encode(const struct invitation_record *record, struct buf *out);

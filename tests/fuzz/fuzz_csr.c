@@ -46,7 +46,7 @@ static void try_to_sign(const char *pem, const char *node_name)
         uint8_t key[SIGN_KEY_MAX];
         size_t len = sign_make_key(key);
 
-        CHECK(sign_authority_new(key, len, NOW_S, &authority, &why) == ERR_OK);
+        CHECK(sign_authority_new(key, len, &authority, &why) == ERR_OK);
     }
     err = sign_node(authority, &request, &certificate, &why);
     CHECK((err == ERR_OK) == (certificate != NULL) && (err == ERR_OK) == (why == NULL));

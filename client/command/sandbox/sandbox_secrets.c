@@ -58,7 +58,7 @@ static bool write_pem(struct sandbox *s, const char *name, const char *suffix, i
 
 static bool init_identity(struct certify_identity *i, const char *name)
 {
-    return certify_init(i, &(struct certify_subject){"callsign", name, time(NULL), VALID_S});
+    return certify_init(i, &(struct certify_subject){"callsign", name, time(NULL) + VALID_S});
 }
 
 /* `id` 0: the certificate for HTTPS. */

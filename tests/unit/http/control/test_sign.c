@@ -31,7 +31,7 @@ static struct sign_authority *new_authority(const void *bytes, size_t len)
     struct sign_authority *a = NULL;
     const char *why = "";
 
-    assert_int_equal(sign_authority_new(bytes, len, now_s, &a, &why), ERR_OK);
+    assert_int_equal(sign_authority_new(bytes, len, &a, &why), ERR_OK);
     return a;
 }
 
@@ -323,7 +323,7 @@ static void expect_no_key(const void *bytes, size_t len, const char *says)
     struct sign_authority *a = NULL;
     const char *why = NULL;
 
-    assert_int_equal(sign_authority_new(bytes, len, now_s, &a, &why), ERR_CONFIG);
+    assert_int_equal(sign_authority_new(bytes, len, &a, &why), ERR_CONFIG);
     assert_null(a);
     assert_non_null(strstr(why, says));
 }

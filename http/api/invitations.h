@@ -1,0 +1,50 @@
+/*
+ * invitations.h - the invitations in the vault, for the routes that make, list, revoke and use them
+ * (trust/invitation.h).
+ *
+ * Threads: the HTTP thread of the exchange, inside `decide` of a vault_call. Memory: that of the
+ * caller.
+ */
+#ifndef CALLSIGN_HTTP_API_INVITATIONS_H
+#define CALLSIGN_HTTP_API_INVITATIONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "trust/invitation.h"
+
+struct exchange;
+
+struct invitations_entry {
+    uint64_t id;
+    uint64_t version; /* of the record; 0: it is new */
+    uint64_t expires_s;
+    struct invitation_record record;
+    uint8_t key[VAULT_ID_BYTES];
+};
+
+/* Why an invitation admits no host, whatever its state. */
+enum invitations_end {
+    INVITATIONS_VALID,
+    INVITATIONS_REVOKED,
+    INVITATIONS_TOKEN_REVOKED, /* the token that made it */
+    INVITATIONS_CA_CHANGED,
+    INVITATIONS_EXPIRED,
+};
+
+/* Reads the next invitation from offset `*at`, at first 0. False: there is none. */
+bool invitations_next(const struct exchange *x, size_t *at, struct invitations_entry *ret_entry);
+/* False: there is none. */
+bool invitations_find(const struct exchange *x, uint64_t id, struct invitations_entry *ret_entry);
+
+/* A token of a file is not considered: only the replicas with that file know it. */
+enum invitations_end invitations_find_end(const struct exchange *x,
+                                          const struct invitations_entry *entry);
+
+/* Marks the entry as revoked. The record stays, because it shows that its id was used. */
+void invitations_revoke(struct invitations_entry *entry);
+/* The command that stores the entry. It points to the entry, and to x->call->texts. */
+struct vault_record invitations_change(struct exchange *x, struct invitations_entry *entry);
+
+#endif
