@@ -230,8 +230,9 @@ bool call_take_entry(struct call *call, uint64_t env_id, const char *name)
 /* Only the registry may say "not found": a 404 of another server is not about a name. */
 static bool is_not_found(const char *code)
 {
-    static const char *const codes[] = {"process_not_found", "node_not_found", "claim_not_found",
-                                        "member_not_found", "token_not_found"};
+    static const char *const codes[] = {"process_not_found", "node_not_found",
+                                        "claim_not_found",   "member_not_found",
+                                        "token_not_found",   "invitation_not_found"};
 
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         if (strcmp(code, codes[i]) == 0) {

@@ -41,6 +41,8 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_CA_ROTATE:
         return "ca status";
     case OPTIONS_MEMBER_INVITE:
+    case OPTIONS_INVITATION_REVOKE:
+        return "invitation list";
     case OPTIONS_MEMBER_ADD:
     case OPTIONS_MEMBER_REMOVE:
     case OPTIONS_MEMBER_LEAD:
@@ -123,6 +125,17 @@ void command_warn(const char *what, const char *why)
 
     if (poll(&out, 1, 0) == 1) {
         (void)fprintf(stderr, "callsign: %s%s%s\n", what, why[0] != '\0' ? ": " : "", why);
+    }
+}
+
+void command_pass_warning(const struct command_body *body)
+{
+    char text[CALLSIGN_MESSAGE_MAX];
+
+    if (json_doc_string(&body->doc, 0, "warning", text, sizeof(text))) {
+        (void)fputs("callsign: warning: ", stderr);
+        print_visible(stderr, text);
+        (void)fputc('\n', stderr);
     }
 }
 
@@ -530,6 +543,8 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_MEMBER_REMOVE] = command_member_remove,
         [OPTIONS_MEMBER_LEAD] = command_member_lead,
         [OPTIONS_MEMBER_INVITE] = command_member_invite,
+        [OPTIONS_INVITATION_LIST] = command_invitation_list,
+        [OPTIONS_INVITATION_REVOKE] = command_invitation_revoke,
         [OPTIONS_TOKEN_CREATE] = command_token_create,
         [OPTIONS_TOKEN_LIST] = command_token_list,
         [OPTIONS_TOKEN_REVOKE] = command_token_revoke,

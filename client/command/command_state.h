@@ -53,6 +53,8 @@ bool command_fetch(struct command_state *r, const char *path, struct command_bod
 bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
                     struct command_body *ret_body);
 void command_free_body(struct command_body *body);
+/* Prints the member "warning" of the response, if it has one, on standard error. */
+void command_pass_warning(const struct command_body *body);
 /* Fails because the answer is not what it should be. */
 void command_refuse_body(struct command_state *r);
 
@@ -96,6 +98,8 @@ enum callsign_result command_member_add(struct command_state *r);
 enum callsign_result command_member_remove(struct command_state *r);
 enum callsign_result command_member_lead(struct command_state *r);
 enum callsign_result command_member_invite(struct command_state *r);
+enum callsign_result command_invitation_list(struct command_state *r);
+enum callsign_result command_invitation_revoke(struct command_state *r);
 enum callsign_result command_token_create(struct command_state *r);
 enum callsign_result command_token_list(struct command_state *r);
 enum callsign_result command_token_revoke(struct command_state *r);

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "base/utf8.h"
 #include "client/call.h"
 #include "client/command/command_state.h"
@@ -9,10 +10,48 @@
 
 enum { TEXT_BYTES_MAX = 8192, SECRET_BYTES_MAX = 4096, TIME_BYTES_MAX = 32, TOKEN_TEXT_MIN = 52 };
 
-static const char *const members[] = {"fingerprint", "name",    "role",
-                                      "created",     "expires", "bindings"};
+/* A list in a response, and the members of its objects that a table shows. */
+struct command_columns {
+    const char *list;
+    const char *const *members, *const *headings; /* NULL follows the last one */
+};
 
-enum { MEMBERS_N = sizeof(members) / sizeof(members[0]) };
+static void put_cell(struct print_table *t, unsigned column, const struct json_doc *doc,
+                     unsigned object, const char *member)
+{
+    char text[TEXT_BYTES_MAX] = "";
+    uint64_t number;
+
+    if (!json_doc_string(doc, object, member, text, sizeof(text)) &&
+        json_doc_u64(doc, object, member, &number)) {
+        decimal_format(number, text);
+    }
+    print_table_text(t, column, text);
+}
+
+static void print_page(struct command_state *r, const struct command_body *page, bool first,
+                       const struct command_columns *columns)
+{
+    static struct print_table t;
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, columns->list);
+
+    print_table_begin(&t, columns->headings);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
+         i = json_doc_after(doc, list, i)) {
+        for (unsigned m = 0; columns->members[m] != NULL; m++) {
+            put_cell(&t, m, doc, i, columns->members[m]);
+        }
+        print_table_row(&t);
+        if (r->form == PRINT_JSON) {
+            (void)printf("{%.*s}\n", (int)doc->nodes[i].text.raw_len, doc->nodes[i].text.raw);
+        }
+    }
+    if (r->form != PRINT_JSON) {
+        print_use_headers(r->o->headers && first); /* not on each page */
+        print_rows_of(stdout, r->form, &t);
+    }
+}
 
 /* A secret that the cluster has made. */
 struct command_secret {
@@ -67,6 +106,48 @@ enum callsign_result command_member_invite(struct command_state *r)
     return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
 }
 
+static void print_invitations(struct command_state *r, const struct command_body *page, bool first)
+{
+    static const char *const headings[] = {"ID", "STATE", "EXPIRES", "REPLACES", "TOKEN", NULL};
+    static const char *const names[] = {"id", "state", "expires", "replace", "token_fingerprint",
+                                        NULL};
+    const struct command_columns columns = {"invitations", names, headings};
+
+    print_page(r, page, first, &columns);
+}
+
+enum callsign_result command_invitation_list(struct command_state *r)
+{
+    if (command_fetch_list(r, "/api/cluster/invitations?limit=100", "invitations",
+                           print_invitations) != CALLSIGN_DONE) {
+        return command_fail(r);
+    }
+    return CALLSIGN_DONE;
+}
+
+/* Sends DELETE, and frees the path. */
+static enum callsign_result revoke_at(struct command_state *r, struct text_buf *path,
+                                      const char *what)
+{
+    struct command_body body;
+
+    if (command_change(r, "DELETE", text_string(path), "", &body)) {
+        command_pass_warning(&body);
+    }
+    command_free_body(&body);
+    text_fini(path);
+    return command_finish(r, "the %s is revoked", what);
+}
+
+enum callsign_result command_invitation_revoke(struct command_state *r)
+{
+    struct text_buf path;
+
+    text_init(&path, TEXT_BYTES_MAX);
+    call_put_number(&path, "/api/cluster/invitations/", r->o->node_id);
+    return revoke_at(r, &path, "invitation");
+}
+
 enum callsign_result command_token_create(struct command_state *r)
 {
     struct text_buf request, bindings;
@@ -102,30 +183,13 @@ enum callsign_result command_token_create(struct command_state *r)
 
 static void print_tokens(struct command_state *r, const struct command_body *page, bool first)
 {
-    static const char *const headings[MEMBERS_N + 1] = {"FINGERPRINT", "NAME",    "ROLE",
-                                                        "CREATED",     "EXPIRES", "BINDINGS"};
-    static struct print_table t;
-    const struct json_doc *doc = &page->doc;
-    const unsigned list = json_doc_member(doc, 0, "tokens");
+    static const char *const headings[] = {"FINGERPRINT", "NAME",     "ROLE", "CREATED",
+                                           "EXPIRES",     "BINDINGS", NULL};
+    static const char *const names[] = {"fingerprint", "name",     "role", "created",
+                                        "expires",     "bindings", NULL};
+    const struct command_columns columns = {"tokens", names, headings};
 
-    print_table_begin(&t, headings);
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
-         i = json_doc_after(doc, list, i)) {
-        for (unsigned m = 0; m < MEMBERS_N; m++) {
-            char text[TEXT_BYTES_MAX] = "";
-
-            (void)json_doc_string(doc, i, members[m], text, sizeof(text));
-            print_table_text(&t, m, text);
-        }
-        print_table_row(&t);
-        if (r->form == PRINT_JSON) {
-            (void)printf("{%.*s}\n", (int)doc->nodes[i].text.raw_len, doc->nodes[i].text.raw);
-        }
-    }
-    if (r->form != PRINT_JSON) {
-        print_use_headers(r->o->headers && first); /* not on each page */
-        print_rows_of(stdout, r->form, &t);
-    }
+    print_page(r, page, first, &columns);
 }
 
 enum callsign_result command_token_list(struct command_state *r)
@@ -138,7 +202,6 @@ enum callsign_result command_token_list(struct command_state *r)
 
 enum callsign_result command_token_revoke(struct command_state *r)
 {
-    struct command_body body;
     struct text_buf path;
 
     /* The path is logged. */
@@ -151,8 +214,5 @@ enum callsign_result command_token_revoke(struct command_state *r)
     }
     text_init(&path, TEXT_BYTES_MAX);
     call_put_text(&path, "/api/tokens/", r->o->name);
-    (void)command_change(r, "DELETE", text_string(&path), "", &body);
-    command_free_body(&body);
-    text_fini(&path);
-    return command_finish(r, "the token is revoked");
+    return revoke_at(r, &path, "token");
 }

@@ -18,6 +18,7 @@
 #include "base/redact.h"
 #include "base/standard.h"
 #include "client/callsign.h"
+#include "client/command/ca_file.h"
 #include "client/command/command.h"
 #include "client/command/options.h"
 #include "client/command/print.h"
@@ -93,6 +94,9 @@ static int run(const struct options *o)
 
     if (o->command == OPTIONS_SNAPSHOT_INSPECT) {
         config.endpoints_count = 0; /* it needs no replica */
+    }
+    if (o->ca_file != NULL) {
+        ca_file_follow_replica(o->ca_file);
     }
     if (o->token_file != NULL) {
         if (!read_token(o->token_file, token)) {

@@ -153,8 +153,9 @@ static enum options_action parse_numbers(char **words, struct options *o, char *
         {ON(CLAIM_CONFIRM), 1, "PROCESS_ID", offsetof(struct options, process_id)},
         {ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN), 0, "NODE_ID",
          offsetof(struct options, node_id)},
-        {ON(MEMBER_INVITE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD), 0, "ID",
-         offsetof(struct options, node_id)},
+        {ON(MEMBER_INVITE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |
+             ON(INVITATION_REVOKE),
+         0, "ID", offsetof(struct options, node_id)},
     };
 
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {

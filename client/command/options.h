@@ -47,6 +47,8 @@ enum options_command {
     OPTIONS_MEMBER_ADD,
     OPTIONS_MEMBER_REMOVE,
     OPTIONS_MEMBER_LEAD,
+    OPTIONS_INVITATION_LIST,
+    OPTIONS_INVITATION_REVOKE,
     OPTIONS_TOKEN_CREATE,
     OPTIONS_TOKEN_LIST,
     OPTIONS_TOKEN_REVOKE,
@@ -152,6 +154,7 @@ struct options {
     uint64_t above;     /* a revision; 0: not given */
     uint64_t keep;      /* backups; 0: not given */
     uint64_t expires_s; /* 0: not given */
+    bool fresh;
     bool has_grace;
     uint64_t grace_s;
     bool has_if_revision;

@@ -5,11 +5,12 @@
     (ON(PUT) | ON(REMOVE) | ON(BATCH) | ON(CLAIM) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) |          \
      ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN) |              \
      ON(ENV_REMOVE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |                       \
-     ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(TOKEN_CREATE) | ON(TOKEN_REVOKE) |              \
-     ON(CA_ROTATE))
+     ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) | ON(TOKEN_CREATE) |         \
+     ON(TOKEN_REVOKE) | ON(CA_ROTATE))
 #define ON_FINDS                                                                                   \
     (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
-     ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(TOKEN_REVOKE))
+     ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) |               \
+     ON(TOKEN_REVOKE))
 #define ON_OTHERS (OPTIONS_COMMANDS_ALL & ~ON(DOCTOR))
 
 /* The texts are also in client/callsign.h and docs/libcallsign.3. */

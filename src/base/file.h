@@ -51,6 +51,10 @@ bool file_sync(int fd);
  * the owner of the directory. False with errno: either content may be there. */
 bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode);
 
+/* The same for a file that exists. It follows a link, and keeps owner, group, permissions and ACL.
+ * If this process may not keep the owner, it fails unless everybody can read the file. */
+bool file_rewrite(const char *path, const void *bytes, size_t n);
+
 /* Opens the directory that `path` is in, and points to the rest of the path. -1 with errno. */
 int file_open_parent(const char *path, const char **ret_name);
 

@@ -4,11 +4,16 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "file.h"
+
+enum { ACL_BYTES_MAX = 4096 };
 
 bool file_write_all(int fd, const void *bytes, size_t n)
 {
@@ -45,19 +50,55 @@ bool file_sync(int fd)
     return rv == 0 || (errno == EINVAL && is_directory(fd));
 }
 
-static bool fill(int fd, int dir_fd, const void *bytes, size_t n, unsigned mode)
+/* Who may use a new file. */
+struct file_access {
+    unsigned mode;
+    const char *like; /* the path of a file whose owner and ACL it gets, or NULL */
+};
+
+static bool give_to_directory_owner(int fd, int dir_fd)
 {
     struct stat dir;
 
-    if (mode == 0600 && geteuid() == 0 &&
-        (fstat(dir_fd, &dir) != 0 ||
-         (dir.st_uid != 0 && fchown(fd, dir.st_uid, dir.st_gid) != 0))) {
+    if (fstat(dir_fd, &dir) != 0) {
         return false;
     }
-    return fchmod(fd, (mode_t)mode) == 0 && file_write_all(fd, bytes, n) && file_sync(fd);
+    return dir.st_uid == 0 || fchown(fd, dir.st_uid, dir.st_gid) == 0;
 }
 
-bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode)
+static bool copy_owner_and_acl(int fd, const char *like)
+{
+    static const char acl_name[] = "system.posix_acl_access";
+    char acl[ACL_BYTES_MAX];
+    struct stat old;
+    ssize_t acl_len;
+
+    if (stat(like, &old) != 0) {
+        return false;
+    }
+    if (fchown(fd, old.st_uid, old.st_gid) != 0 && (old.st_mode & S_IROTH) == 0) {
+        return false;
+    }
+    acl_len = getxattr(like, acl_name, acl, sizeof acl);
+    return acl_len <= 0 || fsetxattr(fd, acl_name, acl, (size_t)acl_len, 0) == 0;
+}
+
+static bool set_access(int fd, int dir_fd, const struct file_access *access)
+{
+    if (access->like != NULL) {
+        if (!copy_owner_and_acl(fd, access->like)) {
+            return false;
+        }
+    } else if (access->mode == 0600 && geteuid() == 0) {
+        if (!give_to_directory_owner(fd, dir_fd)) {
+            return false;
+        }
+    }
+    return fchmod(fd, (mode_t)access->mode) == 0;
+}
+
+static bool replace(int dir_fd, const char *name, const void *bytes, size_t n,
+                    const struct file_access *access)
 {
     char next[NAME_MAX + 1];
     bool is_done;
@@ -73,13 +114,44 @@ bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, uns
     if (fd < 0) {
         return false;
     }
-    is_done = fill(fd, dir_fd, bytes, n, mode) && renameat(dir_fd, next, dir_fd, name) == 0 &&
-              file_sync(dir_fd);
+    is_done = set_access(fd, dir_fd, access) && file_write_all(fd, bytes, n) && file_sync(fd);
+    if (is_done) {
+        is_done = renameat(dir_fd, next, dir_fd, name) == 0 && file_sync(dir_fd);
+    }
     error = errno;
     (void)close(fd);
     if (!is_done) {
         (void)unlinkat(dir_fd, next, 0);
     }
+    errno = error;
+    return is_done;
+}
+
+bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode)
+{
+    return replace(dir_fd, name, bytes, n, &(struct file_access){.mode = mode});
+}
+
+bool file_rewrite(const char *path, const void *bytes, size_t n)
+{
+    char real[PATH_MAX];
+    const char *name;
+    struct stat old;
+    bool is_done;
+    int dir_fd, error;
+
+    if (realpath(path, real) == NULL || stat(real, &old) != 0) {
+        return false;
+    }
+    dir_fd = file_open_parent(real, &name);
+    if (dir_fd < 0) {
+        return false;
+    }
+    /* Two processes would otherwise rename each other's unfinished file. */
+    (void)flock(dir_fd, LOCK_EX);
+    is_done = replace(dir_fd, name, bytes, n, &(struct file_access){old.st_mode & 0777, real});
+    error = errno;
+    (void)close(dir_fd);
     errno = error;
     return is_done;
 }

@@ -10,6 +10,7 @@
 
 #include "base/file.h"
 #include "daemon/config_file.h"
+#include "daemon/keystore.h"
 #include "daemon/replica.h"
 #include "setup/setup_internal.h"
 
@@ -259,9 +260,22 @@ static bool add_section(struct setup *s, int dir_fd, const char *token_file)
     return is_done;
 }
 
+/* The first line lets the command follow rotations (ca_file.h). False with errno. */
+static bool write_ca_file(const struct setup *s, int dir_fd, const char *name)
+{
+    struct buf text;
+    bool is_done;
+
+    buf_init(&text, CONFIG_FILE_BYTES_MAX);
+    buf_printf(&text, CERTIFY_SOURCE_PREFIX "%s/" KEYSTORE_TRUSTED "\n", s->data_dir);
+    ca_put_trusted(&s->welcome.ca, &text);
+    is_done = file_replace(dir_fd, name, text.data, text.len, 0644);
+    buf_fini(&text);
+    return is_done;
+}
+
 bool setup_write_profile(struct setup *s, const struct buf *token)
 {
-    const char *pem = s->welcome.ca.signer.certificate;
     char dir[PATH_MAX], token_file[FILE_NAME_MAX], ca_file[FILE_NAME_MAX];
     bool is_done;
     int fd;
@@ -277,7 +291,7 @@ bool setup_write_profile(struct setup *s, const struct buf *token)
         return fail_path(s, dir);
     }
     is_done = ((file_replace(fd, token_file, token->data, token->len, 0600) &&
-                file_replace(fd, ca_file, pem, strlen(pem), 0644)) ||
+                write_ca_file(s, fd, ca_file)) ||
                fail_path(s, dir)) &&
               add_section(s, fd, token_file);
     (void)close(fd);
