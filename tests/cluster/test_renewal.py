@@ -23,14 +23,6 @@ def expiry(host):
         return ssl.cert_time_to_seconds(sock.getpeercert()["notAfter"])
 
 
-def rotate(cluster):
-    """As docs/operations/security.md describes."""
-    cluster.output("ca", "rotate")
-    cluster.output("ca", "update")
-    cluster.load_ca()
-    cluster.output("ca", "rotate", "--grace", "0")
-
-
 def test_renewals_and_a_rotation_fail_no_request(new_managed):
     cluster = three(new_managed, 10)
     old = api.Access(cluster.access.context, cluster.access.token)
@@ -41,7 +33,7 @@ def test_renewals_and_a_rotation_fail_no_request(new_managed):
             return min(host.events("certificate_renewed") for host in cluster) >= 3
 
         clusters.eventually("three renewals", renewed, clusters.LONG_WAIT_S)
-        rotate(cluster)
+        cluster.rotate()
         clusters.eventually("the rotation", lambda: renewed() and all(
             host.events("ca_rotated") for host in cluster))
         writers.wait_progress(10)
@@ -67,7 +59,7 @@ def test_clients_keep_the_old_ca_during_the_grace_period(managed):
 def test_a_rotation_waits_for_a_member_that_is_switched_off(managed):
     absent = managed.followers()[0]
     absent.kill()
-    rotate(managed)
+    managed.rotate()
     clusters.eventually("only one is missing", lambda: managed.json("ca", "status").get(
         "waits_for") == [{"id": absent.id}])
     assert managed.json("ca", "status")["phase"] == "trusting"
@@ -80,7 +72,7 @@ def test_a_rotation_shuts_out_a_removed_member(managed):
     removed = managed.followers()[0]
     removed.kill()
     managed.output("member", "remove", str(removed.id))
-    rotate(managed)
+    managed.rotate()
     clusters.eventually("the rotation",
                         lambda: all(host.events("ca_rotated") for host in managed.running()))
     known = (removed.data_dir / "ca.crt").read_text()

@@ -2,13 +2,18 @@
 
 import configparser
 import datetime
+import email.utils
+import glob
 import json
 import os
 import ssl
+import time
 
 import api
 import cluster as clusters
 from command import DONE, callsign
+
+FAKETIME = "/usr/lib/*/faketime/libfaketimeMT.so.1"
 
 
 def now():
@@ -21,6 +26,7 @@ class Host(clusters.Replica):
 
     def __init__(self, folder, replica_id, flags=()):
         self.dir = folder / f"host-{replica_id}"
+        self.clock_file = folder / f"clock-{replica_id}"
         super().__init__(folder, replica_id, flags, self.dir / "data")
 
     def command(self):
@@ -33,6 +39,32 @@ class Host(clusters.Replica):
                             self.peer_port, "--http-port", self.http_port, "--dir", self.dir,
                             env={"PATH": os.environ["PATH"], "HOME": str(self.folder)}, **more)
 
+    def fake_clock(self, days=0):
+        """From the next start on, set_clock() can change the wall clock of this replica."""
+        self.write_clock(days)
+        self.wrapper = ["env", f"LD_PRELOAD={glob.glob(FAKETIME)[0]}", "FAKETIME_CACHE_DURATION=1",
+                        f"FAKETIME_TIMESTAMP_FILE={self.clock_file}",
+                        "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+
+    def write_clock(self, days):
+        self.clock_file.with_suffix(".new").write_text(f"{days:+}d")
+        self.clock_file.with_suffix(".new").replace(self.clock_file)
+
+    def set_clock(self, days):
+        """Returns when the clock is that many days ahead."""
+        self.write_clock(days)
+        clusters.eventually(f"the clock of replica {self.id} jumps",
+                            lambda: self.days_ahead() == days)
+
+    def days_ahead(self):
+        """By the header Date. The certificate is not checked: it may depend on that clock."""
+        unchecked = ssl.create_default_context()
+        unchecked.check_hostname = False
+        unchecked.verify_mode = ssl.CERT_NONE
+        with api.Api(self.http_port, access=api.Access(unchecked)) as a:
+            date = email.utils.parsedate_to_datetime(a.request("GET", "/livez").headers["date"])
+        return round((date.timestamp() - time.time()) / 86400)
+
     def events(self, name):
         return self.log.count(f" event={name} ")
 
@@ -42,6 +74,7 @@ class Managed(clusters.Cluster):
 
     def __init__(self, folder, flags=()):
         super().__init__(folder, 0, flags)
+        self.fakes_clocks = False
         self.access = api.Access()
         self.ca_file = None
         self.new_host()
@@ -49,8 +82,17 @@ class Managed(clusters.Cluster):
     def new_host(self):
         host = Host(self.folder, len(self.replicas) + 1, self.flags)
         host.access = self.access
+        if self.fakes_clocks:
+            host.fake_clock()
         self.replicas.append(host)
         return host
+
+    def fake_clocks(self):
+        """Each host, also a later one, gets a clock that Host.set_clock() changes."""
+        self.fakes_clocks = True
+        for host in self:
+            host.fake_clock()
+        return self
 
     def init(self, *options):
         done = self[1].prepare("init", *options)
@@ -112,6 +154,19 @@ class Managed(clusters.Cluster):
     def wait_phase(self, phase):
         clusters.eventually(f"the CA is {phase}",
                             lambda: self.json("ca", "status")["phase"] == phase)
+
+    def rotate(self, *options):
+        """Replaces the CA as docs/operations/security.md describes, but does not wait."""
+        self.output("ca", "rotate", *options)
+        self.output("ca", "update")
+        self.load_ca()
+        self.output("ca", "rotate", "--grace", "0")
+
+    def ask_to_join(self, invitation, replica, key="host"):
+        """Sends the request of `callsignd join`, without its check of the CA."""
+        body = {"id": 1, "peer_address": f"{api.HOST}:1", "http_address": f"{api.HOST}:2"}
+        return replica.ask("POST", "/api/cluster/join", body,
+                           {"Authorization": f"Bearer {invitation}", "Idempotency-Key": key})
 
     def status_with(self, token, replica, target="/api/registry/absent"):
         with api.Api(replica.http_port, access=api.Access(self.access.context, token)) as a:
