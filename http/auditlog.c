@@ -3,12 +3,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,12 +18,14 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
 #include "base/wakeup.h"
 #include "history.h"
 #include "http/change.h"
+#include "http/config.h"
 #include "service.h"
 
 enum {
@@ -31,6 +35,7 @@ enum {
     WRITE_BYTES = 256 << 10,   /* no further revision is added to as many */
     LINES_BYTES_MAX = 2 << 20, /* with the largest batch */
     TAIL_BYTES = 32 << 10,     /* more than two lines */
+    POSITION_DIGITS = 20,      /* always as many, so that one write replaces all */
 };
 
 struct auditlog {
@@ -43,6 +48,10 @@ struct auditlog {
     /* The thread's. */
     char *path;
     int fd;
+    bool is_unsynced; /* the file was empty, and none of its lines is known to be on the disk */
+    char position_path[PATH_MAX];
+    int position_fd;   /* -1: not open yet */
+    uint64_t position; /* the revision in that file */
     struct history_cursor cursor;
     uint64_t revision; /* of the last change in `lines` or the file */
     bool is_compared;  /* that revision, with the one of the cluster */
@@ -50,6 +59,87 @@ struct auditlog {
     size_t written; /* of `lines` */
     uint64_t logged_ms;
 };
+
+static void complain(struct auditlog *a, const char *path)
+{
+    const int error = errno;
+
+    if (log_due(&a->logged_ms, clock_now_ms(), COMPLAIN_MS)) {
+        log_event(
+            LOG_ERROR, "audit_log_failed", "path=%s why=%s action=%s", LOG_Q(path),
+            LOG_Q(error == EAGAIN ? "its reader is too slow" : strerror(error)),
+            LOG_Q("remove the cause; the replica keeps trying, and reports what it has missed"));
+    }
+}
+
+/* --- The position ------------------------------------------------------------------ */
+
+static bool open_position(struct auditlog *a)
+{
+    if (a->position_fd < 0) {
+        a->position_fd = open(a->position_path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    }
+    return a->position_fd >= 0;
+}
+
+/* Without a valid file it remains 0: changes may then be repeated, but none is skipped. */
+static void load_position(struct auditlog *a)
+{
+    char text[POSITION_DIGITS];
+    size_t zeros = 0;
+
+    if (!open_position(a) || pread(a->position_fd, text, sizeof(text), 0) != POSITION_DIGITS) {
+        return;
+    }
+    while (zeros < POSITION_DIGITS - 1 && text[zeros] == '0') {
+        zeros++;
+    }
+    (void)decimal_parse(text + zeros, POSITION_DIGITS - zeros, &a->position);
+}
+
+/* What is still in a pipe may be lost when the replica exits. */
+static bool has_unread_lines(int fd)
+{
+    struct stat st;
+    int unread = 0;
+
+    if (fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode)) {
+        (void)ioctl(fd, FIONREAD, &unread);
+    }
+    return unread > 0;
+}
+
+static void save_position(struct auditlog *a)
+{
+    char text[POSITION_DIGITS + 2];
+
+    if (a->position == a->revision || a->lines.len > 0 || has_unread_lines(a->fd)) {
+        return;
+    }
+    /* Invariant 2. Pipes and devices cannot be synced. */
+    if (a->is_unsynced && !file_sync(a->fd) && errno != EINVAL) {
+        complain(a, a->path);
+        return;
+    }
+    a->is_unsynced = false;
+    (void)snprintf(text, sizeof(text), "%0*" PRIu64 "\n", POSITION_DIGITS, a->revision);
+    if (!open_position(a) || pwrite(a->position_fd, text, POSITION_DIGITS + 1, 0) < 0) {
+        complain(a, a->position_path);
+        return;
+    }
+    a->position = a->revision;
+}
+
+/* Before the file is closed: it may have been renamed, and the next start needs the position. */
+static void sync_position(struct auditlog *a)
+{
+    history_close(&a->cursor); /* while a sync hangs, it would keep all further changes */
+    (void)file_sync(a->fd);
+    save_position(a);
+    if (a->position_fd >= 0) {
+        (void)file_sync(a->position_fd);
+    }
+}
 
 /* --- The file ---------------------------------------------------------------------- */
 
@@ -59,53 +149,58 @@ static int open_file(const char *path)
     return open(path, O_RDWR | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
 }
 
-/* Finds the revision of the last complete line. If a part of a line follows, that revision may be
- * incomplete, and is repeated. In names, quotes are escaped. */
-static void find_end(struct auditlog *a)
+/* Reads the revision of the last complete line of `tail`, which it changes. In names, quotes are
+ * escaped. False: there is no such line. */
+static bool parse_last_revision(char *tail, size_t len, uint64_t *ret_revision)
 {
     static const char member[] = ",\"revision\":";
+    char *end = memrchr(tail, '\n', len);
+    const char *line, *digits;
+
+    if (end == NULL || end == tail || end[-1] != '}') {
+        return false;
+    }
+    *end = '\0';
+    line = memrchr(tail, '\n', (size_t)(end - tail));
+    digits = strstr(line != NULL ? line : tail, member);
+    if (digits == NULL) {
+        return false;
+    }
+    digits += strlen(member);
+    return decimal_parse(digits, strspn(digits, "0123456789"), ret_revision);
+}
+
+/* Finds the revision after which the log continues: invariant 1. */
+static void find_end(struct auditlog *a)
+{
     const off_t size = lseek(a->fd, 0, SEEK_END);
-    char *tail = mem_zalloc(TAIL_BYTES + 1, 1), *end, *found = NULL;
+    char *tail = mem_zalloc(TAIL_BYTES + 1, 1);
     const ssize_t len =
         size > 0 ? pread(a->fd, tail, TAIL_BYTES, size > TAIL_BYTES ? size - TAIL_BYTES : 0) : 0;
     const bool is_cut = len > 0 && tail[len - 1] != '\n';
 
-    end = len > 0 ? memrchr(tail, '\n', (size_t)len) : NULL;
-    if (end != NULL) {
-        const char *before = memrchr(tail, '\n', (size_t)(end - tail));
-
-        *end = '\0';
-        found = strstr(before != NULL ? before : tail, member);
+    if (len <= 0 || !parse_last_revision(tail, (size_t)len, &a->revision)) {
+        a->revision = a->position;
     }
-    if (found != NULL) {
-        found += strlen(member);
-        (void)decimal_parse(found, strspn(found, "0123456789"), &a->revision);
+    /* The part of a line may belong to the last revision, unless that is known to be complete. */
+    if (is_cut && a->revision != a->position && a->revision > 0) {
+        a->revision--;
     }
     if (is_cut) {
-        a->revision -= a->revision > 0;
         buf_put_char(&a->lines, '\n');
     }
+    a->is_unsynced = true;
     free(tail);
-}
-
-static void complain(struct auditlog *a)
-{
-    const int error = errno;
-
-    if (log_due(&a->logged_ms, clock_now_ms(), COMPLAIN_MS)) {
-        log_event(
-            LOG_ERROR, "audit_log_failed", "path=%s why=%s action=%s", LOG_Q(a->path),
-            LOG_Q(error == EAGAIN ? "its reader is too slow" : strerror(error)),
-            LOG_Q("remove the cause; the replica keeps trying, and reports what it has missed"));
-    }
 }
 
 static void reopen(struct auditlog *a)
 {
-    const int fd = open_file(a->path);
+    int fd;
 
+    sync_position(a);
+    fd = open_file(a->path);
     if (fd < 0) {
-        complain(a);
+        complain(a, a->path);
         return;
     }
     (void)close(a->fd);
@@ -115,9 +210,25 @@ static void reopen(struct auditlog *a)
     }
 }
 
+static bool is_deleted(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink == 0;
+}
+
 /* False: some of the lines remain. */
 static bool write_lines(struct auditlog *a)
 {
+    if (a->lines.len == 0) {
+        return true;
+    }
+    if (is_deleted(a->fd)) {
+        reopen(a);
+    }
+    if (lseek(a->fd, 0, SEEK_END) == 0) {
+        a->is_unsynced = true; /* it is new, or was truncated */
+    }
     while (a->written < a->lines.len) {
         const ssize_t n = write(a->fd, a->lines.data + a->written, a->lines.len - a->written);
 
@@ -126,13 +237,14 @@ static bool write_lines(struct auditlog *a)
             continue;
         }
         if (n < 0) {
-            complain(a);
+            complain(a, a->path);
             return false;
         }
         a->written += (size_t)n;
     }
     buf_reset(&a->lines);
     a->written = 0;
+    save_position(a);
     return true;
 }
 
@@ -227,25 +339,28 @@ static void *run(void *data)
     bool stops = false;
 
     (void)pthread_setname_np(pthread_self(), "callsign-audit");
+    load_position(a);
     find_end(a);
     while (!stops) {
         stops = atomic_load(&a->stops);
         if (atomic_exchange(&a->reopens, false)) {
             reopen(a);
         }
+        save_position(a); /* a pipe may have been read meanwhile */
         while (write_lines(a) && take_lines(a)) {
             history_close(&a->cursor); /* while a write hangs, it would keep all further changes */
         }
         (void)poll(&(struct pollfd){.fd = a->wake.fd, .events = POLLIN}, 1, stops ? 0 : PAUSE_MS);
         wakeup_take(&a->wake);
     }
-    history_close(&a->cursor);
+    sync_position(a);
     return NULL;
 }
 
-enum err auditlog_start(const char *path, struct service *service, char *errmsg, size_t errmsg_len,
-                        struct auditlog **ret_log)
+enum err auditlog_start(const struct http_config *config, struct service *service, char *errmsg,
+                        size_t errmsg_len, struct auditlog **ret_log)
 {
+    const char *path = config->audit_log;
     const int fd = open_file(path);
     struct auditlog *a;
 
@@ -258,6 +373,9 @@ enum err auditlog_start(const char *path, struct service *service, char *errmsg,
     a->service = service;
     a->path = mem_string(path);
     a->fd = fd;
+    (void)snprintf(a->position_path, sizeof(a->position_path), "%s/audit-position",
+                   config->data_dir);
+    a->position_fd = -1;
     buf_init(&a->lines, LINES_BYTES_MAX);
     CHECK(wakeup_open(&a->wake) && pthread_mutex_init(&a->mutex, NULL) == 0);
     thread_start(&a->thread, run, a);
@@ -295,6 +413,9 @@ void auditlog_stop(struct auditlog *a)
     CHECK(pthread_mutex_destroy(&a->mutex) == 0);
     wakeup_close(&a->wake);
     (void)close(a->fd);
+    if (a->position_fd >= 0) {
+        (void)close(a->position_fd);
+    }
     buf_fini(&a->lines);
     free(a->path);
     free(a);

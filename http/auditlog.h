@@ -3,7 +3,13 @@
  *
  * A thread of its own follows the history, so a file that is slow, full or hung does not delay the
  * replica. If the history has dropped changes meanwhile, a line with the event "gap" says which.
- * After a start it continues behind the last line of the file.
+ *
+ * Invariants
+ *   1. After a start it continues after the last line of the file. If there is none, as after a
+ *      rotation, it continues after the position: the last revision that it has written, which the
+ *      file audit-position in the data directory has as 20 digits.
+ *   2. The position advances only when the file has a line on the disk. So a power failure cannot
+ *      leave an empty file and a position after its lost lines.
  *
  * Threads: one calls these functions. Memory: 2 MiB.
  */
@@ -15,12 +21,13 @@
 #include "base/err.h"
 
 struct auditlog;
+struct http_config;
 struct service;
 
-/* The service is borrowed until auditlog_stop(). ERR_CONFIG: the file cannot be opened; errmsg says
- * why. */
-enum err auditlog_start(const char *path, struct service *service, char *errmsg, size_t errmsg_len,
-                        struct auditlog **ret_log);
+/* Uses `audit_log` and `data_dir` of the configuration. The service is borrowed until
+ * auditlog_stop(). ERR_CONFIG: the file cannot be opened; errmsg says why. */
+enum err auditlog_start(const struct http_config *config, struct service *service, char *errmsg,
+                        size_t errmsg_len, struct auditlog **ret_log);
 
 /* Opens the file again, which may have been renamed. Returns immediately. NULL-safe. */
 void auditlog_reopen(struct auditlog *a);

@@ -112,7 +112,7 @@ static enum err load_files(struct http_server *s, struct service *service, char 
         warn_of_certificate(&s->threads[0].tls);
     }
     if (err == ERR_OK && s->config.audit_log != NULL) {
-        err = auditlog_start(s->config.audit_log, service, errmsg, errmsg_len, &s->audit);
+        err = auditlog_start(&s->config, service, errmsg, errmsg_len, &s->audit);
     }
     return err;
 }

@@ -1,14 +1,19 @@
 """The audit log: each request that changes the cluster has one line, on the replica that was asked,
-with the client, the request and the result."""
+with the client, the request and the result. The file of --audit-log has each change once, however
+it is rotated."""
 
 import json
+import os
 import re
+import shutil
+import signal
 
 import pytest
 
 import api
 import certs
 import cluster as clusters
+from command import DONE, callsign
 
 DOCUMENT = json.loads((clusters.TOP / "http" / "openapi.json").read_text(encoding="utf-8"))
 OF_ADMINS = [(method.upper(), re.sub(r"\{\w+\}", "99", path))
@@ -127,3 +132,128 @@ def test_no_token_and_no_other_request_is_in_it(guarded):
     for replica in cluster:
         assert not [line for line in LINE.findall(replica.log) if '"a-name"' in line]
         assert not [name for name, token in tokens.items() if token in replica.log]
+
+
+# --- Rotation of the file of changes ---
+
+
+class Logged:
+    """One replica with --audit-log, and the files that were rotated."""
+
+    def __init__(self, new_cluster, folder, *flags):
+        self.path = folder / "audit"
+        self.rotated = []
+        self.cluster = new_cluster(1, ["--audit-log", str(self.path), *flags])
+        self.replica = self.cluster.start().wait_ready()[1]
+        self.position = self.replica.data_dir / "audit-position"
+        self.revisions = []
+
+    def put(self, count=1):
+        with self.replica.api() as a:
+            for _ in range(count):
+                answer = a.put(f"name/{len(self.revisions)}", 1, 1)
+                assert answer.status == 201
+                self.revisions.append(answer.json()["revision"])
+
+    def wait(self, revision=None):
+        revision = revision or self.revisions[-1]
+        clusters.eventually(f"revision {revision} is logged",
+                            lambda: self.position.read_text() == f"{revision:020}\n")
+
+    def next_file(self):
+        self.rotated.append(self.path.with_name(f"audit.{len(self.rotated)}"))
+        return self.rotated[-1]
+
+    def rename(self):
+        self.path.rename(self.next_file())
+
+    def rename_and_reload(self):
+        self.rename()
+        self.replica.signal(signal.SIGHUP)
+        clusters.eventually("the new file exists", self.path.exists)
+
+    def copy_and_truncate(self):
+        shutil.copy(self.path, self.next_file())
+        os.truncate(self.path, 0)
+
+    def copy_and_delete(self):
+        shutil.copy(self.path, self.next_file())
+        self.path.unlink()
+
+    def start(self):
+        self.cluster.start().wait_ready()
+
+    def events(self):
+        """Stops the replica, and returns (event, revision) for the lines of all files."""
+        assert self.replica.terminate() == 0
+        text = "".join(path.read_text() for path in [*self.rotated, self.path])
+        return [(line["event"], line["revision"]) for line in map(json.loads, text.splitlines())]
+
+
+@pytest.mark.parametrize("flags", [(), ("--snapshot-threshold", "16")], ids=["log", "snapshots"])
+def test_a_rotation_repeats_nothing_and_reports_no_gap(new_cluster, folder, flags):
+    log = Logged(new_cluster, folder, *flags)
+    for rotate, stop in ((log.rename_and_reload, log.replica.terminate),
+                         (log.rename, log.replica.kill),
+                         (log.copy_and_truncate, log.replica.kill),
+                         (log.copy_and_delete, log.replica.terminate)):
+        log.put(40)
+        log.wait()
+        rotate()
+        stop()
+        log.start()
+    log.put()
+    assert log.events() == [("put", revision) for revision in log.revisions]
+
+
+def test_a_deleted_file_is_created_again(new_cluster, folder):
+    log = Logged(new_cluster, folder)
+    log.put()
+    log.wait()
+    log.copy_and_delete()
+    log.put()
+    assert log.events() == [("put", 1), ("put", 2)]
+
+
+def test_a_restore_is_logged_once(new_cluster, folder):
+    log = Logged(new_cluster, folder)
+    log.put()
+    log.wait()
+    for words in (["save", folder / "backup"], ["restore", folder / "backup", "--replace"]):
+        assert callsign("snapshot", *words, endpoints=[log.replica]).returncode == DONE
+    restored = log.replica.state()["revision"]
+    log.wait(restored)
+    log.rename_and_reload()
+    log.replica.kill()
+    log.start()
+    log.put()
+    assert log.events() == [("put", 1), ("restore", restored), ("put", restored + 1)]
+
+
+def test_changes_that_no_file_has_are_a_gap(new_cluster, folder):
+    log = Logged(new_cluster, folder, "--snapshot-threshold", "16")
+    log.put(3)
+    assert log.replica.terminate() == 0
+    log.rename()
+    log.replica.flags += ["--audit-log", ""]
+    log.start()
+    log.put(80)
+    assert log.replica.terminate() == 0
+    log.replica.flags += ["--audit-log", str(log.path)]
+    log.start()
+    log.put()
+    events = log.events()
+    gap = json.loads(log.path.read_text().splitlines()[0])
+    assert (gap["event"], gap["after"]) == ("gap", 3)
+    assert events[4:] == [("put", revision) for revision in range(gap["revision"] + 1, 85)]
+
+
+def test_lines_that_a_power_failure_took_are_written_again(new_cluster, folder):
+    """The position may reach the disk before the last lines of the file."""
+    log = Logged(new_cluster, folder)
+    log.put(3)
+    log.wait()
+    log.replica.kill()
+    log.path.write_text(log.path.read_text().splitlines(keepends=True)[0])
+    log.start()
+    assert log.events() == [("put", 1), ("put", 2), ("put", 3)]
