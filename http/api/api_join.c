@@ -29,6 +29,13 @@ struct join_call {
     struct keyholders_change keyholder;
 };
 
+static bool can_be_dialled(const struct service_member *m)
+{
+    struct address peer;
+
+    return address_parse(m->peer_address, &peer) && !address_is_wildcard(&peer);
+}
+
 /* Writes the members that the new one can connect to into x->call->texts. False: there is none. */
 static bool list_contacts(struct exchange *x)
 {
@@ -41,7 +48,7 @@ static bool list_contacts(struct exchange *x)
         const struct service_member *m = &k->members[i];
         const bool stays = m->id != c->entry.record.replaces;
 
-        if (m->id != c->member.id && stays && m->peer_address[0] != '\0') {
+        if (m->id != c->member.id && stays && can_be_dialled(m)) {
             buf_printf(list, "%s%" PRIu64 "=%s", list->len > 0 ? "," : "", m->id, m->peer_address);
         }
     }
@@ -217,7 +224,8 @@ static void take_next_step(struct exchange *x)
             "an earlier attempt has added this replica with another address: use that one");
     } else if (!list_contacts(x)) {
         exchange_refuse(x, ERR_NOT_CAUGHT_UP,
-                        "this replica knows no address at which the host could reach a member");
+                        "this replica knows no address at which the host could reach a member: "
+"set advertise-peer");
     } else if (state == INVITATION_OPEN) {
         store_state(x, INVITATION_TAKEN);
     } else if (replaced != NULL) {

@@ -91,6 +91,8 @@ def emergencies(survivor):
         "rm admin.token\n",
         ("A lost admin token", {1: survivor}),
         "mv bob.token admin.token\n",
+        "A stolen admin token",
+        f"ssh root@10.0.0.{survivor} callsign member list\n" if survivor == 1 else "",
         f"ssh root@10.0.0.{wiped} rm -r /var/lib/callsignd\n",
         ("A lost data directory", {3: wiped}),
         voters(3),

@@ -1,6 +1,5 @@
 """A cluster that `init` and `join` of a release have set up is upgraded to this version."""
 
-import functools
 import ssl
 
 import pytest
@@ -9,7 +8,6 @@ from test_upgrade import WITHOUT_SNAPSHOTS, Load, check_not_switched, upgrade, w
 import api
 import cluster as clusters
 import release
-import watch
 from command import DONE, callsign
 from contents import Contents
 from managed import Managed
@@ -89,7 +87,7 @@ def check_ca_is_replaced(cluster, first_context):
 
 
 @pytest.mark.parametrize("rotation", ["after", "during"])
-def test_under_load(old, rng, monkeypatch, rotation):
+def test_under_load(old, rng, rotation):
     """Tokens and an open invitation of the release stay valid. The CA is rotated after the upgrade,
     or the release begins the rotation and this version ends it."""
     monkeypatch.setattr(watch, "Stream", functools.partial(watch.Stream, access=old.access))
@@ -146,8 +144,7 @@ def test_both_versions_rotate_the_ca_and_admit_hosts(old, leader):
     old.begin_rotation()
     old.end_rotation()
     check_ca_is_replaced(old, first_context)
-    old.join().restart()
-    old.wait_ready()
+    old.join()
     check_not_switched(old)
     for host in old:
         if host.daemon != clusters.DAEMON:

@@ -203,6 +203,7 @@ class Follower(threading.Thread):
             turn += 1
             try:
                 with Stream(replica.http_port, self.query, self.copy.place, 15,
+                            access=replica.access,
                             bookmarks=True) as stream:
                     self._stream = stream
                     self.streams += 1
