@@ -20,6 +20,7 @@
 #include "base/plaintext.h"
 #include "base/redact.h"
 #include "daemon/replica.h"
+#include "setup/setup_backup.h"
 #include "setup/setup_internal.h"
 
 /* A larger difference between two clocks is not explained by the time that a response takes. */
@@ -49,8 +50,9 @@ static const char usage[] =
     "  --certificate-lifetime-s SECONDS\n"
     "                      how long certificates are valid (init: 90 days; join: as\n"
     "                      on the member that responds)\n"
-    "  --from-backup FILE  init only: a backup that was saved --with-credentials; the\n"
-    "                      new cluster gets its CA, tokens and names\n"
+    "  --from-backup FILE  init only: a backup that was saved --with-credentials, or\n"
+    "                      - for standard input; the new cluster gets its CA and\n"
+    "                      tokens, and waits for `callsign snapshot restore`\n"
     "Exit status: 0 prepared; 2 refused; 3 failed, and a retry may help.\n";
 
 bool setup_fail(struct setup *s, const char *format, ...)
@@ -320,7 +322,7 @@ static bool prepare(struct setup *s)
         return false;
     }
     if (s->is_prepared) {
-        return true;
+        return s->backup == NULL || setup_backup_check_prepared(s);
     }
     if (!check_machine(s) || !setup_take_seed(s)) {
         return false;

@@ -197,6 +197,10 @@ def test_init_refuses_other_files_and_can_be_repeated(old, new):
     done = new[1].prepare("init", "--from-backup", backup)
     assert done.returncode == 0 and "callsign snapshot restore" in done.stdout
     new.init("--from-backup", backup)
+    other = new.new_host()
+    assert other.prepare("init").returncode == 0
+    done = other.prepare("init", "--from-backup", backup)
+    assert done.returncode == 2 and "but the backup is of" in done.stderr
 
 
 def test_a_rehearsal_keeps_the_profile_of_the_running_cluster(old):
