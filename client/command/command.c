@@ -86,7 +86,9 @@ static void explain(const struct options *o, const struct callsign_answer *a)
         }
         break;
     case CALLSIGN_REFUSED:
-        (void)fprintf(stderr, "refused (%s): ", a->code);
+        (void)fputs("refused (", stderr);
+        print_visible(stderr, a->code);
+        (void)fputs("): ", stderr);
         break;
     case CALLSIGN_DONE:
     case CALLSIGN_INVALID:
@@ -124,7 +126,14 @@ void command_warn(const char *what, const char *why)
     struct pollfd out = {.fd = STDERR_FILENO, .events = POLLOUT};
 
     if (poll(&out, 1, 0) == 1) {
-        (void)fprintf(stderr, "callsign: %s%s%s\n", what, why[0] != '\0' ? ": " : "", why);
+        char line[2 * CALLSIGN_MESSAGE_MAX];
+        struct text_buf visible;
+
+        (void)snprintf(line, sizeof(line), "%s%s%s", what, why[0] != '\0' ? ": " : "", why);
+        text_init(&visible, 4 * sizeof(line) + 1);
+        text_put_visible(&visible, line);
+        (void)fprintf(stderr, "callsign: %s\n", text_string(&visible));
+        text_fini(&visible);
     }
 }
 

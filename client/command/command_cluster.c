@@ -12,7 +12,7 @@ static enum callsign_result print_route(struct command_state *r, const char *pat
     struct command_body body;
 
     if (command_fetch(r, path, &body)) {
-        (void)fputs(text_string(&body.text), stdout);
+        print_foreign_json(stdout, text_string(&body.text));
     }
     command_free_body(&body);
     return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);

@@ -98,7 +98,7 @@ enum callsign_result command_history(struct command_state *r)
         if (list == JSON_DOC_NONE) {
             command_refuse_body(r);
         } else if (r->form == PRINT_JSON) {
-            (void)fputs(text_string(&body.text), stdout);
+            print_foreign_json(stdout, text_string(&body.text));
         } else {
             print_changes(r, &body.doc, list);
         }

@@ -25,7 +25,7 @@ static void print_nodes(struct command_state *r, const struct command_body *page
     unsigned nodes = json_doc_member(doc, 0, "nodes");
 
     if (r->form == PRINT_JSON) {
-        (void)fputs(text_string(&page->text), stdout);
+        print_foreign_json(stdout, text_string(&page->text));
         return;
     }
     print_use_headers(r->o->headers && first); /* not on each page */

@@ -1,4 +1,5 @@
 #include "client/command/print.h"
+#include "base/utf8.h"
 
 #include <inttypes.h>
 #include <stdbool.h>
@@ -29,6 +30,26 @@ void print_use_colors(bool use)
 void print_use_headers(bool use)
 {
     headers = use;
+}
+
+void print_foreign_json(FILE *out, const char *json)
+{
+    size_t left = strlen(json);
+
+    while (left > 0) {
+        const size_t sequence = utf8_sequence(json, left);
+        const size_t n = sequence > 0 ? sequence : 1;
+        const uint32_t code_point = sequence > 0 ? utf8_decode(json, n) : 0;
+
+        /* These can only be inside a string. */
+        if (code_point >= 0x7f && utf8_is_control(code_point)) {
+            (void)fprintf(out, "\\u%04x", (unsigned)code_point);
+        } else {
+            (void)fwrite(json, 1, n, out);
+        }
+        json += n;
+        left -= n;
+    }
 }
 
 void print_visible(FILE *out, const char *message)

@@ -81,6 +81,9 @@ void print_failure_json(FILE *out, const struct callsign_answer *answer);
  * and control characters become \xNN. `key` is in quotes, with a colon. */
 void print_put_member(struct text_buf *t, const char *key, const char *value);
 
+/* Prints valid JSON of a server. Control characters above ASCII become \uNNNN. */
+void print_foreign_json(FILE *out, const char *json);
+
 /* Prints a text from outside with control characters as \xNN. */
 void print_visible(FILE *out, const char *message);
 

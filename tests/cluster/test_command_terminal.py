@@ -195,5 +195,7 @@ def test_a_name_cannot_reorder_its_line(shared):
         assert shown in said or words[0] == "history", words
     as_json = callsign("get", name, "--json", endpoints=[shared[1]]).stdout
     assert "\u202e" not in as_json and json.loads(as_json)["name"] == name
+    passed_on = callsign("history", name, "--json", endpoints=[shared[1]]).stdout
+    assert "\u202e" not in passed_on and "\\u202e" in passed_on and json.loads(passed_on)
     assert callsign("remove", name, endpoints=[shared[1]]).returncode == DONE
     assert shown in callsign("get", name, endpoints=[shared[1]]).stderr
