@@ -202,7 +202,7 @@ bool registry_permits(const struct registry *r, const struct command *c)
     if (c->op == COMMAND_VAULT_SET) {
         const bool is_due = c->record.kind == VAULT_RESTORE_DUE;
 
-        return registry_has(r, is_due ? FEATURE_RESTORE_FLOOR : FEATURE_VAULT);
+        return registry_has(r, is_due ? FEATURE_RESTORE_DUE : FEATURE_VAULT);
     }
     return (c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS);
 }

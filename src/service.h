@@ -232,6 +232,7 @@ enum service_trouble {
     SERVICE_DATA_LOST,          /* too many replicas lost data: an operator has to decide */
     SERVICE_SECOND_CLUSTER, /* another cluster may own this replica: an operator has to decide */
     SERVICE_STALE_STATE,    /* it knows a leader, but not whether it is up to date */
+    SERVICE_RESTORE_DUE,    /* it has the credentials of a lost cluster, and not yet its names */
     SERVICE_TROUBLES
 };
 

@@ -24,6 +24,7 @@ static const char *const troubles[SERVICE_TROUBLES] = {
     [SERVICE_DATA_LOST] = "data_lost",
     [SERVICE_SECOND_CLUSTER] = "second_cluster",
     [SERVICE_STALE_STATE] = "stale",
+    [SERVICE_RESTORE_DUE] = "restore_due",
 };
 
 static const char *const roles[] = {[SERVICE_ROLE_VOTER] = "voter",

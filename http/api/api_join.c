@@ -225,7 +225,7 @@ static void take_next_step(struct exchange *x)
     } else if (!list_contacts(x)) {
         exchange_refuse(x, ERR_NOT_CAUGHT_UP,
                         "this replica knows no address at which the host could reach a member: "
-"set advertise-peer");
+                        "set advertise-peer");
     } else if (state == INVITATION_OPEN) {
         store_state(x, INVITATION_TAKEN);
     } else if (replaced != NULL) {

@@ -67,6 +67,16 @@ static void fill_unconfirmed(const struct core *c, struct service_cluster *ret_c
                                                : "it does not get, store or apply the log in time");
 }
 
+static void fill_restore_due(const struct registry *registry, struct service_cluster *ret_cluster)
+{
+    if (ret_cluster->trouble != SERVICE_NO_TROUBLE || !registry_vault(registry)->is_restore_due) {
+        return;
+    }
+    ret_cluster->trouble = SERVICE_RESTORE_DUE;
+    snprintf(ret_cluster->why, sizeof ret_cluster->why,
+             "the cluster was started from a backup, and serves no names until one is restored");
+}
+
 static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
 {
     const struct consensus *k = &c->consensus;
@@ -95,6 +105,7 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
         snprintf(ret_cluster->why, sizeof ret_cluster->why, "this replica is short of disk space");
     }
     fill_unconfirmed(c, ret_cluster);
+    fill_restore_due(registry, ret_cluster);
     for (unsigned i = 0; i < consensus_members(k) && i < SERVICE_MEMBERS_MAX; i++) {
         struct service_member *m = &ret_cluster->members[ret_cluster->members_count++];
 

@@ -158,7 +158,8 @@ int replica_listen_first(struct replica *r, uint64_t *ret_member)
 {
     struct question q = {.member = 0};
     const struct peers_events events = {.on_member = on_member_before, .data = &q};
-    const bool is_local = config_is_loopback(r->config->peer) && r->config->advertise_peer[0] == '\0';
+    const bool is_local =
+        config_is_loopback(r->config->peer) && r->config->advertise_peer[0] == '\0';
     int rc;
 
     if (r->config->join.count > 0 || r->config->members.count > 1 || is_local) {

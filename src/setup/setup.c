@@ -388,6 +388,8 @@ static void report(const struct setup *s)
     }
     if (s->joins) {
         (void)printf("It votes when it has caught up; `callsign member list` shows that.\n");
+    } else if (!s->is_prepared && s->backup != NULL) {
+        (void)printf("%s has a profile with a new admin token.\n", s->profile);
     } else if (!s->is_prepared) {
         (void)printf("%s has a profile with the admin token. To add a host:\n    callsign%s%s "
                      "member invite\n",

@@ -77,6 +77,7 @@ def test_clients_wait_for_the_names_and_then_continue(old, new):
     clients_wait(new[1])
     new.wait_ready()
     assert new.run("put", "leader", "1", "1", "--timeout", "1").returncode == UNAVAILABLE
+    assert "\trestore_due\t" in new.run("doctor").stdout
     assert b"snapshot restore" in new[1].ask("GET", "/api/registry/leader").body
     assert new.new_host().prepare("join", invitation).returncode != 0
 

@@ -154,6 +154,16 @@ static void judge_stale(struct doctor *d, const struct doctor_look *l)
     doctor_add_job(d, f->command, DOCTOR_LOAD, l->url);
 }
 
+static void judge_restore_due(struct doctor *d, const struct doctor_look *l)
+{
+    struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "restore_due");
+
+    doctor_say(f->what, "%s refuses all requests about names", doctor_name(l));
+    doctor_say(f->why, "%s", l->first.cluster.why);
+    doctor_say(f->advice, "restore the newest backup, with its name in place of FILE");
+    doctor_add_call(d, f->command, "snapshot restore FILE", l->url);
+}
+
 /* A replica that is not ready, although there is a leader. */
 static void judge_readiness(struct doctor *d, const struct doctor_view *v,
                             const struct doctor_look *l)
@@ -164,6 +174,10 @@ static void judge_readiness(struct doctor *d, const struct doctor_view *v,
 
     if (c->members_count == 0 && v->led) {
         doctor_judge_outsider(d, l, true);
+        return;
+    }
+    if (strcmp(l->first.trouble, "restore_due") == 0) {
+        judge_restore_due(d, l);
         return;
     }
     if (c->ready || !v->led || (l->first.counted && l->first.metrics[DOCTOR_STORAGE_SPACE] > 0)) {
