@@ -16,14 +16,9 @@ def three(new_managed):
     return cluster
 
 
-def offsets_in_days(host):
-    return {m["id"]: round(m["clock_offset_ms"] / 86_400_000)
-            for m in host.state()["members"] if "clock_offset_ms" in m}
-
-
 def wait_offsets(host, expected):
     clusters.eventually(f"replica {host.id} sees the clocks",
-                        lambda: offsets_in_days(host) == expected)
+                        lambda: host.clock_offsets() == expected)
 
 
 @pytest.mark.parametrize("days", [400, -400])

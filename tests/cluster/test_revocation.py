@@ -118,6 +118,7 @@ def test_a_former_member_is_reported_until_the_ca_is_rotated(managed):
     status = managed.run("ca", "status")
     assert status.stdout == "steady\n"
     assert "replica 3" in status.stderr and "callsign ca rotate" in status.stderr
+    assert "former_member_trusted" in managed.run("doctor").stdout
     managed.output("ca", "rotate")
     assert managed.json("ca", "status")["former_members"] == [{"id": 3}]
     assert managed.json("ca", "rotate", "--grace", "0")["new_key"] is False

@@ -90,7 +90,6 @@ def check_ca_is_replaced(cluster, first_context):
 def test_under_load(old, rng, rotation):
     """Tokens and an open invitation of the release stay valid. The CA is rotated after the upgrade,
     or the release begins the rotation and this version ends it."""
-    monkeypatch.setattr(watch, "Stream", functools.partial(watch.Stream, access=old.access))
     first_context = old.access.context
     contents, tokens = Contents(old), Tokens(old)
     if rotation == "during":

@@ -56,14 +56,23 @@ class Host(clusters.Replica):
         clusters.eventually(f"the clock of replica {self.id} jumps",
                             lambda: self.days_ahead() == days)
 
-    def days_ahead(self):
-        """By the header Date. The certificate is not checked: it may depend on that clock."""
+    def ask_unchecked(self, target):
+        """Without a check of the certificate, which depends on the clocks."""
         unchecked = ssl.create_default_context()
         unchecked.check_hostname = False
         unchecked.verify_mode = ssl.CERT_NONE
-        with api.Api(self.http_port, access=api.Access(unchecked)) as a:
-            date = email.utils.parsedate_to_datetime(a.request("GET", "/livez").headers["date"])
+        with api.Api(self.http_port, access=api.Access(unchecked, self.access.token)) as a:
+            return a.request("GET", target)
+
+    def days_ahead(self):
+        date = email.utils.parsedate_to_datetime(self.ask_unchecked("/livez").headers["date"])
         return round((date.timestamp() - time.time()) / 86400)
+
+    def clock_offsets(self):
+        """By how many days the clocks of the other members are ahead, as far as this one knows."""
+        members = self.ask_unchecked("/api/cluster").json()["members"]
+        return {m["id"]: round(m["clock_offset_ms"] / 86_400_000)
+                for m in members if "clock_offset_ms" in m}
 
     def events(self, name):
         return self.log.count(f" event={name} ")
@@ -78,6 +87,10 @@ class Managed(clusters.Cluster):
         self.access = api.Access()
         self.ca_file = None
         self.new_host()
+
+    def __getitem__(self, replica_id):
+        """Ids have gaps if invitations were not used."""
+        return next(host for host in reversed(self.replicas) if host.id == replica_id)
 
     def new_host(self):
         host = Host(self.folder, len(self.replicas) + 1, self.flags)
