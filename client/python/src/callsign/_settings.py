@@ -22,6 +22,9 @@ _VARIABLES = {
     "key": "CALLSIGN_KEY",
     "insecure-token": "CALLSIGN_INSECURE_TOKEN",
 }
+_CERTIFICATE = re.compile(
+    r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\n \t]+-----END CERTIFICATE-----"
+)
 _YES = ("yes", "true", "on", "1")
 _NO = ("no", "false", "off", "0")
 
@@ -143,6 +146,21 @@ def make_urls(settings: Settings) -> list[str]:
     if not urls:
         raise ConfigError("there is no endpoint")
     return list(dict.fromkeys(urls))
+
+
+def read_ca(path: str | os.PathLike[str]) -> str:
+    """Returns the certificates of a PEM file, as `cadata` for the module ssl.
+
+    Raises ConfigError if the file cannot be read or has no certificate.
+    """
+    try:
+        text = Path(path).read_text("latin-1")
+    except OSError as error:
+        raise ConfigError(f"cannot read the CA: {error}") from error
+    certificates = _CERTIFICATE.findall(text)
+    if not certificates:
+        raise ConfigError(f"{path} contains no certificate")
+    return "".join(f"{certificate}\n" for certificate in certificates)
 
 
 def make_tls(settings: Settings) -> ssl.SSLContext | None:
