@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -19,6 +18,8 @@ const (
 	bodyBytesMax = 8 << 20         // far above the largest page or batch
 	silenceMax   = 3 * time.Second // a replica that is silent for this long counts as frozen
 )
+
+var errNoResponse = errors.New("no response in time")
 
 // ownCodes identify a replica even if a gateway has removed its headers.
 var ownCodes = map[string]bool{
@@ -42,6 +43,7 @@ type attempt struct {
 	endpoint int
 	verdict  verdict
 	resent   bool // net/http sent it more than once, and an earlier copy may have had an effect
+	cut      bool // the request ended before this attempt had a response
 	status   int
 	header   http.Header
 	body     []byte
@@ -50,21 +52,25 @@ type attempt struct {
 
 // try sends r to one endpoint, which may hold it for the given time.
 func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time.Duration) attempt {
-	ctx, cancel := context.WithTimeout(ctx, hold+t.timeout)
+	limited, cancel := context.WithTimeout(ctx, hold+t.timeout)
 	defer cancel()
-	query := r.query
 	if r.hold > 0 {
-		query = url.Values{"wait": {decimal(uint64(hold / time.Second))}}
-		for name, values := range r.query {
-			query[name] = values
-		}
-		probe := spawn(ctx, func(ctx context.Context) { t.probe(ctx, endpoint); cancel() })
+		r = r.withWait(hold)
+		probe := spawn(limited, func(ctx context.Context) { t.probe(ctx, endpoint); cancel() })
 		defer probe.stop()
 	}
+	a := t.authorized(func(with access) attempt { return t.exchange(limited, endpoint, r, with) })
+	if a.status == 0 && a.verdict != denied && limited.Err() != nil {
+		a.cut = ctx.Err() != nil
+		a.err = errNoResponse
+	}
+	return a
+}
 
+func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with access) attempt {
 	var connections atomic.Int32
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }}
-	resp, err := t.send(httptrace.WithClientTrace(ctx, trace), endpoint, r, query)
+	resp, err := t.send(httptrace.WithClientTrace(ctx, trace), endpoint, r, with)
 	a := attempt{endpoint: endpoint, verdict: lost, err: err}
 	if err == nil {
 		a = judge(endpoint, resp)
@@ -80,7 +86,8 @@ func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time
 func (t *transport) probe(ctx context.Context, endpoint int) {
 	for sleep(ctx, time.Second) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
-		resp, err := t.send(ctx, endpoint, &request{method: http.MethodHead, path: "/livez"}, nil)
+		r := &request{method: http.MethodHead, path: "/livez", lane: laneProbe}
+		resp, err := t.send(ctx, endpoint, r, t.credentials.refresh())
 		if err == nil {
 			resp.Body.Close()
 		}

@@ -37,7 +37,7 @@ func (c *Client) Claim(ctx context.Context, name string, nodeID uint64, opts Cla
 	fields := object{"name": name, "node_id": nodeID, "ttl_ms": ttlOrDefault(opts.TTL).Milliseconds()}
 	r := newWrite(http.MethodPost, "/api/claims", c.query(), fields, accept)
 	if opts.Wait > 0 {
-		r.hold = opts.Wait
+		r.hold, r.lane = opts.Wait, laneClaim
 	}
 	if _, err := c.t.do(ctx, r); err != nil {
 		return Entry{}, nil, err

@@ -19,7 +19,9 @@
 // # Time limits
 //
 // A request is retried until the deadline of its context. Without a deadline, [Config].Timeout
-// applies. If no endpoint accepts a connection, the request fails immediately.
+// applies. If no endpoint accepts a connection, the request fails immediately. A client runs up to
+// 64 requests and 256 waiting claims at a time; further ones wait, within their time limit.
+// Heartbeats and watches have their own connections.
 package callsign
 
 import (
@@ -58,10 +60,7 @@ func (c *Client) InEnvironment(id uint64) *Client {
 }
 
 // Close closes idle connections. It does not end sessions, elections or watches.
-func (c *Client) Close() {
-	c.t.plain.CloseIdleConnections()
-	c.t.secure.CloseIdleConnections()
-}
+func (c *Client) Close() { c.t.credentials.closeIdle() }
 
 // query returns the environment and the given pairs of name and value as query parameters.
 func (c *Client) query(pairs ...string) url.Values {

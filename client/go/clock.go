@@ -32,6 +32,22 @@ func notify(wake chan<- struct{}) {
 	}
 }
 
+// acquire puts a value into a semaphore, and reports whether it did so before ctx ended.
+func acquire(ctx context.Context, semaphore chan<- struct{}) bool {
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// hiddenDeadline ends with its context, but shows no deadline. So each request gets the default
+// time limit, and its failure is seen long before a distant deadline.
+type hiddenDeadline struct{ context.Context }
+
+func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
+
 // backoff returns a random pause that grows with the number of failures, up to a second.
 func backoff(failures int) time.Duration {
 	d := time.Second

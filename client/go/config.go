@@ -1,14 +1,19 @@
 package callsign
 
-import "time"
+import (
+	"log"
+	"time"
+)
 
 // Config describes how to reach a cluster.
+//
+// The files may be replaced while the program runs: each request uses what they have at that time.
+// While a file is missing or incomplete, its last valid content stays in use.
 type Config struct {
 	// Endpoints are "http://host:port", "https://host:port" or "host:port", one for each replica.
 	// The last form uses https if CAFile, CertFile or KeyFile is set.
 	Endpoints []string
-	// Token is the bearer token. TokenFile has precedence. It is read again for each request, so
-	// that the token can be replaced.
+	// Token is the bearer token. TokenFile has precedence.
 	Token, TokenFile string
 	// InsecureToken permits sending the token over http to addresses other than loopback.
 	InsecureToken bool
@@ -19,4 +24,7 @@ type Config struct {
 	CertFile, KeyFile string
 	// Timeout limits a request whose context has no deadline. The default is 5 s.
 	Timeout time.Duration
+	// Logger gets one warning with the cause when a session, watch or candidate stops working, and
+	// one line when it recovers. The default is the standard logger.
+	Logger *log.Logger
 }

@@ -1,6 +1,7 @@
 package callsign
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -10,7 +11,8 @@ import (
 
 // Use [errors.Is] to test for these errors.
 var (
-	// ErrNotFound means that a replica confirmed that the name is not registered.
+	// ErrNotFound means that a replica confirmed that the name is not registered, or that it knows
+	// no lease of the node.
 	ErrNotFound = errors.New("callsign: the name is not registered")
 	// ErrUnavailable means that no replica decided the request. It had no effect and will have none.
 	ErrUnavailable = errors.New("callsign: unavailable")
@@ -44,11 +46,22 @@ type undecidedError struct {
 	kind   error
 	detail string
 	cause  error // of the context, or nil
+	failed bool  // an endpoint failed before the context ended
 }
 
 func (e *undecidedError) Error() string        { return e.kind.Error() + ": " + e.detail }
 func (e *undecidedError) Is(target error) bool { return target == e.kind }
 func (e *undecidedError) Unwrap() error        { return e.cause }
+
+// withCause returns the error of ctx. That of a deadline also names the problem, if there is one.
+func withCause(ctx context.Context, problem error) error {
+	if problem == nil || ctx.Err() != context.DeadlineExceeded {
+		return ctx.Err()
+	}
+	return fmt.Errorf("%w; last cause: %s", ctx.Err(), reason(problem))
+}
+
+func reason(err error) string { return strings.TrimPrefix(err.Error(), "callsign: ") }
 
 func invalid(code, format string, args ...any) error {
 	return &RefusedError{Status: http.StatusBadRequest, Code: code, Message: fmt.Sprintf(format, args...)}

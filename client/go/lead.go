@@ -3,6 +3,7 @@ package callsign
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 )
@@ -20,6 +21,10 @@ type LeadOptions struct {
 	TTL time.Duration
 	// Address tells other clients where the leader is; see [WithAddress].
 	Address string
+	// OnError is called with the cause when the candidate or leader stops working, for example
+	// because no endpoint responds. It is called whenever [Config].Logger gets a warning, on another
+	// goroutine, one call at a time.
+	OnError func(error)
 }
 
 // Lead waits until this program is the leader for a name, calls work once, and then releases the
@@ -37,18 +42,21 @@ type LeadOptions struct {
 //
 // Lead returns the error of work. If the leadership was lost, and work returns nil or an error that
 // matches [context.Canceled], it returns [ErrLeadershipLost]; call Lead again to compete again. If
-// work was not called, the error is that of ctx or a [*RefusedError].
+// work was not called, the error is that of ctx or a [*RefusedError]. If the deadline of ctx passes
+// during an outage, the error also names the cause; test for it with [errors.Is].
 func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work func(ctx context.Context, token uint64) error) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
 	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address, rivals: rivals{}}
+	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
+	defer k.health.close()
 	for failures := 0; ; failures++ {
 		if worked, err := k.tryNode(ctx, work); worked || permanent(err) {
 			return err
 		}
 		if !sleep(ctx, backoff(failures)) {
-			return ctx.Err()
+			return withCause(ctx, k.health.problem())
 		}
 	}
 }
@@ -63,6 +71,7 @@ type candidate struct {
 	name, address string
 	ttl           time.Duration
 	rivals        rivals
+	health        *health
 	revision      uint64        // of the registry, after the last write
 	othersEnd     time.Duration // when leases from before a restore have ended
 }
@@ -72,7 +81,8 @@ var errNodeSpent = errors.New("this node cannot lead")
 // tryNode competes with a new node, and reports whether work was called.
 func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint64) error) (worked bool, err error) {
 	id, sent := randomID(), leaseClock()
-	a, err := k.c.t.do(ctx, newLease(id, k.ttl, k.address, map[string]string{leadAttribute: "1"}, &nodeInfo{}))
+	a, err := k.c.t.do(hiddenDeadline{ctx}, newLease(id, k.ttl, k.address, map[string]string{leadAttribute: "1"}, &nodeInfo{}))
+	k.health.note(ctx, dutyLease, err)
 	if err != nil {
 		return false, err
 	}
@@ -89,7 +99,7 @@ func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint
 		_ = k.c.removeNode(id, 0, limit) // if this fails, the lease expires
 	}()
 
-	entry, err := k.compete(l.Context, id)
+	entry, err := k.compete(hiddenDeadline{l.Context}, id)
 	if err != nil {
 		return false, err
 	}
@@ -121,6 +131,11 @@ func (k *candidate) compete(ctx context.Context, id uint64) (Entry, error) {
 	for failures := 0; ; failures++ {
 		entry, a, err := k.c.apply(ctx, op)
 		holder := refusal(err).Current
+		if holder != nil || refusal(err).Code == "name_claimed" {
+			k.health.set(dutyNames, nil)
+		} else {
+			k.health.note(ctx, dutyNames, err)
+		}
 		switch {
 		case k.sawBreak(a), holder != nil && holder.NodeID == id:
 			return Entry{}, errNodeSpent
@@ -140,7 +155,7 @@ func (k *candidate) awaitFree(ctx context.Context, holder Entry) bool {
 		var next Entry
 		changed := intoEntry(&next, k.name)
 		r := &request{
-			method: http.MethodGet, path: "/api/registry", hold: shorter(k.ttl/3, holdMax),
+			method: http.MethodGet, path: "/api/registry", hold: shorter(k.ttl/3, holdMax), lane: laneStream,
 			query:  k.c.query("name", k.name, "after", decimal(holder.Revision)),
 			header: map[string]string{"Callsign-Mark": k.rivals.note(ctx, k.c, holder.NodeID)},
 			accept: func(a *attempt) bool { return (a.status == http.StatusNotModified && a.fromReplica()) || changed(a) },
@@ -159,20 +174,26 @@ func (k *candidate) awaitFree(ctx context.Context, holder Entry) bool {
 // awaitBegin waits until the name is confirmed, no earlier holder works, and half of the lease is
 // left, which it may not be after an outage. It returns the history mark of the confirmation.
 func (k *candidate) awaitBegin(l *leadership, entry Entry) (mark string, err error) {
-	won := leaseClock()
+	ctx, won := hiddenDeadline{l.Context}, leaseClock()
 	l.setEntry(entry) // heartbeats that miss the entry were sent before the confirmation below
 	for confirmed := false; ; {
 		if !confirmed {
-			if mark, err = l.confirm(l.Context, entry); permanent(err) {
+			mark, err = l.confirm(ctx, entry)
+			confirmed = err == nil
+			if permanent(err) {
+				k.health.set(dutyNames, err)
 				return "", err
 			}
-			confirmed = err == nil
 		}
 		if l.left() <= 0 {
 			return "", errNodeSpent
 		}
-		if confirmed && k.rivals.haveEnded(l.Context, k.c, leaseClock()-won) &&
-			leaseClock() >= k.othersEnd && l.left() >= k.ttl/2 {
+		if confirmed {
+			err = k.rivals.forgetEnded(ctx, k.c, leaseClock()-won)
+		}
+		k.health.note(ctx, dutyNames, err)
+		othersHaveEnded := len(k.rivals) == 0 && leaseClock() >= k.othersEnd
+		if confirmed && othersHaveEnded && l.left() >= k.ttl/2 {
 			return mark, nil
 		}
 		if !sleep(l.Context, beginLook) {

@@ -79,7 +79,7 @@ func (l *leadership) setEntry(e Entry) {
 // confirm reads the name, and ends the leadership unless it has the given entry. It returns an
 // error if that is not known.
 func (l *leadership) confirm(ctx context.Context, want Entry) (mark string, err error) {
-	e, a, err := l.k.c.get(ctx, want.Name)
+	e, a, err := l.k.c.get(ctx, laneLease, want.Name)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return "", err
 	}
@@ -98,10 +98,15 @@ func (l *leadership) keepLease(ctx context.Context) {
 		_, err := l.k.c.heartbeat(ctx, l.nodeID, 0, 2*period)
 		if leaseEnded(err) {
 			l.lose()
+			l.k.health.set(dutyLease, err)
 			return
 		}
+		if err == nil {
+			err = l.extend(ctx, sent)
+		}
+		l.k.health.note(ctx, dutyLease, err)
 		pause = period
-		if err != nil || !l.extend(ctx, sent) {
+		if err != nil {
 			pause = shorter(period, backoff(3))
 		}
 		pause -= leaseClock() - sent
@@ -109,7 +114,7 @@ func (l *leadership) keepLease(ctx context.Context) {
 }
 
 // extend counts a successful heartbeat, unless the name cannot be confirmed.
-func (l *leadership) extend(ctx context.Context, sent time.Duration) bool {
+func (l *leadership) extend(ctx context.Context, sent time.Duration) error {
 	l.mu.Lock()
 	entry, lost := l.entry, l.lost
 	l.mu.Unlock()
@@ -117,7 +122,7 @@ func (l *leadership) extend(ctx context.Context, sent time.Duration) bool {
 		ctx, cancel := context.WithTimeout(ctx, shorter(l.k.ttl/3, l.k.c.t.timeout))
 		defer cancel()
 		if _, err := l.confirm(ctx, entry); err != nil {
-			return false
+			return err
 		}
 		if l.left() <= 0 {
 			l.lose() // the proof is too late
@@ -126,7 +131,7 @@ func (l *leadership) extend(ctx context.Context, sent time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.end = sent + l.k.ttl
-	return true
+	return nil
 }
 
 // run calls work, unless the leadership has already ended. The watch only shortens the time until

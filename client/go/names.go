@@ -53,18 +53,18 @@ func withOptions(q url.Values, opts []ReadOption) url.Values {
 
 // Get returns the entry of a name, or [ErrNotFound].
 func (c *Client) Get(ctx context.Context, name string, opts ...ReadOption) (Entry, error) {
-	e, _, err := c.get(ctx, name, opts...)
+	e, _, err := c.get(ctx, laneRequest, name, opts...)
 	return e, err
 }
 
-func (c *Client) get(ctx context.Context, name string, opts ...ReadOption) (Entry, attempt, error) {
+func (c *Client) get(ctx context.Context, l lane, name string, opts ...ReadOption) (Entry, attempt, error) {
 	if err := checkName(name); err != nil {
 		return Entry{}, attempt{}, err
 	}
 	var w wireEntry
 	a, err := c.t.do(ctx, &request{
 		method: http.MethodGet, path: "/api/registry", query: withOptions(c.query("name", name), opts),
-		accept: into(&w, func() bool { return w.Name == name && w.Revision != 0 }),
+		lane: l, accept: into(&w, func() bool { return w.Name == name && w.Revision != 0 }),
 	})
 	if err != nil {
 		return Entry{}, a, err

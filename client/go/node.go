@@ -10,6 +10,34 @@ import (
 // restoreRevisions is half of the amount by which restoring a backup raises the revision.
 const restoreRevisions = 500_000_000
 
+// Node describes a node that has or had a lease.
+type Node struct {
+	ID uint64
+	// Up reports whether the node has a lease. If not, it has expired or was revoked.
+	Up          bool
+	TTL         time.Duration
+	Incarnation uint64 // 0 if the node has begun none
+	Address     string
+	Attributes  map[string]string
+}
+
+// Node reads a node. It accepts [Stale]. If the cluster knows no lease of the node, the error is
+// [ErrNotFound].
+func (c *Client) Node(ctx context.Context, id uint64, opts ...ReadOption) (Node, error) {
+	consistency := withOptions(url.Values{}, opts).Get("consistency")
+	info, _, err := c.getNode(ctx, id, consistency)
+	if err != nil {
+		return Node{}, err
+	}
+	if info.State != "up" && info.State != "down" {
+		return Node{}, ErrNotFound
+	}
+	return Node{
+		ID: id, Up: info.State == "up", TTL: time.Duration(info.TTLMillis) * time.Millisecond,
+		Incarnation: info.Incarnation, Address: info.Address, Attributes: copyAttributes(info.Attributes),
+	}, nil
+}
+
 // nodeInfo is a node in a response.
 type nodeInfo struct {
 	State       string            `json:"state"`
@@ -24,6 +52,14 @@ func ttlOrDefault(ttl time.Duration) time.Duration {
 		return 10 * time.Second
 	}
 	return ttl.Truncate(time.Millisecond) // as the replicas get it
+}
+
+func copyAttributes(attributes map[string]string) map[string]string {
+	result := make(map[string]string, len(attributes))
+	for name, value := range attributes {
+		result[name] = value
+	}
+	return result
 }
 
 func nodePath(id uint64) string { return "/api/nodes/" + decimal(id) }
@@ -44,7 +80,9 @@ func newLease(id uint64, ttl time.Duration, address string, attributes map[strin
 	if len(attributes) > 0 {
 		body["attributes"] = attributes
 	}
-	return newWrite(http.MethodPut, nodePath(id), nil, body, into(node, func() bool { return node.TTLMillis != 0 }))
+	r := newWrite(http.MethodPut, nodePath(id), nil, body, into(node, func() bool { return node.TTLMillis != 0 }))
+	r.lane = laneLease
+	return r
 }
 
 // heartbeat renews a lease. It needs no key, because a repeated or late one is harmless.
@@ -54,7 +92,7 @@ func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, limit ti
 	var node nodeInfo
 	return c.t.do(ctx, &request{
 		method: http.MethodPost, path: nodePath(id) + "/heartbeat", query: incarnationQuery(incarnation),
-		accept: into(&node, func() bool { return node.TTLMillis != 0 }),
+		lane: laneLease, accept: into(&node, func() bool { return node.TTLMillis != 0 }),
 	})
 }
 
@@ -66,7 +104,9 @@ func (c *Client) removeNode(id, incarnation uint64, limit time.Duration) error {
 		Removed *uint64 `json:"removed"`
 	}
 	accept := into(&body, func() bool { return body.Removed != nil })
-	_, err := c.t.do(ctx, newWrite(http.MethodDelete, nodePath(id), incarnationQuery(incarnation), nil, accept))
+	r := newWrite(http.MethodDelete, nodePath(id), incarnationQuery(incarnation), nil, accept)
+	r.lane = laneLease
+	_, err := c.t.do(ctx, r)
 	return err
 }
 

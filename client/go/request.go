@@ -22,6 +22,7 @@ const (
 // request is safe to send any number of times: it has no effect, or it has a key.
 type request struct {
 	method, path string
+	lane         lane
 	query        url.Values
 	header       map[string]string
 	body         []byte
@@ -40,6 +41,16 @@ func newWrite(method, path string, query url.Values, body object, accept func(*a
 		r.body, _ = json.Marshal(body) // strings, numbers and booleans cannot fail
 	}
 	return r
+}
+
+// withWait returns a copy of r that asks the replica to wait.
+func (r *request) withWait(hold time.Duration) *request {
+	held := *r
+	held.query = url.Values{"wait": {decimal(uint64(hold / time.Second))}}
+	for name, values := range r.query {
+		held.query[name] = values
+	}
+	return &held
 }
 
 // into returns an accept function that decodes the body into *v and then calls valid.
@@ -73,6 +84,10 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	n := len(t.endpoints)
 	c := &call{t: t, r: r, began: leaseClock(), results: make(chan attempt, n),
 		running: map[int]bool{}, last: make([]attempt, n)}
+	if err := t.enter(ctx, r.lane); err != nil {
+		return attempt{}, err
+	}
+	defer t.leave(r.lane)
 	first := t.first.Load()
 	c.run(ctx, int(first))
 	cause := ctx.Err()
@@ -82,6 +97,7 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	}
 	if c.decision != nil {
 		t.first.Store(int32(c.decision.endpoint))
+		t.lastFailure.Store(nil)
 		return *c.decision, c.decision.err
 	}
 	// Otherwise, requests with a short time limit might never get past the silent endpoints.
@@ -165,8 +181,16 @@ func (c *call) record(a attempt) {
 	}
 	c.lost = c.lost || a.verdict == lost || a.resent
 	c.admitted = c.admitted || (a.verdict != denied && a.fromReplica())
-	// An attempt that was interrupted says less than the response before it.
-	if a.status != 0 || c.last[a.endpoint].status == 0 || a.verdict != lost {
+	if a.verdict != decided && !a.cut {
+		failure := c.t.endpoints[a.endpoint] + ": " + a.err.Error()
+		c.t.lastFailure.Store(&failure)
+	}
+	// An attempt that was interrupted says less than the failure or the response before it.
+	before := c.last[a.endpoint]
+	if a.cut && before.err != nil {
+		return
+	}
+	if a.status != 0 || before.status == 0 || a.verdict != lost {
 		c.last[a.endpoint] = a
 	}
 }
@@ -208,16 +232,19 @@ func (c *call) failure(cause error) error {
 		kind = ErrUnknown
 	}
 	var reasons []string
+	failed := false
 	for i, a := range c.last {
 		if a.verdict == denied && kind != ErrUnknown && !c.admitted && cause != context.Canceled {
 			return a.err
 		}
 		if a.err != nil {
 			reasons = append(reasons, c.t.endpoints[i]+": "+a.err.Error())
+			failed = failed || !a.cut
 		}
 	}
 	if len(reasons) == 0 {
 		reasons = []string{fmt.Sprint(cause)}
 	}
-	return &undecidedError{kind: kind, detail: strings.Join(reasons, "; "), cause: cause}
+	detail := strings.Join(reasons, "; ") + c.t.credentials.explain()
+	return &undecidedError{kind: kind, detail: detail, cause: cause, failed: failed}
 }

@@ -23,26 +23,30 @@ type rivals map[uint64]time.Duration
 func (r rivals) note(ctx context.Context, c *Client, id uint64) string {
 	if _, known := r[id]; !known {
 		if len(r) >= rivalsPruneAt {
-			r.haveEnded(ctx, c, 0)
+			_ = r.forgetEnded(ctx, c, 0) // a rival that cannot be read stays
 		}
 		r[id] = 0
 	}
-	return r.check(ctx, c, id, 0)
+	mark, _ := r.check(ctx, c, id, 0)
+	return mark
 }
 
-// haveEnded reports whether no rival works any more. None has had the name for the time gone.
-func (r rivals) haveEnded(ctx context.Context, c *Client, gone time.Duration) bool {
+// forgetEnded removes the rivals that work no more. None has had the name for the time gone. It
+// returns an error if a rival could not be read.
+func (r rivals) forgetEnded(ctx context.Context, c *Client, gone time.Duration) (failure error) {
 	for id := range r {
-		r.check(ctx, c, id, gone)
+		if _, err := r.check(ctx, c, id, gone); err != nil {
+			failure = err
+		}
 	}
-	return len(r) == 0
+	return failure
 }
 
 // check reads the node of a rival, and forgets the rival if it has ended.
-func (r rivals) check(ctx context.Context, c *Client, id uint64, gone time.Duration) (mark string) {
+func (r rivals) check(ctx context.Context, c *Client, id uint64, gone time.Duration) (mark string, err error) {
 	node, a, err := c.getNode(ctx, id, "")
 	if err != nil {
-		return ""
+		return "", err
 	}
 	leads := false
 	if node.State == "up" {
@@ -52,5 +56,5 @@ func (r rivals) check(ctx context.Context, c *Client, id uint64, gone time.Durat
 	if node.State == "down" || (!leads && gone >= r[id]) {
 		delete(r, id)
 	}
-	return a.mark()
+	return a.mark(), nil
 }

@@ -2,6 +2,7 @@ package callsign
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"sync"
 	"time"
@@ -16,9 +17,15 @@ type SessionOptions struct {
 	Address    string
 	Attributes map[string]string
 	// OnNameLost is called if a name cannot be registered again, usually because another process
-	// took it while the lease was lost. The session no longer keeps the name. Calls come from one
-	// goroutine, and must not call [Session.Close].
+	// took it while the lease was lost. The session no longer keeps the name. Without this
+	// callback, the loss is logged.
 	OnNameLost func(name string, reason error)
+	// OnError is called with the cause when the session stops working: once for each outage, and
+	// again if a refusal or a certificate becomes the cause. See [Session.Problem].
+	//
+	// Both callbacks run on another goroutine, one call at a time, and may use the session. One that
+	// blocks delays only the next one.
+	OnError func(error)
 }
 
 // Session is a node with a random id and a lease that is renewed in the background. Its names are
@@ -28,7 +35,8 @@ type SessionOptions struct {
 // and registers its names again if they are free. So two programs can believe for a while that
 // they have the same name. Use [Client.Lead] for mutual exclusion.
 //
-// A Session is safe for concurrent use. It sends its changes one at a time.
+// A Session is safe for concurrent use. Changes of different names run concurrently. Those of one
+// name take effect in order, also if a call was cancelled.
 type Session struct {
 	c      *Client
 	id     uint64
@@ -38,14 +46,13 @@ type Session struct {
 	tasks  [2]*task
 	doubt  chan struct{} // asks for a heartbeat now
 	tend   chan struct{} // asks for a check of the names
+	health *health
 
-	mu    sync.Mutex
-	lease lease
-
-	turn    chan struct{} // a lock for the fields below, which can be awaited with a context
-	names   map[string]keptName
-	pending *change // its outcome is unknown
-	dropped []droppedName
+	mu         sync.Mutex
+	lease      lease
+	attributes map[string]string // replaced, never modified
+	names      map[string]keptName
+	turns      map[string]*turn // of the names that are being changed
 
 	closeOnce sync.Once
 	closeErr  error
@@ -61,15 +68,12 @@ type lease struct {
 // NewSession takes a lease. ctx limits only this call; the session runs until [Session.Close].
 func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session, error) {
 	opts.TTL = ttlOrDefault(opts.TTL)
-	attributes := map[string]string{}
-	for name, value := range opts.Attributes {
-		attributes[name] = value
-	}
-	opts.Attributes = attributes
 	s := &Session{
-		c: c, id: randomID(), opts: opts, names: map[string]keptName{},
-		doubt: make(chan struct{}, 1), tend: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		c: c, id: randomID(), opts: opts, attributes: copyAttributes(opts.Attributes),
+		names: map[string]keptName{}, turns: map[string]*turn{},
+		doubt: make(chan struct{}, 1), tend: make(chan struct{}, 1),
 	}
+	s.health = c.t.newHealth(fmt.Sprint("the session of node ", s.id), opts.OnError)
 	if err := s.newIncarnation()(ctx); err != nil {
 		return nil, err
 	}
@@ -92,17 +96,30 @@ func (s *Session) Left() time.Duration {
 	return 0
 }
 
+// Problem returns why the session does not work at present, or nil. The session keeps trying, for
+// example until its token is replaced, and then registers its names again. Once it has ended, the
+// error matches [ErrSessionEnded].
+func (s *Session) Problem() error {
+	if s.ctx.Err() != nil {
+		return ErrSessionEnded
+	}
+	return s.health.problem()
+}
+
 // Done is closed when the session is closed, or another program begins an incarnation of its node.
 func (s *Session) Done() <-chan struct{} { return s.ctx.Done() }
 
 // Close ends the lease and removes the names, within [Config].Timeout. If that fails, they are
 // removed when the lease expires. Further calls return the same result.
+//
+// Meanwhile, Close waits up to a second for callbacks that are due. None begins after it returns.
 func (s *Session) Close() error {
 	s.closeOnce.Do(func() {
 		s.cancel()
 		for _, t := range s.tasks {
 			t.stop()
 		}
+		defer spawn(context.Background(), func(context.Context) { s.health.close() }).stop()
 		err := s.c.removeNode(s.id, s.Incarnation(), s.c.t.timeout)
 		if !leaseEnded(err) {
 			s.closeErr = err
@@ -137,7 +154,9 @@ func (s *Session) setLease(l lease) {
 // lease counts from the first call, because a later one may get a replayed response.
 func (s *Session) newIncarnation() func(context.Context) error {
 	var node nodeInfo
-	r := newLease(s.id, s.opts.TTL, s.opts.Address, s.opts.Attributes, &node)
+	s.mu.Lock()
+	r := newLease(s.id, s.opts.TTL, s.opts.Address, s.attributes, &node)
+	s.mu.Unlock()
 	r.query = url.Values{"incarnation": {"new"}}
 	r.accept = into(&node, func() bool { return node.Incarnation != 0 })
 	sent := leaseClock()
@@ -168,13 +187,18 @@ func (s *Session) keepLease(ctx context.Context) {
 			}
 			l.end = sent + s.opts.TTL
 			s.setLease(l)
+			s.health.set(dutyLease, nil)
 		case refusal(err).Code == "incarnation_ended":
+			s.health.set(dutyLease, fmt.Errorf("%w: another program took its node id", ErrSessionEnded))
 			s.cancel()
 		case leaseEnded(err):
 			l.end = 0
 			s.setLease(l)
+			s.health.set(dutyLease, err)
+			s.health.set(dutyNames, err) // until they are registered again
 			s.regainLease(ctx)
 		default:
+			s.health.note(ctx, dutyLease, err)
 			pause = shorter(backoff(failures), period/2)
 			failures++
 			continue
@@ -187,6 +211,7 @@ func (s *Session) regainLease(ctx context.Context) {
 	begin := s.newIncarnation()
 	for failures := 0; ; failures++ {
 		err := begin(ctx)
+		s.health.note(ctx, dutyLease, err)
 		if err == nil || !sleep(ctx, backoff(failures)) {
 			return
 		}

@@ -3,8 +3,14 @@ package callsign
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
 	"time"
 )
+
+// attributesKey takes the place of a name for changes of the attributes, so that they are ordered,
+// completed and restored in the same way. It is not a valid name.
+const attributesKey = ""
 
 // keptName is a name that the session registers again if its epoch is not that of the lease.
 type keptName struct {
@@ -12,20 +18,25 @@ type keptName struct {
 	epoch     int
 }
 
-type droppedName struct {
-	name   string
-	reason error
+// turn orders the changes of one name. The session's mutex guards its fields, and only the holder
+// of lock changes pending.
+type turn struct {
+	lock    chan struct{}
+	users   int     // goroutines that hold or await lock
+	pending *change // its outcome is unknown
 }
 
-// change is a put or remove of a session. While its outcome is unknown, it is repeated with the
-// same key, and no other change is sent. So a late copy cannot undo a later change.
+// change is a put, a remove or new attributes. While its outcome is unknown, it is repeated with
+// the same key, and no other change of its name is sent. So a late copy cannot undo a later change.
 type change struct {
-	op        Op
-	r         *request
-	entry     Entry
-	epoch     int
-	sent      time.Duration
-	automatic bool // no caller waits for the result
+	op         Op
+	attributes map[string]string // if op.name is attributesKey
+	automatic  bool              // no caller waits for the result
+
+	r     *request
+	entry Entry
+	epoch int
+	sent  time.Duration
 }
 
 // Put registers a name for a process of this node, and keeps it: the name is registered again after
@@ -35,94 +46,158 @@ type change struct {
 // After [ErrUnknown], the session repeats the request until it is decided. Then it keeps the name,
 // or calls OnNameLost.
 func (s *Session) Put(ctx context.Context, name string, processID uint64, conds ...Condition) (Entry, error) {
-	return s.apply(ctx, PutOp(name, s.id, processID, conds...))
+	if err := checkName(name); err != nil {
+		return Entry{}, err
+	}
+	return s.apply(ctx, change{op: PutOp(name, s.id, processID, conds...)})
 }
 
 // Remove stops keeping a name, and removes it if this process of the node holds it. After
 // [ErrUnknown], the session repeats the request until it is decided.
 func (s *Session) Remove(ctx context.Context, name string, processID uint64) (Entry, error) {
+	if err := checkName(name); err != nil {
+		return Entry{}, err
+	}
 	op := RemoveOp(name, IfOwner(s.id, processID))
 	op.processID = processID
-	return s.apply(ctx, op)
+	return s.apply(ctx, change{op: op})
+}
+
+// SetAttributes replaces all attributes of the node, also for later incarnations. The names stay.
+// After [ErrUnknown], the session repeats the request until it is decided.
+func (s *Session) SetAttributes(ctx context.Context, attributes map[string]string) error {
+	_, err := s.apply(ctx, change{op: Op{name: attributesKey}, attributes: copyAttributes(attributes)})
+	return err
 }
 
 // apply sends a change of the program. If the lease is lost, it waits for the next one.
-func (s *Session) apply(ctx context.Context, op Op) (Entry, error) {
+func (s *Session) apply(ctx context.Context, wanted change) (Entry, error) {
+	if s.ctx.Err() != nil {
+		return Entry{}, ErrSessionEnded
+	}
 	ctx, cancel := s.c.t.limit(ctx, 0)
 	defer cancel()
+	t, err := s.takeTurn(ctx, wanted.op.name)
+	if err != nil {
+		return Entry{}, err
+	}
+	defer s.endTurn(wanted.op.name, t)
+	if err := s.settle(ctx, t); err != nil {
+		return Entry{}, s.unavailable(ctx, "an earlier change is not decided", err)
+	}
 	for failures := 0; s.ctx.Err() == nil; failures++ {
-		var e Entry
-		err := s.inTurn(ctx, func() (err error) {
-			e, err = s.begin(ctx, op, false)
-			return err
-		})
+		e, err := s.begin(ctx, t, wanted)
 		if !leaseEnded(err) {
 			return e, err
 		}
 		if !sleep(ctx, backoff(failures)) {
-			return Entry{}, &undecidedError{ErrUnavailable, "the session has no lease", ctx.Err()}
+			return Entry{}, s.unavailable(ctx, "the session has no lease", s.health.problem())
 		}
 	}
 	return Entry{}, ErrSessionEnded
 }
 
-// inTurn calls f with the lock of the names, once no change has an unknown outcome.
-func (s *Session) inTurn(ctx context.Context, f func() error) error {
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-ctx.Done():
-		return &undecidedError{ErrUnavailable, "an earlier change of the session is running", ctx.Err()}
+// unavailable returns the error for a change that was not sent. The problem may be nil.
+func (s *Session) unavailable(ctx context.Context, detail string, problem error) error {
+	if problem != nil {
+		detail += ": " + reason(problem)
 	}
-	if ch := s.pending; ch != nil {
-		if ch.op.kind == "put" && leaseClock()-ch.sent > repeatMax {
-			// The key may be forgotten, and a repetition could replace a later holder.
-			s.pending, s.names[ch.op.name] = nil, keptName{processID: ch.op.processID}
-			notify(s.tend)
-		} else if err := s.send(ctx, ch); s.pending != nil {
-			return &undecidedError{ErrUnavailable, "an earlier change is not decided: " + err.Error(), ctx.Err()}
-		}
-	}
-	return f()
+	return &undecidedError{kind: ErrUnavailable, detail: detail, cause: ctx.Err()}
 }
 
-func (s *Session) begin(ctx context.Context, op Op, automatic bool) (_ Entry, err error) {
-	l := s.currentLease()
-	ch := &change{op: op, epoch: l.epoch, sent: leaseClock(), automatic: automatic}
-	if ch.r, err = s.c.newChange(op, l.incarnation, &ch.entry); err == nil {
-		err = s.send(ctx, ch)
+// takeTurn waits for the running changes of a name. Call endTurn after a success.
+func (s *Session) takeTurn(ctx context.Context, name string) (*turn, error) {
+	s.mu.Lock()
+	t := s.turns[name]
+	if t == nil {
+		t = &turn{lock: make(chan struct{}, 1)}
+		s.turns[name] = t
 	}
-	if err != nil {
+	t.users++
+	s.mu.Unlock()
+	if !acquire(ctx, t.lock) {
+		s.leaveTurn(name, t)
+		return nil, s.unavailable(ctx, "an earlier change is running", s.health.problem())
+	}
+	return t, nil
+}
+
+func (s *Session) endTurn(name string, t *turn) {
+	<-t.lock
+	s.leaveTurn(name, t)
+}
+
+func (s *Session) leaveTurn(name string, t *turn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.users--
+	if t.users == 0 && t.pending == nil {
+		delete(s.turns, name)
+	}
+}
+
+// settle repeats the change whose outcome is unknown, if there is one. It returns an error if that
+// remains undecided.
+func (s *Session) settle(ctx context.Context, t *turn) error {
+	ch := t.pending
+	if ch == nil {
+		return nil
+	}
+	if ch.op.kind == "put" && leaseClock()-ch.sent > repeatMax {
+		// The key may be forgotten, and a repetition could replace a later holder.
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		t.pending = nil
+		s.keep(ch, 0)
+		return nil
+	}
+	err := s.send(ctx, t, ch)
+	if t.pending == nil {
+		return nil
+	}
+	return err
+}
+
+// begin sends a new change under the current lease.
+func (s *Session) begin(ctx context.Context, t *turn, ch change) (_ Entry, err error) {
+	l := s.currentLease()
+	ch.epoch, ch.sent = l.epoch, leaseClock()
+	if ch.op.name == attributesKey {
+		ch.r = newLease(s.id, s.opts.TTL, s.opts.Address, ch.attributes, &nodeInfo{})
+		ch.r.query = incarnationQuery(l.incarnation)
+	} else if ch.r, err = s.c.newChange(ch.op, l.incarnation, &ch.entry); err != nil {
+		return Entry{}, err
+	}
+	if err := s.send(ctx, t, &ch); err != nil {
 		return Entry{}, err
 	}
 	return ch.entry, nil
 }
 
 // send sends a change and records its outcome.
-func (s *Session) send(ctx context.Context, ch *change) error {
+func (s *Session) send(ctx context.Context, t *turn, ch *change) error {
 	_, err := s.c.t.do(ctx, ch.r)
-	// The token may be valid again later.
-	open := undecided(err) || refusal(err).Code == "unauthorized"
-	if errors.Is(err, ErrUnknown) || (open && s.pending == ch) {
-		s.pending, ch.automatic = ch, true
-		notify(s.tend)
-		return err
-	}
-	s.pending = nil
-	if open {
-		return err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case errors.Is(err, ErrUnknown):
+		if t.pending == nil {
+			notify(s.tend)
+		}
+		t.pending, ch.automatic = ch, true
+	case undecided(err), refusal(err).Status == http.StatusUnauthorized:
+		// This says nothing about an earlier copy, and the token may be valid again later.
+	default:
+		t.pending = nil
+		s.record(ch, err)
 	}
 	if leaseEnded(err) {
 		notify(s.doubt)
 	}
-	s.record(ch, err)
-	if len(s.dropped) > 0 || err != nil || ch.epoch != s.currentLease().epoch {
-		notify(s.tend)
-	}
 	return err
 }
 
-// record updates the kept names after a change was decided.
+// record updates the kept names after a change was decided. The caller holds the mutex.
 func (s *Session) record(ch *change, err error) {
 	name, processID := ch.op.name, ch.op.processID
 	kept, isKept := s.names[name]
@@ -133,56 +208,45 @@ func (s *Session) record(ch *change, err error) {
 		if isKept && !permanent(err) {
 			delete(s.names, name)
 		}
+		if ch.automatic && permanent(err) {
+			s.reportRefusal(fmt.Sprintf("could not remove %q", name), err)
+		}
 	case err == nil, holder != nil && holder.NodeID == s.id && holder.ProcessID == processID:
-		s.names[name] = keptName{processID, ch.epoch}
+		s.keep(ch, ch.epoch)
 	case ch.automatic && leaseEnded(err):
-		s.names[name] = keptName{processID: processID}
+		s.keep(ch, 0)
 	case ch.automatic:
 		if isKept {
 			delete(s.names, name)
 		}
-		s.dropped = append(s.dropped, droppedName{name, err})
+		s.reportLoss(name, err)
 	}
 }
 
-func (s *Session) keepNames(ctx context.Context) {
-	for sleepOrWake(ctx, time.Hour, s.tend) {
-		for failures := 0; !s.restoreNames(ctx) && sleep(ctx, backoff(failures)); failures++ {
-		}
+// keep notes what a change has set in an epoch. The caller holds the mutex.
+func (s *Session) keep(ch *change, epoch int) {
+	if ch.op.name == attributesKey {
+		s.attributes = ch.attributes
+	}
+	s.names[ch.op.name] = keptName{ch.op.processID, epoch}
+	if epoch < s.lease.epoch {
+		notify(s.tend)
 	}
 }
 
-// restoreNames registers the names of earlier epochs, and reports whether it has finished. It
-// releases the lock after each name, so that the program can make changes meanwhile.
-func (s *Session) restoreNames(ctx context.Context) bool {
-	var stale []string
-	var dropped []droppedName
-	epoch := s.currentLease().epoch
-	err := s.inTurn(ctx, func() error {
-		for name, kept := range s.names {
-			if kept.epoch < epoch {
-				stale = append(stale, name)
-			}
-		}
-		dropped, s.dropped = s.dropped, nil
-		return nil
-	})
-	for _, d := range dropped {
-		if s.opts.OnNameLost != nil {
-			s.opts.OnNameLost(d.name, d.reason)
-		}
+func (s *Session) reportLoss(name string, err error) {
+	switch {
+	case name == attributesKey:
+		s.reportRefusal("could not set its attributes", err)
+	case s.opts.OnNameLost != nil:
+		s.health.callbacks.add(func() { s.opts.OnNameLost(name, err) })
+	default:
+		s.health.warn(fmt.Sprintf("has lost the name %q", name), err)
 	}
-	for i := 0; i < len(stale) && err == nil; i++ {
-		name := stale[i]
-		err = s.inTurn(ctx, func() (err error) {
-			if kept, ok := s.names[name]; ok && kept.epoch < epoch {
-				_, err = s.begin(ctx, PutOp(name, s.id, kept.processID, IfAbsent()), true)
-			}
-			if kept, ok := s.names[name]; ok && kept.epoch < epoch {
-				return err
-			}
-			return nil
-		})
-	}
-	return err == nil
+}
+
+// reportRefusal reports a change that was refused after its call had returned.
+func (s *Session) reportRefusal(what string, err error) {
+	s.health.warn(what, err)
+	s.health.tell(err)
 }

@@ -3,28 +3,26 @@ package callsign
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 )
 
 // transport has the endpoints of a cluster, the credentials and the connections.
 type transport struct {
-	endpoints     []string
-	first         atomic.Int32 // the endpoint to begin with
-	timeout       time.Duration
-	tokenFile     string
-	token         atomic.Value // the last valid token, as a string
-	plain, secure *http.Transport
+	endpoints   []string
+	first       atomic.Int32 // the endpoint to begin with
+	timeout     time.Duration
+	logger      *log.Logger
+	credentials *credentials
+	running     [laneCount]chan struct{} // a value for each running request; nil without a limit
+	lastFailure atomic.Pointer[string]   // of any attempt since the last decision
 }
 
 var errInsecureToken = invalid("insecure_token",
@@ -34,19 +32,21 @@ func newTransport(cfg Config) (*transport, error) {
 	if len(cfg.Endpoints) == 0 {
 		return nil, errors.New("callsign: no endpoint is configured")
 	}
-	tlsConfig, err := loadTLS(cfg)
-	if err == nil && cfg.TokenFile != "" {
-		cfg.Token, err = readToken(cfg.TokenFile)
+	if cfg.Timeout <= 0 {
+		cfg.Timeout = 5 * time.Second
 	}
+	if cfg.Logger == nil {
+		cfg.Logger = log.Default()
+	}
+	credentials, err := newCredentials(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("callsign: %w", err)
 	}
-	t := &transport{timeout: cfg.Timeout, tokenFile: cfg.TokenFile}
-	if t.timeout <= 0 {
-		t.timeout = 5 * time.Second
+	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, credentials: credentials}
+	for _, l := range []lane{laneRequest, laneClaim} {
+		t.running[l] = make(chan struct{}, laneWidth[l])
 	}
-	t.token.Store(cfg.Token)
-	guarded := cfg.Token != "" && !cfg.InsecureToken
+	guarded := credentials.current.token != "" && !cfg.InsecureToken
 	for i, endpoint := range cfg.Endpoints {
 		u, ok := parseEndpoint(endpoint, cfg.CAFile+cfg.CertFile+cfg.KeyFile != "")
 		if !ok { // The endpoint is not shown, because it may contain a password.
@@ -57,23 +57,7 @@ func newTransport(cfg Config) (*transport, error) {
 		}
 		t.endpoints = append(t.endpoints, u.Scheme+"://"+u.Host)
 	}
-	plainDialer := &net.Dialer{Timeout: t.timeout}
-	if guarded {
-		plainDialer.Control = permitLoopback // checks the addresses of host names
-	}
-	t.plain, t.secure = newPool(plainDialer, nil), newPool(&net.Dialer{Timeout: t.timeout}, tlsConfig)
 	return t, nil
-}
-
-func newPool(dialer *net.Dialer, tlsConfig *tls.Config) *http.Transport {
-	return &http.Transport{
-		DialContext:         dialer.DialContext,
-		TLSClientConfig:     tlsConfig,
-		TLSHandshakeTimeout: dialer.Timeout,
-		MaxIdleConnsPerHost: 64,
-		IdleConnTimeout:     20 * time.Second,
-		DisableCompression:  true,
-	}
 }
 
 func parseEndpoint(endpoint string, hasTLS bool) (*url.URL, bool) {
@@ -87,47 +71,57 @@ func parseEndpoint(endpoint string, hasTLS bool) (*url.URL, bool) {
 		u.User == nil && (u.Path == "" || u.Path == "/") && u.RawQuery == "" && u.Fragment == ""
 }
 
-func loadTLS(cfg Config) (*tls.Config, error) {
-	c := &tls.Config{MinVersion: tls.VersionTLS12, ClientSessionCache: tls.NewLRUClientSessionCache(0)}
-	if cfg.CAFile != "" {
-		pem, err := os.ReadFile(cfg.CAFile)
-		if err != nil {
-			return nil, err
-		}
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s contains no certificate", cfg.CAFile)
-		}
+// enter waits until the lane has room for another request. Call leave after a success.
+func (t *transport) enter(ctx context.Context, l lane) error {
+	if t.running[l] == nil {
+		return nil
 	}
-	if cfg.KeyFile == "" {
-		cfg.KeyFile = cfg.CertFile
+	if acquire(ctx, t.running[l]) {
+		return nil
 	}
-	if cfg.KeyFile != "" {
-		cert, err := tls.LoadX509KeyPair(cfg.CertFile, cfg.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("client certificate: %w", err)
-		}
-		c.Certificates = []tls.Certificate{cert}
+	detail := fmt.Sprintf("%v, behind %d running requests", ctx.Err(), len(t.running[l]))
+	failure := t.lastFailure.Load()
+	if failure != nil {
+		detail += "; last cause: " + *failure
 	}
-	return c, nil
+	return &undecidedError{kind: ErrUnavailable, detail: detail, cause: ctx.Err(), failed: failure != nil}
 }
 
-func isLocal(ip net.IP) bool { return ip.IsLoopback() || ip.IsUnspecified() }
-
-func permitLoopback(_, address string, _ syscall.RawConn) error {
-	if host, _, err := net.SplitHostPort(address); err != nil || !isLocal(net.ParseIP(host)) {
-		return errInsecureToken
+func (t *transport) leave(l lane) {
+	if t.running[l] != nil {
+		<-t.running[l]
 	}
-	return nil
+}
+
+// authorized calls send with the current credentials, and again if they were denied and their
+// files have changed meanwhile.
+func (t *transport) authorized(send func(access) attempt) attempt {
+	used, resent := t.credentials.refresh(), false
+	for {
+		a := send(used)
+		a.resent = a.resent || resent
+		if a.verdict != denied {
+			return a
+		}
+		current := t.credentials.refresh()
+		if current == used {
+			if a.status != 0 {
+				refusal(a.err).Message += t.credentials.explain()
+			}
+			return a
+		}
+		used, resent = current, a.resent
+	}
 }
 
 // send sends one HTTP request. It uses no proxy and follows no redirect, so the token reaches only
 // the configured endpoints.
-func (t *transport) send(ctx context.Context, endpoint int, r *request, query url.Values) (*http.Response, error) {
+func (t *transport) send(ctx context.Context, endpoint int, r *request, with access) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, t.endpoints[endpoint]+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
-	req.URL.RawQuery = query.Encode()
+	req.URL.RawQuery = r.query.Encode()
 	for name, value := range r.header {
 		if value != "" {
 			req.Header.Set(name, value)
@@ -139,18 +133,10 @@ func (t *transport) send(ctx context.Context, endpoint int, r *request, query ur
 	if r.key != "" {
 		req.Header.Set("Idempotency-Key", r.key)
 	}
-	if t.tokenFile != "" {
-		if token, err := readToken(t.tokenFile); err == nil { // fails while the file is rewritten
-			t.token.Store(token)
-		}
+	if with.token != "" {
+		req.Header.Set("Authorization", "Bearer "+with.token)
 	}
-	if token := t.token.Load().(string); token != "" {
-		req.Header.Set("Authorization", "Bearer "+token)
-	}
-	if req.URL.Scheme == "https" {
-		return t.secure.RoundTrip(req)
-	}
-	return t.plain.RoundTrip(req)
+	return with.pools.roundTrip(r.lane, req)
 }
 
 // limit applies the default time limit, plus extra, if ctx has no deadline.

@@ -37,7 +37,8 @@ type Event struct {
 
 // Watch calls handle with an [EventPut] for each name that begins with prefix, then with
 // [EventSynced], and then for each change, in the order of revisions. It blocks, and calls handle
-// on the caller's goroutine. It returns the error of ctx, or a [*RefusedError].
+// on the caller's goroutine. It returns the error of ctx, or a [*RefusedError]. If the deadline of
+// ctx passes during an outage, the error also names the cause; test for it with [errors.Is].
 //
 // After a failure, the watch resumes on another replica, and neither omits nor repeats a change. If
 // no replica has the missed history, it reports the differences to the current state, followed by
@@ -47,7 +48,10 @@ func (c *Client) Watch(ctx context.Context, prefix string, handle func(Event)) e
 	if prefix != "" {
 		q.Set("prefix", prefix)
 	}
-	return c.newWatcher(q, handle).run(ctx)
+	w := c.newWatcher(q, handle)
+	w.health = c.t.newHealth(fmt.Sprintf("the watch of %q", prefix), nil)
+	defer w.health.close()
+	return w.run(ctx)
 }
 
 // watcher turns the events of successive streams into one sequence of changes. It reports only
@@ -56,6 +60,7 @@ type watcher struct {
 	t      *transport
 	query  url.Values
 	handle func(Event)
+	health *health // nil if the owner reports outages
 
 	names     map[string]Entry // as reported to handle
 	resumable bool             // names is the state at revision
@@ -66,6 +71,7 @@ type watcher struct {
 	partial  []streamEvent    // the events of a revision before its last one
 	failures int              // successive streams that made no progress
 	offline  bool             // EventDisconnected was reported
+	reasons  []string         // for each endpoint, its failure since a stream last began
 }
 
 // streamEvent is an event as a replica sends it.

@@ -22,12 +22,14 @@ func (w *watcher) run(ctx context.Context) error {
 	n := len(w.t.endpoints)
 	var denial error // since a replica last accepted the token
 	denials := 0     // attempts since the first denial
+	w.reasons = make([]string, n)
 	for endpoint := int(w.t.first.Load()); ; endpoint = (endpoint + 1) % n {
-		a := w.follow(ctx, endpoint)
+		a := w.t.authorized(func(with access) attempt { return w.follow(ctx, endpoint, with) })
 		switch {
 		case ctx.Err() != nil:
-			return ctx.Err()
+			return withCause(ctx, w.outage())
 		case a.verdict == decided:
+			w.setProblem(a.err)
 			return a.err
 		case a.verdict == denied:
 			denial = a.err
@@ -36,19 +38,61 @@ func (w *watcher) run(ctx context.Context) error {
 		}
 		if denial != nil {
 			if denials++; denials >= n {
+				w.setProblem(denial)
 				return denial
 			}
 		}
-		if w.failures++; w.failures > n && !w.offline {
-			w.offline = true
-			err := &undecidedError{kind: ErrUnavailable, detail: w.t.endpoints[endpoint] + ": " + a.err.Error()}
-			w.report(ctx, Event{Kind: EventDisconnected, Err: err})
-		}
+		w.noteFailure(ctx, endpoint, a.err)
 		pause := backoff(w.failures/n) / time.Duration(n)
 		if n == 1 && a.retryAfter() > pause {
 			pause = a.retryAfter()
 		}
 		sleep(ctx, pause)
+	}
+}
+
+// noteFailure reports an outage once every endpoint has failed.
+func (w *watcher) noteFailure(ctx context.Context, endpoint int, err error) {
+	w.reasons[endpoint] = w.t.endpoints[endpoint] + ": " + err.Error()
+	w.failures++
+	if w.failures <= len(w.t.endpoints) {
+		return
+	}
+	outage := w.outage()
+	w.setProblem(outage)
+	if !w.offline {
+		w.offline = true
+		w.report(ctx, Event{Kind: EventDisconnected, Err: outage})
+	}
+}
+
+// noteStream ends an outage.
+func (w *watcher) noteStream(ctx context.Context) {
+	w.reasons = make([]string, len(w.reasons))
+	if w.offline {
+		w.offline = false
+		w.setProblem(nil)
+		w.report(ctx, Event{Kind: EventReconnected})
+	}
+}
+
+// outage describes the failures since a stream last began. It is nil if there are none.
+func (w *watcher) outage() error {
+	var reasons []string
+	for _, reason := range w.reasons {
+		if reason != "" {
+			reasons = append(reasons, reason)
+		}
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return &undecidedError{kind: ErrUnavailable, detail: strings.Join(reasons, "; ") + w.t.credentials.explain()}
+}
+
+func (w *watcher) setProblem(err error) {
+	if w.health != nil {
+		w.health.set(dutyNames, err)
 	}
 }
 
@@ -62,8 +106,11 @@ func (w *watcher) beginLimit() time.Duration {
 }
 
 // follow reads one stream until it ends. The result always has an error.
-func (w *watcher) follow(ctx context.Context, endpoint int) attempt {
-	r := &request{method: http.MethodGet, path: "/api/watch", header: map[string]string{"Callsign-Ping": "1"}}
+func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt {
+	r := &request{
+		method: http.MethodGet, path: "/api/watch", query: w.query, lane: laneStream,
+		header: map[string]string{"Callsign-Ping": "1"},
+	}
 	w.partial, w.listing = nil, nil
 	if w.resumable {
 		r.header["Last-Event-ID"], r.header["Callsign-Mark"] = decimal(w.revision), w.mark
@@ -75,7 +122,10 @@ func (w *watcher) follow(ctx context.Context, endpoint int) attempt {
 	silence := time.AfterFunc(w.beginLimit(), cancel)
 	defer silence.Stop()
 
-	resp, err := w.t.send(streamCtx, endpoint, r, w.query)
+	resp, err := w.t.send(streamCtx, endpoint, r, with)
+	if err != nil && streamCtx.Err() != nil {
+		err = errNoResponse
+	}
 	if err != nil {
 		return unsent(endpoint, err)
 	}
@@ -87,10 +137,7 @@ func (w *watcher) follow(ctx context.Context, endpoint int) attempt {
 		return unsent(endpoint, fmt.Errorf("status %d, not an event stream", resp.StatusCode))
 	}
 	silence.Stop()
-	if w.offline {
-		w.offline = false
-		w.report(ctx, Event{Kind: EventReconnected})
-	}
+	w.noteStream(ctx)
 	body := &timedReader{r: resp.Body, timer: silence, limit: idleMax}
 	if resp.Header.Get("Callsign-Ping") != "" {
 		body.limit = silenceMax
