@@ -5,8 +5,9 @@ import os
 import threading
 
 import pytest
-from support import LIMIT, until
+from support import LIMIT, by_name, until
 
+from callsign import Client
 from callsign.testing import Sandbox
 
 ENV_IDS = itertools.count(2)
@@ -36,7 +37,7 @@ def env_id():
 
 @pytest.fixture
 def client(shared, env_id):
-    with shared.client(env_id=env_id, timeout=LIMIT) as client:
+    with Client(by_name(shared), env_id=env_id, timeout=LIMIT) as client:
         yield client
 
 
@@ -48,5 +49,5 @@ def sandbox(isolation, callsign_sandbox):
 @pytest.fixture
 def own_client(sandbox):
     """A client of the cluster that belongs to this test."""
-    with sandbox.client(timeout=LIMIT) as client:
+    with Client(by_name(sandbox), timeout=LIMIT) as client:
         yield client

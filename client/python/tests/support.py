@@ -1,6 +1,7 @@
 """Helpers of the tests."""
 
 import contextlib
+import dataclasses
 import http.server
 import json
 import os
@@ -23,6 +24,12 @@ def until(condition):
         assert time.monotonic() < deadline, "the condition was not met"
         time.sleep(0.02)
     return result
+
+
+def by_name(sandbox):
+    """The settings of a sandbox with a host name, for which a client needs its resolver."""
+    endpoints = [endpoint.replace("127.0.0.1", "localhost") for endpoint in sandbox.endpoints]
+    return dataclasses.replace(sandbox.settings, endpoints=endpoints)
 
 
 def holder(client, name):

@@ -3,17 +3,17 @@
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from . import _system
 from ._errors import Closed
-from ._transport import Request, Transport, cancel_all
+from ._threads import log
+from ._transport import Cleanup, Request, Transport, cancel_all
 
 T = TypeVar("T")
 
-log = logging.getLogger("callsign")
 LOOK = 0.5  # timers stop while the machine is suspended, so the lease clock is read this often
 
 
@@ -24,65 +24,91 @@ class Scope:
     transport: Transport
     env_id: int
     timeout: float
+    post_log: Callable[..., None] | None = None  # calls a function where it may block
     activities: set["Activity"] = field(default_factory=set)
+    closing: bool = False
+
+    def log(self, level: int, message: str) -> None:
+        if self.post_log is None:
+            log.log(level, "%s", message)
+        else:
+            self.post_log(log.log, level, "%s", message)
 
     async def send(self, request: Request[T], timeout: float | None = None) -> T:
         return await self.transport.send(request, self.timeout if timeout is None else timeout)
 
 
 class Activity:
-    """An object with one task, which holds all its resources and releases them when it ends.
+    """An object whose work is one task. A second task releases its resources afterwards.
 
-    The caller only starts and stops that task. So it can be cancelled or interrupted at any
-    point without leaving a lease that is renewed forever.
+    The caller only starts and stops them, and the second one ignores cancellation. So the caller
+    can be interrupted at any point, and the program can cancel all tasks, without leaving a lease.
     """
 
     def __init__(self, scope: Scope) -> None:
         self._scope = scope
-        self._task: asyncio.Task[None] | None = None
+        self._work: asyncio.Task[None] | None = None
+        self._cleanup: Cleanup | None = None
         self._started: asyncio.Future[None] = scope.transport.loop.create_future()
         self._stopping = False
-        self._error: Exception | None = None  # that has ended the task
+        self._error: BaseException | None = None  # that has ended the work
 
     async def _run(self) -> None:
         """Does the work until it is cancelled. Resolves `_started` when the object is usable."""
         raise NotImplementedError
 
-    def _on_end(self) -> None:
-        """Called when the task has ended."""
+    async def _release(self) -> None:
+        """Called when the work has ended, and again if the object is stopped only after that."""
 
     def _abandon(self) -> None:
         """Called before `_stop` if the client is closed while the object is still in use."""
 
-    async def _main(self) -> None:
-        try:
-            await self._run()
-        except Exception as error:
-            self._error = error
-            if self._started.done():
-                log.warning("%s has ended: %s", type(self).__name__, error)
+    async def _supervise(self, work: asyncio.Task[None]) -> None:
+        await asyncio.wait([work])
+        self._error = None if work.cancelled() else work.exception()
+        if self._error and self._started.done():
+            self._on_failure(self._error)
+        await self._release()
 
-    def _finish(self, _: object) -> None:
-        self._scope.activities.discard(self)
-        self._on_end()
+    def _on_failure(self, error: BaseException) -> None:
+        self._scope.log(logging.WARNING, f"{self} has ended: {error}")
+
+    def _begin_cleanup(self, coroutine: Coroutine[Any, Any, None]) -> Cleanup:
+        def on_done(task: object) -> None:
+            if task is self._cleanup:
+                self._scope.activities.discard(self)
+
+        self._cleanup = Cleanup(coroutine, name="callsign.cleanup")
+        self._cleanup.add_done_callback(on_done)
+        self._scope.activities.add(self)
+        return self._cleanup
 
     async def _start(self) -> None:
-        if not self._stopping:
-            self._task = asyncio.create_task(self._main(), name=f"callsign.{type(self).__name__}")
-            self._task.add_done_callback(self._finish)
-            self._scope.activities.add(self)
-            await asyncio.wait([self._task, self._started], return_when=asyncio.FIRST_COMPLETED)
+        if not self._stopping and not self._scope.closing:
+            self._work = asyncio.create_task(self._run(), name=f"callsign.{type(self).__name__}")
+            cleanup = self._begin_cleanup(self._supervise(self._work))
+            await asyncio.wait([cleanup, self._started], return_when=asyncio.FIRST_COMPLETED)
         if not self._started.done():
             raise self._error or Closed("closed", "the client was closed")
 
-    async def _stop(self) -> None:
-        if self._scope.transport.inherited:
-            return
+    def _request_stop(self) -> None:
         first, self._stopping = not self._stopping, True
-        if self._task is not None:
-            if first:
-                self._task.cancel()
-            await asyncio.wait([self._task])
+        if first and self._work is not None and self._cleanup is not None:
+            self._work.cancel()
+            if self._cleanup.done():
+                self._begin_cleanup(self._release())
+
+    async def _stop(self) -> None:
+        transport = self._scope.transport
+        if transport.inherited:
+            return
+        if asyncio._get_running_loop() is not transport.loop:  # called by the garbage collector
+            with contextlib.suppress(RuntimeError):
+                transport.loop.call_soon_threadsafe(self._request_stop)
+            return
+        self._request_stop()
+        if self._cleanup is not None:
+            await asyncio.wait([self._cleanup])
 
     def _check_open(self) -> None:
         if self._scope.transport.inherited:
@@ -91,6 +117,13 @@ class Activity:
             raise self._error
         if self._stopping:
             raise Closed("closed", "this object is closed")
+
+
+async def stop_all(activities: Collection[Activity]) -> None:
+    for activity in activities:
+        activity._request_stop()
+    for activity in activities:
+        await activity._stop()
 
 
 A = TypeVar("A", bound=Activity)

@@ -1,20 +1,19 @@
 """The blocking client. It has no protocol logic: a thread runs an `AsyncClient` for it."""
 
-import asyncio
 import contextlib
 import functools
-import signal
-import threading
+import sys
 import weakref
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
-from . import _system
+from . import _system, _threads
 from ._activity import Activity, Scope
 from ._client import AsyncClient
 from ._election import AsyncLeadership
 from ._errors import Closed
 from ._model import Entry, Event
+from ._runner import Runner
 from ._session import AsyncSession
 from ._settings import Settings
 from ._watch import AsyncWatch
@@ -25,65 +24,10 @@ T = TypeVar("T")
 P = ParamSpec("P")
 
 
-class _Runner:
-    """The thread and the event loop of one client in one process. The first call starts them."""
-
-    def __init__(self, client: AsyncClient) -> None:
-        self._client = client
-        self._process = _system.process()
-        self._lock = threading.RLock()  # a signal handler may use the client too
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._thread = threading.Thread(target=self._serve, name="callsign", daemon=True)
-        self._stop = asyncio.Event()
-        self._closed = False
-        _system.protect_in_children(self)
-
-    def call(self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        if self._process != _system.process():
-            raise Closed("forked", "this object belongs to the parent process")
-        future = None
-        try:
-            with self._lock:
-                if self._closed:
-                    raise Closed("closed", "the client is closed")
-                if self._loop is None:
-                    self._loop = asyncio.SelectorEventLoop()
-                    self._thread.start()
-                future = asyncio.run_coroutine_threadsafe(function(), self._loop)
-            return future.result()
-        finally:
-            if future is not None:
-                future.cancel()  # has an effect only after an interruption, such as Ctrl-C
-
-    def close(self, wait: bool) -> None:
-        if self._process != _system.process():
-            return
-        with self._lock:
-            if self._loop is not None and not self._closed:
-                self._loop.call_soon_threadsafe(self._stop.set)
-            self._closed = True
-        if wait and self._thread.is_alive():
-            self._thread.join()
-
-    def _serve(self) -> None:
-        # Only a signal that reaches the main thread interrupts its wait.
-        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, signal.SIGTERM, signal.SIGALRM})
-        assert self._loop is not None
-        with contextlib.closing(self._loop):
-            self._loop.run_until_complete(self._main())
-
-    async def _main(self) -> None:
-        await self._stop.wait()
-        await self._client.close()
-        # Calls of other threads end by themselves, with the error that fits their outcome.
-        while others := asyncio.all_tasks() - {asyncio.current_task()}:
-            await asyncio.wait(others)
-
-
 class _Facade(Generic[C]):
     _core: C
 
-    def _runner(self) -> _Runner:
+    def _runner(self) -> Runner:
         raise NotImplementedError
 
 
@@ -102,10 +46,10 @@ def _blocking(
 class _Handle(_Facade[A]):
     """An activity, which stays with the process that has started it."""
 
-    def __init__(self, runner: _Runner, core: A) -> None:
+    def __init__(self, runner: Runner, core: A) -> None:
         self._own_runner, self._core = runner, core
 
-    def _runner(self) -> _Runner:
+    def _runner(self) -> Runner:
         return self._own_runner
 
 
@@ -211,8 +155,8 @@ class Client(_Facade[AsyncClient]):
         timeout: float = 5.0,
     ) -> None:
         self._core = AsyncClient(endpoints, env_id=env_id, timeout=timeout)
-        self._runners: dict[tuple[int, int], _Runner] = {}  # by process
-        weakref.finalize(self, _close_forgotten, self._runners).atexit = False
+        self._runners: dict[tuple[int, int], Runner] = {}  # by process
+        weakref.finalize(self, _close_forgotten, self._core, self._runners).atexit = False
 
     def __enter__(self) -> Self:
         return self
@@ -225,7 +169,10 @@ class Client(_Facade[AsyncClient]):
 
         A leadership that is still in use is lost, and its lease is left to expire.
         """
-        self._runner().close(wait=True)
+        self._core._closed = True
+        if runner := self._runners.get(_system.process()):
+            runner.close(self._core.close)
+            runner.join()
 
     put = _blocking(AsyncClient.put)
     get = _blocking(AsyncClient.get)
@@ -270,14 +217,22 @@ class Client(_Facade[AsyncClient]):
         with self._running(lambda s: AsyncLeadership(s, name, ttl, address, wait, margin)) as core:
             yield Leadership(self._runner(), core)
 
-    def _runner(self) -> _Runner:
+    def _runner(self) -> Runner:
         process = _system.process()
-        return self._runners.get(process) or self._runners.setdefault(process, _Runner(self._core))
+        if process not in self._runners:
+            if self._core._closed or sys.is_finalizing():
+                raise Closed("closed", "the client is closed")
+            runner = Runner(self._core._end_sessions)
+            if self._runners.setdefault(process, runner) is not runner:
+                runner.close()  # another thread was faster
+            elif self._core._closed:
+                runner.close(self._core.close)
+        return self._runners[process]
 
     @contextlib.contextmanager
     def _running(self, make: Callable[[Scope], A]) -> Iterator[A]:
         async def create() -> A:
-            return make(self._core._open())
+            return make(self._core._open(runner.logs.post))
 
         runner = self._runner()
         activity = runner.call(create)
@@ -285,10 +240,12 @@ class Client(_Facade[AsyncClient]):
             runner.call(activity._start)
             yield activity
         finally:
-            with contextlib.suppress(Closed):
-                runner.call(activity._stop)
+            runner.post(activity._request_stop)
+            if not _threads.is_own():  # the garbage collector can close a generator anywhere
+                with contextlib.suppress(Closed):
+                    runner.call(activity._stop)
 
 
-def _close_forgotten(runners: Mapping[tuple[int, int], _Runner]) -> None:
-    for runner in runners.values():
-        runner.close(wait=False)
+def _close_forgotten(core: AsyncClient, runners: Mapping[tuple[int, int], Runner]) -> None:
+    if runner := runners.get(_system.process()):
+        runner.close(core.close)

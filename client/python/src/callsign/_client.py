@@ -4,17 +4,18 @@ import asyncio
 import builtins
 import contextlib
 import dataclasses
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from typing import Self
 
 from . import _requests, _system
-from ._activity import Scope, running
+from ._activity import Scope, running, stop_all
 from ._election import AsyncLeadership
 from ._errors import Closed, ConfigError, Conflict, LeadershipLost, Refused
 from ._model import BatchResult, Claim, Entry, Get, Node, Put, Remove
 from ._session import AsyncSession
 from ._settings import Settings
-from ._transport import Target, Transport
+from ._target import Target
+from ._transport import Cleanup, Transport
 from ._watch import AsyncWatch
 
 
@@ -37,6 +38,7 @@ class AsyncClient:
         self._env_id, self._timeout = env_id, timeout
         self._scope: Scope | None = None
         self._closed = False
+        self._cleanup: Cleanup | None = None
 
     async def __aenter__(self) -> Self:
         return self
@@ -52,19 +54,35 @@ class AsyncClient:
         self._closed = True
         if (scope := self._scope) is None or scope.transport.inherited:
             return
-        try:
+        if scope.transport.loop is not asyncio._get_running_loop():
+            return  # that loop has ended, or the garbage collector calls from another thread
+        if not scope.closing:
+            scope.closing = True
             for activity in scope.activities:
-                activity._abandon()
-            await asyncio.gather(*(activity._stop() for activity in scope.activities))
-        finally:
-            await scope.transport.close()
+                if not activity._stopping:
+                    activity._abandon()
+            self._cleanup = Cleanup(self._close(scope), name="callsign.cleanup")
+        assert self._cleanup is not None
+        await asyncio.wait([self._cleanup])
 
-    def _open(self) -> Scope:
+    async def _close(self, scope: Scope) -> None:
+        await stop_all(tuple(scope.activities))
+        await scope.transport.close()
+
+    async def _end_sessions(self) -> None:
+        """For the exit of the interpreter. A leadership stays, because its work may continue."""
+        if self._scope is not None and not self._scope.transport.inherited:
+            activities = self._scope.activities
+            await stop_all([a for a in activities if a._stopping or isinstance(a, AsyncSession)])
+
+    def _open(self, post_log: Callable[..., None] | None = None) -> Scope:
         if self._closed:
             raise Closed("closed", "the client is closed")
         if self._scope is None or self._scope.transport.inherited:
             self._scope = Scope(Transport(self._target), self._env_id, self._timeout)
             _system.protect_in_children(self._scope)
+        if post_log is not None:
+            self._scope.post_log = post_log
         if self._scope.transport.loop is not asyncio.get_running_loop():
             raise RuntimeError("the client is in use in another event loop")
         return self._scope

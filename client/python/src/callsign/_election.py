@@ -20,10 +20,11 @@ still works, so a candidate that notices one also begins again, and waits for on
 import asyncio
 import contextlib
 import itertools
+import logging
 from typing import Any
 
 from . import _requests
-from ._activity import LOOK, Activity, Scope, log, race, sleep_until
+from ._activity import LOOK, Activity, Scope, race, sleep_until
 from ._errors import Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
 from ._model import Entry, Event, Put
 from ._stream import Stream
@@ -65,7 +66,7 @@ class _Rivals:
 
     async def _check(self, node_id: int, gone: float) -> None:
         """Forgets a rival that has been without the name for `gone`, if it cannot work any more."""
-        request = _requests.get_node(node_id)
+        request = _requests.vital(_requests.get_node(node_id))
         try:
             node = await self._scope.send(request)
         except (Refused, Unavailable) as error:
@@ -124,9 +125,13 @@ class AsyncLeadership(Activity):
         self._rivals = _Rivals(scope)
         self._revision = 0  # of the registry, in the last response to a write
         self._others_end = 0.0  # when the leases from before a restore have ended
+        self._leased = False  # the node of the term has to be removed
         self._abandoned = False
         self._obstacle: Error | None = None  # the last one of the campaign
         self._lost: asyncio.Future[None] = scope.transport.loop.create_future()
+
+    def __str__(self) -> str:
+        return f"the {'leader' if self._started.done() else 'candidate'} for {self.name!r}"
 
     @property
     def token(self) -> int:
@@ -159,9 +164,6 @@ class AsyncLeadership(Activity):
         if self._started.done() and not self._lost.done():
             self._lost.set_result(None)
 
-    def _on_end(self) -> None:
-        self._lose()
-
     def _abandon(self) -> None:
         self._abandoned = True
 
@@ -181,7 +183,9 @@ class AsyncLeadership(Activity):
             except _PASSING as error:
                 self._obstacle = error
             if self._started.done():
+                self._lose()
                 return
+            await self._release()
             failures = 0 if self._term.token else failures + 1
             await asyncio.sleep(backoff(failures))
 
@@ -191,21 +195,27 @@ class AsyncLeadership(Activity):
             term.node_id, self._ttl, self._address, {_ATTRIBUTE: "1"}, incarnate=False
         )
         await self._scope.send(request)
-        try:
-            self._saw_break(request)
-            await race(self._keep_lease(term), self._lead(term))
-        finally:
-            self._lose()
-            # The work may continue unless the program itself has ended the leadership.
-            if not self._started.done() or (self._stopping and not self._abandoned):
-                await self._release(term)
+        self._leased = True
+        self._saw_break(request)
+        await race(self._keep_lease(term), self._lead(term))
 
-    async def _release(self, term: _Term) -> None:
-        timeout = None if self._started.done() else min(self._scope.timeout, _WITHDRAW)
+    async def _release(self) -> None:
+        has_led = self._started.done()
+        if has_led and not self._stopping and self._error is None:
+            # If the program has cancelled all tasks, its work has the rest of the time to end.
+            self._scope.transport.loop.call_later(self._term.time_left(), self._lose)
+            return
+        self._lose()
+        # The work may continue unless the program itself has ended the leadership.
+        may_work = has_led and (self._abandoned or not self._stopping)
+        if may_work or not self._leased:
+            return
+        timeout = None if has_led else min(self._scope.timeout, _WITHDRAW)
         try:
-            await self._scope.send(_requests.drop_lease(term.node_id), timeout)
+            await self._scope.send(_requests.drop_lease(self._term.node_id), timeout)
         except Error as error:
-            log.info("the lease for %r is left to expire: %s", self.name, error)
+            self._scope.log(logging.INFO, f"the lease of {self} is left to expire: {error}")
+        self._leased = False
 
     async def _lead(self, term: _Term) -> None:
         """Returns only if this node cannot lead."""
@@ -231,7 +241,7 @@ class AsyncLeadership(Activity):
             except (Refused, Unavailable) as error:
                 if error.code == "node_not_found":
                     return
-                log.info("a heartbeat for %r has failed: %s", self.name, error)
+                self._scope.log(logging.INFO, f"a heartbeat of {self} has failed: {error}")
                 due = sent + min(_RETRY, period) / 2
                 continue
             term.time_left()  # ends the term if the proof is too late
@@ -239,8 +249,9 @@ class AsyncLeadership(Activity):
 
     async def _confirm(self, term: _Term, timeout: float | None = None) -> None:
         """Reads the name, and ends the term if it is not ours."""
+        request = _requests.vital(_requests.get(self._scope.env_id, self.name))
         try:
-            entry = await self._scope.send(_requests.get(self._scope.env_id, self.name), timeout)
+            entry = await self._scope.send(request, timeout)
         except NotFound:
             entry = None
         if entry is None or not term.owns(entry) or entry.revision != term.token:
@@ -259,7 +270,7 @@ class AsyncLeadership(Activity):
         op = Put(self.name, term.node_id, term.process_id, if_absent=True)
         failures = itertools.count()
         while True:
-            request, holder = _requests.put(self._scope.env_id, op), None
+            request, holder = _requests.vital(_requests.put(self._scope.env_id, op)), None
             try:
                 entry = await self._scope.send(request)
             except Unavailable as error:
@@ -286,7 +297,7 @@ class AsyncLeadership(Activity):
                 await self._rivals.note(holder.node_id)
             request = _requests.poll(self._scope.env_id, holder, self._rivals.mark, wait)
             try:
-                changed = await self._scope.send(request)
+                changed = await self._scope.send(_requests.vital(request))
             except NotFound:
                 return True
             except (Refused, Unavailable):

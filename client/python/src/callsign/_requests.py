@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote
 
 from ._errors import Refused
@@ -20,6 +20,8 @@ from ._model import (
 )
 from ._system import new_key, now
 from ._transport import Request, Response, without_none
+
+T = TypeVar("T")
 
 WAIT_MAX = 30
 RESTORE_REVISIONS_MIN = 500_000_000  # a restore raises the revision by about twice as much
@@ -175,18 +177,25 @@ def take_lease(
             "attributes": dict(attributes) if attributes else None}
     return Request("PUT", f"/api/nodes/{node_id}",
                    lambda r: member(r.body, "incarnation" if incarnate else "revision", int),
-                   {"incarnation": "new" if incarnate else None}, body, key=new_key())
+                   {"incarnation": "new" if incarnate else None}, body, key=new_key(), vital=True)
 
 
 def heartbeat(node_id: int, incarnation: int | None = None) -> Request[int]:
     """Has no key: it may be repeated, and a lost one has no effect that matters."""
     return Request("POST", f"/api/nodes/{node_id}/heartbeat",
-                   lambda r: member(r.body, "ttl_ms", int), {"incarnation": incarnation})
+                   lambda r: member(r.body, "ttl_ms", int), {"incarnation": incarnation},
+                   vital=True)
 
 
 def drop_lease(node_id: int, incarnation: int | None = None) -> Request[int]:
     return Request("DELETE", f"/api/nodes/{node_id}", lambda r: member(r.body, "removed", int),
-                   {"incarnation": incarnation}, key=new_key())
+                   {"incarnation": incarnation}, key=new_key(), vital=True)
+
+
+def vital(request: Request[T]) -> Request[T]:
+    """Lets a request of an election pass those of the program."""
+    request.vital = True
+    return request
 
 
 def revision_of(request: Request[Any]) -> int | None:

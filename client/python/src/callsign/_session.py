@@ -12,10 +12,11 @@ import weakref
 from collections.abc import Mapping
 
 from . import _requests
-from ._activity import Activity, Scope, log, race, sleep_until
+from ._activity import Activity, Scope, race, sleep_until
 from ._errors import Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
 from ._model import Claim, Entry, Put, Remove
 from ._system import backoff, now, random_id
+from ._threads import log
 
 _HEARTBEATS = 3  # in the time of a lease
 _RETRY = 0.5
@@ -39,6 +40,7 @@ class AsyncSession(Activity):
         self.incarnation = 0
         self._ttl, self._address, self._attributes = ttl, address, attributes
         self._renewed = -ttl  # when the last successful heartbeat was sent
+        self._ended = False
         self._revision = 0
         self._generation = 0
         self._kept: dict[str, tuple[int, int]] = {}  # name: process id, generation
@@ -49,7 +51,7 @@ class AsyncSession(Activity):
     @property
     def time_left(self) -> float:
         """How long the lease lasts at least. It can grow again after it was 0."""
-        if self._stopping or self._error or self._scope.transport.inherited:
+        if self._stopping or self._ended or self._scope.transport.inherited:
             return 0.0
         return max(self._renewed + self._ttl - now(), 0.0)
 
@@ -135,10 +137,12 @@ class AsyncSession(Activity):
 
     async def _run(self) -> None:
         await self._take_lease()
-        try:
-            self._started.set_result(None)
-            await race(self._keep_lease(), self._keep_names())
-        finally:
+        self._started.set_result(None)
+        await race(self._keep_lease(), self._keep_names())
+
+    async def _release(self) -> None:
+        leased, self._ended = self.incarnation and not self._ended, True
+        if leased:
             try:
                 await self._scope.send(_requests.drop_lease(self.node_id, self.incarnation))
             except Error as error:

@@ -15,6 +15,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import resource
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from types import SimpleNamespace
@@ -25,18 +26,10 @@ import aiohttp
 from yarl import URL
 
 from . import _system
-from ._errors import (
-    Closed,
-    ConfigError,
-    Conflict,
-    Error,
-    NotFound,
-    OutcomeUnknown,
-    Refused,
-    Unavailable,
-)
+from ._errors import Closed, Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
 from ._model import parse_entry
-from ._settings import Settings, make_tls, make_urls, read_token
+from ._resolver import Resolver
+from ._target import Target
 
 T = TypeVar("T")
 
@@ -46,6 +39,7 @@ _REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
 _WRITE_AGAIN_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
 _WAIT_LATE = 0.5  # a replica checks twice a second whether a wait is over
 _PROBE_EVERY = 1.0  # while a replica holds a request
+_CALLS_MAX = 64  # at a time, each with at most one connection to each endpoint
 _BODY_BYTES_MAX = 8 << 20
 _BUSY_CODES = ("no_leader", "overloaded", "shutting_down", "not_caught_up", "disk_low")
 _ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found")
@@ -127,26 +121,29 @@ class Request(Generic[T]):
     headers: Mapping[str, str] = field(default_factory=dict)
     key: str | None = None  # the Idempotency-Key of a write
     wait: int = 0  # seconds for which a replica may hold the request
+    vital: bool = False  # a lease depends on it, so it never waits for other requests
     response: Response | None = None  # the one that decided; set by the transport
-
-
-class Target:
-    """The checked settings. Unlike connections, they can be used in a child process."""
-
-    def __init__(self, settings: Settings) -> None:
-        self._settings = settings
-        self.urls = make_urls(settings)
-        self.tls = make_tls(settings)
-        self.token = read_token(settings)
-
-    def reload_token(self) -> None:
-        with contextlib.suppress(ConfigError):  # the file may be in the middle of a replacement
-            self.token = read_token(self._settings)
+    copies: int = 0  # attempts of a write that may take effect; counted by the transport
 
 
 async def _on_send(_: object, context: SimpleNamespace, __: object) -> None:
     if context.trace_request_ctx is not None:
         context.trace_request_ctx()
+
+
+def _make_http(resolver: Resolver) -> aiohttp.ClientSession:
+    # The type of an exception does not show whether a request was sent: aiohttp may have sent it
+    # on an old connection before it fails to make a new one.
+    trace = aiohttp.TraceConfig()
+    trace.on_request_headers_sent.append(_on_send)
+    return aiohttp.ClientSession(
+        # The transport limits calls instead, so that a queue does not look like a slow replica.
+        connector=aiohttp.TCPConnector(limit=0, resolver=resolver, use_dns_cache=False),
+        timeout=aiohttp.ClientTimeout(),
+        cookie_jar=aiohttp.DummyCookieJar(),
+        trace_configs=[trace],
+        trust_env=False,
+    )
 
 
 class Transport:
@@ -158,18 +155,17 @@ class Transport:
         self.first = 0  # the endpoint that gave the last result
         self._round_trip = 0.0
         self._process = _system.process()
-        # The type of an exception does not show whether a request was sent: aiohttp may have sent
-        # it on an old connection before it fails to make a new one.
-        trace = aiohttp.TraceConfig()
-        trace.on_request_headers_sent.append(_on_send)
-        self._http = aiohttp.ClientSession(
-            # Without a limit, so that heartbeats never wait for a connection.
-            connector=aiohttp.TCPConnector(limit=0, ssl=target.tls or True),
-            timeout=aiohttp.ClientTimeout(),
-            cookie_jar=aiohttp.DummyCookieJar(),
-            trace_configs=[trace],
-            trust_env=False,
-        )
+        self.last_failure: str | None = None  # of an attempt, if no result has arrived since
+        self.attempts: set[asyncio.Task[None]] = set()
+        self.closing: asyncio.Future[None] = self.loop.create_future()
+        # Vital requests have their own connections, which also serve while the program has used
+        # up all file descriptors.
+        resolver = Resolver()
+        self._http, self._vital_http = _make_http(resolver), _make_http(resolver)
+        files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+        share = (files if files > 0 else 1 << 16) // 4
+        self._calls = asyncio.Semaphore(max(min(share // len(target.urls), _CALLS_MAX), 1))
+        self._held_calls = asyncio.Semaphore(share)
         _system.protect_in_children(self)
 
     @property
@@ -178,7 +174,7 @@ class Transport:
 
     @property
     def closed(self) -> bool:
-        return self.inherited or self._http.closed
+        return self.inherited or self.closing.done()
 
     @property
     def patience(self) -> float:
@@ -190,7 +186,15 @@ class Transport:
 
     async def close(self) -> None:
         if not self.closed:
-            await self._http.close()
+            self.closing.set_result(None)
+            # What aiohttp raises in a request whose session is closed depends on its version.
+            await cancel_all(*self.attempts)
+            await asyncio.wait([Cleanup(http.close()) for http in (self._http, self._vital_http)])
+
+    def describe(self, error: Exception) -> str:
+        """Says why an attempt has failed."""
+        text = str(error) or "no response"
+        return f"{text}, and {self.target.tls_problem}" if self.target.tls_problem else text
 
     async def open(
         self, index: int, request: Request[Any], on_send: Callable[[], None] | None = None
@@ -204,22 +208,43 @@ class Transport:
             headers["Authorization"] = f"Bearer {self.target.token}"
         if request.key:
             headers["Idempotency-Key"] = request.key
-        return await self._http.request(
+        tls = self.target.load_tls()
+        options: dict[str, Any] = {"ssl": tls} if tls else {}
+        return await (self._vital_http if request.vital else self._http).request(
             request.method,
             URL(f"{self.target.urls[index]}{request.path}?{query}".rstrip("?"), encoded=True),
             json=None if request.body is None else without_none(request.body),
             headers=headers,
             allow_redirects=False,
             trace_request_ctx=on_send,
+            **options,
         )
 
     async def send(self, request: Request[T], timeout: float) -> T:
         """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
-        if self.closed:
-            raise Closed("closed", "the client is closed, or belongs to the parent process")
+        self._check_open()
         if request.wait:
             timeout += request.wait + _WAIT_LATE
-        return await _Call(self, request, min(timeout, _REPEAT_MAX)).run()
+        timeout = min(timeout, _REPEAT_MAX)
+        call = _Call(self, request, timeout)
+        if request.vital:
+            return await call.run()
+        places = self._held_calls if request.wait else self._calls
+        try:
+            async with asyncio.timeout(timeout):
+                await places.acquire()
+        except TimeoutError:
+            why = self.last_failure or "the client has too many requests"
+            raise Unavailable("overloaded", f"the request was not sent in time: {why}") from None
+        try:
+            self._check_open()
+            return await call.run()
+        finally:
+            places.release()
+
+    def _check_open(self) -> None:
+        if self.closed:
+            raise Closed("closed", "the client is closed, or belongs to the parent process")
 
 
 def without_none(values: Mapping[str, object]) -> dict[str, object]:
@@ -268,11 +293,13 @@ class _Call(Generic[T]):
                 if index in self._attempts and not self._attempts[index].done():
                     continue
                 attempt = self._attempts[index] = asyncio.create_task(self._attempt(index))
+                transport.attempts.add(attempt)
+                attempt.add_done_callback(transport.attempts.discard)
                 patience = min(transport.patience, (self._deadline - self._begun) / count)
                 if await self._wait(None if self._request.wait else patience, attempt):
                     return
             running = [attempt for attempt in self._attempts.values() if not attempt.done()]
-            if transport.closed or not (running or self._worth_a_round or self._lost):
+            if not (running or self._worth_a_round or self._lost):
                 return
             pause = max(_system.backoff(rounds), min(self._retry_after, default=0))
             if _system.now() + pause + spare >= self._deadline:
@@ -286,16 +313,26 @@ class _Call(Generic[T]):
         """Waits for the result or the end of an attempt. Returns whether the call is over."""
         left = self._deadline - _system.now()
         timeout = left if timeout is None else min(timeout, left)
-        awaited: list[asyncio.Future[Any]] = [self._result, *attempts]
+        awaited: list[asyncio.Future[Any]] = [self._result, self._transport.closing, *attempts]
         done, _ = await asyncio.wait(awaited, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
         for future in done:
-            future.result()  # raises the errors of the caller, such as a value that is not JSON
-        return self._result.done() or _system.now() >= self._deadline
+            if future.cancelled():  # by a program that cancels all tasks
+                self._worth_a_round = True
+            else:
+                future.result()  # raises errors of the caller, such as a value that is not JSON
+        return self._result.done() or self._transport.closed or _system.now() >= self._deadline
 
     async def _attempt(self, index: int) -> None:
-        request, begun = self._request, _system.now()
-        sent, harmless = [], False
-        self._reasons[index] = "no response"
+        request, target, begun = self._request, self._transport.target, _system.now()
+        token, sent, harmless = target.token, False, False
+
+        def on_send() -> None:
+            nonlocal sent
+            if request.key and not sent:
+                request.copies += 1
+            sent = True
+
+        self._reasons.setdefault(index, "no response")
         if request.wait:
             # Without a wait, a claim would be another request with the same key.
             rest = max(request.wait - int(begun - self._begun), 1 if request.key else 0)
@@ -304,20 +341,27 @@ class _Call(Generic[T]):
             async with asyncio.timeout(None) as limit:
                 probes = [asyncio.create_task(self._probe(index, limit))] if request.wait else []
                 try:
-                    opened = await self._transport.open(index, request, lambda: sent.append(True))
+                    opened = await self._transport.open(index, request, on_send)
                     async with opened:
                         response = await Response.read(opened)
                     # Judged before the next await, where the deadline could discard it.
-                    harmless = self._judge(index, response)
+                    harmless = self._judge(index, response, token)
                 finally:
                     await cancel_all(*probes)
             if request.response is response and not request.wait:
                 self._transport.note_round_trip(_system.now() - begun)
         except NETWORK_ERRORS as error:
-            self._reasons[index] = str(error) or "no response"
-            self._worth_a_round |= bool(sent) or isinstance(error, TimeoutError)
+            self._note(index, self._transport.describe(error))
+            self._worth_a_round |= sent or isinstance(error, TimeoutError)
         finally:
+            if request.key and sent and harmless:
+                request.copies -= 1
             self._lost |= bool(request.key and sent and not harmless)
+
+    def _note(self, index: int, reason: str) -> None:
+        self._reasons[index] = reason
+        if not self._result.done():
+            self._transport.last_failure = f"{self._transport.target.urls[index]}: {reason}"
 
     async def _probe(self, index: int, limit: asyncio.Timeout) -> None:
         """Ends a held attempt if its replica does not respond on another connection either."""
@@ -331,11 +375,10 @@ class _Call(Generic[T]):
                 await asyncio.sleep(_PROBE_EVERY)
         limit.reschedule(0)
 
-    def _judge(self, index: int, response: Response) -> bool:
+    def _judge(self, index: int, response: Response, token: str | None) -> bool:
         """Takes note of a response. Returns whether it shows that the attempt had no effect."""
-        self._reasons[index] = f"status {response.status} {response.code}".rstrip()
+        self._note(index, f"status {response.status} {response.code}".rstrip())
         if response.is_denial:  # other replicas may have other tokens
-            token = self._transport.target.token
             self._transport.target.reload_token()
             self._worth_a_round |= self._transport.target.token != token
             self._denial = response
@@ -357,18 +400,25 @@ class _Call(Generic[T]):
                 self._decide(index, response, lambda: value)
                 return False
         self._code = "bad_answer"
-        self._reasons[index] += ", not a response of callsign"
+        self._note(index, f"{self._reasons[index]}, not a response of callsign")
         return response.status >= 400
 
     def _decide(self, index: int, response: Response, result: Callable[[], T]) -> None:
         if not self._result.done():
-            self._transport.first = index
+            self._transport.first, self._transport.last_failure = index, None
             self._request.response = response
             self._result.set_result(result)
 
 
 def _raise(error: Error) -> Any:
     raise error
+
+
+class Cleanup(asyncio.Task[None]):
+    """A task that ignores cancellation, also that by `asyncio.run`. It must end by itself."""
+
+    def cancel(self, msg: object = None) -> bool:
+        return False
 
 
 async def cancel_all(*tasks: asyncio.Task[Any]) -> None:

@@ -104,6 +104,6 @@ class AsyncWatch(Activity):
         else:
             await race(self._stream.follow(), self._during.wait_lost())
 
-    def _on_end(self) -> None:
+    async def _release(self) -> None:
         self._ended = True
         self._filled.set()

@@ -1,10 +1,12 @@
 """The fixture `callsign_sandbox`. pytest loads this module when the package is installed."""
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 import pytest
 
-from .testing import Sandbox
+if TYPE_CHECKING:
+    from .testing import Sandbox
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -16,8 +18,10 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.fixture
 def callsign_sandbox(
     request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
-) -> Iterator[Sandbox]:
+) -> Iterator["Sandbox"]:
     """A new callsign cluster with methods for faults. The CALLSIGN_* variables lead to it."""
+    from .testing import Sandbox  # only now, because it imports aiohttp and ssl
+
     marker = request.node.get_closest_marker("callsign_sandbox")
     with Sandbox(*marker.args, **marker.kwargs) if marker else Sandbox() as sandbox:
         for name, value in sandbox.environ.items():

@@ -1,0 +1,138 @@
+"""The thread and the event loop behind a blocking client.
+
+Nothing here takes a lock, because a signal handler or a finalizer may use the client at any point.
+"""
+
+import asyncio
+import atexit
+import contextlib
+import sys
+from collections.abc import Callable, Coroutine
+from typing import Any, Generic, TypeVar
+
+from . import _system, _threads
+from ._errors import Closed, Unavailable
+
+T = TypeVar("T")
+
+_running: set["Runner"] = set()
+
+
+class _Call(Generic[T]):
+    """A coroutine for the event loop. Its caller creates it; the methods run in the loop."""
+
+    def __init__(self, function: Callable[[], Coroutine[Any, Any, T]]) -> None:
+        self._function = function
+        self.waiter = _threads.Waiter()
+        self.task: asyncio.Task[T] | None = None
+
+    def begin(self) -> None:
+        self.task = asyncio.create_task(self._run())
+        self.task.add_done_callback(self._on_done)
+
+    def cancel(self) -> None:
+        if self.task is not None:
+            self.task.cancel()
+
+    async def _run(self) -> T:
+        return await self._function()
+
+    def _on_done(self, task: asyncio.Task[T]) -> None:
+        if not task.cancelled():
+            task.exception()  # otherwise asyncio logs it if the caller was interrupted
+        self.waiter.wake()
+
+
+class Runner:
+    """Belongs to one client in one process. `on_exit` runs when the interpreter exits."""
+
+    def __init__(self, on_exit: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        self.logs = _threads.Courier()
+        self._on_exit = on_exit
+        self._on_close: Callable[[], Coroutine[Any, Any, None]] | None = None
+        self._process = _system.process()
+        self._waiters: set[_threads.Waiter] = set()  # woken when the thread ends
+        self._stop = asyncio.Event()
+        self._ended = False
+        try:
+            selector = _threads.original("selectors", "DefaultSelector")()
+            self._loop = asyncio.SelectorEventLoop(selector)
+            _threads.start_own(self._serve)
+        except (OSError, RuntimeError) as error:
+            raise Unavailable("no_resources", f"cannot start the client: {error}") from error
+        _system.protect_in_children(self)
+
+    def call(self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        if self._process != _system.process():
+            raise Closed("forked", "this object belongs to the parent process")
+        if _threads.is_own():
+            raise Unavailable("own_thread", "a finalizer in a thread of the client cannot wait")
+        call = _Call(function)
+        try:
+            self.post(self._begin, call)
+            self._wait(call.waiter)
+        except BaseException:  # such as Ctrl-C
+            self.post(call.cancel)
+            raise
+        if call.task is None or not call.task.done():
+            raise Closed("closed", "the client is closed")
+        return call.task.result()
+
+    def post(self, function: Callable[..., object], *arguments: object) -> None:
+        """Calls a function in the event loop, unless that has ended. Never waits."""
+        if self._process == _system.process():
+            with contextlib.suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(function, *arguments)
+
+    def close(self, on_close: Callable[[], Coroutine[Any, Any, None]] | None = None) -> None:
+        """Lets the thread run `on_close` and end. Never waits."""
+        self._on_close = on_close
+        self.post(self._stop.set)
+
+    def join(self) -> None:
+        if not _threads.is_own() and not sys.is_finalizing():
+            self._wait(_threads.Waiter())
+            self.logs.flush()
+
+    def _wait(self, waiter: _threads.Waiter) -> None:
+        try:
+            self._waiters.add(waiter)
+            if not self._ended and not sys.is_finalizing():  # then threads no longer run
+                waiter.wait()
+        finally:
+            self._waiters.discard(waiter)
+
+    def _begin(self, call: _Call[Any]) -> None:
+        if not self._stop.is_set():  # otherwise the end of the thread wakes the caller
+            call.begin()
+
+    def _serve(self) -> None:
+        _running.add(self)
+        try:
+            with contextlib.closing(self._loop):
+                self._loop.run_until_complete(self._main())
+        finally:
+            _running.discard(self)
+            self._ended = True
+            for waiter in self._waiters.copy():
+                waiter.wake()
+
+    async def _main(self) -> None:
+        await self._stop.wait()
+        if self._on_close is not None:
+            await self._on_close()
+        # Calls of other threads end by themselves, with the error that fits their outcome.
+        while others := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.wait(others)
+
+
+@atexit.register
+def _exit_all() -> None:
+    """The clients stay usable, for handlers that run later."""
+    runners = [runner for runner in _running.copy() if runner._process == _system.process()]
+    calls = [_Call(runner._on_exit) for runner in runners]
+    for runner, call in zip(runners, calls, strict=True):
+        runner.post(runner._begin, call)
+    for runner, call in zip(runners, calls, strict=True):
+        runner._wait(call.waiter)
+        runner.logs.flush()

@@ -1,0 +1,66 @@
+"""The endpoints of a client, and its credentials, which follow their files."""
+
+import contextlib
+import dataclasses
+import math
+import os
+import ssl
+from pathlib import Path
+
+from ._errors import ConfigError
+from ._settings import Settings, make_tls, make_urls, read_token
+from ._system import now
+
+_RETRY = 1.0  # until files that could not be used are read again
+
+
+class Target:
+    """The checked settings. Unlike connections, they can be used in a child process.
+
+    While a file cannot be used, as in the middle of a replacement, its last content applies.
+    """
+
+    def __init__(self, settings: Settings) -> None:
+        self.urls = make_urls(settings)
+        # The program may change its working directory before the files are read again.
+        self._settings = dataclasses.replace(
+            settings, token_file=_absolute(settings.token_file), ca=_absolute(settings.ca),
+            cert=_absolute(settings.cert), key=_absolute(settings.key),
+        )
+        self._stamp = self._read_stamp()
+        self._retry_at = math.inf
+        self._tls = make_tls(self._settings)
+        self.token = read_token(self._settings)
+        self.tls_problem: ConfigError | None = None  # why the present files are not in use
+
+    def reload_token(self) -> None:
+        with contextlib.suppress(ConfigError):
+            self.token = read_token(self._settings)
+
+    def load_tls(self) -> ssl.SSLContext | None:
+        """Returns the context for the present files, or None for the defaults of the system."""
+        stamp = self._read_stamp()
+        if stamp != self._stamp or now() >= self._retry_at:
+            self._stamp = stamp
+            try:
+                self._tls = make_tls(self._settings)
+                self.tls_problem, self._retry_at = None, math.inf
+            except ConfigError as error:
+                self.tls_problem, self._retry_at = error, now() + _RETRY
+        if self._tls is not None and not isinstance(self._tls, ssl.SSLContext):
+            # gevent has replaced the class. aiohttp would verify nothing with this context.
+            raise ssl.SSLError(str(self.tls_problem))
+        return self._tls
+
+    def _read_stamp(self) -> list[object]:
+        """Returns a value that changes whenever a new context is needed."""
+        stamp: list[object] = [ssl.SSLContext]
+        for path in filter(None, (self._settings.ca, self._settings.cert, self._settings.key)):
+            with contextlib.suppress(OSError):
+                status = os.stat(path)
+                stamp.append((status.st_ino, status.st_size, status.st_ctime_ns))
+        return stamp
+
+
+def _absolute(path: str | os.PathLike[str] | None) -> Path | None:
+    return Path(path).absolute() if path else None

@@ -1,0 +1,141 @@
+"""Threads of the client and of the program, with and without gevent.
+
+The client's own threads are always those of the operating system, so that a busy greenlet delays
+no heartbeat. They never wait for the program, and run none of its code. Only the garbage collector
+can break that rule, which is why `is_own` exists.
+"""
+
+import collections
+import contextlib
+import functools
+import importlib
+import logging
+import os
+import queue
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any
+
+log = logging.getLogger("callsign")
+_own: set[int] = set()  # native ids
+os.register_at_fork(after_in_child=_own.clear)
+
+
+def _gevent() -> Any:
+    """Returns the package if it has patched this process, else None."""
+    monkey = sys.modules.get("gevent.monkey")
+    return sys.modules["gevent"] if monkey and monkey.is_anything_patched() else None
+
+
+def original(module: str, name: str) -> Any:
+    """Returns a part of the standard library as it is without gevent."""
+    if gevent := _gevent():
+        return gevent.monkey.get_original(module, name)
+    return getattr(importlib.import_module(module), name)
+
+
+def is_own() -> bool:
+    """Whether the caller runs in a thread of any client."""
+    return threading.get_native_id() in _own
+
+
+def start_own(function: Callable[[], None]) -> None:
+    """Raises RuntimeError if no thread can be started."""
+
+    def run() -> None:
+        # Only a signal that reaches the main thread interrupts its wait.
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, signal.SIGTERM, signal.SIGALRM})
+        _own.add(threading.get_native_id())
+        try:
+            function()
+        finally:
+            if gevent := _gevent():
+                gevent.get_hub().destroy()  # patched sockets have created it for this thread
+            _own.discard(threading.get_native_id())
+
+    if _gevent():
+        original("_thread", "start_new_thread")(run, ())
+    else:
+        threading.Thread(target=run, name="callsign", daemon=True).start()
+
+
+class Waiter:
+    """Lets one thread or greenlet wait once. Any thread may call `wake`, also more than once."""
+
+    def __init__(self) -> None:
+        gevent = _gevent()
+        self._hub = gevent.get_hub() if gevent else None
+        if gevent and gevent.getcurrent() is self._hub:
+            self._hub = None  # a signal handler or finalizer there cannot switch greenlets
+        if self._hub is None:
+            self._queue = original("queue", "SimpleQueue")()
+        else:
+            self._event = importlib.import_module("gevent.event").Event()
+
+    def wake(self) -> None:
+        if self._hub is None:
+            self._queue.put(None)
+        elif loop := self._hub.loop:
+            loop.run_callback_threadsafe(self._event.set)
+
+    def wait(self, timeout: float | None = None) -> None:
+        if self._hub is None:
+            with contextlib.suppress(queue.Empty):
+                self._queue.get(timeout=timeout)
+        else:
+            # Without an active watcher, gevent concludes that nothing can end the wait.
+            with self._hub.loop.async_() as watcher:
+                watcher.start(lambda: None)
+                self._event.wait(timeout)
+
+
+class Courier:
+    """Runs code of the program in order, in a thread or greenlet that exists while there is some.
+
+    Create it in a thread of the program. It takes the signal mask and the hub from there.
+    """
+
+    def __init__(self) -> None:
+        self._calls = collections.deque[Callable[[], object]]()
+        self._running = original("_thread", "allocate_lock")()
+        self._mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+        gevent = _gevent()
+        self._hub = gevent.get_hub() if gevent else None
+
+    def post(self, function: Callable[..., object], *arguments: object) -> None:
+        """Never waits. If no thread can be started, the call is made with the next one."""
+        self._calls.append(functools.partial(function, *arguments))
+        if not self._running.acquire(blocking=False):
+            return
+        try:
+            if self._hub is None:
+                threading.Thread(target=self._serve_thread, name="callsign", daemon=True).start()
+            elif loop := self._hub.loop:
+                loop.run_callback_threadsafe(_gevent().spawn, self._serve)
+        except RuntimeError:
+            self._running.release()
+
+    def flush(self) -> None:
+        """Waits up to half a second until all calls have returned."""
+        for _ in range(50):
+            if not self._running.locked():
+                return
+            Waiter().wait(0.01)
+
+    def _serve_thread(self) -> None:
+        signal.pthread_sigmask(signal.SIG_SETMASK, self._mask)  # child processes inherit it
+        self._serve()
+
+    def _serve(self) -> None:
+        while True:
+            try:
+                while self._calls:
+                    self._calls.popleft()()
+            except Exception:
+                log.exception("a callback has failed")
+            finally:
+                self._running.release()
+            if not self._calls or not self._running.acquire(blocking=False):
+                return

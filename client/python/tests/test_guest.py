@@ -1,0 +1,264 @@
+"""The client does not disturb the program, and the program cannot starve the client."""
+
+import asyncio
+import resource
+import signal
+import socket
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import LIMIT, by_name, run_python, spawn
+
+from callsign import AsyncClient, Client, Error, Unavailable
+
+GEVENT = "from gevent import monkey; monkey.patch_all(); import gevent\n"
+
+
+@pytest.fixture
+def program(shared, env_id):
+    """Completes the source of a program with `connect`, which takes the class of a client."""
+    return lambda source: f"""if True:
+        import asyncio, atexit, gc, os, signal, sys, threading, time, callsign
+        def connect(kind=callsign.Client):
+            return kind({by_name(shared).endpoints!r}, env_id={env_id}, timeout={LIMIT})
+{source}"""
+
+
+def names(client):
+    return [entry.name for entry in client.list()]
+
+
+def test_plugin_imports_nothing_heavy():
+    assert run_python("""if True:
+        import sys, pytest
+        before = set(sys.modules)
+        import callsign.pytest_plugin
+        print(*{"aiohttp", "yarl", "ssl", "asyncio"} & (set(sys.modules) - before))
+        from callsign import *
+    """) == "\n"
+
+
+def test_gevent_with_several_clients(program, client):
+    assert run_python(GEVENT + program("""
+        with connect() as one, connect() as two, one.session(ttl=2) as session, two.lead("job"):
+            waiting = gevent.spawn(two.get, "a", wait=30)
+            gevent.joinall([gevent.spawn(session.put, name) for name in "abc"], raise_error=True)
+            print(waiting.get().name)
+            with gevent.Timeout(0.01, False):
+                one.get("never", wait=30)
+            while session.time_left > 1.5:  # this greenlet never yields
+                pass
+            while session.time_left < 1.6:
+                pass
+            print(*signal.pthread_sigmask(signal.SIG_BLOCK, ()), asyncio.run(asyncio.sleep(0, "ok")))
+        files = len(os.listdir("/proc/self/fd"))
+        for _ in range(20):
+            with connect() as other:
+                other.list()
+        print(len(os.listdir("/proc/self/fd")) < files + 10)
+    """)).split() == ["a", "ok", "True"]
+    assert names(client) == []
+
+
+def test_gevent_signal_handler_can_close_the_client(program, client):
+    source = GEVENT + program("""
+        with connect() as client, client.session(ttl=600) as session, client.watch("w/") as watch:
+            signal.signal(signal.SIGTERM, lambda *_: client.close())
+            print(session.put("a").name, flush=True)
+            try:
+                list(watch)
+            except callsign.Closed:
+                pass
+    """)
+    with spawn(sys.executable, "-c", source) as process:
+        assert process.stdout.readline() == "a\n"
+        process.send_signal(signal.SIGTERM)
+        assert process.wait(LIMIT) == 0
+    assert names(client) == []
+
+
+@pytest.mark.callsign_sandbox(replicas=1, secure=True)
+def test_gevent_after_a_fork_still_verifies_certificates(sandbox):
+    assert run_python("""if True:
+        import dataclasses, os, ssl, warnings, callsign
+        warnings.simplefilter("ignore")
+        settings = callsign.Settings.load()
+        wrong = dataclasses.replace(settings, ca=ssl.get_default_verify_paths().cafile)
+        client, other = callsign.Client(timeout=60), callsign.Client(wrong, timeout=60)
+        client.put("a", 1, 1)
+        if os.fork():
+            raise SystemExit(os.wait()[1] != 0)
+        from gevent import monkey
+        monkey.patch_all()
+        print(client.get("a").name)
+        try:
+            other.get("a")
+        except callsign.Unavailable as error:
+            print("certificate" in error.message)
+    """).split() == ["a", "True"]
+
+
+def test_worker_thread_after_the_main_thread(program, client):
+    assert run_python(program("""
+        def work():
+            threading.main_thread().join()
+            with client.session() as session:
+                print(session.put("a").name)
+        client = connect()
+        threading.Thread(target=work).start()
+    """)) == "a\n"
+
+
+def test_busy_default_executor(shared, env_id):
+    async def main():
+        loop, done = asyncio.get_running_loop(), threading.Event()
+        loop.set_default_executor(ThreadPoolExecutor(1))
+        loop.run_in_executor(None, done.wait)
+        try:
+            async with AsyncClient(by_name(shared), env_id=env_id, timeout=LIMIT) as client:
+                async with client.lead("job", wait=LIMIT) as leader:
+                    assert leader.leading
+        finally:
+            done.set()
+
+    asyncio.run(main())
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_last_addresses_serve_while_dns_hangs(sandbox, own_client, monkeypatch):
+    entry, done = own_client.put("a", 1, 1), threading.Event()
+    monkeypatch.setattr("callsign._resolver._FRESH", 0)
+    with Client(by_name(sandbox), timeout=LIMIT) as client:
+        client.get("a")
+        sandbox.restart(1)
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: done.wait(LIMIT) and [])
+        assert client.get("a") == entry
+        done.set()
+    with Client(by_name(sandbox)) as client, pytest.raises(Unavailable, match="look up"):
+        client.get("a")
+
+
+def test_finalizers_in_the_thread_of_the_client(program, client):
+    assert run_python(program("""
+        def hold():
+            try:
+                with connect() as own, client.session(ttl=600) as session, client.watch():
+                    session.put("dropped"), own.list()
+                    yield
+            finally:
+                try:
+                    client.list()
+                except callsign.Error as error:
+                    print(error.code)
+        gc.disable()
+        with connect() as client, client.watch() as watch:
+            watch.next()
+            cycle = [hold()]
+            cycle.append(cycle)
+            next(cycle[0])
+            del cycle
+            client._runner().post(gc.collect)
+            print(watch.next().kind, watch.next().kind)
+    """)).split() == ["own_thread", "put", "remove"]
+
+
+def test_exit_ends_sessions_but_no_leadership_that_may_work(program, client):
+    assert run_python("import atexit; atexit.register(lambda: print(len(client.list())))\n"
+                      + program("""
+        def hold():
+            with client.session(ttl=600) as session, client.watch():
+                yield session.put("session")
+        def lead():
+            with client.lead("job", ttl=600):
+                threading.Event().wait()
+        client = connect()
+        held = hold()
+        next(held)
+        threading.Thread(target=lead, daemon=True).start()
+        client.get("job", wait=30)
+    """)) == "1\n"
+    assert names(client) == ["job"]
+
+
+def test_asyncio_run_releases_names_after_the_work(shared, env_id, client):
+    seen, tasks = [], []
+
+    async def serve(own):
+        async with own, own.session(ttl=600) as session, own.lead("job", ttl=600) as leader:
+            try:
+                await session.put("a")
+                await asyncio.Event().wait()
+            finally:
+                await session.remove("a")
+                seen.append(leader.leading and (await own.get("job")).revision == leader.token)
+
+    async def forget(own):
+        async with own.session(ttl=600) as session:
+            await session.put("b")
+            await asyncio.Event().wait()
+
+    async def main():
+        own = shared.async_client(env_id=env_id, timeout=LIMIT)
+        tasks.extend(map(asyncio.create_task, (serve(own), forget(own))))
+        await asyncio.gather(own.get("a", wait=30), own.get("b", wait=30))
+
+    asyncio.run(main())
+    assert seen == [True] and names(client) == []
+
+
+def test_cancelling_all_tasks_does_not_interrupt_a_release(shared, env_id, client):
+    async def main(iterations):
+        async def serve():
+            async with shared.async_client(env_id=env_id, timeout=LIMIT) as own:
+                async with own.session(ttl=600) as session, own.lead("job", ttl=600):
+                    await session.put("a")
+                    leaving.set()
+
+        leaving = asyncio.Event()
+        task = asyncio.create_task(serve())
+        await leaving.wait()
+        for _ in range(iterations):
+            await asyncio.sleep(0)
+        return task
+
+    for iterations in range(16):
+        asyncio.run(main(iterations))
+        assert names(client) == []
+
+
+def test_close_gives_waiting_calls_an_error_of_the_package(shared, env_id):
+    async def main():
+        async with shared.async_client(env_id=env_id, timeout=LIMIT) as own:
+            calls = [asyncio.create_task(own.get("never", wait=30)) for _ in range(3)]
+            await own.list()
+        return await asyncio.gather(*calls, return_exceptions=True)
+
+    assert all(isinstance(result, Error) for result in asyncio.run(main()))
+
+
+def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    assert run_python(program(f"""
+        import resource
+        resource.setrlimit(resource.RLIMIT_NOFILE, (1024, {hard}))
+        async def main():
+            async with connect(callsign.AsyncClient) as client, client.session(ttl=3) as session:
+                waits = asyncio.gather(*(client.get("late", wait=30) for _ in range(1100)))
+                await session.put("a")
+                print(len(await asyncio.gather(*(client.get("a") for _ in range(1500)))))
+                files = []
+                try:
+                    while True:
+                        files.append(os.dup(0))
+                except OSError:
+                    end = time.monotonic() + session.time_left
+                while time.monotonic() + session.time_left < end + 0.5:
+                    await asyncio.sleep(0.02)
+                for file in files:
+                    os.close(file)
+                await session.put("late")
+                print(len(await waits))
+        asyncio.run(main())
+    """)).split() == ["1500", "1100"]
