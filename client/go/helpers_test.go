@@ -157,13 +157,43 @@ func revoke(t *testing.T, box *callsigntest.Sandbox, nodeID uint64) {
 	command(t, box, "node", "down", fmt.Sprint(nodeID))
 }
 
-func command(t *testing.T, box *callsigntest.Sandbox, args ...string) {
+// command runs callsign, and returns its standard output.
+func command(t *testing.T, box *callsigntest.Sandbox, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(callsigntest.Command(), append(args, "--timeout", "40")...)
 	cmd.Env = box.Environ()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	return output(t, cmd)
+}
+
+func output(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s%s", cmd.Args, err, out, &stderr)
 	}
+	return strings.TrimSpace(string(out))
+}
+
+// newClient returns a client that reaches loopback by its host name.
+func newClient(t *testing.T, cfg callsign.Config) *callsign.Client {
+	t.Helper()
+	cfg.Endpoints = strings.Fields(strings.ReplaceAll(strings.Join(cfg.Endpoints, " "), "127.0.0.1", "localhost"))
+	c := ok(callsign.New(cfg))(t)
+	t.Cleanup(c.Close)
+	return c
+}
+
+// replaceFile changes a file in one step.
+func replaceFile(t *testing.T, path, text string) {
+	t.Helper()
+	result(nil, os.WriteFile(path+".new", []byte(text), 0o600))(t, "ok")
+	result(nil, os.Rename(path+".new", path))(t, "ok")
+}
+
+func registered(t *testing.T, c *callsign.Client, name string) func() bool {
+	return func() bool { _, err := c.Get(testContext(t), name); return err == nil }
 }
 
 func newSession(t *testing.T, c *callsign.Client, opts callsign.SessionOptions) *callsign.Session {

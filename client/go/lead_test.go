@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log"
 	"net/http"
-	"net/http/httputil"
-	"net/url"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -54,9 +51,7 @@ func holder(t *testing.T, c *callsign.Client, not uint64) (e callsign.Entry) {
 }
 
 func newProxy(t *testing.T, box *callsigntest.Sandbox) http.Handler {
-	proxy := httputil.NewSingleHostReverseProxy(ok(url.Parse(box.Endpoints[0]))(t))
-	proxy.ErrorLog = log.New(io.Discard, "", 0)
-	return proxy
+	return proxyTo(t, box.Endpoints[0])
 }
 
 // awaitRival returns a client, and a function that waits until it has read the node of a holder.

@@ -137,12 +137,13 @@ func (l *leadership) extend(ctx context.Context, sent time.Duration) error {
 // run calls work, unless the leadership has already ended. The watch only shortens the time until
 // a loss is noticed; the guarantee does not depend on it.
 func (l *leadership) run(entry Entry, mark string, work func(context.Context, uint64) error) (worked bool, err error) {
-	w := l.k.c.newWatcher(l.k.c.query("name", entry.Name), func(e Event) {
+	w := l.k.c.newWatcher(l.k.c.query("name", entry.Name), func(e NodeEvent) {
 		if e.Kind == EventPut || e.Kind == EventRemove {
 			l.lose()
 		}
 	})
-	w.names[entry.Name], w.resumable, w.revision, w.mark = entry, true, entry.Revision, mark
+	w.names.put(holding{Entry: entry})
+	w.resumable, w.revision, w.mark = true, entry.Revision, mark
 	defer spawn(l.Context, func(ctx context.Context) { _ = w.run(ctx) }).stop()
 	defer spawn(l.Context, func(ctx context.Context) {
 		for sleep(ctx, shorter(l.workLeft(), clockLook)) {

@@ -52,23 +52,20 @@ func TestSessionUnderFaults(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t), testContext(t)
 	c := box.Client()
-	registered := func(name string) func() bool {
-		return func() bool { _, err := c.Get(ctx, name); return err == nil }
-	}
 	box.LoseResponse()
 	s := newSession(t, c, callsign.SessionOptions{TTL: 2 * time.Second})
 	ok(s.Put(ctx, "a", 1))(t)
 
 	box.Kill(callsigntest.Leader)
 	box.Expire(s.NodeID())
-	eventually(t, "the name is back", registered("a"))
+	eventually(t, "the name is back", registered(t, c, "a"))
 	box.Heal()
 
 	box.LoseQuorum()
 	eventually(t, "the lease may have expired", func() bool { return s.Left() == 0 })
 	box.Heal()
 	eventually(t, "the lease is renewed", func() bool { return s.Left() > 0 })
-	eventually(t, "the name is registered", registered("a"))
+	eventually(t, "the name is registered", registered(t, c, "a"))
 }
 
 func TestSessionSettlesUnknownPut(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"sort"
 )
 
 // EventKind says what an [Event] reports.
@@ -14,7 +13,8 @@ type EventKind string
 
 // The kinds of events.
 const (
-	// EventPut reports that a name is registered, or has another holder.
+	// EventPut reports that a name is registered, or has another holder. With
+	// [WatchOptions].WithNode, it also reports a new address or new attributes.
 	EventPut EventKind = "put"
 	// EventRemove reports that a name was removed, alone or with its node. The event has the ids of
 	// the last holder and the revision of the removal.
@@ -35,6 +35,26 @@ type Event struct {
 	Err error // for EventDisconnected: the last failure
 }
 
+// NodeEvent is an event of [Client.WatchWith].
+type NodeEvent struct {
+	Event
+	// Attributes are those of the holder's node. They are set only with [WatchOptions].WithNode.
+	// The handler may keep and change the map.
+	Attributes map[string]string
+}
+
+// WatchOptions are the options of [Client.WatchWith].
+type WatchOptions struct {
+	// Exact watches one name instead of all names that begin with it.
+	Exact bool
+	// WithNode fills in the Address and Attributes of each holder that has a lease. When they
+	// change, each watched name of that node gets an [EventPut] whose Revision is unchanged.
+	//
+	// Replicas of release 0.3.0 and older cannot serve this. If the watch finds no newer one at its
+	// start, it returns a [*RefusedError] with the code "bad_query".
+	WithNode bool
+}
+
 // Watch calls handle with an [EventPut] for each name that begins with prefix, then with
 // [EventSynced], and then for each change, in the order of revisions. It blocks, and calls handle
 // on the caller's goroutine. It returns the error of ctx, or a [*RefusedError]. If the deadline of
@@ -44,12 +64,28 @@ type Event struct {
 // no replica has the missed history, it reports the differences to the current state, followed by
 // EventSynced. For this it keeps a copy of the watched entries.
 func (c *Client) Watch(ctx context.Context, prefix string, handle func(Event)) error {
+	return c.WatchWith(ctx, prefix, WatchOptions{}, func(e NodeEvent) { handle(e.Event) })
+}
+
+// WatchWith is [Client.Watch] with options. name is a prefix unless opts.Exact is set.
+func (c *Client) WatchWith(ctx context.Context, name string, opts WatchOptions, handle func(NodeEvent)) error {
+	// After this check, only an older replica refuses the query.
+	if opts.Exact || (opts.WithNode && name != "") {
+		if err := checkName(name); err != nil {
+			return err
+		}
+	}
 	q := c.query()
-	if prefix != "" {
-		q.Set("prefix", prefix)
+	if opts.Exact {
+		q.Set("name", name)
+	} else if name != "" {
+		q.Set("prefix", name)
+	}
+	if opts.WithNode {
+		q.Set("node", "true")
 	}
 	w := c.newWatcher(q, handle)
-	w.health = c.t.newHealth(fmt.Sprintf("the watch of %q", prefix), nil)
+	w.health = c.t.newHealth(fmt.Sprintf("the watch of %q", name), nil)
 	defer w.health.close()
 	return w.run(ctx)
 }
@@ -59,33 +95,56 @@ func (c *Client) Watch(ctx context.Context, prefix string, handle func(Event)) e
 type watcher struct {
 	t      *transport
 	query  url.Values
-	handle func(Event)
+	handle func(NodeEvent)
 	health *health // nil if the owner reports outages
 
-	names     map[string]Entry // as reported to handle
-	resumable bool             // names is the state at revision
+	names     *holdings // as reported to handle
+	resumable bool      // names is the state at revision
 	revision  uint64
 	mark      string
 
-	listing  map[string]Entry // the entries before "synced"; nil outside a listing
-	partial  []streamEvent    // the events of a revision before its last one
-	failures int              // successive streams that made no progress
-	offline  bool             // EventDisconnected was reported
-	reasons  []string         // for each endpoint, its failure since a stream last began
+	listing  *holdings     // the entries before "synced"; nil outside a listing
+	partial  []streamEvent // the events of a revision before its last one
+	failures int           // successive streams that made no progress
+	served   bool          // a stream has begun
+	offline  bool          // EventDisconnected was reported
+	reasons  []string      // for each endpoint, its failure since a stream last began
 }
 
 // streamEvent is an event as a replica sends it.
 type streamEvent struct {
-	Entry
+	wireEntry
 	Mark string `json:"mark"`
 	kind string
+
+	// These belong to node_up and node_changed. Without attributes, the event describes no node.
+	NodeAddress    string            `json:"address"`
+	NodeAttributes map[string]string `json:"attributes"`
 }
 
-func (c *Client) newWatcher(query url.Values, handle func(Event)) *watcher {
-	return &watcher{t: c.t, query: query, handle: handle, names: map[string]Entry{}}
+func (e *streamEvent) holding() holding {
+	h := holding{Entry: e.entry()}
+	if e.Node != nil {
+		h.attributes = e.Node.Attributes
+	}
+	return h
+}
+
+func (c *Client) newWatcher(query url.Values, handle func(NodeEvent)) *watcher {
+	return &watcher{t: c.t, query: query, handle: handle, names: newHoldings()}
 }
 
 func (w *watcher) report(ctx context.Context, e Event) {
+	if ctx.Err() == nil {
+		w.handle(NodeEvent{Event: e})
+	}
+}
+
+func (w *watcher) reportName(ctx context.Context, kind EventKind, h holding) {
+	e := NodeEvent{Event: Event{Kind: kind, Entry: h.Entry}}
+	if h.attributes != nil {
+		e.Attributes = copyAttributes(h.attributes)
+	}
 	if ctx.Err() == nil {
 		w.handle(e)
 	}
@@ -117,9 +176,9 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 		if w.resumable && w.failures < len(w.t.endpoints)-1 {
 			return errNoHistory // a replica that has not restarted may have them
 		}
-		w.resumable, w.partial, w.listing = false, nil, map[string]Entry{}
+		w.resumable, w.partial, w.listing = false, nil, newHoldings()
 	case w.listing != nil && kind == "put":
-		w.listing[e.Name] = e.Entry
+		w.listing.put(e.holding())
 	case w.listing != nil && kind == "synced":
 		w.reconcile(ctx, e)
 	case w.listing != nil || e.Revision < w.revision || (e.Revision == w.revision && kind != "bookmark"):
@@ -137,27 +196,44 @@ func (w *watcher) commit(ctx context.Context, last streamEvent) {
 	for _, e := range w.partial {
 		switch e.kind {
 		case "put":
-			w.names[e.Name] = e.Entry
-			w.report(ctx, Event{Kind: EventPut, Entry: e.Entry})
+			w.put(ctx, e.holding())
 		case "remove":
-			if old, ok := w.names[e.Name]; ok {
+			if old, ok := w.names.byName[e.Name]; ok {
 				w.remove(ctx, old, e.Revision)
 			}
 		case "node_down":
-			for _, old := range selectEntries(w.names, func(old Entry) bool { return old.NodeID == e.NodeID }) {
+			for _, old := range w.names.ofNode(e.NodeID) {
 				w.remove(ctx, old, e.Revision)
 			}
+		case "node_up", "node_changed":
+			w.describeNode(ctx, e)
 		}
 	}
 	w.partial, w.revision, w.mark, w.failures = nil, last.Revision, last.Mark, 0
 }
 
+// describeNode reports the names whose address or attributes the event changes.
+func (w *watcher) describeNode(ctx context.Context, e streamEvent) {
+	if e.NodeAttributes == nil || !w.query.Has("node") {
+		return
+	}
+	for _, old := range w.names.ofNode(e.NodeID) {
+		h := old
+		h.Address, h.attributes = e.NodeAddress, e.NodeAttributes
+		if !h.equal(old) {
+			w.put(ctx, h)
+		}
+	}
+}
+
 // reconcile reports the differences between the known names and a complete listing.
 func (w *watcher) reconcile(ctx context.Context, synced streamEvent) {
-	for _, e := range selectEntries(w.listing, func(e Entry) bool { return w.names[e.Name] != e }) {
-		w.report(ctx, Event{Kind: EventPut, Entry: e})
+	changed := func(h holding) bool { return !h.equal(w.names.byName[h.Name]) }
+	for _, h := range w.listing.matching(changed) {
+		w.reportName(ctx, EventPut, h)
 	}
-	for _, old := range selectEntries(w.names, func(e Entry) bool { return w.listing[e.Name].Name == "" }) {
+	gone := func(h holding) bool { return w.listing.byName[h.Name].Name == "" }
+	for _, old := range w.names.matching(gone) {
 		w.remove(ctx, old, synced.Revision)
 	}
 	w.names, w.listing = w.listing, nil
@@ -165,23 +241,13 @@ func (w *watcher) reconcile(ctx context.Context, synced streamEvent) {
 	w.report(ctx, Event{Kind: EventSynced, Entry: Entry{Revision: synced.Revision}})
 }
 
-func (w *watcher) remove(ctx context.Context, e Entry, revision uint64) {
-	delete(w.names, e.Name)
-	e.Revision = revision
-	w.report(ctx, Event{Kind: EventRemove, Entry: e})
+func (w *watcher) put(ctx context.Context, h holding) {
+	w.names.put(h)
+	w.reportName(ctx, EventPut, h)
 }
 
-// selectEntries returns the matching entries, ordered by revision and name.
-func selectEntries(entries map[string]Entry, match func(Entry) bool) []Entry {
-	var list []Entry
-	for _, e := range entries {
-		if match(e) {
-			list = append(list, e)
-		}
-	}
-	sort.Slice(list, func(i, j int) bool {
-		a, b := list[i], list[j]
-		return a.Revision < b.Revision || (a.Revision == b.Revision && a.Name < b.Name)
-	})
-	return list
+func (w *watcher) remove(ctx context.Context, h holding, revision uint64) {
+	w.names.remove(h.Name)
+	h.Revision = revision
+	w.reportName(ctx, EventRemove, h)
 }

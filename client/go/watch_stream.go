@@ -68,7 +68,7 @@ func (w *watcher) noteFailure(ctx context.Context, endpoint int, err error) {
 
 // noteStream ends an outage.
 func (w *watcher) noteStream(ctx context.Context) {
-	w.reasons = make([]string, len(w.reasons))
+	w.served, w.reasons = true, make([]string, len(w.reasons))
 	if w.offline {
 		w.offline = false
 		w.setProblem(nil)
@@ -115,7 +115,7 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	if w.resumable {
 		r.header["Last-Event-ID"], r.header["Callsign-Mark"] = decimal(w.revision), w.mark
 	} else {
-		w.listing = map[string]Entry{}
+		w.listing = newHoldings()
 	}
 	streamCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -130,7 +130,7 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 		return unsent(endpoint, err)
 	}
 	if resp.StatusCode >= 400 {
-		return judge(endpoint, resp)
+		return w.judgeRefusal(judge(endpoint, resp))
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK || !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
@@ -143,6 +143,21 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 		body.limit = silenceMax
 	}
 	return attempt{verdict: lost, header: resp.Header, err: w.readEvents(ctx, body)}
+}
+
+// judgeRefusal lets other replicas decide if this one is too old for WithNode. A watch that has been
+// served waits for a newer replica, which may only be restarting.
+func (w *watcher) judgeRefusal(a attempt) attempt {
+	r := refusal(a.err)
+	if r.Code != "bad_query" || !w.query.Has("node") {
+		return a
+	}
+	r.Message = "a watch with WithNode needs replicas that are newer than release 0.3.0: " + r.Message
+	a.verdict = denied
+	if w.served {
+		a.verdict = unreachable
+	}
+	return a
 }
 
 // readEvents parses a text/event-stream. An event counts only when its empty line has arrived.
