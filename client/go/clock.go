@@ -32,8 +32,13 @@ func notify(wake chan<- struct{}) {
 	}
 }
 
-// acquire puts a value into a semaphore, and reports whether it did so before ctx ended.
+// acquire puts a value into a semaphore, unless it is full until ctx ends.
 func acquire(ctx context.Context, semaphore chan<- struct{}) bool {
+	select {
+	case semaphore <- struct{}{}:
+		return true
+	default:
+	}
 	select {
 	case semaphore <- struct{}{}:
 		return true
