@@ -263,9 +263,14 @@ static enum options_action check(struct options *o, uint64_t used, char *ret_why
     return check_incarnation(o, ret_why);
 }
 
+static void *member_of(struct options *o, const struct options_spec *spec)
+{
+    return (char *)o + spec->offset;
+}
+
 static bool set_option(struct options *o, const struct options_spec *spec, char *value)
 {
-    void *member = (char *)o + spec->offset;
+    void *member = member_of(o, spec);
 
     if (spec->set != NULL) {
         return spec->set(o, value);
@@ -478,7 +483,6 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
     const struct options_spec *spec = options_specs;
     const struct options_spec *end = options_specs + options_specs_count;
     const char *similar = suggest_option(name);
-    bool on = true;
 
     while (spec < end && strcmp(spec->name, name) != 0) {
         spec++;
@@ -493,11 +497,18 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
     if ((o->given & OPTIONS_BIT(spec - options_specs)) != 0) {
         return true;
     }
-    if (spec->argument == NULL && !read_switch(value, &on)) {
-        (void)wrong(ret_why, "%s must be yes or no, not '%.200s'", name, value);
-        return false;
+    if (spec->argument == NULL) {
+        if (!read_switch(value, (bool *)member_of(o, spec))) {
+            (void)wrong(ret_why, "%s must be yes or no, not '%.200s'", name, value);
+            return false;
+        }
+        return true;
     }
-    if (on && !set_option(o, spec, value)) {
+    if (value[0] == '\0' && strcmp(spec->argument, "FILE") == 0) {
+        *(const char **)member_of(o, spec) = NULL;
+        return true;
+    }
+    if (!set_option(o, spec, value)) {
         (void)wrong(ret_why, "%s needs %s: %s", name, spec->argument, spec->help);
         return false;
     }

@@ -1,11 +1,17 @@
+/* The clients for Go and Python follow these rules. tests/conformance/settings_vectors.py has the
+ * cases on which they agree. */
 #include "client/command/settings.h"
 
 #include <errno.h>
+#include <gnutls/gnutls.h>
+#include <gnutls/x509.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
 
 #include "base/plaintext.h"
 
@@ -85,6 +91,7 @@ struct settings_file {
     const char *wanted;  /* section */
     const char *current; /* section */
     bool found;
+    bool has_other_case; /* a section differs from the wanted one only in its case */
 };
 
 /* Returns errno; 0: the file was read. */
@@ -111,6 +118,16 @@ static int load(struct settings_file *f, size_t *ret_len)
     return failure;
 }
 
+/* Makes a CR that ends a line by itself an LF. */
+static void convert_line_ends(char *text)
+{
+    for (char *at = strchr(text, '\r'); at != NULL; at = strchr(at + 1, '\r')) {
+        if (at[1] != '\r' && at[1] != '\n') {
+            *at = '\n';
+        }
+    }
+}
+
 /* A file that a setting names, as seen from the folder of the configuration. */
 static char *resolve_path(const struct settings_file *f, const char *option, char *value)
 {
@@ -133,6 +150,19 @@ static char *resolve_path(const struct settings_file *f, const char *option, cha
     return value;
 }
 
+/* Such a semicolon would begin a comment, and the endpoints behind it would be lost. */
+static bool has_semicolon_before_address(const char *value)
+{
+    const char *end = value + strcspn(value, "#");
+
+    for (const char *at = value + strcspn(value, ";"); at < end; at++) {
+        if (at[0] == ':' && strspn(at + 1, "/0123456789") > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Reads a line, without blanks at its ends. Returns NULL, or what is wrong. */
 static const char *read_line(struct settings_file *f, struct options *o, char *line)
 {
@@ -148,7 +178,11 @@ static const char *read_line(struct settings_file *f, struct options *o, char *l
         }
         *end = '\0';
         f->current = plaintext_trim(line + 1);
-        f->found = f->found || strcmp(f->current, f->wanted) == 0;
+        if (strcmp(f->current, f->wanted) == 0) {
+            f->found = true;
+        } else if (strcasecmp(f->current, f->wanted) == 0) {
+            f->has_other_case = true;
+        }
         return NULL;
     }
     if (strchr("#;", line[0]) != NULL || strcmp(f->current, f->wanted) != 0) {
@@ -160,7 +194,10 @@ static const char *read_line(struct settings_file *f, struct options *o, char *l
     *equals = '\0';
     line = plaintext_trim(line);
     equals = plaintext_trim(equals + 1);
-    wrong = plaintext_unquote(equals, strcmp(line, "endpoint") == 0);
+    if (strcmp(line, "endpoint") == 0 && has_semicolon_before_address(equals)) {
+        return "endpoints must be separated by commas";
+    }
+    wrong = plaintext_unquote(equals, false);
     if (wrong != NULL) {
         return wrong;
     }
@@ -171,7 +208,8 @@ static bool use_section(struct settings_file *f, struct options *o, char *ret_wh
 {
     char *rest = f->text;
 
-    f->found = false;
+    f->found = strcmp(f->wanted, "default") == 0;
+    f->has_other_case = false;
     f->current = "default"; /* before the first section */
     for (unsigned line = 1; rest != NULL; line++) {
         const char *wrong = read_line(f, o, plaintext_trim(strsep(&rest, "\n")));
@@ -189,11 +227,16 @@ static bool use_profile(struct options *o, const char *name, char *ret_why)
     static struct settings_file f;
     size_t len = 0;
     int failure = load(&f, &len);
+    struct stat status;
     const char *wrong;
 
-    if (failure != 0) {
-        return name == NULL || fail(ret_why, "%s: %s", f.path, strerror(failure));
+    if (name == NULL && lstat(f.path, &status) != 0) {
+        return true;
     }
+    if (failure != 0) {
+        return fail(ret_why, "%s: %s", f.path, strerror(failure));
+    }
+    convert_line_ends(f.text);
     wrong = plaintext_clean(f.text, &len);
     if (wrong != NULL) {
         return fail(ret_why, "%s %s", f.path, wrong);
@@ -202,11 +245,71 @@ static bool use_profile(struct options *o, const char *name, char *ret_why)
     if (!use_section(&f, o, ret_why)) {
         return false;
     }
+    if (f.has_other_case && o->endpoints_count == 0) {
+        return fail(ret_why, "%s: the section must be spelt [%s]", f.path, f.wanted);
+    }
     if (name != NULL && !f.found) {
         return fail(ret_why, "%s has no section [%s]", f.path, name);
     }
-    return name == NULL || o->endpoints_count > 0 ||
-           fail(ret_why, "%s: [%s] has no endpoint", f.path, name);
+    if (name != NULL && o->endpoints_count == 0) {
+        return fail(ret_why, "%s: [%s] has no endpoint", f.path, name);
+    }
+    return true;
+}
+
+/* --- The CA file ----------------------------------------------------------------------------- */
+
+static bool uses_tls(const struct options *o)
+{
+    for (size_t i = 0; i < o->endpoints_count; i++) {
+        if (strncasecmp(o->endpoints[i], "http://", strlen("http://")) != 0) {
+            return o->command != OPTIONS_SNAPSHOT_INSPECT;
+        }
+    }
+    return false;
+}
+
+/* Returns NULL, or what is wrong. */
+static const char *judge_certificates(const gnutls_datum_t *text)
+{
+    static const char OF_OPENSSL[] = "BEGIN TRUSTED CERTIFICATE"; /* libcurl may know it */
+    gnutls_x509_trust_list_t list;
+    int count;
+
+    if (memmem(text->data, text->size, OF_OPENSSL, strlen(OF_OPENSSL)) != NULL) {
+        return NULL;
+    }
+    if (gnutls_x509_trust_list_init(&list, 0) != 0) {
+        return NULL;
+    }
+    count = gnutls_x509_trust_list_add_trust_mem(list, text, NULL, GNUTLS_X509_FMT_PEM, 0, 0);
+    gnutls_x509_trust_list_deinit(list, 1);
+    return count > 0 ? NULL : "must contain undamaged certificates, as PEM in ASCII or UTF-8";
+}
+
+/* Otherwise the cluster would seem to be unavailable. callsign_new() reports a file that cannot be
+ * opened, and a pipe can be read only once. */
+static bool check_ca(const char *path, char *ret_why)
+{
+    struct stat status;
+    gnutls_datum_t text;
+    const char *wrong;
+
+    if (stat(path, &status) != 0) {
+        return true;
+    }
+    if (S_ISDIR(status.st_mode)) {
+        return fail(ret_why, "%s: %s", path, strerror(EISDIR));
+    }
+    if (!S_ISREG(status.st_mode) || gnutls_load_file(path, &text) != 0) {
+        return true;
+    }
+    wrong = judge_certificates(&text);
+    gnutls_free(text.data);
+    if (wrong != NULL) {
+        return fail(ret_why, "%s %s", path, wrong);
+    }
+    return true;
 }
 
 bool settings_complete(struct options *o, char *ret_why)
@@ -227,6 +330,9 @@ bool settings_complete(struct options *o, char *ret_why)
     }
     if (o->endpoints_count == 0) {
         o->endpoints[o->endpoints_count++] = OPTIONS_ENDPOINT_DEFAULT;
+    }
+    if (done && o->ca_file != NULL && uses_tls(o)) {
+        return check_ca(o->ca_file, ret_why);
     }
     return done;
 }

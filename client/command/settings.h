@@ -18,6 +18,7 @@
  *      the endpoints of another cluster.
  *   3. [default] applies only if there is neither --endpoint nor one of the variables, so commands
  *      that worked without the file still do the same.
+ *   4. A file that exists and cannot be understood is an error, never the default endpoint.
  *
  * Threads: one. Memory: static, which the options refer to.
  */
@@ -28,7 +29,8 @@
 
 #include "client/command/options.h"
 
-/* Completes the options of a command. False: `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
+/* Completes the options of a command, and checks its CA file. False: `ret_why` (OPTIONS_WHY_MAX
+ * bytes) has the reason. */
 bool settings_complete(struct options *o, char *ret_why);
 
 #endif

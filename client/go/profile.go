@@ -2,8 +2,11 @@ package callsign
 
 import (
 	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,6 +14,9 @@ import (
 	"strings"
 	"time"
 )
+
+// This file follows the rules of the callsign command. tests/conformance/settings_vectors.py has the
+// cases on which they agree.
 
 // variables maps the environment variables to the settings of a profile.
 var variables = map[string]string{
@@ -58,42 +64,98 @@ func ConfigFromEnv() (Config, error) {
 
 // set applies one setting. If dir is not empty, file names are relative to it.
 func (cfg *Config) set(name, value, dir string) error {
-	files := map[string]*string{
-		"token-file": &cfg.TokenFile, "ca": &cfg.CAFile, "cert": &cfg.CertFile, "key": &cfg.KeyFile,
+	var err error
+	switch name {
+	case "endpoint":
+		err = cfg.addEndpoints(value)
+	case "token-file":
+		cfg.TokenFile = resolvePath(value, dir)
+	case "ca":
+		cfg.CAFile = resolvePath(value, dir)
+	case "cert":
+		cfg.CertFile = resolvePath(value, dir)
+	case "key":
+		cfg.KeyFile = resolvePath(value, dir)
+	case "insecure-token":
+		cfg.InsecureToken, err = parseSwitch(value)
+	case "timeout":
+		cfg.Timeout, err = parseTimeout(value)
+	case "color": // only the command uses it
+	default: // The name is not shown, because the line may be a token.
+		err = errors.New("there is no such setting: the settings are endpoint, token-file, ca, " +
+			"cert, key, insecure-token, timeout and color")
 	}
-	switch {
-	case files[name] != nil:
-		if dir != "" && strings.HasPrefix(value, "~/") {
-			value = filepath.Join(os.Getenv("HOME"), value[2:])
-		} else if dir != "" && value != "" && !filepath.IsAbs(value) {
-			value = filepath.Join(dir, value)
-		}
-		*files[name] = value
-	case name == "endpoint":
-		endpoints := strings.Fields(strings.ReplaceAll(value, ",", " "))
-		if len(endpoints) == 0 {
-			return errors.New("the list of endpoints is empty")
-		}
-		cfg.Endpoints = append(cfg.Endpoints, endpoints...)
-	case name == "insecure-token":
-		switch strings.ToLower(value) {
-		case "yes", "true", "on", "1":
-			cfg.InsecureToken = true
-		case "no", "false", "off", "0":
-			cfg.InsecureToken = false
-		default:
-			return fmt.Errorf("%q is neither yes nor no", value)
-		}
-	case name == "timeout":
-		seconds, err := strconv.ParseFloat(value, 64)
-		if err != nil || !(seconds > 0 && seconds <= 3600) {
-			return fmt.Errorf("%q is not a number of seconds up to 3600", value)
-		}
-		cfg.Timeout = time.Duration(seconds * float64(time.Second))
-	case name != "color":
-		return fmt.Errorf("there is no setting %q", name)
+	return err
+}
+
+// resolvePath does not clean the path: behind a symbolic link, ".." leads to another directory.
+func resolvePath(path, dir string) string {
+	if dir == "" || path == "" || filepath.IsAbs(path) {
+		return path
 	}
+	if strings.HasPrefix(path, "~/") {
+		return os.Getenv("HOME") + path[1:]
+	}
+	return dir + "/" + path
+}
+
+func (cfg *Config) addEndpoints(list string) error {
+	endpoints := strings.Fields(strings.ReplaceAll(list, ",", " "))
+	if len(endpoints) == 0 {
+		return errors.New("the list of endpoints is empty")
+	}
+	for i, endpoint := range endpoints {
+		if !isEndpoint(endpoint) { // It is not shown, because it may contain a password.
+			return fmt.Errorf("endpoint %d is not of the form http://host:port", i+1)
+		}
+	}
+	cfg.Endpoints = append(cfg.Endpoints, endpoints...)
 	return nil
+}
+
+// The groups are an IPv6 address and the port.
+var endpointForm = regexp.MustCompile(
+	`^(?i:https?://)?(?:\[([^]]+)\]|[-.\w~[:^ascii:]]+)(?::(\d*))?/?$`)
+
+func isEndpoint(endpoint string) bool {
+	parts := endpointForm.FindStringSubmatch(endpoint)
+	isPortAlone := strings.Trim(endpoint, "0123456789") == ""
+	if parts == nil || isPortAlone {
+		return false
+	}
+	if ipv6 := parts[1]; ipv6 != "" {
+		if address, err := netip.ParseAddr(ipv6); err != nil || !address.Is6() {
+			return false
+		}
+	}
+	_, err := strconv.ParseUint("0"+parts[2], 10, 16)
+	return err == nil
+}
+
+func parseSwitch(value string) (bool, error) {
+	switch strings.ToLower(value) {
+	case "yes", "true", "on", "1":
+		return true, nil
+	case "no", "false", "off", "0":
+		return false, nil
+	}
+	return false, fmt.Errorf("%q is neither yes nor no", value)
+}
+
+var timeUnits = map[string]time.Duration{
+	"": time.Second, "ms": time.Millisecond, "s": time.Second, "m": time.Minute, "min": time.Minute,
+	"h": time.Hour,
+}
+
+func parseTimeout(value string) (time.Duration, error) {
+	number := strings.TrimRight(value, "hmins")
+	count, err := strconv.ParseFloat(number, 64)
+	nanoseconds := math.Round(count * float64(timeUnits[value[len(number):]]))
+	inRange := nanoseconds > 0 && nanoseconds <= float64(time.Hour)
+	if err != nil || !inRange {
+		return 0, fmt.Errorf("the timeout must be a time up to 1h, such as 5, 500ms or 2m, not %q", value)
+	}
+	return time.Duration(nanoseconds), nil
 }
 
 // readProfile applies a section of the configuration file. An empty profile is the default one,
@@ -103,41 +165,96 @@ func (cfg *Config) readProfile(profile string) error {
 	if base == "" {
 		base = os.Getenv("HOME") + "/.config"
 	}
-	path := filepath.Join(base, "callsign", "config")
+	dir := base + "/callsign"
+	path := dir + "/config"
+	if _, err := os.Lstat(path); err != nil && profile == "" {
+		return nil
+	}
 	lines, err := readLines(path)
-	if err != nil && profile != "" {
+	if err != nil {
 		return err
 	}
 	section, wanted := "default", profile
 	if wanted == "" {
 		wanted = "default"
 	}
+	hasOtherCase := false
 	for i, line := range lines {
-		if end := strings.IndexByte(line, ']'); end > 0 && line[0] == '[' {
-			section = strings.TrimSpace(line[1:end])
-		} else if line != "" && line[0] != '#' && line[0] != ';' && section == wanted {
-			name, value, ok := strings.Cut(line, "=")
-			if !ok {
-				return fmt.Errorf("%s:%d: a setting is NAME = VALUE", path, i+1)
-			}
-			if err := cfg.set(strings.TrimSpace(name), unquote(value), filepath.Dir(path)); err != nil {
-				return fmt.Errorf("%s:%d: %w", path, i+1, err)
-			}
+		switch {
+		case line == "" || line[0] == '#' || line[0] == ';':
+		case line[0] == '[':
+			section, err = parseSection(line)
+			hasOtherCase = hasOtherCase || (section != wanted && strings.EqualFold(section, wanted))
+		case section == wanted:
+			err = cfg.applyLine(line, dir)
+		}
+		if err != nil {
+			return fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}
 	}
-	if profile != "" && len(cfg.Endpoints) == 0 {
+	if len(cfg.Endpoints) > 0 {
+		return nil
+	}
+	if hasOtherCase {
+		return fmt.Errorf("%s: the section must be spelt [%s]", path, wanted)
+	}
+	if profile != "" {
 		return fmt.Errorf("%s has no section [%s] with an endpoint", path, profile)
 	}
 	return nil
 }
 
+func parseSection(line string) (string, error) {
+	name, _, isClosed := strings.Cut(line[1:], "]")
+	if !isClosed {
+		return "", errors.New("a section name must end with ]")
+	}
+	return strings.TrimSpace(name), nil
+}
+
+// Such a semicolon would begin a comment, and the endpoints behind it would be lost.
+var semicolonBeforeAddress = regexp.MustCompile(`^[^#]*;[^#]*:[/0-9]`)
+
+func (cfg *Config) applyLine(line, dir string) error {
+	name, value, found := strings.Cut(line, "=")
+	if !found {
+		return errors.New("a setting must be NAME = VALUE")
+	}
+	name = strings.TrimSpace(name)
+	if name == "endpoint" && semicolonBeforeAddress.MatchString(value) {
+		return errors.New("endpoints must be separated by commas")
+	}
+	value, err := unquote(value)
+	if err != nil {
+		return err
+	}
+	return cfg.set(name, value, dir)
+}
+
+// readText returns the content of a text file, without a byte-order mark.
+func readText(path string) (string, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	text := string(content)
+	hasUTF16Mark := strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff")
+	if hasUTF16Mark || utf16Start.MatchString(text) {
+		return "", fmt.Errorf("%s is saved as UTF-16: save it as UTF-8", path)
+	}
+	return strings.TrimPrefix(text, "\ufeff"), nil
+}
+
 // readLines returns the lines of a text file, without blanks at their ends.
 func readLines(path string) ([]string, error) {
-	text, err := os.ReadFile(path)
+	text, err := readText(path)
 	if err != nil {
 		return nil, err
 	}
-	lines := strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n")
+	if strings.Contains(text, "\x00") {
+		return nil, fmt.Errorf("%s contains a NUL byte: it is not a text file", path)
+	}
+	lines := lineEnd.Split(text, -1)
 	for i := range lines {
 		lines[i] = strings.TrimSpace(lines[i])
 	}
@@ -145,19 +262,30 @@ func readLines(path string) ([]string, error) {
 }
 
 var (
-	quotedValue  = regexp.MustCompile(`^(?:"((?:[^"\\]|\\.)*)"|'([^']*)')\s*(?:[#;].*)?$`)
-	valueComment = regexp.MustCompile(`(^|\s+)[#;].*`)
-	headerPrefix = regexp.MustCompile(`(?i)^(authorization:\s*)?(bearer\s+)?`)
-	visibleASCII = regexp.MustCompile(`^[!-~]+$`)
+	utf16Start     = regexp.MustCompile(`^(\x00[^\x00]|[^\x00]\x00)`)
+	lineEnd        = regexp.MustCompile(`\r*\n|\r`)
+	quotedValue    = regexp.MustCompile(`^(?:"((?:[^"\\]|\\.)*)"|'([^']*)')\s*(.*)`)
+	valueComment   = regexp.MustCompile(`(^|\s+)[#;].*`)
+	headerPrefix   = regexp.MustCompile(`(?i)^(authorization:\s*)?(bearer\s+)?`)
+	visibleASCII   = regexp.MustCompile(`^[!-~]+$`)
+	pemCertificate = regexp.MustCompile(`-----BEGIN (?:X509 )?CERTIFICATE-----([^-]*)-----END `)
 )
 
 // unquote removes the quotes of a value and the comment behind it.
-func unquote(value string) string {
+func unquote(value string) (string, error) {
 	value = strings.TrimSpace(value)
-	if m := quotedValue.FindStringSubmatch(value); m != nil {
-		return strings.NewReplacer(`\"`, `"`, `\\`, `\`).Replace(m[1]) + m[2]
+	if strings.IndexAny(value, `"'`) != 0 {
+		return valueComment.ReplaceAllString(value, ""), nil
 	}
-	return valueComment.ReplaceAllString(value, "")
+	parts := quotedValue.FindStringSubmatch(value)
+	if parts == nil {
+		return "", errors.New("the closing quote is missing")
+	}
+	inDouble, inSingle, rest := parts[1], parts[2], parts[3]
+	if valueComment.ReplaceAllString(rest, "") != "" {
+		return "", errors.New("there is text after the closing quote")
+	}
+	return strings.NewReplacer(`\"`, `"`, `\\`, `\`).Replace(inDouble) + inSingle, nil
 }
 
 // readToken returns the token in the first line of a file that is neither empty nor a comment.
@@ -167,24 +295,38 @@ func readToken(path string) (string, error) {
 		return "", err
 	}
 	for _, line := range lines {
-		if line != "" && line[0] != '#' {
-			if token := unquote(headerPrefix.ReplaceAllString(line, "")); visibleASCII.MatchString(token) {
-				return token, nil
-			}
-			break
+		if line == "" || line[0] == '#' {
+			continue
 		}
+		token, err := unquote(headerPrefix.ReplaceAllString(line, ""))
+		if err == nil && visibleASCII.MatchString(token) {
+			return token, nil
+		}
+		break
 	}
 	return "", fmt.Errorf("%s does not contain exactly one token", path)
 }
 
-// readCA returns the certificates of a PEM file, which has at least one.
+// readCA returns the certificates of a PEM file, which has at least one. Unlike encoding/pem, it
+// also finds those that do not begin a line, as after the concatenation of files.
 func readCA(path string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(path)
+	text, err := readText(path)
 	if err != nil {
 		return nil, err
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
+	pool, count := x509.NewCertPool(), 0
+	for _, block := range pemCertificate.FindAllStringSubmatch(text, -1) {
+		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block[1]), ""))
+		if err != nil {
+			continue
+		}
+		// Bundles of systems have certificates that crypto/x509 does not support.
+		if certificate, err := x509.ParseCertificate(der); err == nil {
+			pool.AddCert(certificate)
+			count++
+		}
+	}
+	if count == 0 {
 		return nil, fmt.Errorf("%s contains no certificate", path)
 	}
 	return pool, nil

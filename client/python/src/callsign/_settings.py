@@ -1,4 +1,8 @@
-"""Where the cluster is and how to authenticate: arguments, variables or a profile."""
+"""Where the cluster is and how to authenticate: arguments, variables or a profile.
+
+The rules are those of the `callsign` command. tests/conformance/settings_vectors.py has the cases
+on which they agree.
+"""
 
 import ipaddress
 import os
@@ -13,7 +17,6 @@ from yarl import URL
 from ._errors import ConfigError
 
 _DEFAULT_ENDPOINT = "127.0.0.1:8101"
-_FILES = ("token-file", "ca", "cert", "key")
 _VARIABLES = {
     "endpoint": "CALLSIGN_ENDPOINTS",
     "token-file": "CALLSIGN_TOKEN_FILE",
@@ -22,9 +25,15 @@ _VARIABLES = {
     "key": "CALLSIGN_KEY",
     "insecure-token": "CALLSIGN_INSECURE_TOKEN",
 }
-_CERTIFICATE = re.compile(
-    r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\n \t]+-----END CERTIFICATE-----"
+_UNUSED = ("timeout", "color")  # valid in a profile, whatever their values are
+_CERTIFICATE = re.compile(r"-----BEGIN (?:X509 |(TRUSTED )|)CERTIFICATE-----([^-]*)-----END ")
+_ENDPOINT = re.compile(
+    r"(?i:https?://)?(?:\[(?P<ipv6>[^]]+)\]|(?:[-.\w~]|[^\x00-\x7f])+)(?::[0-9]*)?/*", re.ASCII
 )
+_QUOTED = re.compile(r"""(?:"((?:\\.|[^"\\])*)"|'([^']*)')\s*(.*)""")
+# Such a semicolon would begin a comment, and the endpoints behind it would be lost.
+_SEMICOLON_BEFORE_ADDRESS = re.compile(r"[^#]*;[^#]*:[/0-9]")
+_UTF16 = re.compile(rb"\xff\xfe|\xfe\xff|\x00[^\x00]|[^\x00]\x00")
 _YES = ("yes", "true", "on", "1")
 _NO = ("no", "false", "off", "0")
 
@@ -61,16 +70,13 @@ class Settings:
             if profile is not None and "endpoint" not in values:
                 raise ConfigError(f"the profile [{profile}] does not exist or has no endpoint")
             endpoints = values.get("endpoint", _DEFAULT_ENDPOINT)
-        insecure = values.get("insecure-token", "no").lower()
-        if insecure not in _YES + _NO:
-            raise ConfigError(f"insecure-token is yes or no, not {insecure!r}")
         return cls(
             endpoints=_split(endpoints),
-            token_file=values.get("token-file"),
-            ca=values.get("ca"),
-            cert=values.get("cert"),
-            key=values.get("key"),
-            insecure_token=insecure in _YES,
+            token_file=values.get("token-file") or None,
+            ca=values.get("ca") or None,
+            cert=values.get("cert") or None,
+            key=values.get("key") or None,
+            insecure_token=_parse_switch(values.get("insecure-token", "no")),
         )
 
 
@@ -78,71 +84,137 @@ def _split(endpoints: str | Sequence[str]) -> list[str]:
     return endpoints.replace(",", " ").split() if isinstance(endpoints, str) else list(endpoints)
 
 
+def _parse_switch(value: str) -> bool:
+    if value.lower() not in _YES + _NO:
+        raise ConfigError(f"insecure-token must be yes or no, not {value!r}")
+    return value.lower() in _YES
+
+
 def _unquote(value: str) -> str:
     """Removes the quotes around a value, and a comment behind it."""
-    if quoted := re.match(r'"((?:\\.|[^"\\])*)"', value):
-        return re.sub(r'\\(["\\])', r"\1", quoted[1])
-    if quoted := re.match(r"'([^']*)'", value):
-        return quoted[1]
-    return re.split(r"\s[#;]", value)[0].strip()
+    if not value.startswith(('"', "'")):
+        return re.split(r"(?:^|\s)[#;]", value)[0].strip()
+    quoted = _QUOTED.match(value)
+    if quoted is None:
+        raise ConfigError("the closing quote is missing")
+    in_double, in_single, rest = quoted.groups("")
+    if rest and rest[0] not in "#;":
+        raise ConfigError("there is text after the closing quote")
+    return re.sub(r'\\(["\\])', r"\1", in_double) + in_single
+
+
+def _read_text(path: str | os.PathLike[str], what: str) -> str:
+    """Bytes that are not UTF-8 are kept: they may be in a comment, or in the name of a file."""
+    try:
+        content = Path(path).read_bytes()
+    except OSError as error:
+        raise ConfigError(f"cannot read the {what}: {error}") from error
+    if _UTF16.match(content):
+        raise ConfigError(f"{path} is saved as UTF-16: save it as UTF-8")
+    return content.decode("utf-8-sig", "surrogateescape")
+
+
+def _read_lines(path: str | os.PathLike[str], what: str) -> list[str]:
+    """Returns the lines of a text file, without blanks at their ends."""
+    text = _read_text(path, what)
+    if "\0" in text:
+        raise ConfigError(f"{path} contains a NUL byte: it is not a text file")
+    return [line.strip() for line in re.split(r"\r*\n|\r", text)]
+
+
+def _parse_section(line: str) -> str:
+    name, bracket, _ = line[1:].partition("]")
+    if not bracket:
+        raise ConfigError("a section name must end with ]")
+    return name.strip()
+
+
+def _apply_line(values: dict[str, str], line: str, directory: Path) -> None:
+    key, equals, value = (part.strip() for part in line.partition("="))
+    if not equals:
+        raise ConfigError("a setting must be NAME = VALUE")
+    if key in _UNUSED:
+        return
+    if key not in _VARIABLES:
+        # The name is not shown, because the line may be a token.
+        known = ", ".join([*_VARIABLES, *_UNUSED])
+        raise ConfigError(f"there is no such setting: the settings are {known}")
+    if key == "endpoint" and _SEMICOLON_BEFORE_ADDRESS.match(value):
+        raise ConfigError("endpoints must be separated by commas")
+    value = _unquote(value)
+    if key == "endpoint":
+        if not _split(value):
+            raise ConfigError("the list of endpoints is empty")
+        value = f"{values.get(key, '')},{value}"
+    elif key == "insecure-token":
+        _parse_switch(value)
+    elif value:
+        value = str(directory / os.path.expanduser(value))
+    values[key] = value
 
 
 def _read_profile(name: str | None) -> dict[str, str]:
     """Reads a section of the configuration file. Only a named one must exist."""
     home = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
     path = Path(home, "callsign", "config")
-    try:
-        lines = path.read_text("utf-8-sig").splitlines()
-    except (OSError, UnicodeError) as error:
-        if name is None and isinstance(error, OSError):
-            return {}
-        raise ConfigError(f"{path}: {error}") from error
+    if name is None and not os.path.lexists(path):
+        return {}
     values: dict[str, str] = {}
-    section = "default"
-    for number, line in enumerate(map(str.strip, lines), 1):
-        if line.startswith("["):
-            section = line[1:].partition("]")[0].strip()
-        elif line and line[0] not in "#;" and section == (name or "default"):
-            key, equals, value = (part.strip() for part in line.partition("="))
-            if not equals:
-                raise ConfigError(f"{path}:{number}: a setting is NAME = VALUE")
-            value = _unquote(value)
-            if key in _FILES and value:
-                value = str(path.parent / os.path.expanduser(value))
-            elif key == "endpoint" and key in values:
-                value = f"{values[key]},{value}"
-            values[key] = value
+    wanted = name or "default"
+    sections = ["default"]
+    for number, line in enumerate(_read_lines(path, "profiles"), 1):
+        try:
+            if line.startswith("["):
+                sections.append(_parse_section(line))
+            elif line and line[0] not in "#;" and sections[-1] == wanted:
+                _apply_line(values, line, path.parent)
+        except ConfigError as error:
+            raise ConfigError(f"{path}:{number}: {error.message}") from None
+    has_other_case = any(one != wanted and one.lower() == wanted.lower() for one in sections)
+    if has_other_case and "endpoint" not in values:
+        raise ConfigError(f"{path}: the section must be spelt [{wanted}]")
     return values
 
 
 def _is_loopback(host: str) -> bool:
     try:
-        return ipaddress.ip_address(host).is_loopback
+        address = ipaddress.ip_address(host)
     except ValueError:
         return host == "localhost"
+    if isinstance(address, ipaddress.IPv6Address):
+        address = address.ipv4_mapped or address
+    return address.is_loopback or address.is_unspecified
+
+
+def _parse_endpoint(endpoint: str, default_scheme: str) -> URL:
+    """Raises ValueError."""
+    parts = _ENDPOINT.fullmatch(endpoint)
+    is_port_alone = endpoint.isdigit()
+    if parts is None or is_port_alone:
+        raise ValueError
+    if parts["ipv6"]:
+        ipaddress.IPv6Address(parts["ipv6"])
+    return URL(endpoint if "://" in endpoint else f"{default_scheme}://{endpoint}").origin()
 
 
 def make_urls(settings: Settings) -> list[str]:
     """Checks the endpoints, and returns them as "scheme://host:port"."""
-    scheme = "https" if settings.ca or settings.cert else "http"
+    scheme = "https" if settings.ca or settings.cert or settings.key else "http"
     guarded = (settings.token or settings.token_file) and not settings.insecure_token
     urls = []
     for number, endpoint in enumerate(_split(settings.endpoints), 1):
         try:
-            url = URL(endpoint if "://" in endpoint else f"{scheme}://{endpoint}")
+            url = _parse_endpoint(endpoint.strip(), scheme)
         except ValueError:
-            url = URL()
-        extras = url.user or url.password or url.query or url.fragment or url.path.strip("/")
-        if url.scheme not in ("http", "https") or not url.host or extras:
             # The text is not shown, because it may contain a password.
-            raise ConfigError(f"endpoint {number} is not of the form http://host:port")
-        if guarded and url.scheme == "http" and not _is_loopback(url.host):
+            raise ConfigError(f"endpoint {number} is not of the form http://host:port") from None
+        if guarded and url.scheme == "http" and not _is_loopback(url.host or ""):
             raise ConfigError(
                 f"{url} would get the token without encryption: "
                 "use https, or set CALLSIGN_INSECURE_TOKEN=yes",
                 "insecure_token",
             )
-        urls.append(str(url.origin()))
+        urls.append(str(url))
     if not urls:
         raise ConfigError("there is no endpoint")
     return list(dict.fromkeys(urls))
@@ -153,26 +225,39 @@ def read_ca(path: str | os.PathLike[str]) -> str:
 
     Raises ConfigError if the file cannot be read or has no certificate.
     """
-    try:
-        text = Path(path).read_text("latin-1")
-    except OSError as error:
-        raise ConfigError(f"cannot read the CA: {error}") from error
-    certificates = _CERTIFICATE.findall(text)
-    if not certificates:
+    blocks = []
+    for trusted, body in _CERTIFICATE.findall(_read_text(path, "CA")):
+        if not body.isascii():
+            raise ConfigError(f"{path} contains a damaged certificate")
+        lines = "\n".join(re.findall(".{1,64}", "".join(body.split())))
+        label = f"{trusted}CERTIFICATE"
+        blocks.append(f"-----BEGIN {label}-----\n{lines}\n-----END {label}-----\n")
+    if not blocks:
         raise ConfigError(f"{path} contains no certificate")
-    return "".join(f"{certificate}\n" for certificate in certificates)
+    return "".join(blocks)
+
+
+def _trust(path: str | os.PathLike[str]) -> ssl.SSLContext:
+    certificates = read_ca(path)
+    try:
+        if "BEGIN TRUSTED" in certificates:  # OpenSSL reads its own format only from a file
+            return ssl.create_default_context(cafile=path)
+        return ssl.create_default_context(cadata=certificates)
+    except OSError as error:
+        raise ConfigError(f"{path} contains a damaged certificate: {error}") from error
 
 
 def make_tls(settings: Settings) -> ssl.SSLContext | None:
-    """Returns None if the defaults of the system apply."""
-    if not settings.ca and not settings.cert:
+    """Returns None if nothing needs TLS."""
+    has_https = any(url.startswith("https:") for url in make_urls(settings))
+    if not (has_https or settings.ca or settings.cert):
         return None
-    try:
-        context = ssl.create_default_context(cafile=settings.ca and os.fspath(settings.ca))
-        if settings.cert:
+    context = _trust(settings.ca) if settings.ca else ssl.create_default_context()
+    if settings.cert:
+        try:
             context.load_cert_chain(settings.cert, settings.key)
-    except OSError as error:
-        raise ConfigError(f"cannot use the CA, certificate or key: {error}") from error
+        except OSError as error:
+            raise ConfigError(f"cannot use {settings.cert} or its key: {error}") from error
     return context
 
 
@@ -180,10 +265,7 @@ def read_token(settings: Settings) -> str | None:
     """A token file has the token, or a header for curl, in its first line that is no comment."""
     token = settings.token
     if not token and settings.token_file:
-        try:
-            lines = map(str.strip, Path(settings.token_file).read_text("utf-8-sig").splitlines())
-        except (OSError, UnicodeError) as error:
-            raise ConfigError(f"cannot read the token: {error}") from error
+        lines = _read_lines(settings.token_file, "token")
         line = next((line for line in lines if line and line[0] != "#"), "")
         token = _unquote(re.sub(r"(?i)^(authorization:\s*)?(bearer\s+)?", "", line))
     if token is not None and not re.fullmatch(r"[!-~]+", token):

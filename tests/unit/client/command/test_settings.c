@@ -167,7 +167,7 @@ static void says_what_is_wrong_with_the_file(void **state)
         {"insecure-token = maybe\n", "config:1: insecure-token must be yes or no, not 'maybe'"},
         {"timeout = soon\n", "config:1: timeout needs SECONDS"},
         {"ca = \"x\n", "config:1: "},
-        {"endpoint = a:1\rca = b\r", "CR"},
+        {"endpoint = a:1 ; b:2\n", "config:1: endpoints must be separated by commas"},
     };
 
     (void)state;
