@@ -10,6 +10,10 @@ each, which reads the usual variables and DRIVER_TIMEOUT_MS:
     elect NAME TTL_MS
         campaigns until SIGTERM. While it leads, it prints work TOKEN NS every 20 ms, with the time
         of CLOCK_MONOTONIC from before it checked that it leads
+    settings
+        prints "refused MESSAGE", or with tabs between them: the endpoints, the files of the token,
+        CA, certificate and key, insecure-token, and (not Python) the timeout in ms. It does not
+        connect. The C library reads no profiles; settings.c does the same for the command
 
 The Rust client is that of lunatic nodes: it has one endpoint and only put, get and remove, and
 prints failed for all errors.

@@ -99,13 +99,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
             script.requests.append((time.monotonic(), self.path, self.headers["Idempotency-Key"]))
         self.close_connection = True
         if response is not HANG_UP:
-            status, headers, body = response
-            self.send_response(status)
-            headers = {**headers, "Content-Length": len(body), "Connection": "close"}
-            for name, value in headers.items():
-                self.send_header(name, value)
-            self.end_headers()
-            self.wfile.write(body.encode())
+            self.send(*response)
+
+    def send(self, status, headers, body):
+        self.send_response(status)
+        for name, value in {**headers, "Content-Length": len(body), "Connection": "close"}.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(body.encode())
 
     do_GET = do_PUT = do_POST = do_DELETE = respond  # noqa: N815
 

@@ -1,9 +1,11 @@
 """The Python client for the conformance suite. It uses only the public API.
 
 driver.py put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
-driver.py watch PREFIX | elect NAME TTL_MS
+driver.py watch PREFIX | elect NAME TTL_MS | settings
+driver.py many      reads lines of JSON: [DIRECTORY, VARIABLES, ARGUMENTS]
 """
 
+import json
 import os
 import signal
 import sys
@@ -65,20 +67,47 @@ def elect(client: callsign.Client, name: str, ttl: float) -> None:
                 time.sleep(WORK_PERIOD)
 
 
-def main() -> None:
+def describe_settings() -> str:
+    """Does not connect."""
+    try:
+        settings = callsign.Settings.load()
+        callsign.AsyncClient(settings)
+    except callsign.ConfigError as error:
+        return f"refused {error}"
+    files = (settings.token_file, settings.ca, settings.cert, settings.key)
+    return "\t".join([",".join(settings.endpoints), *(str(file or "") for file in files),
+                      str(settings.insecure_token).lower()])
+
+
+def run(arguments: list[str]) -> str:
+    if arguments == ["settings"]:
+        return describe_settings()
     timeout = int(os.environ.get("DRIVER_TIMEOUT_MS", "5000")) / 1000
     try:
         with callsign.Client(timeout=timeout) as client:
-            say(call(client, sys.argv[1:]))
+            return call(client, arguments)
     except callsign.NotFound:
-        say("not_found")
+        return "not_found"
     except (callsign.Refused, callsign.ConfigError) as error:
-        say(f"refused {error.code}")
+        return f"refused {error.code}"
     except callsign.Unavailable:
-        say("unavailable")
+        return "unavailable"
     except callsign.OutcomeUnknown:
-        say("unknown")
+        return "unknown"
+
+
+def run_many() -> None:
+    """Saves the start of an interpreter for each command."""
+    for line in sys.stdin:
+        directory, variables, arguments = json.loads(line)
+        os.chdir(directory)
+        os.environ.clear()
+        os.environ.update(variables)
+        say(run(arguments))
 
 
 if __name__ == "__main__":
-    main()
+    if sys.argv[1:] == ["many"]:
+        run_many()
+    else:
+        say(run(sys.argv[1:]))

@@ -3,7 +3,7 @@
 // Driver exposes the client to the conformance suite. It uses only the public API.
 //
 //	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
-//	driver watch PREFIX | elect NAME TTL_MS
+//	driver watch PREFIX | elect NAME TTL_MS | settings
 //
 // It reads the CALLSIGN_* variables, and the time limit of a call from DRIVER_TIMEOUT_MS.
 package main
@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 	"unsafe"
@@ -27,6 +28,10 @@ func main() {
 	log.SetFlags(0)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
+	if len(os.Args) == 2 && os.Args[1] == "settings" {
+		printSettings()
+		return
+	}
 	cfg, err := callsign.ConfigFromEnv()
 	if err != nil {
 		log.Fatal(err)
@@ -51,6 +56,20 @@ func main() {
 	case err != nil && ctx.Err() == nil:
 		log.Fatal(err)
 	}
+}
+
+// printSettings does not connect.
+func printSettings() {
+	cfg, err := callsign.ConfigFromEnv()
+	if err == nil {
+		_, err = callsign.New(cfg)
+	}
+	if err != nil {
+		fmt.Println("refused", err)
+		return
+	}
+	fmt.Printf("%s\t%s\t%s\t%s\t%s\t%t\t%d\n", strings.Join(cfg.Endpoints, ","), cfg.TokenFile,
+		cfg.CAFile, cfg.CertFile, cfg.KeyFile, cfg.InsecureToken, cfg.Timeout.Milliseconds())
 }
 
 func run(ctx context.Context, c *callsign.Client, args []string) error {
