@@ -5,6 +5,7 @@
 //! decision ends the others. All requests of this crate can be repeated.
 
 use std::{
+    env, fs,
     future::Future,
     sync::Mutex,
     time::{Duration, SystemTime},
@@ -75,16 +76,18 @@ fn retry_after(response: &Response) -> Option<Duration> {
 
 pub(crate) struct Attempts {
     state: Mutex<State>,
-    /// For all attempts but the first. It keeps no connections, which may all lead to one replica.
-    fresh: Client,
     pub late_min: Duration,
 }
 
 struct State {
     kept: Client,
+    /// For all attempts but the first. It keeps no connections, which may all lead to one replica.
+    fresh: Client,
+    /// The CA certificates that `fresh` was made with.
+    trusted: Option<Vec<u8>>,
     replaced: Instant,
     round_trip: Duration,
-    warned: Option<Instant>,
+    has_warned: bool,
 }
 
 fn new_client(idle_max: usize) -> Client {
@@ -96,12 +99,22 @@ fn new_client(idle_max: usize) -> Client {
         .expect("the node made an HTTP client when it registered")
 }
 
+/// The file that a client reads when it is made, and never again.
+fn read_trusted() -> Option<Vec<u8>> {
+    fs::read(env::var_os("SSL_CERT_FILE")?).ok()
+}
+
 impl Attempts {
     pub fn new() -> Self {
-        let kept = new_client(usize::MAX);
-        let state =
-            State { kept, replaced: Instant::now(), round_trip: Duration::ZERO, warned: None };
-        Self { state: Mutex::new(state), fresh: new_client(0), late_min: LATE_MIN }
+        let state = State {
+            trusted: read_trusted(),
+            kept: new_client(usize::MAX),
+            fresh: new_client(0),
+            replaced: Instant::now(),
+            round_trip: Duration::ZERO,
+            has_warned: false,
+        };
+        Self { state: Mutex::new(state), late_min: LATE_MIN }
     }
 
     /// The first decision within `patience`. A replica may hold each attempt for `wait`.
@@ -117,7 +130,8 @@ impl Attempts {
     {
         let (deadline, overdue) = (Instant::now() + patience, Instant::now() + wait + PATIENCE);
         let held = if wait.is_zero() { wait } else { wait + WAIT_SLACK };
-        let (mut client, mut late) = self.begin();
+        let (kept, mut late) = self.begin();
+        let mut kept = Some(kept);
         let mut running = JoinSet::new();
         let (mut next, mut pause, mut denials) = (Instant::now(), PAUSE_MIN, 0);
         let mut error = anyhow!("no time is left");
@@ -125,9 +139,10 @@ impl Attempts {
         loop {
             let began = Instant::now();
             if began >= next && began < deadline && running.len() < AT_A_TIME_MAX {
+                let client = kept.take().unwrap_or_else(|| self.fresh());
                 let answer = timeout((deadline - began).min(wait + ATTEMPT), attempt(&client));
                 running.spawn(async move { (is_first, began, answer.await) });
-                (client, next) = (self.fresh.clone(), began + held + late);
+                next = began + held + late;
                 late = late.max(ATTEMPT.min(late * 2));
                 is_first = false;
             }
@@ -158,11 +173,21 @@ impl Attempts {
         }
     }
 
-    /// Once in `PATIENCE` for all requests.
+    /// The client of a later attempt, which trusts the CAs that are in the file now.
+    fn fresh(&self) -> Client {
+        let trusted = read_trusted();
+        let mut state = self.state.lock().unwrap();
+        if trusted.is_some() && trusted != state.trusted {
+            (state.fresh, state.trusted) = (new_client(0), trusted);
+        }
+        state.fresh.clone()
+    }
+
+    /// Once for all requests, until one of them is decided.
     fn warn(&self, error: &Error) {
         let mut state = self.state.lock().unwrap();
-        if state.warned.is_none_or(|warned| warned.elapsed() >= PATIENCE) {
-            state.warned = Some(Instant::now());
+        if !state.has_warned {
+            state.has_warned = true;
             log::warn!("callsign does not answer, and processes wait for it: {error:#}");
         }
     }
@@ -176,6 +201,10 @@ impl Attempts {
     /// If only a later attempt was decided, the kept connections may lead to a bad replica.
     fn note(&self, was_first: bool, round_trip: Option<Duration>) {
         let mut state = self.state.lock().unwrap();
+        if state.has_warned {
+            state.has_warned = false;
+            log::warn!("callsign answers again");
+        }
         if let Some(last) = round_trip {
             state.round_trip = (state.round_trip * (SMOOTHING - 1) + last) / SMOOTHING;
         }

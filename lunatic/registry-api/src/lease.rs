@@ -84,11 +84,16 @@ impl Callsign {
     /// Renews the lease of a lunatic node, and takes it again when it has ended. Never returns.
     pub async fn keep_lease(&self, node: u64, tenure: &Tenure) {
         let mut patience = ATTEMPT;
+        let mut has_warned = false;
         loop {
             let sent = now();
             let next = match self.renew(node, sent, patience).await {
                 Ok(Some(Lease { renew, stop })) => {
                     tenure.set_end(stop);
+                    if has_warned {
+                        has_warned = false;
+                        log::warn!("the lease of this node is renewed again");
+                    }
                     // Silent attempts must not use up a short lease.
                     patience = (renew - sent).clamp(PAUSE_MAX, ATTEMPT);
                     renew
@@ -101,7 +106,10 @@ impl Callsign {
                     now() + RETRY
                 }
                 Err(error) => {
-                    log::debug!("a heartbeat has failed: {error:#}");
+                    if !has_warned {
+                        has_warned = true;
+                        log::warn!("the lease of this node cannot be renewed: {error:#}");
+                    }
                     (sent + PAUSE_MAX).max(now() + RETRY)
                 }
             };
