@@ -22,13 +22,15 @@
 
 struct cancel;
 struct local;
+struct trouble_queue;
 
 struct callsign {
-    struct transport *transport; /* NULL in local mode */
-    struct local *local;         /* NULL except in local mode */
+    struct transport *transport;    /* NULL in local mode */
+    struct local *local;            /* NULL except in local mode */
+    struct trouble_queue *troubles; /* NULL: failures are not reported */
     uint32_t timeout_ms;
     bool is_inner;         /* a copy for requests whose answers the handle does not return */
-    bool is_branch;        /* does not own `transport` and `local` */
+    bool is_branch;        /* does not own `transport`, `local` and `troubles` */
     struct cancel *cancel; /* NULL: its calls cannot be cancelled */
     uint64_t until_ms;     /* no request lasts longer; 0: no such limit */
     unsigned forks;        /* call_count_forks() when it was made */

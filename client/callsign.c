@@ -12,6 +12,7 @@
 #include "client/local/local.h"
 #include "client/node_doc.h"
 #include "client/token_file.h"
+#include "client/trouble.h"
 
 /* Elements of `reserved` in each request. */
 enum { RESERVED_N = 3 };
@@ -152,6 +153,13 @@ static enum callsign_result open_transport(struct callsign *c, const struct call
     if (!transport_new(config->endpoints, config->endpoints_count, &owned, why, &c->transport)) {
         return fail(ret_why, CALLSIGN_INVALID, why);
     }
+    /* An older program cannot turn the messages off, and may use descriptor 2 for its data. */
+    if (config->size >= offsetof(struct callsign_config, trouble_data)) {
+        c->troubles = trouble_queue_new(config->on_trouble, config->trouble_data);
+        if (c->troubles == NULL) {
+            return fail(ret_why, CALLSIGN_FAILED, "out of memory");
+        }
+    }
     return CALLSIGN_DONE;
 }
 
@@ -238,6 +246,7 @@ void callsign_free(struct callsign *c)
         return;
     }
     if (!c->is_branch) {
+        trouble_queue_free(c->troubles);
         transport_free(c->transport);
         local_free(c->local);
     }

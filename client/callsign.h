@@ -112,6 +112,32 @@ const char *callsign_result_name(enum callsign_result result);
 /* The version of the library, such as "0.1.0". It may be newer than this header. */
 const char *callsign_version(void);
 
+enum callsign_trouble_source {
+    CALLSIGN_TROUBLE_KEEPER = 1,
+    CALLSIGN_TROUBLE_WATCH = 2,
+    CALLSIGN_TROUBLE_MIRROR = 3,
+    CALLSIGN_TROUBLE_LEAD = 4, /* callsign_lead(), while it waits or leads */
+};
+
+enum callsign_trouble_state {
+    CALLSIGN_TROUBLE_FAILING = 1,   /* it cannot work, and keeps trying */
+    CALLSIGN_TROUBLE_RECOVERED = 2, /* it works again */
+    CALLSIGN_TROUBLE_ENDED = 3,     /* the thread of a watcher has given up */
+};
+
+/* Valid during the callback. Later versions may add members, sources and states. */
+struct callsign_trouble {
+    enum callsign_trouble_source source;
+    enum callsign_trouble_state state;
+    const char *code;    /* of the cause, such as "unauthorized" or "unreachable"; RECOVERED: "" */
+    const char *message; /* in English: the node or name, the state and the cause */
+};
+
+/* Called once when a keeper, watch, mirror or candidate begins to fail, and once when it recovers.
+ * A thread of the handle makes these calls, in order, so a slow callback delays no heartbeat. It
+ * must not use the handle; callsign_free() waits for it. */
+typedef void (*callsign_trouble_cb)(void *data, const struct callsign_trouble *trouble);
+
 struct callsign_config {
     size_t size; /* sizeof(struct callsign_config) */
     /* "https://host:port", tried in turn. The default scheme is https if one of the files below is
@@ -120,7 +146,8 @@ struct callsign_config {
     size_t endpoints_count; /* 0: local mode; up to CALLSIGN_ENDPOINTS_MAX */
     uint32_t timeout_ms;    /* call timeout; 0: CALLSIGN_TIMEOUT_DEFAULT_MS */
     const char *token;      /* bearer token; NULL: none, or that in `token_file` */
-    /* These files must be readable when the handle is created: */
+    /* These files must be readable when the handle is created. Each connection reads them again. A
+     * call that fails within 5 s after one was changed is retried until its deadline. */
     const char *ca_file;   /* PEM, CAs to trust; NULL: the system's CAs */
     const char *cert_file; /* PEM, this client's certificate; NULL: none */
     const char *key_file;  /* PEM, its key; NULL: in cert_file */
@@ -128,8 +155,13 @@ struct callsign_config {
     bool insecure_token;
     /* Its first line is the bearer token, and has precedence over `token`. It is read again for
      * each connection and when a replica refuses the token, so a token can be replaced while the
-     * handle is in use. NULL: none. */
+     * handle is in use. A watch or candidate whose token expires or is revoked waits for the next
+     * one. NULL: none. */
     const char *token_file;
+    /* NULL: each message is a line on standard error, which is dropped if the reader is stuck.
+     * Programs that were built with version 0.3 or older print nothing. */
+    callsign_trouble_cb on_trouble;
+    void *trouble_data;
 };
 
 struct callsign_entry {
@@ -688,6 +720,7 @@ typedef bool (*callsign_event_cb)(void *data, const struct callsign_event *event
  * lost; within 5 s if a majority of them works and can be reached. Blocks until the
  * callback returns false (DONE), the replicas refuse the watch (INVALID), no endpoint
  * is a replica of callsign (FAILED), or the handle is cancelled (UNAVAILABLE).
+ * on_trouble of the handle gets the cause of DISCONNECTED.
  */
 enum callsign_result callsign_watch(struct callsign *c, const struct callsign_watch *watch,
                                     callsign_event_cb on_event, void *data,

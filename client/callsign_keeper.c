@@ -21,6 +21,7 @@
  */
 #include "client/keeper.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,6 +52,30 @@ static void tell(struct callsign_keeper *k, enum callsign_node_event event)
     }
 }
 
+/* `failure` NULL: a heartbeat has succeeded. */
+static void report_health(struct callsign_keeper *k, const struct callsign_answer *failure)
+{
+    if (k->owner.on_health != NULL) {
+        k->owner.on_health(k->owner.data, failure);
+    } else if (failure != NULL) {
+        trouble_fail(&k->trouble, failure->code, failure->message);
+    } else {
+        trouble_recover(&k->trouble);
+    }
+}
+
+/* No request has failed if the machine was suspended, or a callback took long. */
+static void report_failure(struct callsign_keeper *k)
+{
+    struct callsign_answer failure = k->answer;
+
+    if (failure.result == CALLSIGN_DONE) {
+        (void)call_finish(&failure, CALLSIGN_UNAVAILABLE, "unreachable",
+                          "the lease was not renewed for half of its time");
+    }
+    report_health(k, &failure);
+}
+
 void callsign_keeper_answer(const struct callsign_keeper *k, struct callsign_answer *ret_answer)
 {
     *ret_answer = k->answer;
@@ -79,6 +104,7 @@ static void tell_time(struct callsign_keeper *k)
     while (clock_now_ms() >= next_event_ms(k)) {
         if (!k->silent) {
             k->silent = true;
+            report_failure(k);
             tell(k, CALLSIGN_NODE_SILENT);
         } else {
             k->expired = true;
@@ -157,6 +183,7 @@ static uint64_t renew(struct callsign_keeper *k, uint64_t sent_ms)
 
     begin_lease(k, sent_ms);
     k->silent = k->expired = k->refused = false;
+    report_health(k, NULL);
     notice_restore(k);
     if (k->phase == KEEPER_LOST) {
         k->phase = KEEPER_RETURNING;
@@ -192,6 +219,9 @@ static uint64_t fail(struct callsign_keeper *k)
     const uint64_t spent_ms = clock_now_ms() - k->asked_ms;
 
     k->tend_ms = UINT64_MAX; /* the next heartbeat must not wait for names */
+    if (k->answer.result == CALLSIGN_INVALID || !has_lease(k)) {
+        report_failure(k);
+    }
     if (k->answer.result == CALLSIGN_INVALID && !k->refused && is_known(k, CALLSIGN_NODE_REFUSED)) {
         k->refused = true;
         tell(k, CALLSIGN_NODE_REFUSED);
@@ -419,6 +449,8 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     k->hurried = k->steady;
     k->together = CALLSIGN_BATCH_MAX;
     k->tend_ms = UINT64_MAX;
+    trouble_init(&k->trouble, c->troubles, CALLSIGN_TROUBLE_KEEPER, "the keeper of node %" PRIu64,
+                 node->node_id);
     holdings_init(&k->holdings);
     (void)pthread_mutex_init(&k->lock, NULL);
     thread_cond_init(&k->wake);

@@ -60,6 +60,9 @@ struct candidate {
     struct rivals rivals;
     uint64_t revision;      /* of the registry, in the last answer; 0: there was none */
     uint64_t others_end_ms; /* when leases from before a restore have ended; 0: there was none */
+    struct trouble trouble; /* while it waits */
+    char cause[CALLSIGN_MESSAGE_MAX]; /* of the last request, if it failed; otherwise "" */
+    bool was_admitted;                /* a replica has accepted a token of this candidate */
 };
 
 /* One node of the candidate. */
@@ -73,7 +76,8 @@ struct callsign_leadership {
     _Atomic(uint64_t) token; /* 0: the name is not won yet */
     uint64_t mark;           /* of `token` */
     _Atomic(enum stage) stage;
-    bool seen; /* for the watch: the name is ours in the state that is being sent */
+    struct trouble trouble; /* for the thread of the keeper, while `work` runs */
+    bool seen;              /* for the watch: the name is ours in the state that is being sent */
 };
 
 static void lose(struct callsign_leadership *l)
@@ -146,12 +150,47 @@ static bool on_heartbeat(void *data, struct callsign *c)
     return true;
 }
 
+/* While the candidate waits, its own requests report the same failures. */
+static void on_health(void *data, const struct callsign_answer *failure)
+{
+    struct callsign_leadership *l = data;
+
+    if (atomic_load(&l->stage) != STAGE_WORKS) {
+        return;
+    }
+    if (failure != NULL) {
+        trouble_fail(&l->trouble, failure->code, failure->message);
+    } else {
+        trouble_recover(&l->trouble);
+    }
+}
+
 /* --- The name ------------------------------------------------------------------------ */
 
-/* Whether the same request may succeed later. */
-static bool is_passing(const struct callsign_answer *a)
+/* Whether the same request may succeed later. A token that has worked can be replaced in its file. */
+static bool is_passing(const struct candidate *k, const struct callsign_answer *a)
 {
+    if (strcmp(a->code, "unauthorized") == 0) {
+        return k->was_admitted && transport_follows_token(k->c.transport);
+    }
     return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
+}
+
+/* Reports the first failure of a wait that continues, and the recovery. A request that the end of
+ * the wait has cut short says nothing about the cause. */
+static void note_result(struct candidate *k, const struct callsign_answer *a)
+{
+    const bool is_decided = callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED;
+    const bool is_over = clock_now_ms() >= k->until_ms || cancel_is_set(k->c.cancel);
+
+    if (is_decided && a->result != CALLSIGN_INVALID) {
+        k->was_admitted = true;
+        k->cause[0] = '\0';
+        trouble_recover(&k->trouble);
+    } else if (!is_over && is_passing(k, a)) {
+        (void)snprintf(k->cause, sizeof(k->cause), "%s", a->message);
+        trouble_fail(&k->trouble, a->code, a->message);
+    }
 }
 
 /* Whether the candidate may continue to wait. From now on, its requests end with its wait. */
@@ -206,6 +245,7 @@ static bool await_free(struct candidate *k, struct callsign_entry *holder)
         }
         get.wait_ms = wait_ms < CALLSIGN_WAIT_MAX_MS ? (uint32_t)wait_ms : CALLSIGN_WAIT_MAX_MS;
         (void)callsign_get(&k->c, &get, &a);
+        note_result(k, &a);
     }
     return a.result == CALLSIGN_NOT_FOUND && may_wait(k);
 }
@@ -229,10 +269,11 @@ static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
 
     for (size_t failures = 0;; failures++) {
         (void)callsign_put(&k->c, &put, a);
+        note_result(k, a);
         if (callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED && saw_break(k, a)) {
             return give_up_node(a, "the cluster was restored or rebuilt");
         }
-        if (a->result == CALLSIGN_DONE || a->result == CALLSIGN_UNKNOWN || !is_passing(a)) {
+        if (a->result == CALLSIGN_DONE || a->result == CALLSIGN_UNKNOWN || !is_passing(k, a)) {
             return a->result == CALLSIGN_DONE;
         }
         if (a->has_entry && is_ours(l, &a->entry)) {
@@ -258,7 +299,10 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
     /* Heartbeats that do not see the token were sent before this confirmation. */
     atomic_store(&l->token, a->entry.revision);
     do {
-        confirmed = confirmed || confirm_name(l, &k->c, &read);
+        if (!confirmed) {
+            confirmed = confirm_name(l, &k->c, &read);
+            note_result(k, &read);
+        }
         if (callsign_lead_left_ms(l) == 0) {
             return give_up_node(a, "the name or the lease was lost before the work began");
         }
@@ -267,7 +311,7 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
             l->mark = read.mark;
             return true;
         }
-    } while ((confirmed || is_passing(&read)) && pause_candidate(k, LOOK_MS));
+    } while ((confirmed || is_passing(k, &read)) && pause_candidate(k, LOOK_MS));
     if (!confirmed) {
         *a = read;
         return false;
@@ -322,6 +366,7 @@ static struct callsign_watcher *guard(struct callsign_leadership *l)
     struct callsign_watcher *w = NULL;
     struct callsign c = call_detach(&k->c, NULL);
 
+    c.troubles = NULL; /* the leadership does not depend on the watch */
     l->seen = true;
     (void)callsign_watcher_start(&c, &watch, on_event, l, &w);
     return w;
@@ -353,6 +398,7 @@ static bool take_node(struct callsign_leadership *l, struct callsign_answer *a)
                                        .last_event = CALLSIGN_NODE_EXPIRED};
     const struct keeper_owner owner = {.on_event = on_node,
                                        .on_heartbeat = on_heartbeat,
+                                       .on_health = on_health,
                                        .data = l,
                                        .heartbeats = HEARTBEATS_N,
                                        .cancel = &l->ending};
@@ -363,6 +409,7 @@ static bool take_node(struct callsign_leadership *l, struct callsign_answer *a)
         a->result = CALLSIGN_UNAVAILABLE;
         (void)snprintf(a->code, sizeof(a->code), "unreachable");
     }
+    note_result(k, a);
     return a->result == CALLSIGN_DONE;
 }
 
@@ -408,6 +455,8 @@ static bool try_node(struct candidate *k, callsign_work_cb work, void *data,
     struct callsign_leadership l = {
         .candidate = k, .node_id = random_id(), .process_id = random_id(), .data = data};
 
+    trouble_init(&l.trouble, k->c.troubles, CALLSIGN_TROUBLE_LEAD, "the leader of '%.80s'",
+                 k->lead.name);
     cancel_init(&l.ending, NULL);
     if (take_node(&l, a)) {
         if (compete(&l, a) && await_begin(&l, a)) {
@@ -436,14 +485,19 @@ enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lea
         return ret_answer->result;
     }
     k.c.timeout_ms = lead->timeout_ms != 0 ? lead->timeout_ms : c->timeout_ms;
+    trouble_init(&k.trouble, c->troubles, CALLSIGN_TROUBLE_LEAD, "the candidate for '%.80s'",
+                 lead->name);
     do {
         failures = try_node(&k, work, data, ret_answer) ? 0 : failures + 1;
-    } while (ret_answer->result != CALLSIGN_DONE && is_passing(ret_answer) &&
+    } while (ret_answer->result != CALLSIGN_DONE && is_passing(&k, ret_answer) &&
              pause_candidate(&k, failures > 0 ? transport_pause_ms(failures - 1) : 0));
     if (ret_answer->result != CALLSIGN_DONE && ret_answer->result != CALLSIGN_UNKNOWN &&
         cancel_is_set(c->cancel)) {
         ret_answer->has_entry = false;
         return call_finish_cancelled(ret_answer);
+    }
+    if (ret_answer->result != CALLSIGN_DONE) {
+        text_add_cause(ret_answer->message, sizeof(ret_answer->message), k.cause);
     }
     return ret_answer->result;
 }

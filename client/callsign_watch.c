@@ -45,7 +45,14 @@ static void *run(void *data)
 {
     struct callsign_watcher *w = data;
 
-    (void)watch_run(&w->watch);
+    if (watch_run(&w->watch) == CALLSIGN_DONE) {
+        return NULL;
+    }
+    if (w->watch.trouble == &w->watch.own_trouble) {
+        trouble_end(w->watch.trouble, w->answer.code, w->answer.message);
+    } else {
+        trouble_fail(w->watch.trouble, w->answer.code, w->answer.message);
+    }
     return NULL;
 }
 
@@ -71,9 +78,9 @@ static bool keep(struct callsign_watcher *w, const struct callsign_watch *watch)
     return text == NULL || w->text != NULL;
 }
 
-enum callsign_result callsign_watcher_start(struct callsign *c, const struct callsign_watch *watch,
-                                            callsign_event_cb on_event, void *data,
-                                            struct callsign_watcher **ret_watcher)
+enum callsign_result watch_start(struct callsign *c, const struct callsign_watch *watch,
+                                 const struct watch_owner *owner,
+                                 struct callsign_watcher **ret_watcher)
 {
     struct callsign_watcher *w = calloc(1, sizeof(*w));
 
@@ -82,8 +89,11 @@ enum callsign_result callsign_watcher_start(struct callsign *c, const struct cal
     }
     w->c = call_detach(c, NULL);
     watch_init(&w->watch, &w->c, &w->wanted, &w->answer);
-    w->watch.on_event = on_event;
-    w->watch.data = data;
+    w->watch.on_event = owner->on_event;
+    w->watch.data = owner->data;
+    if (owner->trouble != NULL) {
+        w->watch.trouble = owner->trouble;
+    }
     if (!watch_check(&w->c, watch, &w->answer)) {
         free_watcher(w);
         return CALLSIGN_INVALID;
@@ -94,6 +104,15 @@ enum callsign_result callsign_watcher_start(struct callsign *c, const struct cal
     }
     *ret_watcher = w;
     return CALLSIGN_DONE;
+}
+
+enum callsign_result callsign_watcher_start(struct callsign *c, const struct callsign_watch *watch,
+                                            callsign_event_cb on_event, void *data,
+                                            struct callsign_watcher **ret_watcher)
+{
+    const struct watch_owner owner = {.on_event = on_event, .data = data};
+
+    return watch_start(c, watch, &owner, ret_watcher);
 }
 
 enum callsign_result callsign_watcher_stop(struct callsign_watcher *w)

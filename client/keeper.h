@@ -16,6 +16,7 @@
 
 #include "client/call.h"
 #include "client/holdings.h"
+#include "client/trouble.h"
 
 enum keeper_phase {
     KEEPER_HELD,
@@ -33,6 +34,9 @@ struct keeper_owner {
     void *data;
     unsigned heartbeats;   /* in the time of a lease */
     struct cancel *cancel; /* ends the requests of the thread; may be NULL */
+    /* Gets the cause when heartbeats fail, and NULL when one has succeeded. NULL: the keeper
+     * reports that itself. */
+    void (*on_health)(void *data, const struct callsign_answer *failure);
 };
 
 struct callsign_keeper {
@@ -43,6 +47,7 @@ struct callsign_keeper {
     void *texts;               /* copies that `node` points to */
     struct keeper_owner owner;
     struct callsign_answer answer;
+    struct trouble trouble;
 
     enum keeper_phase phase;
     bool silent, expired, refused; /* these events were reported */

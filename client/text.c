@@ -1,5 +1,6 @@
 #include "client/text.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -206,4 +207,13 @@ bool text_is_line(const char *s)
         s++;
     }
     return *s == '\0';
+}
+
+void text_add_cause(char *message, size_t size, const char *cause)
+{
+    const size_t len = strlen(message);
+
+    if (strstr(message, cause) == NULL) {
+        (void)snprintf(message + len, size - len, "; last cause: %s", cause);
+    }
 }

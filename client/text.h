@@ -56,4 +56,8 @@ bool text_copy(char *to, size_t size, const char *bytes, size_t n);
 /* Whether `s` has no control characters, such as line feeds. */
 bool text_is_line(const char *s);
 
+/* Appends an earlier cause to the message of a timeout, unless it is empty or is there already.
+ * `size` is that of the buffer; what does not fit is cut. */
+void text_add_cause(char *message, size_t size, const char *cause);
+
 #endif

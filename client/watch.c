@@ -21,6 +21,7 @@
  */
 #include "client/watch.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -38,7 +39,6 @@
 enum {
     IDLE_MS = 15000,     /* replicas send a bookmark every 5 s; those of release 0.1.0 every 10 s */
     BEGIN_MAX_MS = 4000, /* a replica begins a stream, or refuses it, within 3 s by default */
-    RESERVED_N = 2,
 };
 
 struct event_stream {
@@ -59,8 +59,9 @@ struct event_stream {
     bool malformed;    /* the stream had an invalid event */
     bool connected;    /* this connection sent an event */
     bool loss_told;
-    size_t failures; /* successive attempts without an event */
-    size_t denials;  /* of them, since a replica has accepted the token: those after a 401 or 403 */
+    bool was_admitted; /* a replica has accepted a token of this watch */
+    size_t failures;   /* successive attempts without an event */
+    size_t denials; /* of them, since a replica has accepted the token: those after a 401 or 403 */
     struct callsign_answer denial;
     size_t lost;    /* successive addresses without an event */
     size_t strange; /* successive endpoints that are not replicas */
@@ -71,6 +72,7 @@ void watch_init(struct watch *w, struct callsign *c, const struct callsign_watch
                 struct callsign_answer *answer)
 {
     *w = (struct watch){.c = c, .wanted = wanted, .answer = answer, .idle_ms = IDLE_MS};
+    w->trouble = &w->own_trouble;
     (void)pthread_mutex_init(&w->lock, NULL);
     thread_cond_init(&w->wake);
 }
@@ -79,45 +81,6 @@ void watch_fini(struct watch *w)
 {
     (void)pthread_cond_destroy(&w->wake);
     (void)pthread_mutex_destroy(&w->lock);
-}
-
-bool watch_check(const struct callsign *c, const struct callsign_watch *wanted,
-                 struct callsign_answer *answer)
-{
-    if (!call_check(c, answer, wanted->reserved, RESERVED_N)) {
-        return false;
-    }
-    if (wanted->mark != 0 && !wanted->has_after) {
-        (void)call_finish(answer, CALLSIGN_INVALID, "bad_request",
-                          "a history mark needs the revision in `after`");
-        return false;
-    }
-    if (wanted->name != NULL && wanted->prefix != NULL) {
-        (void)call_finish(answer, CALLSIGN_INVALID, "bad_request",
-                          "a watch takes a name or a prefix, not both");
-        return false;
-    }
-    if (wanted->name != NULL) {
-        return call_check_name(answer, wanted->name);
-    }
-    return wanted->prefix == NULL || wanted->prefix[0] == '\0' ||
-           call_check_name(answer, wanted->prefix);
-}
-
-bool watch_accepts_name(const struct callsign_watch *wanted, uint64_t env_id, const char *name)
-{
-    if (env_id != wanted->env_id) {
-        return false;
-    }
-    if (wanted->name != NULL) {
-        return strcmp(name, wanted->name) == 0;
-    }
-    return wanted->prefix == NULL || strncmp(name, wanted->prefix, strlen(wanted->prefix)) == 0;
-}
-
-bool watch_knows(const struct callsign_watch *wanted, enum callsign_event_kind kind)
-{
-    return kind <= CALLSIGN_EVENT_DISCONNECTED || kind <= wanted->last_event;
 }
 
 void watch_stop(void *data)
@@ -302,6 +265,8 @@ static bool on_sse(void *data, const struct sse_event *event)
     }
     s->connected = true;
     s->loss_told = false;
+    s->was_admitted = true;
+    trouble_recover(s->watch->trouble);
     s->told = true;
     s->event.is_last = event->id != NULL;
     if (s->event.kind == CALLSIGN_EVENT_RESET) {
@@ -459,6 +424,19 @@ static bool is_hopeless(struct event_stream *s, const struct channel *ch, const 
     return s->strange == endpoints || s->guarded == endpoints;
 }
 
+/* Whether the token has expired or was revoked, and its file may get another one. A token that has
+ * never worked is a mistake, which ends the watch, except that of a mirror. */
+static bool awaits_token(const struct event_stream *s, const struct channel *ch)
+{
+    const struct callsign *c = s->watch->c;
+
+    if (transport_awaits_files(c->transport, ch)) {
+        return true;
+    }
+    return (s->was_admitted || c->is_inner) && transport_follows_token(c->transport) &&
+           strcmp(s->denial.code, "unauthorized") == 0;
+}
+
 /* Whether the watch is refused; then the answer is finished. Replicas may have different tokens, so
  * a 401 or 403 counts when all addresses were tried, and none has accepted the token. */
 static bool is_refused(struct event_stream *s, const struct channel *ch,
@@ -477,10 +455,24 @@ static bool is_refused(struct event_stream *s, const struct channel *ch,
     } else {
         s->denials = 0;
     }
-    if (s->denials >= addresses) {
-        *s->watch->answer = s->denial;
+    if (s->denials < addresses || awaits_token(s, ch)) {
+        return false;
     }
-    return s->denials >= addresses;
+    *s->watch->answer = s->denial;
+    return true;
+}
+
+/* A refused token says more than an endpoint that is down. `why` is that of the last attempt. */
+static void report_loss(const struct event_stream *s, const struct channel *ch, const char *why)
+{
+    const char *code = channel_answer(ch)->code;
+
+    if (s->denials > 0) {
+        trouble_fail(s->watch->trouble, s->denial.code, s->denial.message);
+        return;
+    }
+    trouble_fail(s->watch->trouble, code[0] != '\0' ? code : "unreachable",
+                 why[0] != '\0' ? why : "the stream ended without an event");
 }
 
 /* Counts an attempt that has ended, and reports once that all addresses have failed. `failed`: how
@@ -522,6 +514,7 @@ static void follow(struct event_stream *s, struct channel *ch)
         const uint64_t begin_ms = plan_begin(s, count_addresses(t, ch));
         enum channel_attempt attempt;
         size_t addresses, failed;
+        bool goes_on;
 
         if (!s->has_place && s->told && !tell_kind(s, CALLSIGN_EVENT_RESET)) {
             return;
@@ -538,7 +531,11 @@ static void follow(struct event_stream *s, struct channel *ch)
             clock_now_ms() - begun_ms >= begin_ms) {
             failed = 0; /* it may only be slow */
         }
-        if (!note_end(s, failed, addresses) || !pause_ms(w, plan_pause(s, ch, addresses))) {
+        goes_on = note_end(s, failed, addresses);
+        if (goes_on && s->loss_told) {
+            report_loss(s, ch, why);
+        }
+        if (!goes_on || !pause_ms(w, plan_pause(s, ch, addresses))) {
             return;
         }
     }
@@ -561,6 +558,7 @@ enum callsign_result watch_run(struct watch *w)
                              .place = w->wanted->after,
                              .mark = w->wanted->mark};
     struct channel *ch;
+    const char *text;
 
     if (w->c->local != NULL) {
         return local_watch(w->c->local, w);
@@ -570,6 +568,10 @@ enum callsign_result watch_run(struct watch *w)
     if (ch == NULL) {
         return call_finish(w->answer, CALLSIGN_FAILED, "no_memory", "out of memory");
     }
+    text = w->wanted->name != NULL ? w->wanted->name : w->wanted->prefix;
+    trouble_init(&w->own_trouble, w->c->troubles, CALLSIGN_TROUBLE_WATCH,
+                 "the watch of '%.80s%s' in environment %" PRIu64, text != NULL ? text : "",
+                 w->wanted->name != NULL ? "" : "*", w->wanted->env_id);
     sse_init(&s.sse, on_sse, &s);
     set_channel(w, ch);
     follow(&s, ch);

@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "client/callsign.h"
+#include "client/trouble.h"
 
 struct channel;
 
@@ -22,6 +23,8 @@ struct watch {
     callsign_event_cb on_event;
     void *data;
     struct callsign_answer *answer;
+    struct trouble *trouble; /* `own_trouble`, or that of a mirror */
+    struct trouble own_trouble;
     uint64_t idle_ms; /* after this time without an event the connection is closed */
     atomic_bool stopping;
     pthread_mutex_t lock;    /* of `channel` */
@@ -48,6 +51,18 @@ bool watch_tell(const struct watch *w, const struct callsign_event *event);
 
 /* Runs the watch until it ends, and returns the result of the answer. */
 enum callsign_result watch_run(struct watch *w);
+
+struct watch_owner {
+    callsign_event_cb on_event;
+    void *data;
+    /* Borrowed from an owner that starts another watcher if this one ends. NULL: it has its own. */
+    struct trouble *trouble;
+};
+
+/* As callsign_watcher_start(). */
+enum callsign_result watch_start(struct callsign *c, const struct callsign_watch *watch,
+                                 const struct watch_owner *owner,
+                                 struct callsign_watcher **ret_watcher);
 
 /* Ends the watch. Any thread may call it; `data` is the watch. */
 void watch_stop(void *data);

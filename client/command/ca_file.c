@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -245,12 +246,14 @@ static void follow_source(const char *path, const char *own, const char *cluster
 
 void ca_file_follow_replica(const char *path)
 {
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     struct ca_file_item first;
     struct text_buf own;
 
     if (!is_named_after(path, "callsign-")) {
         return;
     }
+    (void)pthread_mutex_lock(&lock);
     text_init(&own, FILE_BYTES_MAX);
     if (read_text(path, &own) && find_item(text_string(&own), &first)) {
         if (first.generation != 0 && is_named_after(path, first.cluster)) {
@@ -258,4 +261,5 @@ void ca_file_follow_replica(const char *path)
         }
     }
     text_fini(&own);
+    (void)pthread_mutex_unlock(&lock);
 }

@@ -162,6 +162,9 @@ static void on_node(void *data, enum callsign_node_event event)
     struct keeping *k = data;
     struct callsign_answer a = {.message = ""};
 
+    if (event == CALLSIGN_NODE_SILENT && k->refused) {
+        return; /* the cause was printed */
+    }
     if (event == CALLSIGN_NODE_SILENT || event == CALLSIGN_NODE_REFUSED) {
         callsign_keeper_answer(k->keeper, &a);
     }
@@ -169,7 +172,8 @@ static void on_node(void *data, enum callsign_node_event event)
     if (event == CALLSIGN_NODE_RESTORED && callsign_keeper_incarnation(k->keeper) != 0) {
         print_incarnation(k->form, callsign_keeper_incarnation(k->keeper));
     }
-    if (event == CALLSIGN_NODE_REFUSED || event == CALLSIGN_NODE_HEARD) {
+    if (event == CALLSIGN_NODE_REFUSED || event == CALLSIGN_NODE_HEARD ||
+        event == CALLSIGN_NODE_RESTORED) {
         k->refused = event == CALLSIGN_NODE_REFUSED;
     } else if ((event == CALLSIGN_NODE_EXPIRED && k->refused) || event == CALLSIGN_NODE_REPLACED) {
         (void)kill(getpid(), SIGTERM);

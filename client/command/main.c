@@ -17,6 +17,7 @@
 
 #include "base/redact.h"
 #include "base/standard.h"
+#include "client/call.h"
 #include "client/callsign.h"
 #include "client/command/ca_file.h"
 #include "client/command/command.h"
@@ -26,6 +27,7 @@
 #include "client/command/settings.h"
 #include "client/command/shell.h"
 #include "client/token_file.h"
+#include "client/trouble.h"
 
 static bool wants_colors(const struct options *o)
 {
@@ -74,6 +76,14 @@ static void warn_of_http(const struct callsign_config *config)
     }
 }
 
+/* `node keep` prints the events of its keeper, which say more. */
+static void on_trouble(void *data, const struct callsign_trouble *trouble)
+{
+    if (trouble->source != CALLSIGN_TROUBLE_KEEPER) {
+        trouble_print(data, trouble);
+    }
+}
+
 static int run(const struct options *o)
 {
     enum print_form form = o->json                      ? PRINT_JSON
@@ -86,7 +96,8 @@ static int run(const struct options *o)
                                      .ca_file = o->ca_file,
                                      .cert_file = o->cert_file,
                                      .key_file = o->key_file,
-                                     .insecure_token = o->insecure_token};
+                                     .insecure_token = o->insecure_token,
+                                     .on_trouble = on_trouble};
     static char why[CALLSIGN_MESSAGE_MAX];
     static char token[TOKEN_FILE_MAX];
     struct callsign *c = NULL;
@@ -109,6 +120,9 @@ static int run(const struct options *o)
     if (result != CALLSIGN_DONE) {
         (void)fprintf(stderr, "callsign: %s\n", why);
         return (int)result;
+    }
+    if (c->transport != NULL) {
+        transport_set_ca_updater(c->transport, ca_file_follow_replica);
     }
     warn_of_http(&config);
     print_use_colors(form != PRINT_JSON && wants_colors(o));

@@ -17,6 +17,7 @@
  * There are two locks, because a change of the copy may take long: its table is copied when it is
  * full. Look-ups do not take the lock `changing`. A thread that needs both takes `changing` first.
  */
+#include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -29,6 +30,7 @@
 #include "client/local/local_mirror.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/mirror_probe.h"
+#include "client/watch.h"
 
 enum {
     RESERVED_N = 4,
@@ -54,6 +56,7 @@ struct callsign_mirror {
 
     pthread_t prober;
     struct callsign_watcher *watcher; /* of the prober; NULL: it could not be started */
+    struct trouble trouble;           /* of one watcher after the other */
 
     pthread_mutex_t changing; /* of `mirror`; may be held for long */
     pthread_mutex_t lock;     /* of all members below; never held for long */
@@ -120,6 +123,7 @@ static bool can_continue(const struct callsign_mirror *m)
 /* With `changing` held. */
 static enum callsign_result start_watch(struct callsign_mirror *m)
 {
+    const struct watch_owner owner = {.on_event = on_event, .data = m, .trouble = &m->trouble};
     struct callsign_watch watch = m->watch;
 
     watch.has_after = can_continue(m);
@@ -129,7 +133,7 @@ static enum callsign_result start_watch(struct callsign_mirror *m)
     } else if (!mirror_begin(&m->mirror)) {
         return CALLSIGN_FAILED;
     }
-    return callsign_watcher_start(&m->inner, &watch, on_event, m, &m->watcher);
+    return watch_start(&m->inner, &watch, &owner, &m->watcher);
 }
 
 /* Called without a lock. If it fails, the next probe tries again. */
@@ -312,6 +316,9 @@ static struct callsign_mirror *new_mirror(struct callsign *c,
                                        .node_id = mirroring->node_id,
                                        .has_node = mirroring->has_node,
                                        .last_event = CALLSIGN_EVENT_NODE_UP};
+    trouble_init(&m->trouble, c->troubles, CALLSIGN_TROUBLE_MIRROR,
+                 "the mirror of '%.80s*' in environment %" PRIu64,
+                 m->prefix != NULL ? m->prefix : "", mirroring->env_id);
     (void)pthread_mutex_init(&m->changing, NULL);
     (void)pthread_mutex_init(&m->lock, NULL);
     thread_cond_init(&m->wake);

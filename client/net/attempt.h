@@ -28,6 +28,8 @@ enum { CHANNEL_STATUS_LIMITED = 429 }; /* a gateway limits the requests; nothing
 
 #define CHANNEL_SOURCE_FAILED SIZE_MAX
 
+struct credentials;
+
 /* Shared by all channels of a client. Strings may be NULL. */
 struct channel_config {
     char *token; /* bearer token */
@@ -36,7 +38,10 @@ struct channel_config {
     char *ca_file;   /* PEM; NULL: those of the system */
     char *cert_file; /* PEM, of the client */
     char *key_file;
-    bool insecure_token; /* may go over http to other machines */
+    bool insecure_token;             /* may go over http to other machines */
+    struct credentials *credentials; /* follows the files; needed with `token_file` */
+    /* Called before each TLS connection, by any thread, to update `ca_file`; may be NULL. */
+    void (*update_ca)(const char *path);
 };
 
 /* The result of one attempt. */
@@ -94,6 +99,7 @@ struct channel_answer {
     uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
     char date[CHANNEL_DATE_MAX]; /* Date, "" if there is none */
     bool denied;                 /* this replica does not accept the token; others may */
+    bool unauthorized;           /* `denied`, because the token is not valid at all */
     bool pings;                  /* Callsign-Ping */
     bool unwanted;               /* the sink ended the transfer */
     bool stalled;                /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */

@@ -9,14 +9,15 @@
 
 #include "base/clock.h"
 #include "client/net/connection.h"
+#include "client/net/credentials.h"
 #include "client/net/host.h"
 #include "client/net/roundtrip.h"
-#include "client/token_file.h"
 
 enum {
     REQUEST_MAX = 1 << 20, /* a batch */
     HEADERS_MAX = 16 << 10,
     STATUS_UNAUTHORIZED = 401,
+    STATUS_FORBIDDEN = 403,
     STATUS_REQUEST_TIMEOUT = 408,
     STATUS_TOO_EARLY = 425,
     STATUS_UNAVAILABLE = 503,
@@ -31,6 +32,7 @@ struct channel {
     struct text_buf common; /* headers of each request over the connection */
     struct text_buf out;    /* the request as it is sent */
     struct channel_answer answer;
+    char token[TOKEN_FILE_MAX]; /* in `common`, if it is from a file */
 };
 
 static pthread_once_t library_once = PTHREAD_ONCE_INIT;
@@ -171,13 +173,15 @@ static void put_header(struct text_buf *t, const char *name, const char *value)
     }
 }
 
-/* The file may be empty for a moment while it is replaced. */
-static void put_token(struct text_buf *t, const struct channel_config *config)
+static void put_token(struct channel *ch)
 {
-    char token[TOKEN_FILE_MAX];
-    bool read = config->token_file != NULL && token_file_read(config->token_file, token) == NULL;
+    const char *token = ch->config->token;
 
-    put_header(t, "Authorization: Bearer ", read ? token : config->token);
+    if (ch->config->token_file != NULL) {
+        credentials_read_token(ch->config->credentials, ch->token);
+        token = ch->token;
+    }
+    put_header(&ch->common, "Authorization: Bearer ", token);
 }
 
 /* The host of "http://host:port", without the zone of "[fe80::1%25eth0]:port". */
@@ -192,7 +196,7 @@ static void set_common(struct channel *ch, const char *endpoint)
     text_put(t, host, n);
     put_header(t, "", host + n + strcspn(host + n, "]"));
     put_header(t, "User-Agent: ", "callsign/" PACKAGE_VERSION);
-    put_token(t, ch->config);
+    put_token(ch);
 }
 
 /* False without memory, or if a value is not valid in a header. */
@@ -248,7 +252,8 @@ static void read_answer(struct channel_answer *a)
         (void)json_doc_string(&a->doc, 0, "code", a->code, sizeof(a->code));
         (void)json_doc_u64(&a->doc, 0, "leader", &a->leader);
     }
-    a->denied = strcmp(a->code, "unauthorized") == 0 || strcmp(a->code, "forbidden") == 0;
+    a->unauthorized = strcmp(a->code, "unauthorized") == 0;
+    a->denied = a->unauthorized || strcmp(a->code, "forbidden") == 0;
     if (a->status == CHANNEL_STATUS_LIMITED && a->code[0] == '\0') {
         (void)snprintf(a->code, sizeof(a->code), "too_many_requests");
     }
@@ -315,6 +320,9 @@ static bool open_connection(struct channel *ch, struct roundtrip *x, const char 
     uint64_t left_ms = now_ms < x->until_ms ? x->until_ms - now_ms : 1;
     uint64_t most_ms = x->request->connect_ms != 0 ? x->request->connect_ms : left_ms;
 
+    if (ch->config->update_ca != NULL && ch->config->ca_file != NULL) {
+        ch->config->update_ca(ch->config->ca_file);
+    }
     set_common(ch, endpoint);
     if (connection_open(x->connection, endpoint, most_ms < left_ms ? most_ms : left_ms)) {
         return true;
@@ -326,10 +334,18 @@ static bool open_connection(struct channel *ch, struct roundtrip *x, const char 
     return false;
 }
 
-/* Whether the token of a kept connection may have been replaced. */
-static bool has_old_token(const struct channel *ch, bool kept)
+/* Whether the token of the connection was refused, and the file has another one now. */
+static bool has_old_token(const struct channel *ch)
 {
-    return kept && ch->answer.status == STATUS_UNAUTHORIZED && ch->config->token_file != NULL;
+    const long status = ch->answer.status;
+    const bool is_refused = status == STATUS_UNAUTHORIZED || status == STATUS_FORBIDDEN;
+    char token[TOKEN_FILE_MAX];
+
+    if (!is_refused || ch->config->token_file == NULL) {
+        return false;
+    }
+    credentials_read_token(ch->config->credentials, token);
+    return strcmp(token, ch->token) != 0;
 }
 
 /* Uses the kept connection or opens a new one. */
@@ -373,6 +389,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     struct roundtrip x;
     bool answered;
     bool kept;
+    bool is_outdated;
     bool sent = false;
 
     /* A kept connection may turn out to be closed only after the request was sent. */
@@ -386,12 +403,13 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
         ch->connection.alarm = request->alarm;
         kept = connection_is_idle(&ch->connection, endpoint, now_ms) && !request->fresh;
         answered = send_request(ch, &x, endpoint, kept);
-        sent = sent || x.sent;
-        if (answered && has_old_token(ch, kept)) {
+        is_outdated = answered && kept && has_old_token(ch);
+        if (is_outdated) {
             connection_close(&ch->connection);
-            answered = false;
+        } else {
+            sent = sent || x.sent; /* a refused request had no effect */
         }
-    } while (!answered && kept && ((x.ended && !x.heard) || has_old_token(ch, kept)));
+    } while (is_outdated || (!answered && kept && x.ended && !x.heard));
     ch->connection.alarm = NULL;
     if (ch->out.cap > CHANNEL_KEEP_MAX) {
         text_fini(&ch->out);

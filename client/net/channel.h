@@ -6,8 +6,8 @@
  *   2. Redirects are not followed and no proxy is used: a status always comes
  *      from the endpoint.
  *   3. CHANNEL_UNREACHABLE means that no byte of the request was sent.
- *   4. A request that is refused with 401 over a kept connection is sent again with the token that
- *      is in the file now.
+ *   4. A request that is refused with 401 or 403 over a kept connection is sent again if the file
+ *      has another token now.
  *   5. A token is sent only over TLS or to a loopback address, unless the configuration allows
  *      more.
  *

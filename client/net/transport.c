@@ -12,6 +12,7 @@
 #include "base/hex.h"
 #include "base/redact.h"
 #include "client/cancel.h"
+#include "client/net/credentials.h"
 #include "client/net/hedge.h"
 #include "client/net/loopback.h"
 
@@ -133,6 +134,7 @@ static bool add_endpoints(struct transport *t, const char *const *endpoints, siz
 
 static void free_config(struct channel_config *config)
 {
+    credentials_free(config->credentials);
     free(config->token);
     free(config->token_file);
     free(config->ca_file);
@@ -155,6 +157,12 @@ bool transport_new(const char *const *endpoints, size_t count, struct channel_co
     t->config = *config;
     *config = (struct channel_config){.token = NULL};
     (void)pthread_mutex_init(&t->lock, NULL);
+    t->config.credentials = credentials_new(&t->config);
+    if (t->config.credentials == NULL) {
+        (void)snprintf(ret_why, CHANNEL_WHY_MAX, "out of memory");
+        transport_free(t);
+        return false;
+    }
     if (!add_endpoints(t, endpoints, count, ret_why)) {
         transport_free(t);
         return false;
@@ -177,6 +185,21 @@ void transport_free(struct transport *t)
     free_config(&t->config);
     (void)pthread_mutex_destroy(&t->lock);
     free(t);
+}
+
+void transport_set_ca_updater(struct transport *t, void (*update_ca)(const char *path))
+{
+    t->config.update_ca = update_ca;
+}
+
+bool transport_follows_token(const struct transport *t)
+{
+    return t->config.token_file != NULL;
+}
+
+bool transport_awaits_files(const struct transport *t, const struct channel *ch)
+{
+    return credentials_are_changing(t->config.credentials, channel_answer(ch));
 }
 
 /* Takes the channel that was used last, because its connection is the most likely to be open. */
@@ -398,10 +421,13 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
     struct transport *t = j->transport;
     const struct channel_answer *a = channel_answer(j->channel);
     const enum channel_attempt attempt = accept_answer(j, r, why);
+    const bool is_changing = transport_awaits_files(t, j->channel);
 
     note_answer(j, r->index);
     if (attempt == CHANNEL_ANSWERED && a->denied) {
-        return keep_denial(j, r->index, why) ? ROUND_REFUSED : ROUND_NOBODY;
+        const bool has_others = keep_denial(j, r->index, why);
+
+        return has_others || is_changing ? ROUND_REFUSED : ROUND_NOBODY;
     }
     if (attempt == CHANNEL_ANSWERED) {
         if (j->hedge.kind == HEDGE_OTHERS) {
@@ -418,7 +444,7 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
         return ROUND_OVER;
     }
     transport_note_leader(t, a->leader);
-    return attempt != CHANNEL_UNREACHABLE ? ROUND_REFUSED : ROUND_NOBODY;
+    return attempt != CHANNEL_UNREACHABLE || is_changing ? ROUND_REFUSED : ROUND_NOBODY;
 }
 
 /* Gets the result of the next attempt of the round. False: there is none. */
@@ -466,6 +492,9 @@ static enum round try_round(struct attempts *j)
     lost_ms = hedge_end_round(&j->hedge);
     j->lost_since_ms = j->lost_since_ms != 0 ? j->lost_since_ms : lost_ms;
     if (why[0] != '\0') {
+        if (time_left_ms(j) == 0) { /* the deadline may hide the cause */
+            text_add_cause(why, sizeof(why), j->result->why);
+        }
         (void)text_copy(j->result->why, sizeof(j->result->why), why, strlen(why));
     }
     return round;

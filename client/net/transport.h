@@ -23,7 +23,8 @@
  *
  * Replicas may have different tokens, so 401 or 403 is the answer only if no other replica accepts
  * the token. If an endpoint is silent, reads and writes with a key are sent to the next one as well
- * (hedge.h).
+ * (hedge.h). If TLS fails or the token is refused while its file is being replaced
+ * (credentials.h), there is another round.
  *
  * Invariants
  *   1. A write is sent again only if the first attempt had no effect, or with the
@@ -99,6 +100,15 @@ struct transport;
 bool transport_new(const char *const *endpoints, size_t count, struct channel_config *config,
                    char *ret_why, struct transport **ret_transport);
 void transport_free(struct transport *t);
+
+/* Sets channel_config.update_ca. Call it before the first request. */
+void transport_set_ca_updater(struct transport *t, void (*update_ca)(const char *path));
+
+/* Whether the token is from a file, so that a refused one can be replaced. */
+bool transport_follows_token(const struct transport *t);
+
+/* As credentials_are_changing(), for the last attempt of `ch`. */
+bool transport_awaits_files(const struct transport *t, const struct channel *ch);
 
 /* Takes a channel, to be returned with transport_give(). NULL without memory. */
 struct channel *transport_take(struct transport *t);

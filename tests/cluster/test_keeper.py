@@ -85,17 +85,20 @@ class Keeper:
         return self.process.stderr.readline().strip()
 
 
-@pytest.fixture(scope="module")
-def program(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("keeper")
-    (folder / "keeper.c").write_text(PROGRAM)
+def compile_program(folder, source):
+    (folder / "keeper.c").write_text(source)
     flags = ["-fsanitize=address,undefined"] if "-fsanitize" in (
         clusters.BUILD / "config.log").read_text(errors="replace") else []
     built = clusters.run("cc", "-Wall", "-I", clusters.TOP / "client", folder / "keeper.c",
                          "-o", folder / "keeper", "-L", LIBRARY, f"-Wl,-rpath,{LIBRARY}",
-                         "-lcallsign", *flags)
+                         "-lcallsign", "-pthread", *flags)
     assert built.returncode == 0, built.stderr
     return folder / "keeper"
+
+
+@pytest.fixture(scope="module")
+def program(tmp_path_factory):
+    return compile_program(tmp_path_factory.mktemp("keeper"), PROGRAM)
 
 
 def holder(replica, name):

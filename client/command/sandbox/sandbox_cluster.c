@@ -101,6 +101,13 @@ void sandbox_endpoint(const struct sandbox *s, unsigned id, char ret_url[SANDBOX
     format_url(s, s->routes[0][id], ret_url);
 }
 
+/* The sandbox causes outages on purpose. */
+static void ignore_trouble(void *data, const struct callsign_trouble *trouble)
+{
+    (void)data;
+    (void)trouble;
+}
+
 /* A client of the replicas `first` to `last`. */
 static bool new_client(struct sandbox *s, unsigned first, unsigned last, struct callsign **ret)
 {
@@ -111,7 +118,8 @@ static bool new_client(struct sandbox *s, unsigned first, unsigned last, struct 
                                            .endpoints_count = last - first + 1,
                                            .timeout_ms = first == last ? ASK_MS : 0,
                                            .ca_file = s->o->secure ? s->ca_file : NULL,
-                                           .token_file = s->o->secure ? s->token_file : NULL};
+                                           .token_file = s->o->secure ? s->token_file : NULL,
+                                           .on_trouble = ignore_trouble};
 
     for (unsigned id = first; id <= last; id++) {
         format_url(s, s->replicas[id].http, urls[id - first]);
