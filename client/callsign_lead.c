@@ -167,7 +167,7 @@ static void on_health(void *data, const struct callsign_answer *failure)
 
 /* --- The name ------------------------------------------------------------------------ */
 
-/* Whether the same request may succeed later. A token that has worked can be replaced in its file. */
+/* Whether the same request may succeed later. The file of a token may get another one. */
 static bool is_passing(const struct candidate *k, const struct callsign_answer *a)
 {
     if (strcmp(a->code, "unauthorized") == 0) {

@@ -3,7 +3,8 @@
  *
  * Such a file may also have the certificates of other clusters, and text between them. Both stay.
  *
- * Threads: any number in ca_file_follow_replica(). Memory: a few times the size of the file, during a call.
+ * Threads: any number in ca_file_follow_replica().
+ * Memory: a few times the size of the file, during a call.
  */
 #ifndef CALLSIGN_CLIENT_COMMAND_CA_FILE_H
 #define CALLSIGN_CLIENT_COMMAND_CA_FILE_H

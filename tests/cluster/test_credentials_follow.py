@@ -85,6 +85,7 @@ int main(int argc, char **argv)
         .key_file = argc > 6 ? argv[6] : NULL, .trouble_data = argv[4],
         .on_trouble = strcmp(argv[4], "default") == 0 ? NULL : on_trouble};
     const struct callsign_node node = {.node_id = 7, .ttl_ms = 6000};
+    const struct callsign_mirroring all = {.env_id = 1};
     struct callsign_keeper *k;
     struct callsign_watcher *w;
     struct callsign_mirror *m;
@@ -93,7 +94,7 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (callsign_new(&config, NULL, &c) || callsign_keeper_start(c, &node, NULL, NULL, &k) ||
         callsign_watcher_start(c, &(struct callsign_watch){.env_id = 1}, on_event, "watch", &w) ||
-        callsign_mirror_start(c, &(struct callsign_mirroring){.env_id = 1}, on_change, "mirror", &m)) {
+        callsign_mirror_start(c, &all, on_change, "mirror", &m)) {
         return 1;
     }
     pthread_create(threads, NULL, lead, "free");
@@ -197,7 +198,7 @@ def token_file(cluster, name):
 
 def revoke(cluster, name, token):
     cluster.output("token", "revoke", name)
-    eventually("the token is refused", lambda: cluster.status_with(token.strip(), cluster[1]) == 401)
+    eventually("it is refused", lambda: cluster.status_with(token.strip(), cluster[1]) == 401)
 
 
 def restart(replica):
@@ -292,7 +293,8 @@ def test_calls_wait_for_a_renewed_certificate_and_its_key(cluster, program, star
         return gateway.process
 
     gateway = start_gateway("old")
-    ca, cert, key = folder / "server/ca.crt", folder / "old/replica-1.crt", folder / "old/replica-1.key"
+    ca = folder / "server/ca.crt"
+    cert, key = folder / "old/replica-1.crt", folder / "old/replica-1.key"
     running = begin(start(program, f"https://{api.HOST}:{port}", ca, token_file(cluster, "app"),
                           "callback", cert, key))
     gateway.kill()

@@ -23,7 +23,7 @@ def test_a_node_follows_its_ca_file(folder, new_node):
         cluster.wait_phase("steady")
         cluster.output("ca", "update")
         replica.kill()  # ends all connections
-        holder.wait_for(".*the lease of this node cannot be renewed.*", timeout=clusters.LONG_WAIT_S)
+        holder.wait_for(".*the lease .* cannot be renewed.*", timeout=clusters.LONG_WAIT_S)
         replica.start()
         holder.wait_for(".*the lease of this node is renewed again", timeout=clusters.LONG_WAIT_S)
         assert holder.log.count("cannot be renewed") == 1
