@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import http.server
 import json
+import logging
 import os
 import subprocess
 import sys
@@ -39,6 +40,17 @@ def holder(client, name):
         return None
 
 
+def end_lease(sandbox, node_id):
+    subprocess.run(command("node", "down", node_id), env=os.environ | sandbox.environ, check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def warnings_of(caplog, subject):
+    """What a program that has not configured logging would show."""
+    lines = [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING]
+    return [line for line in lines if subject in line]
+
+
 def take(watch, count):
     events = [watch.next(LIMIT) for _ in range(count)]
     return [(event.kind, event.name) for event in events]
@@ -69,7 +81,7 @@ def problem(status, code):
 
 
 @contextlib.contextmanager
-def scripted(*responses):
+def scripted(*responses, tls=None):
     """A server for responses that a replica cannot be made to give. It repeats the last one.
 
     A response is (status, body[, headers]), or None to close the connection. The server has the
@@ -96,6 +108,9 @@ def scripted(*responses):
 
     with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
         server.url, server.requests = f"http://127.0.0.1:{server.server_port}", []
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+            server.url = f"https://localhost:{server.server_port}"
         thread = threading.Thread(target=server.serve_forever, args=[0.02])
         thread.start()
         try:

@@ -10,7 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import DRIVER, LIMIT, command, holder, spawn, until
+from support import DRIVER, LIMIT, command, holder, spawn, until, warnings_of
 
 from callsign import _election
 from callsign._transport import Transport
@@ -187,3 +187,19 @@ def test_no_overlap_under_faults(sandbox, own_client, tmp_path):
         assert [driver.wait(LIMIT) for driver in drivers] == [0, 0]
     tokens = [token for _, token in work()]
     assert tokens == sorted(tokens) and tokens[0] < tokens[-1]
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_candidate_reports_an_outage(sandbox, own_client, caplog):
+    errors = []
+    sandbox.kill(1)
+    with pytest.raises(TimeoutError, match="Cannot connect"), own_client.lead("other", wait=1):
+        pass
+    with ThreadPoolExecutor() as pool:
+        candidate = pool.submit(lead_once, own_client, on_error=errors.append)
+        assert until(lambda: errors)[0].code == "unreachable"
+        sandbox.restart(1)
+        candidate.result(LIMIT)
+    until(lambda: warnings_of(caplog, "'job' works again"))
+    failure, _ = warnings_of(caplog, "'job'")
+    assert "Cannot connect" in failure

@@ -9,9 +9,11 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import LIMIT, by_name, run_python, spawn
+from support import LIMIT, by_name, end_lease, run_python, spawn
 
 from callsign import AsyncClient, Client, Error, Unavailable
+
+pytestmark = pytest.mark.each_aiohttp
 
 GEVENT = "from gevent import monkey; monkey.patch_all(); import gevent\n"
 
@@ -52,7 +54,8 @@ def test_gevent_with_several_clients(program, client):
                 pass
             while session.time_left < 1.6:
                 pass
-            print(*signal.pthread_sigmask(signal.SIG_BLOCK, ()), asyncio.run(asyncio.sleep(0, "ok")))
+            print(*signal.pthread_sigmask(signal.SIG_BLOCK, ()))
+            print(asyncio.run(asyncio.sleep(0, "ok")))
         files = len(os.listdir("/proc/self/fd"))
         for _ in range(20):
             with connect() as other:
@@ -60,6 +63,26 @@ def test_gevent_with_several_clients(program, client):
         print(len(os.listdir("/proc/self/fd")) < files + 10)
     """)).split() == ["a", "ok", "True"]
     assert names(client) == []
+
+
+def test_gevent_runs_callbacks_in_the_thread_of_the_program(program, shared):
+    source = GEVENT + program("""
+        import logging, queue
+        logging.basicConfig(filename=os.devnull)
+        lost = queue.Queue()
+        def on_lost(name, error):
+            lost.put((client.get(name).node_id, threading.get_native_id() == os.getpid()))
+        with connect() as client, client.session(ttl=1, on_lost=on_lost) as session:
+            session.put("a")
+            client.put("a", 7, 1)
+            print(session.node_id, flush=True)
+            while lost.empty():
+                time.sleep(0.02)
+            print(*lost.get())
+    """)
+    with spawn(sys.executable, "-c", source) as process:
+        end_lease(shared, int(process.stdout.readline()))
+        assert process.stdout.read() == "7 True\n"
 
 
 def test_gevent_signal_handler_can_close_the_client(program, client):
@@ -244,7 +267,7 @@ def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
         import resource
         resource.setrlimit(resource.RLIMIT_NOFILE, (1024, {hard}))
         async def main():
-            async with connect(callsign.AsyncClient) as client, client.session(ttl=3) as session:
+            async with connect(callsign.AsyncClient) as client, client.session(ttl=600) as session:
                 waits = asyncio.gather(*(client.get("late", wait=30) for _ in range(1100)))
                 await session.put("a")
                 print(len(await asyncio.gather(*(client.get("a") for _ in range(1500)))))
@@ -253,8 +276,9 @@ def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
                     while True:
                         files.append(os.dup(0))
                 except OSError:
-                    end = time.monotonic() + session.time_left
-                while time.monotonic() + session.time_left < end + 0.5:
+                    renewed = session._renewed
+                session._doubted.set()  # asks for a heartbeat
+                while session._renewed == renewed:
                     await asyncio.sleep(0.02)
                 for file in files:
                     os.close(file)

@@ -73,6 +73,9 @@ def test_addresses(client):
         assert [entry.address for entry in client.list(addresses=True)] == ["host:1", ""]
         assert [entry.address for entry in client.list()] == [None, None]
         assert client.get("leased", address=True).address == "host:1"
+        assert client.get("leased", addresses=True).attributes == {"zone": "a"}
+        assert client.get("unleased", addresses=True).attributes == {}
+        assert len({client.get("leased", addresses=True), client.get("leased")}) == 2
         assert client.get("unleased", address=True).address == ""
         assert client.node(session.node_id).attributes == {"zone": "a"}
     assert client.node(123456789) is None

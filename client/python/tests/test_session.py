@@ -1,13 +1,17 @@
 """Sessions keep their names."""
 
+import asyncio
 import os
+import queue
+import signal
 import subprocess
+import threading
 import urllib.request
 
 import pytest
-from support import LIMIT, command, holder, until
+from support import LIMIT, by_name, command, end_lease, holder, until, warnings_of
 
-from callsign import Closed, Conflict, Unavailable
+from callsign import AsyncClient, Client, Closed, Conflict, OutcomeUnknown, Refused, Unavailable
 
 
 def test_names_end_with_the_session(client):
@@ -90,3 +94,98 @@ def test_session_does_not_evict_a_later_incarnation(shared, client):
         with pytest.raises(Conflict, match="incarnation_ended"):
             session.put("a")
     assert client.node(session.node_id).state == "up"
+
+
+def test_blocked_callback_delays_neither_names_nor_close(shared, env_id, caplog):
+    lost, done = queue.Queue(), threading.Event()
+
+    def on_lost(name, error):
+        lost.put((name, error.code, client.get(name).node_id))
+        lost.put(signal.pthread_sigmask(signal.SIG_BLOCK, ()))
+        done.wait(2 * LIMIT)
+
+    with shared.client(env_id=env_id, timeout=LIMIT) as client:
+        with client.session(ttl=2, on_lost=on_lost) as session:
+            session.put("a")
+            client.put("a", 7, 1)
+            end_lease(shared, session.node_id)
+            assert lost.get(timeout=LIMIT) == ("a", "name_taken", 7)
+            assert lost.get(timeout=LIMIT) == set()
+            session.put("b")
+            end_lease(shared, session.node_id)
+            until(lambda: holder(client, "b"))
+    done.set()
+    assert len(warnings_of(caplog, "has lost the name 'a'")) == 1
+
+
+def test_attributes_change_and_outlast_the_lease(shared, client):
+    with client.session(ttl=2, address="host:1", attributes={"state": "new"}) as session:
+        entry = session.put("a")
+        session.set_attributes({"load": "3"})
+        with pytest.raises(Refused):
+            session.set_attributes({"load": "x" * 300})
+        assert client.get("a") == entry
+        end_lease(shared, session.node_id)
+        until(lambda: holder(client, "a"))
+        node = client.node(session.node_id)
+        assert (node.address, node.attributes) == ("host:1", {"load": "3"})
+        end_lease(shared, session.node_id)
+        session.set_attributes({})
+        assert client.node(session.node_id).attributes == {}
+        until(lambda: holder(client, "a"))
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_undecided_changes_are_completed(sandbox, own_client, caplog):
+    lost, errors = queue.Queue(), []
+    own_client.put("taken", 7, 1)
+    with Client(by_name(sandbox), timeout=1) as client, client.session(
+        ttl=600, on_lost=lambda name, error: lost.put((name, error.code)), on_error=errors.append
+    ) as session:
+        sandbox.pause(1)
+        for call in (lambda: session.put("free"), lambda: session.put("taken", if_absent=True),
+                     lambda: session.set_attributes({"a": "b"})):
+            with pytest.raises(OutcomeUnknown):
+                call()
+        with pytest.raises(Unavailable, match="earlier change"):
+            session.put("free", 2)
+        assert until(lambda: session.error) and until(lambda: errors)
+        sandbox.resume(1)
+        assert lost.get(timeout=LIMIT) == ("taken", "name_taken")
+        until(lambda: session.error is None)
+        assert session.names == {"free"} and own_client.get("free").process_id == os.getpid()
+        assert own_client.node(session.node_id).attributes == {"a": "b"}
+    assert len(warnings_of(caplog, "does not work")) == len(warnings_of(caplog, "works again")) == 1
+
+
+def test_cancelled_put_precedes_a_later_remove(sandbox, own_client):
+    slow = sandbox.leader() % 3 + 1
+    endpoints = sorted(sandbox.endpoints, key=lambda url: url != sandbox.endpoints[slow - 1])
+
+    async def main():
+        async with AsyncClient(endpoints, timeout=LIMIT) as client, client.session() as session:
+            transport = client._open().transport
+            await asyncio.to_thread(sandbox.latency, slow, 0.5)
+            transport.first = 0
+            put = asyncio.create_task(session.put("a", if_absent=True))
+            await asyncio.sleep(0.05)  # less than the latency
+            put.cancel()
+            await session.remove("a")
+            # This request follows the cancelled one through the slow link.
+            async with AsyncClient(endpoints[:1], timeout=LIMIT) as behind:
+                await behind.put("b", 1, 1)
+            assert [entry.name for entry in await client.list()] == ["b"] and not session.names
+
+    asyncio.run(main())
+
+
+def test_changes_are_concurrent_but_in_order_for_each_name(shared, env_id):
+    async def main():
+        async with shared.async_client(env_id=env_id, timeout=LIMIT) as client:
+            async with client.session() as session:
+                first = [session.put("same", i) for i in range(20)]
+                entries = await asyncio.gather(*first, *(session.put(f"{i}") for i in range(20)))
+        revisions = [entry.revision for entry in entries]
+        assert revisions[:20] == sorted(revisions[:20]) and min(revisions[20:]) < revisions[19]
+
+    asyncio.run(main())

@@ -1,12 +1,13 @@
 """Watches miss no change and repeat none."""
 
 import json
+import os
 import subprocess
 
 import pytest
-from support import LIMIT, command, scripted, take, until
+from support import LIMIT, command, problem, scripted, take, until, warnings_of
 
-from callsign import Client, Put, Remove, Unavailable
+from callsign import Client, Put, Refused, Remove, Unavailable
 
 SYNCED = ("synced", "")
 
@@ -109,3 +110,75 @@ def test_other_server_ends_the_watch():
     with scripted((200, "<html>")) as server, Client(server.url) as client:
         with client.watch() as watch, pytest.raises(Unavailable, match="bad_answer"):
             watch.next(LIMIT)
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_outage_is_reported_and_its_events_are_optional(sandbox, own_client, caplog):
+    with own_client.watch("a", outages=True) as told, own_client.watch("ab") as plain:
+        assert take(told, 1) == take(plain, 1) == [SYNCED]
+        sandbox.kill(1)
+        event = told.next(LIMIT)
+        assert (event.kind, event.entry) == ("disconnected", None) and event.error.code
+        until(lambda: "Cannot connect" in str(plain.error))
+        with pytest.raises(TimeoutError, match="Cannot connect"):
+            plain.next(0.01)
+        sandbox.restart(1)
+        assert take(told, 1) == [("reconnected", "")] and told.error is None
+        own_client.put("abc", 1, 1)
+        while not plain.entries:
+            assert plain.next(LIMIT).kind in ("put", "synced")
+    until(lambda: warnings_of(caplog, "'ab' works again"))
+    assert len(warnings_of(caplog, "'ab'")) == 2
+
+
+def test_streams_without_events_are_one_outage():
+    with scripted(*[stream()] * 3, stream(event("synced", 2))) as server:
+        with Client(server.url) as client, client.watch(outages=True) as watch:
+            assert [kind for kind, _ in take(watch, 3)] == ["disconnected", "reconnected", "synced"]
+
+
+def test_exact_name(client):
+    client.batch([Put("leader", 1, 1), Put("leaderboard", 1, 1)])
+    with client.watch("leader", exact=True) as watch:
+        assert take(watch, 2) == [("put", "leader"), SYNCED]
+
+
+def test_addresses_and_their_changes(client):
+    def values(count):
+        entries = [watch.next(LIMIT).entry for _ in range(count)]
+        return [(entry.name, entry.address, entry.attributes) for entry in entries]
+
+    with client.session(address="host:1", attributes={"zone": "a"}) as session:
+        first = session.put("w/a")
+        with client.watch("w/", addresses=True) as watch, client.watch("w/") as plain:
+            assert values(1) == [("w/a", "host:1", {"zone": "a"})] and take(watch, 1) == [SYNCED]
+            take(plain, 2)
+            session.put("other")
+            session.put("w/b")
+            session.set_attributes({"zone": "b"})
+            client.put("w/c", 1, 1)
+            assert values(4) == [("w/b", "host:1", {"zone": "a"}), ("w/a", "host:1", {"zone": "b"}),
+                                 ("w/b", "host:1", {"zone": "b"}), ("w/c", "", {})]
+            assert watch.entries["w/a"].revision == first.revision
+            assert take(plain, 2) == [("put", "w/b"), ("put", "w/c")]
+            assert plain.entries["w/a"] == first
+
+
+def test_holder_that_takes_a_lease_gets_an_address(shared, client, env_id):
+    node_id = 1000 + env_id
+    client.put("a", node_id, 1)
+    with client.watch(addresses=True) as watch:
+        take(watch, 2)
+        subprocess.run(command("node", "up", node_id, "--address", "host:2"), check=True,
+                       env=os.environ | shared.environ)
+        assert watch.next(LIMIT).entry.address == "host:2"
+
+
+def test_addresses_need_one_newer_replica(shared, env_id):
+    with scripted(problem(400, "bad_query")) as old:
+        with Client([old.url, *shared.endpoints], env_id=env_id) as client:
+            with client.watch(addresses=True) as watch:
+                assert take(watch, 1) == [SYNCED]
+        with Client(old.url) as client, client.watch(addresses=True) as watch:
+            with pytest.raises(Refused, match="release 0.4.0"):
+                watch.next(LIMIT)

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import inspect
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine
 from dataclasses import dataclass, field
@@ -27,12 +28,27 @@ class Scope:
     post_log: Callable[..., None] | None = None  # calls a function where it may block
     activities: set["Activity"] = field(default_factory=set)
     closing: bool = False
+    _callbacks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def log(self, level: int, message: str) -> None:
         if self.post_log is None:
             log.log(level, "%s", message)
         else:
             self.post_log(log.log, level, "%s", message)
+
+    def call_back(self, function: Callable[..., object], *arguments: object) -> None:
+        """Calls the program in a task of its own, and awaits the result if that is possible."""
+
+        async def call() -> None:
+            try:
+                if inspect.isawaitable(result := function(*arguments)):
+                    await result
+            except Exception:
+                log.exception("a callback has failed")
+
+        task = asyncio.create_task(call(), name="callsign.callback")
+        self._callbacks.add(task)
+        task.add_done_callback(self._callbacks.discard)
 
     async def send(self, request: Request[T], timeout: float | None = None) -> T:
         return await self.transport.send(request, self.timeout if timeout is None else timeout)

@@ -11,10 +11,11 @@ from . import _system, _threads
 from ._activity import Activity, Scope
 from ._client import AsyncClient
 from ._election import AsyncLeadership
-from ._errors import Closed
+from ._errors import Closed, Error
+from ._health import OnError
 from ._model import Entry, Event
 from ._runner import Runner
-from ._session import AsyncSession
+from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._watch import AsyncWatch
 
@@ -58,6 +59,7 @@ class Session(_Handle[AsyncSession]):
 
     put = _blocking(AsyncSession.put)
     remove = _blocking(AsyncSession.remove)
+    set_attributes = _blocking(AsyncSession.set_attributes)
     claim = _blocking(AsyncSession.claim)
     confirm = _blocking(AsyncSession.confirm)
 
@@ -75,6 +77,11 @@ class Session(_Handle[AsyncSession]):
     def time_left(self) -> float:
         """How long the lease lasts at least. It can grow again after it was 0."""
         return self._core.time_left
+
+    @property
+    def error(self) -> Error | None:
+        """Why the session cannot keep its lease or its names at the moment, or None."""
+        return self._core.error
 
     @property
     def names(self) -> frozenset[str]:
@@ -105,6 +112,11 @@ class Leadership(_Handle[AsyncLeadership]):
         """Whether time is left. Check it before each step of the work."""
         return self._core.leading
 
+    @property
+    def error(self) -> Error | None:
+        """Why the leadership cannot be renewed at the moment, or None."""
+        return self._core.error
+
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits for the end of the leadership. Returns False if it lasts beyond `timeout`."""
         try:
@@ -125,6 +137,11 @@ class Watch(_Handle[AsyncWatch]):
     def connected(self) -> bool:
         """Whether a replica serves the watch at the moment."""
         return self._core.connected
+
+    @property
+    def error(self) -> Error | None:
+        """Why no endpoint serves the watch, or None. Meanwhile, `entries` may be outdated."""
+        return self._core.error
 
     def __iter__(self) -> Self:
         return self
@@ -187,34 +204,55 @@ class Client(_Facade[AsyncClient]):
     @contextlib.contextmanager
     def session(
         self, *, ttl: float = 10.0, address: str | None = None,
-        attributes: Mapping[str, str] | None = None,
+        attributes: Mapping[str, str] | None = None, on_lost: OnLost | None = None,
+        on_error: OnError | None = None,
     ) -> Iterator[Session]:
-        """Takes a lease of `ttl` for a new node, and removes the node and its names at the end."""
-        with self._running(lambda scope: AsyncSession(scope, ttl, address, attributes)) as core:
+        """Takes a lease of `ttl` for a new node, and removes the node and its names at the end.
+
+        `on_lost(name, error)` is called if the session cannot register a name again, or complete a
+        put. `on_error(error)` is called when the session stops working, once for each cause.
+        Both run in another thread, one call at a time, and may use the session.
+        """
+        on_lost, on_error = _in_background(on_lost, on_error)
+        with self._running(
+            lambda scope: AsyncSession(scope, ttl, address, attributes, on_lost, on_error)
+        ) as core:
             yield Session(self._runner(), core)
 
     @contextlib.contextmanager
     def watch(
-        self, prefix: str = "", *, name: str | None = None, during: Leadership | None = None
+        self, prefix: str = "", *, name: str | None = None, during: Leadership | None = None,
+        exact: bool = False, addresses: bool = False, outages: bool = False,
     ) -> Iterator[Watch]:
-        """Follows the names with a prefix, or one name, until the leadership `during` ends."""
+        """Follows the names with a prefix, until the leadership `during` ends.
+
+        `exact` or `name` selects one name instead. With `addresses`, entries have the address and
+        attributes of their node, and a change of these is a "put" for each of its names. `outages`
+        adds the events "disconnected" and "reconnected".
+        """
         leadership = during._core if during else None
-        with self._running(lambda scope: AsyncWatch(scope, prefix, name, leadership)) as core:
+        with self._running(
+            lambda scope: AsyncWatch(scope, prefix, name, leadership, exact=exact,
+                                     addresses=addresses, outages=outages)
+        ) as core:
             yield Watch(self._runner(), core)
 
     @contextlib.contextmanager
     def lead(
         self, name: str, *, ttl: float = 10.0, address: str | None = None,
-        wait: float | None = None, margin: float | None = None,
+        wait: float | None = None, margin: float | None = None, on_error: OnError | None = None,
     ) -> Iterator[Leadership]:
         """Waits until this candidate is elected, and resigns at the end.
 
         Work only while `leading` is true. It turns false `margin` (by default ttl / 10) before
         the lease can expire, which is the time that one step of the work may take. After a crash,
         the name has no leader for `ttl`. An outage prolongs the campaign; TimeoutError is raised
-        after `wait`.
+        after `wait`. `on_error` is as for a session.
         """
-        with self._running(lambda s: AsyncLeadership(s, name, ttl, address, wait, margin)) as core:
+        [on_error] = _in_background(on_error)
+        with self._running(
+            lambda scope: AsyncLeadership(scope, name, ttl, address, wait, margin, on_error)
+        ) as core:
             yield Leadership(self._runner(), core)
 
     def _runner(self) -> Runner:
@@ -244,6 +282,12 @@ class Client(_Facade[AsyncClient]):
             if not _threads.is_own():  # the garbage collector can close a generator anywhere
                 with contextlib.suppress(Closed):
                     runner.call(activity._stop)
+
+
+def _in_background(*callbacks: Callable[..., object] | None) -> list[Callable[..., None] | None]:
+    """Wraps callbacks so that they run in order, and outside of the client's thread."""
+    courier = _threads.Courier()
+    return [None if c is None else functools.partial(courier.post, c) for c in callbacks]
 
 
 def _close_forgotten(core: AsyncClient, runners: Mapping[tuple[int, int], Runner]) -> None:

@@ -11,8 +11,9 @@ from . import _requests, _system
 from ._activity import Scope, running, stop_all
 from ._election import AsyncLeadership
 from ._errors import Closed, ConfigError, Conflict, LeadershipLost, Refused
-from ._model import BatchResult, Claim, Entry, Get, Node, Put, Remove
-from ._session import AsyncSession
+from ._health import OnError
+from ._model import BatchResult, Claim, Entry, Get, Node, Put, Remove, with_node
+from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._target import Target
 from ._transport import Cleanup, Transport
@@ -96,15 +97,18 @@ class AsyncClient:
         return await self._open().send(_requests.put(self._env_id, op))
 
     async def get(
-        self, name: str, *, address: bool = False, wait: float = 0, stale: bool = False
+        self, name: str, *, addresses: bool = False, address: bool = False, wait: float = 0,
+        stale: bool = False,
     ) -> Entry:
         """Looks up a name, or raises `NotFound`.
 
-        `address` adds that of the node. `wait` (up to 30) waits for the name to be registered.
-        `stale` accepts an outdated result, and needs no majority.
+        `addresses`, or its synonym `address`, adds the address and attributes of the node. `wait`
+        (up to 30) waits for the name to be registered. `stale` accepts an outdated result, and
+        needs no majority.
         """
-        entry = await self._open().send(_requests.get(self._env_id, name, wait, stale, address))
-        return dataclasses.replace(entry, address=entry.address or "") if address else entry
+        addresses = addresses or address
+        entry = await self._open().send(_requests.get(self._env_id, name, wait, stale, addresses))
+        return with_node(entry) if addresses else entry
 
     async def remove(
         self, name: str, *, if_revision: int | None = None, if_owner: tuple[int, int] | None = None
@@ -177,33 +181,48 @@ class AsyncClient:
     @contextlib.asynccontextmanager
     async def session(
         self, *, ttl: float = 10.0, address: str | None = None,
-        attributes: Mapping[str, str] | None = None,
+        attributes: Mapping[str, str] | None = None, on_lost: OnLost | None = None,
+        on_error: OnError | None = None,
     ) -> AsyncIterator[AsyncSession]:
-        """Takes a lease of `ttl` for a new node, and removes the node and its names at the end."""
-        async with running(AsyncSession(self._open(), ttl, address, attributes)) as session:
+        """Takes a lease of `ttl` for a new node, and removes the node and its names at the end.
+
+        `on_lost(name, error)` is called if the session cannot register a name again, or complete a
+        put. `on_error(error)` is called when the session stops working, once for each cause.
+        Both run in the event loop, and may be coroutine functions.
+        """
+        session = AsyncSession(self._open(), ttl, address, attributes, on_lost, on_error)
+        async with running(session):
             yield session
 
     @contextlib.asynccontextmanager
     async def watch(
-        self, prefix: str = "", *, name: str | None = None, during: AsyncLeadership | None = None
+        self, prefix: str = "", *, name: str | None = None, during: AsyncLeadership | None = None,
+        exact: bool = False, addresses: bool = False, outages: bool = False,
     ) -> AsyncIterator[AsyncWatch]:
-        """Follows the names with a prefix, or one name, until the leadership `during` ends."""
-        async with running(AsyncWatch(self._open(), prefix, name, during)) as watch:
+        """Follows the names with a prefix, until the leadership `during` ends.
+
+        `exact` or `name` selects one name instead. With `addresses`, entries have the address and
+        attributes of their node, and a change of these is a "put" for each of its names. `outages`
+        adds the events "disconnected" and "reconnected".
+        """
+        watch = AsyncWatch(self._open(), prefix, name, during, exact=exact, addresses=addresses,
+                           outages=outages)
+        async with running(watch):
             yield watch
 
     @contextlib.asynccontextmanager
     async def lead(
         self, name: str, *, ttl: float = 10.0, address: str | None = None,
-        wait: float | None = None, margin: float | None = None,
+        wait: float | None = None, margin: float | None = None, on_error: OnError | None = None,
     ) -> AsyncIterator[AsyncLeadership]:
         """Waits until this candidate is elected, and resigns at the end.
 
         When the leadership ends, the body is cancelled and `LeadershipLost` is raised. That
         happens `margin` (by default ttl / 10) before the lease can expire, which is the time that
         the body has to stop. After a crash, the name has no leader for `ttl`. An outage prolongs
-        the campaign; TimeoutError is raised after `wait`.
+        the campaign; TimeoutError is raised after `wait`. `on_error` is as for a session.
         """
-        leadership = AsyncLeadership(self._open(), name, ttl, address, wait, margin)
+        leadership = AsyncLeadership(self._open(), name, ttl, address, wait, margin, on_error)
         limit, inside = asyncio.timeout(None), True
 
         def on_lost(_: object) -> None:

@@ -21,15 +21,19 @@ import asyncio
 import contextlib
 import itertools
 import logging
-from typing import Any
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
 
 from . import _requests
 from ._activity import LOOK, Activity, Scope, race, sleep_until
 from ._errors import Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
-from ._model import Entry, Event, Put
+from ._health import Health, OnError
+from ._model import Entry, Event, Node, Put
 from ._stream import Stream
 from ._system import backoff, now, random_id
 from ._transport import Request
+
+T = TypeVar("T")
 
 _ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
 _HEARTBEATS = 6  # in the time of a lease, so that a leadership outlasts an election of replicas
@@ -44,8 +48,8 @@ _PASSING = (Conflict, Unavailable, OutcomeUnknown)
 class _Rivals:
     """The holders that a candidate has seen. One that has lost the name may not know it yet."""
 
-    def __init__(self, scope: Scope) -> None:
-        self._scope = scope
+    def __init__(self, send: Callable[[Request[Node]], Awaitable[Node]]) -> None:
+        self._send = send
         self._ttls: dict[int, float] = {}  # by node id; 0: no lease is known
         self.mark: str | None = None  # the history mark of the last read
 
@@ -66,9 +70,9 @@ class _Rivals:
 
     async def _check(self, node_id: int, gone: float) -> None:
         """Forgets a rival that has been without the name for `gone`, if it cannot work any more."""
-        request = _requests.vital(_requests.get_node(node_id))
+        request = _requests.get_node(node_id)
         try:
-            node = await self._scope.send(request)
+            node = await self._send(request)
         except (Refused, Unavailable) as error:
             ended = error.code == "node_not_found" and gone >= self._ttls[node_id]
         else:
@@ -112,7 +116,7 @@ class AsyncLeadership(Activity):
 
     def __init__(
         self, scope: Scope, name: str, ttl: float, address: str | None, wait: float | None,
-        margin: float | None,
+        margin: float | None, on_error: OnError | None,
     ) -> None:
         super().__init__(scope)
         self.name = _requests.check_name(name)
@@ -122,16 +126,22 @@ class AsyncLeadership(Activity):
         if not 0 <= self._margin <= ttl / 3:
             raise ValueError("the margin is 0 to a third of the ttl")
         self._term = _Term(0)
-        self._rivals = _Rivals(scope)
+        self._rivals = _Rivals(lambda request: self._send("rivals", request))
         self._revision = 0  # of the registry, in the last response to a write
         self._others_end = 0.0  # when the leases from before a restore have ended
         self._leased = False  # the node of the term has to be removed
         self._abandoned = False
+        self._health = Health(scope, str(self), on_error)
         self._obstacle: Error | None = None  # the last one of the campaign
         self._lost: asyncio.Future[None] = scope.transport.loop.create_future()
 
     def __str__(self) -> str:
-        return f"the {'leader' if self._started.done() else 'candidate'} for {self.name!r}"
+        return f"the candidate for {self.name!r}"
+
+    @property
+    def error(self) -> Error | None:
+        """Why the leadership cannot be renewed at the moment, or None."""
+        return self._health.error
 
     @property
     def token(self) -> int:
@@ -172,7 +182,8 @@ class AsyncLeadership(Activity):
             async with asyncio.timeout(self._wait):
                 await super()._start()
         except TimeoutError:
-            why = self._obstacle or "an earlier holder may still work, or no replica responds"
+            failure = self.error or self._scope.transport.last_failure
+            why = failure or self._obstacle or "a holder may still work, or no replica responds"
             raise TimeoutError(f"not elected for {self.name!r} in time: {why}") from None
 
     async def _run(self) -> None:
@@ -189,12 +200,25 @@ class AsyncLeadership(Activity):
             failures = 0 if self._term.token else failures + 1
             await asyncio.sleep(backoff(failures))
 
+    async def _send(self, part: str, request: Request[T], timeout: float | None = None) -> T:
+        """Sends a request, and notes whether a replica has decided it."""
+        request.vital = True
+        try:
+            return await self._scope.send(request, timeout)
+        except Error as error:
+            if request.response is None:
+                self._health.fail(part, error)
+            raise
+        finally:
+            if request.response is not None:
+                self._health.recover(part)
+
     async def _try_node(self) -> None:
         term = self._term = _Term(self._ttl - self._margin)
         request = _requests.take_lease(
             term.node_id, self._ttl, self._address, {_ATTRIBUTE: "1"}, incarnate=False
         )
-        await self._scope.send(request)
+        await self._send("lease", request)
         self._leased = True
         self._saw_break(request)
         await race(self._keep_lease(term), self._lead(term))
@@ -234,14 +258,13 @@ class AsyncLeadership(Activity):
             await sleep_until(due)
             sent = now()
             try:
-                await self._scope.send(_requests.heartbeat(term.node_id), timeout)
+                await self._send("lease", _requests.heartbeat(term.node_id), timeout)
                 # A heartbeat that sees no token was sent before the first confirmation.
                 if term.token and not term.lost:
                     await self._confirm(term, timeout)
             except (Refused, Unavailable) as error:
                 if error.code == "node_not_found":
                     return
-                self._scope.log(logging.INFO, f"a heartbeat of {self} has failed: {error}")
                 due = sent + min(_RETRY, period) / 2
                 continue
             term.time_left()  # ends the term if the proof is too late
@@ -249,9 +272,8 @@ class AsyncLeadership(Activity):
 
     async def _confirm(self, term: _Term, timeout: float | None = None) -> None:
         """Reads the name, and ends the term if it is not ours."""
-        request = _requests.vital(_requests.get(self._scope.env_id, self.name))
         try:
-            entry = await self._scope.send(request, timeout)
+            entry = await self._send("name", _requests.get(self._scope.env_id, self.name), timeout)
         except NotFound:
             entry = None
         if entry is None or not term.owns(entry) or entry.revision != term.token:
@@ -270,9 +292,9 @@ class AsyncLeadership(Activity):
         op = Put(self.name, term.node_id, term.process_id, if_absent=True)
         failures = itertools.count()
         while True:
-            request, holder = _requests.vital(_requests.put(self._scope.env_id, op)), None
+            request, holder = _requests.put(self._scope.env_id, op), None
             try:
-                entry = await self._scope.send(request)
+                entry = await self._send("name", request)
             except Unavailable as error:
                 self._obstacle = error
             except Conflict as error:
@@ -297,7 +319,7 @@ class AsyncLeadership(Activity):
                 await self._rivals.note(holder.node_id)
             request = _requests.poll(self._scope.env_id, holder, self._rivals.mark, wait)
             try:
-                changed = await self._scope.send(_requests.vital(request))
+                changed = await self._send("name", request)
             except NotFound:
                 return True
             except (Refused, Unavailable):

@@ -1,8 +1,11 @@
 """The values that requests take and return."""
 
 from collections.abc import Mapping
-from dataclasses import KW_ONLY, dataclass
-from typing import Any, Literal, TypeVar
+from dataclasses import KW_ONLY, dataclass, field, replace
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
+
+if TYPE_CHECKING:
+    from ._errors import Error
 
 T = TypeVar("T")
 
@@ -17,6 +20,8 @@ class Entry:
     revision: int
     address: str | None = None
     """The address of the node, if it was requested; "" if the node has none."""
+    attributes: Mapping[str, str] | None = field(default=None, hash=False)
+    """The attributes of the node, if `get` or `watch` has requested its address."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,13 +48,19 @@ class Claim:
 class Event:
     """A change that a watch reports.
 
-    "put": `entry` is the new holder. "remove": `entry` is the holder that has lost the name.
+    "put": `entry` is the new holder, or its node has a new address or new attributes.
+    "remove": `entry` is the holder that has lost the name.
     "synced": the events so far add up to all names at `revision`; `name` is empty.
+
+    Only with `outages=True`:
+    "disconnected": no endpoint serves the watch, because of `error`. The watch keeps trying.
+    "reconnected": that outage is over. The changes made meanwhile follow.
     """
 
-    kind: Literal["put", "remove", "synced"]
+    kind: Literal["put", "remove", "synced", "disconnected", "reconnected"]
     revision: int
     entry: Entry | None = None
+    error: "Error | None" = None
 
     @property
     def name(self) -> str:
@@ -110,13 +121,20 @@ def parse_entry(document: Any, name: str | None = None) -> Entry:
     """Raises ValueError unless the document is an entry, and one of `name` if that is given."""
     if member(document, "name", str) != name and name is not None:
         raise ValueError("the entry of another name")
+    node = document.get("node")
     return Entry(
         document["name"],
         member(document, "node_id", int),
         member(document, "process_id", int),
         member(document, "revision", int),
-        member(document["node"], "address", str) if document.get("node") else None,
+        member(node, "address", str) if node else None,
+        member(node, "attributes", dict) if node and "attributes" in node else None,
     )
+
+
+def with_node(entry: Entry) -> Entry:
+    """For an entry that was requested with its node: one without a lease has empty values."""
+    return replace(entry, address=entry.address or "", attributes=entry.attributes or {})
 
 
 def parse_node(document: Any) -> Node:

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 from ._errors import Refused
@@ -20,8 +20,6 @@ from ._model import (
 )
 from ._system import new_key, now
 from ._transport import Request, Response, without_none
-
-T = TypeVar("T")
 
 WAIT_MAX = 30
 RESTORE_REVISIONS_MIN = 500_000_000  # a restore raises the revision by about twice as much
@@ -180,6 +178,15 @@ def take_lease(
                    {"incarnation": "new" if incarnate else None}, body, key=new_key(), vital=True)
 
 
+def describe_node(
+    node_id: int, incarnation: int, ttl: float, address: str | None, attributes: Mapping[str, str]
+) -> Request[int]:
+    """Replaces the attributes of an incarnation, which keeps its names."""
+    request = take_lease(node_id, ttl, address, attributes, incarnate=False)
+    request.query, request.vital = {"incarnation": incarnation}, False
+    return request
+
+
 def heartbeat(node_id: int, incarnation: int | None = None) -> Request[int]:
     """Has no key: it may be repeated, and a lost one has no effect that matters."""
     return Request("POST", f"/api/nodes/{node_id}/heartbeat",
@@ -190,12 +197,6 @@ def heartbeat(node_id: int, incarnation: int | None = None) -> Request[int]:
 def drop_lease(node_id: int, incarnation: int | None = None) -> Request[int]:
     return Request("DELETE", f"/api/nodes/{node_id}", lambda r: member(r.body, "removed", int),
                    {"incarnation": incarnation}, key=new_key(), vital=True)
-
-
-def vital(request: Request[T]) -> Request[T]:
-    """Lets a request of an election pass those of the program."""
-    request.vital = True
-    return request
 
 
 def revision_of(request: Request[Any]) -> int | None:

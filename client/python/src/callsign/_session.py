@@ -7,20 +7,29 @@ sent, so a registration that races with the end of a generation is repeated as w
 
 import asyncio
 import contextlib
+import logging
 import os
-import weakref
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import TypeVar
 
 from . import _requests
 from ._activity import Activity, Scope, race, sleep_until
-from ._errors import Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
+from ._changes import Change, Changes
+from ._errors import Closed, Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
+from ._health import Health, OnError
 from ._model import Claim, Entry, Put, Remove
 from ._system import backoff, now, random_id
-from ._threads import log
+from ._transport import Request
+
+T = TypeVar("T")
+OnLost = Callable[[str, Error], object]
 
 _HEARTBEATS = 3  # in the time of a lease
 _RETRY = 0.5
-_NAMES_AT_ONCE = 16
+_NAMES_AT_ONCE = 32
+_NO_LEASE = ("node_down", "node_not_found", "incarnation_ended")
+_NODE = ""  # not a valid name; the changes of the attributes are ordered under it
+_UNSENT = 0  # the generation of something that has to be sent again
 
 
 class AsyncSession(Activity):
@@ -30,23 +39,37 @@ class AsyncSession(Activity):
     lease is lost, the session begins a new incarnation and registers its names again, except
     those that others have taken meanwhile. A name that another client removes or replaces during
     the lease is not registered again before that.
+
+    Changes of different names proceed together. Those of one name are applied in order.
     """
 
     def __init__(
-        self, scope: Scope, ttl: float, address: str | None, attributes: Mapping[str, str] | None
+        self, scope: Scope, ttl: float, address: str | None, attributes: Mapping[str, str] | None,
+        on_lost: OnLost | None, on_error: OnError | None,
     ) -> None:
         super().__init__(scope)
         self.node_id = random_id()
         self.incarnation = 0
-        self._ttl, self._address, self._attributes = ttl, address, attributes
+        self._ttl, self._address, self._attributes = ttl, address, dict(attributes or {})
+        self._described: int | None = None  # the generation of the last `set_attributes`
+        self._on_lost = on_lost
+        self._health = Health(scope, str(self), on_error)
         self._renewed = -ttl  # when the last successful heartbeat was sent
         self._ended = False
         self._revision = 0
         self._generation = 0
         self._kept: dict[str, tuple[int, int]] = {}  # name: process id, generation
-        self._locks = weakref.WeakValueDictionary[str, asyncio.Lock]()
         self._doubted = asyncio.Event()  # a request was refused because there is no lease
-        self._names_due = asyncio.Event()
+        self._repair_due = asyncio.Event()
+        self._changes = Changes(scope, self._repair_due.set)
+
+    def __str__(self) -> str:
+        return f"the session of node {self.node_id}"
+
+    @property
+    def error(self) -> Error | None:
+        """Why the session cannot keep its lease or its names at the moment, or None."""
+        return self._health.error
 
     @property
     def time_left(self) -> float:
@@ -66,38 +89,36 @@ class AsyncSession(Activity):
     ) -> Entry:
         """Registers a name and keeps it. `process_id` is by default that of this process.
 
-        The name is kept only if the call returns. After `OutcomeUnknown`, repeat it: `if_absent`
-        also accepts a name that this session has already registered for the same process.
+        After `OutcomeUnknown` or a cancellation, the session completes a request that it has sent.
+        Then it keeps the name, or calls `on_lost`. `if_absent` also accepts a name that this
+        session has already registered for the same process.
         """
-        self._check_open()
-        op = Put(name, self.node_id, os.getpid() if process_id is None else process_id,
+        op = Put(_requests.check_name(name), self.node_id, _process_id(process_id),
                  if_absent=if_absent, if_revision=if_revision)
-        async with self._lock(name):
-            deadline, failures = now() + self._scope.timeout, 0
-            while True:
-                generation = self._generation
-                try:
-                    return self._keep(await self._register(op), generation)
-                except Conflict as error:
-                    if error.code not in ("node_down", "incarnation_ended"):
-                        raise
-                await asyncio.sleep(backoff(failures := failures + 1))
-                self._check_open()
-                if now() >= deadline:
-                    raise Unavailable("node_down", "the session has no lease at the moment")
+        return await self._change(name, lambda deadline: self._register(op, deadline))
 
     async def remove(self, name: str) -> None:
         """Stops keeping a name, and removes it if this session has it.
 
-        After an exception, the name may stay registered until the call is repeated.
+        After an exception or a cancellation, it may stay registered until the call is repeated.
         """
         self._check_open()
-        async with self._lock(name):
+        env_id, deadline = self._scope.env_id, now() + self._scope.timeout
+        lookup = _requests.get(env_id, name)
+        async with self._changes.turn(name, deadline):
             self._kept.pop(name, None)
             with contextlib.suppress(NotFound, Conflict):
-                entry = await self._scope.send(_requests.get(self._scope.env_id, name))
+                entry = await self._scope.send(lookup, deadline - now())
                 op = Remove(name, if_owner=(self.node_id, entry.process_id))
-                await self._scope.send(_requests.remove(self._scope.env_id, op))
+                await self._changes.send(name, Change(_requests.remove(env_id, op)), deadline)
+
+    async def set_attributes(self, attributes: Mapping[str, str]) -> None:
+        """Replaces all attributes of the node, also for later leases. It keeps its names.
+
+        After `OutcomeUnknown` or a cancellation, the session completes a request that it has sent.
+        """
+        copy = dict(attributes)
+        await self._change(_NODE, lambda deadline: self._describe(copy, deadline))
 
     async def claim(self, name: str, *, ttl: float = 10.0, wait: float = 0) -> Entry | Claim:
         """As the `claim` of the client, for the node of this session."""
@@ -109,31 +130,94 @@ class AsyncSession(Activity):
     async def confirm(self, claim: Claim, process_id: int | None = None) -> Entry:
         """Registers the name of a claim of this session, and keeps it."""
         self._check_open()
-        async with self._lock(claim.name):
-            generation = self._generation
-            request = _requests.confirm(claim, os.getpid() if process_id is None else process_id)
-            return self._keep(await self._scope.send(request), generation)
+        deadline, process_id = now() + self._scope.timeout, _process_id(process_id)
+        async with self._changes.turn(claim.name, deadline):
+            request = _requests.confirm(claim, process_id)
+            change = self._registration(request, claim.name, process_id)
+            return await self._changes.send(claim.name, change, deadline)
 
-    def _lock(self, name: str) -> asyncio.Lock:
-        return self._locks.setdefault(name, asyncio.Lock())
-
-    def _keep(self, entry: Entry, generation: int) -> Entry:
-        self._kept[entry.name] = entry.process_id, generation
-        if generation != self._generation:
-            self._names_due.set()
-        return entry
-
-    async def _register(self, op: Put) -> Entry:
-        try:
-            return await self._scope.send(_requests.put(self._scope.env_id, op, self.incarnation))
-        except Conflict as error:
-            if error.code in ("node_down", "incarnation_ended"):
+    async def _change(self, name: str, send: Callable[[float], Awaitable[T]]) -> T:
+        """Makes a change of the program. If the lease is lost, it waits for the next one."""
+        self._check_open()
+        deadline, failures = now() + self._scope.timeout, 0
+        async with self._changes.turn(name, deadline):
+            while not self._ended:
+                try:
+                    return await send(deadline)
+                except Conflict as error:
+                    if error.code not in _NO_LEASE:
+                        raise
                 self._doubted.set()
-            held = error.current
-            ours = held and (held.node_id, held.process_id) == (op.node_id, op.process_id)
-            if held and ours and op.if_absent:
-                return held
-            raise
+                await asyncio.sleep(backoff(failures := failures + 1))
+                self._check_open()
+                if now() >= deadline:
+                    why = self.error or "it has ended"
+                    raise Unavailable("node_down", f"the session has no lease: {why}")
+        self._check_open()
+        raise Closed("closed", "the session has ended")
+
+    async def _register(self, op: Put, deadline: float) -> Entry:
+        generation = self._generation
+        request = _requests.put(self._scope.env_id, op, self.incarnation)
+        change = self._registration(request, op.name, op.process_id)
+        try:
+            return await self._changes.send(op.name, change, deadline)
+        except Conflict as error:
+            if not (op.if_absent and error.current and self._holds(error.current, op.process_id)):
+                raise
+            self._keep(op.name, op.process_id, generation)
+            return error.current
+
+    def _registration(self, request: Request[Entry], name: str, process_id: int) -> Change[Entry]:
+        generation = self._generation
+
+        def on_refusal(error: Error) -> None:
+            holder = error.current if isinstance(error, Conflict) else None
+            if holder and self._holds(holder, process_id):
+                self._keep(name, process_id, generation)
+            elif isinstance(error, OutcomeUnknown) or error.code in _NO_LEASE:
+                self._keep(name, process_id, _UNSENT)
+            else:
+                self._lose(name, process_id, error)
+
+        return Change(request, lambda _: self._keep(name, process_id, generation), on_refusal)
+
+    async def _describe(self, attributes: dict[str, str], deadline: float) -> None:
+        generation = self._generation
+
+        def keep(sent_in: int) -> None:
+            self._attributes, self._described = attributes, sent_in
+            self._repair_if_past(sent_in)
+
+        def on_refusal(error: Error) -> None:
+            if isinstance(error, OutcomeUnknown) or error.code in _NO_LEASE:
+                keep(_UNSENT)
+            else:
+                self._scope.log(logging.WARNING, f"{self} keeps its old attributes: {error}")
+
+        request = _requests.describe_node(
+            self.node_id, self.incarnation, self._ttl, self._address, attributes
+        )
+        await self._changes.send(_NODE, Change(request, lambda _: keep(generation), on_refusal),
+                                 deadline)
+
+    def _holds(self, entry: Entry, process_id: int) -> bool:
+        return (entry.node_id, entry.process_id) == (self.node_id, process_id)
+
+    def _keep(self, name: str, process_id: int, generation: int) -> None:
+        self._kept[name] = process_id, generation
+        self._repair_if_past(generation)
+
+    def _repair_if_past(self, generation: int) -> None:
+        if generation != self._generation:
+            self._repair_due.set()
+
+    def _lose(self, name: str, process_id: int, error: Error) -> None:
+        if name in self._kept and self._kept[name][0] == process_id:
+            del self._kept[name]
+        self._scope.log(logging.WARNING, f"{self} has lost the name {name!r}: {error}")
+        if self._on_lost is not None:
+            self._scope.call_back(self._on_lost, name, error)
 
     async def _run(self) -> None:
         await self._take_lease()
@@ -146,7 +230,12 @@ class AsyncSession(Activity):
             try:
                 await self._scope.send(_requests.drop_lease(self.node_id, self.incarnation))
             except Error as error:
-                log.info("the lease of node %d is left to expire: %s", self.node_id, error)
+                self._scope.log(logging.INFO, f"the lease of {self} is left to expire: {error}")
+
+    def _on_failure(self, error: BaseException) -> None:
+        super()._on_failure(error)
+        if isinstance(error, Error):
+            self._health.end(error)
 
     async def _take_lease(self) -> None:
         """Begins an incarnation. Only the first one of the session can fail."""
@@ -154,7 +243,7 @@ class AsyncSession(Activity):
         while True:
             # An undecided request is repeated with its key, so that no late copy of it can end
             # the next incarnation. The lease counts from the first copy.
-            if request is None or request.response is not None:
+            if request is None or request.response is not None or not request.copies:
                 sent = now()
                 request = _requests.take_lease(
                     self.node_id, self._ttl, self._address, self._attributes, incarnate=True
@@ -164,7 +253,7 @@ class AsyncSession(Activity):
                 break
             except (Refused, Unavailable, OutcomeUnknown) as error:
                 if self._started.done():
-                    log.info("node %d cannot take a lease: %s", self.node_id, error)
+                    self._health.fail("lease", error)
                 elif isinstance(error, OutcomeUnknown):  # a node without names expires unnoticed
                     raise Unavailable("unreachable", error.message) from error
                 else:
@@ -175,7 +264,7 @@ class AsyncSession(Activity):
 
     def _begin_generation(self) -> None:
         self._generation += 1
-        self._names_due.set()
+        self._repair_due.set()
 
     async def _keep_lease(self) -> None:
         period = self._ttl / _HEARTBEATS
@@ -191,42 +280,68 @@ class AsyncSession(Activity):
             except (Refused, Unavailable) as error:
                 if error.code == "incarnation_ended":
                     raise  # another program uses the id, and must not be evicted
-                log.info("a heartbeat of node %d has failed: %s", self.node_id, error)
+                self._health.fail("lease", error)
                 if error.code == "node_not_found":
-                    log.warning("node %d has lost its lease, and takes a new one", self.node_id)
                     self._renewed = -self._ttl
                     await self._take_lease()
+                    self._health.fail("names", error)  # the outage lasts until they are back
+                    self._health.recover("lease")
                 continue
             self._renewed, due = sent, sent + period
+            self._health.recover("lease")
             before = self._revision
             self._revision = _requests.revision_of(request) or before
             if self._revision - before >= _requests.RESTORE_REVISIONS_MIN:
                 self._begin_generation()
 
     async def _keep_names(self) -> None:
+        """Decides open changes, and sends again what belongs to a past generation."""
         while True:
-            await self._names_due.wait()
-            self._names_due.clear()
-            lost = [name for name, kept in self._kept.items() if kept[1] != self._generation]
-            for start in range(0, len(lost), _NAMES_AT_ONCE):
-                async with asyncio.TaskGroup() as group:
-                    for name in lost[start : start + _NAMES_AT_ONCE]:
-                        group.create_task(self._register_again(name))
-            if self._names_due.is_set():
+            await self._repair_due.wait()
+            self._repair_due.clear()
+            due = {name for name in (_NODE, *self._kept) if self._is_past(name)}
+            due.update(self._changes.open)
+            names, errors = iter(due), list[Error]()
+            async with asyncio.TaskGroup() as group:
+                for _ in range(min(len(due), _NAMES_AT_ONCE)):
+                    group.create_task(self._repair_each(names, errors))
+            if errors:
+                self._repair_due.set()
                 await asyncio.sleep(_RETRY)
+            else:
+                self._health.recover("names")
 
-    async def _register_again(self, name: str) -> None:
-        async with self._lock(name):
-            generation = self._generation
-            if name not in self._kept or self._kept[name][1] == generation:
-                return
+    def _is_past(self, name: str) -> bool:
+        if name == _NODE:
+            return self._described not in (None, self._generation)
+        return name in self._kept and self._kept[name][1] != self._generation
+
+    async def _repair_each(self, names: Iterator[str], errors: list[Error]) -> None:
+        for name in names:
             try:
-                op = Put(name, self.node_id, self._kept[name][0], if_absent=True)
-                self._keep(await self._register(op), generation)
+                await self._repair(name)
             except Error as error:
-                if error.code == "name_taken":
-                    log.warning("node %d has lost the name %r to another", self.node_id, name)
-                    del self._kept[name]
-                else:
-                    log.info("%r is not registered again yet: %s", name, error)
-                    self._names_due.set()
+                errors.append(error)
+                self._health.fail("names", error)
+                if error.code in _NO_LEASE:
+                    self._doubted.set()
+
+    async def _repair(self, name: str) -> None:
+        deadline = now() + self._scope.timeout
+        async with self._changes.turn(name, deadline):
+            if not self._is_past(name):
+                return
+            if name == _NODE:
+                await self._describe(self._attributes, deadline)
+                return
+            process_id = self._kept[name][0]
+            try:
+                await self._register(Put(name, self.node_id, process_id, if_absent=True), deadline)
+            except Conflict as error:
+                if error.code != "name_taken":
+                    raise
+                self._lose(name, process_id, error)
+
+
+def _process_id(given: int | None) -> int:
+    return os.getpid() if given is None else given

@@ -7,15 +7,16 @@ as its difference to the names that were reported before.
 
 import asyncio
 import contextlib
+import dataclasses
 import json
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import aiohttp
 
 from ._activity import Scope
 from ._errors import Closed, Error, Refused, Unavailable
-from ._model import Entry, Event, member, parse_entry
+from ._model import Entry, Event, member, parse_entry, with_node
 from ._system import backoff, now
 from ._transport import NETWORK_ERRORS, Request, Response
 
@@ -25,7 +26,15 @@ _BEGIN_MAX = 4.0  # a replica begins or refuses a stream within 3 s
 _EVENT_BYTES_MAX = 64 << 10
 _KINDS = ("put", "remove", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced")
 
-_Change = Entry | str | int  # a put, the name that is removed, or the id of the node that is down
+
+class _NodeChange(NamedTuple):
+    node_id: int
+    address: str
+    attributes: Mapping[str, str]
+
+
+# A put, the name that is removed, the id of the node that is down, or new values of a node.
+_Change = Entry | str | int | _NodeChange
 
 
 class _Names:
@@ -41,8 +50,20 @@ class _Names:
             self.entries[change.name] = change
             self._of_node.setdefault(change.node_id, set()).add(change.name)
             return [Event("put", change.revision, change)]
+        if isinstance(change, _NodeChange):
+            return self._describe(change, revision)
         names = [change] if isinstance(change, str) else sorted(self._of_node.get(change, ()))
         return [Event("remove", revision, old) for name in names if (old := self._remove(name))]
+
+    def _describe(self, node: _NodeChange, revision: int) -> list[Event]:
+        events = []
+        for name in sorted(self._of_node.get(node.node_id, ())):
+            old = self.entries[name]
+            new = dataclasses.replace(old, address=node.address, attributes=node.attributes)
+            if new != old:
+                self.entries[name] = new
+                events.append(Event("put", revision, new))
+        return events
 
     def _remove(self, name: str) -> Entry | None:
         if old := self.entries.pop(name, None):
@@ -53,22 +74,36 @@ class _Names:
 
 
 class Stream:
-    """Follows the names that `query` selects, and passes each step to `deliver`."""
+    """Follows the names that `query` selects, and passes each step to `deliver`.
+
+    `on_outage` gets the cause whenever all endpoints have failed, and None when one serves again.
+    """
 
     def __init__(
         self, scope: Scope, query: Mapping[str, str],
         deliver: Callable[[list[Event]], Awaitable[None]],
+        on_outage: Callable[[Error | None], None] = lambda _: None,
     ) -> None:
         self.connected = False
         self._transport = scope.transport
         self._query = {"env_id": scope.env_id, **query}
-        self._deliver = deliver
+        self._with_nodes = "node" in query
+        self._deliver, self._on_outage = deliver, on_outage
+        self._causes: dict[int, Error] = {}  # by endpoint, since one has last served the watch
         self._names = _Names()  # as reported
         self._place: int | None = None  # the revision of `_names`; None: a listing is needed
         self._mark: str | None = None  # the history mark of `_place`
         self._listing = _Names()  # until "synced"
         self._step: list[_Change] = []  # until the event that has an id
         self._advanced = False  # this connection has completed a step
+
+    @property
+    def revision(self) -> int:
+        return self._place or 0
+
+    @property
+    def last_cause(self) -> Error | None:
+        return next(reversed(self._causes.values()), None)
 
     async def follow(self) -> None:
         """Never returns. Raises an `Error` if no endpoint will ever serve the watch."""
@@ -81,27 +116,49 @@ class Stream:
             self._advanced, token = False, transport.target.token
             try:
                 response = await self._connect(index, min(begin, _BEGIN_MAX))
-            except (*NETWORK_ERRORS, ValueError):
-                response = None
+                cause = _describe(response)
+            except NETWORK_ERRORS as error:
+                code = "broken_stream" if self.connected else "unreachable"
+                response, cause = None, Unavailable(code, transport.describe(error))
+            except ValueError as error:
+                response, cause = None, Unavailable("broken_stream", f"an invalid event: {error}")
             finally:
                 self.connected = False
             failures = 0 if self._advanced else failures + 1
             verdict = self._judge(response) if response else None
-            if not response and failures and verdicts and isinstance(verdicts[-1], Refused):
+            if not response and failures and verdicts and _is_denial(verdicts[-1]):
                 verdict = verdicts[-1]  # an unreachable replica has not accepted the token either
             verdicts = [*verdicts, verdict][-count:] if token == transport.target.token else []
             if verdict and len(verdicts) == count and all(verdicts):
                 raise verdict
+            if not self._advanced and token == transport.target.token:
+                self._note_failure(index, cause)
             index = (index + 1) % count
             limited = response and count == 1 and response.number("Retry-After")
             await asyncio.sleep(limited or backoff(passes if failures else 0) / count)
         raise Closed("closed", "the client was closed")
+
+    def _note_failure(self, index: int, cause: Error) -> None:
+        urls = self._transport.target.urls
+        self._causes.pop(index, None)
+        self._causes[index] = Unavailable(cause.code, f"{urls[index]}: {cause.message}")
+        if len(self._causes) == len(urls):
+            why = "; ".join(error.message for error in self._causes.values())
+            self._on_outage(Unavailable(cause.code, f"no replica serves the watch: {why}"))
+
+    def _note_success(self) -> None:
+        if self._causes:
+            self._causes.clear()
+            self._on_outage(None)
 
     def _judge(self, response: Response) -> Error | None:
         """Returns the error that ends the watch if all endpoints respond like this."""
         if response.is_denial:
             self._transport.target.reload_token()
             return response.to_error()
+        if self._with_nodes and response.code == "bad_query":
+            why = f"a watch with addresses needs replicas of release 0.4.0: {response.to_error()}"
+            return Refused("bad_query", why)
         if response.is_refusal and response.status != 404:
             raise response.to_error()
         if response.status < 400:
@@ -123,6 +180,9 @@ class Stream:
                 if response.status != 200 or response.content_type != "text/event-stream":
                     return await Response.read(response)
             self.connected = True
+            # A server whose last stream brought nothing has to prove more than a status.
+            if index not in self._causes or self._causes[index].code != "broken_stream":
+                self._note_success()
             await self._read(response)
         return None
 
@@ -160,13 +220,19 @@ class Stream:
         if self._place is not None and revision < self._place + (kind != "bookmark"):
             raise ValueError("the revision does not advance")
         if kind == "put":
-            self._step.append(parse_entry(data))
+            entry = parse_entry(data)
+            self._step.append(with_node(entry) if self._with_nodes else entry)
         elif kind == "remove":
             self._step.append(member(data, "name", str))
         elif kind == "node_down":
             self._step.append(member(data, "node_id", int))
+        elif kind in ("node_up", "node_changed") and self._with_nodes and "attributes" in data:
+            self._step.append(_NodeChange(member(data, "node_id", int),
+                                          member(data, "address", str),
+                                          member(data, "attributes", dict)))
         if not (kind == "synced" if self._place is None else is_last):
             return []
+        self._note_success()
         step, self._step = self._step, []
         names = self._listing if self._place is None else self._names
         events = [event for change in step for event in names.apply(change, revision)]
@@ -184,3 +250,15 @@ class Stream:
             *(Event("put", e.revision, e) for name, e in new.items() if old.get(name) != e),
             Event("synced", revision),
         ]
+
+
+def _describe(response: Response | None) -> Error:
+    """Says why an attempt has brought no event."""
+    if response is None:
+        return Unavailable("broken_stream", "the stream has ended")
+    status = f"status {response.status} {response.code}".rstrip()
+    return Unavailable(response.code or "unreachable", status)
+
+
+def _is_denial(error: Error | None) -> bool:
+    return error is not None and error.code in ("unauthorized", "forbidden")

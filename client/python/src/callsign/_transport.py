@@ -16,7 +16,7 @@ import contextlib
 import itertools
 import json
 import resource
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any, Generic, TypeVar
@@ -35,7 +35,7 @@ T = TypeVar("T")
 
 NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
-_REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
+REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
 _WRITE_AGAIN_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
 _WAIT_LATE = 0.5  # a replica checks twice a second whether a wait is over
 _PROBE_EVERY = 1.0  # while a replica holds a request
@@ -131,14 +131,34 @@ async def _on_send(_: object, context: SimpleNamespace, __: object) -> None:
         context.trace_request_ctx()
 
 
-def _make_http(resolver: Resolver) -> aiohttp.ClientSession:
+class _Connector(aiohttp.TCPConnector):
+    """Can end its connections immediately. Older aiohttp leaves TLS to finish after `close`."""
+
+    def __init__(self, resolver: Resolver) -> None:
+        # The transport limits calls instead, so that a queue does not look like a slow replica.
+        super().__init__(limit=0, resolver=resolver, use_dns_cache=False)
+        self._sockets: dict[asyncio.Transport, Any] = {}
+
+    async def connect(self, *args: Any, **kwargs: Any) -> aiohttp.connector.Connection:
+        connection = await super().connect(*args, **kwargs)
+        if (transport := connection.transport) and transport not in self._sockets:
+            self._sockets = {t: s for t, s in self._sockets.items() if s and s.fileno() >= 0}
+            self._sockets[transport] = transport.get_extra_info("socket")
+        return connection
+
+    def abort_all(self) -> None:
+        for transport in self._sockets:
+            with contextlib.suppress(AttributeError):  # asyncio has already taken it apart
+                transport.abort()
+
+
+def _make_http(connector: _Connector) -> aiohttp.ClientSession:
     # The type of an exception does not show whether a request was sent: aiohttp may have sent it
     # on an old connection before it fails to make a new one.
     trace = aiohttp.TraceConfig()
     trace.on_request_headers_sent.append(_on_send)
     return aiohttp.ClientSession(
-        # The transport limits calls instead, so that a queue does not look like a slow replica.
-        connector=aiohttp.TCPConnector(limit=0, resolver=resolver, use_dns_cache=False),
+        connector=connector,
         timeout=aiohttp.ClientTimeout(),
         cookie_jar=aiohttp.DummyCookieJar(),
         trace_configs=[trace],
@@ -156,12 +176,14 @@ class Transport:
         self._round_trip = 0.0
         self._process = _system.process()
         self.last_failure: str | None = None  # of an attempt, if no result has arrived since
-        self.attempts: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._probes: dict[int, tuple[asyncio.Task[bool], float]] = {}  # with when they began
         self.closing: asyncio.Future[None] = self.loop.create_future()
         # Vital requests have their own connections, which also serve while the program has used
         # up all file descriptors.
         resolver = Resolver()
-        self._http, self._vital_http = _make_http(resolver), _make_http(resolver)
+        self._connectors = _Connector(resolver), _Connector(resolver)
+        self._http, self._vital_http = map(_make_http, self._connectors)
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         share = (files if files > 0 else 1 << 16) // 4
         self._calls = asyncio.Semaphore(max(min(share // len(target.urls), _CALLS_MAX), 1))
@@ -188,8 +210,35 @@ class Transport:
         if not self.closed:
             self.closing.set_result(None)
             # What aiohttp raises in a request whose session is closed depends on its version.
-            await cancel_all(*self.attempts)
+            await cancel_all(*self._tasks)
+            for connector in self._connectors:
+                connector.abort_all()
             await asyncio.wait([Cleanup(http.close()) for http in (self._http, self._vital_http)])
+
+    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Starts a task that `close` cancels."""
+        task = asyncio.create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def responds(self, index: int) -> bool:
+        """Whether an endpoint is alive. All requests that it holds share one probe."""
+        probe, begun = self._probes.get(index, (None, 0.0))
+        if probe is None or (probe.done() and _system.now() - begun > _PROBE_EVERY / 2):
+            probe = self.spawn(self._probe(index))
+            self._probes[index] = probe, _system.now()
+        await asyncio.wait([probe])
+        return probe.cancelled() or probe.result()
+
+    async def _probe(self, index: int) -> bool:
+        try:
+            async with asyncio.timeout(_PROBE_EVERY + self.patience):
+                async with await self.open(index, Request("GET", "/livez", bool)) as opened:
+                    await Response.read(opened)
+        except NETWORK_ERRORS:
+            return False
+        return True
 
     def describe(self, error: Exception) -> str:
         """Says why an attempt has failed."""
@@ -225,7 +274,7 @@ class Transport:
         self._check_open()
         if request.wait:
             timeout += request.wait + _WAIT_LATE
-        timeout = min(timeout, _REPEAT_MAX)
+        timeout = min(timeout, REPEAT_MAX)
         call = _Call(self, request, timeout)
         if request.vital:
             return await call.run()
@@ -292,9 +341,7 @@ class _Call(Generic[T]):
             for index in [(transport.first + i) % count for i in range(count)]:
                 if index in self._attempts and not self._attempts[index].done():
                     continue
-                attempt = self._attempts[index] = asyncio.create_task(self._attempt(index))
-                transport.attempts.add(attempt)
-                attempt.add_done_callback(transport.attempts.discard)
+                attempt = self._attempts[index] = transport.spawn(self._attempt(index))
                 patience = min(transport.patience, (self._deadline - self._begun) / count)
                 if await self._wait(None if self._request.wait else patience, attempt):
                     return
@@ -365,14 +412,9 @@ class _Call(Generic[T]):
 
     async def _probe(self, index: int, limit: asyncio.Timeout) -> None:
         """Ends a held attempt if its replica does not respond on another connection either."""
-        with contextlib.suppress(*NETWORK_ERRORS):
-            await asyncio.sleep(self._transport.patience)
-            while True:
-                async with asyncio.timeout(_PROBE_EVERY + self._transport.patience):
-                    opened = await self._transport.open(index, Request("GET", "/livez", bool))
-                    async with opened:
-                        await Response.read(opened)
-                await asyncio.sleep(_PROBE_EVERY)
+        await asyncio.sleep(self._transport.patience)
+        while await self._transport.responds(index):
+            await asyncio.sleep(_PROBE_EVERY)
         limit.reschedule(0)
 
     def _judge(self, index: int, response: Response, token: str | None) -> bool:

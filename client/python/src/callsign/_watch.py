@@ -4,10 +4,12 @@ import asyncio
 import collections
 from collections.abc import Mapping
 from types import MappingProxyType
-from typing import Self
+from typing import Literal, Self
 
 from ._activity import Activity, Scope, race
 from ._election import AsyncLeadership
+from ._errors import Error
+from ._health import Health
 from ._model import Entry, Event
 from ._requests import check_name
 from ._stream import Stream
@@ -24,19 +26,34 @@ class AsyncWatch(Activity):
     """
 
     def __init__(
-        self, scope: Scope, prefix: str, name: str | None, during: AsyncLeadership | None
+        self, scope: Scope, prefix: str, name: str | None, during: AsyncLeadership | None, *,
+        exact: bool, addresses: bool, outages: bool,
     ) -> None:
         super().__init__(scope)
         if prefix and name is not None:
             raise ValueError("a watch has a prefix or a name, not both")
-        query = {"prefix": check_name(prefix)} if prefix else {}
-        self._stream = Stream(scope, query if name is None else {"name": check_name(name)},
-                              self._enqueue)
+        self._subject = prefix if name is None else name
+        query = {"node": "true"} if addresses else {}
+        if exact or name is not None:
+            query["name"] = check_name(self._subject)
+        elif prefix:
+            query["prefix"] = check_name(prefix)
+        self._stream = Stream(scope, query, self._enqueue, self._on_outage)
+        self._health = Health(scope, str(self), None)
+        self._reports_outages = outages
         self._during = during
         self._queue = collections.deque[Event]()
         self._entries: dict[str, Entry] = {}
         self._filled, self._drained = asyncio.Event(), asyncio.Event()
         self._ended = False
+
+    def __str__(self) -> str:
+        return f"the watch of {self._subject!r}"
+
+    @property
+    def error(self) -> Error | None:
+        """Why no endpoint serves the watch, or None. Meanwhile, `entries` may be outdated."""
+        return self._error if isinstance(self._error, Error) else self._health.error
 
     @property
     def entries(self) -> Mapping[str, Entry]:
@@ -86,8 +103,25 @@ class AsyncWatch(Activity):
         if not self._queue and not self._ended:
             self._filled.clear()
             self._drained.set()
-            async with asyncio.timeout(timeout):
-                await self._filled.wait()
+            try:
+                async with asyncio.timeout(timeout):
+                    await self._filled.wait()
+            except TimeoutError:
+                cause = self.error or self._stream.last_cause
+                why = f": {cause}" if cause else ""
+                raise TimeoutError(f"{self} had no event in time{why}") from None
+
+    def _on_outage(self, cause: Error | None) -> None:
+        changed = (cause is None) != (self._health.error is None)
+        if cause is None:
+            self._health.recover("stream")
+        else:
+            self._health.fail("stream", cause)
+        if changed and self._reports_outages:
+            kind: Literal["disconnected", "reconnected"]
+            kind = "disconnected" if cause else "reconnected"
+            self._queue.append(Event(kind, self._stream.revision, error=cause))
+            self._filled.set()
 
     async def _enqueue(self, events: list[Event]) -> None:
         if events:

@@ -1,0 +1,94 @@
+"""Keeps the changes of one name in order, also if their outcome is unknown.
+
+A change that may have been applied when its call fails or is cancelled stays open. It is sent
+again with its Idempotency-Key until a replica decides it, and no later change of that name is sent
+before. So a late copy cannot undo a later change. Different names do not wait for each other.
+"""
+
+import asyncio
+import contextlib
+import weakref
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
+from typing import Any, Generic, TypeVar
+
+from ._activity import Scope
+from ._errors import Error, OutcomeUnknown, Unavailable
+from ._system import now
+from ._transport import REPEAT_MAX, Request
+
+T = TypeVar("T")
+
+_SEND_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
+
+
+@dataclass
+class Change(Generic[T]):
+    """`on_refusal` gets the error of an open change, which has no caller any more.
+
+    That is `OutcomeUnknown` if the cluster may have forgotten the key. Without `on_refusal`, the
+    request must be harmless to repeat at any time.
+    """
+
+    request: Request[T]
+    on_result: Callable[[T], object] | None = None
+    on_refusal: Callable[[Error], object] | None = None
+    begun: float = field(default_factory=now)
+
+
+class Changes:
+    """`on_open` is called when a change stays open. Each turn of its name tries to decide it."""
+
+    def __init__(self, scope: Scope, on_open: Callable[[], None]) -> None:
+        self.open: dict[str, Change[Any]] = {}
+        self._scope, self._on_open = scope, on_open
+        self._locks = weakref.WeakValueDictionary[str, asyncio.Lock]()
+
+    @contextlib.asynccontextmanager
+    async def turn(self, name: str, deadline: float) -> AsyncIterator[None]:
+        """Waits until all earlier changes of a name are decided, or raises an `Error`."""
+        lock = self._locks.setdefault(name, asyncio.Lock())
+        try:
+            async with asyncio.timeout(deadline - now()):
+                await lock.acquire()
+        except TimeoutError:
+            why = self._scope.transport.last_failure or "it is still running"
+            raise Unavailable("undecided", f"an earlier change is not decided: {why}") from None
+        try:
+            if name in self.open:
+                await self._decide(name, deadline)
+            yield
+        finally:
+            lock.release()
+
+    async def send(self, name: str, change: Change[T], deadline: float) -> T:
+        """Sends a change, within the turn of its name."""
+        try:
+            result = await self._scope.send(change.request, max(deadline - now(), _SEND_MIN))
+        except (OutcomeUnknown, asyncio.CancelledError):
+            if change.request.copies:
+                self.open[name] = change
+                self._on_open()
+            raise
+        if change.on_result is not None:
+            change.on_result(result)
+        return result
+
+    async def _decide(self, name: str, deadline: float) -> None:
+        change = self.open[name]
+        change.request.response = None
+        refusal: Error | None = None
+        if change.on_refusal is not None and now() - change.begun > REPEAT_MAX:
+            refusal = OutcomeUnknown("outcome_unknown", "the change was not decided in time")
+        else:
+            try:
+                await self.send(name, change, deadline)
+            except OutcomeUnknown as error:  # but the change that waits for its turn is not sent
+                raise Unavailable("undecided", f"an earlier change: {error.message}") from error
+            except Error as error:
+                if change.request.response is None:
+                    raise
+                refusal = error
+        del self.open[name]
+        if refusal is not None and change.on_refusal is not None:
+            change.on_refusal(refusal)
