@@ -53,6 +53,7 @@ EXTRA_DIST += \
 	bench \
 	lunatic \
 	quickstart \
+	tests/services \
 	$(NULL)
 
 # Folders that no build writes to go in whole, except for keys and what Python and cargo left in them.
