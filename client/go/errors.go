@@ -46,7 +46,7 @@ type undecidedError struct {
 	kind   error
 	detail string
 	cause  error // of the context, or nil
-	failed bool  // an endpoint failed before the context ended
+	failed bool  // an endpoint failed or stayed silent before the context ended
 }
 
 func (e *undecidedError) Error() string        { return e.kind.Error() + ": " + e.detail }

@@ -161,6 +161,20 @@ func TestTimeoutKeepsTheLastCause(t *testing.T) {
 	}
 }
 
+func TestTimeoutNamesSilentEndpoint(t *testing.T) {
+	t.Parallel()
+	g := newGate(t, http.HandlerFunc(hangUp), func(*http.Request) bool { return true })
+	c := newClient(t, callsign.Config{Endpoints: []string{g.url}})
+	for _, err := range []error{
+		c.Lead(timeout(t, 2*time.Second), "a", callsign.LeadOptions{}, nil),
+		c.Watch(timeout(t, 100*time.Millisecond), "", func(callsign.Event) {}),
+	} {
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "no response") {
+			t.Error(err)
+		}
+	}
+}
+
 func TestBlockedCallbacksDelayNothing(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)

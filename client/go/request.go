@@ -12,6 +12,8 @@ import (
 const (
 	// patience is the silence after which a request also goes to the next endpoint.
 	patience = 200 * time.Millisecond
+	// responseMax is the silence that counts as a failure, even if the caller ends the request.
+	responseMax = time.Second
 	// repeatMax is half of the time for which a cluster remembers an Idempotency-Key.
 	repeatMax = 5 * time.Minute
 	// writeAgainMin is the time that another round of a write needs. An attempt that the deadline
@@ -232,7 +234,7 @@ func (c *call) failure(cause error) error {
 		kind = ErrUnknown
 	}
 	var reasons []string
-	failed := false
+	failed := c.r.hold == 0 && leaseClock()-c.began >= responseMax
 	for i, a := range c.last {
 		if a.verdict == denied && kind != ErrUnknown && !c.admitted && cause != context.Canceled {
 			return a.err

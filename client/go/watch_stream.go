@@ -27,6 +27,9 @@ func (w *watcher) run(ctx context.Context) error {
 		a := w.t.authorized(func(with access) attempt { return w.follow(ctx, endpoint, with) })
 		switch {
 		case ctx.Err() != nil:
+			if a.err == errNoResponse && w.reasons[endpoint] == "" {
+				w.reasons[endpoint] = w.t.endpoints[endpoint] + ": " + a.err.Error()
+			}
 			return withCause(ctx, w.outage())
 		case a.verdict == decided:
 			w.setProblem(a.err)
