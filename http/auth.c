@@ -11,7 +11,7 @@
 #include "http/access.h"
 #include "http/control/caller.h"
 #include "http/server/exchange.h"
-#include "http/token.h"
+#include "http/token_vault.h"
 
 enum { BODY_TOLD_MAX = 256 }; /* longer bodies are not logged */
 
@@ -169,11 +169,6 @@ static bool may_lack_tokens(const struct exchange_host *h)
 {
     return (h->config->is_managed || h->vault.len > 0) &&
            (is_stale(h) || h->tokens_changes != service_vault_changes(h->service));
-}
-
-void auth_refuse_revoked(struct exchange *x)
-{
-    (void)refuse_unknown(x);
 }
 
 void auth_describe_expiry(const struct exchange *x, const char *what, uint64_t expires_s,
@@ -339,13 +334,10 @@ bool auth_permit_credentials(struct exchange *x)
 
 bool auth_confirm(struct exchange *x, const struct vault *v)
 {
-    struct vault_record record = {.kind = VAULT_TOKEN, .key_len = TOKEN_DIGEST_LEN};
-
     if (x->token == NULL || !x->token->is_replicated) {
         return true;
     }
-    record.key = x->token->digest;
-    return vault_find(v, &record) || refuse_unknown(x);
+    return token_vault_has(v, x->token->digest) || refuse_unknown(x);
 }
 
 bool auth_permit(struct exchange *x)

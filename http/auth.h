@@ -71,8 +71,6 @@ enum { AUTH_DETAIL_MAX = 256 };
 /* Says when `what`, one word, has expired, and the time: a wrong clock may be the cause. */
 void auth_describe_expiry(const struct exchange *x, const char *what, uint64_t expires_s,
                           char ret_detail[AUTH_DETAIL_MAX]);
-/* Refuses a request whose token was revoked after it was admitted. */
-void auth_refuse_revoked(struct exchange *x);
 
 /* Logs the request if it is administrative. Called when the answer is queued. */
 void auth_audit(struct exchange *x);

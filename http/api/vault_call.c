@@ -8,7 +8,6 @@
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_call.h"
-#include "http/token_vault.h"
 #include "http/write.h"
 #include "trust/keyholders.h"
 
@@ -27,26 +26,20 @@ static void ask_then(struct exchange *x, enum service_op op, void (*then)(struct
 
 /* --- Reading --------------------------------------------------------------------- */
 
-/* The token was admitted by what this replica knew before it caught up. */
-static bool is_token_revoked(const struct exchange *x)
-{
-    const struct token *t = x->token;
-
-    return t != NULL && t->is_replicated && !token_vault_has(&x->host->vault, t->digest);
-}
-
 static void on_cluster(struct exchange *x)
 {
     if (!exchange_has_succeeded(x)) {
         return;
     }
     exchange_refresh_vault(x->host);
+    /* The token was admitted by what this replica knew before it caught up. */
+    if (!auth_confirm(x, &x->host->vault)) {
+        return;
+    }
     if (x->request.cluster->level < feature_level(FEATURE_VAULT)) {
         exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
     } else if (x->host->config->is_managed && x->host->vault.version == 0) {
         exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the cluster is a moment old */
-    } else if (is_token_revoked(x)) {
-        auth_refuse_revoked(x);
     } else if (x->host->conns.now_ms >= x->call->end_ms) {
         exchange_refuse(x, ERR_OVERLOADED, NULL);
     } else {
