@@ -29,7 +29,7 @@ VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "tt
 
 # Parameters that cannot select another environment.
 NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wait", "ids",
-           "replace", "authority", "unleased", "node", "incarnation"}
+           "replace", "authority", "credentials", "above", "unleased", "node", "incarnation"}
 
 
 class Theirs:
