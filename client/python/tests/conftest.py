@@ -7,7 +7,7 @@ import threading
 import pytest
 from support import LIMIT, by_name, until
 
-from callsign import Client
+from callsign import Client, _threads
 from callsign.testing import Sandbox
 
 ENV_IDS = itertools.count(2)
@@ -21,6 +21,7 @@ def isolation(monkeypatch, tmp_path):
             monkeypatch.delenv(name)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     yield
+    until(lambda: not _threads._own)
     until(lambda: all(thread.name != "callsign" for thread in threading.enumerate()))
 
 

@@ -116,6 +116,7 @@ def test_closing_the_client_does_not_free_the_name_of_a_working_leader(shared, e
     with other.lead("job", ttl=600) as leader:
         other.close()
         assert not leader.leading and client.get("job").revision == leader.token
+    assert holder(client, "job") is None
 
 
 def test_leadership_ends_without_a_quorum_and_stays_ended(sandbox, own_client):

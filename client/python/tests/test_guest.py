@@ -123,6 +123,23 @@ def test_gevent_after_a_fork_still_verifies_certificates(sandbox):
     """).split() == ["a", "True"]
 
 
+def test_gevent_patches_a_process_with_a_running_client(program, client):
+    """As the worker of gunicorn does after the hook post_fork."""
+    assert run_python(program("""
+        import warnings
+        warnings.simplefilter("ignore")
+        with connect() as client, client.session(ttl=600) as session:
+            from gevent import monkey, spawn
+            monkey.patch_all()
+            waiting = spawn(client.get, "a", wait=30)
+            time.sleep(0)
+            session.put("a")
+            print(waiting.get().name)
+        time.sleep(0.1)  # an error at the end of the thread would be printed
+    """)) == "a\n"
+    assert names(client) == []
+
+
 def test_worker_thread_after_the_main_thread(program, client):
     assert run_python(program("""
         def work():
@@ -229,6 +246,27 @@ def test_asyncio_run_releases_names_after_the_work(shared, env_id, client):
 
     asyncio.run(main())
     assert seen == [True] and names(client) == []
+
+
+def test_leader_that_outlives_its_client_is_released_after_its_work(shared, env_id, client):
+    seen, tasks = [], []
+
+    async def serve(own, elected):
+        async with own.lead("job", ttl=600):
+            try:
+                elected.set()
+                await asyncio.Event().wait()
+            finally:
+                seen.append(names(client))
+
+    async def main():
+        elected = asyncio.Event()
+        async with shared.async_client(env_id=env_id, timeout=LIMIT) as own:
+            tasks.append(asyncio.create_task(serve(own, elected)))
+            await elected.wait()
+
+    asyncio.run(main())
+    assert seen == [["job"]] and names(client) == []
 
 
 def test_cancelling_all_tasks_does_not_interrupt_a_release(shared, env_id, client):

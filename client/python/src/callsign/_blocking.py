@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import sys
 import weakref
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
@@ -14,7 +13,7 @@ from ._election import AsyncLeadership
 from ._errors import Closed, Error
 from ._health import OnError
 from ._model import Entry, Event
-from ._runner import Runner
+from ._runner import Runner, run_once
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._watch import AsyncWatch
@@ -184,7 +183,7 @@ class Client(_Facade[AsyncClient]):
     def close(self) -> None:
         """Ends all sessions, watches and connections of this process, and the thread.
 
-        A leadership that is still in use is lost, and its lease is left to expire.
+        A leadership that is still in use is lost, and is released when its block is left.
         """
         self._core._closed = True
         if runner := self._runners.get(_system.process()):
@@ -250,15 +249,20 @@ class Client(_Facade[AsyncClient]):
         after `wait`. `on_error` is as for a session.
         """
         [on_error] = _in_background(on_error)
-        with self._running(
-            lambda scope: AsyncLeadership(scope, name, ttl, address, wait, margin, on_error)
-        ) as core:
-            yield Leadership(self._runner(), core)
+        core = None
+        try:
+            with self._running(
+                lambda scope: AsyncLeadership(scope, name, ttl, address, wait, margin, on_error)
+            ) as core:
+                yield Leadership(self._runner(), core)
+        finally:
+            if core is not None and core._outlives_client:
+                run_once(core._release_late)
 
     def _runner(self) -> Runner:
         process = _system.process()
         if process not in self._runners:
-            if self._core._closed or sys.is_finalizing():
+            if self._core._closed:
                 raise Closed("closed", "the client is closed")
             runner = Runner(self._core._end_sessions)
             if self._runners.setdefault(process, runner) is not runner:

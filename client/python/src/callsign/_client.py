@@ -50,7 +50,7 @@ class AsyncClient:
     async def close(self) -> None:
         """Ends all sessions, watches and connections.
 
-        A leadership that is still in use is lost, and its lease is left to expire.
+        A leadership that is still in use is lost, and is released when its block is left.
         """
         self._closed = True
         if (scope := self._scope) is None or scope.transport.inherited:
@@ -229,8 +229,14 @@ class AsyncClient:
             if inside:
                 limit.reschedule(0)
 
+        async def release_late() -> None:
+            if leadership._outlives_client and asyncio._get_running_loop():
+                await asyncio.wait([Cleanup(leadership._release_late())])
+
         lost = LeadershipLost("leadership_lost", f"no longer leads {name!r}")
-        async with running(leadership):
+        async with contextlib.AsyncExitStack() as stack:
+            stack.push_async_callback(release_late)
+            await stack.enter_async_context(running(leadership))
             if not leadership.leading:  # the event loop was blocked since the election
                 raise lost
             try:

@@ -19,6 +19,7 @@ still works, so a candidate that notices one also begins again, and waits for on
 
 import asyncio
 import contextlib
+import dataclasses
 import itertools
 import logging
 from collections.abc import Awaitable, Callable
@@ -31,7 +32,7 @@ from ._health import Health, OnError
 from ._model import Entry, Event, Node, Put
 from ._stream import Stream
 from ._system import backoff, now, random_id
-from ._transport import Request
+from ._transport import Request, Transport
 
 T = TypeVar("T")
 
@@ -175,7 +176,7 @@ class AsyncLeadership(Activity):
             self._lost.set_result(None)
 
     def _abandon(self) -> None:
-        self._abandoned = True
+        self._abandoned = self._started.done()
 
     async def _start(self) -> None:
         try:
@@ -232,13 +233,28 @@ class AsyncLeadership(Activity):
         self._lose()
         # The work may continue unless the program itself has ended the leadership.
         may_work = has_led and (self._abandoned or not self._stopping)
-        if may_work or not self._leased:
-            return
-        timeout = None if has_led else min(self._scope.timeout, _WITHDRAW)
+        if self._leased and not may_work:
+            await self._drop_lease(self._scope, None if has_led else _WITHDRAW)
+
+    @property
+    def _outlives_client(self) -> bool:
+        """Whether closing the client has left the lease, because the work had not ended."""
+        return self._abandoned and self._leased and not self._scope.transport.inherited
+
+    async def _release_late(self) -> None:
+        """Releases that lease, with a connection of its own and in any event loop."""
+        transport = Transport(self._scope.transport.target)
         try:
-            await self._scope.send(_requests.drop_lease(self._term.node_id), timeout)
+            await self._drop_lease(dataclasses.replace(self._scope, transport=transport), None)
+        finally:
+            await transport.close()
+
+    async def _drop_lease(self, scope: Scope, limit: float | None) -> None:
+        timeout = min(scope.timeout, limit or scope.timeout)
+        try:
+            await scope.send(_requests.drop_lease(self._term.node_id), timeout)
         except Error as error:
-            self._scope.log(logging.INFO, f"the lease of {self} is left to expire: {error}")
+            scope.log(logging.INFO, f"the lease of {self} is left to expire: {error}")
         self._leased = False
 
     async def _lead(self, term: _Term) -> None:

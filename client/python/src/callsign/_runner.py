@@ -47,6 +47,8 @@ class Runner:
     """Belongs to one client in one process. `on_exit` runs when the interpreter exits."""
 
     def __init__(self, on_exit: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        if sys.is_finalizing():
+            raise Closed("closed", "the interpreter is exiting")
         self.logs = _threads.Courier()
         self._on_exit = on_exit
         self._on_close: Callable[[], Coroutine[Any, Any, None]] | None = None
@@ -65,6 +67,8 @@ class Runner:
     def call(self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
         if self._process != _system.process():
             raise Closed("forked", "this object belongs to the parent process")
+        if sys.is_finalizing():  # other threads no longer run
+            raise Closed("closed", "the interpreter is exiting")
         if _threads.is_own():
             raise Unavailable("own_thread", "a finalizer in a thread of the client cannot wait")
         call = _Call(function)
@@ -97,7 +101,7 @@ class Runner:
     def _wait(self, waiter: _threads.Waiter) -> None:
         try:
             self._waiters.add(waiter)
-            if not self._ended and not sys.is_finalizing():  # then threads no longer run
+            if not self._ended:
                 waiter.wait()
         finally:
             self._waiters.discard(waiter)
@@ -124,6 +128,14 @@ class Runner:
         # Calls of other threads end by themselves, with the error that fits their outcome.
         while others := asyncio.all_tasks() - {asyncio.current_task()}:
             await asyncio.wait(others)
+
+
+def run_once(function: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    """Runs a cleanup in a new thread, if one can be started."""
+    with contextlib.suppress(Closed, Unavailable):
+        runner = Runner(function)
+        runner.close(function)
+        runner.join()
 
 
 @atexit.register

@@ -55,10 +55,15 @@ def start_own(function: Callable[[], None]) -> None:
                 gevent.get_hub().destroy()  # patched sockets have created it for this thread
             _own.discard(threading.get_native_id())
 
-    if _gevent():
-        original("_thread", "start_new_thread")(run, ())
+    # A `threading.Thread` would fail at its end if gevent patches the process while it runs.
+    original("_thread", "start_new_thread")(run, ())
+
+
+def _start_thread(function: Callable[[], None]) -> None:
+    if _gevent():  # it would make a greenlet of the client's thread
+        original("_thread", "start_new_thread")(function, ())
     else:
-        threading.Thread(target=run, name="callsign", daemon=True).start()
+        threading.Thread(target=function, name="callsign", daemon=True).start()
 
 
 class Waiter:
@@ -111,7 +116,7 @@ class Courier:
             return
         try:
             if self._hub is None:
-                threading.Thread(target=self._serve_thread, name="callsign", daemon=True).start()
+                _start_thread(self._serve_thread)
             elif loop := self._hub.loop:
                 loop.run_callback_threadsafe(_gevent().spawn, self._serve)
         except RuntimeError:
