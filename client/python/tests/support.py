@@ -72,7 +72,7 @@ def spawn(*arguments, **options):
 def run_python(source):
     done = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True,
                           timeout=2 * LIMIT)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, done.stderr) == (0, ""), done.stderr
     return done.stdout
 
 

@@ -304,9 +304,15 @@ def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
     assert run_python(program(f"""
         import resource
         resource.setrlimit(resource.RLIMIT_NOFILE, (1024, {hard}))
+        async def await_name(client):
+            while True:
+                try:
+                    return await client.get("late", wait=30)
+                except callsign.NotFound:
+                    pass
         async def main():
             async with connect(callsign.AsyncClient) as client, client.session(ttl=600) as session:
-                waits = asyncio.gather(*(client.get("late", wait=30) for _ in range(1100)))
+                waits = asyncio.gather(*(await_name(client) for _ in range(1100)))
                 await session.put("a")
                 print(len(await asyncio.gather(*(client.get("a") for _ in range(1500)))))
                 files = []

@@ -13,6 +13,7 @@ an unknown outcome unless a later attempt gets a result.
 
 import asyncio
 import contextlib
+import errno
 import itertools
 import json
 import resource
@@ -236,8 +237,8 @@ class Transport:
             async with asyncio.timeout(_PROBE_EVERY + self.patience):
                 async with await self.open(index, Request("GET", "/livez", bool)) as opened:
                     await Response.read(opened)
-        except NETWORK_ERRORS:
-            return False
+        except NETWORK_ERRORS as error:
+            return _is_shortage(error)  # which says nothing about the endpoint
         return True
 
     def describe(self, error: Exception) -> str:
@@ -399,7 +400,7 @@ class _Call(Generic[T]):
                 self._transport.note_round_trip(_system.now() - begun)
         except NETWORK_ERRORS as error:
             self._note(index, self._transport.describe(error))
-            self._worth_a_round |= sent or isinstance(error, TimeoutError)
+            self._worth_a_round |= sent or isinstance(error, TimeoutError) or _is_shortage(error)
         finally:
             if request.key and sent and harmless:
                 request.copies -= 1
@@ -450,6 +451,11 @@ class _Call(Generic[T]):
             self._transport.first, self._transport.last_failure = index, None
             self._request.response = response
             self._result.set_result(result)
+
+
+def _is_shortage(error: Exception) -> bool:
+    """Whether this process has no file descriptor left."""
+    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
 
 
 def _raise(error: Error) -> Any:
