@@ -747,6 +747,21 @@ static void jitters(void **state)
     assert_int_equal(transport_jitter_ms(0), 0);
 }
 
+static void a_timeout_has_the_last_cause(void **state)
+{
+    const struct step steps[] = {no_leader[0], silent[0]};
+    struct scripted_server *server = scripted_server_start(steps, 2);
+    struct rig r;
+
+    (void)state;
+    rig_open(&r, scripted_server_url(server), NULL, 1500);
+    assert_int_equal(rig_do(&r, &read_request, TRANSPORT_READ), TRANSPORT_NOTHING_DONE);
+    assert_non_null(strstr(r.result.why, "in time; last cause: "));
+    assert_non_null(strstr(r.result.why, "503 no_leader"));
+    rig_close(&r);
+    scripted_server_stop(server);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -764,6 +779,7 @@ int main(void)
         cmocka_unit_test(waits_for_an_election),
         cmocka_unit_test(fails_immediately_if_no_server_listens),
         cmocka_unit_test(keeps_its_time),
+        cmocka_unit_test(a_timeout_has_the_last_cause),
         cmocka_unit_test(never_repeats_a_write_on_a_kept_connection),
         cmocka_unit_test(repeats_the_rest_on_a_new_connection),
         cmocka_unit_test(takes_no_answer_for_the_next),
