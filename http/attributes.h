@@ -1,5 +1,5 @@
 /*
- * attributes.h - reads the attributes of a node from JSON.
+ * attributes.h - the attributes of a node as JSON.
  *
  * Threads: pure functions. Memory: none of its own.
  */
@@ -11,6 +11,7 @@
 #include "http/json.h"
 
 struct buf;
+struct node_info;
 
 /* What attributes_put() requires, for messages. */
 #define ATTRIBUTES_RULE                                                                            \
@@ -23,5 +24,10 @@ bool attributes_unescape(struct json_text *text);
 /* Appends the members, sorted and encoded (command_node.h), to `out`. Their escapes are removed in
  * place. False: there are too many, or one is not valid. */
 bool attributes_put(struct json_map members, struct buf *out);
+
+/* Appends the members "address":"10.0.0.3:4000","attributes":{"zone":"a"}. */
+void attributes_put_with_address(struct buf *out, const struct node_info *node);
+/* Appends only the object of the attributes. */
+void attributes_put_object(struct buf *out, const struct node_info *node);
 
 #endif

@@ -73,7 +73,7 @@ struct query {
     bool ids_are_strings;    /* ids=string: in JSON */
     bool ids_are_positions;  /* ids=positions: of events */
     bool replace;
-    bool with_node; /* node=true: each entry of the answer has its node */
+    bool with_node; /* node=true: each entry of the response has its node */
     bool unleased;
     bool without_authority; /* authority=false */
     bool with_credentials;

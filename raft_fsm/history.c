@@ -5,6 +5,8 @@
  * all chunks from the position of a reader on stay, and a chunk that the history has dropped is
  * freed with its last reader. The mutex protects both ends of the list. Appending takes it once per
  * chunk, and seeking once.
+ *
+ * A chunk also holds one reference to each copy of a lease that its changes point to.
  */
 #include "history.h"
 
@@ -17,6 +19,15 @@
 #include "base/mem.h"
 #include "command.h"
 
+/* A lease, shared by all changes that refer to it. */
+struct history_copy {
+    atomic_size_t holders; /* chunks */
+    struct node_info node; /* its texts point into `text` */
+    char text[];
+};
+
+enum { COPIES_MIN = 16 }; /* the first capacity of a chunk's list of copies */
+
 /* A change in a chunk, at a multiple of 8 bytes. */
 struct item {
     uint64_t revision;
@@ -25,11 +36,14 @@ struct item {
     uint64_t process_id;   /* of a departed name: ended_by */
     struct owner previous; /* NODE_DOWN: its process_id is the number of names */
     uint64_t time_ms;
+    const struct node_info *node; /* in a copy that the chunk holds, or NULL */
     uint16_t name_len;
     uint8_t kind;
     uint8_t last;
     uint8_t cause;
     uint8_t author_len;
+    bool is_quiet;
+    bool node_has_names;
     char name[]; /* and then the author */
 };
 
@@ -42,16 +56,21 @@ struct history_chunk {
     _Atomic(struct history_chunk *) next; /* held */
     atomic_bool ended;                    /* nothing will follow it */
     uint64_t first_revision;
-    uint64_t last_revision; /* the writer's */
-    uint64_t last_ms;       /* the writer's */
-    uint64_t count;         /* the writer's */
-    size_t used;            /* the writer's: bytes filled, published or not */
+    uint64_t last_revision;       /* the writer's */
+    uint64_t last_ms;             /* the writer's */
+    uint64_t count;               /* the writer's */
+    size_t used;                  /* the writer's: bytes filled, published or not */
+    uint64_t number;              /* counts the chunks of a history, from 1 */
+    struct history_copy **copies; /* the writer's; each is held */
+    size_t copies_count;
+    size_t copies_capacity;
     _Alignas(8) uint8_t bytes[];
 };
 
 struct history {
     uint64_t changes_min;
     size_t chunk_bytes;
+    uint64_t chunks_made;
     atomic_uint_fast64_t revision;
     atomic_uint_fast64_t mark;
     atomic_uint_fast64_t count;
@@ -77,7 +96,7 @@ static size_t item_bytes(size_t texts_len)
 
 /* --- Chunks ----------------------------------------------------------------- */
 
-static struct history_chunk *make_chunk(const struct history *h, uint64_t first_revision)
+static struct history_chunk *make_chunk(struct history *h, uint64_t first_revision)
 {
     struct history_chunk *c = mem_alloc(sizeof *c + h->chunk_bytes);
 
@@ -90,6 +109,10 @@ static struct history_chunk *make_chunk(const struct history *h, uint64_t first_
     c->last_ms = 0;
     c->count = 0;
     c->used = 0;
+    c->number = ++h->chunks_made;
+    c->copies = NULL;
+    c->copies_count = 0;
+    c->copies_capacity = 0;
     return c;
 }
 
@@ -98,12 +121,23 @@ static void hold(struct history_chunk *c)
     atomic_fetch_add_explicit(&c->holders, 1, memory_order_relaxed);
 }
 
+static void release_copies(struct history_chunk *c)
+{
+    for (size_t i = 0; i < c->copies_count; i++) {
+        if (atomic_fetch_sub_explicit(&c->copies[i]->holders, 1, memory_order_acq_rel) == 1) {
+            free(c->copies[i]);
+        }
+    }
+    free(c->copies);
+}
+
 /* Frees a chunk with its last reference, and so its reference to the next one. */
 static void release_chunk(struct history_chunk *c)
 {
     while (c != NULL && atomic_fetch_sub_explicit(&c->holders, 1, memory_order_acq_rel) == 1) {
         struct history_chunk *next = atomic_load_explicit(&c->next, memory_order_relaxed);
 
+        release_copies(c);
         free(c);
         c = next;
     }
@@ -288,6 +322,57 @@ void history_node_changed(struct history *h, uint64_t node_id, const char *addre
     append(h, &item, address_len > 0 ? address : "");
 }
 
+/* Returns a copy without holders. */
+static struct history_copy *make_copy(const struct node_info *node)
+{
+    struct history_copy *copy = mem_alloc(sizeof *copy + node->address_len + node->attributes_len);
+    char *attributes = copy->text + node->address_len;
+
+    atomic_init(&copy->holders, 0);
+    copy->node = *node;
+    copy->node.address = copy->text;
+    copy->node.attributes = attributes;
+    copy->node.names = 0;
+    if (node->address_len > 0) {
+        memcpy(copy->text, node->address, node->address_len);
+    }
+    if (node->attributes_len > 0) {
+        memcpy(attributes, node->attributes, node->attributes_len);
+    }
+    return copy;
+}
+
+static void hold_copy(struct history_chunk *c, struct history_copy *copy)
+{
+    if (c->copies_count == c->copies_capacity) {
+        c->copies_capacity = c->copies_capacity > 0 ? 2 * c->copies_capacity : COPIES_MIN;
+        c->copies = mem_resize(c->copies, c->copies_capacity, sizeof(struct history_copy *));
+    }
+    atomic_fetch_add_explicit(&copy->holders, 1, memory_order_relaxed);
+    c->copies[c->copies_count++] = copy;
+}
+
+void history_add_node(struct history *h, const struct node_info *node, struct history_hint *hint)
+{
+    CHECK(h->open != NULL);
+    /* Only this thread changes `oldest`. The copy of a chunk that was dropped may be freed. */
+    if (hint->chunk < h->oldest->number) {
+        hint->copy = make_copy(node);
+    }
+    if (hint->chunk != h->newest->number) {
+        hold_copy(h->newest, hint->copy);
+        hint->chunk = h->newest->number;
+    }
+    h->open->node = &hint->copy->node;
+    h->open->node_has_names = node->names > 0;
+}
+
+void history_make_quiet(struct history *h)
+{
+    CHECK(h->open != NULL);
+    h->open->is_quiet = true;
+}
+
 void history_keep_departed(struct history *h)
 {
     h->departed = history_new(h->changes_min, h->chunk_bytes);
@@ -430,7 +515,10 @@ static void show(const struct item *i, struct history_change *ret_change)
         .revision = i->revision,
         .last = i->last != 0,
         .has_previous = i->previous.revision != 0,
+        .is_quiet = i->is_quiet,
+        .node_has_names = i->node_has_names,
         .entry = {.env_id = i->env_id, .name = i->name, .name_len = i->name_len},
+        .node = i->node,
     };
     if (history_is_of_node(ret_change)) {
         ret_change->node_id = i->node_id;
@@ -477,7 +565,7 @@ enum history_next history_next(struct history_cursor *c, struct history_change *
         }
         item = (const struct item *)(const void *)(c->chunk->bytes + c->at);
         c->at += item_bytes((size_t)item->name_len + item->author_len);
-        if (item->revision > c->after) {
+        if (item->revision > c->after && (c->with_quiet || !item->is_quiet)) {
             show(item, ret_change);
             return HISTORY_CHANGE;
         }

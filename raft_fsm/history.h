@@ -13,11 +13,14 @@
  *   2. At least the last `changes_min` changes are kept, whatever the length of their names.
  *   3. As long as history_next() returns HISTORY_CHANGE, a reader gets each change after its first
  *      revision exactly once.
+ *   4. Changes that refer to the same lease share one copy of its address and attributes.
  *
- * Threads: one appends, any may read. Memory: 72 bytes, the name and the author for each change, in
- * chunks that are freed as a whole. 100,000 changes take 11 MiB with names of 32 bytes, 111 MiB
- * with the longest texts, plus two chunks; as much again for the departed names. A cursor keeps
- * all chunks from its position on, so readers have to move on or close it.
+ * Threads: one appends, any may read. Memory: 80 bytes, the name and the author for each change, in
+ * chunks that are freed as a whole. 100,000 changes take 11 MiB with names of 32 bytes, 112 MiB
+ * with the longest texts, plus two chunks; as much again for the departed names. Each lease that
+ * these changes refer to adds 100 bytes and its texts: 135 MiB if each change has another lease
+ * with the longest texts. A cursor keeps all chunks from its position on, so readers have to move
+ * on or close it.
  */
 #ifndef CALLSIGN_RAFT_FSM_HISTORY_H
 #define CALLSIGN_RAFT_FSM_HISTORY_H
@@ -30,21 +33,21 @@
 
 struct history;
 struct history_chunk;
+struct history_copy;
 
 enum {
     HISTORY_CHANGES_MIN = 100000,     /* what the API promises to keep */
     HISTORY_CHUNK_BYTES = 256 * 1024, /* of the daemon's; a test takes smaller ones */
     HISTORY_AUTHOR_MAX = 64,
     HISTORY_ITEM_MAX =
-        72 + 1024 + HISTORY_AUTHOR_MAX, /* bytes of a change with the longest texts */
+        80 + 1024 + HISTORY_AUTHOR_MAX, /* bytes of a change with the longest texts */
 };
 
 enum history_kind {
-    HISTORY_PUT,       /* `entry` is registered; `previous` is the old owner, if any */
-    HISTORY_REMOVE,    /* the name of `entry` is free; `previous` is the old owner */
-    HISTORY_NODE_DOWN, /* all names of `node_id` are removed, in all environments */
-    HISTORY_NODE_UP,   /* `node_id` has taken a lease and holds no names of its last one; only with
-                          FEATURE_INCARNATIONS */
+    HISTORY_PUT,          /* `entry` is registered; `previous` is the old owner, if any */
+    HISTORY_REMOVE,       /* the name of `entry` is free; `previous` is the old owner */
+    HISTORY_NODE_DOWN,    /* all names of `node_id` are removed, in all environments */
+    HISTORY_NODE_UP,      /* `node_id` has taken a lease and holds no names of its last one */
     HISTORY_NODE_CHANGED, /* `node_id` has another address or other attributes, and keeps its names;
                              the name of `entry` is the address */
 };
@@ -71,12 +74,24 @@ struct history_change {
     uint64_t revision;
     bool last; /* of its revision */
     bool has_previous;
-    struct entry entry; /* PUT; REMOVE: without an owner. The name lives as long as the
+    bool is_quiet;       /* see history_make_quiet() */
+    bool node_has_names; /* `node` holds names after this change, in any environment */
+    struct entry entry;  /* PUT; REMOVE: without an owner. The name lives as long as the
                            cursor stays in place */
     struct owner previous;
     uint64_t node_id;       /* of changes of a node */
     uint64_t names_removed; /* NODE_DOWN: number of removed names */
     uint64_t ended_by;      /* of a departed name: its node went down at this revision or before */
+    /* The lease of the owner (PUT) or of the node (NODE_UP, NODE_CHANGED) after this change,
+     * without the number of its names. NULL: there is none. It lives as long as the name. */
+    const struct node_info *node;
+};
+
+/* Remembers where one history has its copy of a lease. It does not keep the copy alive, so its
+ * owner may be freed at any time. All zero: there is no copy yet. */
+struct history_hint {
+    struct history_copy *copy;
+    uint64_t chunk; /* the number of the newest chunk that holds the copy */
 };
 
 /* chunk_bytes: at least HISTORY_ITEM_MAX. */
@@ -105,6 +120,13 @@ void history_node_down(struct history *h, uint64_t node_id, uint64_t names_remov
 void history_node_up(struct history *h, uint64_t node_id, uint64_t revision);
 void history_node_changed(struct history *h, uint64_t node_id, const char *address,
                           size_t address_len, uint64_t revision);
+
+/* Adds a lease to the last change, which must not be committed yet. `hint` belongs to this lease:
+ * the lease is copied only if no change that is kept refers to it. */
+void history_add_node(struct history *h, const struct node_info *node, struct history_hint *hint);
+/* Hides the last change from cursors without `with_quiet`. It must be the only one of its revision,
+ * and not committed yet. */
+void history_make_quiet(struct history *h);
 
 /* The end of a node is one change, however many names it had. From this call on, before any other
  * thread reads, the history also keeps these names: see history_departed(). */
@@ -153,7 +175,8 @@ bool history_holds(struct history *h, uint64_t after);
 struct history_cursor {
     struct history_chunk *chunk; /* held; NULL: closed */
     size_t at;
-    uint64_t after; /* changes up to this revision are skipped */
+    uint64_t after;  /* changes up to this revision are skipped */
+    bool with_quiet; /* the reader sets it after history_seek() to get quiet changes too */
 };
 
 /* Opens a cursor before the first change after that revision, which may still have to come. False:

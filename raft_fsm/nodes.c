@@ -131,7 +131,7 @@ static void free_if_unused(struct nodes *n, struct node *node)
 
 /* --- Records ------------------------------------------------------------------ */
 
-void nodes_add(struct nodes *n, struct record *r, uint64_t mix)
+struct node *nodes_add(struct nodes *n, struct record *r, uint64_t mix)
 {
     struct node *node = find_or_make(n, r->node_id);
 
@@ -141,6 +141,7 @@ void nodes_add(struct nodes *n, struct record *r, uint64_t mix)
     node->names_bytes += r->name_len;
     n->names_bytes += r->name_len;
     n->unleased += node->lease == NULL;
+    return node;
 }
 
 void nodes_remove(struct nodes *n, struct record *r, uint64_t mix)
@@ -256,6 +257,7 @@ static struct node_lease *make_lease(struct nodes *n, const struct nodes_terms *
 
     l->revision = t->revision;
     l->clock = (struct node_clock){0};
+    l->hint = (struct history_hint){0};
     l->node_id = t->node_id;
     l->incarnation = t->incarnation;
     l->ttl_ms = t->ttl_ms;
@@ -271,20 +273,25 @@ static struct node_lease *make_lease(struct nodes *n, const struct nodes_terms *
     return l;
 }
 
-unsigned nodes_locate(const struct nodes *n, uint64_t id)
+static unsigned locate_lease(const struct node_lease *const *leases, unsigned count, uint64_t id)
 {
-    unsigned low = 0, high = n->leases_count;
+    unsigned low = 0, high = count;
 
     while (low < high) {
         unsigned middle = (low + high) / 2;
 
-        if (n->leases[middle]->node_id < id) {
+        if (leases[middle]->node_id < id) {
             low = middle + 1;
         } else {
             high = middle;
         }
     }
     return low;
+}
+
+unsigned nodes_locate(const struct nodes *n, uint64_t id)
+{
+    return locate_lease((const struct node_lease *const *)n->leases, n->leases_count, id);
 }
 
 /* Subtracts the lease from the sums. The caller retires it. */
@@ -422,6 +429,16 @@ void nodes_view_init(const struct nodes *n, struct nodes_view *view, void *memor
     if (n->leases_count > 0) {
         memcpy(view->leases, n->leases, n->leases_count * sizeof(void *));
     }
+}
+
+const struct node_lease *nodes_view_find(const struct nodes_view *view, uint64_t id)
+{
+    const unsigned at = locate_lease(view->leases, view->leases_count, id);
+
+    if (at == view->leases_count || view->leases[at]->node_id != id) {
+        return NULL;
+    }
+    return view->leases[at];
 }
 
 bool nodes_view_gone(const struct nodes_view *view, const struct record *r)

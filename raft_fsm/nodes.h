@@ -19,8 +19,8 @@
  *      death of the node. A record that was retired is in neither.
  *   3. A node that is down holds no entry.
  *   4. `leases` is in rising order of node_id. `down` is in the order in which the leases ended.
- *   5. A lease never changes, except for its clock. A changed lease is a new object, so that a view
- *      can keep the old one (registry_heap.h).
+ *   5. A lease never changes, except for its clock and its hint. A changed lease is a new object,
+ *      so that a view can keep the old one (registry_heap.h).
  *
  * Threads: one; the copy in a view may be read in any other.
  * Memory: 120 bytes for each node, 16 for each record, and up to 1.3 KiB for each lease, of which
@@ -34,6 +34,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "history.h"
 #include "table/record.h"
 
 struct registry_heap;
@@ -57,6 +58,7 @@ struct node_clock {
 struct node_lease {
     uint64_t revision; /* first, because it is also the birth for registry_heap.h */
     struct node_clock clock;
+    struct history_hint hint; /* for the registry's history; not part of the state */
     uint64_t node_id;
     uint64_t incarnation; /* revision at which it began; 0: the node never began one */
     uint32_t ttl_ms;      /* 0: the node was declared down and never had a lease */
@@ -114,8 +116,8 @@ struct node *nodes_find(const struct nodes *n, uint64_t id);
 
 /* --- Records -------------------------------------------------------------- */
 
-/* Adds an entry to the node r->node_id; `mix` is its part of the digest. */
-void nodes_add(struct nodes *n, struct record *r, uint64_t mix);
+/* Adds an entry to the node r->node_id; `mix` is its part of the digest. Returns the node. */
+struct node *nodes_add(struct nodes *n, struct record *r, uint64_t mix);
 /* Removes an entry from its node. */
 void nodes_remove(struct nodes *n, struct record *r, uint64_t mix);
 
@@ -186,6 +188,8 @@ struct nodes_view {
 /* Bytes of memory for a view. The memory must be aligned to 8 bytes. */
 size_t nodes_view_bytes(const struct nodes *n);
 void nodes_view_init(const struct nodes *n, struct nodes_view *view, void *memory);
+/* NULL: the node had no lease, running or ended, when the view was taken. */
+const struct node_lease *nodes_view_find(const struct nodes_view *view, uint64_t id);
 /* As nodes_gone(), at the time when the view was taken. */
 bool nodes_view_gone(const struct nodes_view *view, const struct record *r);
 

@@ -143,6 +143,11 @@ void registry_view_walk(const struct registry_view *v, registry_visit_cb visit, 
 void registry_view_walk_range(const struct registry_view *v, const struct registry_range *range,
                               registry_visit_cb visit, void *data);
 
+/* Finds the lease of a node; `names` is 0. False: none was running. The texts live as long as the
+ * view. Any thread. */
+bool registry_view_find_node(const struct registry_view *v, uint64_t node_id,
+                             struct node_info *ret_info);
+
 /* The idempotency keys, the oldest first. As registry_view_walk(). */
 uint64_t registry_view_keys(const struct registry_view *v);
 void registry_view_walk_keys(const struct registry_view *v, keys_visit_cb visit, void *data);

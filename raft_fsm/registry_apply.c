@@ -122,12 +122,14 @@ bool registry_changes(const struct command *c, const struct owner *held)
 
 /* --- Carrying out ----------------------------------------------------------- */
 
-static void tell_put(struct registry *r, const struct record *held, const struct owner *previous)
+static void tell_put(struct registry *r, const struct record *held, const struct node *holder,
+                     const struct owner *previous)
 {
     const struct entry e = registry_entry_of(held);
 
     if (r->history != NULL) {
         history_put(r->history, &e, previous);
+        registry_nodes_add_to_history(r, holder);
     }
 }
 
@@ -143,6 +145,7 @@ static void tell_remove(struct registry *r, const struct record *held, uint64_t 
 static void add_entry(struct registry *r, const struct registry_change *change,
                       const struct owner *owner)
 {
+    const struct node *holder;
     struct record *made;
     uint64_t mix;
 
@@ -154,11 +157,11 @@ static void add_entry(struct registry *r, const struct registry_change *change,
     mix = registry_mix_record(made);
     registry_tree_insert(&r->tree, made);
     registry_hash_insert(&r->hash, change->hash, made);
-    nodes_add(&r->nodes, made, mix);
+    holder = nodes_add(&r->nodes, made, mix);
     r->entries_digest += mix;
     r->count++;
     registry_environments_count(r, made->env_id, 1);
-    tell_put(r, made, NULL);
+    tell_put(r, made, holder, NULL);
 }
 
 /* Changes the record in place if no view can see it. Then neither index changes. */
@@ -168,6 +171,7 @@ static void replace_owner(struct registry *r, const struct registry_change *chan
     struct record *held = change->held;
     const struct owner previous = registry_owner_of(held);
     uint64_t mix = registry_mix_record(held);
+    const struct node *holder;
 
     r->entries_digest -= mix;
     nodes_remove(&r->nodes, held, mix);
@@ -185,8 +189,8 @@ static void replace_owner(struct registry *r, const struct registry_change *chan
     }
     mix = registry_mix_record(held);
     r->entries_digest += mix;
-    nodes_add(&r->nodes, held, mix);
-    tell_put(r, held, &previous);
+    holder = nodes_add(&r->nodes, held, mix);
+    tell_put(r, held, holder, &previous);
 }
 
 static void remove_entry(struct registry *r, const struct registry_change *change,

@@ -72,16 +72,39 @@ static bool differ(const void *a, size_t a_len, const void *b, size_t b_len)
     return a_len != b_len || (a_len > 0 && memcmp(a, b, a_len) != 0);
 }
 
-/* Tells watches if a node that is up gets another address or other attributes. The history is not
- * replicated, so this needs no feature level. */
-static void report_texts(struct registry *r, const struct node *node, const struct nodes_terms *t)
+static bool changes_texts(const struct node *node, const struct nodes_terms *t)
 {
     const struct nodes_terms before = nodes_terms_of(node->lease);
 
-    if (r->history != NULL &&
-        (differ(before.address, before.address_len, t->address, t->address_len) ||
-         differ(before.attributes, before.attributes_len, t->attributes, t->attributes_len))) {
+    return differ(before.address, before.address_len, t->address, t->address_len) ||
+           differ(before.attributes, before.attributes_len, t->attributes, t->attributes_len);
+}
+
+/* Tells watches that a node that is up has got another address or other attributes. The history is
+ * not replicated, so this needs no feature level. */
+static void report_texts(struct registry *r, const struct nodes_terms *t)
+{
+    if (r->history != NULL) {
         history_node_changed(r->history, t->node_id, t->address, t->address_len, t->revision);
+        registry_nodes_add_to_history(r, nodes_find(&r->nodes, t->node_id));
+    }
+}
+
+/* Tells watches that a node has taken a lease. Before FEATURE_INCARNATIONS, replicas of older
+ * releases have no such event. Then it is only for watches that follow addresses, because the names
+ * that the node already holds get theirs from it. */
+static void report_up(struct registry *r, const struct nodes_terms *t)
+{
+    const struct node *node = nodes_find(&r->nodes, t->node_id);
+    const bool is_quiet = !registry_has(r, FEATURE_INCARNATIONS);
+
+    if (r->history == NULL || (is_quiet && node->count == 0)) {
+        return;
+    }
+    history_node_up(r->history, t->node_id, t->revision);
+    registry_nodes_add_to_history(r, node);
+    if (is_quiet) {
+        history_make_quiet(r->history);
     }
 }
 
@@ -104,6 +127,7 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         .attributes = c->node.attributes,
         .attributes_len = c->node.attributes_len,
     };
+    const bool has_new_texts = was_up && changes_texts(node, &terms);
 
     if (runtime != NULL && runtime->state == RUNTIME_REMOVED) {
         v->err = ERR_NODE_NOT_FOUND; /* it was sent before the node was removed */
@@ -127,12 +151,12 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         end_incarnation(r, node, c->node_id, v);
     }
     v->created = begins || !was_up;
-    if (!v->created) {
-        report_texts(r, node, &terms);
-    } else if (r->history != NULL && registry_has(r, FEATURE_INCARNATIONS)) {
-        history_node_up(r->history, c->node_id, terms.revision);
-    }
     nodes_set_lease(&r->nodes, &terms);
+    if (v->created) {
+        report_up(r, &terms);
+    } else if (has_new_texts) {
+        report_texts(r, &terms);
+    }
     v->changed = true;
 }
 
@@ -206,6 +230,15 @@ static struct node_info info_of(const struct node_lease *l, uint64_t names)
         .attributes_len = t.attributes_len,
         .names = names,
     };
+}
+
+void registry_nodes_add_to_history(struct registry *r, const struct node *node)
+{
+    if (has_lease(node)) {
+        const struct node_info info = info_of(node->lease, node->count);
+
+        history_add_node(r->history, &info, &node->lease->hint);
+    }
 }
 
 bool registry_nodes_find(const struct registry *r, uint64_t node_id, struct node_info *ret_info)
@@ -324,6 +357,18 @@ void registry_nodes_view_walk(const struct registry_view *v, registry_nodes_visi
             return;
         }
     }
+}
+
+bool registry_view_find_node(const struct registry_view *v, uint64_t node_id,
+                             struct node_info *ret_info)
+{
+    const struct node_lease *lease = nodes_view_find(&v->nodes, node_id);
+
+    if (lease == NULL || !lease->up) {
+        return false;
+    }
+    *ret_info = info_of(lease, 0);
+    return true;
 }
 
 static bool loadable(const struct registry *r, const struct node_info *i)

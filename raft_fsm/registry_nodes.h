@@ -21,6 +21,7 @@
 #include "values.h"
 
 struct command;
+struct node;
 struct node_clock;
 struct registry;
 struct registry_view;
@@ -28,6 +29,9 @@ struct verdict;
 
 /* Carries out COMMAND_NODE_UP or COMMAND_NODE_DOWN; for registry_apply(). */
 void registry_nodes_apply(struct registry *r, const struct command *c, struct verdict *v);
+
+/* Adds the lease of the node, if it has one, to the last change in the registry's history. */
+void registry_nodes_add_to_history(struct registry *r, const struct node *node);
 
 /* Whether that is the present incarnation of the node; 0 is always accepted. INCARNATION_ENDED: a
  * later one has begun. NODE_DOWN: this registry does not know it, because its lease was forgotten

@@ -96,6 +96,7 @@ void api_watch_get_answer(struct exchange *x)
         .is_reset = (r->resumes || has_id(x)) && r->view != NULL,
         .ids_are_positions = x->query.ids_are_positions,
         .ids_are_strings = x->query.ids_are_strings,
+        .with_nodes = x->query.with_node,
         .caller_id = x->caller_id,
         .accepts_stale = x->query.consistency == SERVICE_STALE,
         .pings = x->head.wants_pings,

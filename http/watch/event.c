@@ -8,11 +8,13 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "history.h"
+#include "http/attributes.h"
 #include "http/change.h"
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/position.h"
 #include "http/problem.h"
+#include "registry.h"
 
 static struct event *make(const struct buf *text, uint64_t revision, uint64_t mark)
 {
@@ -46,23 +48,64 @@ static void put_mark(struct buf *out, uint64_t mark)
     }
 }
 
-struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark)
+static void put_holder(struct buf *out, const struct node_info *holder)
 {
+    buf_put_string(out, ",\"node\":{");
+    attributes_put_with_address(out, holder);
+    buf_put_char(out, '}');
+}
+
+static void put_node_of_change(struct buf *out, const struct history_change *c)
+{
+    switch (c->kind) {
+    case HISTORY_PUT:
+        put_holder(out, c->node);
+        break;
+    case HISTORY_NODE_UP:
+        buf_put_char(out, ',');
+        attributes_put_with_address(out, c->node);
+        break;
+    case HISTORY_NODE_CHANGED: /* it always has the address */
+        buf_put_string(out, ",\"attributes\":");
+        attributes_put_object(out, c->node);
+        break;
+    case HISTORY_REMOVE:
+    case HISTORY_NODE_DOWN:
+        break;
+    }
+}
+
+struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark,
+                              bool with_node)
+{
+    CHECK(!with_node || c->node != NULL);
     buf_reset(scratch);
     buf_put_string(scratch, "event: ");
     buf_put_string(scratch, change_type(c));
     buf_put_string(scratch, "\ndata: ");
     change_put(scratch, c);
+    if (with_node) {
+        put_node_of_change(scratch, c);
+    }
     put_mark(scratch, mark);
     buf_put_string(scratch, "}\n");
     return make(scratch, c->revision, mark);
 }
 
-struct event *event_of_entry(struct buf *scratch, const struct entry *e)
+struct event *event_of_entry(struct buf *scratch, const struct entry *e,
+                             const struct registry_view *view)
 {
+    struct node_info holder;
+
     buf_reset(scratch);
     buf_put_string(scratch, "event: put\ndata: ");
     entry_put(scratch, e);
+    if (view != NULL && registry_view_find_node(view, e->owner.node_id, &holder)) {
+        CHECK(scratch->data[scratch->len - 1] == '}');
+        scratch->len--;
+        put_holder(scratch, &holder);
+        buf_put_char(scratch, '}');
+    }
     buf_put_char(scratch, '\n');
     return make(scratch, e->owner.revision, 0);
 }
@@ -130,4 +173,11 @@ void event_release(struct event *e)
         event_release(e->quoted);
         free(e);
     }
+}
+
+void event_forms_clear(struct event_forms *forms)
+{
+    event_release(forms->plain);
+    event_release(forms->with_node);
+    *forms = (struct event_forms){0};
 }

@@ -14,6 +14,7 @@
 #ifndef CALLSIGN_HTTP_EVENT_H
 #define CALLSIGN_HTTP_EVENT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -23,6 +24,7 @@ struct buf;
 struct entry;
 struct history_change;
 struct position;
+struct registry_view;
 
 struct event {
     unsigned holders;
@@ -33,10 +35,21 @@ struct event {
     char text[];
 };
 
+/* The events of one change. Each is NULL until a stream needs it, and then held. */
+struct event_forms {
+    struct event *plain;
+    struct event *with_node;
+};
+
 /* These return an event that the caller has to release, and overwrite `scratch`. */
-struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark);
-/* An entry that exists when the stream begins. */
-struct event *event_of_entry(struct buf *scratch, const struct entry *e);
+
+/* `with_node`: adds the address and the attributes of c->node, which must not be NULL. */
+struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark,
+                              bool with_node);
+/* An entry that exists when the stream begins. Unless `view` is NULL, the event has the address and
+ * the attributes that the holder has in it. */
+struct event *event_of_entry(struct buf *scratch, const struct entry *e,
+                             const struct registry_view *view);
 /* The place of the stream; `type` is bookmark, reset or synced. */
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at);
 /* How long a client waits before it reconnects; for clients this is not an event. */
@@ -52,5 +65,7 @@ struct event *event_quote_ids(struct buf *scratch, struct event *e);
 void event_hold(struct event *e);
 /* NULL-safe. */
 void event_release(struct event *e);
+/* Releases both events, and sets them to NULL. */
+void event_forms_clear(struct event_forms *forms);
 
 #endif

@@ -6,7 +6,8 @@
 #include "base/check.h"
 #include "http/server/exchange.h"
 
-enum { EVENT_BYTES_MAX = 16 * 1024 }; /* a name of 1024 bytes, each escaped with 6 */
+/* A name, an address, attributes and an author have 2367 bytes at most, each escaped with 6. */
+enum { EVENT_BYTES_MAX = 16 * 1024 };
 
 void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max)
 {
@@ -50,6 +51,7 @@ void hub_seek_present(struct hub *h)
     do {
         h->seen = history_revision(h->history);
     } while (!history_seek(h->history, h->seen, &h->cursor));
+    h->cursor.with_quiet = true;
 }
 
 void hub_follow(struct hub *h)

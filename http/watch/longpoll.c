@@ -139,11 +139,11 @@ static bool concerns(const struct longpoll *p, const struct history_change *c)
     return p->held ? p->held_by == c->node_id : !p->hit && c->revision <= p->found_at;
 }
 
-static void on_change(struct watcher *w, const struct history_change *c, struct event **event)
+static void on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
 {
     struct longpoll *p = poll_of(w);
 
-    (void)event;
+    (void)forms;
     if (!concerns(p, c)) {
         return;
     }

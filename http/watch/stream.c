@@ -161,16 +161,27 @@ static bool comes_as_entry(const struct stream *s, const struct history_change *
     return order != 0 ? order > 0 : len > s->after_len;
 }
 
-static void on_change(struct watcher *w, const struct history_change *c, struct event **event)
+/* Whether the event of a change has the address and the attributes of its node. A lunatic node may
+ * not read /api/nodes, so it can look up attributes only through a name. */
+static bool shows_node(const struct stream *s, const struct history_change *c)
+{
+    const bool may_read = s->caller_id == 0 || c->node_has_names;
+
+    return s->with_nodes && c->node != NULL && may_read;
+}
+
+static void on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
 {
     struct stream *s = stream_of(w);
     struct hub *h = w->hub;
+    const bool with_node = shows_node(s, c);
+    struct event **event = with_node ? &forms->with_node : &forms->plain;
 
-    if (s->cut || comes_as_entry(s, c)) {
+    if (s->cut || comes_as_entry(s, c) || (c->is_quiet && !with_node)) {
         return;
     }
     if (*event == NULL) {
-        *event = event_of_change(&h->scratch, c, history_mark(h->history));
+        *event = event_of_change(&h->scratch, c, history_mark(h->history), with_node);
     }
     if (w->state == WATCHER_LIVE && s->queue.unsent + (*event)->len > STREAM_UNSENT_MAX) {
         s->overflown = true; /* on_revision() cuts it: the set must not change now */
@@ -246,7 +257,7 @@ static bool on_entry(void *data, const struct entry *e)
 
     /* Names removed with their node have no owner. There may be millions. */
     if (e->owner.revision != 0 && watchset_has(f, e)) {
-        push(s, event_of_entry(&hub_of(s)->scratch, e), false);
+        push(s, event_of_entry(&hub_of(s)->scratch, e, s->with_nodes ? s->view : NULL), false);
     }
     if (f->exact) {
         return false; /* only the first entry can be the name itself */
@@ -504,6 +515,7 @@ struct stream *stream_new(struct hub *h, const struct stream_start *start)
     s->token = start->token;
     s->caller_id = start->caller_id;
     s->accepts_stale = start->accepts_stale;
+    s->with_nodes = start->with_nodes;
     s->pings = start->pings;
     s->queue.ids_are_positions = start->ids_are_positions;
     s->ids_are_strings = start->ids_are_strings;
@@ -575,13 +587,11 @@ void stream_revoke(struct stream *s)
 
 bool stream_renew(struct stream *s)
 {
-    const struct watch_filter *f = s->watcher.member.filter;
-
     if (s->watcher.state == WATCHER_ENDED) {
         s->token = NULL;
         return true;
     }
-    s->token = auth_renew_stream(hub_of(s)->host, s->token, f->env_id);
+    s->token = auth_renew_stream(hub_of(s)->host, s->token, s->watcher.member.filter->env_id);
     if (s->token == NULL) {
         stream_revoke(s);
     }

@@ -18,6 +18,8 @@
  *      view; or it begins again with `reset` if the history is gone.
  *   4. `token` is one of the host's tokens: when these are replaced, each stream gets the new entry
  *      of its token, or ends.
+ *   5. With `with_nodes`, an entry has the lease from its view, and a change the lease at its own
+ *      revision. No change of a node after the first view is left out, so none of them stays stale.
  *
  * Threads: the HTTP thread. Memory: 300 bytes for an idle stream; a queue of 16 bytes for each
  * event that waits, which is shared with other streams; the view while it sends entries.
@@ -56,7 +58,7 @@ struct stream {
     bool overflown; /* too much is unsent: it will be cut */
     bool cut;       /* its connection is closing */
     bool ids_are_strings;
-    bool accepts_stale, pings; /* see stream_start */
+    bool with_nodes, accepts_stale, pings; /* see stream_start */
 
     struct registry_view *view; /* ENTRIES; NULL: it was released, and a newer one is needed */
     struct list viewing;        /* in hub->viewing while it holds a view */
@@ -80,6 +82,7 @@ struct stream_start {
     bool is_reset;
     bool ids_are_positions;    /* of the events; else revisions */
     bool ids_are_strings;      /* in their data; else numbers */
+    bool with_nodes;           /* events have addresses and attributes */
     const struct token *token; /* of the client; one of the host's tokens, or NULL */
     uint64_t caller_id;        /* the lunatic node whose token it is; 0: none */
     bool accepts_stale;        /* it continues while the replica is not up to date */

@@ -51,11 +51,11 @@ void watcher_go_on(struct watcher *w)
 
 static void catch_one(struct watcher *w, const struct history_change *change, bool *got)
 {
-    struct event *event = NULL;
+    struct event_forms forms = {0};
 
     if (watchset_accepts(w->member.filter, change)) {
-        w->type->on_change(w, change, &event);
-        event_release(event);
+        w->type->on_change(w, change, &forms);
+        event_forms_clear(&forms);
         *got = true;
     }
     if (change->last) {
@@ -108,6 +108,7 @@ enum catch_up watcher_catch_up(struct watcher *w, uint64_t until,
     if (!history_seek(w->hub->history, w->position, &c)) {
         return CATCH_UP_GONE;
     }
+    c.with_quiet = true;
     result = catch_from(w, &c, until, is_full);
     history_close(&c);
     return result;

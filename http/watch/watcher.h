@@ -26,7 +26,7 @@
 #include "base/list.h"
 #include "http/watch/watchset.h"
 
-struct event;
+struct event_forms;
 struct hub;
 struct watcher;
 
@@ -39,9 +39,9 @@ enum watcher_state {
 };
 
 struct watcher_type {
-    /* A change that concerns the watcher. *event is the text of the change: NULL until a watcher
-     * needs it and formats it; the caller releases it. */
-    void (*on_change)(struct watcher *w, const struct history_change *c, struct event **event);
+    /* A change that concerns the watcher. The first watcher that needs one of its `forms`
+     * formats it; the caller clears them. */
+    void (*on_change)(struct watcher *w, const struct history_change *c, struct event_forms *forms);
     /* The end of a revision of which it got a change. A poll may free itself here. */
     void (*on_revision)(struct watcher *w);
     /* Continues to read the history, after watcher_go_on(). */

@@ -28,8 +28,8 @@ enum {
 struct delivery {
     struct hub *hub;
     struct history_change change;
-    struct event *event; /* of the change: made when the first stream needs it, shared by all */
-    unsigned handed;     /* how often a change was handed to a watcher */
+    struct event_forms forms; /* of the change, shared by all streams */
+    unsigned handed;          /* how often a change was handed to a watcher */
 };
 
 static void on_match(void *data, struct watch_member *m)
@@ -44,7 +44,7 @@ static void on_match(void *data, struct watch_member *m)
         list_push_back(&d->hub->touched, &w->touched);
     }
     d->handed++;
-    w->type->on_change(w, &d->change, &d->event);
+    w->type->on_change(w, &d->change, &d->forms);
 }
 
 static void end_revision(struct hub *h, uint64_t revision)
@@ -95,8 +95,7 @@ static bool hand_on(struct hub *h)
         switch (history_next(&h->cursor, &d.change)) {
         case HISTORY_CHANGE:
             watchset_match(&h->set, &d.change, on_match, &d);
-            event_release(d.event);
-            d.event = NULL;
+            event_forms_clear(&d.forms);
             changes++;
             if (d.change.last) {
                 end_revision(h, d.change.revision);

@@ -17,7 +17,8 @@ FLAGS = ["--snapshot-threshold", "50", "--snapshot-trailing", "10"]
 
 
 class Load:
-    """Threads that register and remove names, one or several at the same time, and end nodes."""
+    """Threads that register and remove names, one or several at the same time, and end and change
+    nodes."""
 
     def __init__(self, cluster, rng, threads=2):
         self.cluster = cluster
@@ -44,10 +45,12 @@ class Load:
     def _one(self, a, rng):
         name = f"n/{rng.randrange(30)}"
         kind = rng.randrange(60)
-        if kind == 0:
+        if kind < 4:
             node = f"/api/nodes/{rng.randrange(4)}"
-            return max(a.request("DELETE", node).status,
-                       a.request("PUT", node, {"ttl_ms": 600000}).status)
+            terms = {"ttl_ms": 600000, "address": f"host:{rng.randrange(3)}",
+                     "attributes": {"zone": str(rng.randrange(1000))}}
+            ended = a.request("DELETE", node).status if kind == 0 else 200
+            return max(ended, a.request("PUT", node, terms).status)
         if kind < 12:
             return a.remove(name).status
         if kind < 24:
@@ -79,14 +82,24 @@ def table(replica):
     return found, answer.json()["revision"]
 
 
+def node_of(replica, key):
+    node = replica.ask("GET", f"/api/registry/{key[1]}?env_id={key[0]}&node=true").json()["node"]
+    if node["state"] == "unleased":
+        return None
+    return {"address": node["address"], "attributes": node["attributes"]}
+
+
 def check(followers, cluster):
-    """Checks that each follower has exactly the names of its environment."""
-    expected, revision = table(cluster.leader())
+    """Checks that each follower has exactly the names of its environment, and their nodes."""
+    leader = cluster.leader()
+    expected, revision = table(leader)
     for follower in followers:
         follower.wait(revision, 30)
         env_id = 2 if "env_id=2" in follower.query else 1
         there = {k: o for k, o in expected.items() if k[0] == env_id}
         assert follower.copy.names == there
+        if follower.copy.with_nodes:
+            assert follower.copy.nodes_of_names() == {key: node_of(leader, key) for key in there}
         follower.stop()
     for follower in followers:
         follower.join(clusters.LONG_WAIT_S)
@@ -94,11 +107,13 @@ def check(followers, cluster):
 
 
 def test_replayed_they_are_the_registry(new_cluster, rng):
-    """One stream at each replica, and two that change replicas. Meanwhile the leader is killed,
+    """Two streams at each replica, and three that change replicas. Meanwhile the leader is killed,
     replicas restart, and one is away for so long that it needs a snapshot."""
     cluster = new_cluster(flags=FLAGS).start().wait_ready()
     followers = [watch.Follower([r]) for r in cluster]
     followers += [watch.Follower(cluster), watch.Follower(cluster, "env_id=2")]
+    followers += [watch.Follower([r], "node=true") for r in cluster]
+    followers += [watch.Follower(cluster, "node=true")]
     for follower in followers:
         follower.start()
     load = Load(cluster, rng)

@@ -112,10 +112,13 @@ def owner(data):
 
 
 class Copy:
-    """A table of names that is built from events. Checks that each event agrees with the table."""
+    """A table of names that is built from events. Checks that each event agrees with the table.
+    `with_nodes`: the stream has node=true."""
 
-    def __init__(self):
+    def __init__(self, with_nodes=False):
         self.names = {}
+        self.with_nodes = with_nodes
+        self.nodes = {}    # by id: the address and the attributes; None without a lease
         self.place = None  # the last id
         self.group = []    # events since the last id: their revision is not complete yet
         self.loading = True
@@ -134,6 +137,7 @@ class Copy:
             self.loading = True
             self.resets += 1
             self.names = {}
+            self.nodes = {}
             return
         self.group.append(event)
         if event.kind == "synced":
@@ -163,8 +167,24 @@ class Copy:
         self.place = last.id
         self.group = []
 
+    def nodes_of_names(self):
+        return {key: self.nodes[holder[0]] for key, holder in self.names.items()}
+
+    def _change_node(self, event):
+        """Checks that no put has other values than the earlier events for its node."""
+        data = event.data
+        if event.kind in ("node_up", "node_changed"):
+            self.nodes[data["node_id"]] = {key: data[key] for key in ("address", "attributes")}
+        elif event.kind == "node_down":
+            self.nodes.pop(data["node_id"], None)
+        elif event.kind == "put":
+            known = self.nodes.setdefault(data["node_id"], data.get("node"))
+            assert known == data.get("node"), (event, known)
+
     def _change(self, event, check):
         data = event.data
+        if self.with_nodes:
+            self._change_node(event)
         if event.kind in ("node_up", "node_changed"):
             return
         if event.kind == "node_down":
@@ -190,7 +210,7 @@ class Follower(threading.Thread):
         super().__init__(daemon=True)
         self.replicas = list(replicas)
         self.query = query
-        self.copy = Copy()
+        self.copy = Copy(with_nodes="node=true" in query)
         self.streams = 0
         self.error = None
         self._stream = None

@@ -334,6 +334,81 @@ static void test_replayed_it_is_the_table(void **state)
     history_free(h);
 }
 
+static void put_with_node(struct history *h, uint64_t revision, const struct node_info *node,
+                          struct history_hint *hint)
+{
+    const struct entry e = {1, "n", 1, {node->node_id, 3, revision}};
+
+    history_put(h, &e, NULL);
+    history_add_node(h, node, hint);
+    history_commit(h, revision);
+}
+
+static void assert_address(const struct history_change *c, const char *address)
+{
+    assert_non_null(c->node);
+    assert_int_equal(c->node->address_len, strlen(address));
+    assert_memory_equal(c->node->address, address, strlen(address));
+}
+
+static void test_changes_share_one_copy_of_a_lease(void **state)
+{
+    enum { PUTS = 200 }; /* many chunks, most of which are dropped */
+    struct history *h = history_new(10, HISTORY_ITEM_MAX);
+    char address[] = "host:1";
+    const struct node_info node = {.node_id = 2, .address = address, .address_len = 6};
+    struct history_hint hint = {0};
+    const struct node_info *first = NULL;
+    struct history_change change;
+    struct history_cursor c;
+
+    (void)state;
+    assert_true(history_seek(h, 0, &c));
+    for (uint64_t revision = 1; revision <= PUTS; revision++) {
+        put_with_node(h, revision, &node, &hint);
+        address[5] = '2'; /* a second copy would have this */
+        assert_int_equal(history_next(&c, &change), HISTORY_CHANGE);
+        assert_address(&change, "host:1");
+        if (first == NULL) {
+            first = change.node;
+        }
+        assert_ptr_equal(change.node, first);
+    }
+    history_free(h);
+    assert_address(&change, "host:1");
+    history_close(&c);
+}
+
+static void test_copies_a_lease_again_after_its_changes_are_dropped(void **state)
+{
+    struct history *h = history_new(10, HISTORY_ITEM_MAX);
+    struct node_info node = {.node_id = 2, .address = "host:1", .address_len = 6};
+    struct history_hint hint = {0};
+    struct history_change change;
+    struct history_cursor c;
+
+    (void)state;
+    put_with_node(h, 1, &node, &hint);
+    fill(h, 2, 98);
+    node.address = "host:2"; /* tells the copies apart */
+    put_with_node(h, 100, &node, &hint);
+    assert_true(history_seek(h, 98, &c));
+    assert_int_equal(history_next(&c, &change), HISTORY_CHANGE);
+    assert_null(change.node);
+    assert_int_equal(history_next(&c, &change), HISTORY_CHANGE);
+    assert_address(&change, "host:2");
+    history_close(&c);
+
+    history_restart(h, 200);
+    node.address = "host:3";
+    put_with_node(h, 201, &node, &hint);
+    assert_true(history_seek(h, 200, &c));
+    assert_int_equal(history_next(&c, &change), HISTORY_CHANGE);
+    assert_address(&change, "host:3");
+    history_close(&c);
+    history_free(h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -343,6 +418,8 @@ int main(void)
         cmocka_unit_test(test_passes_over_what_was_seen),
         cmocka_unit_test(test_keeps_at_least_what_it_promises),
         cmocka_unit_test(test_forgets_commands_as_wholes),
+        cmocka_unit_test(test_changes_share_one_copy_of_a_lease),
+        cmocka_unit_test(test_copies_a_lease_again_after_its_changes_are_dropped),
         cmocka_unit_test(test_reader_holds_its_place),
         cmocka_unit_test(test_restart_ends_what_was),
         cmocka_unit_test(test_replayed_it_is_the_table),

@@ -359,6 +359,60 @@ static void watchers_hear_of_the_node_once(void **state)
     history_free(h);
 }
 
+/* Before FEATURE_INCARNATIONS, as here, other readers have no event for a new lease. */
+static void the_first_lease_of_a_holder_is_a_quiet_change(void **state)
+{
+    struct registry *r = registry_new(hash_key);
+    struct history *h = history_new(100, HISTORY_CHUNK_BYTES);
+    struct history_cursor cursor;
+    struct history_change change;
+
+    (void)state;
+    registry_set_history(r, h);
+    history_commit(h, put(r, "a", 7).revision);
+    history_commit(h, up(r, 8).revision);
+    history_commit(h, up(r, 7).revision);
+    assert_true(history_seek(h, 1, &cursor));
+    assert_int_equal(history_next(&cursor, &change), HISTORY_END);
+    history_close(&cursor);
+
+    assert_true(history_seek(h, 0, &cursor));
+    cursor.with_quiet = true;
+    assert_int_equal(history_next(&cursor, &change), HISTORY_CHANGE);
+    assert_null(change.node);
+    assert_int_equal(history_next(&cursor, &change), HISTORY_CHANGE);
+    assert_true(change.kind == HISTORY_NODE_UP && change.is_quiet && change.last);
+    assert_true(change.node->node_id == 7 && change.node_has_names);
+    assert_int_equal(history_next(&cursor, &change), HISTORY_END);
+    history_close(&cursor);
+    registry_free(r);
+    history_free(h);
+}
+
+static void a_view_finds_the_leases_of_its_revision(void **state)
+{
+    struct registry *r = registry_new(hash_key);
+    struct registry_view *view;
+    struct node_info info;
+    uint64_t revision;
+
+    (void)state;
+    revision = up(r, 7).revision;
+    up(r, 9);
+    down(r, 9);
+    view = registry_view_new(r);
+    up(r, 7);
+    up(r, 8);
+    up(r, 9);
+    assert_true(registry_view_find_node(view, 7, &info));
+    assert_int_equal(info.revision, revision);
+    for (uint64_t id = 6; id <= 10; id++) {
+        assert_int_equal(registry_view_find_node(view, id, &info), id == 7);
+    }
+    registry_view_free(view);
+    registry_free(r);
+}
+
 /* --- Snapshots --------------------------------------------------------------- */
 
 static struct registry *copy(struct registry *r)
@@ -466,6 +520,8 @@ int main(void)
         cmocka_unit_test(nodes_are_listed_in_order),
         cmocka_unit_test(the_lease_that_ended_first_makes_room),
         cmocka_unit_test(watchers_hear_of_the_node_once),
+        cmocka_unit_test(the_first_lease_of_a_holder_is_a_quiet_change),
+        cmocka_unit_test(a_view_finds_the_leases_of_its_revision),
         cmocka_unit_test(a_copy_forgets_in_the_same_order),
         cmocka_unit_test(what_is_gone_is_in_no_snapshot),
         cmocka_unit_test(leases_that_contradict_are_refused),
