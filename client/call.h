@@ -28,6 +28,9 @@ struct callsign {
     struct transport *transport;    /* NULL in local mode */
     struct local *local;            /* NULL except in local mode */
     struct trouble_queue *troubles; /* NULL: failures are not reported */
+    /* A watch or candidate waits for a new token. An older program would not be told of that, so it
+     * gets the refusal. */
+    bool waits_for_tokens;
     uint32_t timeout_ms;
     bool is_inner;         /* a copy for requests whose answers the handle does not return */
     bool is_branch;        /* does not own `transport`, `local` and `troubles` */

@@ -156,7 +156,7 @@ struct callsign_config {
     /* Its first line is the bearer token, and has precedence over `token`. It is read again for
      * each connection and when a replica refuses the token, so a token can be replaced while the
      * handle is in use. A watch or candidate whose token expires or is revoked waits for the next
-     * one. NULL: none. */
+     * one, unless the program was built with version 0.3 or older. NULL: none. */
     const char *token_file;
     /* NULL: each message is a line on standard error, which is dropped if the reader is stuck.
      * Programs that were built with version 0.3 or older print nothing. */

@@ -171,7 +171,7 @@ static void on_health(void *data, const struct callsign_answer *failure)
 static bool is_passing(const struct candidate *k, const struct callsign_answer *a)
 {
     if (strcmp(a->code, "unauthorized") == 0) {
-        return k->was_admitted && transport_follows_token(k->c.transport);
+        return k->was_admitted && k->c.waits_for_tokens && transport_follows_token(k->c.transport);
     }
     return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
 }

@@ -429,11 +429,12 @@ static bool is_hopeless(struct event_stream *s, const struct channel *ch, const 
 static bool awaits_token(const struct event_stream *s, const struct channel *ch)
 {
     const struct callsign *c = s->watch->c;
+    const bool may_wait = c->is_inner || (s->was_admitted && c->waits_for_tokens);
 
     if (transport_awaits_files(c->transport, ch)) {
         return true;
     }
-    return (s->was_admitted || c->is_inner) && transport_follows_token(c->transport) &&
+    return may_wait && transport_follows_token(c->transport) &&
            strcmp(s->denial.code, "unauthorized") == 0;
 }
 
