@@ -9,10 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "client/callsign.h"
 
-enum { STEP_MS = 20 };
+enum { STEP_MS = 20, LINE_BYTES_MAX = 256 };
 
 static atomic_bool stops;
 
@@ -28,6 +29,7 @@ static void print_failure(const struct callsign_answer *a)
     if (a->result == CALLSIGN_NOT_FOUND) {
         (void)puts("not_found");
     } else if (a->result == CALLSIGN_UNAVAILABLE || a->result == CALLSIGN_UNKNOWN) {
+        (void)fprintf(stderr, "%s (%s)\n", a->message, a->code);
         (void)puts(a->result == CALLSIGN_UNKNOWN ? "unknown" : "unavailable");
     } else {
         (void)printf("refused %s\n", a->code);
@@ -69,9 +71,25 @@ static void call_once(struct callsign *c, int count, char **words)
     }
 }
 
+static void print_node(struct callsign *c, const char *id)
+{
+    struct callsign_node_info node;
+    struct callsign_answer a;
+    const char *zone;
+
+    if (callsign_node_get(c, strtoull(id, NULL, 10), &node, &a) != CALLSIGN_DONE) {
+        print_failure(&a);
+        return;
+    }
+    zone = callsign_node_attribute(&node, "zone");
+    (void)printf("ok %s %s\n", node.address[0] != '\0' ? node.address : "-",
+                 zone != NULL ? zone : "-");
+}
+
 static bool print_event(void *data, const struct callsign_event *e)
 {
-    (void)data;
+    const bool *prints_outages = data;
+
     if (e->kind == CALLSIGN_EVENT_PUT) {
         (void)printf("put %s %" PRIu64 " %" PRIu64 " %" PRIu64 "\n", e->entry.name,
                      e->entry.node_id, e->entry.process_id, e->entry.revision);
@@ -81,8 +99,100 @@ static bool print_event(void *data, const struct callsign_event *e)
         (void)printf("node_down %" PRIu64 "\n", e->node_id);
     } else if (e->kind == CALLSIGN_EVENT_SYNCED || e->kind == CALLSIGN_EVENT_RESET) {
         (void)puts(e->kind == CALLSIGN_EVENT_SYNCED ? "synced" : "reset");
+    } else if (e->kind == CALLSIGN_EVENT_DISCONNECTED && *prints_outages) {
+        (void)puts("disconnected");
     }
     return true;
+}
+
+static bool has_word(char **words, const char *word)
+{
+    while (*words != NULL && strcmp(*words, word) != 0) {
+        words++;
+    }
+    return *words != NULL;
+}
+
+static void watch_names(struct callsign *c, const char *prefix, char **options)
+{
+    struct callsign_watch watch = {.env_id = CALLSIGN_ENV_DEFAULT};
+    bool prints_outages = has_word(options, "outages");
+    struct callsign_answer a;
+
+    if (has_word(options, "exact")) {
+        watch.name = prefix;
+    } else {
+        watch.prefix = prefix;
+    }
+    (void)callsign_watch(c, &watch, print_event, &prints_outages, &a);
+    print_failure(&a);
+}
+
+static void on_node_event(void *data, enum callsign_node_event event)
+{
+    struct callsign_keeper *const *keeper = data;
+    struct callsign_answer a;
+
+    if (event == CALLSIGN_NODE_NAME_TAKEN) {
+        callsign_keeper_answer(*keeper, &a);
+        (void)printf("lost %s\n", a.entry.name);
+    }
+}
+
+static void change_name(struct callsign_keeper *keeper, char *line)
+{
+    const char *verb = strsep(&line, " ");
+    const char *name = strsep(&line, " ");
+    const char *process = strsep(&line, " ");
+    const struct callsign_put put = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                     .name = name,
+                                     .process_id =
+                                         process != NULL ? strtoull(process, NULL, 10) : 0,
+                                     .if_absent = line != NULL};
+    const struct callsign_remove remove = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                           .name = name,
+                                           .if_process_id = put.process_id,
+                                           .has_if_owner = true};
+    struct callsign_answer a;
+
+    if (strcmp(verb, "put") == 0) {
+        (void)callsign_keeper_put(keeper, &put, &a);
+    } else {
+        (void)callsign_keeper_remove(keeper, &remove, &a);
+    }
+    if (a.result == CALLSIGN_DONE) {
+        (void)puts("ok");
+    } else {
+        print_failure(&a);
+    }
+}
+
+/* The words are TTL_MS ADDRESS ZONE. */
+static void run_session(struct callsign *c, char **words)
+{
+    const char *const attributes[] = {"zone", words[2], NULL};
+    const struct callsign_node node = {.node_id = (uint64_t)getpid(),
+                                       .ttl_ms = (uint32_t)strtoul(words[0], NULL, 10),
+                                       .address = words[1],
+                                       .attributes = attributes,
+                                       .incarnation = CALLSIGN_INCARNATION_NEW,
+                                       .last_event = CALLSIGN_NODE_NAME_TAKEN};
+    struct callsign_keeper *keeper = NULL;
+    struct callsign_answer a;
+    char line[LINE_BYTES_MAX];
+    uint64_t removed;
+
+    if (callsign_keeper_start(c, &node, on_node_event, (void *)&keeper, &keeper) != CALLSIGN_DONE) {
+        (void)puts("unavailable");
+        return;
+    }
+    (void)printf("node %" PRIu64 "\n", node.node_id);
+    while (fgets(line, sizeof(line), stdin) != NULL) {
+        change_name(keeper, line);
+    }
+    if (callsign_keeper_leave(keeper, &removed, &a) != CALLSIGN_DONE) {
+        print_failure(&a);
+    }
 }
 
 static void work(void *data, const struct callsign_leadership *l)
@@ -131,7 +241,6 @@ int main(int argc, char **argv)
                                      .ca_file = getenv("CALLSIGN_CA"),
                                      .token_file = getenv("CALLSIGN_TOKEN_FILE")};
     char *rest = getenv("CALLSIGN_ENDPOINTS"), why[CALLSIGN_MESSAGE_MAX] = "no command";
-    struct callsign_answer a;
     struct callsign *c;
 
     while (rest != NULL && config.endpoints_count < CALLSIGN_ENDPOINTS_MAX) {
@@ -143,9 +252,11 @@ int main(int argc, char **argv)
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     if (strcmp(argv[1], "watch") == 0) {
-        const struct callsign_watch watch = {.env_id = CALLSIGN_ENV_DEFAULT, .prefix = argv[2]};
-
-        (void)callsign_watch(c, &watch, print_event, NULL, &a);
+        watch_names(c, argv[2], argv + 3);
+    } else if (strcmp(argv[1], "node") == 0) {
+        print_node(c, argv[2]);
+    } else if (strcmp(argv[1], "session") == 0 && argc > 4) {
+        run_session(c, argv + 2);
     } else if (strcmp(argv[1], "elect") == 0 && argc > 3) {
         elect(c, argv[2], argv[3]);
     } else {

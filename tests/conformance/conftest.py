@@ -3,10 +3,18 @@ each, which reads the usual variables and DRIVER_TIMEOUT_MS:
 
     put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
         prints one of: ok NODE PROCESS REVISION (remove: ok; list: ok COUNT), not_found,
-        refused CODE, unavailable, unknown
-    watch PREFIX
+        refused CODE, unavailable, unknown. The message of the last two is on standard error
+    watch PREFIX [exact] [outages] [addresses]
         prints put NAME NODE PROCESS REVISION, remove NAME REVISION and synced; the C client also
-        node_down NODE and reset, which the others turn into removals
+        node_down NODE and reset, which the others turn into removals. outages adds disconnected and
+        (not C) reconnected. addresses (not C) adds ADDRESS ZONE to put, with - for none
+    node ID
+        prints ok ADDRESS ZONE, where ZONE is the attribute "zone", or a failure as above
+    session TTL_MS ADDRESS ZONE
+        prints node ID, and closes the session at the end of its input. For each line
+            put NAME PROCESS [if-absent] | remove NAME PROCESS | zone ZONE (not C)
+        it prints ok, or a failure as above. SIGUSR1 cancels the call, which prints cancelled (not
+        C). Callbacks print lost NAME, and (not C) error MESSAGE
     elect NAME TTL_MS
         campaigns until SIGTERM. While it leads, it prints work TOKEN NS every 20 ms, with the time
         of CLOCK_MONOTONIC from before it checked that it leads
@@ -14,6 +22,8 @@ each, which reads the usual variables and DRIVER_TIMEOUT_MS:
         prints "refused MESSAGE", or with tabs between them: the endpoints, the files of the token,
         CA, certificate and key, insecure-token, and (not Python) the timeout in ms. It does not
         connect. The C library reads no profiles; settings.c does the same for the command
+
+Standard error has what the client logs by default.
 
 The Rust client is that of lunatic nodes: it has one endpoint and only put, get and remove, and
 prints failed for all errors.
@@ -31,3 +41,4 @@ _spec.loader.exec_module(_fixtures)  # also adds tests/lib to the path
 pytest_configure = _fixtures.pytest_configure
 pytest_runtest_makereport = _fixtures.pytest_runtest_makereport
 folder = _fixtures.folder
+new_managed = _fixtures.new_managed

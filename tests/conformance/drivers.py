@@ -7,32 +7,48 @@ import cluster as clusters
 
 COMPLETE = ("c", "go", "python")
 ALL = (*COMPLETE, "rust")
+GO_AND_PYTHON = ("go", "python")
 
 
-def call(client, env, *words, timeout_ms=clusters.LONG_WAIT_S * 1000):
-    """The line that the driver prints."""
+def run(client, env, *words, timeout_ms=clusters.LONG_WAIT_S * 1000):
     done = subprocess.run([clusters.BUILD / "drivers" / client, *map(str, words)], text=True,
                           env={**env, "DRIVER_TIMEOUT_MS": str(timeout_ms)}, capture_output=True,
                           check=False, timeout=2 * clusters.LONG_WAIT_S)
     assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
+    return done
+
+
+def call(client, env, *words, **options):
+    """The line that the driver prints."""
+    return run(client, env, *words, **options).stdout.strip()
 
 
 class Running:
-    """A driver that runs until the end of a `with` block, and prints to a file."""
+    """A driver that runs until the end of a `with` block, and prints to two files."""
 
     def __init__(self, client, env, path, *words):
-        self.client, self.path = client, path
-        with open(path, "ab") as out:
+        self.client, self.path, self.log_path = client, path, path.with_suffix(".log")
+        with open(path, "ab") as out, open(self.log_path, "ab") as log:
             self.process = subprocess.Popen([clusters.BUILD / "drivers" / client, *map(str, words)],
-                                            env=env, stdin=subprocess.DEVNULL, stdout=out)
+                                            env=env, stdin=subprocess.PIPE, stdout=out, stderr=log)
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
         self.process.send_signal(signal.SIGKILL)
-        self.process.wait()
+        self.process.communicate()
+        print(f"{self.path.name}: {self.lines()[-10:]} {self.log()}")  # shown if the test fails
+
+    def log(self):
+        """The complete lines of standard error."""
+        return self.log_path.read_text().split("\n")[:-1]
+
+    def wait_for(self, *start):
+        """Returns the first line that begins with these words."""
+        def find():
+            return next((line for line in self.lines() if tuple(line[:len(start)]) == start), None)
+        return clusters.eventually(f"{self.client} prints {start}", find)
 
     def lines(self):
         """The complete ones, as lists of words."""
@@ -55,3 +71,40 @@ class Running:
     def work(self):
         """(time, token) of each step of a candidate."""
         return [(int(words[2]), int(words[1])) for words in self.lines()]
+
+
+class Session(Running):
+    """Has the address "here:1", and the zone "a"."""
+
+    def __init__(self, client, env, path, ttl_ms):
+        super().__init__(client, env, path, "session", ttl_ms, "here:1", "a")
+        self.calls = 0
+
+    @property
+    def node(self):
+        return self.wait_for("node")[1]
+
+    def begin(self, *words):
+        self.calls += 1
+        self.process.stdin.write(" ".join(map(str, words)).encode() + b"\n")
+        self.process.stdin.flush()
+
+    def result(self):
+        """Waits for that of the last call."""
+        def find():
+            results = [line for line in self.lines() if line[0] not in ("node", "lost", "error")]
+            return results[self.calls - 1:]
+        return " ".join(clusters.eventually("the call returns", find, clusters.LONG_WAIT_S)[0])
+
+    def call(self, *words):
+        self.begin(*words)
+        return self.result()
+
+    def told(self, kind):
+        """The arguments of the callback "lost" or "error"."""
+        return [" ".join(line[1:]) for line in self.lines() if line[0] == kind]
+
+    def close(self):
+        self.process.stdin.close()
+        self.process.stdin = None
+        assert self.process.wait(clusters.WAIT_S) == 0

@@ -37,7 +37,7 @@ def page(status, **headers):
     return status, {"Content-Type": "text/html", **headers}, "<h1>Hello</h1>"
 
 
-HANG_UP = None
+HANG_UP, SILENCE = "hang up", "silence"
 # The C library says more exactly why the registry is unavailable.
 NO_REPLICA = "unavailable|refused bad_answer"
 NO_LEADER, UNKNOWN = problem(503, "no_leader"), problem(504, "outcome_unknown")
@@ -75,11 +75,14 @@ class Script(http.server.ThreadingHTTPServer):
         self.responses, self.requests, self.lock = responses, [], threading.Lock()
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
-    def call(self, client, folder, words, **options):
+    def call(self, *arguments, **options):
+        return self.run(*arguments, **options).stdout.strip()
+
+    def run(self, client, folder, words, **options):
         env = {**sandboxes.environment(folder),
                "CALLSIGN_ENDPOINTS": f"http://{api.HOST}:{self.server_port}"}
         try:
-            return drivers.call(client, env, *words, **options)
+            return drivers.run(client, env, *words, **options)
         finally:
             self.shutdown()
             self.server_close()
@@ -98,7 +101,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             response = script.responses[min(len(script.requests), len(script.responses) - 1)]
             script.requests.append((time.monotonic(), self.path, self.headers["Idempotency-Key"]))
         self.close_connection = True
-        if response is not HANG_UP:
+        if response is SILENCE:
+            self.rfile.read()  # until the client closes the connection
+        elif response is not HANG_UP:
             self.send(*response)
 
     def send(self, status, headers, body):

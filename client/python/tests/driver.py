@@ -1,7 +1,8 @@
 """The Python client for the conformance suite. It uses only the public API.
 
 driver.py put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
-driver.py watch PREFIX | elect NAME TTL_MS | settings
+driver.py watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
+driver.py elect NAME TTL_MS | settings
 driver.py many      reads lines of JSON: [DIRECTORY, VARIABLES, ARGUMENTS]
 """
 
@@ -20,6 +21,23 @@ def describe(entry: callsign.Entry) -> str:
     return f"{entry.node_id} {entry.process_id} {entry.revision}"
 
 
+def describe_node(node: callsign.Node | callsign.Entry) -> str:
+    attributes = node.attributes or {}
+    return f"{node.address or '-'} {attributes.get('zone', '-')}"
+
+
+def describe_failure(error: callsign.Error) -> str:
+    match error:
+        case callsign.NotFound():
+            return "not_found"
+        case callsign.Refused() | callsign.ConfigError():
+            return f"refused {error.code}"
+        case callsign.Unavailable() | callsign.OutcomeUnknown():
+            print(error, file=sys.stderr)
+            return "unavailable" if isinstance(error, callsign.Unavailable) else "unknown"
+    raise error
+
+
 def call(client: callsign.Client, arguments: list[str]) -> str:
     match arguments:
         case ["put", name, node, process, *rest] if rest in ([], ["if-absent"]):
@@ -31,8 +49,13 @@ def call(client: callsign.Client, arguments: list[str]) -> str:
             return "ok"
         case ["list", prefix]:
             return f"ok {len(client.list(prefix))}"
-        case ["watch", prefix]:
-            watch(client, prefix)
+        case ["watch", prefix, *options]:
+            watch(client, prefix, options)
+        case ["node", node]:
+            return "ok " + describe_node(client.node(int(node)))
+        case ["session", ttl_ms, address, zone]:
+            run_session(client, int(ttl_ms) / 1000, address, zone)
+            sys.exit(0)
         case ["elect", name, ttl_ms]:
             elect(client, name, int(ttl_ms) / 1000)
     sys.exit(__doc__)
@@ -44,15 +67,47 @@ def say(line: str) -> None:
     sys.stdout.flush()
 
 
-def watch(client: callsign.Client, prefix: str) -> None:
-    with client.watch(prefix) as events:
+def watch(client: callsign.Client, prefix: str, options: list[str]) -> None:
+    addresses = "addresses" in options
+    with client.watch(prefix, exact="exact" in options, addresses=addresses,
+                      outages="outages" in options) as events:
         for event in events:
             if event.entry is None:
-                say("synced")
-            elif event.kind == "put":
-                say(f"put {event.name} {describe(event.entry)}")
-            else:
+                say(event.kind)
+            elif event.kind == "remove":
                 say(f"remove {event.name} {event.revision}")
+            elif addresses:
+                say(f"put {event.name} {describe(event.entry)} {describe_node(event.entry)}")
+            else:
+                say(f"put {event.name} {describe(event.entry)}")
+
+
+def change(session: callsign.Session, words: list[str]) -> None:
+    match words:
+        case ["put", name, process, *rest]:
+            session.put(name, int(process), if_absent=bool(rest))
+        case ["remove", name, _]:
+            session.remove(name)
+        case ["zone", zone]:
+            session.set_attributes({"zone": zone})
+        case _:
+            sys.exit(__doc__)
+
+
+def run_session(client: callsign.Client, ttl: float, address: str, zone: str) -> None:
+    signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    with client.session(ttl=ttl, address=address, attributes={"zone": zone},
+                        on_lost=lambda name, _: say(f"lost {name}"),
+                        on_error=lambda error: say(f"error {error}")) as session:
+        say(f"node {session.node_id}")
+        for line in sys.stdin:
+            try:
+                change(session, line.split())
+                say("ok")
+            except KeyboardInterrupt:
+                say("cancelled")
+            except callsign.Error as error:
+                say(describe_failure(error))
 
 
 def elect(client: callsign.Client, name: str, ttl: float) -> None:
@@ -86,14 +141,8 @@ def run(arguments: list[str]) -> str:
     try:
         with callsign.Client(timeout=timeout) as client:
             return call(client, arguments)
-    except callsign.NotFound:
-        return "not_found"
-    except (callsign.Refused, callsign.ConfigError) as error:
-        return f"refused {error.code}"
-    except callsign.Unavailable:
-        return "unavailable"
-    except callsign.OutcomeUnknown:
-        return "unknown"
+    except callsign.Error as error:
+        return describe_failure(error)
 
 
 def run_many() -> None:

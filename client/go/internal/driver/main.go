@@ -3,12 +3,14 @@
 // Driver exposes the client to the conformance suite. It uses only the public API.
 //
 //	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
-//	driver watch PREFIX | elect NAME TTL_MS | settings
+//	driver watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
+//	driver elect NAME TTL_MS | settings
 //
 // It reads the CALLSIGN_* variables, and the time limit of a call from DRIVER_TIMEOUT_MS.
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -43,17 +45,27 @@ func main() {
 	if err == nil {
 		err = run(ctx, c, os.Args[1:])
 	}
+	if err != nil && ctx.Err() == nil {
+		printFailure(err)
+	}
+}
+
+func printFailure(err error) {
 	var refused *callsign.RefusedError
 	switch {
+	case errors.Is(err, context.Canceled):
+		fmt.Println("cancelled")
 	case errors.Is(err, callsign.ErrUnknown):
+		log.Print(err)
 		fmt.Println("unknown")
 	case errors.Is(err, callsign.ErrUnavailable):
+		log.Print(err)
 		fmt.Println("unavailable")
 	case errors.Is(err, callsign.ErrNotFound):
 		fmt.Println("not_found")
 	case errors.As(err, &refused):
 		fmt.Println("refused", refused.Code)
-	case err != nil && ctx.Err() == nil:
+	default:
 		log.Fatal(err)
 	}
 }
@@ -89,6 +101,13 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 		return printOK(err, len(entries))
 	case is("watch", 1):
 		return c.Watch(ctx, args[1], printEvent)
+	case len(args) > 2 && args[0] == "watch":
+		return watchWith(ctx, c, args[1], args[2:])
+	case is("node", 1):
+		node, err := c.Node(ctx, number(args[1]))
+		return printOK(err, orDash(node.Address), orDash(node.Attributes["zone"]))
+	case is("session", 3):
+		return runSession(ctx, c, args[1], args[2], args[3])
 	case is("elect", 2):
 		opts := callsign.LeadOptions{TTL: time.Duration(number(args[2])) * time.Millisecond}
 		for {
@@ -97,7 +116,7 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 			}
 		}
 	}
-	return errors.New("usage: driver put|get|remove|list|watch|elect ARGUMENT")
+	return errors.New("usage: driver put|get|remove|list|watch|node|session|elect ARGUMENT")
 }
 
 func printOK(err error, values ...any) error {
@@ -120,6 +139,71 @@ func printEvent(e callsign.Event) {
 	case callsign.EventSynced:
 		fmt.Println("synced")
 	}
+}
+
+func watchWith(ctx context.Context, c *callsign.Client, prefix string, options []string) error {
+	has := map[string]bool{}
+	for _, option := range options {
+		has[option] = true
+	}
+	opts := callsign.WatchOptions{Exact: has["exact"], WithNode: has["addresses"]}
+	return c.WatchWith(ctx, prefix, opts, func(e callsign.NodeEvent) {
+		isOutage := e.Kind == callsign.EventDisconnected || e.Kind == callsign.EventReconnected
+		switch {
+		case isOutage && has["outages"]:
+			fmt.Println(e.Kind)
+		case e.Kind == callsign.EventPut && opts.WithNode:
+			fmt.Println("put", e.Name, e.NodeID, e.ProcessID, e.Revision, orDash(e.Address),
+				orDash(e.Attributes["zone"]))
+		default:
+			printEvent(e.Event)
+		}
+	})
+}
+
+func orDash(text string) string {
+	if text == "" {
+		return "-"
+	}
+	return text
+}
+
+func runSession(ctx context.Context, c *callsign.Client, ttlMS, address, zone string) error {
+	s, err := c.NewSession(ctx, callsign.SessionOptions{
+		TTL:        time.Duration(number(ttlMS)) * time.Millisecond,
+		Address:    address,
+		Attributes: map[string]string{"zone": zone},
+		OnNameLost: func(name string, _ error) { fmt.Println("lost", name) },
+		OnError:    func(err error) { fmt.Println("error", err) },
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Println("node", s.NodeID())
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		callCtx, stop := signal.NotifyContext(ctx, syscall.SIGUSR1)
+		err := change(callCtx, s, strings.Fields(lines.Text()))
+		stop()
+		if err := printOK(err); err != nil {
+			printFailure(err)
+		}
+	}
+	return s.Close()
+}
+
+func change(ctx context.Context, s *callsign.Session, words []string) error {
+	var err error
+	switch {
+	case words[0] == "zone":
+		err = s.SetAttributes(ctx, map[string]string{"zone": words[1]})
+	case words[0] == "remove":
+		_, err = s.Remove(ctx, words[1], number(words[2]))
+	case len(words) > 3:
+		_, err = s.Put(ctx, words[1], number(words[2]), callsign.IfAbsent())
+	default:
+		_, err = s.Put(ctx, words[1], number(words[2]))
+	}
+	return err
 }
 
 // work reads the clock before it checks the leadership, so each printed time is within it.
