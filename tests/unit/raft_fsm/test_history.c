@@ -165,7 +165,7 @@ static void test_keeps_at_least_what_it_promises(void **state)
             history_close(&c);
         }
     }
-    /* At most a part of the oldest chunk more, and the newest one. A change takes 72 bytes. */
+    /* At most a part of the oldest chunk more, and the newest one. A change has over 72 bytes. */
     assert_true(history_count(h) < MIN + 2 * (HISTORY_ITEM_MAX / 72));
     assert_false(history_seek(h, 900, &c));
     assert_null(c.chunk);
