@@ -105,6 +105,11 @@ def test_free_names_return_after_a_lost_lease_and_others_are_reported(scene, cli
         int(session.node), 7]
 
 
+@pytest.mark.parametrize("client", drivers.COMPLETE)
+def test_an_unknown_node_is_not_found(scene, client):
+    assert drivers.call(client, scene.sandbox.env, "node", 7) == "not_found"
+
+
 @pytest.mark.parametrize("client", drivers.GO_AND_PYTHON)
 def test_new_attributes_keep_the_names_and_outlast_the_lease(scene, client):
     session = scene.start(client)

@@ -52,7 +52,8 @@ def call(client: callsign.Client, arguments: list[str]) -> str:
         case ["watch", prefix, *options]:
             watch(client, prefix, options)
         case ["node", node]:
-            return "ok " + describe_node(client.node(int(node)))
+            found = client.node(int(node))
+            return "not_found" if found is None else f"ok {describe_node(found)}"
         case ["session", ttl_ms, address, zone]:
             run_session(client, int(ttl_ms) / 1000, address, zone)
             sys.exit(0)
