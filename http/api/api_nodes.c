@@ -207,25 +207,6 @@ void api_nodes_list(struct exchange *x)
     exchange_ask(x, SERVICE_NODES);
 }
 
-static void put_attribute_members(struct buf *out, const struct node_info *i)
-{
-    struct command_attribute a;
-    size_t at = 0;
-    bool first = true;
-
-    buf_put_char(out, '{');
-    while (command_node_next_attribute(i->attributes, i->attributes_len, &at, &a)) {
-        if (!first) {
-            buf_put_char(out, ',');
-        }
-        first = false;
-        json_put_text(out, a.key, a.key_len);
-        buf_put_char(out, ':');
-        json_put_text(out, a.value, a.value_len);
-    }
-    buf_put_char(out, '}');
-}
-
 static void put_node(struct buf *out, const struct service_node *n)
 {
     const struct node_info *i = &n->info;
@@ -250,10 +231,8 @@ static void put_node(struct buf *out, const struct service_node *n)
         buf_put_string(out, ",\"incarnation\":");
         buf_put_decimal(out, i->incarnation);
     }
-    buf_put_string(out, ",\"address\":");
-    json_put_text(out, i->address, i->address_len);
-    buf_put_string(out, ",\"attributes\":");
-    put_attribute_members(out, i);
+    buf_put_char(out, ',');
+    attributes_put_with_address(out, i);
     buf_put_char(out, '}');
 }
 
