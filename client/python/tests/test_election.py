@@ -111,6 +111,30 @@ def test_candidate_waits_one_lease_after_a_restore(sandbox, own_client, rival_se
         assert time.monotonic() - restored >= 3
 
 
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_candidate_removes_a_late_put_of_its_old_node(sandbox, own_client, monkeypatch, tmp_path):
+    subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
+    own_client.put("job", 1, 1)
+    nodes, late, send = [], threading.Event(), Transport.send
+
+    async def delay_puts(transport, request, timeout):
+        if request.method == "PUT":
+            nodes.append(int(request.path.rpartition("/")[2]))
+        while request.vital and request.path == "/api/registry" and not late.is_set():
+            await asyncio.sleep(0.02)
+        return await send(transport, request, timeout)
+
+    monkeypatch.setattr(Transport, "send", delay_puts)
+    with ThreadPoolExecutor() as pool:
+        candidate = pool.submit(lead_once, own_client, ttl=2)
+        until(lambda: nodes and own_client.node(nodes[0]))
+        subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"), check=True)
+        until(lambda: len(nodes) > 1)
+        own_client.put("job", nodes[0], 1)  # the put of the first node arrives
+        late.set()
+        assert candidate.result(LIMIT)
+
+
 def test_closing_the_client_does_not_free_the_name_of_a_working_leader(shared, env_id, client):
     other = shared.client(env_id=env_id)
     with other.lead("job", ttl=600) as leader:

@@ -18,6 +18,7 @@ still works, so a candidate that notices one also begins again, and waits for on
 """
 
 import asyncio
+import collections
 import contextlib
 import dataclasses
 import itertools
@@ -131,6 +132,7 @@ class AsyncLeadership(Activity):
         self._revision = 0  # of the registry, in the last response to a write
         self._others_end = 0.0  # when the leases from before a restore have ended
         self._leased = False  # the node of the term has to be removed
+        self._former = collections.deque[int](maxlen=_RIVALS_MAX)  # own nodes that never led
         self._abandoned = False
         self._health = Health(scope, str(self), on_error)
         self._obstacle: Error | None = None  # the last one of the campaign
@@ -197,6 +199,7 @@ class AsyncLeadership(Activity):
             if self._started.done():
                 self._lose()
                 return
+            self._former.append(self._term.node_id)
             await self._release()
             failures = 0 if self._term.token else failures + 1
             await asyncio.sleep(backoff(failures))
@@ -332,6 +335,10 @@ class AsyncLeadership(Activity):
         while True:
             if changed:
                 holder = changed
+                if holder.node_id in self._former:
+                    # A late put for a node that a restore has forgotten would never expire.
+                    await self._send("name", _requests.drop_lease(holder.node_id))
+                    return True
                 await self._rivals.note(holder.node_id)
             request = _requests.poll(self._scope.env_id, holder, self._rivals.mark, wait)
             try:
