@@ -222,6 +222,16 @@ def test_gunicorn_starts_during_an_outage_and_replaces_its_workers(new_managed):
         assert site.history(name) == RELEASED, name
 
 
+def test_readmes_show_the_recipes():
+    readme = (EXAMPLES.parent / "README.md").read_text()
+    for name in ("plain.py", "gunicorn.conf.py", "asgi.py"):
+        assert f"```python\n{(EXAMPLES / name).read_text()}```" in readme, name
+    go = clusters.TOP / "client/go"
+    source = (go / "example/service/main.go").read_text()
+    main = source[source.index("func main"):source.index("\nfunc must")]
+    assert f"```go\n{main}```" in (go / "README.md").read_text()
+
+
 def test_python_recipes_have_correct_types():
     cache = clusters.BUILD / "services/mypy-cache"
     done = clusters.run(PYTHON, "-m", "mypy", "--strict", "--cache-dir", cache,
