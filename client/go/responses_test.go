@@ -164,3 +164,37 @@ func TestWatchAcrossBrokenStreams(t *testing.T) {
 	)), "")
 	w.expect("put a", "synced", "put b", "put c", "put c", "remove a", "synced", "disconnected")
 }
+
+func TestWatchAppliesChangesThatPrecedeSynced(t *testing.T) {
+	t.Parallel()
+	w := startWatch(t, fake(t, sequence(
+		func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			io.WriteString(w, `event: put
+data: {"name":"removed","node_id":1,"revision":1}
+
+event: put
+data: {"name":"of a dead node","node_id":2,"revision":2}
+
+event: put
+data: {"name":"kept","node_id":1,"revision":3}
+
+event: node_up
+data: {"node_id":3,"revision":4}
+
+event: remove
+data: {"name":"removed","revision":5}
+
+event: node_down
+data: {"node_id":2,"revision":6}
+
+event: synced
+data: {"revision":6}
+id: 6
+
+`)
+		},
+		problem(503, "no_leader"),
+	)), "")
+	w.expect("put kept", "synced", "disconnected")
+}

@@ -177,11 +177,11 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 			return errNoHistory // a replica that has not restarted may have them
 		}
 		w.resumable, w.partial, w.listing = false, nil, newHoldings()
-	case w.listing != nil && kind == "put":
-		w.listing.put(e.holding())
 	case w.listing != nil && kind == "synced":
 		w.reconcile(ctx, e)
-	case w.listing != nil || e.Revision < w.revision || (e.Revision == w.revision && kind != "bookmark"):
+	case w.listing != nil:
+		w.extendListing(e)
+	case e.Revision < w.revision || (e.Revision == w.revision && kind != "bookmark"):
 		return fmt.Errorf("%s event out of order", kind)
 	default:
 		if w.partial = append(w.partial, e); hasID {
@@ -206,22 +206,46 @@ func (w *watcher) commit(ctx context.Context, last streamEvent) {
 				w.remove(ctx, old, e.Revision)
 			}
 		case "node_up", "node_changed":
-			w.describeNode(ctx, e)
+			for _, h := range w.redescribed(w.names, e) {
+				w.put(ctx, h)
+			}
 		}
 	}
 	w.partial, w.revision, w.mark, w.failures = nil, last.Revision, last.Mark, 0
 }
 
-// describeNode reports the names whose address or attributes the event changes.
-func (w *watcher) describeNode(ctx context.Context, e streamEvent) {
+// redescribed returns the entries whose address or attributes a node's event changes, as they are
+// afterwards.
+func (w *watcher) redescribed(entries *holdings, e streamEvent) []holding {
 	if e.NodeAttributes == nil || !w.query.Has("node") {
-		return
+		return nil
 	}
-	for _, old := range w.names.ofNode(e.NodeID) {
+	var changed []holding
+	for _, old := range entries.ofNode(e.NodeID) {
 		h := old
 		h.Address, h.attributes = e.NodeAddress, e.NodeAttributes
 		if !h.equal(old) {
-			w.put(ctx, h)
+			changed = append(changed, h)
+		}
+	}
+	return changed
+}
+
+// extendListing applies an event that precedes "synced". The replica lists the entries as they were
+// a moment ago, and then sends the changes since.
+func (w *watcher) extendListing(e streamEvent) {
+	switch e.kind {
+	case "put":
+		w.listing.put(e.holding())
+	case "remove":
+		w.listing.remove(e.Name)
+	case "node_down":
+		for _, old := range w.listing.ofNode(e.NodeID) {
+			w.listing.remove(old.Name)
+		}
+	case "node_up", "node_changed":
+		for _, h := range w.redescribed(w.listing, e) {
+			w.listing.put(h)
 		}
 	}
 }
