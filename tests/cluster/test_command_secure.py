@@ -153,7 +153,7 @@ def test_a_missing_file(guarded):
         missing = guarded.ask(*WRITE, *more, ca=ca)
         assert missing.returncode == USAGE and "/nonexistent: No such file" in missing.stderr
     rubbish = guarded.ask(*WRITE, ca=guarded.token("read"))
-    assert rubbish.returncode == UNAVAILABLE, "found when it is used"
+    assert rubbish.returncode == USAGE and "must contain undamaged certificates" in rubbish.stderr
 
 
 def self_signed(folder, name, *more):

@@ -284,7 +284,8 @@ def test_a_rotation_continues_after_recovery(new_managed):
     cluster.wait_same()
     recover(cluster, survivor)
     cluster.join()
-    cluster.output("ca", "rotate", "--grace", "0")
+    assert cluster.json("ca", "status")["former_members"] == [{"id": 1}]
+    cluster.rotate()  # makes another CA, because the lost host has the new one
     cluster.wait_phase("steady")
     cluster.join()
     assert_all_know_each_other(cluster)
