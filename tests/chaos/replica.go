@@ -200,9 +200,38 @@ func (r *replica) want() {
 	r.mu.Unlock()
 }
 
+var caughtSignals = regexp.MustCompile(`SigCgt:\s*([0-9a-f]+)`)
+
+// catchesTerm reports whether a process has installed a handler for SIGTERM.
+func catchesTerm(pid int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	match := caughtSignals.FindSubmatch(status)
+	if match == nil {
+		return false
+	}
+	mask, _ := strconv.ParseUint(string(match[1]), 16, 64)
+	return mask&(1<<(syscall.SIGTERM-1)) != 0
+}
+
+// awaitHandler begins no further life, and waits until the present one can handle
+// SIGTERM. Before that, the signal kills any program.
+func (r *replica) awaitHandler() {
+	r.mu.Lock()
+	r.wanted = false
+	r.mu.Unlock()
+	deadline := time.Now().Add(termMax)
+	for time.Now().Before(deadline) {
+		if pid := r.pid(); pid == 0 || catchesTerm(pid) {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // terminate ends the daemon with SIGTERM, and reports if it does not exit with
 // status 0 within termMax.
 func (r *replica) terminate() {
+	r.awaitHandler()
 	r.mu.Lock()
 	cmd := r.cmd
 	r.mu.Unlock()
