@@ -126,7 +126,7 @@ class Home:
 
     def read_settings(self, client):
         if client == "command":
-            printed = self.run(clusters.BUILD / "tests/conformance/settings")
+            printed = self.run(clusters.BUILD / "tests/client/settings")
         else:
             printed = self.drive(client, "settings")
         if printed.startswith("refused "):
