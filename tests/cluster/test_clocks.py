@@ -5,6 +5,7 @@ import re
 import pytest
 
 import cluster as clusters
+from clocks import shifted
 from managed import now
 
 
@@ -100,7 +101,7 @@ def test_two_clocks_that_disagree_decide_no_date(new_managed):
 
 def test_a_cluster_that_is_created_with_a_wrong_clock(new_managed):
     cluster = new_managed()
-    done = cluster[1].prepare("init", wrapper=["faketime", "-f", "+400d"])
+    done = cluster[1].prepare("init", wrapper=shifted("+400d"))
     assert done.returncode == 0, done.stderr
     cluster.init().output("put", "a", "1", "2")
 

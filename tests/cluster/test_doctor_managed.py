@@ -5,13 +5,13 @@ import datetime
 import json
 import os
 import re
-import shutil
 
 import pytest
 
 import api
 import certs
 import cluster as clusters
+from clocks import shifted
 from command import DONE, url
 from managed import Managed
 
@@ -33,16 +33,6 @@ def environment(cluster):
     """That of the user who has run init."""
     kept = {k: v for k, v in os.environ.items() if not k.startswith(("CALLSIGN_", "XDG_"))}
     return {**kept, "HOME": str(cluster.folder), "PATH": f"{clusters.BUILD}:{kept['PATH']}"}
-
-
-def shifted(offset):
-    """The words before a command whose wall clock is wrong."""
-    if shutil.which("faketime") is None:
-        pytest.skip("faketime is not installed: tools/install-deps test")
-    library = clusters.run("faketime", "-f", "+0", "printenv", "LD_PRELOAD").stdout.strip()
-    sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
-    return ["env", f"LD_PRELOAD={library}", f"FAKETIME={offset}", "FAKETIME_DONT_FAKE_MONOTONIC=1",
-            f"ASAN_OPTIONS={sanitizer}"]
 
 
 def expect(cluster, code, *options, wrapper=()):

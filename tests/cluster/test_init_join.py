@@ -12,6 +12,7 @@ import pytest
 import api
 import certs
 import cluster as clusters
+from clocks import shifted
 from command import REFUSED, callsign
 from links import BEHIND, Link
 from managed import now
@@ -362,12 +363,9 @@ def test_the_most_telling_error_of_all_addresses(new_managed):
 
 @pytest.mark.parametrize("offset, word", [("+400d", "ahead of"), ("-400d", "behind")])
 def test_a_host_with_a_wrong_clock_joins_and_is_warned(new_managed, offset, word):
-    if shutil.which("faketime") is None:
-        pytest.skip("faketime is not installed")
     cluster = new_managed().init()
     invitation, host = cluster.invite(), cluster.new_host()
-    wrapper = ["env", "ASAN_OPTIONS=verify_asan_link_order=0", "faketime", "-f", offset]
-    done = host.prepare("join", invitation, wrapper=wrapper)
+    done = host.prepare("join", invitation, wrapper=shifted(offset))
     assert done.returncode == 0 and f"s {word} that of the member" in done.stderr, done.stderr
     cluster.start_joined(host)
 

@@ -1,6 +1,5 @@
 """Restoring backups: completely or not at all, whichever replica dies meanwhile."""
 
-import glob
 import json
 import socket
 import threading
@@ -14,6 +13,7 @@ import certs
 import contents
 import lunatic
 import watch
+from clocks import shifted
 from command import DONE, FAILED, REFUSED, callsign
 from test_upgrade import wait_switched
 
@@ -155,15 +155,6 @@ def test_into_a_new_cluster_by_the_command(new_cluster, tmp_path):
     assert new[1].state()["names"] == 2000
 
 
-def with_clock(setting):
-    """A wrapper that gives a replica another wall clock."""
-    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-    if not libraries:
-        pytest.skip("libfaketime is not installed")
-    return ["env", f"LD_PRELOAD={libraries[0]}", f"FAKETIME={setting}",
-            "FAKETIME_DONT_FAKE_MONOTONIC=1", "ASAN_OPTIONS=verify_asan_link_order=0"]
-
-
 def take(replica, process_id):
     """Returns the fencing token of a new holder."""
     body = {"node_id": 1, "process_id": process_id}
@@ -187,7 +178,7 @@ def test_fencing_tokens_rise_through_lost_clusters(new_cluster):
 @pytest.mark.parametrize("year", [1970, 2200])
 def test_a_wrong_clock_is_reported_and_spoils_nothing(new_cluster, tmp_path, year):
     wrong = new_cluster(1)
-    wrong[1].wrapper = with_clock(f"@{year}-01-02 00:00:00")
+    wrong[1].wrapper = shifted(f"@{year}-01-02 00:00:00")
     wrong.start().wait_ready()
     before = take(wrong[1], 1)
     path = tmp_path / "backup"
@@ -206,7 +197,7 @@ def test_a_wrong_clock_is_reported_and_spoils_nothing(new_cluster, tmp_path, yea
 
 def test_one_wrong_clock_of_three_does_not_count(new_cluster):
     cluster = new_cluster(3)
-    cluster[3].wrapper = with_clock("+3650d")
+    cluster[3].wrapper = shifted("+3650d")
     cluster.start().wait_ready()
     backup = cluster[1].ask("GET", "/api/snapshot").body
     clusters.eventually("it knows the other clocks", lambda: "clock_differs" in cluster[3].log)

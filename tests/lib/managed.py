@@ -3,17 +3,15 @@
 import configparser
 import datetime
 import email.utils
-import glob
 import json
 import os
 import ssl
 import time
 
 import api
+import clocks
 import cluster as clusters
 from command import DONE, callsign
-
-FAKETIME = "/usr/lib/*/faketime/libfaketimeMT.so.1"
 
 
 def now():
@@ -42,9 +40,7 @@ class Host(clusters.Replica):
     def fake_clock(self, days=0):
         """From the next start on, set_clock() can change the wall clock of this replica."""
         self.write_clock(days)
-        self.wrapper = ["env", f"LD_PRELOAD={glob.glob(FAKETIME)[0]}", "FAKETIME_CACHE_DURATION=1",
-                        f"FAKETIME_TIMESTAMP_FILE={self.clock_file}",
-                        "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+        self.wrapper = clocks.faked(f"FAKETIME_TIMESTAMP_FILE={self.clock_file}")
 
     def write_clock(self, days):
         self.clock_file.with_suffix(".new").write_text(f"{days:+}d")
