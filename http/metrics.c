@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/buf.h"
 #include "base/check.h"
@@ -137,14 +138,25 @@ void metrics_set(atomic_uint_fast64_t *gauge, uint64_t value)
     atomic_store_explicit(gauge, value, memory_order_relaxed);
 }
 
-void metrics_count(struct metrics_http *m, enum route_id route, int status, uint64_t duration_ns)
+void metrics_count(struct metrics_http *m, enum route_id route, int status)
+{
+    CHECK(status >= 100 && status < 100 * (METRICS_CLASSES + 1));
+    metrics_add(&m->requests[route][status / 100 - 1], 1);
+}
+
+void metrics_time(struct metrics_http *m, enum route_id route, uint64_t duration_ns)
 {
     enum route_kind kind = route_get(route)->kind;
 
-    CHECK(status >= 100 && status < 100 * (METRICS_CLASSES + 1));
-    metrics_add(&m->requests[route][status / 100 - 1], 1);
     metrics_add(&m->buckets[kind][histogram_bucket(duration_ns)], 1);
     metrics_add(&m->duration_ns[kind], duration_ns);
+}
+
+void metrics_count_backup(struct metrics_http *m, uint64_t bytes, uint64_t duration_ns)
+{
+    metrics_set(&m->backup_bytes, bytes);
+    metrics_set(&m->backup_ms, duration_ns / 1000000);
+    metrics_set(&m->backup_at, (uint64_t)time(NULL));
 }
 
 static void put_head(struct buf *out, const char *name, const char *type, const char *help)
@@ -275,7 +287,8 @@ static void put_histogram(struct buf *out, const struct metrics_http *const *thr
     static const char name[] = "callsign_http_request_duration_seconds";
 
     put_head(out, name, "histogram",
-             "Time from a request's last byte to its response, by kind of request.");
+             "Time from a request's last byte to its response, by kind of request. Requests "
+             "that ask to wait are left out.");
     for (unsigned kind = 0; kind < ROUTE_KIND_N; kind++) {
         uint64_t total = 0;
 

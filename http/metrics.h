@@ -47,8 +47,14 @@ struct metrics_http {
     atomic_uint_fast64_t backup_at, backup_bytes, backup_ms;
 };
 
-/* Counts a request that was answered `duration_ns` after its last byte arrived. */
-void metrics_count(struct metrics_http *m, enum route_id route, int status, uint64_t duration_ns);
+/* Counts a request that was answered. */
+void metrics_count(struct metrics_http *m, enum route_id route, int status);
+
+/* Records the latency of a request: from its last byte to its response. */
+void metrics_time(struct metrics_http *m, enum route_id route, uint64_t duration_ns);
+
+/* Records a backup that a client has received completely, `duration_ns` after its request. */
+void metrics_count_backup(struct metrics_http *m, uint64_t bytes, uint64_t duration_ns);
 
 /* Adds n. Only the thread that owns the counter may call this. */
 void metrics_add(atomic_uint_fast64_t *counter, uint64_t n);

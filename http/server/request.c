@@ -2,7 +2,6 @@
 
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <uv.h>
 
 #include "base/check.h"
@@ -248,6 +247,15 @@ void request_expire(struct exchange_host *h, bool all)
 
 /* --- The answer ----------------------------------------------------------- */
 
+/* Whether the response may have been delayed on purpose: the client asked to wait, or it is a
+ * lunatic node whose list is held back until the roster that it saw has changed. */
+static bool waits_on_purpose(const struct exchange *x)
+{
+    bool awaits_roster = x->route == ROUTE_NODE_LIST && x->call != NULL && x->call->roster != NULL;
+
+    return x->query.wait > 0 || awaits_roster;
+}
+
 static enum MHD_Result send_answer(struct exchange *x)
 {
     struct exchange_host *h = x->host;
@@ -257,7 +265,10 @@ static enum MHD_Result send_answer(struct exchange *x)
     if (queued == MHD_YES) {
         uint64_t duration_ns = uv_hrtime() - x->complete_ns;
 
-        metrics_count(&h->metrics, x->route, x->status, duration_ns);
+        metrics_count(&h->metrics, x->route, x->status);
+        if (!waits_on_purpose(x)) {
+            metrics_time(&h->metrics, x->route, duration_ns);
+        }
         access_log(x, duration_ns);
         auth_audit(x);
         access_log_node(x);
@@ -565,16 +576,6 @@ void request_complete(struct exchange *x)
     exchange_core_admit(h);
 }
 
-/* The client has received the whole backup. */
-static void count_backup(struct exchange *x)
-{
-    struct metrics_http *m = &x->host->metrics;
-
-    metrics_set(&m->backup_bytes, backup_bytes(x->backup));
-    metrics_set(&m->backup_ms, (uv_hrtime() - x->complete_ns) / 1000000);
-    metrics_set(&m->backup_at, (uint64_t)time(NULL));
-}
-
 void request_on_completed(void *cls, struct MHD_Connection *connection, void **context,
                           enum MHD_RequestTerminationCode code)
 {
@@ -586,7 +587,8 @@ void request_on_completed(void *cls, struct MHD_Connection *connection, void **c
         *context = NULL;
         if (x->backup != NULL && x->status == MHD_HTTP_OK &&
             code == MHD_REQUEST_TERMINATED_COMPLETED_OK) {
-            count_backup(x);
+            metrics_count_backup(&x->host->metrics, backup_bytes(x->backup),
+                                 uv_hrtime() - x->complete_ns);
         }
         request_complete(x);
     }

@@ -5,6 +5,7 @@ import re
 import pytest
 
 import cluster as clusters
+import lunatic
 
 # The metrics for finding the cause of a slow request, in the order of its way.
 PARTS = {
@@ -63,6 +64,39 @@ def test_they_move_with_the_work(folder):
         assert a.metric("callsign_snapshot_index") >= 50
         assert a.metric("callsign_snapshots_taken_total") == 0
     assert replica.terminate() == 0
+
+
+def timed(replica):
+    """Returns how many reads and writes the latency histogram has."""
+    page = replica.ask("GET", "/metrics").body.decode()
+    return sum(map(int, re.findall(r'duration_seconds_count\{kind="(?:read|write)"\} (\d+)', page)))
+
+
+@pytest.mark.parametrize("method, target, body", [
+    ("GET", "/api/registry/waited?", None),
+    ("POST", "/api/claims?", {"name": "waited", "node_id": 1, "ttl_ms": 1000})])
+def test_a_request_that_asks_to_wait_is_not_timed(shared, method, target, body):
+    with shared[1].api() as a:
+        assert a.put("waited", 1, 1).status in (200, 201)
+        before = timed(shared[1])
+        assert a.request(method, target + "wait=1", body).status in (200, 409)
+        assert timed(shared[1]) == before
+        assert a.request(method, target + "wait=0", body).status in (200, 409)
+        assert timed(shared[1]) == before + 1
+
+
+def test_a_list_that_is_held_back_is_not_timed(shared, folder):
+    node = lunatic.Node(shared[1], lunatic.new_registration(folder))
+    node.start(shared[1], "127.0.0.1:21031")
+
+    def is_timed():
+        before = timed(shared[1])
+        assert node.id in node.nodes(shared[1])
+        return timed(shared[1]) > before
+
+    assert is_timed()
+    clusters.eventually("rapid polls are held back", lambda: not is_timed())
+    node.stop(shared[1])
 
 
 MONITORING = (clusters.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")

@@ -20,10 +20,14 @@ static void threads_are_summed_up(void **state)
     (void)state;
     core.snapshots_restored = 4;
     core.guard_hits[15] = 5;
-    metrics_count(&a, ROUTE_NAME_PUT, 201, 40000);
-    metrics_count(&b, ROUTE_NAME_PUT, 200, 50000);
-    metrics_count(&b, ROUTE_NAME_PUT, 200, 50001);
-    metrics_count(&b, ROUTE_REGISTRY_POST, 504, 20000000000);
+    metrics_count(&a, ROUTE_NAME_PUT, 201);
+    metrics_time(&a, ROUTE_NAME_PUT, 40000);
+    metrics_count(&b, ROUTE_NAME_PUT, 200);
+    metrics_time(&b, ROUTE_NAME_PUT, 50000);
+    metrics_count(&b, ROUTE_NAME_PUT, 200);
+    metrics_time(&b, ROUTE_NAME_PUT, 50001);
+    metrics_count(&b, ROUTE_REGISTRY_POST, 504);
+    metrics_time(&b, ROUTE_REGISTRY_POST, 20000000000);
     metrics_add(&a.aborted, 2);
     metrics_add(&b.aborted, 3);
     metrics_set(&a.connections, 7);
