@@ -1,10 +1,14 @@
 """callsign sandbox, and the examples in docs/failover-testing.md."""
 
+import contextlib
 import json
 import os
 import pathlib
 import re
+import resource
+import select
 import signal
+import socket
 import subprocess
 import time
 
@@ -154,6 +158,65 @@ def test_large_bodies_pass_unchanged(sandbox, folder):
     assert sandbox.callsign("snapshot", "save", folder / "backup").returncode == 0
     assert sandbox.callsign("snapshot", "restore", "--replace", folder / "backup").returncode == 0
     assert len(sandbox.callsign("list", "--timeout", 60).stdout.splitlines()) == 2000
+
+
+@contextlib.contextmanager
+def limited_sandbox(folder, limits):
+    """Yields a sandbox of one replica that starts with `ulimit LIMITS`, its directory and port."""
+    script = f'ulimit {limits} && exec "$0" sandbox start --json --until-eof --replicas 1'
+    with subprocess.Popen(["sh", "-c", script, clusters.COMMAND], env=sandboxes.environment(folder),
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as process:
+        found = json.loads(process.stdout.readline())
+        yield process, found["dir"], int(found["endpoints"][0].rpartition(":")[2])
+
+
+def send_livez(stack, port):
+    connection = stack.enter_context(socket.create_connection(("127.0.0.1", port), clusters.WAIT_S))
+    connection.sendall(b"GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+    return connection
+
+
+def test_idle_connections_cost_nothing(folder):
+    """They also need more descriptors than the soft limit allows."""
+    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 4096:
+        pytest.skip("the hard limit of open files is too low")
+    with limited_sandbox(folder, "-Sn 256") as (process, _, port), contextlib.ExitStack() as stack:
+        supervisor = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text()
+
+        def used_ticks():
+            stat = pathlib.Path(f"/proc/{int(supervisor)}/stat").read_text()
+            return sum(map(int, stat.rpartition(")")[2].split()[11:13]))
+
+        def cost():
+            before = used_ticks()
+            with api.Api(port) as one:
+                for _ in range(1000):
+                    assert one.request("GET", "/livez").status == 200
+            return used_ticks() - before
+
+        alone = cost()
+        for _ in range(800):
+            assert send_livez(stack, port).recv(4096).startswith(b"HTTP/1.1 200")
+        assert cost() <= 4 * max(alone, 4)
+
+
+def test_without_descriptors_connections_wait(folder):
+    with limited_sandbox(folder, "-n 512") as (box, path, port), contextlib.ExitStack() as stack:
+        connections = [send_livez(stack, port) for _ in range(260)]
+        assert select.select([box.stderr], [], [], clusters.WAIT_S)[0]
+        assert b"no file descriptors left" in box.stderr.readline()
+        assert run(folder, "status", "--dir", path).returncode == 0
+        for connection in connections:
+            assert connection.recv(4096).startswith(b"HTTP/1.1 200")
+            connection.close()
+
+
+def test_the_command_keeps_its_limit_of_files(folder):
+    script = 'ulimit -Sn 300 && exec "$0" sandbox run --replicas 1 -- sh -c "ulimit -Sn"'
+    done = subprocess.run(["sh", "-c", script, clusters.COMMAND], env=sandboxes.environment(folder),
+                          capture_output=True, text=True, check=True, timeout=clusters.LONG_WAIT_S)
+    assert done.stdout == "300\n"
 
 
 def test_a_directory_keeps_the_data_and_has_one_sandbox(folder):

@@ -1,24 +1,25 @@
 #include "client/command/sandbox/proxy.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <netinet/tcp.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/list.h"
 #include "base/thread.h"
+#include "client/command/sandbox/port.h"
 
 enum {
     READ_BYTES = 64 << 10,
     ACCEPT_PAUSE_MS = 100, /* when there are no file descriptors left */
     LINE_BYTES = 128,      /* of a request line, as far as it matters here */
+    EVENTS_MAX = 256,      /* of one iteration */
 };
 
 /* The end that has connected, and the target. */
@@ -39,92 +40,69 @@ struct proxy_flow {
     bool passed; /* the other end was told so */
 };
 
+/* What an event of epoll points to. */
+struct proxy_socket {
+    int fd;                              /* -1: closed */
+    uint32_t watched;                    /* events; 0: it is not in the epoll set */
+    bool has_event;                      /* in this iteration */
+    struct proxy_connection *connection; /* NULL: it is a listener */
+};
+
 struct proxy_connection {
+    struct list link;      /* in proxy.connections */
+    struct list work_link; /* in proxy.ready or proxy.delayed; in neither while it is idle */
+    uint64_t due_ms;       /* in proxy.delayed: of its next chunk */
     unsigned route;
-    int fds[ENDS];
+    struct proxy_socket ends[ENDS];
     struct proxy_flow flows[ENDS];
     bool loses_response;
 };
 
 struct proxy {
     pthread_t thread;
-    int wake;
+    int epoll, wake;
+    int fd_max;           /* connections get no descriptors above it */
     pthread_mutex_t lock; /* of all below; the thread releases it only while it waits */
     bool stops;
-    uint64_t losing; /* proxy_lose_response() */
-    uint64_t accept_at_ms;
+    bool has_new_routes;   /* the thread has not applied them to its connections yet */
+    bool has_warned;       /* that descriptors ran out */
+    uint64_t losing;       /* proxy_lose_response() */
+    uint64_t accept_at_ms; /* the end of a pause in accepting; 0: there is none */
     struct proxy_route routes[PROXY_ROUTES_MAX];
-    int listeners[PROXY_ROUTES_MAX];
-    unsigned count;
-    struct proxy_connection connections[PROXY_CONNECTIONS_MAX];
-    struct pollfd polled[1 + PROXY_ROUTES_MAX + ENDS * PROXY_CONNECTIONS_MAX];
+    struct proxy_socket listeners[PROXY_ROUTES_MAX];
+    struct list connections;
+    struct list ready;   /* to be served in this iteration */
+    struct list delayed; /* with a chunk that is not due yet */
 };
 
 /* --- Sockets ------------------------------------------------------------------------ */
 
-static struct sockaddr_in loopback_at(uint16_t port)
+/* Without events, the socket leaves the epoll set: a hangup would be reported again and again. */
+static bool watch_socket(struct proxy *p, struct proxy_socket *s, uint32_t events)
 {
-    return (struct sockaddr_in){
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-}
+    struct epoll_event event = {.events = events, .data.ptr = s};
+    int op = EPOLL_CTL_MOD;
 
-/* Closes the socket, and returns -1. Keeps errno. */
-static int give_up(int fd)
-{
-    const int saved = errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
+    if (events == s->watched) {
+        return true;
     }
-    errno = saved;
-    return -1;
-}
-
-static int new_socket(void)
-{
-    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), on = 1;
-
-    /* Accepted sockets inherit TCP_NODELAY. */
-    return fd >= 0 && setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) == 0 ? fd
-                                                                                     : give_up(fd);
-}
-
-static int bind_to(uint16_t port)
-{
-    const struct sockaddr_in address = loopback_at(port);
-    const int fd = new_socket(), on = 1;
-
-    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0 ||
-        bind(fd, (const struct sockaddr *)&address, sizeof(address)) != 0) {
-        return give_up(fd);
+    if (events == 0) {
+        op = EPOLL_CTL_DEL;
+    } else if (s->watched == 0) {
+        op = EPOLL_CTL_ADD;
     }
-    return fd;
+    if (epoll_ctl(p->epoll, op, s->fd, &event) != 0) {
+        return false;
+    }
+    s->watched = events;
+    return true;
 }
 
-static int connect_to(uint16_t port)
+/* After close() alone it would stay in the epoll set while a forked child has a copy. */
+static void close_socket(struct proxy *p, struct proxy_socket *s)
 {
-    const struct sockaddr_in address = loopback_at(port);
-    const int fd = new_socket();
-
-    if (fd < 0 || (connect(fd, (const struct sockaddr *)&address, sizeof(address)) != 0 &&
-                   errno != EINPROGRESS)) {
-        return give_up(fd);
-    }
-    return fd;
-}
-
-uint16_t proxy_reserve_port(int *ret_fd)
-{
-    struct sockaddr_in address = {0};
-    socklen_t len = sizeof(address);
-    const int fd = bind_to(0);
-
-    if (fd < 0 || getsockname(fd, (struct sockaddr *)&address, &len) != 0) {
-        (void)give_up(fd);
-        return 0;
-    }
-    *ret_fd = fd;
-    return ntohs(address.sin_port);
+    (void)watch_socket(p, s, 0);
+    s->fd = port_close(s->fd);
 }
 
 /* --- Faults of HTTP ----------------------------------------------------------------- */
@@ -187,7 +165,7 @@ static bool receive(struct proxy *p, struct proxy_connection *c, int from)
     struct proxy_flow *flow = &c->flows[from];
     struct proxy_chunk *chunk;
     char bytes[READ_BYTES];
-    const ssize_t n = recv(c->fds[from], bytes, sizeof(bytes), 0);
+    const ssize_t n = recv(c->ends[from].fd, bytes, sizeof(bytes), 0);
 
     if (n <= 0) {
         flow->ended = n == 0 || errno != EAGAIN;
@@ -220,7 +198,7 @@ static void drop_first(struct proxy_flow *flow)
 static bool forward(struct proxy_connection *c, int from, uint64_t now_ms)
 {
     struct proxy_flow *flow = &c->flows[from];
-    const int to = c->fds[1 - from];
+    const int to = c->ends[1 - from].fd;
 
     while (flow->first != NULL && flow->first->due_ms <= now_ms) {
         struct proxy_chunk *chunk = flow->first;
@@ -246,90 +224,229 @@ static bool forward(struct proxy_connection *c, int from, uint64_t now_ms)
     return !c->flows[NEAR].passed || !c->flows[FAR].passed;
 }
 
-/* The last connection takes its place. */
 static void close_connection(struct proxy *p, struct proxy_connection *c)
 {
     for (int end = 0; end < ENDS; end++) {
-        (void)close(c->fds[end]);
+        close_socket(p, &c->ends[end]);
         while (c->flows[end].first != NULL) {
             drop_first(&c->flows[end]);
         }
     }
-    *c = p->connections[--p->count];
+    list_remove(&c->link);
+    list_remove(&c->work_link);
+    free(c);
 }
 
-static void accept_one(struct proxy *p, unsigned route)
+static void make_ready(struct proxy *p, struct proxy_connection *c)
 {
-    const int near = accept4(p->listeners[route], NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-    const int far = near >= 0 ? connect_to(p->routes[route].target) : -1;
+    list_remove(&c->work_link);
+    list_push_back(&p->ready, &c->work_link);
+}
 
-    if (far >= 0) {
-        p->connections[p->count++] = (struct proxy_connection){.route = route, .fds = {near, far}};
+/* Arranges that the connection is served when it can continue. False: it has to be closed. */
+static bool await_work(struct proxy *p, struct proxy_connection *c, uint64_t now_ms)
+{
+    c->due_ms = UINT64_MAX;
+    for (int end = 0; end < ENDS; end++) {
+        const struct proxy_chunk *next = c->flows[1 - end].first;
+        const bool may_send = next != NULL && !p->routes[c->route].cut;
+        uint32_t events = 0;
+
+        if (may_receive(&c->flows[end])) {
+            events |= EPOLLIN;
+        }
+        if (may_send && next->due_ms <= now_ms) {
+            events |= EPOLLOUT;
+        } else if (may_send && next->due_ms < c->due_ms) {
+            c->due_ms = next->due_ms;
+        }
+        if (!watch_socket(p, &c->ends[end], events)) {
+            return false;
+        }
+    }
+    if (c->due_ms != UINT64_MAX) {
+        list_push_back(&p->delayed, &c->work_link);
+    }
+    return true;
+}
+
+/* False: the connection has to be closed. */
+static bool relay(struct proxy *p, struct proxy_connection *c)
+{
+    for (int end = 0; end < ENDS; end++) {
+        const bool receives = c->ends[end].has_event && may_receive(&c->flows[end]);
+
+        c->ends[end].has_event = false;
+        if (receives && !receive(p, c, end)) {
+            return false;
+        }
+        if (!p->routes[c->route].cut && !forward(c, end, clock_now_ms())) {
+            return false;
+        }
+    }
+    return await_work(p, c, clock_now_ms());
+}
+
+/* --- Listeners ---------------------------------------------------------------------- */
+
+/* False: epoll has refused one of them. */
+static bool watch_listeners(struct proxy *p, uint32_t events)
+{
+    bool is_done = true;
+
+    for (unsigned i = 0; i < PROXY_ROUTES_MAX; i++) {
+        if (p->listeners[i].fd >= 0 && !watch_socket(p, &p->listeners[i], events)) {
+            is_done = false;
+        }
+    }
+    return is_done;
+}
+
+/* New connections stay in the backlog meanwhile. */
+static void pause_accepting(struct proxy *p)
+{
+    p->accept_at_ms = clock_now_ms() + ACCEPT_PAUSE_MS;
+    (void)watch_listeners(p, 0);
+}
+
+static void resume_accepting(struct proxy *p)
+{
+    p->accept_at_ms = 0;
+    if (!watch_listeners(p, EPOLLIN)) {
+        pause_accepting(p);
+    }
+}
+
+/* Otherwise, the delay would look like a fault of the program under test. */
+static void warn_of_descriptors(struct proxy *p)
+{
+    if (!p->has_warned) {
+        p->has_warned = true;
+        (void)dprintf(STDERR_FILENO,
+                      "callsign: the sandbox has no file descriptors left, so new connections "
+                      "wait. It needs two for each connection; raise 'ulimit -Hn'\n");
+    }
+}
+
+/* Takes both descriptors. */
+static void add_connection(struct proxy *p, unsigned route, int near, int far)
+{
+    struct proxy_connection *c = calloc(1, sizeof(*c));
+
+    if (c == NULL) {
+        (void)close(near);
+        (void)close(far);
         return;
     }
-    if (errno == EMFILE || errno == ENFILE) {
-        p->accept_at_ms = clock_now_ms() + ACCEPT_PAUSE_MS;
+    c->route = route;
+    c->ends[NEAR] = (struct proxy_socket){.fd = near, .connection = c};
+    c->ends[FAR] = (struct proxy_socket){.fd = far, .connection = c};
+    list_init(&c->work_link);
+    list_push_back(&p->connections, &c->link);
+    make_ready(p, c);
+}
+
+/* The socket for the target comes first, so that no client is accepted only to be closed. */
+static void accept_one(struct proxy *p, unsigned route)
+{
+    const int far = port_new_socket();
+    int near;
+
+    if (far < 0 || far > p->fd_max) {
+        (void)port_close(far);
+        warn_of_descriptors(p);
+        pause_accepting(p);
+        return;
     }
-    (void)give_up(near);
+    near = accept4(p->listeners[route].fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (near < 0) {
+        if (errno == EMFILE || errno == ENFILE) {
+            pause_accepting(p);
+        }
+        (void)close(far);
+        return;
+    }
+    if (!port_connect(far, p->routes[route].target)) {
+        (void)close(near);
+        (void)close(far);
+        return;
+    }
+    add_connection(p, route, near, far);
 }
 
 /* --- The thread --------------------------------------------------------------------- */
 
-static struct pollfd *polled_ends(struct proxy *p, unsigned connection)
-{
-    return &p->polled[1 + PROXY_ROUTES_MAX + ENDS * connection];
-}
-
-/* Fills in p->polled. Returns when the wait has to end; UINT64_MAX: only with an event. */
-static uint64_t prepare_wait(struct proxy *p)
+/* The timeout for epoll_wait(). */
+static int next_wait_ms(const struct proxy *p)
 {
     const uint64_t now_ms = clock_now_ms();
-    const bool accepts = p->count < PROXY_CONNECTIONS_MAX && now_ms >= p->accept_at_ms;
-    uint64_t until_ms = now_ms < p->accept_at_ms ? p->accept_at_ms : UINT64_MAX;
+    uint64_t until_ms = UINT64_MAX;
 
-    p->polled[0] = (struct pollfd){.fd = p->wake, .events = POLLIN};
-    for (unsigned i = 0; i < PROXY_ROUTES_MAX; i++) {
-        p->polled[1 + i] = (struct pollfd){.fd = accepts ? p->listeners[i] : -1, .events = POLLIN};
+    if (p->accept_at_ms != 0) {
+        until_ms = p->accept_at_ms;
     }
-    for (unsigned i = 0; i < p->count; i++) {
-        const struct proxy_connection *c = &p->connections[i];
+    for (struct list *link = p->delayed.next; link != &p->delayed; link = link->next) {
+        const struct proxy_connection *c = LIST_ENTRY(link, struct proxy_connection, work_link);
 
-        for (int end = 0; end < ENDS; end++) {
-            const struct proxy_chunk *next =
-                p->routes[c->route].cut ? NULL : c->flows[1 - end].first;
-            const bool is_due = next != NULL && next->due_ms <= now_ms;
-            const int events = (may_receive(&c->flows[end]) ? POLLIN : 0) | (is_due ? POLLOUT : 0);
-
-            polled_ends(p, i)[end] =
-                (struct pollfd){.fd = events != 0 ? c->fds[end] : -1, .events = (short)events};
-            until_ms = next != NULL && !is_due && next->due_ms < until_ms ? next->due_ms : until_ms;
+        if (c->due_ms < until_ms) {
+            until_ms = c->due_ms;
         }
     }
-    return until_ms;
+    if (until_ms == UINT64_MAX) {
+        return -1;
+    }
+    return until_ms > now_ms ? (int)(until_ms - now_ms) : 0;
 }
 
-static void relay(struct proxy *p)
+/* Closes no connection, because later events of the iteration may point to it. `s` is NULL for
+ * p->wake. */
+static void take_event(struct proxy *p, struct proxy_socket *s)
 {
-    /* Downwards, because a closed connection is replaced by the last one. */
-    for (unsigned i = p->count; i-- > 0;) {
-        struct proxy_connection *c = &p->connections[i];
-        bool stays = true;
+    eventfd_t ignored;
 
-        for (int end = 0; end < ENDS && stays; end++) {
-            if (polled_ends(p, i)[end].revents != 0 && may_receive(&c->flows[end])) {
-                stays = receive(p, c, end);
-            }
-            if (stays && !p->routes[c->route].cut) {
-                stays = forward(c, end, clock_now_ms());
-            }
-        }
-        if (!stays) {
-            close_connection(p, c);
+    if (s == NULL) {
+        (void)eventfd_read(p->wake, &ignored);
+    } else if (s->connection != NULL) {
+        s->has_event = true;
+        make_ready(p, s->connection);
+    } else if (s->watched != 0) {
+        accept_one(p, (unsigned)(s - p->listeners));
+    }
+}
+
+static void take_timers(struct proxy *p)
+{
+    const uint64_t now_ms = clock_now_ms();
+    struct list *next;
+
+    if (p->accept_at_ms != 0 && p->accept_at_ms <= now_ms) {
+        resume_accepting(p);
+    }
+    for (struct list *link = p->delayed.next; link != &p->delayed; link = next) {
+        struct proxy_connection *c = LIST_ENTRY(link, struct proxy_connection, work_link);
+
+        next = link->next;
+        if (c->due_ms <= now_ms) {
+            make_ready(p, c);
         }
     }
-    for (unsigned i = 0; i < PROXY_ROUTES_MAX && p->count < PROXY_CONNECTIONS_MAX; i++) {
-        if (p->polled[1 + i].revents != 0 && p->listeners[i] >= 0) {
-            accept_one(p, i);
+}
+
+static void serve_ready(struct proxy *p)
+{
+    struct list *link;
+
+    if (p->has_new_routes) {
+        p->has_new_routes = false;
+        for (link = p->connections.next; link != &p->connections; link = link->next) {
+            make_ready(p, LIST_ENTRY(link, struct proxy_connection, link));
+        }
+    }
+    while ((link = list_pop_front(&p->ready)) != NULL) {
+        struct proxy_connection *c = LIST_ENTRY(link, struct proxy_connection, work_link);
+
+        if (!relay(p, c)) {
+            close_connection(p, c);
         }
     }
 }
@@ -337,28 +454,53 @@ static void relay(struct proxy *p)
 static void *run(void *data)
 {
     struct proxy *p = data;
-    eventfd_t ignored;
+    struct epoll_event events[EVENTS_MAX];
 
     (void)pthread_mutex_lock(&p->lock);
     while (!p->stops) {
-        const uint64_t until_ms = prepare_wait(p), now_ms = clock_now_ms();
-        const nfds_t n = 1 + PROXY_ROUTES_MAX + (nfds_t)ENDS * p->count;
-        const int wait_ms = until_ms == UINT64_MAX ? -1
-                            : until_ms > now_ms    ? (int)(until_ms - now_ms)
-                                                   : 0;
+        const int wait_ms = next_wait_ms(p);
+        int count;
 
         (void)pthread_mutex_unlock(&p->lock);
-        if (poll(p->polled, n, wait_ms) > 0 && p->polled[0].revents != 0) {
-            (void)eventfd_read(p->wake, &ignored);
-        }
+        count = epoll_wait(p->epoll, events, EVENTS_MAX, wait_ms);
         (void)pthread_mutex_lock(&p->lock);
-        relay(p);
+        for (int i = 0; i < count; i++) {
+            take_event(p, events[i].data.ptr);
+        }
+        take_timers(p);
+        serve_ready(p);
     }
     (void)pthread_mutex_unlock(&p->lock);
     return NULL;
 }
 
 /* --- The other thread --------------------------------------------------------------- */
+
+/* False: errno has the reason. */
+static bool start_thread(struct proxy *p)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = NULL};
+
+    p->epoll = epoll_create1(EPOLL_CLOEXEC);
+    p->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (p->epoll < 0 || p->wake < 0) {
+        return false;
+    }
+    if (epoll_ctl(p->epoll, EPOLL_CTL_ADD, p->wake, &event) != 0) {
+        return false;
+    }
+    errno = thread_create(&p->thread, NULL, run, p);
+    return errno == 0;
+}
+
+/* Keeps errno. */
+static void free_proxy(struct proxy *p)
+{
+    (void)port_close(p->epoll);
+    (void)port_close(p->wake);
+    (void)pthread_mutex_destroy(&p->lock);
+    free(p);
+}
 
 struct proxy *proxy_start(void)
 {
@@ -367,36 +509,50 @@ struct proxy *proxy_start(void)
     if (p == NULL) {
         return NULL;
     }
+    p->fd_max = getdtablesize() - PROXY_FILES_SPARED;
     for (unsigned i = 0; i < PROXY_ROUTES_MAX; i++) {
-        p->listeners[i] = -1;
+        p->listeners[i].fd = -1;
     }
+    list_init(&p->connections);
+    list_init(&p->ready);
+    list_init(&p->delayed);
     (void)pthread_mutex_init(&p->lock, NULL);
-    p->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (p->wake < 0 || (errno = thread_create(&p->thread, NULL, run, p)) != 0) {
-        (void)give_up(p->wake);
-        free(p);
+    if (!start_thread(p)) {
+        free_proxy(p);
         return NULL;
     }
     return p;
 }
 
+/* False: errno has the reason. */
+static bool open_listener(struct proxy *p, struct proxy_socket *listener, uint16_t port)
+{
+    listener->fd = port_listen(port);
+    if (listener->fd < 0) {
+        return false;
+    }
+    if (!watch_socket(p, listener, EPOLLIN)) {
+        close_socket(p, listener);
+        return false;
+    }
+    return true;
+}
+
 bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route)
 {
-    int *listener = &p->listeners[index];
-    bool is_set;
+    struct proxy_socket *listener = &p->listeners[index];
+    bool is_set = true;
 
     (void)pthread_mutex_lock(&p->lock);
     p->routes[index] = *route;
-    if (route->open && *listener < 0) {
-        *listener = bind_to(route->port);
-        *listener =
-            *listener >= 0 && listen(*listener, SOMAXCONN) == 0 ? *listener : give_up(*listener);
-    } else if (!route->open && *listener >= 0) {
-        /* After close() alone it would listen until the thread's poll() returns. */
-        (void)shutdown(*listener, SHUT_RDWR);
-        *listener = give_up(*listener);
+    p->has_new_routes = true;
+    if (route->open && listener->fd < 0) {
+        is_set = open_listener(p, listener, route->port);
+    } else if (!route->open && listener->fd >= 0) {
+        /* After close() alone it would listen while a forked child has a copy. */
+        (void)shutdown(listener->fd, SHUT_RDWR);
+        close_socket(p, listener);
     }
-    is_set = !route->open || *listener >= 0;
     (void)pthread_mutex_unlock(&p->lock);
     (void)eventfd_write(p->wake, 1);
     return is_set;
@@ -411,6 +567,8 @@ void proxy_lose_response(struct proxy *p, uint64_t routes)
 
 void proxy_stop(struct proxy *p)
 {
+    struct list *link;
+
     if (p == NULL) {
         return;
     }
@@ -419,13 +577,11 @@ void proxy_stop(struct proxy *p)
     (void)pthread_mutex_unlock(&p->lock);
     (void)eventfd_write(p->wake, 1);
     (void)pthread_join(p->thread, NULL);
-    while (p->count > 0) {
-        close_connection(p, &p->connections[p->count - 1]);
+    while ((link = list_pop_front(&p->connections)) != NULL) {
+        close_connection(p, LIST_ENTRY(link, struct proxy_connection, link));
     }
     for (unsigned i = 0; i < PROXY_ROUTES_MAX; i++) {
-        (void)give_up(p->listeners[i]);
+        close_socket(p, &p->listeners[i]);
     }
-    (void)close(p->wake);
-    (void)pthread_mutex_destroy(&p->lock);
-    free(p);
+    free_proxy(p);
 }

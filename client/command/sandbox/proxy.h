@@ -9,6 +9,9 @@
  *   2. Bytes are never changed or reordered. Those of a cut route arrive when it is mended, unless
  *      their connection is closed before.
  *   3. The port of a closed route refuses connections, as that of a dead process does.
+ *   4. Idle connections cost no time, except when a route changes.
+ *   5. A connection takes two descriptors. Beyond the limit that the process had at proxy_start(),
+ *      connections wait in the backlog, and a warning is printed once.
  *
  * Threads: one of its own; the functions are for one other thread. Memory: up to PROXY_QUEUE_MAX
  * for each direction of a connection.
@@ -21,7 +24,7 @@
 
 enum {
     PROXY_ROUTES_MAX = 256,
-    PROXY_CONNECTIONS_MAX = 4096, /* more wait in the backlog */
+    PROXY_FILES_SPARED = 64, /* descriptors that connections leave to the rest of the process */
     PROXY_QUEUE_MAX = 1 << 20,
 };
 
@@ -48,9 +51,5 @@ bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route)
 /* The next write over one of these routes, a bit for each of the first 64, has its connection
  * closed in place of the response. Heartbeats, and writes that get 503, do not count. */
 void proxy_lose_response(struct proxy *p, uint64_t routes);
-
-/* Returns a free port of 127.0.0.1, which stays reserved for sockets with SO_REUSEADDR as long as
- * *ret_fd is open. 0: errno has the reason. */
-uint16_t proxy_reserve_port(int *ret_fd);
 
 #endif

@@ -12,6 +12,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "client/command/sandbox/port.h"
 #include "client/command/sandbox/proxy.h"
 #include "client/command/sandbox/sandbox_internal.h"
 #include "client/text.h"
@@ -71,7 +72,7 @@ static bool reserve(struct sandbox *s, uint16_t *ret_port)
 {
     int fd;
 
-    *ret_port = proxy_reserve_port(&fd);
+    *ret_port = port_reserve(&fd);
     return *ret_port != 0 || sandbox_fail(s, "no free port on 127.0.0.1: %s", strerror(errno));
 }
 

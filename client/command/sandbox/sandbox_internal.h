@@ -12,6 +12,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/resource.h>
 #include <sys/types.h>
 
 #include "client/callsign.h"
@@ -66,6 +67,8 @@ struct sandbox {
     bool cut[SANDBOX_PARTIES][SANDBOX_PARTIES];
     bool has_muted_node; /* its heartbeats do not arrive */
     uint64_t muted_node;
+
+    struct rlimit files; /* of the caller, which the command of `run` gets */
 
     int signals;   /* a signalfd */
     int parent;    /* a pipe that ends with the first process; -1: that does not matter any more */

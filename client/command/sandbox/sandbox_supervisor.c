@@ -25,7 +25,10 @@
 #include "client/command/shell.h"
 #include "client/text.h"
 
-enum { WAIT_MS = 5 };
+enum {
+    WAIT_MS = 5,
+    FILES_MAX = 1 << 20, /* Linux refuses more by default */
+};
 
 /* The signals that both processes read. */
 static sigset_t handled_signals(void)
@@ -159,6 +162,19 @@ void sandbox_close_inherited(void)
     }
 }
 
+/* The proxy needs two descriptors for each connection of each program. */
+static void raise_file_limit(struct sandbox *s)
+{
+    struct rlimit raised;
+
+    (void)getrlimit(RLIMIT_NOFILE, &s->files);
+    raised = s->files;
+    raised.rlim_cur = raised.rlim_max < FILES_MAX ? raised.rlim_max : FILES_MAX;
+    if (raised.rlim_cur > s->files.rlim_cur) {
+        (void)setrlimit(RLIMIT_NOFILE, &raised);
+    }
+}
+
 /* The lock lasts until the process ends. */
 static bool open_directory(struct sandbox *s)
 {
@@ -276,6 +292,7 @@ static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
             _exit(SANDBOX_RUN_FAILED);
         }
         (void)setpgid(0, group);
+        (void)setrlimit(RLIMIT_NOFILE, &s->files);
         (void)signal(SIGPIPE, SIG_DFL);
         (void)sigprocmask(SIG_SETMASK, mask, NULL);
         (void)execvp(s->o->rest[0], s->o->rest);
@@ -340,6 +357,7 @@ static int supervise(struct sandbox *s, struct sandbox_schedule *schedule, const
 
     (void)(s->o->detach ? setsid() : setpgid(0, 0));
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    raise_file_limit(s);
     s->signals = signalfd(-1, &handled, SFD_NONBLOCK | SFD_CLOEXEC);
     is_up = (s->signals >= 0 || sandbox_fail(s, "signalfd: %s", strerror(errno))) &&
             open_directory(s) && (listener = sandbox_listen(s)) >= 0 && sandbox_open(s) &&

@@ -1,0 +1,26 @@
+/*
+ * port.h - non-blocking TCP sockets on ports of 127.0.0.1.
+ *
+ * After a failure, errno has the reason. Threads: any. Memory: none.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_PORT_H
+#define CALLSIGN_CLIENT_COMMAND_SANDBOX_PORT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Return a socket, or -1. */
+int port_new_socket(void);
+int port_listen(uint16_t port);
+
+/* Begins to connect a new socket. */
+bool port_connect(int fd, uint16_t port);
+
+/* Closes the descriptor unless it is -1, and returns -1. Keeps errno. */
+int port_close(int fd);
+
+/* Returns a free port, which stays reserved for sockets with SO_REUSEADDR as long as *ret_fd is
+ * open; or 0. */
+uint16_t port_reserve(int *ret_fd);
+
+#endif
