@@ -44,10 +44,13 @@ type attempt struct {
 	verdict  verdict
 	resent   bool // net/http sent it more than once, and an earlier copy may have had an effect
 	cut      bool // the request ended before this attempt had a response
-	status   int
-	header   http.Header
-	body     []byte
-	err      error // nil only for a decision with a status below 400
+	// uncertain is set in the result of a request: another attempt may have had an effect.
+	uncertain bool
+	code      string // of a problem that a replica has reported
+	status    int
+	header    http.Header
+	body      []byte
+	err       error // nil only for a decision with a status below 400
 }
 
 // try sends r to one endpoint, which may hold it for the given time.
@@ -126,6 +129,7 @@ func judge(endpoint int, resp *http.Response) attempt {
 	problem.Status = a.status
 	a.err = fmt.Errorf("status %d, not from callsign", a.status)
 	if own {
+		a.code = problem.Code
 		a.err = fmt.Errorf("%d %s", a.status, problem.Code)
 	}
 	switch {

@@ -1,7 +1,7 @@
 // Package callsign is a client of callsign, a replicated name registry.
 //
-// A [Client] reads and writes names. A [Session] keeps names registered while the program runs.
-// [Client.Lead] elects one leader among programs, and [Client.Watch] follows changes.
+// A [Client] reads and writes names. A [Session] keeps names registered while the program runs, and
+// takes locks. [Client.Lead] elects one leader among programs, and [Client.Watch] follows changes.
 //
 // # Errors
 //
@@ -21,7 +21,7 @@
 // A request is retried until the deadline of its context. Without a deadline, [Config].Timeout
 // applies. If no endpoint accepts a connection, the request fails immediately. A client runs up to
 // 64 requests and 256 waiting claims at a time; further ones wait, within their time limit.
-// Heartbeats and watches have their own connections.
+// Heartbeats, locks and watches have their own connections.
 package callsign
 
 import (
@@ -59,8 +59,12 @@ func (c *Client) InEnvironment(id uint64) *Client {
 	return &Client{t: c.t, env: id}
 }
 
-// Close closes idle connections. It does not end sessions, elections or watches.
-func (c *Client) Close() { c.t.credentials.closeIdle() }
+// Close closes idle connections, and stops retrying the releases of closed sessions and finished
+// elections. It does not end sessions, elections or watches.
+func (c *Client) Close() {
+	c.t.background.stop()
+	c.t.credentials.closeIdle()
+}
 
 // query returns the environment and the given pairs of name and value as query parameters.
 func (c *Client) query(pairs ...string) url.Values {

@@ -18,6 +18,8 @@ type duty int
 const (
 	dutyLease duty = iota
 	dutyNames
+	dutyLocks // acquires and releases
+	dutyProof // lists of tickets
 	dutyCount
 )
 

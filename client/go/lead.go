@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 )
 
 const (
-	beginLook   = 50 * time.Millisecond // between checks whether the work can begin
-	withdrawMax = time.Second           // to remove a node that has not led
-	holdMax     = 30 * time.Second      // the longest wait that replicas accept
+	// leadAttribute marks a node whose lease ends with its leadership. Candidates of release 0.3.0
+	// wait for that lease.
+	leadAttribute = "callsign.lead"
+	withdrawMax   = time.Second // to remove a node that has not led
 )
 
 // LeadOptions are the options of [Client.Lead].
@@ -28,8 +28,9 @@ type LeadOptions struct {
 }
 
 // Lead waits until this program is the leader for a name, calls work once, and then releases the
-// name. It competes with other callers of Lead, with "callsign run" and with the other clients of
-// callsign. It waits through outages, until ctx ends.
+// name. It competes with other callers of Lead, with [Session.Lock], with "callsign run" and with the
+// other clients of callsign. It waits through outages, until ctx ends. Each call has its own lease;
+// for many names, use the locks of one session.
 //
 // The context of work is cancelled when ctx ends, when the name or the lease is lost, or when only
 // a quarter of the TTL is left because no heartbeat succeeds. Then work must stop within that
@@ -48,11 +49,17 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 	if err := checkName(name); err != nil {
 		return err
 	}
-	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address, rivals: rivals{}}
+	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address}
 	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
 	defer k.health.close()
+	tryNode := k.tryNode
 	for failures := 0; ; failures++ {
-		if worked, err := k.tryNode(ctx, work); worked || permanent(err) {
+		worked, err := tryNode(ctx, work)
+		if !worked && refusal(err).Code == "upgrade_in_progress" {
+			tryNode = newFallback(k).tryNode
+			worked, err = tryNode(ctx, work)
+		}
+		if worked || permanent(err) {
 			return err
 		}
 		if !sleep(ctx, backoff(failures)) {
@@ -61,143 +68,103 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 	}
 }
 
-// candidate is one call of Lead. It follows the protocol of client/callsign_lead.c.
-//
-// Each node holds the name at most once. If it may have held it without leading, it is removed, and
-// the candidate takes another one. So other candidates can wait for the end of a holder's lease,
-// and each leadership has a new token.
+// candidate is one call of Lead. It takes a new node whenever its lease has ended.
 type candidate struct {
 	c             *Client
 	name, address string
 	ttl           time.Duration
-	rivals        rivals
 	health        *health
-	revision      uint64        // of the registry, after the last write
-	othersEnd     time.Duration // when leases from before a restore have ended
+	breaks        breaks
 }
 
-var errNodeSpent = errors.New("this node cannot lead")
+func (k *candidate) takeLease(ctx context.Context, id uint64) (attempt, error) {
+	attributes := withIdentity(map[string]string{leadAttribute: "1"})
+	a, err := k.c.t.do(hiddenDeadline{ctx}, newLease(id, k.ttl, k.address, attributes, &nodeInfo{}))
+	k.health.note(ctx, dutyLease, err)
+	return a, err
+}
 
 // tryNode competes with a new node, and reports whether work was called.
 func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint64) error) (worked bool, err error) {
 	id, sent := randomID(), leaseClock()
-	a, err := k.c.t.do(hiddenDeadline{ctx}, newLease(id, k.ttl, k.address, map[string]string{leadAttribute: "1"}, &nodeInfo{}))
-	k.health.note(ctx, dutyLease, err)
+	a, err := k.takeLease(ctx, id)
 	if err != nil {
 		return false, err
 	}
-	k.sawBreak(a)
+	locker := k.c.newLocker(id, k.ttl, k.health, &k.breaks)
+	locker.leaseRenewed(0, sent, a, lockTally{})
 
-	// Heartbeats continue until work has returned, even after ctx has ended: successors wait for
-	// the end of the lease.
-	l := newLeadership(ctx, k, id, sent)
-	heartbeats := spawn(context.Background(), l.keepLease)
+	// Heartbeats continue until work has returned, even after ctx has ended or the lock was lost:
+	// the next leader waits for the end of the lease.
+	heartbeats := spawn(context.Background(), func(ctx context.Context) { k.keepLease(ctx, locker, sent) })
 	limit := shorter(withdrawMax, k.c.t.timeout)
 	defer func() {
-		l.cancel()
 		heartbeats.stop()
-		_ = k.c.removeNode(id, 0, limit) // if this fails, the lease expires
+		locker.close(context.Canceled)
+		ctx, cancel := context.WithTimeout(context.Background(), limit)
+		defer cancel()
+		_ = locker.removeNode(ctx) // it continues in the background
 	}()
 
-	entry, err := k.compete(hiddenDeadline{l.Context}, id)
+	lock, err := k.awaitLock(ctx, locker)
 	if err != nil {
 		return false, err
 	}
-	mark, err := k.awaitBegin(l, entry)
-	if err != nil {
+	if err := lock.ctx.Err(); err != nil {
 		return false, err
 	}
 	limit = k.c.t.timeout
-	return l.run(entry, mark, work)
+	err = work(lock.Context(), lock.token)
+	return true, leadResult(err, lock.ctx.isLost(leaseClock()))
 }
 
-// sawBreak reports whether the cluster was restored or rebuilt since the last write. That may free
-// the name while a leader that is cut off continues, so the candidate waits for one TTL.
-func (k *candidate) sawBreak(a attempt) bool {
-	revision, ok := a.revision()
-	if !ok {
-		return false
-	}
-	broke := k.revision != 0 && (revision < k.revision || revision-k.revision >= restoreRevisions)
-	if k.revision = revision; broke {
-		k.othersEnd = leaseClock() + k.ttl
-	}
-	return broke
-}
-
-// compete registers the name as soon as it is free.
-func (k *candidate) compete(ctx context.Context, id uint64) (Entry, error) {
-	op := PutOp(k.name, id, randomID(), IfAbsent())
+// awaitLock asks for the lock until it is granted, or this node cannot get it.
+func (k *candidate) awaitLock(ctx context.Context, locker *locker) (*Lock, error) {
 	for failures := 0; ; failures++ {
-		entry, a, err := k.c.apply(ctx, op)
-		holder := refusal(err).Current
-		if holder != nil || refusal(err).Code == "name_claimed" {
-			k.health.set(dutyNames, nil)
-		} else {
-			k.health.note(ctx, dutyNames, err)
-		}
+		lock, err := locker.lock(ctx, ctx, k.name, false)
 		switch {
-		case k.sawBreak(a), holder != nil && holder.NodeID == id:
-			return Entry{}, errNodeSpent
-		case err == nil, errors.Is(err, ErrUnknown), permanent(err), leaseEnded(err):
-			return entry, err
-		case holder != nil && k.awaitFree(ctx, *holder):
-			failures = -1
-		case !sleep(ctx, backoff(failures)):
-			return Entry{}, ctx.Err()
+		case err == nil, errors.Is(err, errTicketGone), refusal(err).Code == "name_claimed":
+			k.health.set(dutyNames, nil)
+		case ctx.Err() != nil, leaseEnded(err), refusal(err).Code == "upgrade_in_progress":
+			return nil, err
+		default:
+			k.health.set(dutyNames, err)
+		}
+		if err == nil || permanent(err) {
+			return lock, err
+		}
+		if !sleep(ctx, backoff(failures)) {
+			return nil, ctx.Err()
 		}
 	}
 }
 
-// awaitFree notes each holder of the name until it is free. It returns false if it cannot be read.
-func (k *candidate) awaitFree(ctx context.Context, holder Entry) bool {
-	for {
-		var next Entry
-		changed := intoEntry(&next, k.name)
-		r := &request{
-			method: http.MethodGet, path: "/api/registry", hold: shorter(k.ttl/3, holdMax), lane: laneStream,
-			query:  k.c.query("name", k.name, "after", decimal(holder.Revision)),
-			header: map[string]string{"Callsign-Mark": k.rivals.note(ctx, k.c, holder.NodeID)},
-			accept: func(a *attempt) bool { return (a.status == http.StatusNotModified && a.fromReplica()) || changed(a) },
+// keepLease sends the heartbeats of a node whose lease was requested at the given time.
+func (k *candidate) keepLease(ctx context.Context, locker *locker, sent time.Duration) {
+	period := k.ttl / lockHeartbeats
+	for pause := period; sleepOrWake(ctx, sent+pause-leaseClock(), locker.doubt); {
+		sent = leaseClock()
+		tally, a, err := k.c.heartbeat(ctx, locker.nodeID, 0, 2*period)
+		k.health.note(ctx, dutyLease, err)
+		pause = shorter(period, backoff(3))
+		switch {
+		case err == nil:
+			locker.leaseRenewed(0, sent, a, tally)
+			pause = period
+		case leaseEnded(err):
+			locker.close(err)
+			return
+		case permanent(err):
+			locker.refuseWaiters(err)
 		}
-		a, err := k.c.t.do(ctx, r)
-		for err == nil && a.status == http.StatusNotModified {
-			a, err = k.c.t.do(ctx, r)
-		}
-		if err != nil {
-			return errors.Is(err, ErrNotFound)
-		}
-		holder = next
 	}
 }
 
-// awaitBegin waits until the name is confirmed, no earlier holder works, and half of the lease is
-// left, which it may not be after an outage. It returns the history mark of the confirmation.
-func (k *candidate) awaitBegin(l *leadership, entry Entry) (mark string, err error) {
-	ctx, won := hiddenDeadline{l.Context}, leaseClock()
-	l.setEntry(entry) // heartbeats that miss the entry were sent before the confirmation below
-	for confirmed := false; ; {
-		if !confirmed {
-			mark, err = l.confirm(ctx, entry)
-			confirmed = err == nil
-			if permanent(err) {
-				k.health.set(dutyNames, err)
-				return "", err
-			}
-		}
-		if l.left() <= 0 {
-			return "", errNodeSpent
-		}
-		if confirmed {
-			err = k.rivals.forgetEnded(ctx, k.c, leaseClock()-won)
-		}
-		k.health.note(ctx, dutyNames, err)
-		othersHaveEnded := len(k.rivals) == 0 && leaseClock() >= k.othersEnd
-		if confirmed && othersHaveEnded && l.left() >= k.ttl/2 {
-			return mark, nil
-		}
-		if !sleep(l.Context, beginLook) {
-			return "", errNodeSpent
-		}
+// leadResult returns the result of Lead for that of its work.
+func leadResult(err error, isLost bool) error {
+	hasOnlyStopped := err == nil || (errors.Is(err, context.Canceled) && !errors.Is(err, ErrUnknown))
+	if isLost && hasOnlyStopped {
+		return ErrLeadershipLost
 	}
+	return err
 }

@@ -4,11 +4,21 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"os"
+	"strconv"
 	"time"
 )
 
-// restoreRevisions is half of the amount by which restoring a backup raises the revision.
-const restoreRevisions = 500_000_000
+const (
+	// restoreRevisions is half of the amount by which restoring a backup raises the revision.
+	restoreRevisions = 500_000_000
+	// removeLaterMax ends the attempts to remove a node from a cluster that does not return.
+	removeLaterMax = time.Hour
+
+	// The limits of the replicas for the attributes of a node.
+	attributesMax      = 16
+	attributesBytesMax = 1024
+)
 
 // Node describes a node that has or had a lease.
 type Node struct {
@@ -62,6 +72,26 @@ func copyAttributes(attributes map[string]string) map[string]string {
 	return result
 }
 
+// withIdentity returns the attributes with the host name and pid of this program, if there is room.
+// An operator sees them as the holder of a lock.
+func withIdentity(attributes map[string]string) map[string]string {
+	result := map[string]string{"callsign.pid": strconv.Itoa(os.Getpid())}
+	if host, err := os.Hostname(); err == nil && checkName(host) == nil {
+		result["callsign.host"] = host
+	}
+	for name, value := range attributes {
+		result[name] = value
+	}
+	bytes := 0
+	for name, value := range result {
+		bytes += len(name) + len(value)
+	}
+	if len(result) > attributesMax || bytes > attributesBytesMax {
+		return attributes
+	}
+	return result
+}
+
 func nodePath(id uint64) string { return "/api/nodes/" + decimal(id) }
 
 func incarnationQuery(incarnation uint64) url.Values {
@@ -86,20 +116,22 @@ func newLease(id uint64, ttl time.Duration, address string, attributes map[strin
 }
 
 // heartbeat renews a lease. It needs no key, because a repeated or late one is harmless.
-func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, limit time.Duration) (attempt, error) {
+func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, limit time.Duration) (lockTally, attempt, error) {
 	ctx, cancel := context.WithTimeout(ctx, shorter(limit, c.t.timeout))
 	defer cancel()
-	var node nodeInfo
-	return c.t.do(ctx, &request{
+	var body struct {
+		TTLMillis int64     `json:"ttl_ms"`
+		Locks     lockTally `json:"locks"`
+	}
+	a, err := c.t.do(ctx, &request{
 		method: http.MethodPost, path: nodePath(id) + "/heartbeat", query: incarnationQuery(incarnation),
-		lane: laneLease, accept: into(&node, func() bool { return node.TTLMillis != 0 }),
+		lane: laneLease, accept: into(&body, func() bool { return body.TTLMillis != 0 }),
 	})
+	return body.Locks, a, err
 }
 
-// removeNode ends a lease and removes the names of its node.
-func (c *Client) removeNode(id, incarnation uint64, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
+// removeNode ends a lease, removes the names of its node and releases its locks.
+func (c *Client) removeNode(ctx context.Context, id, incarnation uint64) error {
 	var body struct {
 		Removed *uint64 `json:"removed"`
 	}
@@ -108,6 +140,19 @@ func (c *Client) removeNode(id, incarnation uint64, limit time.Duration) error {
 	r.lane = laneLease
 	_, err := c.t.do(ctx, r)
 	return err
+}
+
+// removeNodeLater repeats removeNode in the background, until it is decided or the client is closed.
+func (c *Client) removeNodeLater(id, incarnation uint64) {
+	ctx, cancel := context.WithTimeout(c.t.background.context(), removeLaterMax)
+	go func() {
+		defer cancel()
+		for failures := 0; sleep(ctx, backoff(failures)); failures++ {
+			if !undecided(c.removeNode(hiddenDeadline{ctx}, id, incarnation)) {
+				return
+			}
+		}
+	}()
 }
 
 // getNode reads a node. One that the cluster does not know has an empty state.

@@ -16,14 +16,15 @@ const (
 	laneRequest lane = iota // lookups and changes
 	laneLease               // what keeps or ends a lease
 	laneClaim               // claims that wait
+	laneLock                // acquires and releases
 	laneProbe               // checks of a replica that holds a request
-	laneStream              // one connection for each watch and each waiting candidate
+	laneStream              // one connection for each watch, candidate and session with locks
 	laneCount
 )
 
 // laneWidth limits the connections of a lane to each endpoint; 0 is no limit. For the requests of
 // the program, it also limits how many run at a time.
-var laneWidth = [laneCount]int{laneRequest: 64, laneLease: 32, laneClaim: 256, laneProbe: 32}
+var laneWidth = [laneCount]int{laneRequest: 64, laneLease: 32, laneClaim: 256, laneLock: 32, laneProbe: 32}
 
 // pools has the connections of each lane.
 type pools struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -31,6 +32,14 @@ type request struct {
 	key          string              // Idempotency-Key; empty unless this is a write
 	hold         time.Duration       // how long a replica may wait before it responds
 	accept       func(*attempt) bool // decodes a success; false if it is not one of callsign
+	// needsUpgrade marks a route that older clusters lack. If a replica says so, and no other one
+	// decides the request in the same round, it is refused with errNeedsUpgrade.
+	needsUpgrade bool
+}
+
+var errNeedsUpgrade = RefusedError{
+	Status: http.StatusServiceUnavailable, Code: "upgrade_in_progress",
+	Message: "this request requires that all replicas run a newer release",
 }
 
 // object is a JSON object in a request.
@@ -74,6 +83,7 @@ type call struct {
 
 	lost     bool // an attempt may have had an effect
 	admitted bool // a replica has accepted the token
+	tooOld   bool // a replica lacks the route
 	decision *attempt
 }
 
@@ -100,11 +110,12 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	if c.decision != nil {
 		t.first.Store(int32(c.decision.endpoint))
 		t.lastFailure.Store(nil)
+		c.decision.uncertain = c.lost
 		return *c.decision, c.decision.err
 	}
 	// Otherwise, requests with a short time limit might never get past the silent endpoints.
 	t.first.CompareAndSwap(first, (first+1)%int32(n))
-	return attempt{}, c.failure(cause)
+	return attempt{uncertain: c.lost}, c.failure(cause)
 }
 
 // run makes rounds over the endpoints until the request is decided or cannot succeed.
@@ -125,6 +136,9 @@ func (c *call) run(ctx context.Context, first int) {
 				}
 				c.collect(ctx, limit, func() bool { return !c.running[endpoint] })
 			}
+		}
+		if c.tooOld {
+			return
 		}
 		pause := c.pause(round)
 		if c.r.key != "" && time.Until(deadline) < pause+writeAgainMin {
@@ -170,7 +184,11 @@ func (c *call) collect(ctx context.Context, d time.Duration, enough func() bool)
 func (c *call) record(a attempt) {
 	delete(c.running, a.endpoint)
 	if c.decision != nil {
+		c.lost = c.lost || a.verdict >= lost
 		return
+	}
+	if c.r.needsUpgrade && (a.code == "upgrade_in_progress" || a.code == "route_not_found") {
+		c.tooOld = true
 	}
 	if a.err == nil && !c.r.accept(&a) {
 		a.verdict, a.err = lost, fmt.Errorf("status %d, not a valid response of callsign", a.status)
@@ -229,6 +247,10 @@ func (c *call) pause(round int) time.Duration {
 
 // failure returns the error of a request that no replica has decided.
 func (c *call) failure(cause error) error {
+	if c.tooOld {
+		refused := errNeedsUpgrade
+		return &refused
+	}
 	kind := ErrUnavailable
 	if c.lost && c.r.key != "" {
 		kind = ErrUnknown

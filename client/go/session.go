@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -33,7 +34,7 @@ type SessionOptions struct {
 //
 // If the lease expires while the program runs, the session begins a new incarnation of the node,
 // and registers its names again if they are free. So two programs can believe for a while that
-// they have the same name. Use [Client.Lead] for mutual exclusion.
+// they have the same name. Use [Session.Lock] or [Client.Lead] for mutual exclusion.
 //
 // A Session is safe for concurrent use. Changes of different names run concurrently. Those of one
 // name take effect in order, also if a call was cancelled.
@@ -44,9 +45,11 @@ type Session struct {
 	ctx    context.Context // ends with the session
 	cancel context.CancelFunc
 	tasks  [2]*task
-	doubt  chan struct{} // asks for a heartbeat now
 	tend   chan struct{} // asks for a check of the names
 	health *health
+	locker *locker
+	// identified is set with the first lock. Then the attributes include host name and pid.
+	identified atomic.Bool
 
 	mu         sync.Mutex
 	lease      lease
@@ -71,9 +74,10 @@ func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session,
 	s := &Session{
 		c: c, id: randomID(), opts: opts, attributes: copyAttributes(opts.Attributes),
 		names: map[string]keptName{}, turns: map[string]*turn{},
-		doubt: make(chan struct{}, 1), tend: make(chan struct{}, 1),
+		tend: make(chan struct{}, 1),
 	}
 	s.health = c.t.newHealth(fmt.Sprint("the session of node ", s.id), opts.OnError)
+	s.locker = c.newLocker(s.id, opts.TTL, s.health, &breaks{})
 	if err := s.newIncarnation()(ctx); err != nil {
 		return nil, err
 	}
@@ -112,17 +116,24 @@ func (s *Session) Done() <-chan struct{} { return s.ctx.Done() }
 // Close ends the lease and removes the names, within [Config].Timeout. If that fails, they are
 // removed when the lease expires. Further calls return the same result.
 //
+// Close cancels the context of each lock. If a lock is not yet released, its work may still run, so
+// Close only stops the heartbeats. The lease then ends with the last [Lock.Release], or expires.
+//
 // Meanwhile, Close waits up to a second for callbacks that are due. None begins after it returns.
 func (s *Session) Close() error {
 	s.closeOnce.Do(func() {
 		s.cancel()
+		isIdle := s.locker.close(ErrSessionEnded)
 		for _, t := range s.tasks {
 			t.stop()
 		}
 		defer spawn(context.Background(), func(context.Context) { s.health.close() }).stop()
-		err := s.c.removeNode(s.id, s.Incarnation(), s.c.t.timeout)
-		if !leaseEnded(err) {
-			s.closeErr = err
+		ctx, cancel := context.WithTimeout(context.Background(), s.c.t.timeout)
+		defer cancel()
+		if isIdle {
+			s.closeErr = s.locker.removeNode(ctx)
+		} else {
+			s.locker.awaitSenders(ctx) // they release the tickets that waited
 		}
 	})
 	return s.closeErr
@@ -155,7 +166,7 @@ func (s *Session) setLease(l lease) {
 func (s *Session) newIncarnation() func(context.Context) error {
 	var node nodeInfo
 	s.mu.Lock()
-	r := newLease(s.id, s.opts.TTL, s.opts.Address, s.attributes, &node)
+	r := newLease(s.id, s.opts.TTL, s.opts.Address, s.published(s.attributes), &node)
 	s.mu.Unlock()
 	r.query = url.Values{"incarnation": {"new"}}
 	r.accept = into(&node, func() bool { return node.Incarnation != 0 })
@@ -164,19 +175,30 @@ func (s *Session) newIncarnation() func(context.Context) error {
 		a, err := s.c.t.do(ctx, r)
 		if err == nil {
 			revision, _ := a.revision()
+			s.locker.leaseRenewed(node.Incarnation, sent, a, lockTally{})
 			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, sent + s.opts.TTL, revision})
 		}
 		return err
 	}
 }
 
-// keepLease sends three heartbeats in the time of a lease. It continues during an outage, because
-// only the cluster knows whether the lease has ended.
+// untilHeartbeat returns the pause after a successful heartbeat. There are three in the time of a
+// lease, and more once the session uses locks.
+func (s *Session) untilHeartbeat() time.Duration {
+	period := s.opts.TTL / 3
+	if s.identified.Load() {
+		period = s.opts.TTL / lockHeartbeats
+	}
+	return s.Left() - (s.opts.TTL - period)
+}
+
+// keepLease sends the heartbeats. It continues during an outage, because only the cluster knows
+// whether the lease has ended.
 func (s *Session) keepLease(ctx context.Context) {
 	period := s.opts.TTL / 3
-	for pause, failures := s.Left()-2*period, 0; sleepOrWake(ctx, pause, s.doubt); {
+	for pause, failures := s.untilHeartbeat(), 0; sleepOrWake(ctx, pause, s.locker.doubt); {
 		l, sent := s.currentLease(), leaseClock()
-		a, err := s.c.heartbeat(ctx, s.id, l.incarnation, period)
+		tally, a, err := s.c.heartbeat(ctx, s.id, l.incarnation, period)
 		switch {
 		case err == nil:
 			if revision, ok := a.revision(); ok {
@@ -187,11 +209,14 @@ func (s *Session) keepLease(ctx context.Context) {
 			}
 			l.end = sent + s.opts.TTL
 			s.setLease(l)
+			s.locker.leaseRenewed(l.incarnation, sent, a, tally)
 			s.health.set(dutyLease, nil)
 		case refusal(err).Code == "incarnation_ended":
 			s.health.set(dutyLease, fmt.Errorf("%w: another program took its node id", ErrSessionEnded))
 			s.cancel()
+			s.locker.close(ErrSessionEnded)
 		case leaseEnded(err):
+			s.locker.leaseLost(l.incarnation, err)
 			l.end = 0
 			s.setLease(l)
 			s.health.set(dutyLease, err)
@@ -203,7 +228,7 @@ func (s *Session) keepLease(ctx context.Context) {
 			failures++
 			continue
 		}
-		pause, failures = s.Left()-2*period, 0
+		pause, failures = s.untilHeartbeat(), 0
 	}
 }
 

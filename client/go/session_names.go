@@ -33,10 +33,11 @@ type change struct {
 	attributes map[string]string // if op.name is attributesKey
 	automatic  bool              // no caller waits for the result
 
-	r     *request
-	entry Entry
-	epoch int
-	sent  time.Duration
+	identified bool // the attributes were sent after the first lock
+	r          *request
+	entry      Entry
+	epoch      int
+	sent       time.Duration
 }
 
 // Put registers a name for a process of this node, and keeps it: the name is registered again after
@@ -68,6 +69,26 @@ func (s *Session) Remove(ctx context.Context, name string, processID uint64) (En
 func (s *Session) SetAttributes(ctx context.Context, attributes map[string]string) error {
 	_, err := s.apply(ctx, change{op: Op{name: attributesKey}, attributes: copyAttributes(attributes)})
 	return err
+}
+
+// identify adds host name and pid to the attributes, in the background.
+func (s *Session) identify() {
+	if s.identified.Load() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.identified.Store(true)
+	s.names[attributesKey] = keptName{}
+	notify(s.tend)
+}
+
+// published returns what the node gets for the attributes of the program.
+func (s *Session) published(attributes map[string]string) map[string]string {
+	if s.identified.Load() {
+		return withIdentity(attributes)
+	}
+	return attributes
 }
 
 // apply sends a change of the program. If the lease is lost, it waits for the next one.
@@ -163,7 +184,8 @@ func (s *Session) begin(ctx context.Context, t *turn, ch change) (_ Entry, err e
 	l := s.currentLease()
 	ch.epoch, ch.sent = l.epoch, leaseClock()
 	if ch.op.name == attributesKey {
-		ch.r = newLease(s.id, s.opts.TTL, s.opts.Address, ch.attributes, &nodeInfo{})
+		ch.identified = s.identified.Load()
+		ch.r = newLease(s.id, s.opts.TTL, s.opts.Address, s.published(ch.attributes), &nodeInfo{})
 		ch.r.query = incarnationQuery(l.incarnation)
 	} else if ch.r, err = s.c.newChange(ch.op, l.incarnation, &ch.entry); err != nil {
 		return Entry{}, err
@@ -192,7 +214,7 @@ func (s *Session) send(ctx context.Context, t *turn, ch *change) error {
 		s.record(ch, err)
 	}
 	if leaseEnded(err) {
-		notify(s.doubt)
+		notify(s.locker.doubt)
 	}
 	return err
 }
@@ -227,6 +249,9 @@ func (s *Session) record(ch *change, err error) {
 func (s *Session) keep(ch *change, epoch int) {
 	if ch.op.name == attributesKey {
 		s.attributes = ch.attributes
+		if ch.identified != s.identified.Load() {
+			epoch = 0
+		}
 	}
 	s.names[ch.op.name] = keptName{ch.op.processID, epoch}
 	if epoch < s.lease.epoch {

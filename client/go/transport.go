@@ -22,7 +22,8 @@ type transport struct {
 	logger      *log.Logger
 	credentials *credentials
 	running     [laneCount]chan struct{} // a value for each running request; nil without a limit
-	lastFailure atomic.Pointer[string]   // of any attempt since the last decision
+	background  background
+	lastFailure atomic.Pointer[string] // of any attempt since the last decision
 }
 
 var errInsecureToken = invalid("insecure_token",

@@ -1,0 +1,336 @@
+package callsign
+
+// This file has the election for clusters without locks, that is, with a replica of release 0.3.0
+// or older. Only Lead refers to it, with newFallback.
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+)
+
+const (
+	beginLook = 50 * time.Millisecond // between checks whether the work can begin
+	// rivalsPruneAt is the number of rivals from which ended ones are forgotten during the wait.
+	rivalsPruneAt = 16
+)
+
+// fallback is a candidate that builds exclusion from leases, puts and reads.
+//
+// Each node holds the name at most once. If it may have held it without leading, it is removed, and
+// the candidate takes another one. So other candidates can wait for the end of a holder's lease,
+// and each leadership has a new token.
+type fallback struct {
+	*candidate
+	rivals rivals
+}
+
+func newFallback(k *candidate) *fallback { return &fallback{candidate: k, rivals: rivals{}} }
+
+var errNodeSpent = errors.New("this node cannot lead")
+
+// tryNode competes with a new node, and reports whether work was called.
+func (k *fallback) tryNode(ctx context.Context, work func(context.Context, uint64) error) (worked bool, err error) {
+	id, sent := randomID(), leaseClock()
+	a, err := k.takeLease(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	k.breaks.note(a, k.ttl)
+
+	// Heartbeats continue until work has returned, even after ctx has ended: successors wait for
+	// the end of the lease.
+	l := newLeadership(ctx, k, id, sent)
+	heartbeats := spawn(context.Background(), l.keepLease)
+	limit := shorter(withdrawMax, k.c.t.timeout)
+	defer func() {
+		l.cancel()
+		heartbeats.stop()
+		ctx, cancel := context.WithTimeout(context.Background(), limit)
+		defer cancel()
+		_ = k.c.removeNode(ctx, id, 0) // if this fails, the lease expires
+	}()
+
+	entry, err := k.compete(hiddenDeadline{l.Context}, id)
+	if err != nil {
+		return false, err
+	}
+	mark, err := k.awaitBegin(l, entry)
+	if err != nil {
+		return false, err
+	}
+	limit = k.c.t.timeout
+	return l.run(entry, mark, work)
+}
+
+// compete registers the name as soon as it is free.
+func (k *fallback) compete(ctx context.Context, id uint64) (Entry, error) {
+	op := PutOp(k.name, id, randomID(), IfAbsent())
+	for failures := 0; ; failures++ {
+		entry, a, err := k.c.apply(ctx, op)
+		holder := refusal(err).Current
+		if holder != nil || refusal(err).Code == "name_claimed" {
+			k.health.set(dutyNames, nil)
+		} else {
+			k.health.note(ctx, dutyNames, err)
+		}
+		switch {
+		case k.breaks.note(a, k.ttl), holder != nil && holder.NodeID == id:
+			return Entry{}, errNodeSpent
+		case err == nil, errors.Is(err, ErrUnknown), permanent(err), leaseEnded(err):
+			return entry, err
+		case holder != nil && k.awaitFree(ctx, *holder):
+			failures = -1
+		case !sleep(ctx, backoff(failures)):
+			return Entry{}, ctx.Err()
+		}
+	}
+}
+
+// awaitFree notes each holder of the name until it is free. It returns false if it cannot be read.
+func (k *fallback) awaitFree(ctx context.Context, holder Entry) bool {
+	for {
+		var next Entry
+		changed := intoEntry(&next, k.name)
+		r := &request{
+			method: http.MethodGet, path: "/api/registry", hold: shorter(k.ttl/3, holdMax), lane: laneStream,
+			query:  k.c.query("name", k.name, "after", decimal(holder.Revision)),
+			header: map[string]string{"Callsign-Mark": k.rivals.note(ctx, k.c, holder.NodeID)},
+			accept: func(a *attempt) bool { return (a.status == http.StatusNotModified && a.fromReplica()) || changed(a) },
+		}
+		a, err := k.c.t.do(ctx, r)
+		for err == nil && a.status == http.StatusNotModified {
+			a, err = k.c.t.do(ctx, r)
+		}
+		if err != nil {
+			return errors.Is(err, ErrNotFound)
+		}
+		holder = next
+	}
+}
+
+// awaitBegin waits until the name is confirmed, no earlier holder works, and half of the lease is
+// left, which it may not be after an outage. It returns the history mark of the confirmation.
+func (k *fallback) awaitBegin(l *leadership, entry Entry) (mark string, err error) {
+	ctx, won := hiddenDeadline{l.Context}, leaseClock()
+	l.setEntry(entry) // heartbeats that miss the entry were sent before the confirmation below
+	for confirmed := false; ; {
+		if !confirmed {
+			mark, err = l.confirm(ctx, entry)
+			confirmed = err == nil
+			if permanent(err) {
+				k.health.set(dutyNames, err)
+				return "", err
+			}
+		}
+		if l.left() <= 0 {
+			return "", errNodeSpent
+		}
+		if confirmed {
+			err = k.rivals.forgetEnded(ctx, k.c, leaseClock()-won)
+		}
+		k.health.note(ctx, dutyNames, err)
+		othersHaveEnded := len(k.rivals) == 0 && leaseClock() >= k.breaks.quietUntil
+		if confirmed && othersHaveEnded && l.left() >= k.ttl/2 {
+			return mark, nil
+		}
+		if !sleep(l.Context, beginLook) {
+			return "", errNodeSpent
+		}
+	}
+}
+
+// leadership is one node of a candidate, and the context of its work.
+//
+// It lasts until one TTL after a heartbeat was sent, if that succeeded and a linearizable read then
+// showed that the node still has the name. So it ends before its lease does, and at most one TTL
+// after the name was taken away. Once lost, it stays lost.
+type leadership struct {
+	context.Context
+	cancel context.CancelFunc
+	k      *fallback
+	nodeID uint64
+
+	mu    sync.Mutex
+	entry Entry         // empty until the name is won
+	end   time.Duration // on leaseClock
+	lost  bool
+}
+
+func newLeadership(ctx context.Context, k *fallback, nodeID uint64, sent time.Duration) *leadership {
+	l := &leadership{k: k, nodeID: nodeID, end: sent + k.ttl}
+	l.Context, l.cancel = context.WithCancel(ctx)
+	return l
+}
+
+// Err and Done do not rely on a timer, which fires late after the process was suspended.
+func (l *leadership) Err() error {
+	l.workLeft()
+	return l.Context.Err()
+}
+
+func (l *leadership) Done() <-chan struct{} {
+	l.workLeft()
+	return l.Context.Done()
+}
+
+// workLeft returns the time until the work must begin to stop, and cancels it if that is over.
+func (l *leadership) workLeft() time.Duration {
+	left := l.left() - l.k.ttl/4
+	if left <= 0 {
+		l.lose()
+	}
+	return left
+}
+
+func (l *leadership) left() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.lost {
+		return 0
+	}
+	return l.end - leaseClock()
+}
+
+func (l *leadership) lose() {
+	l.mu.Lock()
+	l.lost = true
+	l.mu.Unlock()
+	l.cancel()
+}
+
+func (l *leadership) setEntry(e Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.entry = e
+}
+
+// confirm reads the name, and ends the leadership unless it has the given entry. It returns an
+// error if that is not known.
+func (l *leadership) confirm(ctx context.Context, want Entry) (mark string, err error) {
+	e, a, err := l.k.c.get(ctx, laneLease, want.Name)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return "", err
+	}
+	if e != want {
+		l.lose()
+	}
+	return a.mark(), nil
+}
+
+// keepLease sends six heartbeats in the time of a lease, so that an election among the replicas
+// does not end the work.
+func (l *leadership) keepLease(ctx context.Context) {
+	period := l.k.ttl / 6
+	for pause := l.left() - 5*period; sleep(ctx, pause); {
+		sent := leaseClock()
+		_, _, err := l.k.c.heartbeat(ctx, l.nodeID, 0, 2*period)
+		if leaseEnded(err) {
+			l.lose()
+			l.k.health.set(dutyLease, err)
+			return
+		}
+		if err == nil {
+			err = l.extend(ctx, sent)
+		}
+		l.k.health.note(ctx, dutyLease, err)
+		pause = period
+		if err != nil {
+			pause = shorter(period, backoff(3))
+		}
+		pause -= leaseClock() - sent
+	}
+}
+
+// extend counts a successful heartbeat, unless the name cannot be confirmed.
+func (l *leadership) extend(ctx context.Context, sent time.Duration) error {
+	l.mu.Lock()
+	entry, lost := l.entry, l.lost
+	l.mu.Unlock()
+	if entry.Revision != 0 && !lost {
+		ctx, cancel := context.WithTimeout(ctx, shorter(l.k.ttl/3, l.k.c.t.timeout))
+		defer cancel()
+		if _, err := l.confirm(ctx, entry); err != nil {
+			return err
+		}
+		if l.left() <= 0 {
+			l.lose() // the proof is too late
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.end = sent + l.k.ttl
+	return nil
+}
+
+// run calls work, unless the leadership has already ended. The watch only shortens the time until
+// a loss is noticed; the guarantee does not depend on it.
+func (l *leadership) run(entry Entry, mark string, work func(context.Context, uint64) error) (worked bool, err error) {
+	w := l.k.c.newWatcher(l.k.c.query("name", entry.Name), func(e NodeEvent) {
+		if e.Kind == EventPut || e.Kind == EventRemove {
+			l.lose()
+		}
+	})
+	w.names.put(holding{Entry: entry})
+	w.resumable, w.revision, w.mark = true, entry.Revision, mark
+	defer spawn(l.Context, func(ctx context.Context) { _ = w.run(ctx) }).stop()
+	defer spawn(l.Context, func(ctx context.Context) {
+		for sleep(ctx, shorter(l.workLeft(), clockLook)) {
+		}
+	}).stop()
+
+	if l.Err() != nil {
+		return false, errNodeSpent
+	}
+	err = work(l, entry.Revision)
+	return true, leadResult(err, l.workLeft() <= 0)
+}
+
+// rivals maps the nodes that a candidate saw holding the name to their TTL, or 0 if none is known.
+//
+// A holder whose name was removed or replaced does not know that at first. So the winner waits for
+// each rival until its node is down. If the node is not that of a leader and may live on, or the
+// cluster has forgotten it, the winner waits for one TTL instead.
+type rivals map[uint64]time.Duration
+
+// note adds a holder, and returns the history mark of the response about its node.
+func (r rivals) note(ctx context.Context, c *Client, id uint64) string {
+	if _, known := r[id]; !known {
+		if len(r) >= rivalsPruneAt {
+			_ = r.forgetEnded(ctx, c, 0) // a rival that cannot be read stays
+		}
+		r[id] = 0
+	}
+	mark, _ := r.check(ctx, c, id, 0)
+	return mark
+}
+
+// forgetEnded removes the rivals that work no more. None has had the name for the time gone. It
+// returns an error if a rival could not be read.
+func (r rivals) forgetEnded(ctx context.Context, c *Client, gone time.Duration) (failure error) {
+	for id := range r {
+		if _, err := r.check(ctx, c, id, gone); err != nil {
+			failure = err
+		}
+	}
+	return failure
+}
+
+// check reads the node of a rival, and forgets the rival if it has ended.
+func (r rivals) check(ctx context.Context, c *Client, id uint64, gone time.Duration) (mark string, err error) {
+	node, a, err := c.getNode(ctx, id, "")
+	if err != nil {
+		return "", err
+	}
+	leads := false
+	if node.State == "up" {
+		r[id] = time.Duration(node.TTLMillis) * time.Millisecond
+		_, leads = node.Attributes[leadAttribute]
+	}
+	if node.State == "down" || (!leads && gone >= r[id]) {
+		delete(r, id)
+	}
+	return a.mark(), nil
+}
