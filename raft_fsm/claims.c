@@ -1,8 +1,6 @@
 /*
- * In the tree, the key of a ticket is its name, a byte that no name contains, and its number. The
- * number has ten bytes with seven bits each, the highest first, and the eighth bit set. So the
- * tickets on a name follow each other in order, and no key contains a NUL, with which
- * registry_tree.c pads. The turn of a name has number 0 and so comes before its tickets.
+ * The tree has the keys of table/ticket_key.h. The turn of a name has number 0 and so comes before
+ * its tickets.
  *
  * The tree gives views, and the heap keeps the records that they see. Views do not read the other
  * fields of a ticket, so these may change.
@@ -22,41 +20,17 @@
 enum {
     BUCKETS = 1 << 15,
     NODE_BUCKETS = 1 << 12,
-    SEPARATOR = 0xff,
-    NUMBER_BYTES = CLAIMS_SUFFIX_BYTES - 1,
 };
 
-_Static_assert(sizeof(struct claim) + CLAIMS_KEY_BYTES_MAX <= SLAB_OBJECT_MAX,
+_Static_assert(sizeof(struct claim) + TICKET_KEY_BYTES_MAX <= SLAB_OBJECT_MAX,
                "a ticket fits the slab");
 
 /* Public and part of the format, as in registry.c. */
 static const uint8_t digest_key[16] = "callsign claims";
 
-struct record_key claims_make_key(const struct record_key *name, uint64_t number,
-                                  char bytes[CLAIMS_KEY_BYTES_MAX])
-{
-    size_t n = name->name_len;
-
-    CHECK(n <= COMMAND_NAME_MAX);
-    memcpy(bytes, name->name, n);
-    bytes[n++] = (char)SEPARATOR;
-    for (unsigned i = 0; i < NUMBER_BYTES; i++) {
-        bytes[n++] = (char)(0x80 | (number >> 7 * (NUMBER_BYTES - 1 - i) & 0x7f));
-    }
-    return (struct record_key){name->env_id, bytes, n};
-}
-
-bool claims_is_on(const struct record *r, const struct record_key *name)
-{
-    return r->env_id == name->env_id && r->name_len == name->name_len + CLAIMS_SUFFIX_BYTES &&
-           (unsigned char)r->name[name->name_len] == SEPARATOR &&
-           memcmp(r->name, name->name, name->name_len) == 0;
-}
-
 static struct record_key name_of(const struct claim *c)
 {
-    return (struct record_key){c->record.env_id, c->record.name,
-                               (size_t)c->record.name_len - CLAIMS_SUFFIX_BYTES};
+    return ticket_key_name(&c->record);
 }
 
 static uint64_t mix(const struct claim *c)
@@ -65,7 +39,7 @@ static uint64_t mix(const struct claim *c)
                               c->ttl_ms};
 
     return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], c->record.name,
-                       (size_t)c->record.name_len - CLAIMS_SUFFIX_BYTES);
+                       (size_t)c->record.name_len - TICKET_KEY_SUFFIX_BYTES);
 }
 
 static uint64_t mix_turn(const struct turn *t)
@@ -73,7 +47,7 @@ static uint64_t mix_turn(const struct turn *t)
     const uint64_t words[] = {0, t->record.node_id, t->record.env_id, t->taken_by, 0};
 
     return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], t->record.name,
-                       (size_t)t->record.name_len - CLAIMS_SUFFIX_BYTES);
+                       (size_t)t->record.name_len - TICKET_KEY_SUFFIX_BYTES);
 }
 
 uint64_t claims_mix_made(uint64_t made)
@@ -119,7 +93,7 @@ static bool on_ticket(void *data, const struct record *r)
 {
     struct claims_search *s = data;
 
-    if (!claims_is_on(r, s->name)) {
+    if (!ticket_key_is_on(r, s->name)) {
         return false;
     }
     if (claims_is_turn(r)) {
@@ -135,11 +109,11 @@ struct claims_search claims_search(const struct claims *k, const struct record_k
                                    unsigned max)
 {
     struct claims_search s = {.name = name, .max = max};
-    char bytes[CLAIMS_KEY_BYTES_MAX];
+    char bytes[TICKET_KEY_BYTES_MAX];
     struct record_key from;
 
     if (k->tree.root != NULL) {
-        from = claims_make_key(name, 0, bytes);
+        from = ticket_key_make(name, 0, bytes);
         registry_tree_walk(k->tree.root, &from, on_ticket, &s);
     }
     return s;
@@ -263,8 +237,8 @@ static void unlink_claim(struct claims *k, struct claim *c)
 struct claim *claims_make(struct claims *k, const struct claim_info *i, uint64_t birth)
 {
     const struct record_key name = {i->env_id, i->name, i->name_len};
-    char bytes[CLAIMS_KEY_BYTES_MAX];
-    struct record_key key = claims_make_key(&name, i->id, bytes);
+    char bytes[TICKET_KEY_BYTES_MAX];
+    struct record_key key = ticket_key_make(&name, i->id, bytes);
     struct claim *c = registry_heap_alloc(k->heap, sizeof *c + key.name_len);
 
     *c = (struct claim){.birth = birth, .nonce = i->nonce, .ttl_ms = i->ttl_ms, .stage = i->stage};
@@ -284,8 +258,8 @@ struct claim *claims_make(struct claims *k, const struct claim_info *i, uint64_t
 struct turn *claims_make_turn(struct claims *k, const struct claim_turn *t, uint64_t birth)
 {
     const struct record_key name = {t->env_id, t->name, t->name_len};
-    char bytes[CLAIMS_KEY_BYTES_MAX];
-    struct record_key key = claims_make_key(&name, 0, bytes);
+    char bytes[TICKET_KEY_BYTES_MAX];
+    struct record_key key = ticket_key_make(&name, 0, bytes);
     struct turn *made = registry_heap_alloc(k->heap, sizeof *made + key.name_len);
 
     *made = (struct turn){.birth = birth, .taken_by = t->taken_by};
@@ -339,18 +313,18 @@ static bool on_mark(void *data, const struct record *r)
 {
     const struct marking *m = data;
 
-    if (claims_is_on(r, m->name) && !claims_is_turn(r)) {
+    if (ticket_key_is_on(r, m->name) && !claims_is_turn(r)) {
         claims_of_record(r)->stage = m->stage;
         claims_of_record(r)->taken_by = 0;
     }
-    return claims_is_on(r, m->name);
+    return ticket_key_is_on(r, m->name);
 }
 
 void claims_mark(struct claims *k, const struct record_key *name, enum claim_stage stage)
 {
     struct marking m = {name, stage};
-    char bytes[CLAIMS_KEY_BYTES_MAX];
-    const struct record_key from = claims_make_key(name, 0, bytes);
+    char bytes[TICKET_KEY_BYTES_MAX];
+    const struct record_key from = ticket_key_make(name, 0, bytes);
 
     registry_tree_walk(k->tree.root, &from, on_mark, &m);
 }

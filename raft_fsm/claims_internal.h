@@ -6,11 +6,7 @@
 
 #include "claims.h"
 #include "command.h"
-
-enum {
-    CLAIMS_SUFFIX_BYTES = 11, /* of a key after the name: a separator and the number */
-    CLAIMS_KEY_BYTES_MAX = COMMAND_NAME_MAX + CLAIMS_SUFFIX_BYTES,
-};
+#include "table/ticket_key.h"
 
 struct claim {
     uint64_t birth;     /* first: registry_heap.h */
@@ -62,11 +58,6 @@ struct claims_search {
     unsigned max;
 };
 
-/* The key of ticket `number` on that name; 0: of its turn. */
-struct record_key claims_make_key(const struct record_key *name, uint64_t number,
-                                  char bytes[CLAIMS_KEY_BYTES_MAX]);
-/* Whether the record is a ticket on that name, or its turn. */
-bool claims_is_on(const struct record *r, const struct record_key *name);
 struct claims_search claims_search(const struct claims *k, const struct record_key *name,
                                    unsigned max);
 struct claim *claims_find_number(const struct claims *k, uint64_t id);

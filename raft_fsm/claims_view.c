@@ -32,7 +32,7 @@ static bool on_record(void *data, const struct record *r)
                                .node_id = r->node_id,
                                .ttl_ms = c->ttl_ms,
                                .name = r->name,
-                               .name_len = (size_t)r->name_len - CLAIMS_SUFFIX_BYTES};
+                               .name_len = (size_t)r->name_len - TICKET_KEY_SUFFIX_BYTES};
     return w->visit(w->data, &info);
 }
 
@@ -55,7 +55,7 @@ static bool on_turn(void *data, const struct record *r)
                             .holder = r->node_id,
                             .taken_by = claims_turn_of_record(r)->taken_by,
                             .name = r->name,
-                            .name_len = (size_t)r->name_len - CLAIMS_SUFFIX_BYTES};
+                            .name_len = (size_t)r->name_len - TICKET_KEY_SUFFIX_BYTES};
     return w->visit_turn(w->data, &t);
 }
 
@@ -72,18 +72,18 @@ enum err claims_load(struct claims *k, const struct claim_info *i)
     const struct record *last = registry_tree_last(&k->tree);
     struct claim_info info = *i;
     struct record_key key;
-    char bytes[CLAIMS_KEY_BYTES_MAX];
+    char bytes[TICKET_KEY_BYTES_MAX];
     struct claim *c;
 
     if (k->count == CLAIMS_MAX || !command_name_valid(i->name, i->name_len) || i->id == 0 ||
         i->ttl_ms < COMMAND_TTL_MIN_MS || i->ttl_ms > COMMAND_TTL_MAX_MS) {
         return ERR_MALFORMED;
     }
-    key = claims_make_key(&name, i->id, bytes);
+    key = ticket_key_make(&name, i->id, bytes);
     if (last != NULL && record_compare(&key, last) <= 0) {
         return ERR_MALFORMED;
     }
-    info.stage = last == NULL || !claims_is_on(last, &name) ? CLAIM_HOLDS : CLAIM_WAITS;
+    info.stage = last == NULL || !ticket_key_is_on(last, &name) ? CLAIM_HOLDS : CLAIM_WAITS;
     c = claims_make(k, &info, 0);
     registry_tree_append(&k->tree, &c->record);
     claims_link(k, c);
@@ -96,14 +96,14 @@ enum err claims_load(struct claims *k, const struct claim_info *i)
 enum err claims_load_turn(struct claims *k, const struct claim_turn *t)
 {
     const struct record_key name = {t->env_id, t->name, t->name_len};
-    char bytes[CLAIMS_KEY_BYTES_MAX];
+    char bytes[TICKET_KEY_BYTES_MAX];
     struct record_key key;
     bool held = t->holder != 0 && t->holder != CLAIM_TURN_OPEN;
 
     if (!command_name_valid(t->name, t->name_len) || (!held && t->taken_by != 0)) {
         return ERR_MALFORMED;
     }
-    key = claims_make_key(&name, 0, bytes);
+    key = ticket_key_make(&name, 0, bytes);
     if (k->last_turn != NULL && record_compare(&key, k->last_turn) <= 0) {
         return ERR_MALFORMED;
     }
@@ -132,7 +132,7 @@ static bool on_loaded_turn(void *data, const struct claim_turn *t)
     } else if (c != NULL) {
         c->stage = CLAIM_WAITS;
         c = claims_find_number(l->claims, t->holder);
-        if (c != NULL && claims_is_on(&c->record, &name)) {
+        if (c != NULL && ticket_key_is_on(&c->record, &name)) {
             c->stage = CLAIM_HOLDS;
             c->taken_by = t->taken_by;
         } else {
