@@ -343,9 +343,9 @@ bool auth_confirm(struct exchange *x, const struct vault *v)
 bool auth_permit(struct exchange *x)
 {
     x->request.names_max = x->token != NULL ? x->token->names_max : 0;
-    if (x->token == &node_token && x->route == ROUTE_NODE_BEAT &&
+    if (x->token == &node_token && (x->route == ROUTE_NODE_BEAT || x->route == ROUTE_NODE_LOCKS) &&
         x->request.command.node_id != x->caller_id) {
-        return forbid(x, "a lunatic node can only renew its own lease");
+        return forbid(x, "a lunatic node can only renew its own lease, and follow its own locks");
     }
     if (x->token == NULL || !token_bound(x->token) || route_get(x->route)->permits(x, x->token)) {
         return true;
@@ -425,7 +425,7 @@ bool auth_permits_write(const struct exchange *x, const struct token *t)
     struct command op;
     size_t at = 0;
 
-    if (c->op != COMMAND_BATCH) {
+    if (!command_has_ops(c->op)) {
         return permits_one(c, t);
     }
     while (at < c->ops.len) {

@@ -15,6 +15,9 @@
  *   of a batch:
  *     u64 env_id, u8 count
  *     the operations, each as u16 length and its bytes, a command of its own
+ *   of locks: u64 bytes_max, 16 bytes crowded, then as of a batch
+ *   of a locks end, away and back: u64 node_id
+ *     u64 session                  only of an end
  *   of a node up: u64 node_id, the terms (command_node.c)
  *   of a node down: u64 node_id
  *     u64 if_revision              only with IF_REVISION
@@ -42,7 +45,7 @@ enum {
 };
 
 _Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 1 +
-                       COMMAND_OPS_MAX * (2 + OP_BYTES_MAX) <=
+                       sizeof(struct command_limits) + COMMAND_OPS_MAX * (2 + OP_BYTES_MAX) <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
@@ -85,7 +88,9 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_CLAIM_OPEN:
         return 0;
     case COMMAND_NODE_DOWN:
-        return COMMAND_IF_REVISION | COMMAND_INCARNATION | COMMAND_KEYED;
+        return COMMAND_IF_REVISION | COMMAND_INCARNATION | COMMAND_EARLY | COMMAND_KEYED;
+    case COMMAND_LOCKS:
+        return COMMAND_INCARNATION;
     case COMMAND_RUNTIME_REMOVE:
         return COMMAND_KEYED;
     case COMMAND_MODULE_REMOVE:
@@ -104,6 +109,9 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_MODULE_ADD:
     case COMMAND_MODULE_USE:
     case COMMAND_VAULT_SET:
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
         return 0;
     }
     return 0;
@@ -120,7 +128,7 @@ static bool op_known(unsigned op)
     return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_BATCH ||
            op == COMMAND_NODE_UP || op == COMMAND_NODE_DOWN || command_claims(op) ||
            command_restores(op) || command_originates(op) || command_controls(op) ||
-           op == COMMAND_VAULT_SET;
+           op == COMMAND_VAULT_SET || command_locks(op);
 }
 
 static bool op_known_in_batch(unsigned op)
@@ -253,6 +261,25 @@ void command_ops_next(const struct command_ops *ops, size_t *at, struct command 
     *at += 2 + n;
 }
 
+/* Each operation acquires or releases. */
+static enum err check_lock_ops(const struct command_ops *ops)
+{
+    const enum err err = check_ops(ops);
+    struct command op;
+    size_t at = 0;
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    while (at < ops->len) {
+        command_ops_next(ops, &at, &op);
+        if (op.op == COMMAND_GET || !has_owner(&op)) {
+            return ERR_MALFORMED;
+        }
+    }
+    return ERR_OK;
+}
+
 /* --- Any command ----------------------------------------------------------------- */
 
 static enum err check_key(const struct command *c)
@@ -304,6 +331,12 @@ static enum err check_members(const struct command *c)
         return check_named(c);
     case COMMAND_BATCH:
         return check_ops(&c->ops);
+    case COMMAND_LOCKS:
+        return check_lock_ops(&c->ops);
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+        return ERR_OK;
     case COMMAND_NODE_UP:
         return c->env_id == 0 && command_node_valid(&c->node) ? ERR_OK : ERR_MALFORMED;
     case COMMAND_NODE_DOWN:
@@ -359,7 +392,11 @@ static void code_members(struct codec x, struct command *c)
     if ((c->flags & COMMAND_INCARNATION) != 0) {
         c->incarnation = codec_u64(x, c->incarnation);
     }
-    if (c->op == COMMAND_BATCH) {
+    if (c->op == COMMAND_LOCKS) {
+        c->limits.bytes_max = codec_u64(x, c->limits.bytes_max);
+        codec_array(x, c->limits.crowded, sizeof c->limits.crowded);
+    }
+    if (command_has_ops(c->op)) {
         c->env_id = codec_u64(x, c->env_id);
         c->ops.count = codec_u8(x, c->ops.count);
         c->ops.len = codec_rest(x, c->ops.len);
@@ -371,6 +408,11 @@ static void code_members(struct codec x, struct command *c)
         c->node_id = codec_u64(x, c->node_id);
         if ((c->flags & COMMAND_IF_REVISION) != 0) {
             c->if_revision = codec_u64(x, c->if_revision);
+        }
+    } else if (command_locks(c->op)) {
+        c->node_id = codec_u64(x, c->node_id);
+        if (c->op == COMMAND_LOCKS_END) {
+            c->session = codec_u64(x, c->session);
         }
     } else if (command_claims(c->op)) {
         command_claim_code(x, c);

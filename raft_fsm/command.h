@@ -77,6 +77,13 @@ enum command_op {
     COMMAND_MODULE_USE = 44,     /* a node loads the module */
     COMMAND_MODULE_REMOVE = 45,  /* the files may be deleted */
     COMMAND_VAULT_SET = 48,      /* with FEATURE_VAULT: changes one record of vault.h */
+    /* With FEATURE_LOCKS: registry_locks.h. */
+    COMMAND_LOCKS = 56,      /* operations as in a batch, but each with its own result. A put
+                                acquires (IF_ABSENT: tries; IF_REVISION: replaces that token), a
+                                remove with IF_OWNER releases (IF_REVISION: only that token) */
+    COMMAND_LOCKS_END = 57,  /* ends a session that is not live, and removes some of its tickets */
+    COMMAND_LOCKS_AWAY = 58, /* the node's client has disconnected: its waiters are passed over */
+    COMMAND_LOCKS_BACK = 59, /* it is connected again */
 };
 
 enum {
@@ -88,11 +95,12 @@ enum {
     COMMAND_IF_OWNER = 1 << 2,    /* remove, get: only if (node_id, process_id) holds the name */
     COMMAND_BOUND = 1 << 3,       /* claim confirm, abort, with FEATURE_BOUND_CLAIMS: only if
                                      claim.binding permits the claim */
-    COMMAND_INCARNATION = 1 << 4, /* put, remove (with IF_OWNER), batch, claim, node up and down,
-                                     with FEATURE_INCARNATIONS: only if `incarnation` is the
+    COMMAND_INCARNATION = 1 << 4, /* put, remove (with IF_OWNER), batch, claim, locks, node up and
+                                     down, with FEATURE_INCARNATIONS: only if `incarnation` is the
                                      present one of the node; node up: 0 begins a new one */
     COMMAND_AUTHORED = 1 << 5,    /* with FEATURE_AUTHORS: has an author, which is only for the
                                   history; not for operations of a batch */
+    COMMAND_EARLY = 1 << 6,       /* node down, with FEATURE_LOCKS: the lease has not expired yet */
     COMMAND_KEYED = 1 << 7,       /* has an idempotency key; not for operations of a batch */
 };
 
@@ -103,6 +111,19 @@ struct command_ops {
     size_t len;
     unsigned count; /* 1 to COMMAND_OPS_MAX */
 };
+
+/* Limits on the names that a COMMAND_LOCKS registers. The replica that takes the request sets them,
+ * because the state machine does not know them. */
+struct command_limits {
+    uint64_t bytes_max; /* of registry_entries_bytes(); 0: none */
+    /* A bit for each operation: its environment has as many names as the token may register. */
+    uint8_t crowded[COMMAND_OPS_MAX / 8];
+};
+
+static inline bool command_limits_crowd(const struct command_limits *l, unsigned op)
+{
+    return (l->crowded[op / 8] >> op % 8 & 1) != 0;
+}
 
 struct command_author {
     const char *name;         /* of the token: printable bytes, not NUL-terminated; borrowed */
@@ -133,12 +154,16 @@ struct command {
     const char *name;     /* not NUL-terminated; borrowed */
     size_t name_len;      /* 1 to COMMAND_NAME_MAX */
     uint64_t node_id;     /* put: the new owner; remove, get: the owner with IF_OWNER, else
-                             0; NODE_UP, NODE_DOWN, RUNTIME_REMOVE, CLAIM: the node */
+                             0; NODE_UP, NODE_DOWN, RUNTIME_REMOVE, CLAIM, LOCKS_*: the node */
     uint64_t process_id;  /* CLAIM_CONFIRM: of the new owner */
     uint64_t if_revision; /* with COMMAND_IF_REVISION, else 0 */
 
     union {
-        struct command_ops ops;     /* BATCH */
+        struct {
+            struct command_ops ops;       /* BATCH, LOCKS */
+            struct command_limits limits; /* LOCKS */
+        };
+        uint64_t session;           /* LOCKS_END: its number */
         struct command_node node;   /* NODE_UP */
         struct command_claim claim; /* commands about claims */
         struct command_restore restore;
@@ -170,6 +195,18 @@ static inline bool command_originates(unsigned op)
 static inline bool command_controls(unsigned op)
 {
     return op >= COMMAND_RUNTIME_JOIN && op <= COMMAND_MODULE_REMOVE;
+}
+
+/* Whether it is about locks. */
+static inline bool command_locks(unsigned op)
+{
+    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_BACK;
+}
+
+/* Whether it has `ops`. */
+static inline bool command_has_ops(unsigned op)
+{
+    return op == COMMAND_BATCH || op == COMMAND_LOCKS;
 }
 
 /* 1 to 64 bytes, each printable ASCII or a space. */

@@ -26,6 +26,10 @@ enum snapshot_kind {
     SNAPSHOT_CLAIMS = 5,
     SNAPSHOT_CLAIM_TURNS = 6,
     SNAPSHOT_NODES = 16,
+    /* With FEATURE_LOCKS; backups have none. */
+    SNAPSHOT_LOCKS_VERSION = 20,
+    SNAPSHOT_LOCK_SESSIONS = 21,
+    SNAPSHOT_LOCKS = 22,
     SNAPSHOT_ORIGIN = 32,
     SNAPSHOT_MARKS = 33,
     /* With FEATURE_CONTROL; each has at most one section. */

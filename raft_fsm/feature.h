@@ -9,7 +9,7 @@
 
 enum {
     FEATURE_LEVEL_RELEASED = 1, /* a cluster that never raised its level */
-    FEATURE_LEVEL_MAX = 8,      /* the highest in feature.def, which this program understands */
+    FEATURE_LEVEL_MAX = 9,      /* the highest in feature.def, which this program understands */
 };
 
 enum feature {

@@ -22,6 +22,7 @@
 #include "command.h"
 #include "history.h"
 #include "registry.h"
+#include "registry_locks.h"
 #include "snapshot.h"
 
 /* libraft 0.15 cannot read a file of more than 2 GiB, and a follower needs the memory of a received
@@ -98,6 +99,7 @@ static void apply_command(struct fsm *f, const struct command *c, uint64_t now_m
         registry_apply(f->registry, c, now_ms, v);
     } else if (restore_apply(&f->restore, &f->registry, c, now_ms, v)) {
         restart_history(f);
+        registry_locks_settle(f->registry);
         f->backups++;
     }
 }

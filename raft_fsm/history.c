@@ -271,6 +271,11 @@ void history_set_stamp(struct history *h, const struct history_stamp *stamp)
     h->stamp = *stamp;
 }
 
+void history_forget_cause(struct history *h)
+{
+    h->stamp = (struct history_stamp){.time_ms = h->stamp.time_ms};
+}
+
 void history_put(struct history *h, const struct entry *e, const struct owner *previous)
 {
     struct item item = make_item(HISTORY_PUT, e, e->owner.revision);

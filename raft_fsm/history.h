@@ -111,6 +111,9 @@ static inline bool history_is_of_node(const struct history_change *c)
  * borrowed until then. */
 void history_set_stamp(struct history *h, const struct history_stamp *stamp);
 
+/* The next changes are not what the author of the command has asked for. They keep only its time. */
+void history_forget_cause(struct history *h);
+
 /* Readers see a change after history_commit(). previous: NULL if the name was free. */
 void history_put(struct history *h, const struct entry *e, const struct owner *previous);
 /* `e` is what was removed. */

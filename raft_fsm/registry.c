@@ -21,11 +21,18 @@
 /* Public and part of the format, because every replica has to get the same digest. */
 static const uint8_t digest_key[16] = "callsign digest";
 
+uint64_t registry_mix_entry(const struct entry *e)
+{
+    const uint64_t words[] = {e->env_id, e->owner.node_id, e->owner.process_id, e->owner.revision};
+
+    return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], e->name, e->name_len);
+}
+
 uint64_t registry_mix_record(const struct record *r)
 {
-    const uint64_t words[] = {r->env_id, r->node_id, r->process_id, r->revision};
+    const struct entry e = registry_entry_of(r);
 
-    return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], r->name, r->name_len);
+    return registry_mix_entry(&e);
 }
 
 /* The input is shorter than that of any entry, so the two are never equal. */
@@ -45,6 +52,8 @@ struct registry *registry_new(const uint8_t hash_key[16])
     registry_heap_init(r->kept);
     keys_init(&r->keys, r->kept, hash_key);
     claims_init(&r->claims, r->kept, hash_key);
+    r->locks = locks_new(r->kept, hash_key);
+    buf_init(&r->locking.due, REGISTRY_LOCKS_NAMES_BYTES_MAX);
     nodes_init(&r->nodes, &r->heap, hash_key);
     origin_init(&r->origin);
     marks_init(&r->marks);
@@ -60,6 +69,8 @@ void registry_free(struct registry *r)
     registry_hash_fini(&r->hash);
     keys_fini(&r->keys);
     claims_fini(&r->claims);
+    locks_free(r->locks);
+    buf_fini(&r->locking.due);
     nodes_fini(&r->nodes);
     control_fini(&r->control);
     vault_fini(&r->vault);
@@ -179,7 +190,8 @@ uint64_t registry_digest(const struct registry *r)
 {
     return r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
-           control_digest(&r->control) + r->vault.digest + mix_revision(r->revision);
+           control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
+           mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -203,6 +215,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
         const bool is_due = c->record.kind == VAULT_RESTORE_DUE;
 
         return registry_has(r, is_due ? FEATURE_RESTORE_DUE : FEATURE_VAULT);
+    }
+    if (command_locks(c->op)) {
+        return registry_has(r, FEATURE_LOCKS);
     }
     return (c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS);
 }
@@ -300,7 +315,9 @@ struct registry_view *registry_view_new(struct registry *r)
 {
     const size_t keys_bytes = keys_view_bytes(&r->keys);
     const size_t nodes_bytes = nodes_view_bytes(&r->nodes);
-    const size_t bytes = keys_bytes + nodes_bytes + control_view_bytes(&r->control);
+    const size_t locks_bytes = locks_view_bytes(r->locks);
+    const size_t control_at = keys_bytes + nodes_bytes + locks_bytes;
+    const size_t bytes = control_at + control_view_bytes(&r->control);
     struct registry_view *v = mem_zalloc(1, sizeof *v + bytes + r->vault.len);
     char *memory = (char *)(v + 1);
 
@@ -313,9 +330,10 @@ struct registry_view *registry_view_new(struct registry *r)
     keys_view_init(&r->keys, &v->keys, memory);
     v->claims = claims_view(&r->claims);
     nodes_view_init(&r->nodes, &v->nodes, memory + keys_bytes);
+    locks_view_init(r->locks, &v->locks, memory + keys_bytes + nodes_bytes);
     v->origin = r->origin;
     marks_keep(&r->marks, r->revision, &v->marks);
-    control_view_init(&r->control, &v->control, memory + keys_bytes + nodes_bytes);
+    control_view_init(&r->control, &v->control, memory + control_at);
     v->vault = r->vault;
     if (r->vault.len > 0) {
         v->vault.bytes = memcpy(memory + bytes, r->vault.bytes, r->vault.len);
@@ -454,6 +472,8 @@ void registry_succeed(struct registry *r, const struct registry *old)
 {
     r->claims.changes = old->claims.changes + 1;
     r->nodes.version = old->nodes.version + 1;
+    r->locking.news_count = old->locking.news_count + REGISTRY_LOCKS_NEWS_MAX + 1;
+    r->locking.stats = old->locking.stats;
     r->control_version = old->control_version + 1;
 }
 
@@ -492,11 +512,14 @@ void registry_keep(struct registry *r, struct registry *old)
 {
     struct registry_heap *kept = r->kept;
     const struct keys keys = r->keys;
+    struct locks *locks = r->locks;
 
     r->kept = old->kept;
     r->keys = old->keys;
+    r->locks = old->locks;
     old->kept = kept;
     old->keys = keys;
+    old->locks = locks;
     claims_swap(&r->claims, &old->claims);
     r->claims.changes++;
     end_claims_on_names(r, old->revision);

@@ -5,7 +5,8 @@
  *   1. Deterministic: the same commands in the same order give the same table, verdicts, revision
  *      and digest on every replica. Nothing depends on hash order, addresses or clocks.
  *   2. Each command that changes the table raises the revision by one; nothing else changes it,
- *      except a lunatic node that joins (registry_control.h). A revision is never used twice.
+ *      except a lunatic node that joins (registry_control.h). Grants of locks take one more
+ *      (registry_locks.h). A revision is never used twice.
  *   3. The revision of an entry is that of its last change of owner.
  *   4. A view shows the table as it was when the view was taken, whatever is applied later.
  *   5. Log time never decreases.
@@ -85,7 +86,8 @@ const struct vault *registry_vault(const struct registry *r);
 /* Bytes of the entries in a snapshot. From REGISTRY_ENTRIES_BYTES_MAX on no further name is
  * registered. Otherwise the state could become too large for a snapshot; then the log would grow
  * until the disk is full, and not even a removal would be possible. A snapshot has room for 1 GiB
- * (fsm.c). The rest is for nodes, at most 82 MiB, claims, at most 67 MiB, and idempotency keys.
+ * (fsm.c). The rest is for nodes, at most 82 MiB, claims, at most 67 MiB, locks, 36 MiB and
+ * up to twice as much for the plain entries that they wait for, and idempotency keys.
  * Only the keys can exceed it, after many large batches and for ten minutes. */
 enum { REGISTRY_ENTRIES_BYTES_MAX = 768 << 20 };
 uint64_t registry_entries_bytes(const struct registry *r);

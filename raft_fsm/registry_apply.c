@@ -4,6 +4,7 @@
  *   put, remove   one name                       apply_named
  *   batch         several names, all or none     registry_batch.c
  *   claims                                       registry_claims.c
+ *   locks                                        registry_locks*.c
  *   node up, down a lease and the node's names   registry_nodes.c
  *   level, found  the cluster itself             origin.c
  *   mark          revisions of a new leader      marks.c
@@ -37,16 +38,26 @@ static enum err judge_held(const struct command *c, const struct owner *held)
     return ERR_OK;
 }
 
-/* Only a put with IF_ABSENT respects a claim on the name. */
+/* Only a put with IF_ABSENT respects a claim on the name, or the former holder of its lock. */
 static enum err judge_absent(const struct registry *r, const struct command *c,
                              const struct owner *held)
 {
     const struct record_key key = {c->env_id, c->name, c->name_len};
 
+    if (c->op != COMMAND_PUT) {
+        return held != NULL ? ERR_NAME_TAKEN : ERR_OK;
+    }
+    if (held != NULL && !same_owner(held, c)) {
+        return ERR_NAME_TAKEN;
+    }
+    /* Also for its own entry: a candidate of release 0.3.0 would conclude that it has won. */
+    if (registry_locks_await_former(r, &key)) {
+        return ERR_NAME_CLAIMED;
+    }
     if (held != NULL) {
         return ERR_NAME_TAKEN;
     }
-    return c->op == COMMAND_PUT && claims_claimed(&r->claims, &key) ? ERR_NAME_CLAIMED : ERR_OK;
+    return claims_claimed(&r->claims, &key) ? ERR_NAME_CLAIMED : ERR_OK;
 }
 
 static enum err judge_put(const struct registry *r, const struct command *c,
@@ -106,6 +117,10 @@ enum err registry_judge(const struct registry *r, const struct command *c, const
     case COMMAND_MODULE_USE:
     case COMMAND_MODULE_REMOVE:
     case COMMAND_VAULT_SET:
+    case COMMAND_LOCKS:
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
         break;
     }
     CHECK(!"a command on one name");
@@ -209,7 +224,8 @@ static void remove_entry(struct registry *r, const struct registry_change *chang
     registry_environments_count(r, change->key.env_id, -1);
 }
 
-void registry_carry_out(struct registry *r, const struct registry_change *change, uint64_t revision)
+void registry_change_entry(struct registry *r, const struct registry_change *change,
+                           uint64_t revision)
 {
     const struct command *c = change->command;
     const struct owner owner = {c->node_id, c->process_id, revision};
@@ -221,6 +237,12 @@ void registry_carry_out(struct registry *r, const struct registry_change *change
     } else {
         add_entry(r, change, &owner);
     }
+}
+
+void registry_carry_out(struct registry *r, const struct registry_change *change, uint64_t revision)
+{
+    registry_locks_note_change(r, &change->key);
+    registry_change_entry(r, change, revision);
 }
 
 void registry_free_gone(struct registry *r, struct record *record, uint64_t revision)
@@ -288,7 +310,7 @@ static void apply_named(struct registry *r, const struct command *c, struct verd
 /* Applies any command, without regard to its key; the verdict is zero before. */
 static void apply(struct registry *r, const struct command *c, struct verdict *v)
 {
-    if ((c->flags & COMMAND_INCARNATION) != 0 && c->op != COMMAND_BATCH) {
+    if ((c->flags & COMMAND_INCARNATION) != 0 && !command_has_ops(c->op)) {
         v->err = registry_nodes_judge(r, c->node_id, c->incarnation);
     }
     if (v->err != ERR_OK) {
@@ -301,6 +323,8 @@ static void apply(struct registry *r, const struct command *c, struct verdict *v
         registry_nodes_apply(r, c, v);
     } else if (command_claims(c->op)) {
         registry_claims_apply(r, c, v);
+    } else if (command_locks(c->op)) {
+        registry_locks_apply(r, c, v);
     } else if (c->op == COMMAND_MARK) {
         marks_begin(&r->marks, c->origin.mark, r->revision);
     } else if (command_originates(c->op)) {
@@ -368,5 +392,6 @@ void registry_apply(struct registry *r, const struct command *c, uint64_t now_ms
     } else {
         apply(r, c, &v);
     }
+    registry_locks_settle(r);
     *ret_verdict = v;
 }

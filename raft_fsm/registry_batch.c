@@ -85,7 +85,10 @@ static enum err judge_step(const struct plan *p, const struct step *s)
     if (err == ERR_OK) {
         err = registry_judge(p->registry, &s->op, s->held ? &s->owner : NULL);
     }
-    return err == ERR_NAME_CLAIMED && s->ours ? ERR_OK : err;
+    if (err == ERR_NAME_CLAIMED && s->ours) {
+        return s->held ? ERR_NAME_TAKEN : ERR_OK;
+    }
+    return err;
 }
 
 /* Whether the refusal is a result of the operation and does not refuse the batch. */

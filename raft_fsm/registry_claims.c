@@ -57,6 +57,10 @@ static void apply_claim(struct registry *r, const struct command *c, struct verd
     if (v->err != ERR_OK) {
         return;
     }
+    if (registry_locks_want(r, &change.key)) {
+        v->err = ERR_CLAIM_HELD;
+        return;
+    }
     if (claims_claimed(&r->claims, &change.key)) {
         v->err = ERR_CLAIM_HELD;
         if (!c->claim.wait || claims_on(&r->claims, &change.key) >= CLAIMS_QUEUE_MAX) {

@@ -14,6 +14,7 @@
 #include "nodes.h"
 #include "origin.h"
 #include "registry.h"
+#include "registry_locks_internal.h"
 #include "shares.h"
 #include "table/record.h"
 #include "table/registry_hash.h"
@@ -39,13 +40,15 @@ struct registry_loading {
 
 struct registry {
     struct registry_heap heap;  /* of the table */
-    struct registry_heap *kept; /* owned: of keys and claims, which are kept when a backup
-                                   replaces the table */
+    struct registry_heap *kept; /* owned: of keys, claims and locks, which are kept when a
+                                   backup replaces the table */
     struct registry_tree tree;
     struct registry_hash hash;
     struct nodes nodes;
     struct keys keys;
     struct claims claims;
+    struct locks *locks; /* owned */
+    struct registry_locking locking;
     struct origin origin;
     struct marks marks;
     struct vault vault;
@@ -71,6 +74,7 @@ struct registry_view {
     const struct registry_node *root;
     struct keys_view keys;
     struct claims_view claims;
+    struct locks_view locks;
     struct nodes_view nodes;
     struct origin origin;
     struct marks_kept marks;
@@ -108,10 +112,11 @@ bool registry_key_decides(const struct registry *r, const struct keys_use *use, 
 
 struct record *registry_make_record(struct registry *r, const struct record_key *k,
                                     const struct owner *owner);
+uint64_t registry_mix_entry(const struct entry *e);
 uint64_t registry_mix_record(const struct record *r);
 
-/* Moves the keys and claims of `old` to `r`, which was loaded and replaces it. Claims on names that
- * are registered in `r` end. */
+/* Moves the keys, claims and locks of `old` to `r`, which was loaded and replaces it. Claims on names
+ * that are registered in `r` end. */
 void registry_keep(struct registry *r, struct registry *old);
 
 /* Looks up the name of the command. */
@@ -128,6 +133,10 @@ bool registry_changes(const struct command *c, const struct owner *held);
 /* Carries out the change; `revision` is that after the whole command. */
 void registry_carry_out(struct registry *r, const struct registry_change *change,
                         uint64_t revision);
+
+/* The same for the locks themselves: no lock is lost by it. */
+void registry_change_entry(struct registry *r, const struct registry_change *change,
+                           uint64_t revision);
 
 /* Removes the record of a dead node (nodes.h) from the indexes; `revision` is the birth of tree
  * nodes that have to be copied. */

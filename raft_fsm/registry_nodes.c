@@ -33,11 +33,12 @@ static void end_names(struct registry *r, struct node *node, uint64_t revision)
     nodes_end_entries(&r->nodes, node, revision);
 }
 
-/* Ends the lease, and with it the names and claims of the node. */
-static void end_lease(struct registry *r, struct node *node, struct verdict *v)
+/* Ends the lease, and with it the names, claims and locks of the node. */
+static void end_lease(struct registry *r, struct node *node, enum lock_end end, struct verdict *v)
 {
     struct nodes_terms terms = {.node_id = node->id};
 
+    registry_locks_note_end(r, node->id, end);
     if (node->lease != NULL) {
         terms = nodes_terms_of(node->lease);
     }
@@ -60,7 +61,7 @@ static void end_incarnation(struct registry *r, struct node *node, uint64_t node
                             struct verdict *v)
 {
     if (node != NULL && (node->count > 0 || (has_lease(node) && node->lease->up))) {
-        end_lease(r, node, v);
+        end_lease(r, node, LOCK_END_EARLY, v);
     }
     while (claims_of_node(&r->claims, node_id)) {
         claims_end_node(&r->claims, node_id, r->revision + 1);
@@ -128,6 +129,7 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         .attributes_len = c->node.attributes_len,
     };
     const bool has_new_texts = was_up && changes_texts(node, &terms);
+    const uint32_t ttl_before_ms = was_up && !begins ? node->lease->ttl_ms : 0;
 
     if (runtime != NULL && runtime->state == RUNTIME_REMOVED) {
         v->err = ERR_NODE_NOT_FOUND; /* it was sent before the node was removed */
@@ -152,6 +154,7 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
     }
     v->created = begins || !was_up;
     nodes_set_lease(&r->nodes, &terms);
+    registry_locks_note_lease(r, nodes_find(&r->nodes, c->node_id)->lease, ttl_before_ms);
     if (v->created) {
         report_up(r, &terms);
     } else if (has_new_texts) {
@@ -175,6 +178,15 @@ static enum err judge_down(const struct registry *r, const struct command *c,
     return has_lease(node) || nodes_has_room(&r->nodes) ? ERR_OK : ERR_TOO_MANY_NODES;
 }
 
+/* Only the leader names the revision of a lease. */
+static enum lock_end end_of(const struct command *c)
+{
+    if ((c->flags & COMMAND_EARLY) != 0) {
+        return LOCK_END_EARLY;
+    }
+    return (c->flags & COMMAND_IF_REVISION) != 0 ? LOCK_END_EXPIRED : LOCK_END_DELETED;
+}
+
 /* A client that ends a lunatic node removes it for good. The leader, which ends expired leases,
  * names the revision; then the node can get its lease back. */
 static void node_down(struct registry *r, const struct command *c, struct verdict *v)
@@ -193,7 +205,7 @@ static void node_down(struct registry *r, const struct command *c, struct verdic
         runtimes_raise(runtimes, c->node_id, RUNTIME_REMOVED);
     }
     if (has_lease(node) ? node->lease->up : node != NULL && node->count > 0) {
-        end_lease(r, node, v);
+        end_lease(r, node, end_of(c), v);
     }
 }
 

@@ -1,5 +1,7 @@
 #include "registry_room.h"
 
+#include <string.h>
+
 #include "base/check.h"
 #include "command.h"
 #include "registry_environments.h"
@@ -127,4 +129,21 @@ bool registry_room_exceeds(const struct registry *r, const struct command *c, ui
                            struct verdict *ret_verdict)
 {
     return refuses(r, c, judge_count, names_max, ret_verdict);
+}
+
+bool registry_room_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max)
+{
+    bool is_crowded = false;
+    struct command op;
+    size_t at = 0;
+
+    memset(c->limits.crowded, 0, sizeof c->limits.crowded);
+    for (unsigned i = 0; i < c->ops.count; i++) {
+        command_ops_next(&c->ops, &at, &op);
+        if (op.op == COMMAND_PUT && registry_environments_names(r, op.env_id) >= names_max) {
+            c->limits.crowded[i / 8] |= (uint8_t)(1 << i % 8);
+            is_crowded = true;
+        }
+    }
+    return is_crowded;
 }

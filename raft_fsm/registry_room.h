@@ -35,4 +35,8 @@ bool registry_room_lacks_lease(const struct registry *r, const struct command *c
 bool registry_room_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,
                            struct verdict *ret_verdict);
 
+/* The same limit for a COMMAND_LOCKS, whose other operations are still carried out: sets
+ * c->limits.crowded. False: it concerns no operation. */
+bool registry_room_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max);
+
 #endif

@@ -218,6 +218,7 @@ static struct registry *finish_table(struct restore *s, struct registry *old)
     r->marks = old->marks;
     registry_control_keep(r, old);
     nodes_load_end(&r->nodes); /* nodes went down since the last call */
+    registry_locks_note_restore(r, old);
     s->table = NULL;
     return r;
 }

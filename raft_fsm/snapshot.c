@@ -27,6 +27,10 @@
  *   CLAIM_TURNS  rising by (env_id, name): which claim holds a name whose lowest claim does not
  *                simply hold; none below FEATURE_CLAIM_OFFERS
  *   NODES        leases of nodes, rising by node_id
+ *   LOCKS_VERSION  u64: the version of the table of locks, not 0
+ *   LOCK_SESSIONS  rising by node_id; of each node the live one, then the others by number
+ *   LOCKS        tickets, rising by (env_id, name, number). Backups have none of these three, and
+ *                no entries of locks
  *   ORIGIN       the cluster itself, only above level 1: one item (origin.c)
  *   MARKS        only if there is a mark: u64 mark of the revision, u64 the revision after which
  *                it begins, then the same of the next mark, or zeros
@@ -37,8 +41,7 @@
  *
  * The last four are empty below FEATURE_CONTROL, and have at most one section each.
  *
- * The reader trusts nothing. Checksums detect damage; the counts and the digest detect what
- * checksums cannot: sections that are missing or swapped.
+ * This file writes; snapshot_read.c reads.
  */
 #include "snapshot_internal.h"
 
@@ -53,8 +56,6 @@
 #include "snapshot.h"
 
 enum {
-    SNAPSHOT_VERSION = 2,
-    MAGIC_BYTES = 8,
     SECTION_COUNT_AT = 4,
     SECTION_LENGTH_AT = 8,
     SECTION_CRC_AT = 12,
@@ -67,9 +68,7 @@ _Static_assert(SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= RUNTIMES_MAX * RUNTIME
                    SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= sizeof(uint64_t) + VAULT_BYTES_MAX,
                "one section has room for all");
 
-static const char magic[MAGIC_BYTES] = {'C', 'S', 'R', 'E', 'G', 'S', 'N', 'P'};
-
-/* --- Writing ------------------------------------------------------------ */
+const char snapshot_magic[SNAPSHOT_MAGIC_BYTES] = {'C', 'S', 'R', 'E', 'G', 'S', 'N', 'P'};
 
 struct snapshot_writer {
     struct buf section; /* the open section with its head */
@@ -78,6 +77,7 @@ struct snapshot_writer {
     snapshot_sink_cb sink;
     void *data;
     enum err err;
+    const struct locks_view *omitted; /* the entries of these locks are left out; or NULL */
 };
 
 static void begin_section(struct snapshot_writer *w, uint32_t kind)
@@ -91,7 +91,7 @@ static void begin_section(struct snapshot_writer *w, uint32_t kind)
     w->count = 0;
 }
 
-static uint32_t section_crc(const uint8_t *section, size_t n)
+uint32_t snapshot_section_crc(const uint8_t *section, size_t n)
 {
     return crc32c(crc32c(0, section, SECTION_CRC_AT), section + SECTION_HEAD_BYTES,
                   n - SECTION_HEAD_BYTES);
@@ -104,7 +104,7 @@ static void end_section(struct snapshot_writer *w)
     CHECK(!s->overflow);
     buf_patch_u32(s, SECTION_COUNT_AT, w->count);
     buf_patch_u32(s, SECTION_LENGTH_AT, (uint32_t)(s->len - SECTION_HEAD_BYTES));
-    buf_patch_u32(s, SECTION_CRC_AT, section_crc(s->data, s->len));
+    buf_patch_u32(s, SECTION_CRC_AT, snapshot_section_crc(s->data, s->len));
     w->err = w->sink(w->data, s->data, s->len);
     w->kind = 0;
 }
@@ -126,17 +126,17 @@ static bool begin_item(struct snapshot_writer *w, uint32_t kind, size_t n)
     return true;
 }
 
-static void write_head(struct snapshot_writer *w, const struct registry_view *v, uint64_t digest)
+static void write_head(struct snapshot_writer *w, const struct snapshot_head *head)
 {
     struct buf *s = &w->section;
 
-    buf_put(s, magic, sizeof magic);
+    buf_put(s, snapshot_magic, sizeof snapshot_magic);
     buf_put_u32(s, SNAPSHOT_VERSION);
     buf_put_u32(s, 0);
-    buf_put_u64(s, registry_view_revision(v));
-    buf_put_u64(s, registry_view_log_time_ms(v));
-    buf_put_u64(s, registry_view_count(v));
-    buf_put_u64(s, digest);
+    buf_put_u64(s, head->revision);
+    buf_put_u64(s, head->log_time_ms);
+    buf_put_u64(s, head->count);
+    buf_put_u64(s, head->digest);
     buf_put_u32(s, 0);
     buf_put_u32(s, crc32c(0, s->data, s->len));
     CHECK(s->len == SNAPSHOT_HEAD_BYTES);
@@ -146,9 +146,14 @@ static void write_head(struct snapshot_writer *w, const struct registry_view *v,
 static bool on_entry(void *data, const struct entry *e)
 {
     struct snapshot_writer *w = data;
+    const struct record_key name = {e->env_id, e->name, e->name_len};
     struct entry item = *e;
-    bool goes_on = begin_item(w, SNAPSHOT_ENTRIES, SNAPSHOT_ENTRY_HEAD_BYTES + e->name_len);
+    bool goes_on;
 
+    if (w->omitted != NULL && locks_view_holds(w->omitted, &name, e->owner.revision)) {
+        return true;
+    }
+    goes_on = begin_item(w, SNAPSHOT_ENTRIES, SNAPSHOT_ENTRY_HEAD_BYTES + e->name_len);
     if (goes_on) {
         command_code_entry(codec_writer(&w->section), &item);
     }
@@ -214,6 +219,35 @@ static bool on_node(void *data, const struct node_info *i)
     return goes_on;
 }
 
+static bool on_lock(void *data, const struct lock_terms *t)
+{
+    struct snapshot_writer *w = data;
+    struct lock_terms item = *t;
+    bool goes_on = begin_item(w, SNAPSHOT_LOCKS, SNAPSHOT_LOCK_HEAD_BYTES + t->name.name_len);
+
+    if (goes_on) {
+        snapshot_code_lock(codec_writer(&w->section), &item);
+    }
+    return goes_on;
+}
+
+static void write_locks(struct snapshot_writer *w, const struct locks_view *v)
+{
+    if (v->version == 0 || !begin_item(w, SNAPSHOT_LOCKS_VERSION, sizeof v->version)) {
+        return;
+    }
+    buf_put_u64(&w->section, v->version);
+    for (unsigned i = 0; i < v->sessions_count; i++) {
+        struct lock_session_terms item = v->sessions[i];
+
+        if (!begin_item(w, SNAPSHOT_LOCK_SESSIONS, SNAPSHOT_LOCK_SESSION_BYTES)) {
+            return;
+        }
+        snapshot_code_lock_session(codec_writer(&w->section), &item);
+    }
+    locks_view_walk(v, on_lock, w);
+}
+
 static void write_origin(struct snapshot_writer *w, const struct origin *o)
 {
     if (o->level > FEATURE_LEVEL_RELEASED && begin_item(w, SNAPSHOT_ORIGIN, ORIGIN_BYTES)) {
@@ -261,15 +295,62 @@ static void write_vault(struct snapshot_writer *w, const struct vault *vault)
     }
 }
 
-/* `vault` is written in place of the view's. */
-static enum err write_view(const struct registry_view *v, bool with_secrets,
-                           const struct vault *vault, snapshot_sink_cb sink, void *data)
+/* What is written of a view. */
+struct selection {
+    bool with_secrets;
+    bool with_locks;
+    const struct vault *vault; /* in place of the view's */
+};
+
+struct lock_omission {
+    const struct locks_view *locks;
+    struct snapshot_head *head;
+};
+
+static bool on_omitted(void *data, const struct entry *e)
 {
-    const uint64_t omitted = v->vault.digest + (with_secrets ? 0 : v->control.secret_digest);
+    const struct lock_omission *o = data;
+    const struct record_key name = {e->env_id, e->name, e->name_len};
+
+    if (locks_view_holds(o->locks, &name, e->owner.revision)) {
+        o->head->count--;
+        o->head->digest -= registry_mix_entry(e);
+    }
+    return true;
+}
+
+static struct snapshot_head make_head(const struct registry_view *v, const struct selection *s)
+{
+    struct snapshot_head head = {.revision = registry_view_revision(v),
+                                 .log_time_ms = registry_view_log_time_ms(v),
+                                 .count = registry_view_count(v),
+                                 .digest = registry_view_digest(v)};
+    struct lock_omission omission = {&v->locks, &head};
+
+    head.digest += s->vault->digest - v->vault.digest;
+    if (!s->with_secrets) {
+        head.digest -= v->control.secret_digest;
+    }
+    if (!s->with_locks) {
+        head.digest -= v->locks.digest;
+    }
+    if (!s->with_locks && v->locks.sessions_count > 0) {
+        registry_view_walk(v, on_omitted, &omission);
+    }
+    return head;
+}
+
+static enum err write_view(const struct registry_view *v, const struct selection *s,
+                           snapshot_sink_cb sink, void *data)
+{
+    const struct snapshot_head head = make_head(v, s);
     struct snapshot_writer w = {.sink = sink, .data = data};
 
+    if (head.count != registry_view_count(v)) {
+        w.omitted = &v->locks;
+    }
     buf_init(&w.section, SNAPSHOT_PIECE_MAX);
-    write_head(&w, v, registry_view_digest(v) - omitted + vault->digest);
+    write_head(&w, &head);
     if (w.err == ERR_OK) {
         registry_view_walk(v, on_entry, &w);
     }
@@ -282,20 +363,23 @@ static enum err write_view(const struct registry_view *v, bool with_secrets,
     if (w.err == ERR_OK) {
         registry_nodes_view_walk(v, on_node, &w);
     }
+    if (w.err == ERR_OK && s->with_locks) {
+        write_locks(&w, &v->locks);
+    }
     if (w.err == ERR_OK) {
         write_origin(&w, &v->origin);
     }
     if (w.err == ERR_OK) {
         write_marks(&w, &v->marks);
     }
-    if (w.err == ERR_OK && with_secrets) {
+    if (w.err == ERR_OK && s->with_secrets) {
         write_secrets(&w, &v->control);
     }
     if (w.err == ERR_OK) {
         write_modules(&w, &v->control);
     }
     if (w.err == ERR_OK) {
-        write_vault(&w, vault);
+        write_vault(&w, s->vault);
     }
     if (w.err == ERR_OK && w.kind != 0) {
         end_section(&w);
@@ -310,242 +394,23 @@ static enum err write_view(const struct registry_view *v, bool with_secrets,
 
 enum err snapshot_write(const struct registry_view *v, snapshot_sink_cb sink, void *data)
 {
-    return write_view(v, true, &v->vault, sink, data);
+    const struct selection all = {.with_secrets = true, .with_locks = true, .vault = &v->vault};
+
+    return write_view(v, &all, sink, data);
 }
 
 enum err snapshot_write_backup(const struct registry_view *v, unsigned with, snapshot_sink_cb sink,
                                void *data)
 {
     struct vault vault = {.version = 0};
+    const struct selection some = {.with_secrets = (with & SNAPSHOT_WITH_AUTHORITY) != 0,
+                                   .vault = &vault};
     enum err err;
 
     if ((with & SNAPSHOT_WITH_CREDENTIALS) != 0) {
         vault_copy_credentials(&vault, &v->vault);
     }
-    err = write_view(v, (with & SNAPSHOT_WITH_AUTHORITY) != 0, &vault, sink, data);
+    err = write_view(v, &some, sink, data);
     vault_fini(&vault);
     return err;
-}
-
-/* --- Reading ------------------------------------------------------------ */
-
-enum err snapshot_read_head(struct cursor *in, struct snapshot_head *ret_head)
-{
-    const uint8_t *start = in->at;
-    const uint8_t *found = cursor_bytes(in, MAGIC_BYTES);
-    uint32_t version = cursor_u32(in);
-    uint32_t zeros = cursor_u32(in);
-    struct snapshot_head h;
-    uint32_t crc;
-
-    if (in->bad || memcmp(found, magic, MAGIC_BYTES) != 0) {
-        return ERR_MALFORMED;
-    }
-    if (version != SNAPSHOT_VERSION) {
-        return ERR_VERSION;
-    }
-    h.revision = cursor_u64(in);
-    h.log_time_ms = cursor_u64(in);
-    h.count = cursor_u64(in);
-    h.digest = cursor_u64(in);
-    zeros |= cursor_u32(in);
-    crc = cursor_u32(in);
-    if (in->bad || zeros != 0 || crc != crc32c(0, start, SNAPSHOT_HEAD_BYTES - sizeof crc)) {
-        return ERR_MALFORMED;
-    }
-    *ret_head = h;
-    return ERR_OK;
-}
-
-static enum err read_entry(struct cursor *in, struct registry *r)
-{
-    struct entry e = {0};
-
-    command_code_entry(codec_reader(in), &e);
-    return in->bad ? ERR_MALFORMED : registry_load_entry(r, &e);
-}
-
-static enum err read_key(struct cursor *in, struct registry *r, uint64_t log_time_ms)
-{
-    struct keys_entry e = {0};
-
-    snapshot_code_key(codec_reader(in), &e);
-    return in->bad ? ERR_MALFORMED : keys_load(&r->keys, &e, log_time_ms);
-}
-
-static enum err read_claims_made(struct cursor *in, struct snapshot_reader *r)
-{
-    uint64_t made = cursor_u64(in);
-
-    if (in->bad || made == 0 || r->claims_made != 0) {
-        return ERR_MALFORMED;
-    }
-    r->claims_made = made;
-    return ERR_OK;
-}
-
-static enum err read_claim(struct cursor *in, struct registry *r)
-{
-    struct claim_info i = {0};
-
-    snapshot_code_claim(codec_reader(in), &i);
-    return in->bad ? ERR_MALFORMED : claims_load(&r->claims, &i);
-}
-
-static enum err read_claim_turn(struct cursor *in, struct registry *r)
-{
-    struct claim_turn t = {0};
-
-    snapshot_code_claim_turn(codec_reader(in), &t);
-    return in->bad ? ERR_MALFORMED : claims_load_turn(&r->claims, &t);
-}
-
-static enum err read_node(struct cursor *in, struct registry *r)
-{
-    struct node_info i = {0};
-
-    command_code_node_info(codec_reader(in), &i);
-    return in->bad ? ERR_MALFORMED : registry_nodes_load(r, &i);
-}
-
-static enum err read_origin(struct cursor *in, struct registry *r)
-{
-    return r->origin.level != FEATURE_LEVEL_RELEASED ? ERR_MALFORMED : origin_read(in, &r->origin);
-}
-
-static enum err read_marks(struct cursor *in, struct registry *r, uint64_t revision)
-{
-    return marks_any(&r->marks) ? ERR_MALFORMED : marks_read(in, revision, &r->marks);
-}
-
-static enum err read_authority(struct cursor *in, struct registry *r)
-{
-    struct authority_terms t = {0};
-
-    authority_code(codec_reader(in), &t);
-    return in->bad ? ERR_MALFORMED : registry_control_load_authority(r, &t);
-}
-
-static enum err read_runtime(struct cursor *in, struct registry *r)
-{
-    struct runtime item = {0};
-
-    runtimes_code(codec_reader(in), &item);
-    return in->bad ? ERR_MALFORMED : registry_control_load_runtime(r, &item);
-}
-
-static enum err read_module(struct cursor *in, struct registry *r)
-{
-    struct module item = {0};
-
-    modules_code(codec_reader(in), &item);
-    return in->bad ? ERR_MALFORMED : registry_control_load_module(r, &item);
-}
-
-static enum err read_item(struct snapshot_reader *r, struct cursor *in)
-{
-    switch (r->kind) {
-    case SNAPSHOT_ENTRIES:
-        return read_entry(in, r->registry);
-    case SNAPSHOT_KEYS:
-        return read_key(in, r->registry, r->head.log_time_ms);
-    case SNAPSHOT_CLAIMS_MADE:
-        return read_claims_made(in, r);
-    case SNAPSHOT_CLAIMS:
-        return read_claim(in, r->registry);
-    case SNAPSHOT_CLAIM_TURNS:
-        return read_claim_turn(in, r->registry);
-    case SNAPSHOT_NODES:
-        return read_node(in, r->registry);
-    case SNAPSHOT_ORIGIN:
-        return read_origin(in, r->registry);
-    case SNAPSHOT_MARKS:
-        return read_marks(in, r->registry, r->head.revision);
-    case SNAPSHOT_AUTHORITY:
-        return read_authority(in, r->registry);
-    case SNAPSHOT_RUNTIMES:
-        return read_runtime(in, r->registry);
-    case SNAPSHOT_MODULES:
-        return read_module(in, r->registry);
-    case SNAPSHOT_VAULT:
-        return vault_read(in, &r->registry->vault);
-    default:
-        return ERR_MALFORMED;
-    }
-}
-
-/* Whether a section of `kind` may follow one of kind `last`. */
-static bool may_follow(uint32_t last, uint32_t kind)
-{
-    return kind == SNAPSHOT_END || kind > last || (kind == last && kind < SNAPSHOT_AUTHORITY);
-}
-
-enum err snapshot_read_section(struct snapshot_reader *r, struct cursor *in)
-{
-    const uint8_t *start = in->at;
-    uint32_t kind = cursor_u32(in);
-    uint32_t count = cursor_u32(in);
-    uint32_t bytes = cursor_u32(in);
-    uint32_t crc = cursor_u32(in);
-    const uint8_t *payload = cursor_bytes(in, bytes);
-    struct cursor items;
-    enum err err;
-
-    if (in->bad || bytes > SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES ||
-        crc != section_crc(start, SECTION_HEAD_BYTES + (size_t)bytes)) {
-        return ERR_MALFORMED;
-    }
-    if ((kind == SNAPSHOT_END) != (count == 0) || !may_follow(r->kind, kind)) {
-        return ERR_MALFORMED;
-    }
-    r->kind = kind;
-    cursor_init(&items, payload, bytes);
-    for (uint32_t i = 0; i < count; i++) {
-        err = read_item(r, &items);
-        if (err != ERR_OK) {
-            return err;
-        }
-    }
-    return cursor_left(&items) == 0 ? ERR_OK : ERR_MALFORMED;
-}
-
-static enum err read_all(struct cursor *in, struct registry *r)
-{
-    struct snapshot_reader reader = {.registry = r};
-    const struct snapshot_head *head = &reader.head;
-    enum err err = snapshot_read_head(in, &reader.head);
-
-    while (err == ERR_OK && reader.kind != SNAPSHOT_END) {
-        err = snapshot_read_section(&reader, in);
-    }
-    if (err == ERR_OK && (cursor_left(in) != 0 || registry_count(r) != head->count)) {
-        err = ERR_MALFORMED;
-    }
-    if (err == ERR_OK) {
-        err = claims_load_end(&r->claims, reader.claims_made);
-    }
-    if (err == ERR_OK) {
-        err = registry_load_end(r, head->revision, head->log_time_ms);
-    }
-    if (err == ERR_OK && registry_digest(r) != head->digest) {
-        err = ERR_MALFORMED;
-    }
-    return err;
-}
-
-enum err snapshot_read(const void *bytes, size_t n, const uint8_t hash_key[16],
-                       struct registry **ret_registry)
-{
-    struct registry *r = registry_new(hash_key);
-    struct cursor in;
-    enum err err;
-
-    cursor_init(&in, bytes, n);
-    err = read_all(&in, r);
-    if (err != ERR_OK) {
-        registry_free(r);
-        return err;
-    }
-    *ret_registry = r;
-    return ERR_OK;
 }

@@ -37,7 +37,7 @@ enum {
     SNAPSHOT_WITH_CREDENTIALS = 1 << 1, /* of the vault: vault_copy_credentials() */
 };
 
-/* Writes `v` without the vault, and with the secrets in `with`. */
+/* Writes `v` without the vault, the locks and their entries, and with the secrets in `with`. */
 enum err snapshot_write_backup(const struct registry_view *v, unsigned with, snapshot_sink_cb sink,
                                void *data);
 

@@ -1,10 +1,11 @@
 /*
- * snapshot_internal.h - shared by snapshot.c, which reads a snapshot from memory, and
- * snapshot_scan.c, which reads one section after the other.
+ * snapshot_internal.h - shared by snapshot.c, which writes a snapshot, snapshot_read.c, which reads
+ * one from memory, and snapshot_scan.c, which reads one section after the other.
  */
 #ifndef CALLSIGN_RAFT_FSM_SNAPSHOT_INTERNAL_H
 #define CALLSIGN_RAFT_FSM_SNAPSHOT_INTERNAL_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/err.h"
@@ -13,9 +14,16 @@ struct cursor;
 struct registry;
 
 enum {
+    SNAPSHOT_VERSION = 2,
+    SNAPSHOT_MAGIC_BYTES = 8,
     SNAPSHOT_HEAD_BYTES = 56,
     SNAPSHOT_SECTION_HEAD_BYTES = 16,
 };
+
+extern const char snapshot_magic[SNAPSHOT_MAGIC_BYTES];
+
+/* The checksum of a section of n bytes, with its head. */
+uint32_t snapshot_section_crc(const uint8_t *section, size_t n);
 
 struct snapshot_head {
     uint64_t revision;

@@ -4,11 +4,15 @@
  *   key         u64 at_ms, u64 scope, u64 print twice, u8 key_len, u16 verdict_len, key, verdict
  *   claim       u16 name_len, u64 env_id, u64 id, u64 nonce, u64 node_id, u32 ttl_ms, name
  *   claim turn  u16 name_len, u64 env_id, u64 holder, u64 taken_by, name
+ *   session     u64 node_id, u64 number, u64 incarnation, u64 news, u32 ttl_ms, u8 state, u8 is_away
+ *   lock        u16 name_len, u64 env_id, u64 number, u64 version, u64 session, u64 node_id,
+ *               u64 process_id, u64 token, u8 stage, name
  */
 #include "snapshot_items.h"
 
 #include "claims.h"
 #include "keys.h"
+#include "locks.h"
 
 void snapshot_code_key(struct codec x, struct keys_entry *e)
 {
@@ -40,4 +44,29 @@ void snapshot_code_claim_turn(struct codec x, struct claim_turn *t)
     t->holder = codec_u64(x, t->holder);
     t->taken_by = codec_u64(x, t->taken_by);
     t->name = codec_bytes(x, t->name, t->name_len);
+}
+
+void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
+{
+    t->node_id = codec_u64(x, t->node_id);
+    t->number = codec_u64(x, t->number);
+    t->incarnation = codec_u64(x, t->incarnation);
+    t->news = codec_u64(x, t->news);
+    t->ttl_ms = codec_u32(x, t->ttl_ms);
+    t->state = (enum lock_session_state)codec_u8(x, t->state);
+    t->is_away = codec_bool(x, t->is_away);
+}
+
+void snapshot_code_lock(struct codec x, struct lock_terms *t)
+{
+    t->name.name_len = codec_u16(x, t->name.name_len);
+    t->name.env_id = codec_u64(x, t->name.env_id);
+    t->number = codec_u64(x, t->number);
+    t->version = codec_u64(x, t->version);
+    t->session = codec_u64(x, t->session);
+    t->node_id = codec_u64(x, t->node_id);
+    t->process_id = codec_u64(x, t->process_id);
+    t->token = codec_u64(x, t->token);
+    t->stage = (enum lock_stage)codec_u8(x, t->stage);
+    t->name.name = codec_bytes(x, t->name.name, t->name.name_len);
 }

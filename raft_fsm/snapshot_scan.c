@@ -126,10 +126,14 @@ static enum err check_section(struct scan *s)
          !names_follow(s, r) || !nodes_follow(s, r))) {
         err = ERR_MALFORMED;
     }
+    /* A restore would bring back the entries of locks as plain ones, which nobody releases. */
+    if (r->locks->weight > 0) {
+        err = ERR_MALFORMED;
+    }
     s->names += r->count;
     s->digest += r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
-                 control_digest(&r->control) + r->vault.digest;
+                 control_digest(&r->control) + r->vault.digest + locks_digest(r->locks);
     if (s->vault != NULL && s->reader.kind == SNAPSHOT_VAULT) {
         vault_copy(s->vault, &r->vault);
     }

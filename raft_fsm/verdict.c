@@ -66,6 +66,8 @@ static const struct {
     {40, ERR_MODULE_NOT_FOUND},
     {41, ERR_MODULES_FULL},
     {48, ERR_VAULT_FULL},
+    {56, ERR_TOO_MANY_LOCKS},
+    {57, ERR_TOO_MANY_NAMES},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

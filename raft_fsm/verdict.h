@@ -26,7 +26,8 @@ struct cursor;
 /* For a full batch: 128 results of 26 bytes, and the head. */
 enum { VERDICT_ENCODED_MAX = 3400 };
 
-/* The result of one operation of a batch that was carried out. */
+/* The result of one operation of a batch that was carried out. For those of a COMMAND_LOCKS, see
+ * registry_locks_commands.c. */
 struct verdict_result {
     enum err err;       /* ERR_OK or PROCESS_NOT_FOUND */
     bool created;       /* put: the name was free before */
@@ -74,7 +75,7 @@ struct verdict {
     unsigned refused_at;
     enum err refused_by;
 
-    /* BATCH with ERR_OK: one result for each operation, owned; else NULL. */
+    /* BATCH and LOCKS with ERR_OK: one result for each operation, owned; else NULL. */
     struct verdict_results *results;
 };
 

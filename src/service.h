@@ -39,6 +39,7 @@
 #include "consensus/proposal.h"
 #include "registry.h"
 #include "registry_environments.h"
+#include "registry_locks.h"
 #include "registry_nodes.h"
 
 enum service_op {
@@ -56,13 +57,18 @@ enum service_op {
     SERVICE_MEMBERS,   /* add or remove a member, or change the leader, as `members` says */
     SERVICE_LAST,      /* as READ, but also finds the name of a dead node (registry_find_last()) */
     SERVICE_CATCH_UP,  /* reads nothing; afterwards service_vault() is as new as a read would be */
+    SERVICE_LOCKS, /* a page of tickets: with command.name those on that name, otherwise those of
+                        * command.node_id after locks_after */
+    SERVICE_LOCKS_WAIT, /* waits up to wait_ms: with command.name while the ticket of that name, node
+                         * and process waits, otherwise for news of the node after locks_after */
 };
 
 /* Whether the answer comes from the state that this replica has applied. */
 static inline bool service_op_reads(enum service_op op)
 {
     return op == SERVICE_READ || op == SERVICE_LIST || op == SERVICE_WATCH || op == SERVICE_NODES ||
-           op == SERVICE_ENVS || op == SERVICE_LAST || op == SERVICE_CATCH_UP;
+           op == SERVICE_ENVS || op == SERVICE_LAST || op == SERVICE_CATCH_UP ||
+           op == SERVICE_LOCKS || op == SERVICE_LOCKS_WAIT;
 }
 
 /* Whether the request is about this replica itself. Such a request has no deadline, and is answered
@@ -104,6 +110,13 @@ struct core_claim_wait {
     uint64_t take_after_ms; /* on the core's clock */
 };
 
+/* What a SERVICE_LOCKS_WAIT does after the read gate (core_locks.c). */
+enum core_lock_state {
+    CORE_LOCK_NONE,
+    CORE_LOCK_WAITING,
+    CORE_LOCK_TELLING, /* it has proposed that its client is away, or back */
+};
+
 /* A read that waits for the read gate (core/readgate.h). */
 struct readgate_waiter {
     struct list link;
@@ -116,7 +129,7 @@ struct readgate_waiter {
 struct lease_ask;
 
 /*
- * ERR_OK                 ttl_ms, left_ms and revision are set
+ * ERR_OK                 ttl_ms, left_ms, locks and revision are set
  * ERR_NODE_NOT_FOUND     the node has no lease
  * ERR_INCARNATION_ENDED  a later incarnation has begun
  * ERR_NO_LEADER, ERR_OVERLOADED   not known; a renewal may have been lost
@@ -131,6 +144,7 @@ struct lease_ask {
     uint64_t arrived_ms;  /* on the clock of this replica */
     lease_ask_cb done;
     uint64_t ttl_ms, left_ms; /* the answer */
+    struct lock_proof locks;  /* of a heartbeat */
     uint64_t revision;        /* of the state of the leader that the answer reflects; 0: none */
 
     /* For leases.c. */
@@ -214,6 +228,16 @@ struct service_nodes {
     unsigned open; /* for the core: questions to the leader without an answer */
     struct service_request *request;
     struct service_node at[];
+};
+
+enum { SERVICE_LOCKS_NAMES_MAX = 32 * 1024 }; /* bytes of the names on a page of tickets */
+
+/* A page of up to SERVICE_PAGE_MAX tickets, in one allocation with their names. */
+struct service_locks {
+    unsigned count;
+    bool more;
+    uint64_t after; /* of a node: the next page has what changed after this version */
+    struct lock_info at[];
 };
 
 enum service_health { SERVICE_OK, SERVICE_DEGRADED, SERVICE_NO_QUORUM };
@@ -324,6 +348,8 @@ struct service_metrics {
     uint64_t requests_waiting;
     uint64_t storage_records, storage_bytes, storage_log_bytes, storage_segments, storage_space;
     struct histogram commit, apply, snapshots, storage_write;
+    uint64_t locks_held, locks_waiting, locks_blocking, locks_granted, locks_lost;
+    struct histogram lock_handover;
     uint64_t nodes_up, nodes_known, names_gone;
     uint64_t modules, modules_bytes, modules_missing, modules_fetched, modules_damaged;
     uint64_t leases_renewed, leases_not_found, leases_expired, leases_asked, leases_deaf;
@@ -348,21 +374,23 @@ struct service_request {
                                            * the name */
     enum service_consistency consistency; /* READ, LIST, WATCH, NODES */
     struct service_members *members;      /* MEMBERS; owned by the caller */
-    uint64_t at_least;   /* the answer reflects at least this revision; not with SERVICE_STALE */
-    bool fresh;          /* WATCH: the view includes everything that is committed now, like a
+    uint64_t at_least;    /* the answer reflects at least this revision; not with SERVICE_STALE */
+    bool fresh;           /* WATCH: the view includes everything that is committed now, like a
                           * linearizable read */
-    uint64_t mark;       /* identifies the history that `at_least` belongs to (marks.h); 0:
+    uint64_t mark;        /* identifies the history that `at_least` belongs to (marks.h); 0:
                           * unknown */
-    bool resumes;        /* WATCH: continues after `at_least` if the history still has the
+    bool resumes;         /* WATCH: continues after `at_least` if the history still has the
                           * changes */
-    uint32_t wait_ms;    /* WRITE of a claim: how long to wait if another client has the claim */
-    uint32_t timeout_ms; /* time limit for the answer, from submit on */
-    uint64_t since_ms;   /* when the timeout began, in the time of clock.h; 0: when the core
+    uint32_t wait_ms;     /* WRITE of a claim: how long to wait if another client has the claim;
+ * LOCKS_WAIT */
+    uint64_t locks_after; /* LOCKS, LOCKS_WAIT: a version (registry_locks_version()) */
+    uint32_t timeout_ms;  /* time limit for the answer, from submit on */
+    uint64_t since_ms;    /* when the timeout began, in the time of clock.h; 0: when the core
                           * receives the request */
-    uint64_t names_max;  /* WRITE: how many names an environment may have for this client to
+    uint64_t names_max;   /* WRITE: how many names an environment may have for this client to
                             register more, approximately; 0: any number */
-    void *owner;         /* the caller's own pointer */
-    atomic_bool gone;    /* claims, reads: the client has gone; may be set after submit */
+    void *owner;          /* the caller's own pointer */
+    atomic_bool gone;     /* claims, reads: the client has gone; may be set after submit */
 
     /* The answer. */
     enum err err;
@@ -381,8 +409,10 @@ struct service_request {
     struct service_nodes *nodes;     /* NODES, READ with by_node, ERR_OK: heap, the caller frees
                                         with free() */
     struct registry_environments *environments; /* ENVS, ERR_OK: the same */
-    struct registry_view *view;      /* WATCH, ERR_OK: owned by the caller; NULL: the watch can
+    struct registry_view *view;  /* WATCH, ERR_OK: owned by the caller; NULL: the watch can
                                       * continue from the history */
+    struct service_locks *locks; /* LOCKS, LOCKS_WAIT with a name, ERR_OK: the same as `page`. After
+                                  * a wait it has that ticket, if it still exists */
     struct service_metrics *metrics; /* METRICS: heap, the caller frees with free() */
 
     /* For the service and the core. */
@@ -394,9 +424,10 @@ struct service_request {
     struct lease_ask ask;          /* HEARTBEAT; its ttl_ms and left_ms are the answer */
     enum core_lane lane;           /* the lane in which it waits, by waiter.link */
     uint64_t deadline_ms;          /* on the core's clock */
-    uint64_t wait_end_ms;          /* WRITE of a claim, as deadline_ms */
+    uint64_t wait_end_ms;          /* of wait_ms, as deadline_ms */
     enum core_claim_state claim_state;
     struct core_claim_wait claim_wait;
+    enum core_lock_state lock_state;
 };
 
 struct modstore;

@@ -35,6 +35,9 @@ void api_list_reply(struct exchange *x);
  * it. */
 void api_nodes_add_holder(struct exchange *x);
 
+/* Appends the members "state" and, if the ticket has one, "token" to a JSON object. */
+void api_locks_put_state(struct buf *out, enum lock_state state, uint64_t token);
+
 /* Appends members to a JSON object that has some: the trouble in words, and its stable name. */
 void api_cluster_put_trouble(struct buf *out, enum service_trouble trouble, const char *why);
 

@@ -135,6 +135,20 @@ void api_nodes_beat(struct exchange *x)
     }
 }
 
+/* The sum is cut to 53 bits, which every parser of JSON reads exactly. */
+static void put_proof(struct buf *out, const struct lock_proof *p)
+{
+    buf_put_string(out, ",\"locks\":{\"held\":");
+    buf_put_decimal(out, p->held);
+    buf_put_string(out, ",\"waiting\":");
+    buf_put_decimal(out, p->waiting);
+    buf_put_string(out, ",\"lost\":");
+    buf_put_decimal(out, p->lost);
+    buf_put_string(out, ",\"tokens\":");
+    buf_put_decimal(out, p->tokens % (UINT64_C(1) << 53));
+    buf_put_char(out, '}');
+}
+
 void api_nodes_beat_answer(struct exchange *x)
 {
     const struct service_request *r = &x->request;
@@ -145,6 +159,9 @@ void api_nodes_beat_answer(struct exchange *x)
     }
     buf_put_string(&x->out, "{\"ttl_ms\":");
     buf_put_decimal(&x->out, r->ask.ttl_ms);
+    if (lock_proof_any(&r->ask.locks)) {
+        put_proof(&x->out, &r->ask.locks);
+    }
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, JSON_CONTENT_TYPE);
 }

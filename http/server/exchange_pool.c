@@ -49,12 +49,14 @@ void exchange_pool_drop_answer(struct exchange *x)
     x->ops = NULL;
     free(x->request.page);
     free(x->request.nodes);
+    free(x->request.locks);
     free(x->request.environments);
     free(x->request.cluster);
     free(x->request.metrics);
     registry_view_free(x->request.view);
     x->request.page = NULL;
     x->request.nodes = NULL;
+    x->request.locks = NULL;
     x->request.environments = NULL;
     x->request.cluster = NULL;
     x->request.metrics = NULL;

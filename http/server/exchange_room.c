@@ -12,10 +12,11 @@ enum {
      * of one operation of a batch, a member of the cluster, an environment, what surrounds them,
      * and the node of an entry in a list. */
     NODE_BYTES = 400,
-    RESULT_BYTES = 32,
+    RESULT_BYTES = 64,
     MEMBER_BYTES = 256,
     ENVIRONMENT_BYTES = 64,
-    CHANGE_BYTES = 320, /* in the history of a name, with its author */
+    CHANGE_BYTES = 500, /* in the history of a name, with its author, host and pid */
+    TICKET_BYTES = 200, /* of a lock, in a list */
     FRAME_BYTES = 1024,
     HOLDER_BYTES = 64,
     METRICS_BYTES = 64 * 1024, /* twice their usual size */
@@ -105,6 +106,12 @@ static size_t batch_bytes(const struct command_ops *ops)
     return bytes;
 }
 
+static size_t locks_bytes(void)
+{
+    return SERVICE_PAGE_MAX * (sizeof(struct lock_info) + TICKET_BYTES) + SERVICE_LOCKS_NAMES_MAX +
+           escaped(SERVICE_LOCKS_NAMES_MAX) + FRAME_BYTES;
+}
+
 static size_t cluster_bytes(void)
 {
     return sizeof(struct service_cluster) + escaped(SERVICE_WHY_MAX) + FRAME_BYTES +
@@ -123,7 +130,9 @@ static size_t answer_bytes(const struct exchange *x)
     case SERVICE_ENVS:
         return sizeof(struct registry_environments) + r->list.limit * (size_t)ENVIRONMENT_BYTES;
     case SERVICE_WRITE:
-        return r->command.op == COMMAND_BATCH ? batch_bytes(&r->command.ops) : 0;
+        return command_has_ops(r->command.op) ? batch_bytes(&r->command.ops) : 0;
+    case SERVICE_LOCKS:
+        return locks_bytes();
     case SERVICE_CLUSTER:
         return x->route == ROUTE_READYZ ? 0 : cluster_bytes();
     case SERVICE_METRICS:
@@ -133,6 +142,7 @@ static size_t answer_bytes(const struct exchange *x)
     case SERVICE_LAST:
         return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES;
     case SERVICE_CATCH_UP:
+    case SERVICE_LOCKS_WAIT:
     case SERVICE_WATCH:
     case SERVICE_HEARTBEAT:
     case SERVICE_MEMBERS:

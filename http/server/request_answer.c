@@ -49,6 +49,10 @@ void request_answer_core(struct exchange *x)
         x->revision = r->revision;
         x->replayed = r->verdict.replayed;
         route_get(x->route)->answer(x);
+    } else if (x->route == ROUTE_LOCKS && r->op == SERVICE_LOCKS_WAIT) {
+        exchange_refuse(x, ERR_OUTCOME_UNKNOWN,
+                        "the ticket is in the queue, but this replica cannot wait for its grant: "
+                        "repeat the request, or release the ticket");
     } else if (r->err == ERR_OUTCOME_UNKNOWN) {
         exchange_refuse(
             x, r->err,

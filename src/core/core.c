@@ -119,6 +119,8 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
     if (err == ERR_NO_LEADER && !c->draining && !core_is_hopeless(c) && now(c) < r->deadline_ms) {
         /* Not applied for certain, and there is time for another attempt. */
         park(c, p);
+    } else if (r->lock_state == CORE_LOCK_TELLING) {
+        core_locks_told(c, r, err);
     } else if (err == ERR_OK) {
         on_verdict(c, r, v);
     } else if (r->claim_state == CORE_CLAIM_TAKING) {
@@ -145,10 +147,24 @@ static bool exceeds(struct core *c, const struct service_request *r, struct verd
     return r->names_max != 0 && registry_room_exceeds(registry(c), &r->command, r->names_max, v);
 }
 
+/* The limits of a COMMAND_LOCKS go with it, so that its releases are carried out in any case. True:
+ * the limit of the token concerns an operation. */
+static bool add_limits(struct core *c, struct service_request *r)
+{
+    if (r->command.op != COMMAND_LOCKS) {
+        return false;
+    }
+    r->command.limits.bytes_max = c->consensus.config.names_bytes_max;
+    return r->names_max != 0 && registry_room_mark_crowded(registry(c), &r->command, r->names_max);
+}
+
 /* After a start this replica does not know yet how many names there are, and whether the cluster
  * has a level at which the token's bindings can be sent (registry_writable). */
 static bool must_catch_up(const struct core *c, const struct service_request *r)
 {
+    if (r->command.op == COMMAND_LOCKS && !registry_has(registry(c), FEATURE_LOCKS)) {
+        return true; /* a client that is told so falls back to a weaker protocol */
+    }
     return !c->was_caught_up && (r->names_max != 0 || (r->command.flags & COMMAND_BOUND) != 0);
 }
 
@@ -156,9 +172,10 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
  * yet. So a write is refused only after the gate. */
 static void submit_write(struct core *c, struct service_request *r)
 {
+    const bool is_crowded = add_limits(c, r);
     struct verdict v;
 
-    if (!must_catch_up(c, r) && !exceeds(c, r, &v)) {
+    if (!is_crowded && !must_catch_up(c, r) && !exceeds(c, r, &v)) {
         core_propose(c, r);
         return;
     }
@@ -172,7 +189,10 @@ static void submit_write_confirmed(struct core *c, struct service_request *r)
 {
     struct verdict v;
 
-    if (exceeds(c, r, &v)) {
+    (void)add_limits(c, r);
+    if (!registry_permits(registry(c), &r->command)) {
+        answer(c, r, ERR_UPGRADE_IN_PROGRESS);
+    } else if (exceeds(c, r, &v)) {
         on_verdict(c, r, &v);
     } else {
         core_propose(c, r);
@@ -250,8 +270,8 @@ static void begin(struct core *c, struct service_request *r)
         core_fill(c, r);
     } else if (c->draining) {
         answer(c, r, ERR_SHUTTING_DOWN);
-    } else if (!registry_permits(registry(c), &r->command)) {
-        answer(c, r, ERR_UPGRADE_IN_PROGRESS);
+    } else if (r->command.op != COMMAND_LOCKS && !registry_permits(registry(c), &r->command)) {
+        answer(c, r, ERR_UPGRADE_IN_PROGRESS); /* for locks: after the gate, see must_catch_up() */
     } else if (r->op == SERVICE_HEARTBEAT) {
         core_nodes_beat(c, r);
     } else if (r->op == SERVICE_MEMBERS) {
@@ -271,6 +291,7 @@ void core_submit(struct core *c, struct service_request *r)
     r->revision = 0;
     r->is_foreign = false;
     r->claim_state = CORE_CLAIM_NONE;
+    r->lock_state = CORE_LOCK_NONE;
     r->lane = CORE_LANE_NONE;
     r->deadline_ms = (r->since_ms != 0 ? r->since_ms : now_ms) + r->timeout_ms;
     r->wait_end_ms = now_ms + r->wait_ms;
@@ -298,6 +319,11 @@ static void expire(struct core *c, struct service_request *r, enum err why)
         }
         list_remove(&r->waiter.link);
         answer(c, r, ERR_OUTCOME_UNKNOWN);
+        return;
+    }
+    if (r->lock_state == CORE_LOCK_TELLING) {
+        (void)take_back(c, &r->proposal);
+        answer(c, r, why);
         return;
     }
     if (r->op == SERVICE_WRITE) {
@@ -352,6 +378,8 @@ static void scan_deadlines(struct core *c)
         r = LIST_ENTRY(link, struct service_request, link);
         if (is_over(r, now_ms) || waits_for_nothing(c, r) || core_claims_must_leave(c, r)) {
             expire(c, r, ERR_NO_LEADER);
+        } else if (r->lock_state == CORE_LOCK_WAITING) {
+            core_locks_check_wait(c, r);
         }
     }
 }
@@ -405,6 +433,7 @@ void core_turn(struct core *c)
     core_reads_turn(c);
     core_view_turn(&c->cut, registry(c), now(c));
     core_claims_turn(c);
+    core_locks_turn(c);
     scan_deadlines(c);
     c->busy |= registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
     c->busy |= fsm_reclaim(&c->consensus.fsm);
@@ -447,6 +476,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     core_space_set(c, false);
     core_lanes_init(&c->lanes);
     core_claims_init(&c->claims, config->life);
+    core_locks_init(&c->locks);
     core_runtimes_init(&c->runtimes);
     list_init(&c->catching);
     list_init(&c->confirm.waiter.link);

@@ -36,6 +36,7 @@
 #include "consensus/consensus.h"
 #include "core/core_claims.h"
 #include "core/core_lanes.h"
+#include "core/core_locks.h"
 #include "core/core_runtimes.h"
 #include "core/core_view.h"
 #include "core/disklag.h"
@@ -138,6 +139,7 @@ struct core {
     bool busy;    /* work is left: another turn is needed soon */
     bool hurried; /* requests are queued: the next turn should begin immediately */
     struct core_claims claims;
+    struct core_locks locks;
     struct core_runtimes runtimes;
     bool draining;
     bool short_of_space;   /* must not lead */

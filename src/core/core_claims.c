@@ -21,9 +21,6 @@
  */
 #include "core/core_claims.h"
 
-#include <stdlib.h>
-
-#include "base/mem.h"
 #include "command.h"
 #include "core/core.h"
 #include "core/core_internal.h"
@@ -295,36 +292,12 @@ static void withdraw_late(struct core *c)
 
 /* --- The leader's clock ---------------------------------------------------------- */
 
-/* The end of a ticket, on its way. */
-struct claim_end {
-    struct proposal proposal; /* must be the first member */
-    struct command command;
-};
-
-static void on_ended(struct proposal *p, enum err err, const struct verdict *v)
-{
-    (void)err; /* the next scan proposes it again if the ticket still exists */
-    (void)v;
-    free(p);
-}
-
 /* Proposes a command about the ticket. False: this is not possible now. */
 static bool tell(struct core *c, const struct claim_info *i, enum command_op op)
 {
-    struct claim_end *e = mem_zalloc(1, sizeof *e);
+    const struct command command = {.op = op, .claim = {.id = i->id, .nonce = i->nonce}};
 
-    e->command = (struct command){.op = op, .claim = {.id = i->id, .nonce = i->nonce}};
-    e->proposal.command = &e->command;
-    e->proposal.done = on_ended;
-    /* Another leader decides by its own clock, so the command must not be sent to it. */
-    e->proposal.forwarded = true;
-    list_init(&e->proposal.link);
-    e->proposal.place = PROPOSAL_CONSENSUS;
-    if (consensus_propose(&c->consensus, &e->proposal) != ERR_OK) {
-        free(e);
-        return false;
-    }
-    return true;
+    return core_decree(c, &command);
 }
 
 static void end_claim(struct core *c, const struct claim_info *i)

@@ -119,6 +119,19 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
     }
 }
 
+static void fill_locks(const struct registry *registry, struct service_metrics *m)
+{
+    struct lock_stats stats;
+
+    registry_locks_get_stats(registry, &stats);
+    m->locks_held = stats.held;
+    m->locks_waiting = stats.waiting;
+    m->locks_blocking = stats.blocking;
+    m->locks_granted = stats.granted;
+    m->locks_lost = stats.lost;
+    m->lock_handover = stats.handover;
+}
+
 static void fill_metrics(const struct core *c, struct service_metrics *ret_metrics)
 {
     const struct consensus *k = &c->consensus;
@@ -173,6 +186,7 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     m->leases_expired = c->leases.stats.expired;
     m->leases_asked = c->leases.stats.asked;
     m->leases_deaf = c->leases.stats.deaf;
+    fill_locks(registry, m);
 }
 
 void core_fill(struct core *c, struct service_request *r)

@@ -24,6 +24,7 @@
 
 #include "base/err.h"
 
+struct command;
 struct core;
 struct core_config;
 struct core_heard;
@@ -55,6 +56,12 @@ bool core_confirm_expired(const struct core *c);
 bool core_confirm_has_failed(const struct core *c);
 /* The age of the last confirmation if the next one is overdue, otherwise 0. */
 uint64_t core_confirm_late_ms(const struct core *c);
+
+/* --- core_decree.c --- */
+
+/* Proposes a command that this leader has decided by its own clock. The command must borrow
+ * nothing. The caller proposes it again if it has no effect. False: this is not possible now. */
+bool core_decree(struct core *c, const struct command *command);
 
 /* --- core_fill.c --- */
 

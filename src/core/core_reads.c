@@ -33,6 +33,10 @@ static void look_up(struct core *c, struct service_request *r)
         core_nodes_read(c, r);
         return;
     }
+    if (r->op == SERVICE_LOCKS || r->op == SERVICE_LOCKS_WAIT) {
+        core_locks_read(c, r);
+        return;
+    }
     if (r->op == SERVICE_WATCH) {
         if (!core_view_serve(&c->cut, registry(c), c->consensus.fsm.history, now(c), r)) {
             core_answer(c, r, ERR_OVERLOADED);
@@ -105,7 +109,7 @@ void core_reads_open(struct core *c, struct service_request *r)
 
     if (r->op == SERVICE_LIST) {
         lane = r->list.by_node || r->list.unleased ? CORE_LANE_SCAN : CORE_LANE_PAGE;
-    } else if (r->op == SERVICE_WATCH || r->op == SERVICE_ENVS ||
+    } else if (r->op == SERVICE_WATCH || r->op == SERVICE_ENVS || r->op == SERVICE_LOCKS ||
                (r->op == SERVICE_NODES && !r->list.by_node)) {
         lane = CORE_LANE_PAGE;
     }

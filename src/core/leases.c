@@ -31,7 +31,8 @@
  *   5. DELETE /api/nodes. This does end the lease, because a client asked for it.
  *   6. A lunatic node that started with the same address (leases_note_rival). Two processes of one
  *      machine cannot have one address, so the old node has usually ended. If it runs, on another
- *      machine, its next heartbeat proves that in time.
+ *      machine, its next heartbeat proves that in time. Its locks wait for the whole ttl in any
+ *      case (COMMAND_EARLY).
  *
  * A PUT grants a lease with a new revision. Commands that end the lease only at revision e then
  * fail.
@@ -164,6 +165,7 @@ static void settle(struct leases *l, struct lease_ask *a)
             l->rivals++;
             l->rival = a->node_id;
         }
+        a->locks = registry_locks_proof(registry(l), a->node_id);
         l->stats.renewed++;
     }
     a->ttl_ms = lease.ttl_ms;
@@ -210,6 +212,9 @@ static void propose_end(struct leases *l, const struct node_info *lease, struct 
 
     e->command.op = COMMAND_NODE_DOWN;
     e->command.flags = COMMAND_IF_REVISION;
+    if (now(l) < clock->granted_ms + lease->ttl_ms && registry_has(registry(l), FEATURE_LOCKS)) {
+        e->command.flags |= COMMAND_EARLY;
+    }
     e->command.node_id = lease->node_id;
     e->command.if_revision = lease->revision;
     e->leases = l;

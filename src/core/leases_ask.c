@@ -5,16 +5,29 @@
  *
  * LEASE_ASK       u32 count, u32 0, count times { u64 node_id, u32 age in ms, u32 flags,
  *                 with INCARNATION u64 incarnation }
- * LEASE_RESULT    u32 count, u32 0, count times { u8 outcome, u8 0, u16 0, u64 ttl_ms,
- *                 u64 ms left, u64 revision }
+ * LEASE_RESULT    u32 count, u32 0, count times { u8 outcome, u8 has_locks, u16 0, u64 ttl_ms,
+ *                 u64 ms left, u64 revision,
+ *                 with has_locks u32 held, u32 waiting, u32 lost, u64 tokens }
+ *
+ * A node has locks only with FEATURE_LOCKS, so every replica that gets them can read them.
  */
 #include "core/leases.h"
+
+#include "base/codec.h"
 
 enum { FLAG_RENEW = 1 << 0, FLAG_INCARNATION = 1 << 1 };
 
 static uint64_t now(const struct leases *l)
 {
     return l->now_ms(l->clock);
+}
+
+static void code_proof(struct codec x, struct lock_proof *p)
+{
+    p->held = codec_u32(x, p->held);
+    p->waiting = codec_u32(x, p->waiting);
+    p->lost = codec_u32(x, p->lost);
+    p->tokens = codec_u64(x, p->tokens);
 }
 
 /* --- Questions of other replicas ------------------------------------------------------------ */
@@ -61,14 +74,18 @@ static void begin(void *owner, struct relay_job *job)
 
 static void put_answer(void *owner, struct relay_job *job, struct buf *out)
 {
-    const struct lease_ask *a = ask_of(job);
+    struct lease_ask *a = ask_of(job);
+    const bool has_locks = lock_proof_any(&a->locks);
 
     (void)owner;
-    buf_put_u8(out, 0);
+    buf_put_u8(out, has_locks);
     buf_put_u16(out, 0);
     buf_put_u64(out, a->ttl_ms);
     buf_put_u64(out, a->left_ms);
     buf_put_u64(out, a->revision);
+    if (has_locks) {
+        code_proof(codec_writer(out), &a->locks);
+    }
 }
 
 /* --- Questions of this replica ------------------------------------------------------------ */
@@ -91,13 +108,19 @@ static bool put(void *owner, const struct relay_item *i, unsigned pos, struct bu
 static bool answered(void *owner, struct relay_item *i, enum err e, struct cursor *in)
 {
     uint64_t ttl_ms, left_ms, revision;
+    struct lock_proof locks = {.held = 0};
     struct lease_ask *a;
+    bool has_locks;
 
     (void)owner;
-    cursor_bytes(in, 3);
+    has_locks = cursor_u8(in) != 0;
+    cursor_bytes(in, 2);
     ttl_ms = cursor_u64(in);
     left_ms = cursor_u64(in);
     revision = cursor_u64(in);
+    if (has_locks) {
+        code_proof(codec_reader(in), &locks);
+    }
     if (in->bad || i == NULL) {
         return !in->bad;
     }
@@ -105,6 +128,7 @@ static bool answered(void *owner, struct relay_item *i, enum err e, struct curso
     a->ttl_ms = ttl_ms;
     a->left_ms = left_ms;
     a->revision = revision;
+    a->locks = locks;
     a->done(a, e);
     return true;
 }

@@ -102,6 +102,8 @@ def requests_of(method, path, operation, claim_id):
     content = operation.get("requestBody", {}).get("content", {}).get("application/json")
     schema = resolve(content["schema"]) if content else {"required": []}
     body = {name: values.get(name) for name in schema["required"]} or None
+    if "acquire" in schema.get("properties", {}):
+        body["acquire"] = [{"name": "theirs", "process_id": 2}]
     requests = [(method, target_of(path, used, values), body)]
     if "name" in query and not query["name"].get("required"):
         used.remove("name")

@@ -1,0 +1,213 @@
+/*
+ * locks.h - the table of locks: tickets on names, and the sessions that own them.
+ *
+ * This module only stores. registry_locks.h decides what is granted.
+ *
+ * A session is what one lease of a node has in the table. It can outlast the lease, so that the end
+ * of a lease need not touch each ticket:
+ *
+ *   LIVE     the lease runs, or the node has none and only plain entries
+ *   LINGERS  the lease has ended, but a holder may work for another ttl_ms. Waiters do not count
+ *   ENDED    no ticket counts any more. They are removed a few at a time
+ *
+ * Invariants
+ *   1. Each change of a ticket gives it the next version of the table. Numbers of tickets and
+ *      sessions are versions too, so they rise and are never used again.
+ *   2. A ticket that a view can see never changes, except for the members that views do not read.
+ *   3. A node has at most one live session.
+ *   4. The lists of a session are in the order of the versions, also after a snapshot was loaded.
+ *
+ * Threads: one changes and finds; any other may walk a view at the same time.
+ * Memory: about 150 bytes and the name for each ticket, and 170 bytes for each session.
+ */
+#ifndef CALLSIGN_RAFT_FSM_LOCKS_H
+#define CALLSIGN_RAFT_FSM_LOCKS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/list.h"
+#include "shares.h"
+#include "table/record.h"
+#include "table/registry_tree.h"
+
+struct registry_heap;
+
+enum {
+    /* Weight of all tickets. Clients are refused from here on. Tickets of plain entries are not,
+     * but there are at most two for each name with a waiter. */
+    LOCKS_MAX = 200000,
+    LOCKS_WEIGHT_BYTES = 128, /* a ticket weighs 1, and 1 more for so many bytes of its name */
+    LOCKS_SHARE = 2,          /* an environment may have this many times the free weight */
+    LOCKS_QUEUE_MAX = 1000,   /* tickets on one name */
+    LOCKS_NODE_MAX = 65536,   /* tickets of one session */
+};
+
+/* The numbers are part of the format. */
+enum lock_stage {
+    LOCK_WAITS = 0,
+    LOCK_PASSED = 1, /* it waits, but is passed over until its client is back */
+    LOCK_HOLDS = 2,
+    LOCK_LOST = 3,       /* its entry was taken away, and its holder may still work */
+    LOCK_PLAIN = 4,      /* it stands for an entry that is not a lock; no client knows it */
+    LOCK_PLAIN_LOST = 5, /* that entry was taken away */
+    LOCK_STAGES,
+};
+
+/* The numbers are part of the format. */
+enum lock_session_state {
+    LOCK_SESSION_LIVE = 0,
+    LOCK_SESSION_LINGERS = 1,
+    LOCK_SESSION_ENDED = 2,
+    LOCK_SESSION_STATES,
+};
+
+/* The replicated part of a ticket. */
+struct lock_terms {
+    struct record_key name;
+    uint64_t number; /* its place in the queue */
+    uint64_t version;
+    uint64_t session; /* its number */
+    uint64_t node_id;
+    uint64_t process_id;
+    uint64_t token; /* the revision of its entry; 0 while it waits */
+    enum lock_stage stage;
+};
+
+/* The replicated part of a session. */
+struct lock_session_terms {
+    uint64_t node_id;
+    uint64_t number;
+    uint64_t incarnation;
+    uint64_t news;   /* the version of the last change that its client has to be told of */
+    uint32_t ttl_ms; /* the longest that the lease had; 0: the node has none */
+    enum lock_session_state state;
+    bool is_away; /* its client has disconnected */
+};
+
+/* When the leader ends a session that is not live. Other replicas do not use it. */
+struct lock_clock {
+    uint64_t term; /* in which it was set */
+    uint64_t due_ms;
+};
+
+struct lock_session {
+    struct lock_session_terms terms;
+    struct list tickets; /* by record.link */
+    struct list passed;  /* those in LOCK_PASSED, by passed_link */
+    struct list link;    /* in locks.closing, unless it is live */
+    uint32_t count;
+    uint32_t counts[LOCK_STAGES];
+    uint64_t tokens;   /* the sum over LOCK_HOLDS */
+    uint64_t ended_ms; /* log time from which its holders count as gone; only for metrics */
+    struct lock_clock clock;
+};
+
+struct lock {
+    uint64_t birth;               /* first: registry_heap.h */
+    struct lock_session *session; /* not for views */
+    struct list passed_link;      /* not for views */
+    uint64_t lost_ms;             /* log time when its entry was taken away; only for metrics */
+    uint64_t number;
+    uint64_t version;
+    uint64_t session_number;
+    uint64_t token;
+    enum lock_stage stage;
+    struct record record; /* last, because the key follows (table/ticket_key.h) */
+};
+
+struct locks {
+    struct registry_heap *heap;     /* borrowed */
+    struct registry_tree tree;      /* by (env_id, name, number) */
+    struct lock_session **sessions; /* owned; by node, of each the live one first, then by number */
+    unsigned sessions_count;
+    unsigned sessions_capacity;
+    struct list closing;  /* sessions that are not live, in any order */
+    struct shares shares; /* the weight of each environment */
+    uint64_t weight;
+    uint64_t counts[LOCK_STAGES];
+    uint64_t version;
+    uint64_t digest; /* of tickets and sessions */
+};
+
+/* hash_key: as for shares_init(). The tickets themselves are freed with the heap. */
+struct locks *locks_new(struct registry_heap *heap, const uint8_t hash_key[16]);
+void locks_free(struct locks *k);
+
+uint64_t locks_digest(const struct locks *k);
+
+/* --- Sessions ------------------------------------------------------------------ */
+
+/* NULL: there is none. */
+struct lock_session *locks_find_session(const struct locks *k, uint64_t node_id, uint64_t number);
+struct lock_session *locks_find_live(const struct locks *k, uint64_t node_id);
+
+/* terms->number is ignored. */
+struct lock_session *locks_add_session(struct locks *k, const struct lock_session_terms *terms);
+/* Node and number must stay, and a session never becomes live again. */
+void locks_set_session(struct locks *k, struct lock_session *s,
+                       const struct lock_session_terms *terms);
+/* It must have no tickets. */
+void locks_remove_session(struct locks *k, struct lock_session *s);
+
+/* --- Tickets. `birth` is the revision of the registry before the command. -------- */
+
+static inline struct lock *locks_of_record(const struct record *r)
+{
+    return (struct lock *)((char *)(uintptr_t)r - offsetof(struct lock, record));
+}
+
+/* The name is borrowed from the ticket. */
+struct lock_terms locks_terms_of(const struct lock *l);
+
+/* Whether the table and the share of the environment have room for a ticket on that name. */
+bool locks_fit(const struct locks *k, const struct record_key *name);
+
+/* Adds a ticket at the end of the queue. Uses name, process_id, token and stage of the terms. */
+struct lock *locks_add(struct locks *k, struct lock_session *s, const struct lock_terms *terms,
+                       uint64_t birth);
+/* Replaces the ticket by one with the token and stage of the terms, and returns that. */
+struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_terms *terms,
+                          uint64_t birth);
+void locks_remove(struct locks *k, struct lock *l, uint64_t birth);
+
+/* Return false to end the walk. The table must not change meanwhile. */
+typedef bool (*locks_visit_cb)(void *data, struct lock *l);
+
+/* Visits the tickets on a name in the order of the queue. `root`: of the tree, or of a view. */
+void locks_walk_name(const struct registry_node *root, const struct record_key *name,
+                     locks_visit_cb visit, void *data);
+
+/* --- Views and loading (locks_view.c) -------------------------------------------- */
+
+struct locks_view {
+    const struct registry_node *root;
+    const struct lock_session_terms *sessions;
+    unsigned sessions_count;
+    uint64_t version;
+    uint64_t digest; /* locks_digest() */
+};
+
+/* Bytes of memory for a view. The memory must be aligned to 8 bytes. */
+size_t locks_view_bytes(const struct locks *k);
+void locks_view_init(const struct locks *k, struct locks_view *view, void *memory);
+
+/* Return false to end the walk. */
+typedef bool (*locks_terms_cb)(void *data, const struct lock_terms *t);
+
+/* In the order of (env_id, name, number). */
+void locks_view_walk(const struct locks_view *v, locks_terms_cb visit, void *data);
+
+/* Whether the entry with that name and revision is a lock. */
+bool locks_view_holds(const struct locks_view *v, const struct record_key *name, uint64_t token);
+
+/* For snapshots: the version, the sessions and the tickets, each in the order of a view, then
+ * locks_load_end(). ERR_MALFORMED: the order is wrong, or an item is not valid. */
+enum err locks_load_version(struct locks *k, uint64_t version);
+enum err locks_load_session(struct locks *k, const struct lock_session_terms *terms);
+enum err locks_load(struct locks *k, const struct lock_terms *terms);
+enum err locks_load_end(struct locks *k);
+
+#endif

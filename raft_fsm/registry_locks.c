@@ -1,0 +1,409 @@
+/*
+ * The queue of a name: who blocks it, who is granted it, and what happens to the holder when another
+ * command changes the entry.
+ */
+#include "registry_locks_internal.h"
+
+#include <string.h>
+
+#include "base/check.h"
+#include "command.h"
+#include "history.h"
+#include "registry_internal.h"
+#include "table/ticket_key.h"
+
+enum { NS_PER_MS = 1000000 };
+
+/* Leaders of release 0.3.0 have this attribute. Their lease ends when their work has stopped. */
+static const char lead_attribute[] = "callsign.lead";
+
+/* --- Queues ---------------------------------------------------------------------- */
+
+static bool has_own_tickets(const struct lock_session *s)
+{
+    return s->count > s->counts[LOCK_PLAIN] + s->counts[LOCK_PLAIN_LOST];
+}
+
+static void note_former(struct lock_queue *q, struct lock *l)
+{
+    q->formers++;
+    if (l->stage != LOCK_PLAIN_LOST) {
+        return;
+    }
+    if (!lock_is_live(l)) {
+        q->timer = l;
+    } else if (has_own_tickets(l->session)) {
+        q->stray = l;
+    }
+}
+
+static bool on_ticket(void *data, struct lock *l)
+{
+    struct lock_queue *q = data;
+    const bool is_live = lock_is_live(l);
+
+    q->count++;
+    if (is_live && (l->stage == LOCK_HOLDS || l->stage == LOCK_PLAIN)) {
+        q->holder = l;
+    } else if (lock_blocks(l)) {
+        note_former(q, l);
+    } else if (is_live) {
+        q->has_waiters = true;
+    }
+    return true;
+}
+
+struct lock_queue registry_locks_queue(const struct registry *r, const struct record_key *name)
+{
+    struct lock_queue q = {.count = 0};
+
+    if (r->locks->weight > 0) {
+        locks_walk_name(r->locks->tree.root, name, on_ticket, &q);
+    }
+    return q;
+}
+
+bool registry_locks_await_former(const struct registry *r, const struct record_key *name)
+{
+    return registry_locks_queue(r, name).formers > 0;
+}
+
+bool registry_locks_want(const struct registry *r, const struct record_key *name)
+{
+    const struct lock_queue q = registry_locks_queue(r, name);
+
+    return q.holder != NULL || q.formers > 0 || q.has_waiters;
+}
+
+struct own_search {
+    const struct owner *owner;
+    struct lock *found;
+};
+
+static bool on_own(void *data, struct lock *l)
+{
+    struct own_search *s = data;
+
+    if (l->record.node_id == s->owner->node_id && l->record.process_id == s->owner->process_id &&
+        lock_is_live(l) && !lock_is_plain(l)) {
+        s->found = l;
+    }
+    return s->found == NULL;
+}
+
+struct lock *registry_locks_find_own(const struct registry *r, const struct entry *ticket)
+{
+    const struct record_key name = {ticket->env_id, ticket->name, ticket->name_len};
+    struct own_search s = {.owner = &ticket->owner};
+
+    locks_walk_name(r->locks->tree.root, &name, on_own, &s);
+    return s.found;
+}
+
+/* --- Changes of tickets -------------------------------------------------------------- */
+
+/* since_ms: the log time from which the name has had no working holder. */
+static void add_due(struct registry *r, const struct record_key *name, uint64_t since_ms)
+{
+    struct buf *due = &r->locking.due;
+
+    buf_put_u64(due, since_ms);
+    buf_put_u64(due, name->env_id);
+    buf_put_u16(due, (uint16_t)name->name_len);
+    buf_put(due, name->name, name->name_len);
+    CHECK(!due->overflow);
+}
+
+void registry_locks_touch(struct registry *r, const struct record_key *name)
+{
+    add_due(r, name, r->log_time_ms);
+}
+
+struct lock *registry_locks_set_stage(struct registry *r, struct lock *l, enum lock_stage stage)
+{
+    const struct lock_terms terms = {.token = l->token, .stage = stage};
+
+    return locks_change(r->locks, l, &terms, r->revision);
+}
+
+static uint64_t vacant_since_ms(const struct registry *r, const struct lock *l)
+{
+    if (l->lost_ms != 0) {
+        return l->lost_ms;
+    }
+    if (l->session->ended_ms != 0 && !lock_is_waiter(l)) {
+        return l->session->ended_ms;
+    }
+    return r->log_time_ms;
+}
+
+static void remove_ticket(struct registry *r, struct lock *l)
+{
+    struct lock_session *s = l->session;
+
+    locks_remove(r->locks, l, r->revision);
+    registry_locks_tidy_session(r, s);
+}
+
+void registry_locks_drop(struct registry *r, struct lock *l)
+{
+    const struct record_key name = ticket_key_name(&l->record);
+
+    add_due(r, &name, vacant_since_ms(r, l));
+    remove_ticket(r, l);
+}
+
+/* --- Entries that are taken away ------------------------------------------------------- */
+
+static bool is_released_leader(const struct registry *r, uint64_t node_id)
+{
+    const struct node *node = nodes_find(&r->nodes, node_id);
+    struct command_attribute a;
+    struct nodes_terms terms;
+    size_t at = 0;
+
+    if (node == NULL || node->lease == NULL) {
+        return false;
+    }
+    terms = nodes_terms_of(node->lease);
+    while (command_node_next_attribute(terms.attributes, terms.attributes_len, &at, &a)) {
+        if (a.key_len == strlen(lead_attribute) && memcmp(a.key, lead_attribute, a.key_len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Gives the ticket a session of its own, which lingers. It also covers the time of an earlier
+ * timer on the name, so that a name has only one however often it is replaced. */
+static void start_timer(struct registry *r, struct lock *plain, struct lock *earlier)
+{
+    struct lock_session_terms session = {.node_id = plain->record.node_id,
+                                         .ttl_ms = plain->session->terms.ttl_ms,
+                                         .state = LOCK_SESSION_LINGERS};
+    struct lock_terms terms = locks_terms_of(plain);
+    struct lock *timer;
+
+    if (earlier != NULL) {
+        if (earlier->session->terms.ttl_ms > session.ttl_ms) {
+            session.ttl_ms = earlier->session->terms.ttl_ms;
+        }
+        remove_ticket(r, earlier);
+    }
+    terms.stage = LOCK_PLAIN_LOST;
+    timer = locks_add(r->locks, locks_add_session(r->locks, &session), &terms, r->revision);
+    timer->lost_ms = r->log_time_ms;
+    remove_ticket(r, plain);
+}
+
+/* The holder of a plain entry sends no release. If it is a leader, its time ends within one ttl. */
+static void take_from_plain(struct registry *r, const struct record_key *name,
+                            const struct lock_queue *q)
+{
+    struct lock *l = q->holder;
+    const bool has_room = q->count < LOCKS_QUEUE_MAX && locks_fit(r->locks, name);
+
+    if (l->session->terms.ttl_ms == 0) {
+        remove_ticket(r, l);
+    } else if (has_room && is_released_leader(r, l->record.node_id)) {
+        l = registry_locks_set_stage(r, l, LOCK_PLAIN_LOST);
+        l->lost_ms = r->log_time_ms;
+    } else {
+        start_timer(r, l, q->timer);
+    }
+}
+
+void registry_locks_note_change(struct registry *r, const struct record_key *name)
+{
+    const struct lock_queue q = registry_locks_queue(r, name);
+    struct lock *lost;
+
+    if (q.count == 0) {
+        return;
+    }
+    registry_locks_touch(r, name);
+    if (q.holder == NULL) {
+        return;
+    }
+    if (q.holder->stage == LOCK_PLAIN) {
+        take_from_plain(r, name, &q);
+        return;
+    }
+    lost = registry_locks_set_stage(r, q.holder, LOCK_LOST);
+    lost->lost_ms = r->log_time_ms;
+    registry_locks_tell(r, lost);
+    r->locking.stats.lost++;
+}
+
+/* --- Grants ----------------------------------------------------------------------------- */
+
+void registry_locks_grant(struct registry *r, struct lock *l)
+{
+    const struct lock_terms terms = {.token = r->revision + 1, .stage = LOCK_HOLDS};
+    const struct lock *held = locks_change(r->locks, l, &terms, r->revision);
+    const struct record_key name = ticket_key_name(&held->record);
+    const struct command put = {.op = COMMAND_PUT,
+                                .env_id = name.env_id,
+                                .name = name.name,
+                                .name_len = name.name_len,
+                                .node_id = held->record.node_id,
+                                .process_id = held->record.process_id};
+    struct registry_change change;
+
+    registry_change_init(r, &put, &change);
+    registry_change_entry(r, &change, terms.token);
+    registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
+    registry_heap_sweep(r->kept, REGISTRY_SWEEP_OBJECTS);
+    if (held->number <= r->locking.answered) {
+        registry_locks_tell(r, held);
+    }
+    r->locking.stats.granted++;
+}
+
+/* A plain entry has a ticket while others wait for it. That of a released leader keeps it, because
+ * a candidate that has seen this leader may come again. */
+static void follow_entry(struct registry *r, const struct record_key *name,
+                         const struct owner *owner, const struct lock_queue *q)
+{
+    const struct lock_terms terms = {.name = *name,
+                                     .process_id = owner->process_id,
+                                     .token = owner->revision,
+                                     .stage = LOCK_PLAIN};
+
+    if (q->holder == NULL) {
+        if (q->has_waiters) {
+            struct lock_session *s = registry_locks_open_session(r, owner->node_id);
+
+            locks_add(r->locks, s, &terms, r->revision);
+        }
+    } else if (q->holder->stage == LOCK_PLAIN && !q->has_waiters &&
+               !is_released_leader(r, owner->node_id)) {
+        remove_ticket(r, q->holder);
+    }
+}
+
+/* A process that has registered the name would wait for itself. It gets the lock instead. */
+static struct lock *choose_owner(struct registry *r, const struct entry *e,
+                                 const struct lock_queue *q)
+{
+    struct lock *own;
+
+    if (q->formers > 0 || (q->holder != NULL && q->holder->stage == LOCK_HOLDS)) {
+        return NULL;
+    }
+    own = registry_locks_find_own(r, e);
+    if (own != NULL && q->holder != NULL) {
+        remove_ticket(r, q->holder);
+    }
+    return own;
+}
+
+struct waiter_search {
+    struct lock *found;
+    unsigned away_count;
+    struct lock *away[LOCKS_QUEUE_MAX]; /* in front of it */
+};
+
+static bool on_waiter(void *data, struct lock *l)
+{
+    struct waiter_search *s = data;
+
+    if (l->stage != LOCK_WAITS || !lock_is_live(l)) {
+        return true;
+    }
+    if (!l->session->terms.is_away) {
+        s->found = l;
+        return false;
+    }
+    s->away[s->away_count++] = l;
+    return s->away_count < LOCKS_QUEUE_MAX;
+}
+
+static struct lock *choose_waiter(struct registry *r, const struct record_key *name)
+{
+    struct waiter_search s;
+
+    s.found = NULL;
+    s.away_count = 0;
+    locks_walk_name(r->locks->tree.root, name, on_waiter, &s);
+    for (unsigned i = 0; i < s.away_count; i++) {
+        registry_locks_set_stage(r, s.away[i], LOCK_PASSED);
+    }
+    return s.found;
+}
+
+/* Returns the ticket that gets the name now, or NULL. */
+static struct lock *choose_next(struct registry *r, const struct record_key *name)
+{
+    struct entry e = {.env_id = name->env_id, .name = name->name, .name_len = name->name_len};
+    struct lock_queue q = registry_locks_queue(r, name);
+    struct lock *own;
+
+    /* A released leader has no tickets. This node may never end, because it waits for the name. */
+    while (q.stray != NULL) {
+        start_timer(r, q.stray, q.timer);
+        q = registry_locks_queue(r, name);
+    }
+    if (r->revision == UINT64_MAX) {
+        return NULL;
+    }
+    if (!registry_find(r, e.env_id, e.name, e.name_len, &e.owner)) {
+        return q.formers == 0 && q.has_waiters ? choose_waiter(r, name) : NULL;
+    }
+    own = choose_owner(r, &e, &q);
+    if (own == NULL) {
+        follow_entry(r, name, &e.owner, &q);
+    }
+    return own;
+}
+
+static void count_handover(struct registry *r, const struct lock *next, uint64_t since_ms)
+{
+    if (next->number <= r->locking.answered) {
+        histogram_add(&r->locking.stats.handover, (r->log_time_ms - since_ms) * NS_PER_MS);
+    }
+}
+
+void registry_locks_grant_touched(struct registry *r)
+{
+    struct buf *due = &r->locking.due;
+    bool has_granted = false;
+    struct cursor in;
+
+    if (due->len == 0) {
+        return;
+    }
+    if (r->history != NULL) {
+        history_set_mark(r->history, registry_marks_current(r));
+        history_commit(r->history, r->revision);
+    }
+    cursor_init(&in, due->data, due->len);
+    while (cursor_left(&in) > 0) {
+        const uint64_t since_ms = cursor_u64(&in);
+        struct record_key name = {.env_id = cursor_u64(&in)};
+        struct lock *next;
+
+        name.name_len = cursor_u16(&in);
+        name.name = (const char *)cursor_bytes(&in, name.name_len);
+        next = choose_next(r, &name);
+        if (next != NULL) {
+            count_handover(r, next, since_ms);
+            registry_locks_grant(r, next);
+            has_granted = true;
+        }
+    }
+    buf_reset(due);
+    r->revision += has_granted;
+}
+
+void registry_locks_settle(struct registry *r)
+{
+    if (r->locking.due.len == 0) {
+        return;
+    }
+    if (r->history != NULL) {
+        history_forget_cause(r->history);
+    }
+    r->locking.answered = UINT64_MAX;
+    registry_locks_grant_touched(r);
+}

@@ -1,0 +1,122 @@
+/*
+ * registry_locks.h - the locks of a registry: who is granted a name, and when (docs/locks.md).
+ *
+ * A command first changes tickets and entries, and notes the names that it has touched. At its end,
+ * each of these names is granted if it can be. All these grants have one further revision.
+ *
+ * Invariants
+ *   1. A name is granted only if it has no entry of another process, and no ticket of one that
+ *      blocks: one that holds or has held, and whose session has not ended.
+ *   2. Between commands, each name with a waiter that is not passed over has a ticket that blocks,
+ *      or one of an ended session. Removing that ticket grants the name.
+ *   3. A ticket of a live session is in LOCK_HOLDS or LOCK_PLAIN exactly if the entry of its name
+ *      has its node, process and token.
+ *   4. A name with a waiter has no claim.
+ *   5. A session ends at once only if its node was deleted, or if its lease has expired and was
+ *      never longer. In all other cases a holder may have time left, so the session lingers.
+ *
+ * Threads: as registry.h.
+ */
+#ifndef CALLSIGN_RAFT_FSM_REGISTRY_LOCKS_H
+#define CALLSIGN_RAFT_FSM_REGISTRY_LOCKS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/histogram.h"
+#include "values.h"
+
+struct lock_session;
+struct registry;
+
+enum {
+    /* Tickets of a session that one command removes, or takes back into their queues. */
+    REGISTRY_LOCKS_STEP = 256,
+    /* Nodes that registry_locks_news_node() remembers. */
+    REGISTRY_LOCKS_NEWS_MAX = 1024,
+};
+
+/* A ticket as clients see it. */
+enum lock_state {
+    LOCK_STATE_WAITING,
+    LOCK_STATE_HELD,
+    LOCK_STATE_LOST,
+    LOCK_STATE_REGISTERED,
+    LOCK_STATE_EXPIRING,
+};
+
+struct lock_info {
+    struct entry entry; /* owner.revision is the token; the name is borrowed */
+    uint64_t version;
+    uint32_t ttl_ms;
+    enum lock_state state;
+    bool is_away;
+};
+
+/* The tickets of a node's present lease. */
+struct lock_proof {
+    uint32_t held, waiting, lost;
+    uint64_t tokens; /* the sum over those that are held, modulo 2^64 */
+};
+
+static inline bool lock_proof_any(const struct lock_proof *p)
+{
+    return p->held != 0 || p->waiting != 0 || p->lost != 0;
+}
+
+struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_id);
+
+/* What requests that wait need to know of a node. All zero if it has no tickets. */
+struct lock_standing {
+    uint64_t news;    /* the version of the last grant to a waiter, or of the last loss */
+    bool has_waiters; /* that could be passed over */
+    bool is_away;     /* it is marked so, or a ticket is still passed over */
+};
+
+struct lock_standing registry_locks_standing(const struct registry *r, uint64_t node_id);
+
+/* The version of the last change of a ticket. It is the same on all replicas. */
+uint64_t registry_locks_version(const struct registry *r);
+
+/* Finds the ticket of that name, node and process in the node's present lease. */
+bool registry_locks_find(const struct registry *r, const struct entry *ticket,
+                         struct lock_info *ret_info);
+
+/* Return false to end the walk; `i` is valid during the call only. */
+typedef bool (*registry_locks_visit_cb)(void *data, const struct lock_info *i);
+
+/* The tickets of the node's present lease with a version above `after`, the lowest first. */
+void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64_t after,
+                              registry_locks_visit_cb visit, void *data);
+
+/* The tickets on the name of `name`: first those that block, then the waiters in their order. */
+void registry_locks_walk_name(const struct registry *r, const struct entry *name,
+                              registry_locks_visit_cb visit, void *data);
+
+/* Visits the sessions that the leader has to end (locks.h). It may change only their clocks. */
+typedef void (*registry_locks_session_cb)(void *data, struct lock_session *s);
+void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb visit, void *data);
+
+/* --- Not part of the state ------------------------------------------------------- */
+
+struct lock_stats {
+    uint64_t held, waiting, blocking; /* tickets; `blocking`: of former holders */
+    uint64_t granted, lost;
+    uint64_t sweeps; /* rises when an ended session has tickets left */
+    struct histogram handover;
+};
+
+void registry_locks_get_stats(const struct registry *r, struct lock_stats *ret_stats);
+uint64_t registry_locks_sweeps(const struct registry *r);
+
+/* Counts the changes of registry_locks_standing() that a request may wait for, and the ends of
+ * sessions. It rises by more than REGISTRY_LOCKS_NEWS_MAX when the registry is replaced. */
+uint64_t registry_locks_news(const struct registry *r);
+/* The node of change `number`, from 0. It must be one of the last REGISTRY_LOCKS_NEWS_MAX. */
+uint64_t registry_locks_news_node(const struct registry *r, uint64_t number);
+
+/* Grants what a restore has made free. To be called when the new registry has its history. */
+void registry_locks_settle(struct registry *r);
+
+#endif

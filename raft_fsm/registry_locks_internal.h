@@ -1,0 +1,134 @@
+/*
+ * registry_locks_internal.h - how the rest of the registry tells the locks of its changes, and what
+ * registry_locks*.c share:
+ *
+ *   registry_locks.c           queues, grants, and entries that are taken away
+ *   registry_locks_sessions.c  what follows from changes of leases
+ *   registry_locks_commands.c  acquire and release
+ *   registry_locks_look.c      reading
+ */
+#ifndef CALLSIGN_RAFT_FSM_REGISTRY_LOCKS_INTERNAL_H
+#define CALLSIGN_RAFT_FSM_REGISTRY_LOCKS_INTERNAL_H
+
+#include "base/buf.h"
+#include "locks.h"
+#include "registry_locks.h"
+
+struct command;
+struct node_lease;
+struct verdict;
+
+/* Of a list of names: more than all tickets can have. */
+enum { REGISTRY_LOCKS_NAMES_BYTES_MAX = 1 << 30 };
+
+/* What the locks need beside their table. It is not part of the state. */
+struct registry_locking {
+    struct buf due;    /* names that the present command has touched */
+    uint64_t answered; /* tickets with higher numbers are in its verdict, so they are no news */
+    uint64_t news_count;
+    uint64_t news_nodes[REGISTRY_LOCKS_NEWS_MAX]; /* a ring */
+    struct lock_stats stats;
+};
+
+/* --- For the rest of the registry ---------------------------------------------- */
+
+/* Applies a command of command_locks(). */
+void registry_locks_apply(struct registry *r, const struct command *c, struct verdict *v);
+
+/* Another command is about to put or remove that name. */
+void registry_locks_note_change(struct registry *r, const struct record_key *name);
+
+/* Whether the name waits for a former holder. */
+bool registry_locks_await_former(const struct registry *r, const struct record_key *name);
+/* Whether a ticket blocks the name or waits for it. */
+bool registry_locks_want(const struct registry *r, const struct record_key *name);
+
+enum lock_end {
+    LOCK_END_DELETED, /* by a client, which thereby says that the work has stopped */
+    LOCK_END_EXPIRED,
+    LOCK_END_EARLY,
+};
+
+/* The present lease of the node, if it has one, is about to end, with the node's names. */
+void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end end);
+
+/* The node has got a lease. ttl_before_ms: of the lease that it continues; 0: there was none. */
+void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,
+                               uint32_t ttl_before_ms);
+
+/* `r` was loaded from a backup, and has taken over the table of locks from `old`. */
+void registry_locks_note_restore(struct registry *r, const struct registry *old);
+
+/* Whether the loaded sessions fit the loaded leases. */
+bool registry_locks_are_loadable(const struct registry *r);
+
+/* --- Queues (registry_locks.c) ---------------------------------------------------- */
+
+/* The tickets on a name. Only `count` includes those that no longer count. */
+struct lock_queue {
+    unsigned count;
+    unsigned formers;    /* those that block and do not have the entry */
+    bool has_waiters;    /* also if they are passed over */
+    struct lock *holder; /* the one that has the entry, in LOCK_HOLDS or LOCK_PLAIN */
+    struct lock *timer;  /* the last in LOCK_PLAIN_LOST whose session lingers */
+    struct lock *stray;  /* one in LOCK_PLAIN_LOST whose node lives on for its own tickets */
+};
+
+struct lock_queue registry_locks_queue(const struct registry *r, const struct record_key *name);
+
+static inline bool lock_is_live(const struct lock *l)
+{
+    return l->session->terms.state == LOCK_SESSION_LIVE;
+}
+
+static inline bool lock_is_waiter(const struct lock *l)
+{
+    return l->stage == LOCK_WAITS || l->stage == LOCK_PASSED;
+}
+
+static inline bool lock_is_plain(const struct lock *l)
+{
+    return l->stage == LOCK_PLAIN || l->stage == LOCK_PLAIN_LOST;
+}
+
+static inline bool lock_blocks(const struct lock *l)
+{
+    return !lock_is_waiter(l) && l->session->terms.state != LOCK_SESSION_ENDED;
+}
+
+/* The ticket of that process in the live session of the node, or NULL. */
+struct lock *registry_locks_find_own(const struct registry *r, const struct entry *ticket);
+
+/* Notes that the name may be granted at the end of the command. */
+void registry_locks_touch(struct registry *r, const struct record_key *name);
+
+/* Replaces the ticket by one in that stage, and returns it. */
+struct lock *registry_locks_set_stage(struct registry *r, struct lock *l, enum lock_stage stage);
+
+/* Removes the ticket, but not its entry, and touches its name. Its session may be freed. */
+void registry_locks_drop(struct registry *r, struct lock *l);
+
+/* Registers the name for a waiting ticket, at the next revision. */
+void registry_locks_grant(struct registry *r, struct lock *l);
+
+/* Grants the touched names. The revision must include all earlier changes of the command. */
+void registry_locks_grant_touched(struct registry *r);
+
+/* --- Sessions (registry_locks_sessions.c) ------------------------------------------ */
+
+/* Finds or creates the live session of a node that is not down. */
+struct lock_session *registry_locks_open_session(struct registry *r, uint64_t node_id);
+
+/* Frees the session if it is no longer needed. */
+void registry_locks_tidy_session(struct registry *r, struct lock_session *s);
+
+/* Tells the client of the ticket's session of its last change. */
+void registry_locks_tell(struct registry *r, const struct lock *l);
+
+/* Marks the node's client as connected, and takes some passed tickets back into their queues. */
+void registry_locks_come_back(struct registry *r, uint64_t node_id);
+
+/* Applies COMMAND_LOCKS_END, COMMAND_LOCKS_AWAY or COMMAND_LOCKS_BACK. */
+void registry_locks_apply_to_session(struct registry *r, const struct command *c);
+
+#endif

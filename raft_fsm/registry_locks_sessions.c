@@ -1,0 +1,310 @@
+/*
+ * The sessions of locks (locks.h), which follow the leases of their nodes.
+ */
+#include "registry_locks_internal.h"
+
+#include "command.h"
+#include "feature.h"
+#include "registry_internal.h"
+#include "table/ticket_key.h"
+
+/* NULL: no lease of the node runs. */
+static const struct node_lease *find_lease(const struct registry *r, uint64_t node_id)
+{
+    const struct node *node = nodes_find(&r->nodes, node_id);
+
+    if (node == NULL || node->lease == NULL || !node->lease->up) {
+        return NULL;
+    }
+    return node->lease;
+}
+
+static uint32_t find_ttl_ms(const struct registry *r, uint64_t node_id)
+{
+    const struct node_lease *lease = find_lease(r, node_id);
+
+    return lease != NULL ? lease->ttl_ms : 0;
+}
+
+static void add_news(struct registry *r, uint64_t node_id)
+{
+    struct registry_locking *k = &r->locking;
+
+    k->news_nodes[k->news_count % REGISTRY_LOCKS_NEWS_MAX] = node_id;
+    k->news_count++;
+}
+
+struct lock_session *registry_locks_open_session(struct registry *r, uint64_t node_id)
+{
+    struct lock_session *s = locks_find_live(r->locks, node_id);
+    struct lock_session_terms terms = {.node_id = node_id};
+    const struct node_lease *lease;
+
+    if (s != NULL) {
+        return s;
+    }
+    lease = find_lease(r, node_id);
+    if (lease != NULL) {
+        terms.incarnation = lease->incarnation;
+        terms.ttl_ms = lease->ttl_ms;
+    }
+    return locks_add_session(r->locks, &terms);
+}
+
+/* A session without tickets remembers that its lease was longer: the client may still count with
+ * that time when it takes a lock. */
+void registry_locks_tidy_session(struct registry *r, struct lock_session *s)
+{
+    if (s->count > 0) {
+        return;
+    }
+    if (s->terms.state != LOCK_SESSION_LIVE ||
+        s->terms.ttl_ms <= find_ttl_ms(r, s->terms.node_id)) {
+        locks_remove_session(r->locks, s);
+    }
+}
+
+void registry_locks_tell(struct registry *r, const struct lock *l)
+{
+    struct lock_session_terms terms = l->session->terms;
+
+    terms.news = l->version;
+    locks_set_session(r->locks, l->session, &terms);
+    add_news(r, terms.node_id);
+}
+
+/* --- The end of a session ---------------------------------------------------------- */
+
+static void set_state(struct registry *r, struct lock_session *s, enum lock_session_state state)
+{
+    struct lock_session_terms terms = s->terms;
+
+    terms.state = state;
+    locks_set_session(r->locks, s, &terms);
+    s->clock = (struct lock_clock){.term = 0};
+}
+
+/* Ends the session and removes some of its tickets. It is freed with the last one. */
+static void sweep(struct registry *r, struct lock_session *s)
+{
+    unsigned count = s->count;
+
+    set_state(r, s, LOCK_SESSION_ENDED);
+    if (count == 0) {
+        locks_remove_session(r->locks, s);
+    } else if (count > REGISTRY_LOCKS_STEP) {
+        count = REGISTRY_LOCKS_STEP;
+        r->locking.stats.sweeps++;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        registry_locks_drop(r, LIST_ENTRY(s->tickets.next, struct lock, record.link));
+        registry_heap_sweep(r->kept, REGISTRY_SWEEP_OBJECTS);
+    }
+}
+
+static bool has_blockers(const struct lock_session *s)
+{
+    return s->count > s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED];
+}
+
+/* may_work: a holder may have time left. */
+static void close_session(struct registry *r, struct lock_session *s, bool may_work)
+{
+    add_news(r, s->terms.node_id);
+    if (may_work && s->terms.ttl_ms > 0 && has_blockers(s)) {
+        set_state(r, s, LOCK_SESSION_LINGERS);
+    } else {
+        sweep(r, s);
+    }
+}
+
+void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end end)
+{
+    struct lock_session *s = locks_find_live(r->locks, node_id);
+    uint32_t ttl_ms;
+    bool was_longer;
+
+    if (s == NULL) {
+        return;
+    }
+    ttl_ms = find_ttl_ms(r, node_id);
+    was_longer = s->terms.ttl_ms > ttl_ms;
+    s->ended_ms = r->log_time_ms;
+    if (end == LOCK_END_EXPIRED && s->ended_ms > ttl_ms) {
+        s->ended_ms -= ttl_ms;
+    }
+    if (end != LOCK_END_DELETED) {
+        r->locking.stats.lost += s->counts[LOCK_HOLDS];
+    }
+    close_session(r, s, end == LOCK_END_EARLY || (end == LOCK_END_EXPIRED && was_longer));
+}
+
+/* --- Other changes of a lease --------------------------------------------------------- */
+
+void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,
+                               uint32_t ttl_before_ms)
+{
+    const uint32_t longest_ms = lease->ttl_ms > ttl_before_ms ? lease->ttl_ms : ttl_before_ms;
+    struct lock_session *s;
+
+    if (!registry_has(r, FEATURE_LOCKS)) {
+        return;
+    }
+    if (lease->ttl_ms < ttl_before_ms) {
+        s = registry_locks_open_session(r, lease->node_id);
+    } else {
+        s = locks_find_live(r->locks, lease->node_id);
+    }
+    if (s == NULL) {
+        return;
+    }
+    if (s->terms.ttl_ms < longest_ms) {
+        struct lock_session_terms terms = s->terms;
+
+        terms.ttl_ms = longest_ms;
+        locks_set_session(r->locks, s, &terms);
+    }
+    registry_locks_tidy_session(r, s);
+}
+
+/* --- Clients that have disconnected ------------------------------------------------------ */
+
+static void set_away(struct registry *r, struct lock_session *s, bool is_away)
+{
+    struct lock_session_terms terms = s->terms;
+
+    if (terms.is_away != is_away) {
+        terms.is_away = is_away;
+        locks_set_session(r->locks, s, &terms);
+        add_news(r, terms.node_id);
+    }
+}
+
+void registry_locks_come_back(struct registry *r, uint64_t node_id)
+{
+    struct lock_session *s = locks_find_live(r->locks, node_id);
+
+    if (s == NULL) {
+        return;
+    }
+    set_away(r, s, false);
+    if (!list_empty(&s->passed)) {
+        add_news(r, node_id);
+    }
+    for (unsigned i = 0; i < REGISTRY_LOCKS_STEP && !list_empty(&s->passed); i++) {
+        struct lock *l = LIST_ENTRY(s->passed.next, struct lock, passed_link);
+        const struct record_key name = ticket_key_name(&l->record);
+
+        registry_locks_touch(r, &name);
+        registry_locks_set_stage(r, l, LOCK_WAITS);
+    }
+}
+
+void registry_locks_apply_to_session(struct registry *r, const struct command *c)
+{
+    struct lock_session *s;
+
+    if (c->op == COMMAND_LOCKS_BACK) {
+        registry_locks_come_back(r, c->node_id);
+    } else if (c->op == COMMAND_LOCKS_AWAY) {
+        s = locks_find_live(r->locks, c->node_id);
+        if (s != NULL) {
+            set_away(r, s, true);
+        }
+    } else {
+        s = locks_find_session(r->locks, c->node_id, c->session);
+        if (s != NULL && s->terms.state != LOCK_SESSION_LIVE) {
+            sweep(r, s);
+        }
+    }
+}
+
+/* --- Restoring a backup -------------------------------------------------------------------- */
+
+/* Closes the live sessions whose lease the backup has not brought back. */
+static void close_unleased(struct registry *r)
+{
+    /* Backwards, because a session that is closed may be removed. */
+    for (unsigned i = r->locks->sessions_count; i > 0; i--) {
+        struct lock_session *s = r->locks->sessions[i - 1];
+        const struct node_lease *lease = find_lease(r, s->terms.node_id);
+
+        if (s->terms.state != LOCK_SESSION_LIVE) {
+            continue;
+        }
+        if (lease == NULL || lease->incarnation != s->terms.incarnation) {
+            s->ended_ms = r->log_time_ms;
+            r->locking.stats.lost += s->counts[LOCK_HOLDS];
+            close_session(r, s, true);
+        }
+    }
+}
+
+struct name_list {
+    struct buf names;
+    struct record_key last; /* borrowed from a ticket; name_len 0: there was none */
+};
+
+static bool on_ticket(void *data, const struct record *record)
+{
+    struct name_list *all = data;
+
+    if (all->last.name_len == 0 || !ticket_key_is_on(record, &all->last)) {
+        all->last = ticket_key_name(record);
+        buf_put_u64(&all->names, all->last.env_id);
+        buf_put_u16(&all->names, (uint16_t)all->last.name_len);
+        buf_put(&all->names, all->last.name, all->last.name_len);
+    }
+    return true;
+}
+
+static void take_all_away(struct registry *r)
+{
+    struct name_list all = {.last.name_len = 0};
+    struct cursor in;
+
+    if (r->locks->weight == 0) {
+        return;
+    }
+    buf_init(&all.names, REGISTRY_LOCKS_NAMES_BYTES_MAX);
+    registry_tree_walk(r->locks->tree.root, NULL, on_ticket, &all);
+    cursor_init(&in, all.names.data, all.names.len);
+    while (cursor_left(&in) > 0) {
+        struct record_key name = {.env_id = cursor_u64(&in)};
+
+        name.name_len = cursor_u16(&in);
+        name.name = (const char *)cursor_bytes(&in, name.name_len);
+        registry_locks_note_change(r, &name);
+    }
+    buf_fini(&all.names);
+}
+
+void registry_locks_note_restore(struct registry *r, const struct registry *old)
+{
+    close_unleased(r);
+    for (unsigned i = 0; i < r->nodes.leases_count; i++) {
+        const struct node_lease *lease = r->nodes.leases[i];
+
+        if (lease->up) {
+            registry_locks_note_lease(r, lease, find_ttl_ms(old, lease->node_id));
+        }
+    }
+    take_all_away(r);
+}
+
+/* --- Loading a snapshot ---------------------------------------------------------------------- */
+
+bool registry_locks_are_loadable(const struct registry *r)
+{
+    for (unsigned i = 0; i < r->locks->sessions_count; i++) {
+        const struct lock_session *s = r->locks->sessions[i];
+        const uint32_t waiters = s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED];
+
+        /* A grant must not register a name for a node that is down. */
+        if (s->terms.state == LOCK_SESSION_LIVE && waiters > 0 &&
+            find_lease(r, s->terms.node_id) == NULL) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,314 @@
+/*
+ * States of a SERVICE_LOCKS_WAIT after the read gate:
+ *
+ *   WAITING   It is in the bucket of its node.
+ *     -> answered  when there is news, the lease has ended, or its time is over
+ *     -> TELLING   when its client has gone, or the node is marked as away although it has not
+ *   TELLING   COMMAND_LOCKS_AWAY or COMMAND_LOCKS_BACK is on its way.
+ *     -> answered  after an AWAY, or if the command has failed
+ *     -> WAITING   after a BACK
+ *
+ * An AWAY can arrive late, when the client already waits at another replica. That replica then sees
+ * the mark, and takes it back.
+ */
+#include "core/core_locks.h"
+
+#include "command.h"
+#include "core/core.h"
+#include "core/core_internal.h"
+#include "locks.h"
+#include "registry.h"
+#include "registry_locks.h"
+#include "registry_nodes.h"
+
+enum {
+    BUCKETS = 1 << CORE_LOCKS_BUCKET_BITS,
+    SCAN_MS = 25,
+    RETRY_MS = 1000, /* a lost command is proposed again after this time */
+    ENDS_MAX = 16,   /* sessions whose end one scan proposes */
+};
+
+static uint64_t now(const struct core *c)
+{
+    return c->env.now_ms(c->env.data);
+}
+
+static struct registry *registry(const struct core *c)
+{
+    return c->consensus.fsm.registry;
+}
+
+void core_locks_init(struct core_locks *k)
+{
+    *k = (struct core_locks){.seen_news = 0};
+    for (unsigned i = 0; i < BUCKETS; i++) {
+        list_init(&k->waiting[i]);
+    }
+}
+
+/* --- Requests ------------------------------------------------------------------- */
+
+static struct list *find_bucket(struct core *c, uint64_t node_id)
+{
+    const uint64_t spread = node_id * UINT64_C(0x9e3779b97f4a7c15);
+
+    return &c->locks.waiting[spread >> (64 - CORE_LOCKS_BUCKET_BITS)];
+}
+
+static bool is_gone(const struct service_request *r)
+{
+    return atomic_load_explicit(&r->gone, memory_order_relaxed);
+}
+
+static void finish(struct core *c, struct service_request *r, enum err err)
+{
+    const bool has_page = r->op == SERVICE_LOCKS || r->command.name_len > 0;
+
+    list_remove(&r->waiter.link);
+    r->lock_state = CORE_LOCK_NONE;
+    if (err == ERR_OK && has_page) {
+        r->locks = core_locks_page(registry(c), r);
+    }
+    r->revision = registry_revision(registry(c));
+    core_answer(c, r, err);
+}
+
+static enum err judge_lease(const struct core *c, const struct command *k)
+{
+    const enum err err = registry_nodes_judge(registry(c), k->node_id, k->incarnation);
+    struct node_info lease;
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (registry_nodes_clock(registry(c), k->node_id, &lease) == NULL) {
+        return ERR_NODE_NOT_FOUND;
+    }
+    return ERR_OK;
+}
+
+static bool has_news(const struct core *c, const struct service_request *r,
+                     const struct lock_standing *standing)
+{
+    const struct command *k = &r->command;
+    const struct entry ticket = {k->env_id, k->name, k->name_len, {k->node_id, k->process_id, 0}};
+    struct lock_info info;
+
+    if (k->name_len == 0) {
+        return standing->news > r->locks_after;
+    }
+    return !registry_locks_find(registry(c), &ticket, &info) || info.state != LOCK_STATE_WAITING;
+}
+
+/* The command encodes only the node, so the rest of the request stays in it. */
+static void tell(struct core *c, struct service_request *r, enum command_op op)
+{
+    list_remove(&r->waiter.link);
+    r->lock_state = CORE_LOCK_TELLING;
+    r->command.op = op;
+    r->command.flags = 0;
+    core_propose(c, r);
+}
+
+/* Answers a request that waits, if there is a reason. */
+static void look(struct core *c, struct service_request *r)
+{
+    const struct lock_standing standing = registry_locks_standing(registry(c), r->command.node_id);
+    const enum err err = judge_lease(c, &r->command);
+
+    if (err == ERR_OK && is_gone(r)) {
+        return; /* core_locks_check_wait() passes its other tickets over */
+    }
+    if (err != ERR_OK || has_news(c, r, &standing)) {
+        finish(c, r, err);
+    } else if (standing.is_away) {
+        tell(c, r, COMMAND_LOCKS_BACK);
+    }
+}
+
+static void begin_wait(struct core *c, struct service_request *r)
+{
+    r->lock_state = CORE_LOCK_WAITING;
+    list_push_back(find_bucket(c, r->command.node_id), &r->waiter.link);
+}
+
+void core_locks_read(struct core *c, struct service_request *r)
+{
+    list_init(&r->waiter.link);
+    /* Only another cluster can have given out a later version. */
+    if (r->locks_after > registry_locks_version(registry(c))) {
+        r->locks_after = 0;
+    }
+    if (r->op == SERVICE_LOCKS && r->command.name_len > 0) {
+        finish(c, r, ERR_OK);
+    } else if (!registry_has(registry(c), FEATURE_LOCKS)) {
+        finish(c, r, ERR_UPGRADE_IN_PROGRESS);
+    } else if (r->op == SERVICE_LOCKS_WAIT) {
+        begin_wait(c, r);
+        look(c, r);
+    } else {
+        finish(c, r, judge_lease(c, &r->command));
+    }
+}
+
+/* Whether a connected client of that node waits here. */
+static bool is_connected(struct core *c, uint64_t node_id)
+{
+    const struct list *bucket = find_bucket(c, node_id);
+
+    for (struct list *at = bucket->next; at != bucket; at = at->next) {
+        const struct service_request *r = LIST_ENTRY(at, struct service_request, waiter.link);
+
+        if (r->command.node_id == node_id && !is_gone(r)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void lose_client(struct core *c, struct service_request *r)
+{
+    const uint64_t node_id = r->command.node_id;
+
+    if (registry_locks_standing(registry(c), node_id).has_waiters && !is_connected(c, node_id)) {
+        tell(c, r, COMMAND_LOCKS_AWAY);
+    } else {
+        finish(c, r, ERR_OK);
+    }
+}
+
+void core_locks_check_wait(struct core *c, struct service_request *r)
+{
+    if (is_gone(r)) {
+        lose_client(c, r);
+    } else if (c->draining) {
+        finish(c, r, ERR_SHUTTING_DOWN);
+    } else if (core_confirm_has_failed(c)) {
+        finish(c, r, ERR_NO_LEADER);
+    } else if (now(c) >= r->wait_end_ms) {
+        finish(c, r, judge_lease(c, &r->command));
+    }
+}
+
+/* After a BACK, the request passes the gate again: this replica may not have applied the command
+ * yet, and would propose it once more. */
+void core_locks_told(struct core *c, struct service_request *r, enum err err)
+{
+    if (err != ERR_OK) {
+        finish(c, r, ERR_NO_LEADER);
+    } else if (r->command.op == COMMAND_LOCKS_AWAY) {
+        finish(c, r, ERR_OK);
+    } else {
+        r->lock_state = CORE_LOCK_NONE;
+        r->consistency = SERVICE_LINEARIZABLE;
+        core_reads_begin(c, r);
+    }
+}
+
+/* --- News ------------------------------------------------------------------------ */
+
+/* node_id NULL: at the requests of all nodes. */
+static void look_at_bucket(struct core *c, struct list *bucket, const uint64_t *node_id)
+{
+    struct list *next;
+
+    for (struct list *at = bucket->next; at != bucket; at = next) {
+        struct service_request *r = LIST_ENTRY(at, struct service_request, waiter.link);
+
+        next = at->next;
+        if (node_id == NULL || r->command.node_id == *node_id) {
+            look(c, r);
+        }
+    }
+}
+
+/* Otherwise a follower learns of a commit only with the next entry or heartbeat. */
+static void push_commit(struct core *c)
+{
+    for (unsigned i = 0; i < consensus_members(&c->consensus); i++) {
+        int role;
+        const uint64_t id = consensus_member(&c->consensus, i, &role);
+
+        if (id != c->id) {
+            raftio_push_commit(&c->consensus.raftio, id);
+        }
+    }
+}
+
+static void spread_news(struct core *c)
+{
+    struct core_locks *k = &c->locks;
+    const uint64_t news = registry_locks_news(registry(c));
+
+    if (news == k->seen_news) {
+        return;
+    }
+    if (consensus_leads_for_sure(&c->consensus)) {
+        push_commit(c);
+    }
+    if (news - k->seen_news > REGISTRY_LOCKS_NEWS_MAX) {
+        for (unsigned i = 0; i < BUCKETS; i++) {
+            look_at_bucket(c, &k->waiting[i], NULL);
+        }
+        k->seen_news = news;
+    }
+    for (; k->seen_news < news; k->seen_news++) {
+        const uint64_t node_id = registry_locks_news_node(registry(c), k->seen_news);
+
+        look_at_bucket(c, find_bucket(c, node_id), &node_id);
+    }
+}
+
+/* --- The leader's clock ---------------------------------------------------------- */
+
+struct session_scan {
+    struct core *core;
+    uint64_t now_ms;
+    uint64_t term;
+    unsigned ends; /* proposed */
+};
+
+static void on_closing(void *data, struct lock_session *session)
+{
+    struct session_scan *s = data;
+    struct lock_clock *clock = &session->clock;
+    const struct command end = {.op = COMMAND_LOCKS_END,
+                                .node_id = session->terms.node_id,
+                                .session = session->terms.number};
+
+    if (clock->term != s->term) {
+        clock->term = s->term;
+        clock->due_ms = s->now_ms;
+        if (session->terms.state == LOCK_SESSION_LINGERS) {
+            clock->due_ms += session->terms.ttl_ms;
+        }
+    }
+    if (s->now_ms >= clock->due_ms && s->ends < ENDS_MAX && core_decree(s->core, &end)) {
+        clock->due_ms = s->now_ms + RETRY_MS;
+        s->ends++;
+    }
+}
+
+/* Each end removes some tickets and clears the clock of its session, so the next one follows at
+ * once. */
+static void end_sessions(struct core *c)
+{
+    struct core_locks *k = &c->locks;
+    const uint64_t sweeps = registry_locks_sweeps(registry(c));
+    struct session_scan s = {.core = c, .now_ms = now(c), .term = consensus_term(&c->consensus)};
+
+    if (s.now_ms < k->next_scan_ms && sweeps == k->seen_sweeps) {
+        return;
+    }
+    k->seen_sweeps = sweeps;
+    registry_locks_walk_closing(registry(c), on_closing, &s);
+    k->next_scan_ms = s.ends == ENDS_MAX ? s.now_ms : s.now_ms + SCAN_MS;
+}
+
+void core_locks_turn(struct core *c)
+{
+    spread_news(c);
+    if (consensus_leads_for_sure(&c->consensus)) {
+        end_sessions(c);
+    }
+}

@@ -1,0 +1,55 @@
+/*
+ * core_locks.h - requests that read locks or wait for them, and the leader's timers of locks.
+ *
+ * The state machine grants locks by itself (raft_fsm/registry_locks.h). The core only tells it what
+ * it cannot know: that time has passed, and whether the client of a node is connected.
+ *
+ * Invariants
+ *   1. In each term, the leader lets a lingering session last its whole ttl before it ends it.
+ *   2. A request waits only after the read gate, and as long as this replica is up to date.
+ *   3. A request that waits causes no log entry while its client stays connected.
+ *
+ * Threads: the core thread. Memory: 16 KiB; requests are kept by waiter.link.
+ */
+#ifndef CALLSIGN_CORE_LOCKS_H
+#define CALLSIGN_CORE_LOCKS_H
+
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/list.h"
+
+struct core;
+struct registry;
+struct service_locks;
+struct service_request;
+
+enum { CORE_LOCKS_BUCKET_BITS = 10 };
+
+struct core_locks {
+    struct list waiting[1 << CORE_LOCKS_BUCKET_BITS]; /* requests, by the hash of their node */
+    uint64_t seen_news;                               /* registry_locks_news() */
+    uint64_t seen_sweeps;                             /* registry_locks_sweeps() */
+    uint64_t next_scan_ms;
+};
+
+void core_locks_init(struct core_locks *k);
+
+/* SERVICE_LOCKS and SERVICE_LOCKS_WAIT, when the state of this replica is new enough. */
+void core_locks_read(struct core *c, struct service_request *r);
+
+/* Ends the wait of a request in CORE_LOCK_WAITING if its time is over, its client has gone, or this
+ * replica cannot go on. Call it regularly. */
+void core_locks_check_wait(struct core *c, struct service_request *r);
+
+/* The proposal of a request in CORE_LOCK_TELLING is done. */
+void core_locks_told(struct core *c, struct service_request *r, enum err err);
+
+/* Answers the requests for which there is news, and ends sessions. */
+void core_locks_turn(struct core *c);
+
+/* The page that answers the request, on the heap (core_locks_page.c). */
+struct service_locks *core_locks_page(const struct registry *registry,
+                                      const struct service_request *r);
+
+#endif
