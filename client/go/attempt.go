@@ -62,7 +62,7 @@ func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time
 		probe := spawn(limited, func(ctx context.Context) { t.probe(ctx, endpoint); cancel() })
 		defer probe.stop()
 	}
-	a := t.authorized(func(with access) attempt { return t.exchange(limited, endpoint, r, with) })
+	a := t.authorized(limited, func(with access) attempt { return t.exchange(limited, endpoint, r, with) })
 	if a.status == 0 && a.verdict != denied && limited.Err() != nil {
 		a.cut = ctx.Err() != nil
 		a.err = errNoResponse
@@ -90,7 +90,7 @@ func (t *transport) probe(ctx context.Context, endpoint int) {
 	for sleep(ctx, time.Second) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
 		r := &request{method: http.MethodHead, path: "/livez", lane: laneProbe}
-		resp, err := t.send(ctx, endpoint, r, t.credentials.refresh())
+		resp, err := t.send(ctx, endpoint, r, t.credentials.get(ctx))
 		if err == nil {
 			resp.Body.Close()
 		}

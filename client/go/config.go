@@ -7,8 +7,9 @@ import (
 
 // Config describes how to reach a cluster.
 //
-// The files may be replaced while the program runs: each request uses what they have at that time.
-// While a file is missing or incomplete, its last valid content stays in use.
+// The files may be replaced while the program runs: requests use the new content within 100 ms, and
+// immediately if the old one fails. While a file is missing, incomplete or on a file system that
+// hangs, its last valid content stays in use.
 type Config struct {
 	// Endpoints are "http://host:port", "https://host:port" or "host:port", one for each replica.
 	// The last form uses https if CAFile, CertFile or KeyFile is set.

@@ -1,22 +1,42 @@
 package callsign
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
+)
+
+const (
+	// lookEvery is the time for which requests use the credentials without a look at their files.
+	lookEvery = 100 * time.Millisecond
+	// lookWaitMax is the time after which requests no longer wait for a look: the file system hangs.
+	lookWaitMax = 250 * time.Millisecond
 )
 
 // credentials follows the files of the token, the CA and the client certificate. A file that is
 // missing or incomplete, as while it is rewritten, leaves its last valid content in use.
+//
+// One goroutine at a time looks at the files, without the mutex. So a file system that hangs costs
+// one thread and one descriptor, and stops no request.
 type credentials struct {
-	cfg Config
+	files credentialFiles // belongs to the running look
 
 	mu      sync.Mutex
 	current access
+	fault   error         // why a file could not be used at the last look
+	began   time.Time     // of the running or last look
+	looking chan struct{} // closed when the running look ends; nil without one
+}
+
+// credentialFiles has the last valid content of the files.
+type credentialFiles struct {
+	cfg     Config
+	current access
 	loaded  [3]os.FileInfo // the files that current.pools was made from
-	fault   error          // why a file could not be used at the last look
 }
 
 // access is one version of the credentials. New TLS files get new pools, so that neither an open
@@ -33,14 +53,14 @@ func newCredentials(cfg Config) (*credentials, error) {
 	for _, path := range []*string{&cfg.TokenFile, &cfg.CAFile, &cfg.CertFile, &cfg.KeyFile} {
 		*path = absolute(*path)
 	}
-	c := &credentials{cfg: cfg, current: access{token: cfg.Token}}
-	if err := c.loadToken(); err != nil {
+	files := credentialFiles{cfg: cfg, current: access{token: cfg.Token}}
+	if err := files.loadToken(); err != nil {
 		return nil, err
 	}
-	if err := c.loadTLS(); err != nil {
+	if err := files.loadTLS(); err != nil {
 		return nil, err
 	}
-	return c, nil
+	return &credentials{files: files, current: files.current}, nil
 }
 
 // absolute keeps a path valid when the program changes its directory.
@@ -55,21 +75,71 @@ func absolute(path string) string {
 	return dir + string(filepath.Separator) + path
 }
 
-// refresh returns what the files have now. The lock also limits it to one descriptor.
-func (c *credentials) refresh() access {
+// get returns the credentials for a request. The first request after lookEvery waits for a look.
+func (c *credentials) get(ctx context.Context) access {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.fault = c.loadToken()
-	if err := c.loadTLS(); err != nil {
-		c.fault = err
+	if c.looking == nil && time.Since(c.began) >= lookEvery {
+		c.startLook()
+		c.awaitLook(ctx)
 	}
 	return c.current
+}
+
+// refresh returns what the files have now, unless the file system hangs.
+func (c *credentials) refresh(ctx context.Context) access {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.looking != nil && !c.awaitLook(ctx) { // that look may have read the files before the change
+		return c.current
+	}
+	if c.looking == nil {
+		c.startLook()
+	}
+	c.awaitLook(ctx)
+	return c.current
+}
+
+// startLook reads the files in the background. The caller holds the mutex.
+func (c *credentials) startLook() {
+	done := make(chan struct{})
+	c.looking, c.began = done, time.Now()
+	go func() {
+		defer close(done)
+		fault := c.files.loadToken()
+		if err := c.files.loadTLS(); err != nil {
+			fault = err
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.current, c.fault, c.looking = c.files.current, fault, nil
+	}()
+}
+
+// awaitLook reports whether the running look has ended in time. The caller holds the mutex, which
+// is released meanwhile.
+func (c *credentials) awaitLook(ctx context.Context) bool {
+	done := c.looking
+	timer := time.NewTimer(lookWaitMax - time.Since(c.began))
+	defer timer.Stop()
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	select {
+	case <-done:
+		return true
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // explain returns an addition to the message of a failure if a file is unusable.
 func (c *credentials) explain() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.looking != nil && time.Since(c.began) >= lookWaitMax {
+		return " (earlier credentials are in use: reading their files does not end)"
+	}
 	if c.fault == nil {
 		return ""
 	}
@@ -83,7 +153,7 @@ func (c *credentials) closeIdle() {
 	p.closeIdle()
 }
 
-func (c *credentials) loadToken() error {
+func (c *credentialFiles) loadToken() error {
 	if c.cfg.TokenFile == "" {
 		return nil
 	}
@@ -105,7 +175,7 @@ func isPipe(path string) bool {
 }
 
 // loadTLS makes new pools if a file has changed.
-func (c *credentials) loadTLS() error {
+func (c *credentialFiles) loadTLS() error {
 	var files [3]os.FileInfo
 	changed := c.current.pools == nil
 	for i, path := range []string{c.cfg.CAFile, c.cfg.CertFile, c.cfg.KeyFile} {

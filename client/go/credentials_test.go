@@ -209,7 +209,10 @@ func TestRenewedClientCertificate(t *testing.T) {
 	c.Close()
 	expect(1) // the key does not match yet
 	replaceFile(t, cfg.KeyFile, key)
-	expect(2)
+	eventually(t, "the gateway sees the new certificate", func() bool {
+		ok(c.Get(context.Background(), "a"))(t)
+		return serial.Load() == 2
+	})
 	result(nil, os.Remove(cfg.CAFile))(t, "ok")
 	c.Close()
 	expect(2)

@@ -94,17 +94,18 @@ func (t *transport) leave(l lane) {
 	}
 }
 
-// authorized calls send with the current credentials, and again if they were denied and their
-// files have changed meanwhile.
-func (t *transport) authorized(send func(access) attempt) attempt {
-	used, resent := t.credentials.refresh(), false
+// authorized calls send with the current credentials. If they were denied, or there was no
+// connection, it calls send again if their files have changed.
+func (t *transport) authorized(ctx context.Context, send func(access) attempt) attempt {
+	used, resent := t.credentials.get(ctx), false
 	for {
 		a := send(used)
 		a.resent = a.resent || resent
-		if a.verdict != denied {
+		mayBeOutdated := a.verdict == denied || (a.verdict == unreachable && a.status == 0)
+		if !mayBeOutdated || ctx.Err() != nil {
 			return a
 		}
-		current := t.credentials.refresh()
+		current := t.credentials.refresh(ctx)
 		if current == used {
 			if a.status != 0 {
 				refusal(a.err).Message += t.credentials.explain()

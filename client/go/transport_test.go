@@ -1,9 +1,12 @@
 package callsign
 
 import (
+	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 )
 
 func TestPermitLoopback(t *testing.T) {
@@ -25,6 +28,31 @@ func TestReadToken(t *testing.T) {
 		}
 		if got, err := readToken(path); got != want || (err == nil) != (want != "") {
 			t.Errorf("%q: got %q, %v", text, got, err)
+		}
+	}
+}
+
+func TestCredentialsWhileALookHangs(t *testing.T) {
+	ctx, path := context.Background(), filepath.Join(t.TempDir(), "token")
+	write := func(token string) {
+		if err := os.WriteFile(path, []byte(token), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("first")
+	c, err := newCredentials(Config{TokenFile: path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write("second")
+	c.looking, c.began = make(chan struct{}), time.Now()
+	if c.get(ctx).token != "first" || c.refresh(ctx).token != "first" || !strings.Contains(c.explain(), "does not end") {
+		t.Fatal(c.current.token, c.explain())
+	}
+	c.looking = nil
+	for end := time.Now().Add(time.Minute); c.get(ctx).token != "second"; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the new token is not used")
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (w *watcher) run(ctx context.Context) error {
 	denials := 0     // attempts since the first denial
 	w.reasons = make([]string, n)
 	for endpoint := int(w.t.first.Load()); ; endpoint = (endpoint + 1) % n {
-		a := w.t.authorized(func(with access) attempt { return w.follow(ctx, endpoint, with) })
+		a := w.t.authorized(ctx, func(with access) attempt { return w.follow(ctx, endpoint, with) })
 		switch {
 		case ctx.Err() != nil:
 			if a.err == errNoResponse && w.reasons[endpoint] == "" {
