@@ -55,9 +55,16 @@ type attempt struct {
 
 // try sends r to one endpoint, which may hold it for the given time.
 func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time.Duration) attempt {
-	limited, cancel := context.WithTimeout(ctx, hold+t.timeout)
-	defer cancel()
+	limited := ctx
+	if deadline, _ := ctx.Deadline(); time.Until(deadline) > hold+t.timeout {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, hold+t.timeout)
+		defer cancel()
+	}
 	if r.hold > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithCancel(limited)
+		defer cancel()
 		r = r.withWait(hold)
 		probe := spawn(limited, func(ctx context.Context) { t.probe(ctx, endpoint); cancel() })
 		defer probe.stop()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"encoding/hex"
 	"time"
 )
 
@@ -71,10 +72,21 @@ func shorter(a, b time.Duration) time.Duration {
 
 func random() uint64 {
 	var b [8]byte
-	if _, err := rand.Read(b[:]); err != nil {
+	fillRandom(b[:])
+	return binary.LittleEndian.Uint64(b[:])
+}
+
+// randomKey returns an Idempotency-Key.
+func randomKey() string {
+	var b [16]byte
+	fillRandom(b[:])
+	return hex.EncodeToString(b[:])
+}
+
+func fillRandom(b []byte) {
+	if _, err := rand.Read(b); err != nil {
 		panic("callsign: no random numbers: " + err.Error())
 	}
-	return binary.LittleEndian.Uint64(b[:])
 }
 
 // randomID returns an id from 1 to 2^53-1. JavaScript misreads larger ones.

@@ -75,8 +75,13 @@ func checkName(name string) error {
 	return nil
 }
 
+var noRefusal RefusedError // never modified
+
 // refusal returns the refusal in err, or an empty one.
 func refusal(err error) *RefusedError {
+	if err == nil {
+		return &noRefusal
+	}
 	r := &RefusedError{}
 	errors.As(err, &r)
 	return r

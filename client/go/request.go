@@ -46,8 +46,7 @@ var errNeedsUpgrade = RefusedError{
 type object = map[string]any
 
 func newWrite(method, path string, query url.Values, body object, accept func(*attempt) bool) *request {
-	r := &request{method: method, path: path, query: query, accept: accept,
-		key: fmt.Sprintf("%016x%016x", random(), random())}
+	r := &request{method: method, path: path, query: query, accept: accept, key: randomKey()}
 	if body != nil {
 		r.body, _ = json.Marshal(body) // strings, numbers and booleans cannot fail
 	}
@@ -72,14 +71,18 @@ func into[T any](v *T, valid func() bool) func(*attempt) bool {
 	}
 }
 
+// notTried stands for the last attempt at an endpoint that has had none. It is never modified.
+var notTried attempt
+
 // call has the attempts of one request. At most one runs at each endpoint.
 type call struct {
 	t       *transport
 	r       *request
 	began   time.Duration
-	results chan attempt
-	running map[int]bool
-	last    []attempt // for each endpoint
+	results chan *attempt
+	running []bool     // for each endpoint
+	pending int        // attempts that run
+	last    []*attempt // for each endpoint
 
 	lost     bool // an attempt may have had an effect
 	admitted bool // a replica has accepted the token
@@ -94,8 +97,11 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
 	n := len(t.endpoints)
-	c := &call{t: t, r: r, began: leaseClock(), results: make(chan attempt, n),
-		running: map[int]bool{}, last: make([]attempt, n)}
+	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, n),
+		running: make([]bool, n), last: make([]*attempt, n)}
+	for i := range c.last {
+		c.last[i] = &notTried
+	}
 	if err := t.enter(ctx, r.lane); err != nil {
 		return attempt{}, err
 	}
@@ -104,7 +110,7 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	c.run(ctx, int(first))
 	cause := ctx.Err()
 	cancel()
-	for len(c.running) > 0 {
+	for c.pending > 0 {
 		c.record(<-c.results)
 	}
 	if c.decision != nil {
@@ -137,12 +143,12 @@ func (c *call) run(ctx context.Context, first int) {
 				c.collect(ctx, limit, func() bool { return !c.running[endpoint] })
 			}
 		}
-		if c.tooOld {
+		if c.decision != nil || c.tooOld {
 			return
 		}
 		pause := c.pause(round)
 		if c.r.key != "" && time.Until(deadline) < pause+writeAgainMin {
-			c.collect(ctx, time.Until(deadline), func() bool { return len(c.running) == 0 })
+			c.collect(ctx, time.Until(deadline), func() bool { return c.pending == 0 })
 			return
 		}
 		if c.collect(ctx, pause, c.hopeless); c.hopeless() {
@@ -162,7 +168,11 @@ func (c *call) start(ctx context.Context, endpoint int) {
 		}
 	}
 	c.running[endpoint] = true
-	go func() { c.results <- c.t.try(ctx, endpoint, c.r, hold) }()
+	c.pending++
+	go func() {
+		a := c.t.try(ctx, endpoint, c.r, hold)
+		c.results <- &a
+	}()
 }
 
 // collect records results for up to d, until the request is decided or enough returns true.
@@ -181,8 +191,9 @@ func (c *call) collect(ctx context.Context, d time.Duration, enough func() bool)
 	}
 }
 
-func (c *call) record(a attempt) {
-	delete(c.running, a.endpoint)
+func (c *call) record(a *attempt) {
+	c.running[a.endpoint] = false
+	c.pending--
 	if c.decision != nil {
 		c.lost = c.lost || a.verdict >= lost
 		return
@@ -190,14 +201,14 @@ func (c *call) record(a attempt) {
 	if c.r.needsUpgrade && (a.code == "upgrade_in_progress" || a.code == "route_not_found") {
 		c.tooOld = true
 	}
-	if a.err == nil && !c.r.accept(&a) {
+	if a.err == nil && !c.r.accept(a) {
 		a.verdict, a.err = lost, fmt.Errorf("status %d, not a valid response of callsign", a.status)
 		if c.r.key == "" {
 			a.verdict = unreachable
 		}
 	}
 	if a.verdict == decided {
-		c.decision = &a
+		c.decision = a
 	}
 	c.lost = c.lost || a.verdict == lost || a.resent
 	c.admitted = c.admitted || (a.verdict != denied && a.fromReplica())
@@ -217,7 +228,7 @@ func (c *call) record(a attempt) {
 
 // mustNotRepeat reports whether the cluster may have forgotten the key of an applied write.
 func (c *call) mustNotRepeat() bool {
-	return c.r.key != "" && (c.lost || len(c.running) > 0) && leaseClock()-c.began > repeatMax
+	return c.r.key != "" && (c.lost || c.pending > 0) && leaseClock()-c.began > repeatMax
 }
 
 // hopeless reports whether all endpoints were tried, and none gives a reason for another round.
@@ -227,7 +238,7 @@ func (c *call) hopeless() bool {
 			return false
 		}
 	}
-	return len(c.running) == 0 && !(c.lost && c.r.key != "")
+	return c.pending == 0 && !(c.lost && c.r.key != "")
 }
 
 // pause returns the time before the next round. Retry-After counts if every endpoint that can be
