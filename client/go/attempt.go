@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptrace"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -42,7 +40,7 @@ const (
 type attempt struct {
 	endpoint int
 	verdict  verdict
-	resent   bool // net/http sent it more than once, and an earlier copy may have had an effect
+	resent   bool // it was sent more than once, and an earlier copy may have had an effect
 	cut      bool // the request ended before this attempt had a response
 	// uncertain is set in the result of a request: another attempt may have had an effect.
 	uncertain bool
@@ -78,16 +76,14 @@ func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time
 }
 
 func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with access) attempt {
-	var connections atomic.Int32
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connections.Add(1) }}
-	resp, err := t.send(httptrace.WithClientTrace(ctx, trace), endpoint, r, with)
+	resp, copies, err := t.send(ctx, endpoint, r, with)
 	a := attempt{endpoint: endpoint, verdict: lost, err: err}
 	if err == nil {
 		a = judge(endpoint, resp)
-	} else if connections.Load() == 0 {
+	} else if copies == 0 {
 		a = unsent(endpoint, err)
 	}
-	a.resent = connections.Load() > 1
+	a.resent = copies > 1
 	return a
 }
 
@@ -97,7 +93,7 @@ func (t *transport) probe(ctx context.Context, endpoint int) {
 	for sleep(ctx, time.Second) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
 		r := &request{method: http.MethodHead, path: "/livez", lane: laneProbe}
-		resp, err := t.send(ctx, endpoint, r, t.credentials.get(ctx))
+		resp, _, err := t.send(ctx, endpoint, r, t.credentials.get(ctx))
 		if err == nil {
 			resp.Body.Close()
 		}

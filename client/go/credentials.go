@@ -35,6 +35,7 @@ type credentials struct {
 // credentialFiles has the last valid content of the files.
 type credentialFiles struct {
 	cfg     Config
+	targets []target
 	current access
 	loaded  [3]os.FileInfo // the files that current.pools was made from
 }
@@ -46,14 +47,14 @@ type access struct {
 	pools *pools
 }
 
-func newCredentials(cfg Config) (*credentials, error) {
+func newCredentials(cfg Config, targets []target) (*credentials, error) {
 	if cfg.KeyFile == "" {
 		cfg.KeyFile = cfg.CertFile
 	}
 	for _, path := range []*string{&cfg.TokenFile, &cfg.CAFile, &cfg.CertFile, &cfg.KeyFile} {
 		*path = absolute(*path)
 	}
-	files := credentialFiles{cfg: cfg, current: access{token: cfg.Token}}
+	files := credentialFiles{cfg: cfg, targets: targets, current: access{token: cfg.Token}}
 	if err := files.loadToken(); err != nil {
 		return nil, err
 	}
@@ -203,7 +204,7 @@ func (c *credentialFiles) loadTLS() error {
 		go old.closeIdle() // closing a TLS connection writes to it
 	}
 	guarded := c.current.token != "" && !c.cfg.InsecureToken
-	c.current.pools = newPools(tlsConfig, c.cfg.Timeout, guarded)
+	c.current.pools = newPools(c.targets, tlsConfig, c.cfg.Timeout, guarded)
 	c.loaded = files
 	return nil
 }

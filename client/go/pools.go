@@ -1,11 +1,17 @@
 package callsign
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
-	"net/http"
+	"sync"
 	"syscall"
 	"time"
+)
+
+const (
+	idleConnectionsMax = 64               // of one pool
+	idleTimeMax        = 20 * time.Second // shorter than that of the replicas
 )
 
 // lane is a class of requests with its own connections. Requests of one lane never wait for those
@@ -26,48 +32,137 @@ const (
 // the program, it also limits how many run at a time.
 var laneWidth = [laneCount]int{laneRequest: 64, laneLease: 32, laneClaim: 256, laneLock: 32, laneProbe: 32}
 
-// pools has the connections of each lane.
+// pools has the connections of each endpoint and lane.
 type pools struct {
-	plain, secure [laneCount]*http.Transport
+	byEndpoint [][laneCount]pool
 }
 
 // newPools returns empty pools. If guarded is set, http connects only to loopback.
-func newPools(tlsConfig *tls.Config, timeout time.Duration, guarded bool) *pools {
-	plainDialer := &net.Dialer{Timeout: timeout}
-	if guarded {
-		plainDialer.Control = permitLoopback // checks the addresses of host names
+func newPools(targets []target, tlsConfig *tls.Config, timeout time.Duration, guarded bool) *pools {
+	ps := &pools{byEndpoint: make([][laneCount]pool, len(targets))}
+	for i, to := range targets {
+		d := &dialer{tcp: net.Dialer{Timeout: timeout}, address: to.address}
+		if to.isSecure {
+			d.tls = tlsConfig.Clone()
+			d.tls.ServerName = to.serverName
+		} else if guarded {
+			d.tcp.Control = permitLoopback // checks the addresses of host names
+		}
+		for l, width := range laneWidth {
+			p := &ps.byEndpoint[i][l]
+			p.dialer = d
+			if width > 0 {
+				p.busy = make(chan struct{}, width)
+			}
+		}
 	}
-	p := &pools{}
-	for l, width := range laneWidth {
-		p.plain[l] = newPool(plainDialer, nil, width)
-		p.secure[l] = newPool(&net.Dialer{Timeout: timeout}, tlsConfig, width)
-	}
-	return p
+	return ps
 }
 
-func newPool(dialer *net.Dialer, tlsConfig *tls.Config, width int) *http.Transport {
-	return &http.Transport{
-		DialContext:         dialer.DialContext,
-		TLSClientConfig:     tlsConfig,
-		TLSHandshakeTimeout: dialer.Timeout,
-		MaxConnsPerHost:     width, // also counts dials that outlive their request
-		MaxIdleConnsPerHost: 64,
-		IdleConnTimeout:     20 * time.Second,
-		DisableCompression:  true,
+func (ps *pools) closeIdle() {
+	for i := range ps.byEndpoint {
+		for l := range laneWidth {
+			ps.byEndpoint[i][l].closeIdle(0)
+		}
 	}
 }
 
-func (p *pools) roundTrip(l lane, req *http.Request) (*http.Response, error) {
-	if req.URL.Scheme == "https" {
-		return p.secure[l].RoundTrip(req)
-	}
-	return p.plain[l].RoundTrip(req)
+// pool has the connections of one lane to one endpoint.
+type pool struct {
+	dialer *dialer
+	busy   chan struct{} // a value for each connection in use; nil without a limit
+
+	mu    sync.Mutex
+	idle  []*connection // the longest unused first
+	sweep *time.Timer   // runs while there are idle connections
 }
 
-func (p *pools) closeIdle() {
-	for l := range laneWidth {
-		p.plain[l].CloseIdleConnections()
-		p.secure[l].CloseIdleConnections()
+// take returns an idle connection, or else a new one. Call give after a success.
+func (p *pool) take(ctx context.Context) (*connection, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if p.busy != nil && !acquire(ctx, p.busy) {
+		return nil, ctx.Err()
+	}
+	for c := p.takeIdle(); c != nil; c = p.takeIdle() {
+		if c.isUsable() {
+			return c, nil
+		}
+		c.abort()
+	}
+	c, err := p.dialer.dial(ctx)
+	if err != nil {
+		p.leave()
+	}
+	return c, err
+}
+
+func (p *pool) leave() {
+	if p.busy != nil {
+		<-p.busy
+	}
+}
+
+func (p *pool) takeIdle() *connection {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	last := len(p.idle) - 1
+	if last < 0 {
+		return nil
+	}
+	c := p.idle[last]
+	p.idle[last] = nil
+	p.idle = p.idle[:last]
+	return c
+}
+
+// give ends the use of a connection.
+func (p *pool) give(c *connection, isReusable bool) {
+	defer p.leave()
+	if !isReusable {
+		c.abort()
+	} else if !p.keep(c) {
+		c.close()
+	}
+}
+
+func (p *pool) keep(c *connection) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.idle) == idleConnectionsMax {
+		return false
+	}
+	c.idleSince = time.Now()
+	p.idle = append(p.idle, c)
+	p.startSweep()
+	return true
+}
+
+// startSweep closes the oldest idle connection when its time is over. The caller holds the mutex.
+func (p *pool) startSweep() {
+	if p.sweep == nil && len(p.idle) > 0 {
+		p.sweep = time.AfterFunc(idleTimeMax-time.Since(p.idle[0].idleSince), func() { p.closeIdle(idleTimeMax) })
+	}
+}
+
+// closeIdle closes the connections that have been idle for at least the given time.
+func (p *pool) closeIdle(age time.Duration) {
+	p.mu.Lock()
+	count := 0
+	for count < len(p.idle) && time.Since(p.idle[count].idleSince) >= age {
+		count++
+	}
+	old := p.idle[:count]
+	p.idle = append([]*connection(nil), p.idle[count:]...)
+	if p.sweep != nil {
+		p.sweep.Stop()
+		p.sweep = nil
+	}
+	p.startSweep()
+	p.mu.Unlock()
+	for _, c := range old {
+		c.close()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -107,9 +108,7 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	}
 	defer t.leave(r.lane)
 	first := t.first.Load()
-	c.run(ctx, int(first))
-	cause := ctx.Err()
-	cancel()
+	cause := c.begin(ctx, cancel, int(first))
 	for c.pending > 0 {
 		c.record(<-c.results)
 	}
@@ -124,7 +123,45 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	return attempt{uncertain: c.lost}, c.failure(cause)
 }
 
-// run makes rounds over the endpoints until the request is decided or cannot succeed.
+// begin makes the first attempt on this goroutine, because it decides most requests. If it takes
+// too long, another goroutine makes the further ones meanwhile. begin ends all attempts with cancel,
+// and returns the error that ctx had before.
+func (c *call) begin(ctx context.Context, cancel context.CancelFunc, first int) (cause error) {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	c.running[first], c.pending = true, 1
+	var finished sync.WaitGroup
+	finished.Add(1)
+	finish := func() {
+		c.run(ctx, first)
+		cause = ctx.Err()
+		cancel()
+		finished.Done()
+	}
+	timer := time.AfterFunc(c.patience(ctx), finish)
+	a := c.t.try(ctx, first, c.r, c.r.hold)
+	if timer.Stop() {
+		c.record(&a)
+		finish()
+	} else {
+		c.results <- &a
+	}
+	finished.Wait()
+	return cause
+}
+
+// patience returns how long an attempt runs before the next one begins.
+func (c *call) patience(ctx context.Context) time.Duration {
+	if c.r.hold == 0 {
+		return patience
+	}
+	deadline, _ := ctx.Deadline()
+	return time.Until(deadline) // the probe detects silence
+}
+
+// run makes rounds over the endpoints until the request is decided or cannot succeed. The attempt at
+// the first endpoint has begun.
 func (c *call) run(ctx context.Context, first int) {
 	deadline, _ := ctx.Deadline()
 	n := len(c.last)
@@ -134,13 +171,10 @@ func (c *call) run(ctx context.Context, first int) {
 			if ctx.Err() != nil || c.decision != nil || c.mustNotRepeat() {
 				return
 			}
-			if !c.running[endpoint] {
+			hasBegun := c.running[endpoint] || (round == 0 && i == 0)
+			if !hasBegun {
 				c.start(ctx, endpoint)
-				limit := patience
-				if c.r.hold > 0 {
-					limit = time.Until(deadline) // the probe detects silence
-				}
-				c.collect(ctx, limit, func() bool { return !c.running[endpoint] })
+				c.collect(ctx, c.patience(ctx), func() bool { return !c.running[endpoint] })
 			}
 		}
 		if c.decision != nil || c.tooOld {

@@ -105,7 +105,7 @@ func TestRetriesKeepTheKey(t *testing.T) {
 	}
 }
 
-// net/http repeats a request by itself if a reused connection breaks. The response to the second
+// A request is repeated immediately if a reused connection breaks. The response to the second
 // copy says nothing about the first.
 func TestHiddenRetryIsUnknown(t *testing.T) {
 	t.Parallel()

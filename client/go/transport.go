@@ -1,6 +1,7 @@
 package callsign
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -17,6 +18,7 @@ import (
 // transport has the endpoints of a cluster, the credentials and the connections.
 type transport struct {
 	endpoints   []string
+	targets     []target     // for each endpoint
 	first       atomic.Int32 // the endpoint to begin with
 	timeout     time.Duration
 	logger      *log.Logger
@@ -39,26 +41,65 @@ func newTransport(cfg Config) (*transport, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = log.Default()
 	}
-	credentials, err := newCredentials(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("callsign: %w", err)
-	}
-	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, credentials: credentials}
+	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger}
 	for _, l := range []lane{laneRequest, laneClaim} {
 		t.running[l] = make(chan struct{}, laneWidth[l])
 	}
-	guarded := credentials.current.token != "" && !cfg.InsecureToken
 	for i, endpoint := range cfg.Endpoints {
 		u, ok := parseEndpoint(endpoint, cfg.CAFile+cfg.CertFile+cfg.KeyFile != "")
 		if !ok { // The endpoint is not shown, because it may contain a password.
 			return nil, fmt.Errorf("callsign: endpoint %d is not of the form http://host:port", i+1)
 		}
-		if ip := net.ParseIP(u.Hostname()); guarded && u.Scheme == "http" && ip != nil && !isLocal(ip) {
+		t.endpoints = append(t.endpoints, u.Scheme+"://"+u.Host)
+		t.targets = append(t.targets, newTarget(u))
+	}
+	var err error
+	if t.credentials, err = newCredentials(cfg, t.targets); err != nil {
+		return nil, fmt.Errorf("callsign: %w", err)
+	}
+	guarded := t.credentials.current.token != "" && !cfg.InsecureToken
+	for _, to := range t.targets {
+		if ip := net.ParseIP(to.serverName); guarded && !to.isSecure && ip != nil && !isLocal(ip) {
 			return nil, errInsecureToken
 		}
-		t.endpoints = append(t.endpoints, u.Scheme+"://"+u.Host)
 	}
 	return t, nil
+}
+
+// target is an endpoint in the forms that connections need.
+type target struct {
+	isSecure   bool
+	address    string // host and port, to connect to
+	serverName string // the host, for TLS
+	host       string // for the Host header
+}
+
+func newTarget(u *url.URL) target {
+	host := hostHeader(u)
+	serverName := (&url.URL{Host: host}).Hostname()
+	name := serverName
+	if strings.Contains(u.Hostname(), ":") {
+		name = u.Hostname() // with the zone of an IPv6 address
+	}
+	port := u.Port()
+	if port == "" {
+		port = map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	}
+	return target{isSecure: u.Scheme == "https", address: net.JoinHostPort(name, port), serverName: serverName, host: host}
+}
+
+// hostHeader returns the host as net/http sends it: in Punycode, and without the zone of an IPv6
+// address. The standard library exports no function for that.
+func hostHeader(u *url.URL) string {
+	var message bytes.Buffer
+	if (&http.Request{URL: u}).Write(&message) != nil {
+		return u.Host
+	}
+	req, err := http.ReadRequest(bufio.NewReader(&message))
+	if err != nil || req.Host == "" {
+		return u.Host
+	}
+	return req.Host
 }
 
 func parseEndpoint(endpoint string, hasTLS bool) (*url.URL, bool) {
@@ -118,27 +159,12 @@ func (t *transport) authorized(ctx context.Context, send func(access) attempt) a
 
 // send sends one HTTP request. It uses no proxy and follows no redirect, so the token reaches only
 // the configured endpoints.
-func (t *transport) send(ctx context.Context, endpoint int, r *request, with access) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, r.method, t.endpoints[endpoint]+r.path, bytes.NewReader(r.body))
+func (t *transport) send(ctx context.Context, endpoint int, r *request, with access) (_ *http.Response, copies int, _ error) {
+	message, err := r.message(t.targets[endpoint].host, with.token)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	req.URL.RawQuery = r.query.Encode()
-	for name, value := range r.header {
-		if value != "" {
-			req.Header.Set(name, value)
-		}
-	}
-	if r.body != nil {
-		req.Header.Set("Content-Type", "application/json")
-	}
-	if r.key != "" {
-		req.Header.Set("Idempotency-Key", r.key)
-	}
-	if with.token != "" {
-		req.Header.Set("Authorization", "Bearer "+with.token)
-	}
-	return with.pools.roundTrip(r.lane, req)
+	return with.pools.byEndpoint[endpoint][r.lane].roundTrip(ctx, r.method, message)
 }
 
 // limit applies the default time limit, plus extra, if ctx has no deadline.

@@ -40,7 +40,7 @@ func TestCredentialsWhileALookHangs(t *testing.T) {
 		}
 	}
 	write("first")
-	c, err := newCredentials(Config{TokenFile: path})
+	c, err := newCredentials(Config{TokenFile: path}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,6 +53,20 @@ func TestCredentialsWhileALookHangs(t *testing.T) {
 	for end := time.Now().Add(time.Minute); c.get(ctx).token != "second"; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the new token is not used")
+		}
+	}
+}
+
+func TestTargets(t *testing.T) {
+	for endpoint, want := range map[string]target{
+		"a.example":                 {false, "a.example:80", "a.example", "a.example"},
+		"https://a.example/":        {true, "a.example:443", "a.example", "a.example"},
+		"https://bücher.example:7":  {true, "xn--bcher-kva.example:7", "xn--bcher-kva.example", "xn--bcher-kva.example:7"},
+		"http://[fe80::1%25eth0]:7": {false, "[fe80::1%eth0]:7", "fe80::1", "[fe80::1]:7"},
+	} {
+		u, _ := parseEndpoint(endpoint, false)
+		if got := newTarget(u); got != want {
+			t.Errorf("%s: %+v", endpoint, got)
 		}
 	}
 }

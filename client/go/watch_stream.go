@@ -125,7 +125,7 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	silence := time.AfterFunc(w.beginLimit(), cancel)
 	defer silence.Stop()
 
-	resp, err := w.t.send(streamCtx, endpoint, r, with)
+	resp, _, err := w.t.send(streamCtx, endpoint, r, with)
 	if err != nil && streamCtx.Err() != nil {
 		err = errNoResponse
 	}

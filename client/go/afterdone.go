@@ -1,0 +1,8 @@
+//go:build go1.21
+
+package callsign
+
+import "context"
+
+// afterDone calls f when ctx ends, unless stop is called before. stop reports whether it was.
+func afterDone(ctx context.Context, f func()) (stop func() bool) { return context.AfterFunc(ctx, f) }

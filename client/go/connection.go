@@ -1,0 +1,209 @@
+package callsign
+
+// The goroutine of a request writes to its connection and reads the response itself. http.Transport
+// passes each request through two further goroutines, which takes more CPU time than the request.
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	headerBytesMax = 1 << 20 // of a response
+	// trustedIdleMax is the time after a response in which a connection is used without a check.
+	trustedIdleMax = time.Millisecond
+)
+
+var errBadHeader = errors.New("a header has a control character")
+
+// dialer connects to one endpoint.
+type dialer struct {
+	tcp     net.Dialer
+	address string
+	tls     *tls.Config // nil for http
+}
+
+func (d *dialer) dial(ctx context.Context) (*connection, error) {
+	// With the deadline, the dial could fail a moment before ctx has ended.
+	tcp, err := d.tcp.DialContext(hiddenDeadline{ctx}, "tcp", d.address)
+	if err != nil {
+		return nil, err
+	}
+	c := &connection{tcp: tcp, stream: tcp}
+	if d.tls != nil {
+		if c.stream, err = d.handshake(ctx, tcp); err != nil {
+			c.abort()
+			return nil, err
+		}
+	}
+	c.limited.R = c.stream
+	c.reader = bufio.NewReader(&c.limited)
+	return c, nil
+}
+
+// handshake reports to an [httptrace.ClientTrace] in ctx, as the dial does.
+func (d *dialer) handshake(ctx context.Context, tcp net.Conn) (*tls.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.tcp.Timeout)
+	defer cancel()
+	trace := httptrace.ContextClientTrace(ctx)
+	if trace != nil && trace.TLSHandshakeStart != nil {
+		trace.TLSHandshakeStart()
+	}
+	secured := tls.Client(tcp, d.tls)
+	err := secured.HandshakeContext(ctx)
+	if trace != nil && trace.TLSHandshakeDone != nil {
+		trace.TLSHandshakeDone(secured.ConnectionState(), err)
+	}
+	return secured, err
+}
+
+// connection carries one HTTP/1.1 request at a time.
+type connection struct {
+	tcp, stream net.Conn // stream is tcp, or TLS on it
+	limited     io.LimitedReader
+	reader      *bufio.Reader
+	idleSince   time.Time // zero before the first response
+}
+
+// isUsable reports whether the other side has left an idle connection open. A write on a closed one
+// would get an unknown outcome, though it had no effect.
+func (c *connection) isUsable() bool {
+	return time.Since(c.idleSince) < trustedIdleMax || isSilent(c.tcp)
+}
+
+// abort closes the connection without blocking, and interrupts its request.
+func (c *connection) abort() { c.tcp.Close() }
+
+func (c *connection) close() { c.stream.Close() }
+
+// exchange sends a request, and returns the response without reading its body.
+func (c *connection) exchange(method string, message []byte) (*http.Response, error) {
+	// A server may refuse a request and close the connection before it has read everything.
+	_, writeErr := c.stream.Write(message)
+	var req *http.Request // nil stands for all methods whose response has a body
+	if method == http.MethodHead {
+		req = &http.Request{Method: method}
+	}
+	c.limited.N = headerBytesMax
+	resp, err := http.ReadResponse(c.reader, req)
+	for err == nil && resp.StatusCode/100 == 1 {
+		resp, err = http.ReadResponse(c.reader, req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.limited.N = math.MaxInt64
+	resp.Close = resp.Close || writeErr != nil
+	return resp, nil
+}
+
+// roundTrip sends a request, and counts the copies that may have arrived. There are two if a
+// connection that was idle ends without a response. The caller closes the body.
+func (p *pool) roundTrip(ctx context.Context, method string, message []byte) (_ *http.Response, copies int, _ error) {
+	for {
+		c, err := p.take(ctx)
+		if err != nil {
+			return nil, copies, err
+		}
+		copies++
+		stop := afterDone(ctx, c.abort)
+		resp, err := c.exchange(method, message)
+		if err == nil {
+			resp.Body = &responseBody{
+				content: resp.Body, pool: p, connection: c, stop: stop,
+				isLast: resp.Close, hasEnded: resp.Body == http.NoBody,
+			}
+			return resp, copies, nil
+		}
+		stop()
+		wasStale := !c.idleSince.IsZero() && c.limited.N == headerBytesMax
+		p.give(c, false)
+		if !wasStale || copies == 2 || ctx.Err() != nil {
+			return nil, copies, err
+		}
+	}
+}
+
+// responseBody returns its connection to the pool when it is closed.
+type responseBody struct {
+	content    io.Reader
+	pool       *pool
+	connection *connection // nil after Close
+	stop       func() bool // false if the context has aborted the connection
+	isLast     bool        // the server closes the connection
+	hasEnded   bool
+}
+
+func (b *responseBody) Read(p []byte) (int, error) {
+	n, err := b.content.Read(p)
+	if err == io.EOF {
+		b.hasEnded = true
+	}
+	return n, err
+}
+
+func (b *responseBody) Close() error {
+	if c := b.connection; c != nil {
+		b.connection = nil
+		isOpen := b.stop()
+		b.pool.give(c, isOpen && b.hasEnded && !b.isLast && c.reader.Buffered() == 0)
+	}
+	return nil
+}
+
+// message returns the bytes of a request.
+func (r *request) message(host, token string) ([]byte, error) {
+	query := r.query.Encode()
+	m := make([]byte, 0, 256+len(r.path)+len(query)+len(token)+len(r.body))
+	m = appendAll(m, r.method, " ", r.path)
+	if query != "" {
+		m = appendAll(m, "?", query)
+	}
+	m = appendAll(m, " HTTP/1.1\r\nHost: ", host, "\r\nUser-Agent: callsign-go\r\n")
+	for name, value := range r.header {
+		if hasControl(value) {
+			return nil, errBadHeader
+		}
+		if value != "" {
+			m = appendAll(m, name, ": ", value, "\r\n")
+		}
+	}
+	if hasControl(token) {
+		return nil, errBadHeader
+	}
+	if token != "" {
+		m = appendAll(m, "Authorization: Bearer ", token, "\r\n")
+	}
+	if r.key != "" {
+		m = appendAll(m, "Idempotency-Key: ", r.key, "\r\n")
+	}
+	if r.body != nil {
+		m = appendAll(m, "Content-Type: application/json\r\n")
+	}
+	if r.body != nil || r.method == http.MethodPost {
+		m = appendAll(m, "Content-Length: ", strconv.Itoa(len(r.body)), "\r\n")
+	}
+	m = appendAll(m, "\r\n")
+	return append(m, r.body...), nil
+}
+
+func appendAll(b []byte, parts ...string) []byte {
+	for _, part := range parts {
+		b = append(b, part...)
+	}
+	return b
+}
+
+func hasControl(value string) bool {
+	return strings.IndexFunc(value, func(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }) >= 0
+}

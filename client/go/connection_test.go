@@ -1,0 +1,86 @@
+package callsign_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"callsign.example/callsign"
+)
+
+// serveBytes responds to each request with the given bytes, and counts the connections.
+func serveBytes(t *testing.T, response string, closes bool) (*callsign.Client, *atomic.Int32) {
+	listener := ok(net.Listen("tcp", "127.0.0.1:0"))(t)
+	t.Cleanup(func() { listener.Close() })
+	var connections atomic.Int32
+	serve := func(conn net.Conn) {
+		defer conn.Close()
+		for reader := bufio.NewReader(conn); ; {
+			if _, err := http.ReadRequest(reader); err != nil {
+				return
+			}
+			if _, err := io.WriteString(conn, response); err != nil || closes {
+				return
+			}
+		}
+	}
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			connections.Add(1)
+			go serve(conn)
+		}
+	}()
+	return newClient(t, callsign.Config{Endpoints: []string{listener.Addr().String()}, Timeout: limit}), &connections
+}
+
+func TestConnectionsAreReusedOnlyAfterCompleteResponses(t *testing.T) {
+	t.Parallel()
+	sized := fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(entryJSON), entryJSON)
+	chunked := fmt.Sprintf("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", len(entryJSON), entryJSON)
+	for name, test := range map[string]struct {
+		response    string
+		closes      bool
+		connections int32
+	}{
+		"sized":             {sized, false, 1},
+		"chunked":           {chunked, false, 1},
+		"interim":           {"HTTP/1.1 103 Early Hints\r\n\r\n" + sized, false, 1},
+		"connection: close": {strings.Replace(sized, "\r\n", "\r\nConnection: close\r\n", 1), false, 3},
+		"until the end":     {"HTTP/1.0 200 OK\r\n\r\n" + entryJSON, true, 3},
+		"silently closed":   {sized, true, 3},
+		"surplus response":  {sized + strings.Replace(sized, "200", "500", 1), false, 3},
+	} {
+		c, connections := serveBytes(t, test.response, test.closes)
+		for i := 0; i < 3; i++ {
+			ok(c.Get(testContext(t), "a"))(t)
+		}
+		if connections.Load() != test.connections {
+			t.Errorf("%s: %d connections", name, connections.Load())
+		}
+	}
+}
+
+func TestWriteToClosedConnectionHasNoEffect(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(reply(200, entryJSON))
+	c := newClient(t, callsign.Config{Endpoints: []string{server.URL}, Timeout: limit})
+	ok(c.Get(testContext(t), "a"))(t)
+	server.Close()
+	time.Sleep(2 * time.Millisecond) // a connection is checked only after a millisecond
+	result(c.Put(testContext(t), "a", 1, 2))(t, "unavailable")
+}
+
+func TestTokenWithLineBreakIsNotSent(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(reply(200, entryJSON))
+	defer server.Close()
+	c := newClient(t, callsign.Config{Endpoints: []string{server.URL}, Token: "abc\n"})
+	result(c.Get(testContext(t), "a"))(t, "unavailable")
+}
