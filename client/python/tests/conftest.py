@@ -2,7 +2,10 @@
 
 import itertools
 import os
+import subprocess
+import sys
 import threading
+from pathlib import Path
 
 import pytest
 from support import LIMIT, by_name, until
@@ -11,6 +14,7 @@ from callsign import Client, _threads
 from callsign.testing import Sandbox
 
 ENV_IDS = itertools.count(2)
+RELEASE = Path(__file__).parents[3] / "tests" / "lib" / "release.py"
 
 
 @pytest.fixture(autouse=True)
@@ -29,6 +33,17 @@ def isolation(monkeypatch, tmp_path):
 def shared():
     with Sandbox(1) as sandbox:
         yield sandbox
+
+
+@pytest.fixture(scope="session")
+def released():
+    """The directory with the programs of the last release that has no locks."""
+    done = subprocess.run([sys.executable, RELEASE], env=os.environ | {"CALLSIGN_RELEASE": "0.3.0"},
+                          capture_output=True, text=True)
+    if done.returncode == 77:
+        pytest.skip(done.stdout + done.stderr)
+    assert done.returncode == 0, done.stderr
+    return Path(done.stdout.strip())
 
 
 @pytest.fixture

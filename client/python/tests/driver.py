@@ -2,7 +2,7 @@
 
 driver.py put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 driver.py watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-driver.py elect NAME TTL_MS | settings
+driver.py elect NAME TTL_MS | lock NAME TTL_MS | settings
 driver.py many      reads lines of JSON: [DIRECTORY, VARIABLES, ARGUMENTS]
 """
 
@@ -59,6 +59,8 @@ def call(client: callsign.Client, arguments: list[str]) -> str:
             sys.exit(0)
         case ["elect", name, ttl_ms]:
             elect(client, name, int(ttl_ms) / 1000)
+        case ["lock", name, ttl_ms]:
+            hold(client, name, int(ttl_ms) / 1000)
     sys.exit(__doc__)
 
 
@@ -115,12 +117,25 @@ def elect(client: callsign.Client, name: str, ttl: float) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     while True:
         with client.lead(name, ttl=ttl) as leader:
-            while True:
-                moment = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
-                if not leader.leading:
-                    break
-                say(f"work {leader.token} {moment}")
-                time.sleep(WORK_PERIOD)
+            work(leader)
+
+
+def hold(client: callsign.Client, name: str, ttl: float) -> None:
+    """As `elect`, with the locks of one session."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    with client.session(ttl=ttl) as session:
+        while True:
+            with session.lock(name) as lock:
+                work(lock)
+
+
+def work(holder: callsign.Leadership | callsign.Lock) -> None:
+    while True:
+        moment = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+        if holder.time_left == 0:
+            return
+        say(f"work {holder.token} {moment}")
+        time.sleep(WORK_PERIOD)
 
 
 def describe_settings() -> str:

@@ -10,6 +10,8 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.error
+import urllib.request
 from pathlib import Path
 
 import callsign
@@ -38,6 +40,27 @@ def holder(client, name):
         return client.get(name)
     except callsign.NotFound:
         return None
+
+
+def http_json(sandbox, path, body=None):
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(sandbox.endpoints[0] + path, data,
+                                     {"Content-Type": "application/json"})
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        response = opener.open(request, timeout=LIMIT)
+    except urllib.error.HTTPError as error:
+        response = error
+    with response:
+        return json.load(response)
+
+
+def tickets_on(sandbox, name, env_id=1):
+    return http_json(sandbox, f"/api/locks?env_id={env_id}&name={name}")["locks"]
+
+
+def has_locks(sandbox):
+    return "locks" in http_json(sandbox, "/api/locks?name=any")
 
 
 def end_lease(sandbox, node_id):

@@ -6,7 +6,7 @@ import time
 import pytest
 from support import LIMIT, until
 
-from callsign import LeadershipLost
+from callsign import LeadershipLost, LockLost
 
 
 @pytest.fixture
@@ -89,5 +89,63 @@ def test_cancelled_leader_and_candidate_leave_nothing(run):
             task.cancel()
         await asyncio.wait(tasks)
         assert all(task.cancelled() for task in tasks) and await client.list() == []
+
+    run(check)
+
+
+def test_lock_is_awaited_or_entered(run):
+    async def check(client):
+        async with client.session() as session:
+            async with session.lock("a") as first:
+                assert (await client.get("a")).revision == first.token
+            async with await session.try_lock("a") as second:
+                third = asyncio.create_task(session.lock("a"))
+            lock = await third
+            assert first.token < second.token < lock.token and not await lock.wait_lost(0)
+            await lock.release()
+            assert await client.list() == []
+
+    run(check)
+
+
+def test_lost_lock_cancels_the_body(run):
+    async def check(client):
+        async with client.session() as session:
+            with pytest.raises(LockLost):
+                async with session.lock("a"):
+                    await client.remove("a")
+                    await asyncio.Event().wait()
+            assert not asyncio.current_task().cancelling()
+            async with session.try_lock("a") as lock:
+                assert lock.held
+
+    run(check)
+
+
+def test_blocked_loop_ends_a_lock(run):
+    async def check(client):
+        async with client.session(ttl=1) as session:
+            with pytest.raises(LockLost):
+                async with session.lock("a") as lock:
+                    until(lambda: not lock.held)
+                    await asyncio.Event().wait()
+
+    run(check)
+
+
+def test_lock_that_is_cancelled_at_any_point_is_released(run):
+    async def check(client):
+        async def hold():
+            async with session.lock("a"):
+                pass
+
+        async with client.session(ttl=600) as session:
+            for iterations in range(60):
+                task = asyncio.create_task(hold())
+                for _ in range(iterations):
+                    await asyncio.sleep(0)
+                task.cancel()
+                await asyncio.wait([task])
+                await (await session.lock("a")).release()
 
     run(check)

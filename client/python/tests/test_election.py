@@ -2,17 +2,19 @@
 
 import asyncio
 import contextlib
+import dataclasses
+import os
 import signal
+import socket
 import subprocess
 import sys
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import DRIVER, LIMIT, command, holder, spawn, until, warnings_of
+from support import DRIVER, LIMIT, command, has_locks, holder, spawn, tickets_on, until, warnings_of
 
-from callsign import _election
+from callsign import Client, Refused
 from callsign._transport import Transport
 
 
@@ -21,17 +23,8 @@ def lead_once(client, **options):
         return leader.token
 
 
-@pytest.fixture
-def rival_seen(monkeypatch):
-    """Set when a candidate has noted a holder, which no replica shows."""
-    seen, note = threading.Event(), _election._Rivals.note
-
-    async def spy(*arguments):
-        await note(*arguments)
-        seen.set()
-
-    monkeypatch.setattr(_election._Rivals, "note", spy)
-    return seen
+def states(sandbox, env_id=1):
+    return [ticket["state"] for ticket in tickets_on(sandbox, "job", env_id)]
 
 
 def test_successor_has_a_higher_token(client):
@@ -68,71 +61,73 @@ def test_leadership_ends_before_its_lease(shared, client):
         assert overlap.result(LIMIT) is False
 
 
-def test_heartbeat_notices_a_removed_name_without_a_watch(client, monkeypatch):
-    monkeypatch.setattr(_election.AsyncLeadership, "_guard", lambda self, _: self._await_loss())
-    with client.lead("job", ttl=3) as leader:
-        client.remove("job")
-        assert leader.wait_lost(LIMIT)
+def test_wait_zero_tries_once(client):
+    with client.lead("job", ttl=600, wait=0) as first:
+        assert first.leading
+        with pytest.raises(TimeoutError, match="name_taken"), client.lead("job", wait=0):
+            pass
+    with client.lead("job", wait=0) as second:
+        assert second.token > first.token
 
 
-def test_successor_waits_for_a_leader_whose_name_was_removed(client, rival_seen):
+def test_node_tells_who_leads(client):
+    with client.lead("job") as leader:
+        assert client.node(leader.node_id).attributes == {
+            "callsign.lead": "1", "callsign.host": socket.gethostname(),
+            "callsign.pid": str(os.getpid()),
+        }
+
+
+def test_cancelled_wait_leaves_no_ticket(shared, env_id, client):
+    with client.lead("job", ttl=600) as leader:
+        with pytest.raises(TimeoutError), client.lead("job", ttl=600, wait=0.3):
+            pass
+        until(lambda: len(tickets_on(shared, "job", env_id)) == 1)
+    assert lead_once(client) > leader.token
+
+
+def test_successor_that_never_saw_the_leader_waits_for_its_work(shared, env_id, client):
     with ThreadPoolExecutor() as pool:
         with client.lead("job", ttl=600) as first:
-            second = pool.submit(lead_once, client)
-            assert rival_seen.wait(LIMIT)
             client.remove("job")
-            until(lambda: holder(client, "job"))
-            with pytest.raises(TimeoutError):
-                second.result(1)
+            assert first.wait_lost(LIMIT)
+            second = pool.submit(lead_once, client)
+            until(lambda: states(shared, env_id) == ["lost", "waiting"])
         assert second.result(LIMIT) > first.token
 
 
-def test_successor_waits_one_lease_of_another_kind_of_holder(client, rival_seen):
-    with ThreadPoolExecutor() as pool, client.session(ttl=3) as session:
-        session.put("job")
-        second = pool.submit(lead_once, client)
-        assert rival_seen.wait(LIMIT)
-        removed = time.monotonic()
-        session.remove("job")
-        second.result(LIMIT)
-        assert time.monotonic() - removed >= 3
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_restore_ends_the_leadership_and_keeps_the_candidate(sandbox, own_client, tmp_path):
+    subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
+    with ThreadPoolExecutor() as pool:
+        with own_client.lead("job", ttl=600) as first:
+            second = pool.submit(lead_once, own_client, ttl=2)
+            until(lambda: states(sandbox) == ["held", "waiting"])
+            restored = time.monotonic()
+            subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"),
+                           check=True)
+            assert first.wait_lost(LIMIT)
+            until(lambda: states(sandbox) == ["expiring", "waiting"])
+        assert second.result(LIMIT) > first.token
+        assert time.monotonic() - restored >= 2
 
 
 @pytest.mark.callsign_sandbox(replicas=1)
-def test_candidate_waits_one_lease_after_a_restore(sandbox, own_client, rival_seen, tmp_path):
-    subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
-    own_client.put("job", 1, 1)
-    with ThreadPoolExecutor() as pool:
-        candidate = pool.submit(lead_once, own_client, ttl=3)
-        assert rival_seen.wait(LIMIT)
-        restored = time.monotonic()
-        subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"), check=True)
-        candidate.result(LIMIT)
-        assert time.monotonic() - restored >= 3
+def test_leader_that_stopped_in_an_outage_releases_afterwards(sandbox):
+    with sandbox.client(timeout=2) as client:
+        with client.lead("job", ttl=600) as first:
+            sandbox.kill(1)
+        sandbox.restart(1)
+        assert lead_once(client) > first.token
 
 
-@pytest.mark.callsign_sandbox(replicas=1)
-def test_candidate_removes_a_late_put_of_its_old_node(sandbox, own_client, monkeypatch, tmp_path):
-    subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
-    own_client.put("job", 1, 1)
-    nodes, late, send = [], threading.Event(), Transport.send
-
-    async def delay_puts(transport, request, timeout):
-        if request.method == "PUT":
-            nodes.append(int(request.path.rpartition("/")[2]))
-        while request.vital and request.path == "/api/registry" and not late.is_set():
-            await asyncio.sleep(0.02)
-        return await send(transport, request, timeout)
-
-    monkeypatch.setattr(Transport, "send", delay_puts)
-    with ThreadPoolExecutor() as pool:
-        candidate = pool.submit(lead_once, own_client, ttl=2)
-        until(lambda: nodes and own_client.node(nodes[0]))
-        subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"), check=True)
-        until(lambda: len(nodes) > 1)
-        own_client.put("job", nodes[0], 1)  # the put of the first node arrives
-        late.set()
-        assert candidate.result(LIMIT)
+@pytest.mark.callsign_sandbox(replicas=1, secure=True)
+def test_refused_candidate_raises(sandbox, tmp_path):
+    token = subprocess.check_output(command("token", "create", "reader", "read"), text=True)
+    (tmp_path / "token").write_text(token)
+    settings = dataclasses.replace(sandbox.settings, token_file=tmp_path / "token")
+    with Client(settings, timeout=LIMIT) as client, pytest.raises(Refused, match="forbidden"):
+        lead_once(client)
 
 
 def test_closing_the_client_does_not_free_the_name_of_a_working_leader(shared, env_id, client):
@@ -157,19 +152,22 @@ def test_lost_response_to_the_registration(sandbox, own_client, monkeypatch):
     send = Transport.send
 
     async def lose_puts(transport, request, timeout):
-        if (request.method, request.path) == ("POST", "/api/registry") and not lost:
+        if request.method == "POST" and request.path == path and not lost:
             lost.append(await asyncio.to_thread(sandbox.lose_response))
         return await send(transport, request, timeout)
 
-    lost = []
+    lost, path = [], "/api/locks" if has_locks(sandbox) else "/api/registry"
     monkeypatch.setattr(Transport, "send", lose_puts)
     with own_client.lead("job", ttl=600, wait=LIMIT) as leader:
         assert lost and own_client.get("job").revision == leader.token
 
 
 @pytest.mark.callsign_sandbox(replicas=1)
-def test_competes_with_the_command(sandbox, own_client):
+@pytest.mark.parametrize("release", ["this", "0.3.0"])
+def test_competes_with_the_command(sandbox, own_client, release, request):
     arguments = command("run", "job", "--", "sh", "-c", "echo $CALLSIGN_REVISION; exec cat")
+    if release != "this":
+        arguments[0] = request.getfixturevalue("released") / "callsign"
     with contextlib.ExitStack() as stack:
         with own_client.lead("job", ttl=600) as first:
             run = stack.enter_context(spawn(*arguments, stdin=subprocess.PIPE))
@@ -178,6 +176,33 @@ def test_competes_with_the_command(sandbox, own_client):
             pass
         run.stdin.close()
         assert first.token < token < lead_once(own_client)
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_released_command_waits_for_a_leader_whose_name_was_removed(sandbox, own_client, released):
+    arguments = [released / "callsign", "run", "job", "--", "sh", "-c", "echo $CALLSIGN_REVISION"]
+    with contextlib.ExitStack() as stack:
+        with own_client.lead("job", ttl=600) as first:
+            run = stack.enter_context(spawn(*arguments))
+            own_client.remove("job")
+            assert first.wait_lost(LIMIT)
+            with pytest.raises(subprocess.TimeoutExpired):
+                run.wait(1)
+        assert int(run.stdout.readline()) > first.token
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_waits_for_a_released_command_whose_name_was_removed(sandbox, own_client, released):
+    script = "trap '' TERM; echo $CALLSIGN_REVISION; exec cat"
+    arguments = [released / "callsign", "run", "job", "--ttl", "600", "--", "sh", "-c", script]
+    with ThreadPoolExecutor() as pool, spawn(*arguments, stdin=subprocess.PIPE) as run:
+        token = int(run.stdout.readline())
+        second = pool.submit(lead_once, own_client)
+        until(lambda: states(sandbox) == ["registered", "waiting"])
+        own_client.remove("job")
+        assert states(sandbox) == ["lost", "waiting"]
+        run.stdin.close()
+        assert second.result(LIMIT) > token
 
 
 def test_no_overlap_under_faults(sandbox, own_client, tmp_path):
@@ -193,8 +218,8 @@ def test_no_overlap_under_faults(sandbox, own_client, tmp_path):
 
     with contextlib.ExitStack() as stack:
         output = stack.enter_context(log.open("a"))
-        arguments = [sys.executable, DRIVER, "elect", "job", "2000"]
-        drivers = [stack.enter_context(subprocess.Popen(arguments, stdout=output)) for _ in "ab"]
+        commands = [[sys.executable, DRIVER, verb, "job", "2000"] for verb in ("elect", "lock")]
+        drivers = [stack.enter_context(subprocess.Popen(line, stdout=output)) for line in commands]
         for driver in drivers:
             stack.callback(driver.kill)
         for fault in sandbox.kill, sandbox.isolate:

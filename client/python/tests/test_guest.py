@@ -222,6 +222,82 @@ def test_exit_ends_sessions_but_no_leadership_that_may_work(program, client):
     assert names(client) == ["job"]
 
 
+@pytest.mark.parametrize("ended", [False, True])
+def test_exit_keeps_the_node_of_a_lock_that_may_work(program, client, ended):
+    run_python(program(f"""
+        def hold():
+            with client.session(ttl=600) as session:
+                session.put("name")
+                locks.append(session.lock("lock"))
+                threading.Event().wait()
+        client, locks = connect(), []
+        threading.Thread(target=hold, daemon=True).start()
+        while not locks:
+            time.sleep(0.02)
+        if {ended}:
+            locks[0].release()
+    """))
+    assert names(client) == ([] if ended else ["lock", "name"])
+
+
+def test_collector_releases_a_block_but_no_lock_that_may_work(program, client):
+    assert run_python(program("""
+        def hold():
+            with client.session(ttl=600) as session, session.lock("block"):
+                yield session.lock("kept")
+        gc.disable()
+        with connect() as client:
+            cycle = [hold()]
+            cycle.append(cycle)
+            lock = next(cycle[0])
+            del cycle
+            client._runner().post(gc.collect)
+            print(lock.wait_lost(60))
+        """)) == "True\n"
+    assert names(client) == ["kept"]
+
+
+def test_gevent_with_locks_and_an_election(program, client):
+    assert run_python(GEVENT + program("""
+        def count():
+            with session.lock("a"):
+                value = counter[0]
+                gevent.sleep(0.001)
+                counter[0] = value + 1
+        def on_elected(leader):
+            print(threading.get_native_id() == os.getpid())
+            election.resign()
+        counter = [0]
+        with connect() as client, client.session(ttl=600) as session:
+            with session.lock("a"), gevent.Timeout(0.05, False):
+                session.lock("a")
+            gevent.joinall([gevent.spawn(count) for _ in range(20)], raise_error=True)
+            election = client.elect("job", on_elected=on_elected)
+            print(election.wait(), *counter)
+    """)).split() == ["True", "True", "20"]
+    assert names(client) == []
+
+
+def test_asyncio_run_releases_a_lock_after_its_work(shared, env_id, client):
+    seen, tasks = [], []
+
+    async def serve(own, locked):
+        async with own, own.session(ttl=600) as session, session.lock("a") as lock:
+            try:
+                locked.set()
+                await asyncio.Event().wait()
+            finally:
+                seen.append((await own.get("a")).revision == lock.token and lock.held)
+
+    async def main():
+        own, locked = shared.async_client(env_id=env_id, timeout=LIMIT), asyncio.Event()
+        tasks.append(asyncio.create_task(serve(own, locked)))
+        await locked.wait()
+
+    asyncio.run(main())
+    assert seen == [True] and names(client) == []
+
+
 def test_asyncio_run_releases_names_after_the_work(shared, env_id, client):
     seen, tasks = [], []
 

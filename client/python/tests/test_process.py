@@ -24,9 +24,12 @@ def test_child_leaves_everything_of_the_parent_alone(sandbox):
               client.lead("job", ttl=600) as leader, client.watch("w/") as watch):
             watch.next()
             session.put("parent")
+            lock = session.lock("lock")
             if os.fork() == 0:
+                assert not lock.held and lock.wait_lost()
+                lock.release()
                 assert not leader.leading and leader.wait_lost() and session.time_left == 0
-                for call in watch.next, lambda: session.put("x"):
+                for call in watch.next, lambda: session.put("x"), lambda: session.lock("x"):
                     try:
                         call()
                     except callsign.Closed as error:
@@ -35,9 +38,9 @@ def test_child_leaves_everything_of_the_parent_alone(sandbox):
                     own.put("w/child")
                 gc.collect()
                 sys.exit()
-            assert os.wait()[1] == 0 and leader.leading
+            assert os.wait()[1] == 0 and leader.leading and lock.held
             print(watch.next().kind, watch.next().kind, *(e.name for e in client.list()))
-    """).split() == ["forked", "forked", "put", "remove", "job", "parent"]
+    """).split() == ["forked", "forked", "forked", "put", "remove", "job", "lock", "parent"]
 
 
 @pytest.mark.callsign_sandbox(replicas=1)

@@ -13,6 +13,7 @@ from ._errors import (
     Conflict,
     Error,
     LeadershipLost,
+    LockLost,
     NotFound,
     OutcomeUnknown,
     Refused,
@@ -23,20 +24,26 @@ from ._model import BatchResult, Claim, Entry, Event, Get, Node, Put, Remove
 # pytest imports this package for every project, so aiohttp and ssl are loaded on first use.
 _LAZY = {
     "AsyncClient": "_client",
+    "AsyncElection": "_background",
     "AsyncLeadership": "_election",
+    "AsyncLock": "_lock",
     "AsyncSession": "_session",
     "AsyncWatch": "_watch",
     "Client": "_blocking",
+    "Election": "_background",
     "Leadership": "_blocking",
+    "Lock": "_blocking",
     "Session": "_blocking",
     "Settings": "_settings",
     "Watch": "_blocking",
 }
 
 if TYPE_CHECKING:
-    from ._blocking import Client, Leadership, Session, Watch
+    from ._background import AsyncElection, Election
+    from ._blocking import Client, Leadership, Lock, Session, Watch
     from ._client import AsyncClient
     from ._election import AsyncLeadership
+    from ._lock import AsyncLock
     from ._session import AsyncSession
     from ._settings import Settings
     from ._watch import AsyncWatch
@@ -53,7 +60,9 @@ else:
 
 __all__ = [
     "AsyncClient",
+    "AsyncElection",
     "AsyncLeadership",
+    "AsyncLock",
     "AsyncSession",
     "AsyncWatch",
     "BatchResult",
@@ -62,12 +71,15 @@ __all__ = [
     "Closed",
     "ConfigError",
     "Conflict",
+    "Election",
     "Entry",
     "Error",
     "Event",
     "Get",
     "Leadership",
     "LeadershipLost",
+    "Lock",
+    "LockLost",
     "Node",
     "NotFound",
     "OutcomeUnknown",

@@ -8,10 +8,12 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 from . import _system, _threads
 from ._activity import Activity, Scope
+from ._background import Election, OnCandidate
 from ._client import AsyncClient
-from ._election import AsyncLeadership
+from ._election import AsyncLeadership, check_options
 from ._errors import Closed, Error
 from ._health import OnError
+from ._lock import AsyncLock
 from ._model import Entry, Event
 from ._runner import Runner, run_once
 from ._session import AsyncSession, OnLost
@@ -43,14 +45,71 @@ def _blocking(
     return call
 
 
-class _Handle(_Facade[A]):
-    """An activity, which stays with the process that has started it."""
+class _Handle(_Facade[C]):
+    """An object that stays with the process that has started it."""
 
-    def __init__(self, runner: Runner, core: A) -> None:
+    def __init__(self, runner: Runner, core: C) -> None:
         self._own_runner, self._core = runner, core
 
     def _runner(self) -> Runner:
         return self._own_runner
+
+
+class Lock(_Handle[AsyncLock]):
+    """The blocking form of `AsyncLock`. Nothing interrupts the work: check `held`."""
+
+    def __init__(self, runner: Runner, core: AsyncLock, session: AsyncSession) -> None:
+        super().__init__(runner, core)
+        self._session = session
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.release()
+
+    @property
+    def name(self) -> str:
+        """The name that is locked."""
+        return self._core.name
+
+    @property
+    def token(self) -> int:
+        """The fencing token. Each later holder has a higher one."""
+        return self._core.token
+
+    @property
+    def time_left(self) -> float:
+        """How long the lock lasts unless the name is taken away. 0 is final."""
+        return self._core.time_left
+
+    @property
+    def held(self) -> bool:
+        """Whether time is left. Check it before each step of the work."""
+        return self._core.held
+
+    def wait_lost(self, timeout: float | None = None) -> bool:
+        """Waits for the loss or the release. Returns False if the lock lasts beyond `timeout`."""
+        try:
+            return self._runner().call(lambda: self._core.wait_lost(timeout))
+        except Closed:
+            return True
+
+    def release(self) -> None:
+        """States that the work has stopped, and waits until the cluster has freed the name.
+
+        It never fails, and any thread may call it, also again. If it is interrupted, or the
+        client's timeout passes, the session completes it in the background.
+        """
+        self._core._ticket.lost = True
+        self._runner().post(self._core._request_release)
+        if not _threads.may_wait():  # the garbage collector can close a generator anywhere
+            return
+        try:
+            self._runner().call(self._core.release)
+        except Closed as error:
+            if error.code != "forked" and self._session._was_last_lock(self._core._ticket):
+                run_once(self._session._drop_late)
 
 
 class Session(_Handle[AsyncSession]):
@@ -61,6 +120,31 @@ class Session(_Handle[AsyncSession]):
     set_attributes = _blocking(AsyncSession.set_attributes)
     claim = _blocking(AsyncSession.claim)
     confirm = _blocking(AsyncSession.confirm)
+
+    def lock(self, name: str, wait: float | None = None, *, margin: float | None = None) -> Lock:
+        """Waits for the lock on a name, in the order of arrival. Release it, or use `with`.
+
+        Work only while `held` is true. It turns false `margin` (by default ttl / 10) before the
+        lease can expire, which is the time that one step of the work may take. An outage prolongs
+        the wait; TimeoutError is raised after `wait`, and 0 tries once. A failed or interrupted
+        call leaves nothing held. A lock is not reentrant: a second call waits like any other.
+        """
+        core = self._core._new_lock(name, margin, wait == 0)
+        return self._acquire(core, lambda: self._core._lock(core, wait))
+
+    def try_lock(self, name: str, *, margin: float | None = None) -> Lock:
+        """As `lock`, but raises `Conflict` unless the name is free, or `Unavailable`."""
+        core = self._core._new_lock(name, margin, True)
+        return self._acquire(core, lambda: self._core._try_lock(core))
+
+    def _acquire(self, core: AsyncLock, call: Callable[[], Coroutine[Any, Any, object]]) -> Lock:
+        lock = Lock(self._runner(), core, self._core)
+        try:
+            self._runner().call(call)
+        except BaseException:  # an interruption can come after the grant
+            self._runner().post(core._request_release)
+            raise
+        return lock
 
     @property
     def node_id(self) -> int:
@@ -183,7 +267,7 @@ class Client(_Facade[AsyncClient]):
     def close(self) -> None:
         """Ends all sessions, watches and connections of this process, and the thread.
 
-        A leadership that is still in use is lost, and is released when its block is left.
+        A leadership or lock that is still in use is lost, and is freed when its work has ended.
         """
         self._core._closed = True
         if runner := self._runners.get(_system.process()):
@@ -220,18 +304,18 @@ class Client(_Facade[AsyncClient]):
 
     @contextlib.contextmanager
     def watch(
-        self, prefix: str = "", *, name: str | None = None, during: Leadership | None = None,
+        self, prefix: str = "", *, name: str | None = None, during: Leadership | Lock | None = None,
         exact: bool = False, addresses: bool = False, outages: bool = False,
     ) -> Iterator[Watch]:
-        """Follows the names with a prefix, until the leadership `during` ends.
+        """Follows the names with a prefix, until the leadership or lock `during` ends.
 
         `exact` or `name` selects one name instead. With `addresses`, entries have the address and
         attributes of their node, and a change of these is a "put" for each of its names. `outages`
         adds the events "disconnected" and "reconnected".
         """
-        leadership = during._core if during else None
+        limit = during._core if during else None
         with self._running(
-            lambda scope: AsyncWatch(scope, prefix, name, leadership, exact=exact,
+            lambda scope: AsyncWatch(scope, prefix, name, limit, exact=exact,
                                      addresses=addresses, outages=outages)
         ) as core:
             yield Watch(self._runner(), core)
@@ -246,14 +330,43 @@ class Client(_Facade[AsyncClient]):
         Work only while `leading` is true. It turns false `margin` (by default ttl / 10) before
         the lease can expire, which is the time that one step of the work may take. After a crash,
         the name has no leader for `ttl`. An outage prolongs the campaign; TimeoutError is raised
-        after `wait`. `on_error` is as for a session.
+        after `wait`, and 0 tries once. `on_error` is as for a session.
         """
         [on_error] = _in_background(on_error)
+        with self._leading(
+            lambda scope: AsyncLeadership(scope, name, ttl, address, wait, margin, on_error)
+        ) as leadership:
+            yield leadership
+
+    def elect(
+        self, name: str, *, on_elected: Callable[[Leadership], object] | None = None,
+        on_ended: Callable[[Leadership], object] | None = None, ttl: float = 10.0,
+        address: str | None = None, margin: float | None = None, on_error: OnError | None = None,
+    ) -> Election:
+        """Campaigns in the background, also after each loss, until it resigns or the client closes.
+
+        `on_elected(leadership)` may start the work and return, or work while `leading` is true.
+        When it has returned and the leadership is over for any reason, `on_ended(leadership)` must
+        stop the work. Only then is the name freed. Both run in a thread or greenlet of the
+        election. If `on_elected` raises, the candidate steps down. The rest is as for `lead`.
+        """
+        check_options(name, ttl, margin)
+        if self._core._closed:
+            raise Closed("closed", "the client is closed")
+        [on_error] = _in_background(on_error)
+
+        def lead(on_candidate: OnCandidate) -> contextlib.AbstractContextManager[Leadership]:
+            return self._leading(lambda scope: on_candidate(
+                AsyncLeadership(scope, name, ttl, address, None, margin, on_error)
+            ))
+
+        return Election(name, lead, on_elected, on_ended)
+
+    @contextlib.contextmanager
+    def _leading(self, make: Callable[[Scope], AsyncLeadership]) -> Iterator[Leadership]:
         core = None
         try:
-            with self._running(
-                lambda scope: AsyncLeadership(scope, name, ttl, address, wait, margin, on_error)
-            ) as core:
+            with self._running(make) as core:
                 yield Leadership(self._runner(), core)
         finally:
             if core is not None and core._outlives_client:

@@ -9,9 +9,11 @@ from typing import Self
 
 from . import _requests, _system
 from ._activity import Scope, running, stop_all
-from ._election import AsyncLeadership
-from ._errors import Closed, ConfigError, Conflict, LeadershipLost, Refused
+from ._background import AsyncElection, OnCandidate
+from ._election import AsyncLeadership, check_options
+from ._errors import Closed, ConfigError, Conflict, Refused
 from ._health import OnError
+from ._lock import AsyncLock
 from ._model import BatchResult, Claim, Entry, Get, Node, Put, Remove, with_node
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
@@ -50,7 +52,7 @@ class AsyncClient:
     async def close(self) -> None:
         """Ends all sessions, watches and connections.
 
-        A leadership that is still in use is lost, and is released when its block is left.
+        A leadership or lock that is still in use is lost, and is freed when its work has ended.
         """
         self._closed = True
         if (scope := self._scope) is None or scope.transport.inherited:
@@ -196,10 +198,11 @@ class AsyncClient:
 
     @contextlib.asynccontextmanager
     async def watch(
-        self, prefix: str = "", *, name: str | None = None, during: AsyncLeadership | None = None,
-        exact: bool = False, addresses: bool = False, outages: bool = False,
+        self, prefix: str = "", *, name: str | None = None,
+        during: AsyncLeadership | AsyncLock | None = None, exact: bool = False,
+        addresses: bool = False, outages: bool = False,
     ) -> AsyncIterator[AsyncWatch]:
-        """Follows the names with a prefix, until the leadership `during` ends.
+        """Follows the names with a prefix, until the leadership or lock `during` ends.
 
         `exact` or `name` selects one name instead. With `addresses`, entries have the address and
         attributes of their node, and a change of these is a "put" for each of its names. `outages`
@@ -220,32 +223,43 @@ class AsyncClient:
         When the leadership ends, the body is cancelled and `LeadershipLost` is raised. That
         happens `margin` (by default ttl / 10) before the lease can expire, which is the time that
         the body has to stop. After a crash, the name has no leader for `ttl`. An outage prolongs
-        the campaign; TimeoutError is raised after `wait`. `on_error` is as for a session.
+        the campaign; TimeoutError is raised after `wait`, and 0 tries once. `on_error` is as for a
+        session.
         """
         leadership = AsyncLeadership(self._open(), name, ttl, address, wait, margin, on_error)
-        limit, inside = asyncio.timeout(None), True
+        async with _leading(leadership), leadership._limit():
+            yield leadership
 
-        def on_lost(_: object) -> None:
-            if inside:
-                limit.reschedule(0)
+    def elect(
+        self, name: str, *, on_elected: Callable[[AsyncLeadership], object] | None = None,
+        on_ended: Callable[[AsyncLeadership], object] | None = None, ttl: float = 10.0,
+        address: str | None = None, margin: float | None = None, on_error: OnError | None = None,
+    ) -> AsyncElection:
+        """Campaigns in the background, also after each loss, until it resigns or the client closes.
 
-        async def release_late() -> None:
-            if leadership._outlives_client and asyncio._get_running_loop():
-                await asyncio.wait([Cleanup(leadership._release_late())])
+        `on_elected(leadership)` may start the work and return, or be a coroutine function that
+        works until it is cancelled. When it has returned and the leadership is over for any
+        reason, `on_ended(leadership)` must stop the work, and may also be a coroutine function.
+        Only then is the name freed. If `on_elected` raises, the candidate steps down. The rest is
+        as for `lead`.
+        """
+        check_options(name, ttl, margin)
+        self._open()  # raises if the client is closed
 
-        lost = LeadershipLost("leadership_lost", f"no longer leads {name!r}")
-        async with contextlib.AsyncExitStack() as stack:
-            stack.push_async_callback(release_late)
-            await stack.enter_async_context(running(leadership))
-            if not leadership.leading:  # the event loop was blocked since the election
-                raise lost
-            try:
-                async with limit:
-                    leadership._lost.add_done_callback(on_lost)
-                    yield leadership
-            except TimeoutError as error:
-                if not limit.expired():
-                    raise
-                raise lost from error
-            finally:
-                inside = False
+        def lead(
+            on_candidate: OnCandidate,
+        ) -> contextlib.AbstractAsyncContextManager[AsyncLeadership]:
+            leadership = AsyncLeadership(self._open(), name, ttl, address, None, margin, on_error)
+            return _leading(on_candidate(leadership))
+
+        return AsyncElection(name, lead, on_elected, on_ended)
+
+
+@contextlib.asynccontextmanager
+async def _leading(leadership: AsyncLeadership) -> AsyncIterator[AsyncLeadership]:
+    try:
+        async with running(leadership):
+            yield leadership
+    finally:
+        if leadership._outlives_client and asyncio._get_running_loop():
+            await asyncio.wait([Cleanup(leadership._release_late())])

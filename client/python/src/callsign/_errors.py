@@ -46,6 +46,10 @@ class LeadershipLost(Error):
     """The body of `async with client.lead()` was cancelled, because the leadership has ended."""
 
 
+class LockLost(Error):
+    """The body of `async with session.lock()` was cancelled, because the lock has ended."""
+
+
 class Closed(Error):
     """The object has ended, or belongs to the parent process. Nothing was sent."""
 

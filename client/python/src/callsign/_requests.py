@@ -6,6 +6,7 @@ from typing import Any
 from urllib.parse import quote
 
 from ._errors import Refused
+from ._lock_requests import Summary, parse_summary
 from ._model import (
     BatchResult,
     Claim,
@@ -187,10 +188,14 @@ def describe_node(
     return request
 
 
-def heartbeat(node_id: int, incarnation: int | None = None) -> Request[int]:
+def heartbeat(node_id: int, incarnation: int | None = None) -> Request[Summary]:
     """Has no key: it may be repeated, and a lost one has no effect that matters."""
-    return Request("POST", f"/api/nodes/{node_id}/heartbeat",
-                   lambda r: member(r.body, "ttl_ms", int), {"incarnation": incarnation},
+
+    def parse(response: Response) -> Summary:
+        member(response.body, "ttl_ms", int)
+        return parse_summary(response.body)
+
+    return Request("POST", f"/api/nodes/{node_id}/heartbeat", parse, {"incarnation": incarnation},
                    vital=True)
 
 

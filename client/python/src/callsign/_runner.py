@@ -94,7 +94,7 @@ class Runner:
         self.post(self._stop.set)
 
     def join(self) -> None:
-        if not _threads.is_own() and not sys.is_finalizing():
+        if _threads.may_wait():
             self._wait(_threads.Waiter())
             self.logs.flush()
 

@@ -1,4 +1,4 @@
-"""A session: a node with a lease, and names that are registered again after it was lost.
+"""A session: a node with a lease, its locks, and names that are registered again after a loss.
 
 A generation is a time in which the cluster keeps the names of the node. It ends with the lease,
 or when a backup is restored. Each kept name records the generation in which its registration was
@@ -17,17 +17,20 @@ from ._activity import Activity, Scope, race, sleep_until
 from ._changes import Change, Changes
 from ._errors import Closed, Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
+from ._lock import Acquisition, AsyncLock
+from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
 from ._system import backoff, now, random_id
-from ._transport import Request
+from ._tenure import HEARTBEATS, History, check_margin, send_last, send_last_late, with_identity
+from ._tickets import Ticket, Tickets
+from ._transport import Cleanup, Request
 
 T = TypeVar("T")
 OnLost = Callable[[str, Error], object]
 
-_HEARTBEATS = 3  # in the time of a lease
+_HEARTBEATS = 3  # in the time of a lease, before the first lock
 _RETRY = 0.5
 _NAMES_AT_ONCE = 32
-_NO_LEASE = ("node_down", "node_not_found", "incarnation_ended")
 _NODE = ""  # not a valid name; the changes of the attributes are ordered under it
 _UNSENT = 0  # the generation of something that has to be sent again
 
@@ -41,6 +44,10 @@ class AsyncSession(Activity):
     the lease is not registered again before that.
 
     Changes of different names proceed together. Those of one name are applied in order.
+
+    Its locks end with the lease, and are not taken again. If the session is closed before all of
+    them are released, their work may continue. Then they are lost, and the node stays until the
+    last one is released or the lease expires.
     """
 
     def __init__(
@@ -62,6 +69,10 @@ class AsyncSession(Activity):
         self._doubted = asyncio.Event()  # a request was refused because there is no lease
         self._repair_due = asyncio.Event()
         self._changes = Changes(scope, self._repair_due.set)
+        self._dropped = False  # the removal of the node has begun
+        self._uses_locks = asyncio.Event()
+        self._tickets = Tickets(scope, self.node_id, ttl, History(ttl), self._health,
+                                self._doubted.set)
 
     def __str__(self) -> str:
         return f"the session of node {self.node_id}"
@@ -136,6 +147,81 @@ class AsyncSession(Activity):
             change = self._registration(request, claim.name, process_id)
             return await self._changes.send(claim.name, change, deadline)
 
+    def lock(
+        self, name: str, wait: float | None = None, *, margin: float | None = None
+    ) -> Acquisition:
+        """Waits for the lock on a name, in the order of arrival. Use `await` or `async with`.
+
+        The lock ends `margin` (by default ttl / 10) before the lease can expire, which is the time
+        that the work has to stop. An outage prolongs the wait; TimeoutError is raised after
+        `wait`, and 0 tries once. A failed or cancelled call leaves nothing held. A lock is not
+        reentrant: a second call for the name waits like any other.
+        """
+        return Acquisition(self._lock(self._new_lock(name, margin, wait == 0), wait))
+
+    def try_lock(self, name: str, *, margin: float | None = None) -> Acquisition:
+        """As `lock`, but raises `Conflict` unless the name is free, or `Unavailable`."""
+        return Acquisition(self._try_lock(self._new_lock(name, margin, True)))
+
+    def _new_lock(self, name: str, margin: float | None, once: bool) -> AsyncLock:
+        """Any thread may call this."""
+        ticket = Ticket(self._scope, name, check_margin(margin, self._ttl), once)
+        return AsyncLock(self._scope, ticket, self._release_lock)
+
+    async def _lock(self, lock: AsyncLock, wait: float | None) -> AsyncLock:
+        try:
+            if wait == 0:
+                return await self._try_lock(lock)
+            return await self._acquire(lock, wait)
+        except (Conflict, TimeoutError) as error:
+            why = self.error or str(error) or "a holder may still work, or no replica responds"
+            raise TimeoutError(f"the lock {lock.name!r} was not granted in time: {why}") from None
+
+    async def _try_lock(self, lock: AsyncLock) -> AsyncLock:
+        try:
+            return await self._acquire(lock, self._scope.timeout)
+        except TimeoutError:
+            why = self.error or self._scope.transport.last_failure or "it is not confirmed"
+            message = f"the lock {lock.name!r} was not decided in time: {why}"
+            raise Unavailable("undecided", message) from None
+
+    async def _acquire(self, lock: AsyncLock, wait: float | None) -> AsyncLock:
+        self._check_open()
+        if self._ended:
+            raise Closed("closed", "the session has ended")
+        ticket = lock._ticket
+        self._uses_locks.set()
+        self._tickets.acquire(ticket)
+        try:
+            async with asyncio.timeout(wait):
+                await ticket.decided.wait()
+            if ticket.error is not None:
+                raise ticket.error
+        except BaseException:
+            if not self._scope.transport.loop.is_closed():  # else the garbage collector calls
+                lock._request_release()
+            raise
+        return lock
+
+    def _release_lock(self, ticket: Ticket) -> asyncio.Future[None] | None:
+        if not self._ended:
+            return self._tickets.release(ticket)
+        ticket.lose()
+        if self._was_last_lock(ticket):
+            return Cleanup(self._drop_late(), name="callsign.cleanup")
+        return None
+
+    def _was_last_lock(self, ticket: Ticket) -> bool:
+        """Takes a release after the end of the session. If true, the caller removes the node."""
+        self._tickets.working.discard(ticket)
+        if self._tickets.working or self._dropped:
+            return False
+        self._dropped = True
+        return True
+
+    async def _drop_late(self) -> None:
+        await send_last_late(self._scope, [_requests.drop_lease(self.node_id, self.incarnation)])
+
     async def _change(self, name: str, send: Callable[[float], Awaitable[T]]) -> T:
         """Makes a change of the program. If the lease is lost, it waits for the next one."""
         self._check_open()
@@ -145,7 +231,7 @@ class AsyncSession(Activity):
                 try:
                     return await send(deadline)
                 except Conflict as error:
-                    if error.code not in _NO_LEASE:
+                    if error.code not in NO_LEASE:
                         raise
                 self._doubted.set()
                 await asyncio.sleep(backoff(failures := failures + 1))
@@ -175,7 +261,7 @@ class AsyncSession(Activity):
             holder = error.current if isinstance(error, Conflict) else None
             if holder and self._holds(holder, process_id):
                 self._keep(name, process_id, generation)
-            elif isinstance(error, OutcomeUnknown) or error.code in _NO_LEASE:
+            elif isinstance(error, OutcomeUnknown) or error.code in NO_LEASE:
                 self._keep(name, process_id, _UNSENT)
             else:
                 self._lose(name, process_id, error)
@@ -190,16 +276,19 @@ class AsyncSession(Activity):
             self._repair_if_past(sent_in)
 
         def on_refusal(error: Error) -> None:
-            if isinstance(error, OutcomeUnknown) or error.code in _NO_LEASE:
+            if isinstance(error, OutcomeUnknown) or error.code in NO_LEASE:
                 keep(_UNSENT)
             else:
                 self._scope.log(logging.WARNING, f"{self} keeps its old attributes: {error}")
 
         request = _requests.describe_node(
-            self.node_id, self.incarnation, self._ttl, self._address, attributes
+            self.node_id, self.incarnation, self._ttl, self._address, self._published(attributes)
         )
         await self._changes.send(_NODE, Change(request, lambda _: keep(generation), on_refusal),
                                  deadline)
+
+    def _published(self, attributes: dict[str, str]) -> dict[str, str]:
+        return with_identity(attributes) if self._uses_locks.is_set() else attributes
 
     def _holds(self, entry: Entry, process_id: int) -> bool:
         return (entry.node_id, entry.process_id) == (self.node_id, process_id)
@@ -222,15 +311,24 @@ class AsyncSession(Activity):
     async def _run(self) -> None:
         await self._take_lease()
         self._started.set_result(None)
-        await race(self._keep_lease(), self._keep_names())
+        await race(self._keep_lease(), self._keep_names(), self._keep_locks())
 
     async def _release(self) -> None:
-        leased, self._ended = self.incarnation and not self._ended, True
-        if leased:
-            try:
-                await self._scope.send(_requests.drop_lease(self.node_id, self.incarnation))
-            except Error as error:
-                self._scope.log(logging.INFO, f"the lease of {self} is left to expire: {error}")
+        self._ended = True
+        cause = self._error if isinstance(self._error, Error) else None
+        self._tickets.refuse_waiters(cause or Closed("closed", "the session has ended"))
+        for ticket in self._tickets.working:
+            if self._stopping or self._error:
+                ticket.lose()
+            else:
+                ticket.run_out()
+        if self._tickets.working:
+            await self._tickets.flush()
+        elif self.incarnation and not self._dropped:
+            self._dropped = True
+            request = _requests.drop_lease(self.node_id, self.incarnation)
+            await send_last(self._scope, [request], self._scope.timeout)
+        self._tickets.drop_releases()
 
     def _on_failure(self, error: BaseException) -> None:
         super()._on_failure(error)
@@ -245,8 +343,9 @@ class AsyncSession(Activity):
             # the next incarnation. The lease counts from the first copy.
             if request is None or request.response is not None or not request.copies:
                 sent = now()
+                attributes = self._published(self._attributes)
                 request = _requests.take_lease(
-                    self.node_id, self._ttl, self._address, self._attributes, incarnate=True
+                    self.node_id, self._ttl, self._address, attributes, incarnate=True
                 )
             try:
                 self.incarnation = await self._scope.send(request)
@@ -254,12 +353,14 @@ class AsyncSession(Activity):
             except (Refused, Unavailable, OutcomeUnknown) as error:
                 if self._started.done():
                     self._health.fail("lease", error)
+                    self._tickets.note_failure(error)
                 elif isinstance(error, OutcomeUnknown):  # a node without names expires unnoticed
                     raise Unavailable("unreachable", error.message) from error
                 else:
                     raise
             await asyncio.sleep(_RETRY)
         self._renewed, self._revision = sent, _requests.revision_of(request) or 0
+        self._tickets.renew(self.incarnation, sent, request)
         self._begin_generation()
 
     def _begin_generation(self) -> None:
@@ -276,23 +377,38 @@ class AsyncSession(Activity):
             due = sent + min(_RETRY, period)
             request = _requests.heartbeat(self.node_id, self.incarnation)
             try:
-                await self._scope.send(request, min(self._scope.timeout, period))
+                summary = await self._scope.send(request, min(self._scope.timeout, period))
             except (Refused, Unavailable) as error:
                 if error.code == "incarnation_ended":
                     raise  # another program uses the id, and must not be evicted
                 self._health.fail("lease", error)
+                self._tickets.note_failure(error)
                 if error.code == "node_not_found":
                     self._renewed = -self._ttl
+                    self._tickets.end_lease()
                     await self._take_lease()
                     self._health.fail("names", error)  # the outage lasts until they are back
                     self._health.recover("lease")
                 continue
             self._renewed, due = sent, sent + period
+            if self._uses_locks.is_set():
+                due = sent + self._ttl / HEARTBEATS
+            self._tickets.renew(self.incarnation, sent, request)
+            self._tickets.prove(summary)
             self._health.recover("lease")
             before = self._revision
             self._revision = _requests.revision_of(request) or before
             if self._revision - before >= _requests.RESTORE_REVISIONS_MIN:
                 self._begin_generation()
+
+    async def _keep_locks(self) -> None:
+        await self._uses_locks.wait()
+        self._described = _UNSENT  # the attributes get the host name and pid
+        try:
+            await self._repair(_NODE)
+        except Error:
+            self._repair_due.set()
+        await self._tickets.run()
 
     async def _keep_names(self) -> None:
         """Decides open changes, and sends again what belongs to a past generation."""
@@ -323,7 +439,7 @@ class AsyncSession(Activity):
             except Error as error:
                 errors.append(error)
                 self._health.fail("names", error)
-                if error.code in _NO_LEASE:
+                if error.code in NO_LEASE:
                     self._doubted.set()
 
     async def _repair(self, name: str) -> None:

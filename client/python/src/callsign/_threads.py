@@ -41,6 +41,19 @@ def is_own() -> bool:
     return threading.get_native_id() in _own
 
 
+def may_wait() -> bool:
+    """Whether the caller can wait for a client. A finalizer may find that it cannot."""
+    return not is_own() and not sys.is_finalizing()
+
+
+def start_for_program(function: Callable[[], None]) -> None:
+    """Starts a thread or greenlet for code of the program. Call it in a thread of the program."""
+    if gevent := _gevent():
+        gevent.spawn(function)
+    else:
+        _start_thread(function)
+
+
 def start_own(function: Callable[[], None]) -> None:
     """Raises RuntimeError if no thread can be started."""
 

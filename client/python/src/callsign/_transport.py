@@ -123,6 +123,7 @@ class Request(Generic[T]):
     key: str | None = None  # the Idempotency-Key of a write
     wait: int = 0  # seconds for which a replica may hold the request
     vital: bool = False  # a lease depends on it, so it never waits for other requests
+    refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
     response: Response | None = None  # the one that decided; set by the transport
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
 
@@ -427,7 +428,7 @@ class _Call(Generic[T]):
             self._denial = response
             return True
         self._admitted |= response.from_replica
-        if response.is_refusal:
+        if response.is_refusal or response.code in self._request.refusals:
             self._decide(index, response, lambda: _raise(response.to_error()))
             return True
         if response.is_busy or response.status >= 500:

@@ -10,6 +10,7 @@ from ._activity import Activity, Scope, race
 from ._election import AsyncLeadership
 from ._errors import Error
 from ._health import Health
+from ._lock import AsyncLock
 from ._model import Entry, Event
 from ._requests import check_name
 from ._stream import Stream
@@ -26,8 +27,8 @@ class AsyncWatch(Activity):
     """
 
     def __init__(
-        self, scope: Scope, prefix: str, name: str | None, during: AsyncLeadership | None, *,
-        exact: bool, addresses: bool, outages: bool,
+        self, scope: Scope, prefix: str, name: str | None,
+        during: AsyncLeadership | AsyncLock | None, *, exact: bool, addresses: bool, outages: bool,
     ) -> None:
         super().__init__(scope)
         if prefix and name is not None:
@@ -84,7 +85,7 @@ class AsyncWatch(Activity):
     def _is_over(self) -> bool:
         if self._scope.transport.inherited or (self._error and not self._queue):
             self._check_open()
-        if self._during is not None and not self._during.leading:
+        if self._during is not None and self._during.time_left == 0:
             return True
         return self._stopping or (self._ended and not self._queue)
 

@@ -21,19 +21,20 @@ class SandboxError(Exception):
 class Sandbox:
     """Starts replicas on loopback ports. They end with `close`, or with this process.
 
-    The command is `program`, else $CALLSIGN_BIN, else `callsign` in PATH. `secure` adds TLS and a
-    token. Each fault has taken effect when its method returns. Replicas are numbered from 1, and
-    the methods that take one return its number.
+    The command is `program`, else $CALLSIGN_BIN, else `callsign` in PATH. `daemon` selects another
+    `callsignd`. `secure` adds TLS and a token. Each fault has taken effect when its method returns.
+    Replicas are numbered from 1, and the methods that take one return its number.
     """
 
     def __init__(
         self, replicas: int = 3, *, secure: bool = False, daemon_options: Sequence[str] = (),
-        program: str | None = None,
+        program: str | None = None, daemon: str | None = None,
     ) -> None:
         self._program = program or os.environ.get("CALLSIGN_BIN") or "callsign"
         self._pid = os.getpid()
         command = [self._program, "sandbox", "start", "--json", "--until-eof",
                    "--replicas", str(replicas), *(["--secure"] if secure else []),
+                   *(["--daemon", daemon] if daemon else []),
                    *(["--", *daemon_options] if daemon_options else [])]
         try:
             self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)

@@ -1,0 +1,87 @@
+"""A candidate: the state of one call of `lead`, which outlasts the nodes that it tries."""
+
+import asyncio
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from . import _requests
+from ._activity import Scope
+from ._errors import Error
+from ._health import Health
+from ._lock_requests import Summary
+from ._system import now, random_id
+from ._tenure import HEARTBEATS, History, Tenure, with_identity
+from ._transport import Request
+
+T = TypeVar("T")
+
+ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
+_RETRY = 0.5
+
+
+@dataclass(eq=False)
+class Candidate:
+    scope: Scope
+    health: Health
+    elected: asyncio.Future[None]
+    name: str
+    ttl: float
+    margin: float
+    address: str | None
+    once: bool  # it does not wait for the name
+    persistent: bool = False  # it keeps trying after a refusal
+    node_id: int = 0
+    leased: bool = False  # the node has to be removed
+    obstacle: Error | None = None  # the last one of the campaign
+    term: Tenure = field(init=False)
+    history: History = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.history = History(self.ttl)
+        self.new_term()
+
+    @property
+    def heartbeat_timeout(self) -> float:
+        return min(self.scope.timeout, self.ttl / 3)
+
+    @property
+    def heartbeat_retry(self) -> float:
+        return min(_RETRY, self.ttl / HEARTBEATS) / 2
+
+    def new_term(self) -> Tenure:
+        self.term = Tenure(self.scope, self.margin)
+        return self.term
+
+    async def take_lease(self) -> tuple[float, Request[int]]:
+        """Begins a new node. Returns when its request was sent, and that request."""
+        self.node_id, sent = random_id(), now()
+        request = _requests.take_lease(
+            self.node_id, self.ttl, self.address, with_identity({ATTRIBUTE: "1"}), incarnate=False
+        )
+        await self.send("lease", request)
+        self.leased = True
+        self.history.saw_break(request)
+        return sent, request
+
+    async def heartbeat(self) -> tuple[Summary, Request[Summary]]:
+        request = _requests.heartbeat(self.node_id)
+        summary = await self.send("lease", request, self.heartbeat_timeout)
+        self.health.recover("refusal")  # a refused node does not last until a heartbeat
+        return summary, request
+
+    def begin(self) -> None:
+        self.health.recover("refusal")
+        self.elected.set_result(None)
+
+    async def send(self, part: str, request: Request[T], timeout: float | None = None) -> T:
+        """Sends a request, and notes whether a replica has decided it."""
+        request.vital = True
+        try:
+            return await self.scope.send(request, timeout)
+        except Error as error:
+            if request.response is None:
+                self.health.fail(part, error)
+            raise
+        finally:
+            if request.response is not None:
+                self.health.recover(part)

@@ -1,0 +1,359 @@
+"""The tickets of one node: the client's side of docs/locks.md, for sessions and leaderships.
+
+    _send_changes   sends the queued releases and acquires together, one request at a time
+    _follow_news    the long poll for grants and losses
+    _check_lists    lists all tickets if a heartbeat does not prove them
+    _expire         ends the locks whose time has run out
+
+The owner keeps the lease, and reports it with `renew`, `prove` and `end_lease`.
+
+Until its work has begun, a ticket survives every loss: it queues again with a new process id.
+Afterwards a loss is final, and the ticket stays in the cluster until the program releases it.
+"""
+
+import asyncio
+import itertools
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+from . import _lock_requests, _requests
+from ._activity import Scope, race, sleep_until
+from ._errors import Error, Refused, Unavailable
+from ._health import Health
+from ._lock_requests import ITEMS_MAX, NO_LEASE, NO_LOCKS, TOKENS_MODULUS, Key, State, Summary
+from ._system import backoff, now, random_id
+from ._tenure import History, Tenure
+from ._transport import Request
+
+_CLAIMED_PAUSE = 0.25
+
+
+class Ticket(Tenure):
+    """The request of a program for a lock. `once`: it is refused instead of waiting."""
+
+    def __init__(self, scope: Scope, name: str, margin: float, once: bool) -> None:
+        super().__init__(scope, margin)
+        self.key = Key(scope.env_id, _requests.check_name(name), random_id())
+        self.once = once
+        self.sent = False  # the cluster may have it
+        self.incarnation: int | None = None  # in which it was sent
+        self.state: str | None = None  # in the cluster, as far as that is known
+        self.decided = asyncio.Event()  # it has begun, or has `error`
+        self.error: Error | None = None
+
+
+class _Release(NamedTuple):
+    incarnation: int | None  # of the ticket, which can outlast it
+    done: asyncio.Future[None]
+
+
+class Tickets:
+    """`on_doubt` asks the owner for a heartbeat."""
+
+    def __init__(
+        self, scope: Scope, node_id: int, ttl: float, history: History, health: Health,
+        on_doubt: Callable[[], None],
+    ) -> None:
+        self.working: set[Ticket] = set()  # begun and not released, even if lost
+        self._scope, self._node_id, self._ttl = scope, node_id, ttl
+        self._history, self._health, self._on_doubt = history, health, on_doubt
+        self._incarnation: int | None = None
+        self._renewed = 0.0  # when the last successful heartbeat or lease request was sent
+        self._leased = asyncio.Event()
+        self._leases_ended = 0  # tells responses about an earlier lease from current ones
+        self._tickets: dict[Key, Ticket] = {}  # those that should exist in the present lease
+        self._acquires: dict[Key, Ticket] = {}  # queued or in flight
+        self._releases: dict[Key, _Release] = {}  # the same
+        self._changes_due = asyncio.Event()
+        self._supported = asyncio.Event()  # the cluster has accepted a request for locks
+        self._list_due = asyncio.Event()
+
+    def acquire(self, ticket: Ticket) -> None:
+        """The ticket needs a `release` in any case."""
+        self._tickets[ticket.key] = ticket
+        self._queue_acquire(ticket.key)
+
+    def release(self, ticket: Ticket) -> asyncio.Future[None] | None:
+        """States that the work has ended. The result is done when the cluster knows that."""
+        ticket.lose()
+        self.working.discard(ticket)
+        return self._withdraw(ticket)
+
+    def renew(self, incarnation: int | None, sent: float, request: Request[Any]) -> None:
+        """Takes note of a successful heartbeat or lease request."""
+        self._incarnation, self._renewed = incarnation, sent
+        self._history.saw_break(request)
+        self._leased.set()
+        self._changes_due.set()
+
+    def prove(self, summary: Summary) -> None:
+        """Takes the result of the heartbeat that `renew` has just got."""
+        held = [ticket for ticket in self._tickets.values() if ticket.state == "held"]
+        waiting = [ticket for ticket in self._tickets.values() if ticket.state == "waiting"]
+        tokens = sum(ticket.token for ticket in held) % TOKENS_MODULUS
+        if summary != Summary(len(held), len(waiting), 0, tokens):
+            self._list_due.set()
+            return
+        self._health.recover("proof")
+        for ticket in held + waiting:
+            self._extend(ticket, self._renewed)
+
+    def end_lease(self) -> None:
+        """Ends the locks. The other tickets wait for the next lease."""
+        if not self._leased.is_set():
+            return
+        self._leased.clear()
+        self._leases_ended += 1
+        for ticket in list(self._tickets.values()):
+            self._on_missing(ticket)
+
+    async def run(self) -> None:
+        """Works until it is cancelled."""
+        await race(self._send_changes(), self._follow_news(), self._check_lists(), self._expire())
+
+    def note_failure(self, error: Error) -> None:
+        """Takes a failed heartbeat or lease request. Waiters outlast an outage, not a refusal."""
+        if isinstance(error, Refused) and error.code not in NO_LEASE:
+            self.refuse_waiters(error)
+
+    def refuse_waiters(self, error: Error) -> None:
+        for ticket in list(self._tickets.values()):
+            self._refuse(ticket, error)
+
+    async def flush(self) -> None:
+        """After `run` and `refuse_waiters`: sends the queued releases until a request fails."""
+        try:
+            while self._releases:
+                await self._send(*self._next_releases(), [])
+        except Error:
+            self.drop_releases()
+
+    def drop_releases(self) -> None:
+        """For an owner that leaves the tickets to the end of the node."""
+        self._finish_releases(list(self._releases))
+
+    def _queue_acquire(self, key: Key) -> None:
+        if key in self._tickets:
+            self._acquires[key] = self._tickets[key]
+            self._changes_due.set()
+
+    def _queue_release(self, key: Key, incarnation: int | None) -> asyncio.Future[None]:
+        if key not in self._releases:
+            self._releases[key] = _Release(incarnation, self._scope.transport.loop.create_future())
+            self._changes_due.set()
+        return self._releases[key].done
+
+    def _next_releases(self) -> tuple[int | None, list[Key]]:
+        """Returns those for one request, which has one incarnation."""
+        first = list(itertools.islice(self._releases.items(), ITEMS_MAX))
+        incarnation = first[0][1].incarnation if first else self._incarnation
+        return incarnation, [key for key, release in first if release.incarnation == incarnation]
+
+    def _finish_releases(self, keys: Sequence[Key]) -> None:
+        for key in keys:
+            if release := self._releases.pop(key, None):
+                release.done.set_result(None)
+
+    def _withdraw(self, ticket: Ticket) -> asyncio.Future[None] | None:
+        self._tickets.pop(ticket.key, None)
+        self._acquires.pop(ticket.key, None)
+        sent, ticket.sent = ticket.sent, False
+        return self._queue_release(ticket.key, ticket.incarnation) if sent else None
+
+    def _refuse(self, ticket: Ticket, error: Error) -> None:
+        if not ticket.begun:
+            self._withdraw(ticket)
+            ticket.error = error
+            ticket.decided.set()
+
+    def _on_lost(self, ticket: Ticket) -> None:
+        if ticket.begun:
+            ticket.state = "lost"
+            ticket.lose()
+            return
+        self._withdraw(ticket)
+        ticket.key = ticket.key._replace(process_id=random_id())
+        ticket.state, ticket.token = None, 0
+        self.acquire(ticket)
+
+    def _on_missing(self, ticket: Ticket) -> None:
+        del self._tickets[ticket.key]
+        self._on_lost(ticket)
+
+    def _update(self, key: Key, news: State) -> None:
+        """Responses can overtake each other, so a ticket never returns to an earlier state."""
+        ticket = self._tickets.get(key)
+        if ticket is None:  # it is released already, or stems from a late copy of an acquire
+            self._queue_release(key, self._incarnation)
+        elif news.state == "waiting":
+            ticket.state = ticket.state or "waiting"
+        elif news.state != "held" or ticket.token not in (0, news.token):
+            self._on_lost(ticket)
+        elif not ticket.token:
+            ticket.state, ticket.token = "held", news.token
+            self._begin_if_safe(ticket)
+            if not ticket.begun:
+                self._on_doubt()
+
+    def _extend(self, ticket: Ticket, renewed: float) -> None:
+        ticket.extend(renewed + self._ttl)
+        if ticket.state == "held" and not ticket.begun:
+            self._begin_if_safe(ticket)
+
+    def _begin_if_safe(self, ticket: Ticket) -> None:
+        if self._history.others_end <= now() <= ticket.deadline - self._ttl / 2:
+            ticket.begun = True
+            self.working.add(ticket)
+            ticket.decided.set()
+
+    def _on_no_lease(self, leases_ended: int) -> None:
+        if leases_ended == self._leases_ended:
+            self.end_lease()
+            self._on_doubt()
+
+    async def _send_changes(self) -> None:
+        failures = 0
+        while True:
+            self._changes_due.clear()
+            incarnation, releases = self._next_releases()
+            may_acquire = self._leased.is_set() and incarnation == self._incarnation
+            places = ITEMS_MAX - len(releases) if may_acquire else 0
+            acquires = list(itertools.islice(self._acquires, places))
+            if not releases and not acquires:
+                self._health.recover("locks")
+                await self._changes_due.wait()
+                continue
+            try:
+                await self._send(incarnation, releases, acquires)
+            except Unavailable as error:
+                self._health.fail("locks", error)
+                for ticket in [ticket for ticket in self._acquires.values() if ticket.once]:
+                    self._refuse(ticket, error)
+                failures += 1
+                await asyncio.sleep(backoff(failures))
+            else:
+                self._health.recover("locks")
+                failures = 0
+
+    async def _send(
+        self, incarnation: int | None, releases: list[Key], acquires: list[Key]
+    ) -> None:
+        """Takes the items out of their queues, unless it raises `Unavailable`."""
+        tickets = {key: self._acquires[key] for key in acquires if key in self._acquires}
+        if not releases and not tickets:
+            return
+        for ticket in tickets.values():
+            if not ticket.sent:
+                ticket.sent, ticket.incarnation = True, incarnation
+                ticket.deadline = self._renewed + self._ttl
+        items = [(key, ticket.once) for key, ticket in tickets.items()]
+        request = _lock_requests.change(self._node_id, incarnation, releases, items)
+        outcomes: Sequence[State | Error]
+        try:
+            outcomes = await self._scope.send(request)
+            self._supported.set()
+        except Refused as error:
+            if error.code in NO_LOCKS:
+                why = "locks need release 0.4.0 or later on all replicas"
+                outcomes = [Unavailable("upgrade_in_progress", why) for _ in items]
+            elif len(releases) + len(items) > 1:  # one item must not fail the others
+                await self._send_halves(incarnation, releases, list(tickets))
+                return
+            else:  # if a ticket remains, the next heartbeat shows it
+                outcomes = [error] * len(items)
+        self._finish_releases(releases)
+        for key, outcome in zip(tickets, outcomes, strict=True):
+            if self._acquires.pop(key, None) is not None:
+                self._on_outcome(tickets[key], outcome)
+
+    async def _send_halves(
+        self, incarnation: int | None, releases: list[Key], acquires: list[Key]
+    ) -> None:
+        half = (len(releases) + len(acquires)) // 2
+        rest = max(half - len(releases), 0)
+        await self._send(incarnation, releases[:half], acquires[:rest])
+        await self._send(incarnation, releases[half:], acquires[rest:])
+
+    def _on_outcome(self, ticket: Ticket, outcome: State | Error) -> None:
+        if isinstance(outcome, State):
+            self._update(ticket.key, outcome)
+        elif outcome.code in NO_LEASE:  # the end of an earlier lease has changed the key
+            self._on_no_lease(self._leases_ended)
+        elif outcome.code == "name_claimed" and not ticket.once:
+            self._scope.transport.loop.call_later(_CLAIMED_PAUSE, self._queue_acquire, ticket.key)
+        else:
+            ticket.sent = ticket.state is not None  # a refusal makes no ticket
+            self._refuse(ticket, outcome)
+
+    async def _follow_news(self) -> None:
+        await self._supported.wait()
+        failures = 0
+        while True:
+            await self._leased.wait()
+            leases_ended, after, more = self._leases_ended, None, False
+            while leases_ended == self._leases_ended:
+                wait = 0 if more else _requests.WAIT_MAX
+                request = _lock_requests.page(self._node_id, self._incarnation, after, wait)
+                try:
+                    news, after, more = await self._scope.send(request)
+                except (Refused, Unavailable) as error:
+                    if error.code in NO_LEASE:
+                        self._on_no_lease(leases_ended)
+                    self.note_failure(error)
+                    failures += 1
+                    await asyncio.sleep(backoff(failures))
+                    continue
+                failures = 0
+                for key, state in news.items():
+                    self._update(key, state)
+
+    async def _check_lists(self) -> None:
+        while True:
+            await self._list_due.wait()
+            self._list_due.clear()
+            leases_ended = self._leases_ended
+            try:
+                await self._check_list()
+            except (Refused, Unavailable) as error:  # the next heartbeat leads to another attempt
+                if error.code in NO_LEASE:
+                    self._on_no_lease(leases_ended)
+                else:
+                    self._health.fail("proof", error)
+            else:
+                self._health.recover("proof")
+
+    async def _check_list(self) -> None:
+        renewed = self._renewed
+        known = {key: ticket.state for key, ticket in self._tickets.items() if ticket.state}
+        found = await self._list()
+        for key, state in found.items():
+            self._update(key, state)
+        for key, ticket in list(self._tickets.items()):
+            if key not in found:
+                if key in known:
+                    self._on_missing(ticket)
+            elif found[key].state == "waiting" and known.get(key) == "held":
+                self._on_lost(ticket)
+            else:
+                self._extend(ticket, renewed)
+
+    async def _list(self) -> dict[Key, State]:
+        found: dict[Key, State] = {}
+        incarnation, after, more = self._incarnation, None, True
+        while more:
+            request = _lock_requests.page(self._node_id, incarnation, after, 0)
+            timeout = min(self._scope.timeout, self._ttl / 3)
+            tickets, after, more = await self._scope.send(request, timeout)
+            found.update(tickets)
+        return found
+
+    async def _expire(self) -> None:
+        while True:
+            # A lock begins with half of the ttl, less a margin of up to a third.
+            begun, pause = now(), self._ttl / 6
+            for ticket in self.working:
+                if left := ticket.time_left():
+                    pause = min(pause, left)
+                else:
+                    ticket.lose()
+            await sleep_until(begun + pause)

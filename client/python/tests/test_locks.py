@@ -1,0 +1,352 @@
+"""The locks of a session: one holder, and nothing stays held by mistake."""
+
+import asyncio
+import dataclasses
+import os
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import (
+    LIMIT,
+    command,
+    end_lease,
+    holder,
+    http_json,
+    problem,
+    scripted,
+    tickets_on,
+    until,
+)
+
+from callsign import AsyncClient, Client, Closed, Conflict, Refused, Unavailable
+from callsign._tickets import Tickets
+from callsign._transport import Transport
+
+
+@pytest.fixture
+def session(client):
+    with client.session(ttl=600) as session:
+        yield session
+
+
+@pytest.fixture
+def other(client):
+    with client.session(ttl=600) as session:
+        yield session
+
+
+@pytest.fixture
+def states(shared, env_id):
+    return lambda name="a": [ticket["state"] for ticket in tickets_on(shared, name, env_id)]
+
+
+@pytest.fixture
+def pool():
+    with ThreadPoolExecutor(8) as pool:
+        yield pool
+
+
+@pytest.fixture
+def no_news(monkeypatch):
+    """Leaves only the heartbeats to tell what has happened."""
+    monkeypatch.setattr(Tickets, "_follow_news", lambda _: asyncio.Event().wait())
+
+
+def lock_once(session, name="a"):
+    with session.lock(name, LIMIT) as lock:
+        return lock.token
+
+
+def test_lock_is_a_name_with_a_rising_token(client, session):
+    with session.lock("a") as first:
+        entry = client.get("a")
+        assert (entry.node_id, entry.revision) == (session.node_id, first.token)
+        assert first.name == "a" and 0 < first.time_left <= 540 and not first.wait_lost(0.01)
+    assert not first.held and first.wait_lost() and holder(client, "a") is None
+    second = session.try_lock("a", margin=200)
+    first.release()
+    assert second.token > first.token and 0 < second.time_left <= 400
+    assert client.get("a").process_id != entry.process_id
+    second.release()
+    assert holder(client, "a") is None
+
+
+def test_taken_name_is_refused_and_leaves_no_ticket(session, other, states):
+    with session.lock("a") as lock:
+        for candidate in session, other:
+            with pytest.raises(Conflict) as raised:
+                candidate.try_lock("a")
+            assert (raised.value.code, raised.value.current.revision) == ("name_taken", lock.token)
+            for wait in 0, 0.1:
+                with pytest.raises(TimeoutError):
+                    candidate.lock("a", wait)
+        until(lambda: states() == ["held"])
+    with other.lock("a", wait=0) as lock:
+        assert lock.held
+
+
+def test_bad_arguments(session):
+    with pytest.raises(Refused, match="bad_name"):
+        session.lock("")
+    with pytest.raises(ValueError):
+        session.lock("a", margin=201)
+
+
+def test_waiters_are_served_in_order(session, other, states, pool):
+    waiters = []
+    with session.lock("a"):
+        for candidate in other, session, other:
+            waiters.append(pool.submit(lock_once, candidate))
+            until(lambda: len(states()) == 1 + len(waiters))
+    tokens = [waiter.result(LIMIT) for waiter in waiters]
+    assert tokens == sorted(tokens)
+
+
+@pytest.mark.parametrize("fault", ["remove", "replace"])
+def test_successor_awaits_the_release_of_a_lost_lock(client, session, other, states, pool, fault):
+    with session.lock("a") as lock, session.lock("b") as kept:
+        with client.watch("w/", during=lock) as watch:
+            watch.next(LIMIT)
+            if fault == "replace":
+                client.put("a", 1, 1)
+            client.remove("a")
+            assert watch.next(LIMIT) is None
+        assert lock.wait_lost(LIMIT) and kept.held
+        with pytest.raises(Conflict, match="name_claimed"):
+            other.try_lock("a")
+        successor = pool.submit(lock_once, other)
+        until(lambda: states() == ["lost", "waiting"])
+    assert successor.result(LIMIT) > lock.token
+
+
+def test_heartbeats_find_grants_and_losses_and_prove_the_rest(client, other, states, pool, no_news):
+    with client.session(ttl=3) as session, session.lock("kept") as kept:
+        with other.lock("a"):
+            waiter = pool.submit(session.lock, "a")
+            until(lambda: states() == ["held", "waiting"])
+        with waiter.result(LIMIT) as lock:
+            client.remove("a")
+            assert lock.wait_lost(LIMIT)
+            assert not kept.wait_lost(3)
+
+
+def test_lock_that_the_cluster_does_not_know_is_lost(shared, env_id, client, no_news):
+    with client.session(ttl=3) as session, session.lock("a") as lock, session.lock("b") as kept:
+        item = {"env_id": env_id, "name": "a", "process_id": client.get("a").process_id}
+        http_json(shared, "/api/locks", {"node_id": session.node_id, "release": [item]})
+        assert lock.wait_lost(LIMIT) and kept.held
+
+
+def test_late_copy_of_an_acquire_is_released(shared, env_id, client):
+    with client.session(ttl=3) as session:
+        with session.lock("a"):
+            item = {"env_id": env_id, "name": "a", "process_id": client.get("a").process_id}
+        late = http_json(shared, "/api/locks", {"node_id": session.node_id, "acquire": [item]})
+        assert late["acquire"][0]["state"] == "held"
+        until(lambda: holder(client, "a") is None)
+
+
+def test_end_of_the_lease_ends_locks_and_requeues_waiters(shared, client, session, other, states,
+                                                          pool):
+    with other.lock("a"), session.lock("b") as lock:
+        waiter, incarnation = pool.submit(lock_once, session), session.incarnation
+        until(lambda: states() == ["held", "waiting"])
+        end_lease(shared, session.node_id)
+        assert lock.wait_lost(LIMIT)
+        until(lambda: session.incarnation > incarnation and states() == ["held", "waiting"])
+        assert not lock.held and holder(client, "b") is None
+    assert waiter.result(LIMIT)
+
+
+def test_lock_ends_before_its_lease(shared, client, other, pool):
+    def succeed():
+        with other.lock("a", LIMIT):
+            return first.held
+
+    with client.session(ttl=2) as session, session.lock("a") as first:
+        overlap = pool.submit(succeed)
+        shared.expire(session.node_id)
+        assert overlap.result(LIMIT) is False
+
+
+def test_lock_waits_for_a_claim(client, session, pool):
+    claim = client.claim("a", 1, ttl=600)
+    waiter = pool.submit(lock_once, session)
+    with pytest.raises(Conflict, match="name_claimed"):
+        session.try_lock("a")
+    client.abort(claim)
+    assert waiter.result(LIMIT)
+
+
+def test_first_lock_publishes_host_and_pid_if_they_fit(client):
+    with client.session(attributes={"zone": "a"}) as session:
+        assert client.node(session.node_id).attributes == {"zone": "a"}
+        lock_once(session)
+        assert client.node(session.node_id).attributes["callsign.pid"] == str(os.getpid())
+        session.set_attributes({"zone": "b"})
+        assert set(client.node(session.node_id).attributes) == {"zone", "callsign.host",
+                                                                "callsign.pid"}
+        for full in dict.fromkeys("abcdefghijklmno", ""), dict.fromkeys("abcd", "x" * 243):
+            session.set_attributes(full)
+            assert client.node(session.node_id).attributes == full
+
+
+@pytest.mark.parametrize("closed", ["session", "client"])
+def test_close_keeps_the_node_until_all_work_has_ended(shared, env_id, client, other, states, pool,
+                                                       closed):
+    with other.lock("taken"), shared.client(env_id=env_id, timeout=LIMIT) as own:
+        with own.session(ttl=600) as session:
+            first, last = session.lock("a"), session.lock("b")
+            waiter = pool.submit(session.lock, "taken")
+            until(lambda: states("taken") == ["held", "waiting"])
+            if closed == "client":
+                own.close()
+        assert isinstance(waiter.exception(LIMIT), Closed) and states("taken") == ["held"]
+        assert not first.held and last.wait_lost()
+        with pytest.raises(Closed):
+            session.lock("c")
+        first.release()
+        assert client.get("b").revision == last.token
+        last.release()
+        assert client.node(session.node_id).state == "down"
+
+
+def test_thousands_of_locks_share_their_requests(shared, env_id, monkeypatch):
+    sent, send = [], Transport.send
+
+    async def count(transport, request, timeout):
+        sent.append(request.path)
+        return await send(transport, request, timeout)
+
+    async def main():
+        async with (shared.async_client(env_id=env_id, timeout=LIMIT) as client,
+                    client.session(ttl=600) as first, client.session(ttl=600) as standby):
+            names = [f"shard/{i}" for i in range(2000)]
+            locks = await asyncio.gather(*map(first.lock, names))
+            waiting = asyncio.gather(*map(standby.lock, names))
+            await asyncio.gather(*(lock.release() for lock in locks))
+            locks = await waiting
+            assert [e.revision for e in await client.list()] == [
+                lock.token for lock in sorted(locks, key=lambda lock: lock.name)]
+            await standby._tickets._check_list()  # a list of several pages misses none of them
+            assert all(lock.held for lock in locks)
+            await asyncio.gather(*(lock.release() for lock in locks))
+            assert await client.list() == []
+
+    monkeypatch.setattr(Transport, "send", count)
+    asyncio.run(main())
+    assert sent.count("/api/locks") < 80 and len(sent) < 200
+
+
+def test_longest_names_fit_into_requests(shared, env_id):
+    async def main():
+        async with (shared.async_client(env_id=env_id, timeout=LIMIT) as client,
+                    client.session(ttl=600) as session):
+            locks = await asyncio.gather(*(session.lock(f"{i:4}" + "é" * 510) for i in range(130)))
+            await asyncio.gather(*(lock.release() for lock in locks))
+
+    asyncio.run(main())
+
+
+def test_full_queue_refuses_a_lock_and_delays_a_candidate(shared, env_id):
+    async def main():
+        async with (shared.async_client(env_id=env_id, timeout=LIMIT) as client,
+                    client.session(ttl=600) as session):
+            lock = await session.lock("a")
+            waiters = [asyncio.create_task(session.lock("a")) for _ in range(1000)]
+            [refused], _ = await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
+            assert refused.exception().code == "too_many_locks"
+            async with client.elect("a") as election:
+                while not (election._leadership and election._leadership._candidate.obstacle):
+                    await asyncio.sleep(0.02)
+                assert election.error is None
+                for waiter in waiters:
+                    waiter.cancel()
+                await asyncio.wait(waiters)
+                await lock.release()
+                while not election.leading:
+                    await asyncio.sleep(0.02)
+
+    asyncio.run(main())
+
+
+@pytest.mark.callsign_sandbox(replicas=1, secure=True)
+def test_revoked_token_ends_a_wait(sandbox, own_client, tmp_path, pool):
+    token = subprocess.check_output(command("token", "create", "app", "write"), text=True)
+    (tmp_path / "token").write_text(token)
+    settings = dataclasses.replace(sandbox.settings, token_file=tmp_path / "token")
+    with Client(settings, timeout=LIMIT) as client, client.session(ttl=2) as session:
+        with session.lock("a") as lock:
+            waiter = pool.submit(session.lock, "a")
+            until(lambda: any(t.state == "waiting"
+                              for t in session._core._tickets._tickets.copy().values()))
+            subprocess.run(command("token", "revoke", "app"), check=True, capture_output=True)
+            assert lock.wait_lost(LIMIT)
+            assert waiter.exception(LIMIT).code == "unauthorized"
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_restore_takes_locks_away_and_delays_waiters(sandbox, own_client, tmp_path, pool):
+    with own_client.session(ttl=600) as first:
+        subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
+        with own_client.session(ttl=2) as second:
+            with first.lock("a") as lock:
+                waiter = pool.submit(lock_once, second)
+                until(lambda: len(tickets_on(sandbox, "a")) == 2)
+                restored = time.monotonic()
+                subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"),
+                               check=True)
+                assert lock.wait_lost(LIMIT) and not waiter.done()
+            assert waiter.result(LIMIT) > lock.token
+            assert time.monotonic() - restored >= 2
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_release_ends_a_ticket_of_an_earlier_incarnation(sandbox, own_client, tmp_path):
+    subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
+    with own_client.session(ttl=600) as session:
+        with session.lock("a") as lock:
+            incarnation = session.incarnation
+            subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"),
+                           check=True)
+            until(lambda: session.incarnation != incarnation)
+            assert not lock.held and tickets_on(sandbox, "a")[0]["state"] == "expiring"
+        assert tickets_on(sandbox, "a") == []
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_outage_delays_waits_and_releases(sandbox, pool):
+    with sandbox.client(timeout=2) as client, client.session(ttl=600) as session:
+        with session.lock("a") as lock:
+            sandbox.kill(1)
+            with pytest.raises(Unavailable):
+                session.try_lock("b")
+            waiter = pool.submit(lock_once, session)
+        assert session.error and not waiter.done()
+        sandbox.restart(1)
+        assert waiter.result(LIMIT) > lock.token
+        until(lambda: session.error is None and client.list() == [])
+
+
+def test_locks_and_waiters_outlast_a_change_of_leader(sandbox, own_client, pool):
+    with own_client.session(ttl=600) as session:
+        with session.lock("a") as lock:
+            waiter = pool.submit(lock_once, session)
+            until(lambda: len(tickets_on(sandbox, "a")) == 2)
+            sandbox.kill("leader")
+            assert lock_once(session, "b") and lock.held
+        assert waiter.result(LIMIT) > lock.token
+
+
+def test_cluster_in_an_upgrade_refuses_without_retries():
+    lease = 200, {"incarnation": 1, "revision": 1}
+    with scripted(lease, lease, problem(503, "upgrade_in_progress"), (200, {"removed": 0})) as old:
+        async def main():
+            async with AsyncClient(old.url, timeout=LIMIT) as client, client.session() as session:
+                with pytest.raises(Unavailable, match="upgrade_in_progress"):
+                    await session.lock("a")
+
+        asyncio.run(main())
+        assert [path for path, _ in old.requests].count("/api/locks") == 1
