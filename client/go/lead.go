@@ -115,7 +115,11 @@ func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint
 	}
 	limit = k.c.t.timeout
 	err = work(lock.Context(), lock.token)
-	return true, leadResult(err, lock.ctx.isLost(leaseClock()))
+	isLost := lock.ctx.isLost(leaseClock())
+	if isLost {
+		locker.endWork(lock.ticket) // if the lease has ended early, only a release frees the name
+	}
+	return true, leadResult(err, isLost)
 }
 
 // awaitLock asks for the lock until it is granted, or this node cannot get it.

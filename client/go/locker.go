@@ -39,15 +39,15 @@ type ticket struct {
 	try    bool
 	parent context.Context // of the work
 
-	state    ticketState
-	token    uint64
-	deadline time.Duration // on leaseClock
-	expected ticketState   // the state that the running list must show at least
+	incarnation uint64 // of the lease that it has, or waits for
+	state       ticketState
+	token       uint64
+	deadline    time.Duration // on leaseClock
+	expected    ticketState   // the state that the running list must show at least
 
 	use      ticketUse
 	sending  bool // its acquire is in flight, so a release could overtake it
 	mayExist bool // the cluster may have it, also as a former holder
-	alone    bool // its next request has no other item
 
 	decided chan struct{} // closed when useAwaited ends; then lock or refusal is set
 	lock    *Lock
@@ -131,7 +131,7 @@ func (k *locker) add(t *ticket) error {
 	if k.closed != nil {
 		return k.closed
 	}
-	t.ProcessID = k.nextProcess
+	t.ProcessID, t.incarnation = k.nextProcess, k.incarnation
 	k.nextProcess++
 	k.tickets[t.ProcessID] = t
 	k.acquires = append(k.acquires, t)
@@ -209,7 +209,9 @@ func (k *locker) removeNode(ctx context.Context) error {
 	err := k.c.removeNode(ctx, k.nodeID, incarnation)
 	if leaseEnded(err) {
 		err = nil
-		k.awaitSenders(ctx) // the next holders may still wait for the releases
+	}
+	if err == nil {
+		k.awaitSenders(ctx) // the removal does not release the tickets of an earlier lease
 	}
 	if undecided(err) && used {
 		k.c.removeNodeLater(k.nodeID, incarnation)

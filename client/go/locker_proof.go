@@ -67,6 +67,13 @@ func (b *breaks) isLeap(revision uint64) bool {
 func (k *locker) leaseRenewed(incarnation uint64, sent time.Duration, a attempt, tally lockTally) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if incarnation != k.incarnation {
+		for _, t := range k.acquires {
+			if t.use == useAwaited { // it was added after the former lease had ended
+				t.incarnation = incarnation
+			}
+		}
+	}
 	k.incarnation, k.leaseEnd = incarnation, sent+k.ttl
 	if k.breaks.note(a, k.ttl) && k.stopPoll != nil {
 		k.endPoll() // its position may be one of the former cluster
@@ -201,7 +208,7 @@ func (k *locker) poll(ctx context.Context, incarnation uint64) {
 		}
 		k.mu.Lock()
 		for i := range page.Locks {
-			k.learnListed(&page.Locks[i])
+			k.learnListed(&page.Locks[i], incarnation)
 		}
 		k.mu.Unlock()
 		after, hold, failures = *page.After, holdMax, 0
@@ -237,10 +244,10 @@ func (k *locker) list(ctx context.Context, incarnation, after uint64, hold time.
 
 // learnListed returns the ticket of a list item. It releases one that this locker does not have,
 // such as that of a late copy of an acquire. The caller holds the mutex.
-func (k *locker) learnListed(listed *listedTicket) *ticket {
+func (k *locker) learnListed(listed *listedTicket, incarnation uint64) *ticket {
 	t := k.tickets[listed.ProcessID]
 	if t == nil || t.ticketID != listed.ticketID {
-		k.discard(&ticket{ticketID: listed.ticketID, mayExist: true})
+		k.discard(&ticket{ticketID: listed.ticketID, incarnation: incarnation, mayExist: true})
 		return nil
 	}
 	k.learn(t, ticketStates[listed.State], listed.Token)
@@ -278,7 +285,7 @@ func (k *locker) audit(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		k.prove(page.Locks, deadline)
+		k.prove(page.Locks, incarnation, deadline)
 		after, more = *page.After, page.More
 	}
 
@@ -292,12 +299,12 @@ func (k *locker) audit(ctx context.Context) error {
 	return nil
 }
 
-func (k *locker) prove(list []listedTicket, deadline time.Duration) {
+func (k *locker) prove(list []listedTicket, incarnation uint64, deadline time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := leaseClock()
 	for i := range list {
-		t := k.learnListed(&list[i])
+		t := k.learnListed(&list[i], incarnation)
 		state := ticketStates[list[i].State]
 		if t == nil || state == ticketUnknown || state < t.expected {
 			continue

@@ -12,9 +12,6 @@ import (
 const (
 	sendersMax    = 4   // requests of one locker in flight; further items wait and travel together
 	batchItemsMax = 128 // the limit of the replicas
-	// batchNameBytesMax keeps a request below the limit for bodies, even if JSON needs six bytes for
-	// each byte of the names.
-	batchNameBytesMax = 32 << 10
 )
 
 // ticketID identifies a ticket among those of a node.
@@ -41,28 +38,25 @@ var ticketStates = map[string]ticketState{"waiting": ticketWaiting, "held": tick
 // lockBatch is one request with acquires and releases.
 type lockBatch struct {
 	acquires, releases []*ticket
-	nameBytes          int
-	isFull             bool
-	incarnation        uint64
+	incarnation        uint64        // of all its tickets; releases are valid after it has ended
 	leaseEnd           time.Duration // before the request was sent
 }
 
 func (b *lockBatch) size() int { return len(b.acquires) + len(b.releases) }
 
-// fill moves the tickets that still have the given use from a queue to a list of the batch.
+// fill moves the tickets that still have the given use from a queue to a list of the batch, as long
+// as they are of one incarnation.
 func (b *lockBatch) fill(list, queue *[]*ticket, use ticketUse) {
-	for len(*queue) > 0 && !b.isFull {
-		t := (*queue)[0]
-		if t.use == use && t.alone && b.size() > 0 {
-			return
+	for len(*queue) > 0 && b.size() < batchItemsMax {
+		if t := (*queue)[0]; t.use == use {
+			if b.size() > 0 && t.incarnation != b.incarnation {
+				return
+			}
+			*list = append(*list, t)
+			b.incarnation = t.incarnation
 		}
 		(*queue)[0] = nil
 		*queue = (*queue)[1:]
-		if t.use == use {
-			*list = append(*list, t)
-			b.nameBytes += len(t.Name)
-			b.isFull = t.alone || b.size() == batchItemsMax || b.nameBytes >= batchNameBytesMax
-		}
 	}
 }
 
@@ -123,7 +117,7 @@ func (k *locker) takeBatch(isFirst bool) *lockBatch {
 	if isFirst {
 		k.senderStarting = false
 	}
-	b := &lockBatch{incarnation: k.incarnation, leaseEnd: k.leaseEnd}
+	b := &lockBatch{leaseEnd: k.leaseEnd}
 	b.fill(&b.releases, &k.releases, useUnwanted)
 	if k.leaseEnd != 0 {
 		b.fill(&b.acquires, &k.acquires, useAwaited)
@@ -158,12 +152,11 @@ func (k *locker) send(b *lockBatch) ([]acquireResult, error) {
 		Incarnation uint64        `json:"incarnation,omitempty"`
 		Release     []ticketID    `json:"release,omitempty"`
 		Acquire     []acquireItem `json:"acquire,omitempty"`
-	}{NodeID: k.nodeID}
+	}{NodeID: k.nodeID, Incarnation: b.incarnation}
 	for _, t := range b.releases {
 		body.Release = append(body.Release, t.ticketID)
 	}
 	for _, t := range b.acquires {
-		body.Incarnation = b.incarnation // a release is valid after its incarnation has ended
 		body.Acquire = append(body.Acquire, acquireItem{t.ticketID, t.try})
 	}
 	var response struct {
@@ -201,15 +194,13 @@ func (r *acquireResult) isValid() bool {
 	return ticketStates[r.State] != ticketUnknown
 }
 
-// refusal returns the error that a request with only this item would have in other routes.
+// refusal returns the error for a refused item, with the status that its code has elsewhere.
 func (r *acquireResult) refusal(name string) error {
 	status := http.StatusConflict
 	switch r.Code {
 	case "node_not_found":
 		status = http.StatusNotFound
-	case "forbidden":
-		status = http.StatusForbidden
-	case "registry_full", "too_many_names":
+	case "too_many_locks", "registry_full", "too_many_names":
 		status = http.StatusInsufficientStorage
 	}
 	message := fmt.Sprintf("the lock on %q was not granted", name)
@@ -230,8 +221,6 @@ func (k *locker) settle(b *lockBatch, results []acquireResult, err error) bool {
 		}
 	case undecided(err):
 		k.requeue(b, err)
-	case refusal(err).Status == http.StatusForbidden && b.size() > 1:
-		k.split(b) // the token may be bound to some of the names
 	default:
 		k.failBatch(b, err)
 	}
@@ -300,16 +289,4 @@ func (k *locker) requeue(b *lockBatch, err error) {
 	}
 	k.releases = append(k.releases, b.releases...)
 	k.acquires = append(append([]*ticket(nil), b.acquires...), k.acquires...)
-}
-
-// split sends each item of a batch again, in a request of its own.
-func (k *locker) split(b *lockBatch) {
-	for _, t := range b.releases {
-		t.alone = true
-	}
-	for _, t := range b.acquires {
-		t.alone = true
-	}
-	k.releases = append(k.releases, b.releases...)
-	k.acquires = append(k.acquires, b.acquires...)
 }

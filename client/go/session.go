@@ -223,7 +223,7 @@ func (s *Session) keepLease(ctx context.Context) {
 			s.health.set(dutyNames, err) // until they are registered again
 			s.regainLease(ctx)
 		default:
-			s.health.note(ctx, dutyLease, err)
+			s.noteLease(ctx, err)
 			pause = shorter(backoff(failures), period/2)
 			failures++
 			continue
@@ -232,11 +232,20 @@ func (s *Session) keepLease(ctx context.Context) {
 	}
 }
 
+// noteLease records the result of a request about the lease. Calls of Lock wait through an outage,
+// but not for an operator, for example to replace the token.
+func (s *Session) noteLease(ctx context.Context, err error) {
+	s.health.note(ctx, dutyLease, err)
+	if permanent(err) {
+		s.locker.refuseWaiters(err)
+	}
+}
+
 func (s *Session) regainLease(ctx context.Context) {
 	begin := s.newIncarnation()
 	for failures := 0; ; failures++ {
 		err := begin(ctx)
-		s.health.note(ctx, dutyLease, err)
+		s.noteLease(ctx, err)
 		if err == nil || !sleep(ctx, backoff(failures)) {
 			return
 		}
