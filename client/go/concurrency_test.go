@@ -140,31 +140,3 @@ func TestWaitingClaimsDelayNoConfirmation(t *testing.T) {
 	g.open()
 	wait()
 }
-
-// BenchmarkSessionPut registers names with one session and 64 goroutines.
-func BenchmarkSessionPut(b *testing.B) {
-	ctx := context.Background()
-	s, err := callsigntest.Start(b).Client().NewSession(ctx, callsign.SessionOptions{})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer s.Close()
-	var names atomic.Int64
-	var workers sync.WaitGroup
-	b.ResetTimer()
-	began := time.Now()
-	for i := 0; i < 64; i++ {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
-			for n := names.Add(1); n <= int64(b.N); n = names.Add(1) {
-				if _, err := s.Put(ctx, fmt.Sprint(n), 1); err != nil {
-					b.Error(err)
-				}
-			}
-		}()
-	}
-	workers.Wait()
-	b.StopTimer()
-	b.ReportMetric(float64(b.N)/time.Since(began).Seconds(), "names/s")
-}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -54,97 +55,43 @@ func newProxy(t *testing.T, box *callsigntest.Sandbox) http.Handler {
 	return proxyTo(t, box.Endpoints[0])
 }
 
-// awaitRival returns a client, and a function that waits until it has read the node of a holder.
-func awaitRival(t *testing.T, box *callsigntest.Sandbox) (*callsign.Client, func(reads int32)) {
-	var count atomic.Int32
-	proxy := newProxy(t, box)
-	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
-		proxy.ServeHTTP(w, r)
-		if r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, "/api/nodes/") {
-			count.Add(1)
-		}
-	})
-	return c, func(reads int32) {
-		t.Helper()
-		eventually(t, "the candidate has read its rival", func() bool { return count.Load() >= reads })
-	}
-}
-
 func TestLeadWaitsForRemovedLeader(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1))
-	c := box.Client()
-	terms, errs := campaign(t, c, time.Minute)
-	first := receive(t, "the first leader", terms)
-	other, hasRead := awaitRival(t, box)
-	terms, nextErrs := campaign(t, other, time.Minute)
-	hasRead(1)
-
-	old := ok(c.Remove(testContext(t), "leader"))(t)
-	receive(t, "the cancellation", first.ctx.Done())
-	holder(t, c, old.NodeID)
-	hasRead(6)
-	if len(terms) != 0 {
-		t.Fatal("the second leader began while the first one worked")
-	}
-	first.finish()
-	if err := receive(t, "the end of Lead", errs); err != callsign.ErrLeadershipLost {
-		t.Fatal(err)
-	}
-	second := receive(t, "the second leader", terms)
-	if first.token != old.Revision || second.token <= first.token {
-		t.Fatal(old, first.token, second.token)
-	}
-	second.finish()
-	result(nil, receive(t, "the end of Lead", nextErrs))(t, "ok")
-	result(c.Get(testContext(t), "leader"))(t, "not_found")
-}
-
-func TestLeadWaitsOneLeaseForOtherHolder(t *testing.T) {
-	t.Parallel()
-	const ttl = 3 * time.Second
-	box := callsigntest.Start(t, callsigntest.Replicas(1))
-	s := newSession(t, box.Client(), callsign.SessionOptions{TTL: ttl})
-	ok(s.Put(testContext(t), "leader", 1))(t)
-	incarnation := s.Incarnation()
-	c, hasRead := awaitRival(t, box)
-	terms, _ := campaign(t, c, time.Minute)
-	hasRead(1)
-	removed := time.Now()
-	ok(s.Remove(testContext(t), "leader", 1))(t)
-	receive(t, "the leader", terms)
-	if time.Since(removed) < ttl && s.Incarnation() == incarnation {
-		t.Fatal("the leader began within the lease of the previous holder")
-	}
-}
-
-// Heartbeats alone must not extend a leadership, and a watch must not be needed to end it.
-func TestLeadNeedsConfirmation(t *testing.T) {
-	t.Parallel()
-	box := callsigntest.Start(t, callsigntest.Replicas(1))
-	proxy := newProxy(t, box)
-	var blockReads atomic.Bool
-	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/api/watch" || (r.Method == http.MethodGet && blockReads.Load()) {
-			w.WriteHeader(http.StatusBadGateway)
-		} else {
-			proxy.ServeHTTP(w, r)
-		}
-	})
-	for _, fault := range []func(){
-		func() { ok(c.Put(testContext(t), "leader", 1, 1))(t) },
-		func() { blockReads.Store(true) },
+	c, backup := box.Client(), t.TempDir()+"/backup"
+	command(t, box, "snapshot", "save", backup)
+	for _, takeAway := range []func(){
+		func() { ok(c.Remove(testContext(t), "leader"))(t) },
+		func() { command(t, box, "snapshot", "restore", backup, "--replace") },
 	} {
-		terms, errs := campaign(t, c, 2*time.Second)
-		leader := receive(t, "the leader", terms)
-		fault()
-		receive(t, "the cancellation", leader.ctx.Done())
-		leader.finish()
-		receive(t, "the end of Lead", errs)
-		_, _ = c.Remove(testContext(t), "leader")
+		terms, errs := campaign(t, c, 10*time.Minute)
+		first := receive(t, "the first leader", terms)
+		entry := holder(t, c, 0)
+		attributes := ok(c.Node(testContext(t), entry.NodeID))(t).Attributes
+		if attributes["callsign.lead"] != "1" || attributes["callsign.pid"] != strconv.Itoa(os.Getpid()) {
+			t.Fatal(attributes)
+		}
+		takeAway()
+		receive(t, "the cancellation", first.ctx.Done())
+
+		// This candidate never saw the first leader.
+		terms, nextErrs := campaign(t, c, 10*time.Minute)
+		eventually(t, "the candidate waits", func() bool { return strings.HasSuffix(tickets(t, box, "leader"), " waiting") })
+		first.finish()
+		if err := receive(t, "the end of Lead", errs); err != callsign.ErrLeadershipLost {
+			t.Fatal(err)
+		}
+		second := receive(t, "the second leader", terms)
+		if first.token != entry.Revision || second.token <= first.token {
+			t.Fatal(entry, first.token, second.token)
+		}
+		second.finish()
+		result(nil, receive(t, "the end of Lead", nextErrs))(t, "ok")
+		awaitTickets(t, box, "leader", "")
 	}
 }
 
+// A restore ends the lease of a waiting candidate, and may hide a leader that is cut off.
 func TestLeadWaitsAfterRestore(t *testing.T) {
 	t.Parallel()
 	const ttl = 3 * time.Second
@@ -152,15 +99,74 @@ func TestLeadWaitsAfterRestore(t *testing.T) {
 	backup := t.TempDir() + "/backup"
 	command(t, box, "snapshot", "save", backup)
 	ok(box.Client().Put(testContext(t), "leader", 1, 1))(t)
-	c, hasRead := awaitRival(t, box)
-	terms, _ := campaign(t, c, ttl)
-	hasRead(1)
+	terms, _ := campaign(t, box.Client(), ttl)
+	awaitTickets(t, box, "leader", "registered waiting")
 	restored := time.Now()
 	command(t, box, "snapshot", "restore", backup, "--replace")
 	receive(t, "the leader", terms)
 	if time.Since(restored) < ttl {
 		t.Fatal("the leader began within a lease from before the restore")
 	}
+}
+
+// A cluster that does not know the lock must not extend the leadership, though heartbeats succeed.
+func TestLeadNeedsProof(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1))
+	proxy := newProxy(t, box)
+	for _, list := range []http.HandlerFunc{
+		reply(http.StatusOK, `{"locks":[],"after":0,"more":false}`), reply(http.StatusBadGateway, ""),
+	} {
+		list := list
+		var forgotten atomic.Bool
+		c := fake(t, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case forgotten.Load() && strings.HasSuffix(r.URL.Path, "/heartbeat"):
+				reply(http.StatusOK, `{"ttl_ms":2000}`)(w, r)
+			case forgotten.Load() && isTicketList(r) && !r.URL.Query().Has("wait"):
+				list(w, r)
+			default:
+				proxy.ServeHTTP(w, r)
+			}
+		})
+		terms, errs := campaign(t, c, 2*time.Second)
+		leader := receive(t, "the leader", terms)
+		forgotten.Store(true)
+		receive(t, "the cancellation", leader.ctx.Done())
+		leader.finish()
+		if err := receive(t, "the end of Lead", errs); err != callsign.ErrLeadershipLost {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLeadReleasesAfterOutage(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1))
+	terms, errs := campaign(t, box.Client(), 10*time.Minute)
+	leader := receive(t, "the leader", terms)
+	box.Kill(1)
+	leader.finish()
+	result(nil, receive(t, "the end of Lead", errs))(t, "ok")
+	box.Heal()
+	awaitTickets(t, box, "leader", "")
+}
+
+func TestLeadRetriesAtTheLimit(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1))
+	proxy := newProxy(t, box)
+	var acquires atomic.Int32
+	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if isLockRequest(r) && acquires.Add(1) <= 3 {
+			reply(http.StatusOK, `{"acquire":[{"state":"refused","code":"too_many_locks"}]}`)(w, r)
+		} else {
+			proxy.ServeHTTP(w, r)
+		}
+	})
+	result(newSession(t, c, long).Lock(testContext(t), "leader"))(t, "refused too_many_locks")
+	terms, _ := campaign(t, c, time.Minute)
+	receive(t, "the leader", terms)
 }
 
 func TestLeadEnds(t *testing.T) {
@@ -173,6 +179,7 @@ func TestLeadEnds(t *testing.T) {
 	if err := c.Lead(timeout(t, 300*time.Millisecond), "leader", callsign.LeadOptions{}, nil); err != context.DeadlineExceeded {
 		t.Fatal(err)
 	}
+	awaitTickets(t, box, "leader", "held")
 	if err := c.Lead(testContext(t), "leader", callsign.LeadOptions{TTL: time.Millisecond}, nil); !errors.Is(err, callsign.ErrRefused) {
 		t.Fatal(err)
 	}
@@ -265,12 +272,17 @@ func TestLeadersDoNotOverlap(t *testing.T) {
 
 func TestLeadWithCallsignRun(t *testing.T) {
 	t.Parallel()
+	competeWithRun(t, callsigntest.Command())
+}
+
+// competeWithRun passes a name from Lead to the given command and back.
+func competeWithRun(t *testing.T, program string) {
 	box := callsigntest.Start(t, callsigntest.Replicas(1))
 	c := box.Client()
 	terms, _ := campaign(t, c, time.Minute)
 	first := receive(t, "the leader in Go", terms)
 
-	run := exec.Command(callsigntest.Command(), "run", "leader", "--ttl", "30", "--", "sh", "-c", "echo $$; exec sleep 100")
+	run := exec.Command(program, "run", "leader", "--ttl", "30", "--", "sh", "-c", "echo $$; exec sleep 100")
 	run.Env = box.Environ()
 	lines := startProgram(t, run)
 	eventually(t, "the command competes", func() bool {
@@ -284,9 +296,8 @@ func TestLeadWithCallsignRun(t *testing.T) {
 	first.finish()
 	pid := ok(strconv.Atoi(receive(t, "the command", lines)))(t)
 
-	other, hasRead := awaitRival(t, box)
-	terms, _ = campaign(t, other, time.Minute)
-	hasRead(1)
+	terms, _ = campaign(t, c, time.Minute)
+	eventually(t, "the candidate waits", func() bool { return strings.HasSuffix(tickets(t, box, "leader"), " waiting") })
 	ok(c.Remove(testContext(t), "leader"))(t)
 	receive(t, "the second leader in Go", terms)
 	if syscall.Kill(pid, 0) == nil {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"sort"
 	"strings"
 	"syscall"
 	"testing"
@@ -108,5 +109,69 @@ func TestSuspendedLeader(t *testing.T) {
 		if ns >= began {
 			t.Fatalf("leader %d worked after %d began", token, newToken)
 		}
+	}
+}
+
+func TestShardsExample(t *testing.T) {
+	t.Parallel()
+	example, box := build(t, "./example/shards"), callsigntest.Start(t, callsigntest.Replicas(1))
+	// All instances append to one file, so it has their lines in the order of the events.
+	path := filepath.Join(t.TempDir(), "output")
+	out := ok(os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600))(t)
+	defer out.Close()
+	start := func(ttl string) *exec.Cmd {
+		cmd := exec.Command(example, "-ttl", ttl)
+		cmd.Env, cmd.Stdout, cmd.Stderr = box.Environ(), out, os.Stderr
+		result(nil, cmd.Start())(t, "ok")
+		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+		return cmd
+	}
+	c := box.Client()
+	awaitShares := func(want string) {
+		t.Helper()
+		eventually(t, "the shares are "+want, func() bool {
+			byNode := map[uint64]int{}
+			for _, e := range ok(c.List(testContext(t), "shards/"))(t) {
+				byNode[e.NodeID]++
+			}
+			var shares []int
+			for _, count := range byNode {
+				shares = append(shares, count)
+			}
+			sort.Ints(shares)
+			return fmt.Sprint(shares) == want
+		})
+	}
+
+	first := start("10m")
+	awaitShares("[200]")
+	second := start("10m")
+	awaitShares("[100 100]")
+	third := start("3s")
+	awaitShares("[66 67 67]")
+	checkShardsHadOneOwner(t, string(ok(os.ReadFile(path))(t)))
+	result(nil, third.Process.Kill())(t, "ok")
+	awaitShares("[100 100]")
+	for i, cmd := range []*exec.Cmd{first, second} {
+		result(nil, cmd.Process.Signal(syscall.SIGTERM))(t, "ok")
+		result(nil, cmd.Wait())(t, "ok")
+		awaitShares([]string{"[200]", "[]"}[i])
+	}
+}
+
+func checkShardsHadOneOwner(t *testing.T, output string) {
+	t.Helper()
+	var working [200]bool
+	var tokens [200]uint64
+	lines := strings.Split(output, "\n")
+	for _, line := range lines[:len(lines)-1] {
+		var verb string
+		var shard int
+		var token uint64
+		ok(fmt.Sscan(line, &verb, &shard, &token))(t)
+		if verb == "start" && (working[shard] || token <= tokens[shard]) {
+			t.Fatalf("%q follows the token %d; its work runs: %t", line, tokens[shard], working[shard])
+		}
+		working[shard], tokens[shard] = verb == "start", token
 	}
 }

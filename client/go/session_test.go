@@ -81,6 +81,14 @@ func TestSessionSettlesUnknownPut(t *testing.T) {
 	eventually(t, "the name is registered", func() bool { _, err := c.Get(ctx, "a"); return err == nil })
 }
 
+// replaceIncarnation takes the node id for another program.
+func replaceIncarnation(t *testing.T, box *callsigntest.Sandbox, nodeID uint64) {
+	url := fmt.Sprintf("%s/api/nodes/%d?incarnation=new", box.Endpoints[0], nodeID)
+	req := ok(http.NewRequest(http.MethodPut, url, strings.NewReader(`{"ttl_ms":60000}`)))(t)
+	req.Header.Set("Idempotency-Key", "another program")
+	ok(http.DefaultClient.Do(req))(t).Body.Close()
+}
+
 func TestSessionEndsWhenReplaced(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1))
@@ -90,11 +98,7 @@ func TestSessionEndsWhenReplaced(t *testing.T) {
 	w := startWatch(t, c, "")
 	w.expect("put a", "synced")
 
-	url := fmt.Sprintf("%s/api/nodes/%d?incarnation=new", box.Endpoints[0], s.NodeID())
-	req := ok(http.NewRequest(http.MethodPut, url, strings.NewReader(`{"ttl_ms":60000}`)))(t)
-	req.Header.Set("Idempotency-Key", "another program")
-	ok(http.DefaultClient.Do(req))(t).Body.Close()
-
+	replaceIncarnation(t, box, s.NodeID())
 	w.expect("remove a")
 	if _, err := s.Put(testContext(t), "b", 1); !errors.Is(err, callsign.ErrSessionEnded) {
 		t.Fatal(err)
