@@ -47,6 +47,7 @@ static const struct param params[] = {
     {"wait", QUERY_WAIT, ERR_BAD_QUERY, 0, "wait= is not an integer from 0 to 30"},
     {"ttl_ms", QUERY_TTL, ERR_BAD_QUERY, 0, "ttl_ms= is not an integer from 1000 to 600000"},
     {"unleased", QUERY_UNLEASED, ERR_BAD_QUERY, 0, "unleased= is neither true nor false"},
+    {"state", QUERY_STATE, ERR_BAD_QUERY, 0, "state= is neither up nor down"},
     {"replace", QUERY_REPLACE, ERR_BAD_QUERY, 0, "replace= is neither true nor false"},
     {"above", QUERY_ABOVE, ERR_BAD_QUERY, 0, "above= is not an integer from 0 to 8000000000000000"},
     {"authority", QUERY_AUTHORITY, ERR_BAD_QUERY, 0, "authority= is neither true nor false"},
@@ -176,6 +177,9 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
         return read_boolean(value, len, &q->with_node);
     case QUERY_UNLEASED:
         return read_boolean(value, len, &q->unleased);
+    case QUERY_STATE:
+        q->is_up = is(value, len, "up");
+        return q->is_up || is(value, len, "down");
     case QUERY_REPLACE:
         return read_boolean(value, len, &q->replace);
     case QUERY_CREDENTIALS:

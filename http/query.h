@@ -47,6 +47,7 @@ enum {
     QUERY_TTL = 1 << 21,
     QUERY_ABOVE = 1 << 22,
     QUERY_CREDENTIALS = 1 << 23,
+    QUERY_STATE = 1 << 24,
 };
 
 enum { QUERY_WAIT_MAX = 30 };
@@ -75,6 +76,7 @@ struct query {
     bool replace;
     bool with_node; /* node=true: each entry of the response has its node */
     bool unleased;
+    bool is_up;             /* state=up, and not state=down */
     bool without_authority; /* authority=false */
     bool with_credentials;
     char *attributes; /* QUERY_ATTRIBUTES: the whole query, not decoded */

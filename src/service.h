@@ -183,7 +183,9 @@ struct service_list {
     uint64_t node_id;
     bool unleased;       /* only names of nodes that never had a lease */
     bool with_addresses; /* LIST: the page includes the address of each entry's node */
-    unsigned limit;      /* 1 to SERVICE_PAGE_MAX */
+    bool by_state;       /* NODES: only those in `state` */
+    enum registry_node_state state;
+    unsigned limit; /* 1 to SERVICE_PAGE_MAX */
 };
 
 /* The address of a node; empty if it has none. */

@@ -4,24 +4,39 @@
  * The end of a node is one change, which does not list its names. So the handler follows who holds
  * the name, and reports the end of that node as a removal. If the name was registered before the
  * history begins, its holder is in the registry, or among the departed names (history.h).
+ *
+ * Host and pid are those that the holder's node had when it got the name: node ids are reused.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "command.h"
 #include "history.h"
 #include "http/api/api.h"
 #include "http/change.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 
-enum { LIMIT_DEFAULT = 100 };
+enum {
+    LIMIT_DEFAULT = 100,
+    /* Bytes of JSON, with the quotes. Longer values are left out, which limits the response. */
+    HOST_BYTES_MAX = 130,
+    PID_BYTES_MAX = 22,
+};
+
+/* The attributes callsign.host and callsign.pid; "": there is none. */
+struct history_origin {
+    char host[HOST_BYTES_MAX];
+    char pid[PID_BYTES_MAX];
+};
 
 struct history_line {
     bool is_put;
     uint64_t revision;
     struct owner owner; /* that got or lost the name */
+    struct history_origin origin;
     struct history_stamp stamp;
     char author[HISTORY_AUTHOR_MAX];
 };
@@ -29,9 +44,10 @@ struct history_line {
 struct history_scan {
     const struct command *name;
     struct history_start start;
-    struct owner holder; /* revision 0: none is known */
-    uint64_t held_until; /* it has lost the name at this revision or before */
-    uint64_t count;      /* of lines; the last `limit` of them are in the ring */
+    struct owner holder;          /* revision 0: none is known */
+    struct history_origin origin; /* of the holder */
+    uint64_t held_until;          /* it has lost the name at this revision or before */
+    uint64_t count;               /* of lines; the last `limit` of them are in the ring */
     unsigned limit;
     struct history_line ring[];
 };
@@ -94,14 +110,47 @@ static void find_departed(struct history_scan *s, struct history *departed)
     history_close(&cursor);
 }
 
+/* Copies the value, if the attribute has this key and fits into `size` bytes of JSON. */
+static void take_attribute(const struct command_attribute *a, const char *key, char *ret_value,
+                           size_t size)
+{
+    const bool has_key = a->key_len == strlen(key) && memcmp(a->key, key, a->key_len) == 0;
+
+    if (has_key && json_text_len(a->value, a->value_len) <= size) {
+        memcpy(ret_value, a->value, a->value_len);
+        ret_value[a->value_len] = '\0';
+    }
+}
+
+/* `node` may be NULL. */
+static struct history_origin origin_of(const struct node_info *node)
+{
+    struct history_origin origin = {.host = ""};
+    struct command_attribute a;
+    size_t at = 0;
+
+    if (node == NULL) {
+        return origin;
+    }
+    while (command_node_next_attribute(node->attributes, node->attributes_len, &at, &a)) {
+        take_attribute(&a, "callsign.host", origin.host, sizeof(origin.host));
+        take_attribute(&a, "callsign.pid", origin.pid, sizeof(origin.pid));
+    }
+    return origin;
+}
+
 static void add_line(struct history_scan *s, const struct history_change *c,
                      const struct owner *owner)
 {
     struct history_line *line = &s->ring[s->count++ % s->limit];
 
+    if (c->kind == HISTORY_PUT) {
+        s->origin = origin_of(c->node);
+    }
     *line = (struct history_line){.is_put = c->kind == HISTORY_PUT,
                                   .revision = c->revision,
                                   .owner = *owner,
+                                  .origin = s->origin,
                                   .stamp = c->stamp};
     line->stamp.author = memcpy(line->author, c->stamp.author, c->stamp.author_len);
     s->holder = c->entry.owner;
@@ -133,6 +182,18 @@ static void scan(struct history_scan *s, struct history *h, const struct service
 
 /* --- The response -------------------------------------------------------------------- */
 
+static void put_origin(struct buf *out, const struct history_origin *origin)
+{
+    if (origin->host[0] != '\0') {
+        buf_put_string(out, ",\"host\":");
+        json_put_string(out, origin->host);
+    }
+    if (origin->pid[0] != '\0') {
+        buf_put_string(out, ",\"pid\":");
+        json_put_string(out, origin->pid);
+    }
+}
+
 static void put_lines(struct buf *out, const struct history_scan *s)
 {
     const uint64_t first = s->count > s->limit ? s->count - s->limit : 0;
@@ -146,6 +207,7 @@ static void put_lines(struct buf *out, const struct history_scan *s)
                    ",\"process_id\":%" PRIu64,
                    i > first ? "," : "", line->is_put ? "put" : "remove", line->revision,
                    line->owner.node_id, line->owner.process_id);
+        put_origin(out, &line->origin);
         change_put_stamp(out, &line->stamp);
         buf_put_char(out, '}');
     }

@@ -217,6 +217,8 @@ void api_nodes_list(struct exchange *x)
     }
     x->request.list = (struct service_list){
         .node_id = after,
+        .by_state = (q->seen & QUERY_STATE) != 0,
+        .state = q->is_up ? REGISTRY_NODE_UP : REGISTRY_NODE_DOWN,
         .limit = q->seen & QUERY_LIMIT ? (unsigned)q->limit : LIMIT_DEFAULT,
     };
     x->request.consistency = q->consistency;

@@ -7,9 +7,13 @@
 #include "registry.h"
 #include "registry_nodes.h"
 
+/* Nodes in another state that one page passes over: about a millisecond of the core thread. */
+enum { SKIPPED_MAX = 8192 };
+
 struct node_paging {
     struct service_nodes *page;
-    unsigned limit;
+    const struct service_list *list;
+    unsigned skipped;
     char *texts; /* where the next text is copied to */
     size_t texts_left;
 };
@@ -31,8 +35,15 @@ static bool on_node(void *data, const struct node_info *i)
     struct node_paging *g = data;
     struct service_nodes *page = g->page;
     struct service_node *to = &page->at[page->count];
+    const bool is_wanted = !g->list->by_state || i->state == g->list->state;
+    const bool fits =
+        page->count < g->list->limit && i->address_len + i->attributes_len <= g->texts_left;
 
-    if (page->count == g->limit || i->address_len + i->attributes_len > g->texts_left) {
+    if (!is_wanted && g->skipped < SKIPPED_MAX) {
+        g->skipped++;
+        return true;
+    }
+    if (!is_wanted || !fits) {
         page->more = true;
         page->next = i->node_id;
         return false;
@@ -48,7 +59,7 @@ static bool on_node(void *data, const struct node_info *i)
 struct service_nodes *core_nodelist(const struct registry *r, const struct service_list *list)
 {
     size_t texts = (size_t)list->limit * SERVICE_NODE_TEXT_MAX;
-    struct node_paging g = {.limit = list->limit};
+    struct node_paging g = {.list = list};
     struct node_info info;
 
     CHECK(list->limit > 0 && list->limit <= SERVICE_PAGE_MAX);
