@@ -267,9 +267,15 @@ static enum callsign_result get_one(struct command_state *r, uint64_t until_ms)
     }
     if (r->answer.result == CALLSIGN_DONE && o->locate) {
         print_location(stdout, r->form, &r->rows, &r->answer.entry, &node);
-        return CALLSIGN_DONE;
+    } else {
+        (void)command_finish_entry(r, NULL);
     }
-    return command_finish_entry(r, NULL);
+    if (r->answer.result == CALLSIGN_DONE && !o->locate) {
+        command_holder_explain(r, &r->answer.entry);
+    } else if (r->answer.result == CALLSIGN_DONE || r->answer.result == CALLSIGN_NOT_FOUND) {
+        command_holder_explain(r, NULL);
+    }
+    return r->answer.result;
 }
 
 /* Several names are read one after the other. A name that is not registered does not prevent the

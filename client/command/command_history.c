@@ -54,10 +54,25 @@ static void print_reach(const struct command_state *r, const struct json_doc *do
     (void)fputc('\n', out);
 }
 
+static bool has_origins(const struct json_doc *doc, unsigned list)
+{
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        if (json_doc_member(doc, i, "host") != JSON_DOC_NONE ||
+            json_doc_member(doc, i, "pid") != JSON_DOC_NONE) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list)
 {
-    static const char *const headings[] = {"TIME",    "REVISION", "EVENT", "NODE",
-                                           "PROCESS", "CAUSE",    "BY",    NULL};
+    /* Scripts rely on the number of columns. */
+    const bool wide = r->form == PRINT_TABLE && has_origins(doc, list);
+    const char *const headings[] = {"TIME",    "REVISION", "EVENT", "NODE",
+                                    "PROCESS", "CAUSE",    "BY",    wide ? "HOST" : NULL,
+                                    "PID",     NULL};
     static struct print_table t;
 
     print_table_begin(&t, headings);
@@ -70,6 +85,10 @@ static void print_changes(const struct command_state *r, const struct json_doc *
         set_number(&t, 4, doc, i, "process_id");
         set_text(&t, 5, doc, i, "cause");
         set_text(&t, 6, doc, i, "by");
+        if (wide) {
+            set_text(&t, 7, doc, i, "host");
+            set_text(&t, 8, doc, i, "pid");
+        }
         print_table_row(&t);
     }
     if (r->form == PRINT_TABLE && json_doc_first(doc, list) == JSON_DOC_NONE) {
@@ -101,6 +120,7 @@ enum callsign_result command_history(struct command_state *r)
             print_foreign_json(stdout, text_string(&body.text));
         } else {
             print_changes(r, &body.doc, list);
+            command_holder_explain(r, NULL);
         }
     }
     command_free_body(&body);

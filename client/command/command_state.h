@@ -66,6 +66,11 @@ typedef void (*command_page_cb)(struct command_state *r, const struct command_bo
 enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,
                                         command_page_cb take);
 
+/* On a terminal, says who holds the lock on r->o->name, who waits for it, and what delays the next
+ * grant. If the name is no lock, says where the node of `entry` runs; `entry` may be NULL. Leaves
+ * out what the replicas do not support or the token may not read, and never fails. */
+void command_holder_explain(const struct command_state *r, const struct callsign_entry *entry);
+
 enum callsign_result command_list(struct command_state *r);
 enum callsign_result command_watch(struct command_state *r);
 enum callsign_result command_history(struct command_state *r);
