@@ -2,6 +2,7 @@
 // remembers from before.
 
 import {byId, clock, fill, say, visible} from "./dom.js";
+import {origin} from "./nodes.js";
 
 const SHOWN_MAX = 200;
 
@@ -34,6 +35,12 @@ function concerns(event, change, isSingle) {
   return concerned;
 }
 
+// The new holder, with the host that its node had at that time.
+function newOwner(change) {
+  const where = origin(change.node);
+  return where === "" ? owner(change) : `${owner(change)} (${where})`;
+}
+
 function describe(event, change) {
   if (event === "node_down") {
     return [`node ${change.node_id} down: ${change.removed} names removed`, "bad"];
@@ -41,7 +48,7 @@ function describe(event, change) {
   if (event === "remove") {
     return [`removed: ${owner(change.previous)}`, "bad"];
   }
-  return [change.previous ? `${owner(change.previous)} → ${owner(change)}` : `registered: ${owner(change)}`, "good"];
+  return [change.previous ? `${owner(change.previous)} → ${newOwner(change)}` : `registered: ${newOwner(change)}`, "good"];
 }
 
 // Of a change without a time, only those since the page was opened have one.

@@ -6,7 +6,7 @@ import {byId} from "./dom.js";
 const [SHORTEST_MS, WINDOW_MS] = [30000, 300000]; // the time that a chart covers
 const LONGEST_MS = 10000; // the last bound of the histogram: what takes longer is not told apart
 const [WIDTH, HEIGHT] = [300, 60]; // the viewBox of the charts
-const COUNT = /^callsign_http_requests_total\{route="\/api\/(?:registry|batch|claims)[^"]*",method="(\w+)",status="(\d)xx"\} (\d+)$/gm;
+const COUNT = /^callsign_http_requests_total\{route="\/api\/(?:registry|batch|claims|locks(?=",method="POST"))[^"]*",method="(\w+)",status="(\d)xx"\} (\d+)$/gm;
 const BUCKET = /^callsign_http_request_duration_seconds_bucket\{kind="(read|write)",le="([^"]+)"\} (\d+)$/gm;
 
 let before; // the counters of the last answer

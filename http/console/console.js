@@ -1,11 +1,12 @@
 // The page of one replica: what it sees of the cluster, and the live registry.
 
-import {getCluster, getStale, getText, hasToken, setToken} from "./api.js";
+import {getCluster, getText, hasToken, setToken} from "./api.js";
 import {showMetrics} from "./charts.js";
 import {showCluster, showDenied, showUnreachable} from "./cluster.js";
 import {byId, duration, say} from "./dom.js";
+import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
-import {showNodes} from "./nodes.js";
+import {getNodes, showNodes} from "./nodes.js";
 import {redraw, search, show, showMore} from "./registry.js";
 
 const PERIOD_MS = 1000;
@@ -18,13 +19,14 @@ let heard; // when this replica was last known to be up to date; -Infinity: neve
 // say about the part; `every`: asked for in each such turn.
 const parts = [
   {id: "nodes", every: 1, ask: askForNodes, show: showNodes},
+  {id: "lock", every: 1, ask: getLock, show: showLock},
   {id: "log", every: 2, ask: (signal) => getText("/log", signal), show: showLog},
   {id: "charts", every: 2, ask: (signal) => getText("/metrics", signal), show: showMetrics},
 ];
 
 async function askForNodes(signal) {
   try {
-    const answer = await getStale("/api/nodes", {}, signal);
+    const answer = await getNodes(signal);
     heard = Date.now() - answer.age_ms;
     return answer;
   } catch (error) {
@@ -85,8 +87,8 @@ function start() {
   byId("token-form").hidden = true;
   say("notice", "");
   parts.forEach((part) => { part.denied = false; });
-  poll(0);
   show();
+  poll(0);
 }
 
 // A page from this machine is secure, too.

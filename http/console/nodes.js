@@ -1,16 +1,51 @@
-// Nodes with a lease, or whose lease has ended.
+// Nodes with a lease, and then those whose lease has ended.
 
+import {getStale} from "./api.js";
 import {cluster} from "./cluster.js";
 import {duration, fill} from "./dom.js";
 
+const [UP_MAX, DOWN_MAX] = [500, 100]; // rows
+
+let live = new Map(); // id -> node
+
+// Host name and pid from the attributes of a node, which may be undefined; "": it has neither.
+export function origin(node) {
+  const {"callsign.host": host, "callsign.pid": pid} = node?.attributes ?? {};
+  return [host, pid && `pid ${pid}`].filter(Boolean).join(", ");
+}
+
+// The node, if it is among the live ones of the table.
+export const liveNode = (id) => live.get(id);
+
+// Among many other nodes, a page may be short or empty, and still not be the last one.
+async function getFirst(state, count, signal) {
+  const nodes = [];
+  let page;
+  do {
+    page = await getStale("/api/nodes", {state, limit: count - nodes.length, ...(page && {cursor: page.next})}, signal);
+    nodes.push(...page.nodes);
+  } while (page.next !== undefined && nodes.length < count);
+  return {...page, nodes};
+}
+
+export async function getNodes(signal) {
+  const [up, down] = await Promise.all([getFirst("up", UP_MAX, signal), getFirst("down", DOWN_MAX, signal)]);
+  return {up, down, age_ms: Math.max(up.age_ms, down.age_ms)};
+}
+
 // Returns what to say about the table.
-export function showNodes({nodes, next}) {
+export function showNodes({up, down}) {
+  live = new Map(up.nodes.map((n) => [n.node_id, n]));
+  // A node whose lease changed between the two requests is in both responses.
+  const nodes = [...up.nodes, ...down.nodes.filter((n) => !live.has(n.node_id))];
   fill("nodes", nodes.map((n) => [
     [n.node_id], [n.state, n.state === "up" ? "good" : "bad"],
     [duration(n.lease_left_ms), "number"], [String(n.names), "number"],
-    [n.address ?? ""]]));
+    [n.address ?? ""], [origin(n), "pairs"]]));
   if (nodes.length === 0) {
     return cluster.ready ? "No node has taken a lease." : "This replica cannot tell which nodes have a lease.";
   }
-  return next === undefined ? "" : `These are the first ${nodes.length}; callsign node list shows all.`;
+  const cut = [[up, "live"], [down, "ended"]].filter(([page]) => page.next !== undefined)
+    .map(([page, kind]) => `the first ${page.nodes.length} ${kind} nodes`);
+  return cut.length === 0 ? "" : `Only ${cut.join(" and ")} are shown; callsign node list shows all.`;
 }

@@ -7,6 +7,8 @@ import {getStale, hasToken, stream} from "./api.js";
 import {addChange, drawChanges, showReach, startChanges} from "./changes.js";
 import {cluster} from "./cluster.js";
 import {byId, fill, say} from "./dom.js";
+import {startLock} from "./lock.js";
+import {liveNode, origin} from "./nodes.js";
 
 const PAGE = 500;
 const DRAW_MS = 200;
@@ -74,7 +76,8 @@ function draw() {
   scheduled = false;
   fill("entries", [...entries.values()].sort((a, b) => order(a.name, b.name)).map((e) => {
     const cells = [[e.name, "name", historyOf(e.name)], [e.node_id, "number"],
-      [e.process_id, "number"], [String(e.revision), "number"]];
+      [e.process_id, "number"], [String(e.revision), "number"],
+      [origin(liveNode(e.node_id) ?? e.node), "pairs"]];
     cells.className = now - e.at < FRESH_MS ? "fresh" : "";
     return cells;
   }));
@@ -174,7 +177,7 @@ async function follow(signal) {
   const after = await findBeginning(signal);
   const {env, prefix, name} = wanted;
   byId("stream").textContent = "watching";
-  await stream({env_id: env, after, consistency: "stale", ...(name === null ? {prefix} : {name})},
+  await stream({env_id: env, after, node: true, consistency: "stale", ...(name === null ? {prefix} : {name})},
     signal, onEvent);
 }
 
@@ -213,6 +216,7 @@ export function show() {
   last = null;
   seen = undefined;
   startChanges(wanted.name);
+  startLock(wanted);
   byId("stream").textContent = "connecting";
   redraw();
   watch();

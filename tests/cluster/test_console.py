@@ -12,6 +12,8 @@ import pytest
 import api
 import certs
 import cluster as clusters
+from test_command_holders import acquire, lease
+from test_upgrade import wait_switched
 
 CHROMIUM = shutil.which("chromium")
 DRIVER = shutil.which("chromedriver")
@@ -228,7 +230,7 @@ def test_a_node_goes_with_its_names(page, shared):
         assert a.put("of/78", 78, 1, env_id=11).status == 201
         search(page, 11, "of/")
         clusters.eventually("the node is there", lambda: ["77", "up", "1", "h:1"] in [
-            row[:2] + row[3:] for row in rows(page, "nodes")])
+            row[:2] + row[3:5] for row in rows(page, "nodes")])
         clusters.eventually("the names are there", lambda: owners(page)
                             == [["of/77", "77", "1"], ["of/78", "78", "1"]])
         assert a.request("DELETE", "/api/nodes/77").status == 200
@@ -261,6 +263,51 @@ def test_hostile_names_stay_text(page, shared):
         clusters.eventually("all are there again", lambda: len(shown_names(page)) == len(HOSTILE))
     assert "owned" not in page.title
     assert page.execute_script("return document.querySelectorAll('td img, td script').length") == 0
+
+
+def test_live_nodes_come_first(browser, new_cluster):
+    only = new_cluster(count=1).start().wait_ready()[1]
+    with only.api() as a:
+        for node in range(1, 106):
+            assert a.request("PUT", f"/api/nodes/{node}", {"ttl_ms": 600000}).status == 200
+            assert a.request("DELETE", f"/api/nodes/{node}").status == 200
+    lease(only, 900, "web")
+    look_at(browser, only)
+    table = clusters.eventually("the nodes are there", lambda: rows(browser, "nodes"))
+    assert [row[1] for row in table] == ["up"] + ["down"] * 100
+    assert (table[0][0], table[0][5]) == ("900", "web, pid 9000")
+    assert "the first 100 ended nodes" in text(browser, "nodes-note")
+    browser.get("about:blank")
+    browser.get_log("browser")
+
+
+def test_a_lock_with_its_waiters(page, shared):
+    wait_switched(shared)
+    for node, host in (81, "one"), (82, HOSTILE[0]), (83, "three"):
+        lease(shared[1], node, host)
+        acquire(shared[1], "locked", node)
+    search(page, 1, "locked")
+    clusters.eventually("the holder has its host", lambda: [row[4] for row in rows(page, "entries")]
+                        == ["one, pid 810"])
+    page.find_element("link text", "locked").click()
+    waiters = [["waiter 1", "82", "1", f"{HOSTILE[0]}, pid 820"],
+               ["waiter 2", "83", "1", "three, pid 830"]]
+    clusters.eventually("the queue is there", lambda: rows(page, "tickets")
+                        == [["held", "81", "1", "one, pid 810"], *waiters])
+    assert text(page, "lock-why") == ""
+    assert shared[1].ask("DELETE", "/api/registry/locked").status == 200
+    clusters.eventually("it says why", lambda: "Node 81 has lost the" in text(page, "lock-why"))
+    screenshot(page, "console-lock.png")
+    assert shared[1].ask("DELETE", "/api/nodes/81").status == 200
+    lease(shared[1], 81, "another")
+    page.refresh()
+    clusters.eventually("the history has the host of that time", lambda: [
+        row[3] for row in rows(page, "changes")][-1:] == ["registered: 81 / 1 (one, pid 810)"])
+    clusters.eventually("the next one holds", lambda: [row[:2] for row in rows(page, "tickets")]
+                        == [["held", "82"], ["waiter 1", "83"]])
+    assert "owned" not in page.title
+    page.find_element("id", "all").click()
+    clusters.eventually("the lock is not shown", lambda: text(page, "lock") == "")
 
 
 def test_an_empty_registry(browser, new_cluster):

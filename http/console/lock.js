@@ -1,0 +1,92 @@
+// The lock on a single name: who holds it, who waits, and what delays the next grant.
+
+import {getStale} from "./api.js";
+import {byId, duration, fill, say} from "./dom.js";
+import {liveNode, origin} from "./nodes.js";
+
+const WAITERS_MAX = 20; // rows
+
+let wanted; // {env, name}; name: null if the page shows many names
+
+const isWaiting = (ticket) => ticket.state === "waiting";
+
+export function startLock({env, name}) {
+  wanted = {env, name};
+  byId("lock").hidden = true;
+  say("lock-note", "");
+}
+
+// A cluster without locks has no tickets. A refusal is shown with the names already.
+async function getTickets({env, name}, signal) {
+  try {
+    return (await getStale("/api/locks", {env_id: env, name}, signal)).locks;
+  } catch (error) {
+    if (error.code === "upgrade_in_progress" || error.status < 500) {
+      return [];
+    }
+    throw error;
+  }
+}
+
+// Returns what was asked for, the tickets to show with their nodes, how many wait in all, and
+// whether all of them are disconnected waiters.
+export async function getLock(signal) {
+  const of = wanted;
+  if (of.name === null) {
+    return {of, tickets: [], waiters: 0};
+  }
+  const locks = await getTickets(of, signal);
+  const waiting = locks.filter(isWaiting);
+  const shown = [...locks.filter((t) => !isWaiting(t)), ...waiting.slice(0, WAITERS_MAX)];
+  const tickets = await Promise.all(shown.map(async (t) => ({...t, node: await getNode(t.node_id, signal)})));
+  return {of, tickets, waiters: waiting.length, isDeserted: locks.every((t) => t.connected === false)};
+}
+
+// undefined: it cannot be read. The ticket is shown without its host then.
+async function getNode(id, signal) {
+  return liveNode(id) ?? await getStale(`/api/nodes/${id}`, {}, signal).catch(() => undefined);
+}
+
+// Why this ticket prevents the next grant, and what ends that; "": it holds or waits.
+function explain({state, node_id, ttl_ms}) {
+  switch (state) {
+  case "held":
+  case "waiting":
+    return "";
+  case "registered":
+    return `Node ${node_id} has the name without a lock. That ends when the name is removed, or the lease of the node ends.`;
+  case "lost":
+    return `Node ${node_id} has lost the name, but may still work. That ends when it releases the lock, or its lease ends. `
+      + `Only if all its work has stopped: callsign node down ${node_id}.`;
+  case "expiring":
+    return `Node ${node_id} had the name, and may still work. That ends by itself within ${duration(ttl_ms)}; `
+      + "a new leader of the cluster restarts this time.";
+  default:
+    return `It waits for node ${node_id}.`;
+  }
+}
+
+function describe(ticket, place) {
+  if (!isWaiting(ticket)) {
+    return [ticket.state, ticket.state === "held" ? "good" : "warn"];
+  }
+  return ticket.connected === false ? [`waiter ${place}, not connected`, "quiet"] : [`waiter ${place}`];
+}
+
+// The attributes of a live node may be those of a later run than the one that expires.
+const originOf = ({state, node}) => state === "expiring" && node?.state === "up" ? "" : origin(node);
+
+// Returns what to say about the table.
+export function showLock({of, tickets, waiters, isDeserted}) {
+  if (of !== wanted) {
+    return ""; // the page shows another name by now
+  }
+  const first = tickets.findIndex(isWaiting);
+  const reasons = isDeserted ? ["No waiter is connected. That ends when one of them connects again, or another one asks for it."]
+    : tickets.map(explain).filter(Boolean);
+  byId("lock").hidden = tickets.length === 0;
+  say("lock-why", reasons.length === 0 ? "" : `The lock is not granted yet. ${reasons.join(" ")}`);
+  fill("tickets", tickets.map((t, i) => [
+    describe(t, i - first + 1), [t.node_id, "number"], [t.process_id, "number"], [originOf(t), "pairs"]]));
+  return waiters > WAITERS_MAX ? `${waiters - WAITERS_MAX} more wait.` : "";
+}
