@@ -96,6 +96,13 @@ static const struct {
     CORE("callsign_claims", GAUGE, claims, "Open claims, including waiting ones."),
     CORE("callsign_claims_expired_total", COUNTER, claims_expired,
          "Expired claims removed by this replica as leader."),
+    CORE("callsign_locks_held", GAUGE, locks_held, "Locks that are held."),
+    CORE("callsign_locks_waiting", GAUGE, locks_waiting, "Tickets that wait for a lock."),
+    CORE("callsign_locks_blocking", GAUGE, locks_blocking,
+         "Former holders that the next grant of a lock waits for."),
+    CORE("callsign_locks_granted_total", COUNTER, locks_granted, "Locks granted."),
+    CORE("callsign_locks_lost_total", COUNTER, locks_lost,
+         "Locks that their holder lost without a release."),
     CORE("callsign_names_gone", GAUGE, names_gone,
          "Names removed with their node that still take memory."),
     CORE("callsign_leases_renewed_total", COUNTER, leases_renewed,
@@ -201,6 +208,9 @@ static const struct {
      "Time from the beginning of a snapshot until it was on the disk."},
     {"callsign_storage_write_duration_seconds", offsetof(struct service_metrics, storage_write),
      "Time of a synced write to the log."},
+    {"callsign_lock_handover_duration_seconds", offsetof(struct service_metrics, lock_handover),
+     "Time until a waiter got a lock, from the release, the last renewal of an expired lease, or "
+     "the loss of the name."},
 };
 
 static void put_core_histogram(struct buf *out, const char *name, const struct histogram *h)

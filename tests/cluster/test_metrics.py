@@ -6,6 +6,7 @@ import pytest
 
 import cluster as clusters
 import lunatic
+from test_upgrade import wait_switched
 
 # The metrics for finding the cause of a slow request, in the order of its way.
 PARTS = {
@@ -74,10 +75,13 @@ def timed(replica):
 
 @pytest.mark.parametrize("method, target, body", [
     ("GET", "/api/registry/waited?", None),
-    ("POST", "/api/claims?", {"name": "waited", "node_id": 1, "ttl_ms": 1000})])
+    ("POST", "/api/claims?", {"name": "waited", "node_id": 1, "ttl_ms": 1000}),
+    ("POST", "/api/locks?", {"node_id": 2, "acquire": [{"name": "waited", "process_id": 1}]}),
+    ("GET", "/api/nodes/2/locks?", None)])
 def test_a_request_that_asks_to_wait_is_not_timed(shared, method, target, body):
     with shared[1].api() as a:
         assert a.put("waited", 1, 1).status in (200, 201)
+        assert a.request("PUT", "/api/nodes/2", {"ttl_ms": 600000}).status == 200
         before = timed(shared[1])
         assert a.request(method, target + "wait=1", body).status in (200, 409)
         assert timed(shared[1]) == before
@@ -97,6 +101,33 @@ def test_a_list_that_is_held_back_is_not_timed(shared, folder):
     assert is_timed()
     clusters.eventually("rapid polls are held back", lambda: not is_timed())
     node.stop(shared[1])
+
+
+def test_locks_are_counted_and_hand_overs_timed(new_cluster):
+    one = new_cluster(1).start().wait_ready()
+    wait_switched(one)
+    only = one[1]
+
+    def change(node, verb):
+        body = {"node_id": node, verb: [{"name": "counted", "process_id": 1}]}
+        assert only.ask("POST", "/api/locks", body).status == 200
+
+    def expect(*values):
+        names = ["locks_held", "locks_waiting", "locks_blocking", "locks_granted_total",
+                 "locks_lost_total", "lock_handover_duration_seconds_count"]
+        with only.api() as a:
+            assert tuple(a.metric(f"callsign_{name}") for name in names) == values
+
+    for node in 1, 2, 3:
+        assert only.ask("PUT", f"/api/nodes/{node}", {"ttl_ms": 600000}).status == 200
+        change(node, "acquire")
+    expect(1, 2, 0, 1, 0, 0)
+    change(1, "release")
+    expect(1, 1, 0, 2, 0, 1)
+    assert only.ask("DELETE", "/api/registry/counted").status == 200
+    expect(0, 1, 1, 2, 1, 1)
+    change(2, "release")
+    expect(1, 0, 0, 3, 1, 2)
 
 
 MONITORING = (clusters.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
