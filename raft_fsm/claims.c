@@ -1,5 +1,5 @@
 /*
- * The tree has the keys of table/ticket_key.h. The turn of a name has number 0 and so comes before
+ * The tree has the keys of ticket_key.h. The turn of a name has number 0 and so comes before
  * its tickets.
  *
  * The tree gives views, and the heap keeps the records that they see. Views do not read the other

@@ -6,7 +6,7 @@
 
 #include "claims.h"
 #include "command.h"
-#include "table/ticket_key.h"
+#include "ticket_key.h"
 
 struct claim {
     uint64_t birth;     /* first: registry_heap.h */

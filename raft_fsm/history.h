@@ -111,7 +111,7 @@ static inline bool history_is_of_node(const struct history_change *c)
  * borrowed until then. */
 void history_set_stamp(struct history *h, const struct history_stamp *stamp);
 
-/* The next changes are not what the author of the command has asked for. They keep only its time. */
+/* The author of the command has not asked for the next changes. They keep only its time. */
 void history_forget_cause(struct history *h);
 
 /* Readers see a change after history_commit(). previous: NULL if the name was free. */

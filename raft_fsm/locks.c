@@ -8,7 +8,7 @@
 #include "table/registry_heap.h"
 #include "table/siphash.h"
 #include "table/slab.h"
-#include "table/ticket_key.h"
+#include "ticket_key.h"
 
 enum { SESSIONS_MIN = 16 };
 

@@ -115,7 +115,7 @@ struct lock {
     uint64_t session_number;
     uint64_t token;
     enum lock_stage stage;
-    struct record record; /* last, because the key follows (table/ticket_key.h) */
+    struct record record; /* last, because the key follows (ticket_key.h) */
 };
 
 struct locks {

@@ -1,8 +1,8 @@
 /*
  * Views of the table of locks, and loading it from a snapshot.
  *
- * Tickets are loaded in the order of their names. locks_load_end() then adds them to their sessions,
- * in the order of their versions.
+ * Tickets are loaded in the order of their names. locks_load_end() then adds them to their
+ * sessions, in the order of their versions.
  */
 #include "locks_internal.h"
 
@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "command_name.h"
 #include "command_node.h"
-#include "table/ticket_key.h"
+#include "ticket_key.h"
 
 /* --- Views ---------------------------------------------------------------------- */
 

@@ -1,6 +1,6 @@
 /*
- * The queue of a name: who blocks it, who is granted it, and what happens to the holder when another
- * command changes the entry.
+ * The queue of a name: who blocks it, who is granted it, and what happens to the holder when
+ * another command changes the entry.
  */
 #include "registry_locks_internal.h"
 
@@ -10,7 +10,7 @@
 #include "command.h"
 #include "history.h"
 #include "registry_internal.h"
-#include "table/ticket_key.h"
+#include "ticket_key.h"
 
 enum { NS_PER_MS = 1000000 };
 

@@ -99,7 +99,7 @@ static void remove_entry(struct locking *k, const struct command *op)
     }
 }
 
-/* A node without incarnations can have the same ticket in a lingering session and in its live one. */
+/* A node without incarnations can have the same ticket in several sessions. */
 static enum err release(struct locking *k, const struct command *op)
 {
     enum err err = ERR_PROCESS_NOT_FOUND;

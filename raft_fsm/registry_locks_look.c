@@ -106,7 +106,7 @@ void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64
     }
 }
 
-struct name_walk {
+struct queue_walk {
     bool wants_waiters;
     bool goes_on;
     registry_locks_visit_cb visit;
@@ -115,7 +115,7 @@ struct name_walk {
 
 static bool on_queued(void *data, struct lock *l)
 {
-    struct name_walk *w = data;
+    struct queue_walk *w = data;
     const bool waits = lock_is_waiter(l) && lock_is_live(l);
 
     if (w->wants_waiters ? waits : lock_blocks(l)) {
@@ -130,7 +130,7 @@ void registry_locks_walk_name(const struct registry *r, const struct entry *name
                               registry_locks_visit_cb visit, void *data)
 {
     const struct record_key key = {name->env_id, name->name, name->name_len};
-    struct name_walk w = {.goes_on = true, .visit = visit, .data = data};
+    struct queue_walk w = {.goes_on = true, .visit = visit, .data = data};
 
     locks_walk_name(r->locks->tree.root, &key, on_queued, &w);
     if (w.goes_on) {

@@ -6,7 +6,7 @@
 #include "command.h"
 #include "feature.h"
 #include "registry_internal.h"
-#include "table/ticket_key.h"
+#include "ticket_key.h"
 
 /* NULL: no lease of the node runs. */
 static const struct node_lease *find_lease(const struct registry *r, uint64_t node_id)

@@ -9,7 +9,8 @@
  * So a reader sees the whole backup or nothing of it, and no log entry takes long to apply. A
  * restore brings back the names, all at one new revision, and the leases that were running, which
  * start again. The cluster keeps its own claims, idempotency keys, vault and table of locks, in
- * which all locks are lost; those of the backup are not restored. registry_control_keep() says what happens to lunatic nodes.
+ * which all locks are lost; those of the backup are not restored. registry_control_keep() says what
+ * happens to lunatic nodes.
  *
  * If a client sends the same request with the same key to two replicas, both restore the backup.
  * Their commands have the same id (command_restore_id()), so each part is loaded once, whichever
@@ -70,8 +71,8 @@ void restore_fini(struct restore *s);
 void restore_pass(struct restore *s, uint64_t now_ms);
 
 /* Applies a command of a restore (command_restores()) at log time now_ms. True: *registry was
- * replaced by a new one, which has no history yet; then call registry_locks_settle(). The caller frees ret_verdict with
- * verdict_clear(). */
+ * replaced by a new one, which has no history yet; then call registry_locks_settle(). The caller
+ * frees ret_verdict with verdict_clear(). */
 bool restore_apply(struct restore *s, struct registry **registry, const struct command *c,
                    uint64_t now_ms, struct verdict *ret_verdict);
 

@@ -4,7 +4,7 @@
  *   key         u64 at_ms, u64 scope, u64 print twice, u8 key_len, u16 verdict_len, key, verdict
  *   claim       u16 name_len, u64 env_id, u64 id, u64 nonce, u64 node_id, u32 ttl_ms, name
  *   claim turn  u16 name_len, u64 env_id, u64 holder, u64 taken_by, name
- *   session     u64 node_id, u64 number, u64 incarnation, u64 news, u32 ttl_ms, u8 state, u8 is_away
+ *   session     u64 node_id, u64 number, u64 incarnation, u64 news, u32 ttl_ms, u8 state, u8 away
  *   lock        u16 name_len, u64 env_id, u64 number, u64 version, u64 session, u64 node_id,
  *               u64 process_id, u64 token, u8 stage, name
  */

@@ -43,24 +43,24 @@
 #include "registry_nodes.h"
 
 enum service_op {
-    SERVICE_WRITE,     /* apply `command` through the log */
-    SERVICE_READ,      /* look up (command.env_id, command.name) */
-    SERVICE_LIST,      /* a page of the names of command.env_id, as `list` says */
-    SERVICE_WATCH,     /* begin a watch: returns a view of the registry, or only waits for a
+    SERVICE_WRITE,      /* apply `command` through the log */
+    SERVICE_READ,       /* look up (command.env_id, command.name) */
+    SERVICE_LIST,       /* a page of the names of command.env_id, as `list` says */
+    SERVICE_WATCH,      /* begin a watch: returns a view of the registry, or only waits for a
                         * revision */
-    SERVICE_HEARTBEAT, /* renew the lease of command.node_id */
-    SERVICE_ENVS,      /* a page of environments, beginning with command.env_id; list.limit */
-    SERVICE_NODES,     /* node list.node_id; without list.by_node: a page that begins with this
+    SERVICE_HEARTBEAT,  /* renew the lease of command.node_id */
+    SERVICE_ENVS,       /* a page of environments, beginning with command.env_id; list.limit */
+    SERVICE_NODES,      /* node list.node_id; without list.by_node: a page that begins with this
                         * node */
-    SERVICE_CLUSTER,   /* the state of the cluster as this replica sees it */
-    SERVICE_METRICS,   /* counters of the core */
-    SERVICE_MEMBERS,   /* add or remove a member, or change the leader, as `members` says */
-    SERVICE_LAST,      /* as READ, but also finds the name of a dead node (registry_find_last()) */
-    SERVICE_CATCH_UP,  /* reads nothing; afterwards service_vault() is as new as a read would be */
-    SERVICE_LOCKS, /* a page of tickets: with command.name those on that name, otherwise those of
+    SERVICE_CLUSTER,    /* the state of the cluster as this replica sees it */
+    SERVICE_METRICS,    /* counters of the core */
+    SERVICE_MEMBERS,    /* add or remove a member, or change the leader, as `members` says */
+    SERVICE_LAST,       /* as READ, but also finds the name of a dead node (registry_find_last()) */
+    SERVICE_CATCH_UP,   /* reads nothing; afterwards service_vault() is as new as a read would be */
+    SERVICE_LOCKS,      /* a page of tickets: those on command.name, or without a name those of
                         * command.node_id after locks_after */
-    SERVICE_LOCKS_WAIT, /* waits up to wait_ms: with command.name while the ticket of that name, node
-                         * and process waits, otherwise for news of the node after locks_after */
+    SERVICE_LOCKS_WAIT, /* waits up to wait_ms: while the ticket of that name, node and process
+                         * waits, or without a name for news of the node after locks_after */
 };
 
 /* Whether the answer comes from the state that this replica has applied. */

@@ -77,7 +77,7 @@ static const struct json_schema body_schema = {body_members,
                                                sizeof(body_members) / sizeof(body_members[0])};
 
 /* A request that is being read. */
-struct reading {
+struct locks_reading {
     struct exchange *x; /* its name_buffer has the name of one item */
     struct locks_body body;
     struct item_body item;
@@ -93,7 +93,7 @@ static bool is_other_env(const struct query *q, uint64_t env_id)
     return (q->seen & QUERY_ENV_ID) != 0 && env_id != q->env_id;
 }
 
-static enum err read_item(struct reading *r, uint32_t seen, struct command *op,
+static enum err read_item(struct locks_reading *r, uint32_t seen, struct command *op,
                           const char **ret_why)
 {
     const struct item_body *item = &r->item;
@@ -134,7 +134,8 @@ static enum err read_item(struct reading *r, uint32_t seen, struct command *op,
     return ERR_OK;
 }
 
-static enum err take_item(struct reading *r, uint32_t seen, struct command op, const char **ret_why)
+static enum err take_item(struct locks_reading *r, uint32_t seen, struct command op,
+                          const char **ret_why)
 {
     const enum err err = read_item(r, seen, &op, ret_why);
 
@@ -160,7 +161,7 @@ static enum err take_release(void *data, uint32_t seen, const char **ret_why)
 }
 
 /* False: the request was refused. */
-static bool read_body(struct reading *r)
+static bool read_body(struct locks_reading *r)
 {
     struct exchange *x = r->x;
     const char *text = (const char *)x->body.data;
@@ -199,7 +200,7 @@ static bool read_body(struct reading *r)
 void api_locks_post(struct exchange *x)
 {
     struct command *c = &x->request.command;
-    struct reading r = {.x = x, .body.env_id = query_env_id(&x->query)};
+    struct locks_reading r = {.x = x, .body.env_id = query_env_id(&x->query)};
 
     if (!write_take_no_conditions(x)) {
         return;

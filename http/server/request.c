@@ -422,14 +422,6 @@ static enum MHD_Result ask_core(struct exchange *x)
     return MHD_YES;
 }
 
-/* Whether something may be granted while the request waits, which should then not happen if its
- * client has gone. */
-static bool follows_client(const struct exchange *x)
-{
-    return x->query.wait > 0 &&
-           (x->route == ROUTE_CLAIMS || x->route == ROUTE_LOCKS || x->route == ROUTE_NODE_LOCKS);
-}
-
 /* libmicrohttpd asks for the answer. Suspending earlier, in ask_core(), would be wrong: after a
  * resume libmicrohttpd would first read from the connection, and close it without an answer if the
  * client has closed its sending side. */
@@ -442,7 +434,7 @@ static enum MHD_Result wait_unsuspended(struct exchange *x)
         h->conns.now_ms - x->waits_ms >= REQUEST_SUSPEND_AFTER_MS) {
         exchange_end_unsuspended(x);
         MHD_suspend_connection(x->connection);
-        if (follows_client(x)) {
+        if (disconnect_matters(x)) {
             disconnect_watch(x);
         }
     }

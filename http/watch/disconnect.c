@@ -49,6 +49,12 @@ static void probe(int fd)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
 }
 
+bool disconnect_matters(const struct exchange *x)
+{
+    return x->query.wait > 0 &&
+           (x->route == ROUTE_CLAIMS || x->route == ROUTE_LOCKS || x->route == ROUTE_NODE_LOCKS);
+}
+
 void disconnect_watch(struct exchange *x)
 {
     struct epoll_event event = {.events = EPOLLRDHUP | EPOLLET, .data.ptr = x};

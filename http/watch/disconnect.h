@@ -1,5 +1,5 @@
 /*
- * disconnect.h - finds out whether a client that asked for a claim is still connected.
+ * disconnect.h - finds out whether a client that waits for a claim or a lock is still connected.
  *
  * A claim must not be granted to a client that has gone. libmicrohttpd does not examine suspended
  * connections, so this module does:
@@ -51,7 +51,10 @@ void disconnect_table_init(struct disconnect_table *t);
 /* No client may be watched. */
 void disconnect_table_fini(struct disconnect_table *t);
 
-/* Call when the connection of a request with `wait` is suspended. Idempotent. */
+/* Whether a claim or a lock may be granted while the request waits. */
+bool disconnect_matters(const struct exchange *x);
+
+/* Call when the connection of such a request is suspended. Idempotent. */
 void disconnect_watch(struct exchange *x);
 /* Idempotent. */
 void disconnect_forget(struct exchange *x);

@@ -1,5 +1,5 @@
 /*
- * ticket_key.h - keys of tickets, for a tree (registry_tree.h) that has a queue for each name.
+ * ticket_key.h - keys of tickets, for a tree (table/registry_tree.h) with a queue for each name.
  *
  * A key is the name, a byte that no name contains, and the number of the ticket. The number has ten
  * bytes with seven bits each, the highest first, and the eighth bit set. So the tickets on a name

@@ -1,4 +1,4 @@
-#include "table/ticket_key.h"
+#include "ticket_key.h"
 
 #include <string.h>
 
