@@ -308,12 +308,16 @@ def test_release_ends_a_ticket_of_an_earlier_incarnation(sandbox, own_client, tm
     subprocess.run(command("snapshot", "save", tmp_path / "backup"), check=True)
     with own_client.session(ttl=600) as session:
         with session.lock("a") as lock:
+            late = session.lock("b")
             incarnation = session.incarnation
             subprocess.run(command("snapshot", "restore", tmp_path / "backup", "--replace"),
                            check=True)
             until(lambda: session.incarnation != incarnation)
             assert not lock.held and tickets_on(sandbox, "a")[0]["state"] == "expiring"
         assert tickets_on(sandbox, "a") == []
+    assert tickets_on(sandbox, "b")[0]["state"] == "expiring"
+    late.release()
+    assert tickets_on(sandbox, "b") == []
 
 
 @pytest.mark.callsign_sandbox(replicas=1)

@@ -10,7 +10,7 @@ import contextlib
 import logging
 import os
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from . import _requests
 from ._activity import Activity, Scope, race, sleep_until
@@ -220,7 +220,11 @@ class AsyncSession(Activity):
         return True
 
     async def _drop_late(self) -> None:
-        await send_last_late(self._scope, [_requests.drop_lease(self.node_id, self.incarnation)])
+        await send_last_late(self._scope, self._last_requests())
+
+    def _last_requests(self) -> list[Request[Any]]:
+        drop = _requests.drop_lease(self.node_id, self.incarnation)
+        return [*self._tickets.releases_of_lost(), drop]
 
     async def _change(self, name: str, send: Callable[[float], Awaitable[T]]) -> T:
         """Makes a change of the program. If the lease is lost, it waits for the next one."""
@@ -326,8 +330,7 @@ class AsyncSession(Activity):
             await self._tickets.flush()
         elif self.incarnation and not self._dropped:
             self._dropped = True
-            request = _requests.drop_lease(self.node_id, self.incarnation)
-            await send_last(self._scope, [request], self._scope.timeout)
+            await send_last(self._scope, self._last_requests(), self._scope.timeout)
         self._tickets.drop_releases()
 
     def _on_failure(self, error: BaseException) -> None:

@@ -64,6 +64,7 @@ class Tickets:
         self._tickets: dict[Key, Ticket] = {}  # those that should exist in the present lease
         self._acquires: dict[Key, Ticket] = {}  # queued or in flight
         self._releases: dict[Key, _Release] = {}  # the same
+        self._lost: dict[Key, int | None] = {}  # incarnations of lost locks, until their release
         self._changes_due = asyncio.Event()
         self._supported = asyncio.Event()  # the cluster has accepted a request for locks
         self._list_due = asyncio.Event()
@@ -132,6 +133,16 @@ class Tickets:
         """For an owner that leaves the tickets to the end of the node."""
         self._finish_releases(list(self._releases))
 
+    def releases_of_lost(self) -> list[Request[Any]]:
+        """For the end of all work. Removing the node ends no ticket of an earlier lease."""
+        requests: list[Request[Any]] = []
+        for incarnation in set(self._lost.values()):
+            keys = [key for key, its in self._lost.items() if its == incarnation]
+            for first in range(0, len(keys), ITEMS_MAX):
+                part = keys[first:first + ITEMS_MAX]
+                requests.append(_lock_requests.change(self._node_id, incarnation, part, []))
+        return requests
+
     def _queue_acquire(self, key: Key) -> None:
         if key in self._tickets:
             self._acquires[key] = self._tickets[key]
@@ -168,7 +179,7 @@ class Tickets:
 
     def _on_lost(self, ticket: Ticket) -> None:
         if ticket.begun:
-            ticket.state = "lost"
+            ticket.state, self._lost[ticket.key] = "lost", ticket.incarnation
             ticket.lose()
             return
         self._withdraw(ticket)
@@ -262,6 +273,8 @@ class Tickets:
             else:  # if a ticket remains, the next heartbeat shows it
                 outcomes = [error] * len(items)
         self._finish_releases(releases)
+        for key in releases:
+            self._lost.pop(key, None)
         for key, outcome in zip(tickets, outcomes, strict=True):
             if self._acquires.pop(key, None) is not None:
                 self._on_outcome(tickets[key], outcome)
