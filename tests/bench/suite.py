@@ -1,15 +1,17 @@
 #!/usr/bin/python3
 """callsign next to what a user would pick instead; ./bench runs this.
 
-    suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [--minutes M] [MODE...]
+    suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [OPTION...] [MODE...]
 
 Modes, up to million by default:
+    jobs          what applications do, through the Go and Python clients: 6 minutes
     floor         what a server costs that does nothing
     side-by-side  rates, latency and CPU of callsign, etcd and ZooKeeper, secured and plain
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     distance      rates with round trips of 2, 30 and 150 ms between the members (as root)
     handshakes    CPU of a new HTTPS connection, and 4,000 clients that reconnect at once
     million       RSS, disk and restart with 1,000,000 names
+    compare       CPU time of a plain put, next to that of another callsignd (--other)
     connections   1 to 1024 of them
     replicas      1, 3 and 5
     growth        10 k names and more
@@ -41,10 +43,12 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
+import compare  # noqa: E402
 import crowd  # noqa: E402
 import distance  # noqa: E402
 import gaps  # noqa: E402
 import handshakes  # noqa: E402
+import jobs  # noqa: E402
 import memory  # noqa: E402
 import mirror  # noqa: E402
 import modes  # noqa: E402
@@ -58,12 +62,14 @@ import systems  # noqa: E402
 # Programs in this directory. They print their results, which are not published.
 PROGRAMS = ("backup", "node-death", "watch")
 MODES = {
+    "jobs": jobs.run,
     "floor": modes.floor,
     "side-by-side": side_by_side.run,
     "gap": gaps.run,
     "distance": distance.run,
     "handshakes": handshakes.run,
     "million": modes.million,
+    "compare": compare.run,
     "connections": modes.connections,
     "replicas": modes.replicas,
     "growth": modes.growth,
@@ -75,7 +81,9 @@ MODES = {
     "memory": memory.run,
     "scale": scale.run,
 }
-BY_DEFAULT = list(MODES)[:list(MODES).index("connections")]
+BY_DEFAULT = list(MODES)[:list(MODES).index("compare")]
+# Runs and their seconds, for the modes that do not have the usual 5 of 4 s.
+LENGTHS = {"jobs": (3, 2), "compare": (30, 1)}
 QUICK = ("floor", "side-by-side")
 
 
@@ -90,15 +98,30 @@ def arguments():
                         help="of growth, with commas between")
     parser.add_argument("--minutes", type=float, default=10, help="of soak")
     parser.add_argument("--loads", help="of crowd, with commas between; all by default")
+    parser.add_argument("--other", type=pathlib.Path, help="of compare: the other callsignd")
+    jobs.add_options(parser)
+    parser.add_argument("--let-idle", action="store_true",
+                        help="do not keep the CPUs awake, for example under a profiler")
     parser.add_argument("--publish", action="store_true")
     parser.add_argument("--results", type=pathlib.Path, default=systems.BUILD / "results")
     options = parser.parse_args()
     options.modes = options.modes or list(QUICK if options.quick else BY_DEFAULT)
-    options.runs = options.runs or (3 if options.quick else 5)
     options.crowd_seconds = options.seconds
-    options.seconds = options.seconds or (1 if options.quick else 4)
+    if "compare" in options.modes and not (options.other and options.other.is_file()):
+        parser.error("compare needs --other with the path of a callsignd")
+    if "jobs" in options.modes and not jobs.chosen_tables(options):
+        parser.error("jobs has no such rows for these systems and this language")
+    if options.publish and jobs.is_partial(options):
+        parser.error("--publish needs all rows and systems of jobs")
     options.names = [int(n) for n in options.names.split(",")]
     return options
+
+
+def options_of(mode, options):
+    """With the number and the length of the runs."""
+    runs, seconds = (3, 1) if options.quick else LENGTHS.get(mode, (5, 4))
+    return argparse.Namespace(**{**vars(options), "runs": options.runs or runs,
+                                 "seconds": options.seconds or seconds})
 
 
 @contextlib.contextmanager
@@ -115,8 +138,10 @@ def awake(wanted):
             loop.wait()
 
 
-def machine(chosen):
+def machine(chosen, options):
     with_peers = {"side-by-side", "gap", "distance", "handshakes", "million", "features"} & chosen
+    if "jobs" in chosen and options.systems != ["callsign"]:
+        with_peers = True
     return (f"{systems.versions() + '; ' if with_peers else ''}{os.cpu_count()} CPUs, "
             f"Linux {platform.release().partition('-')[0]}")
 
@@ -125,24 +150,26 @@ def main():
     options = arguments()
     # A signal that ends this process also ends the members.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    print(f"{machine(set(options.modes))}, load average {os.getloadavg()[0]:.1f}\n", flush=True)
+    print(f"{machine(set(options.modes), options)}, load average {os.getloadavg()[0]:.1f}\n",
+          flush=True)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
             if mode in PROGRAMS:
                 subprocess.run([systems.TOP / "tests" / "bench" / mode], check=True)
             else:
-                with awake(mode in BY_DEFAULT):
-                    MODES[mode](options, folder)
+                with awake(mode in (*BY_DEFAULT, "compare") and not options.let_idle):
+                    MODES[mode](options_of(mode, options), folder)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     print(f"written to {options.results}")
     if options.publish:
         for name in options.modes:
             report.publish(options.results, "summary" if name == "side-by-side" else name,
-                           machine({name}), systems.TOP / "docs")
-        for picture in options.results.glob("side-by-side-rate.svg"):
-            shutil.copy(picture, systems.TOP / "docs" / "performance")
+                           machine({name}, options), systems.TOP / "docs")
+        if "side-by-side" in options.modes:
+            shutil.copy(options.results / "side-by-side-rate.svg",
+                        systems.TOP / "docs" / "performance")
 
 
 if __name__ == "__main__":

@@ -48,6 +48,14 @@ def get_json(url, data=None, timeout=2):
         return {}
 
 
+def value_of(name, lines):
+    """The number in the line that begins with `name`, or None."""
+    for words in map(str.split, lines.splitlines()):
+        if words[:1] == [name]:
+            return float(words[1])
+    return None
+
+
 def connection(member, timeout):
     if member.ca is None:
         return http.client.HTTPConnection(member.host, member.port, timeout=timeout)
@@ -147,9 +155,14 @@ class System:
                 member.ca = self.certs / "ca.crt"
 
     def __enter__(self):
-        for member in self.members:
-            self.launch(member)
-        self.leader()
+        try:
+            for member in self.members:
+                self.launch(member)
+            self.leader()
+            self.prepare()
+        except BaseException:
+            self.__exit__()
+            raise
         return self
 
     def __exit__(self, *_):
@@ -159,6 +172,9 @@ class System:
 
     def launch(self, member):
         raise NotImplementedError
+
+    def prepare(self):
+        """Called once, when the members have their first leader."""
 
     def log_in(self):
         """Renews the tokens of the members, if they can be lost."""
@@ -202,18 +218,19 @@ class Callsign(System):
 
     name = "callsign"
 
-    def __init__(self, folder, count=3, flags=(), **how):
+    def __init__(self, folder, count=3, flags=(), daemon=clusters.DAEMON, **how):
         super().__init__(folder, count, **how)
+        self.daemon = daemon
         self.flags = list(flags)
         if self.certs:
             certs.make(self.certs, "replica", *range(1, count + 1))
             self.flags += certs.http_flags(self.certs)
             tokens = self.folder / "tokens"
-            self.require_tokens(tokens, certs.new_token(clusters.DAEMON, tokens, "bench", "admin"))
+            self.require_tokens(tokens, certs.new_token(daemon, tokens, "bench", "admin"))
 
     def launch(self, member):
         everybody = ",".join(f"{m.index + 1}={m.peer}" for m in self.members)
-        member.spawn([clusters.DAEMON, "--id", member.index + 1, "--data-dir",
+        member.spawn([self.daemon, "--id", member.index + 1, "--data-dir",
                       member.folder / "data", "--peer", member.peer, "--http", member.endpoint,
                       "--initial-cluster", everybody, *self.flags,
                       *(certs.peer_flags(self.certs, member.index + 1) if self.certs else [])])
@@ -254,10 +271,10 @@ class Callsign(System):
 
     def metric(self, member, name):
         with OPENER.open(self.request(member, "/metrics"), timeout=10) as answer:
-            for line in answer.read().decode().splitlines():
-                if line.startswith(name + " "):
-                    return float(line.split()[1])
-        raise KeyError(name)
+            value = value_of(name, answer.read().decode())
+        if value is None:
+            raise KeyError(name)
+        return value
 
     def is_ready(self, member):
         try:
@@ -308,18 +325,19 @@ class Etcd(System):
         scheme = "https" if self.certs else "http"
         everybody = ",".join(f"m{m.index}={scheme}://{m.peer}" for m in self.members)
         peer = f"{scheme}://{member.peer}"
-        tls = ["--cert-file", self.certs / "http.crt", "--key-file", self.certs / "http.key",
-               "--peer-auto-tls", "--bcrypt-cost", 4] if self.certs else []
         member.spawn([TOOLS / "etcd", "--name", f"m{member.index}", "--data-dir",
                       member.folder / "data", "--listen-client-urls", member.url,
                       "--advertise-client-urls", member.url, "--listen-peer-urls", peer,
                       "--initial-advertise-peer-urls", peer, "--initial-cluster", everybody,
                       "--initial-cluster-token", "bench", "--initial-cluster-state", "new",
                       "--quota-backend-bytes", str(8 << 30), "--auth-token-ttl", 86400,
-                      "--log-level", "error", *tls])
+                      "--log-level", "error", *(self.security_flags(member) if self.certs else [])])
 
-    def __enter__(self):
-        super().__enter__()
+    def security_flags(self, member):
+        return ["--cert-file", self.certs / "http.crt", "--key-file", self.certs / "http.key",
+                "--peer-auto-tls", "--bcrypt-cost", 4]
+
+    def prepare(self):
         if self.certs:
             root = {"name": "root", "password": ETCD_PASSWORD}
             for path, body in (("user/add", root), ("role/add", {"name": "root"}),
@@ -327,7 +345,6 @@ class Etcd(System):
                 answer = self.ask(self.leader(), f"/v3/auth/{path}", body)
                 assert answer, f"etcd refuses {path}"
             self.log_in()
-        return self
 
     def log_in(self):
         """A simple token is lost when a member restarts."""
@@ -342,12 +359,19 @@ class Etcd(System):
         return get_json(urllib.request.Request(member.url + path, headers=member.headers),
                         json.dumps(body).encode())
 
-    def leads(self, member):
+    def metrics_url(self, member):
+        return member.url
+
+    def metric(self, member, name):
+        """None while the member does not respond."""
         try:
-            with OPENER.open(f"{member.url}/metrics", timeout=2) as answer:
-                return b"\netcd_server_is_leader 1\n" in answer.read()
+            with OPENER.open(f"{self.metrics_url(member)}/metrics", timeout=2) as answer:
+                return value_of(name, answer.read().decode())
         except OSError:
-            return False
+            return None
+
+    def leads(self, member):
+        return self.metric(member, "etcd_server_is_leader") == 1
 
     @staticmethod
     def put_request(number):
@@ -374,27 +398,32 @@ class ZooKeeper(System):
     the start script that ZooKeeper itself comes with."""
 
     name = "zookeeper"
+    class_path = "/etc/zookeeper/conf_example:/usr/share/java/zookeeper.jar"
+
+    def port_settings(self, member):
+        return [f"clientPort={member.port}", f"clientPortAddress={HOST}"]
 
     def launch(self, member):
         data = member.folder / "data"
         data.mkdir(parents=True, exist_ok=True)
         (data / "myid").write_text(f"{member.index + 1}\n")
         lines = ["tickTime=2000", "initLimit=10", "syncLimit=5", f"dataDir={data}",
-                 f"clientPort={member.port}", f"clientPortAddress={HOST}", "maxClientCnxns=0",
+                 *self.port_settings(member), "maxClientCnxns=0",
                  "admin.enableServer=false", "4lw.commands.whitelist=*"]
         for other in self.members:
             lines.append(f"server.{other.index + 1}={HOST}:{other.peer_port}:{other.extra_port}")
         (member.folder / "zoo.cfg").write_text("\n".join(lines) + "\n")
-        member.spawn(["java", "-Xmx1000m", "-cp",
-                      "/etc/zookeeper/conf_example:/usr/share/java/zookeeper.jar",
+        member.spawn(["java", "-Xmx1000m", "-cp", self.class_path,
                       "-Dzookeeper.root.logger=WARN,CONSOLE",
                       "org.apache.zookeeper.server.quorum.QuorumPeerMain",
                       member.folder / "zoo.cfg"])
 
-    @staticmethod
-    def ask(member, word):
+    def connect(self, member):
+        return socket.create_connection((HOST, member.port), timeout=2)
+
+    def ask(self, member, word):
         try:
-            with socket.create_connection((HOST, member.port), timeout=2) as s:
+            with self.connect(member) as s:
                 s.sendall(word)
                 return s.makefile("rb").read().decode()
         except OSError:

@@ -1,0 +1,263 @@
+"""What applications do, through the clients of each system: ./bench jobs.
+
+The programs jobs/ (Go) and jobs_client.py (Python) do the jobs. docs/performance.md describes them.
+"""
+
+import argparse
+import contextlib
+import os
+import pathlib
+import sys
+import time
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+import jobs_run
+import jobs_systems
+import report
+
+Options = argparse.Namespace
+Job = jobs_run.Job
+SYSTEMS = {kind.name: kind
+           for kind in (jobs_systems.Callsign, jobs_systems.Etcd, jobs_systems.ZooKeeper)}
+HOLD_S = 12  # longer than a lease, which is lost unless its heartbeats get through
+
+
+class Language(NamedTuple):
+    title: str
+    other: str  # the system that callsign is compared with
+    workers: str
+
+
+LANGUAGES = {"go": Language("Go", "etcd", "64 goroutines"),
+             "python": Language("Python", "zookeeper", "16 threads")}
+# The labels of the jobs. "one-put" belongs to the floor, and "scale" has a table of its own.
+LABELS = {
+    "put": "puts per second, {workers}",
+    "get": "linearizable gets per second, {workers}",
+    "register": "names registered by one session, per second",
+    "lock": "lock and unlock per second, alone",
+    "contended": "the same, 16 programs on one name",
+    "shards": "one program takes {shards:,} shards, ms",
+    "takeover": "it stops, and a standby has them all, ms",
+    "handover": "the same, if it releases each lock, ms",
+}
+ROWS = (*LABELS, "floor", "scale")
+ONLY_GO = ("handover", "scale")
+NOT_RATES = ("shards", "takeover", "handover")
+
+
+class Series:
+    """The runs of one job on one system. It ends with its first failure."""
+
+    def __init__(self) -> None:
+        self.runs: list[jobs_run.Figures] = []
+        self.failure = ""
+
+    def add(self, options: Options, system: jobs_systems.System, job: Job) -> None:
+        if self.failure:
+            return
+        try:
+            self.runs.append(jobs_run.run(options, system, job))
+        except jobs_run.Failed as error:
+            self.failure = f"{system.title} failed at {job.name} ({job.language}): {error}"
+
+    def median(self, figure: Callable[[jobs_run.Figures], float]) -> float | None:
+        return None if self.failure else report.median([figure(run) for run in self.runs])
+
+
+BySystem = dict[str, Series]
+
+
+# --- Options ---------------------------------------------------------------------------------
+
+def list_of(choices: Iterable[str]) -> Callable[[str], list[str]]:
+    def parse(text: str) -> list[str]:
+        if unknown := set(text.split(",")) - set(choices):
+            raise argparse.ArgumentTypeError(f"'{min(unknown)}' is not one of {','.join(choices)}")
+        return [choice for choice in choices if choice in text.split(",")]
+    return parse
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("options of jobs")
+    for name, choices in (("--rows", ROWS), ("--systems", SYSTEMS), ("--languages", LANGUAGES)):
+        group.add_argument(name, type=list_of(choices), default=list(choices),
+                           help=f"some of {','.join(choices)}")
+    group.add_argument("--shards", type=int, default=1000,
+                       help="1000 by default; the row scale also takes ten times as many")
+    group.add_argument("--through", choices=("leader", "follower"), default="leader",
+                       help="the member to which the clients connect")
+    group.add_argument("--profile", action="store_true",
+                       help="write CPU profiles of the Go program next to the results")
+
+
+def chosen_tables(options: Options) -> dict[str, tuple[list[str], list[str]]]:
+    """The systems and the rows of each language that has any."""
+    tables = {}
+    for language in options.languages:
+        names = [n for n in options.systems if n in ("callsign", LANGUAGES[language].other)]
+        rows = [row for row in options.rows if language == "go" or row not in ONLY_GO]
+        if names and rows:
+            tables[language] = names, rows
+    return tables
+
+
+def is_partial(options: Options) -> bool:
+    chosen = (options.rows, options.systems, options.languages)
+    return chosen != (list(ROWS), list(SYSTEMS), list(LANGUAGES))
+
+
+# --- Measurements ----------------------------------------------------------------------------
+
+def start(stack: contextlib.ExitStack, folder: pathlib.Path,
+          names: list[str]) -> list[jobs_systems.System]:
+    return [stack.enter_context(SYSTEMS[name](folder)) for name in names]
+
+
+def in_turn(options: Options, clusters: list[jobs_systems.System], jobs: list[Job]) -> BySystem:
+    """Runs each of `jobs` on all systems, which take turns in beginning."""
+    series = {system.name: Series() for system in clusters}
+    began = time.monotonic()
+    for number, job in enumerate(jobs):
+        for system in clusters[::-1] if number % 2 else clusters:
+            series[system.name].add(options, system, job)
+    print(f"{jobs[0].language}, {jobs[0].name}: took {time.monotonic() - began:.0f} s",
+          file=sys.stderr, flush=True)
+    return series
+
+
+def measure_rows(options: Options, folder: pathlib.Path, language: str) -> dict[str, BySystem]:
+    names, rows = chosen_tables(options)[language]
+    jobs = {row: Job(language, row, 0 if row in NOT_RATES else options.seconds, options.shards)
+            for row in rows if row in LABELS}
+    if "floor" in rows:
+        jobs["floor"] = Job(language, "one-put", options.seconds / 4, 0)
+    if not jobs:
+        return {}
+    with contextlib.ExitStack() as stack:
+        clusters = start(stack, folder, names)
+        for system in clusters:
+            for name in () if options.quick else ("put", "lock"):
+                Series().add(options, system, Job(language, name, system.warm_up_s, 0))
+        return {row: in_turn(options, clusters, [job] * options.runs) for row, job in jobs.items()}
+
+
+def measure_scale(options: Options, folder: pathlib.Path) -> dict[int, BySystem]:
+    """Each size gets new members, whose memory after the first run shows what the locks need. That
+    run holds the larger number of locks for longer than a lease."""
+    names, _ = chosen_tables(options)["go"]
+    sizes = {}
+    for shards, hold_s in ((options.shards, 0), (10 * options.shards, HOLD_S)):
+        job = Job("go", "shards", 0, shards)
+        first = job._replace(seconds=0 if options.quick else hold_s)
+        with contextlib.ExitStack() as stack:
+            clusters = start(stack, folder, names)
+            sizes[shards] = in_turn(options, clusters, [first] + [job] * (options.runs - 1))
+    return sizes
+
+
+def sync_ms(folder: pathlib.Path) -> float:
+    """The median time to write and sync 4 KiB of an existing file, next to the members' data."""
+    block, times = bytes(4096), []
+    with open(folder / "sync", "wb", buffering=0) as file:
+        file.write(block * 200)
+        os.fsync(file.fileno())
+        for number in range(200):
+            began = time.monotonic()
+            os.pwrite(file.fileno(), block, number * len(block))
+            os.fdatasync(file.fileno())
+            times.append(1000 * (time.monotonic() - began))
+    return report.median(times)
+
+
+# --- Tables ----------------------------------------------------------------------------------
+
+def cell(value: float | None) -> str:
+    return "failed" if value is None else report.figure(value)
+
+
+def compared(label: str, by_system: BySystem, figure: Callable[[jobs_run.Figures], float],
+             more_is_better: bool = False) -> list[str]:
+    """A row. Its ratio is above 1 if callsign, which comes first, is better."""
+    values = [series.median(figure) for series in by_system.values()]
+    row = [label, *map(cell, values)]
+    if len(values) == 1:
+        return row
+    if None in values:
+        return [*row, ""]
+    ours, theirs = values
+    return [*row, f"{ours / theirs if more_is_better else theirs / ours:.2f}"]
+
+
+def job_rows(language: str, shards: int, measured: dict[str, BySystem]) -> Iterable[list[str]]:
+    for row, by_system in measured.items():
+        if row == "floor":
+            yield compared("floor: one put after the other, ms", by_system,
+                           lambda run: 1000 / run["rate"])
+            continue
+        label = LABELS[row].format(workers=LANGUAGES[language].workers, shards=shards)
+        if row in NOT_RATES:
+            yield compared(label, by_system, lambda run: 1000 * run["seconds"])
+        else:
+            yield compared(label, by_system, lambda run: run["rate"], more_is_better=True)
+        if row == "shards":
+            yield compared("its descriptors", by_system, lambda run: run["descriptors"])
+
+
+def jobs_table(language: str, shards: int, measured: dict[str, BySystem]) -> str:
+    titles = [SYSTEMS[name].title for name in next(iter(measured.values()))]
+    head = [LANGUAGES[language].title, *titles, *(["ratio"] if len(titles) > 1 else [])]
+    return report.table(head, job_rows(language, shards, measured))
+
+
+def scale_cells(series: Series) -> list[str]:
+    if series.failure:
+        return ["failed"] * 5
+    first = series.runs[0]
+    return [cell(series.median(lambda run: 1000 * run["seconds"])),
+            cell(max(run["descriptors"] for run in series.runs)),
+            f"{cell(first['mb'])} ({first['mb'] - first['idle_mb']:+.1f})",
+            f"{cell(first['member_mb'])} ({first['member_mb'] - first['idle_member_mb']:+.1f})",
+            cell(sum(run["lost"] for run in series.runs))]
+
+
+def scale_table(sizes: dict[int, BySystem]) -> str:
+    head = ["Go", "shards", "taken in ms", "descriptors", "client MB", "member MB", "locks lost"]
+    return report.table(head, [[name, f"{shards:,}", *scale_cells(by_system[name])]
+                               for name in next(iter(sizes.values()))
+                               for shards, by_system in sizes.items()])
+
+
+def problems(every: list[BySystem], names: Iterable[str]) -> list[str]:
+    found = []
+    for series, name in ((by[name], name) for by in every for name in names if name in by):
+        if series.failure:
+            found.append(series.failure)
+        if lost := sum(run.get("lost", 0) for run in series.runs):
+            found.append(f"{name} lost {lost:.0f} locks")
+    return found
+
+
+def run(options: Options, folder: pathlib.Path) -> None:
+    page = report.Report(options.results, "jobs", "Jobs")
+    measured: dict[str, dict] = {}
+    for language, (_, rows) in chosen_tables(options).items():
+        if of_language := measure_rows(options, folder, language):
+            measured[language] = of_language
+            page.say(jobs_table(language, options.shards, of_language))
+        if "scale" in rows:
+            measured["scale"] = measure_scale(options, folder)
+            page.say(scale_table(measured["scale"]))
+
+    synced_ms = sync_ms(folder)
+    page.say(f"Medians of {options.runs} runs through the {options.through}; rates are measured "
+             f"for {options.seconds} s. One `fdatasync` takes {report.figure(synced_ms)} ms.")
+    every = [by_system for table in measured.values() for by_system in table.values()]
+    for problem in problems(every, SYSTEMS):
+        page.say(f"{problem}.")
+    page.end({"fdatasync_ms": synced_ms,
+              **{table: {row: {name: vars(series) for name, series in by_system.items()}
+                         for row, by_system in rows.items()} for table, rows in measured.items()}})
+    if problems(every, ["callsign"]):
+        sys.exit("jobs: FAILED")

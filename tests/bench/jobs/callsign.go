@@ -1,0 +1,60 @@
+package main
+
+import (
+	"time"
+
+	"callsign.example/callsign"
+)
+
+type callsignProgram struct {
+	client  *callsign.Client
+	session *callsign.Session
+}
+
+type callsignLock struct{ *callsign.Lock }
+
+func startCallsign() (program, error) {
+	client, err := callsign.New(callsign.Config{
+		Endpoints: []string{*endpoint}, CAFile: *caFile, Token: *token, Timeout: time.Minute,
+	})
+	if err != nil {
+		return nil, err
+	}
+	session, err := client.NewSession(ctx, callsign.SessionOptions{TTL: ttl})
+	return callsignProgram{client, session}, err
+}
+
+func (p callsignProgram) put(name string, value int) error {
+	_, err := p.client.Put(ctx, name, 1, uint64(value))
+	return err
+}
+
+func (p callsignProgram) get(name string) error {
+	_, err := p.client.Get(ctx, name)
+	return err
+}
+
+func (p callsignProgram) register(name string) error {
+	_, err := p.session.Put(ctx, name, 1, callsign.IfAbsent())
+	return err
+}
+
+func (p callsignProgram) lock(name string) (lock, error) {
+	held, err := p.session.Lock(ctx, name)
+	return callsignLock{held}, err
+}
+
+func (p callsignProgram) count(prefix string) (int, error) {
+	entries, err := p.client.List(ctx, prefix)
+	return len(entries), err
+}
+
+// Close alone would leave the locks to expire, because their work might still run.
+func (p callsignProgram) stop(locks []lock) error {
+	releaseAll(locks)
+	return p.session.Close()
+}
+
+func (l callsignLock) lost() bool { return l.Context().Err() != nil }
+
+func (l callsignLock) release() error { return l.Release(ctx) }

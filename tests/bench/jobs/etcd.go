@@ -1,0 +1,101 @@
+//go:build etcd
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	etcd "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+	"go.uber.org/zap"
+)
+
+type etcdProgram struct {
+	client  *etcd.Client
+	session *concurrency.Session
+}
+
+type etcdLock struct {
+	mutex   *concurrency.Mutex
+	session *concurrency.Session
+}
+
+func init() { systems["etcd"] = startEtcd }
+
+func startEtcd() (program, error) {
+	files := transport.TLSInfo{TrustedCAFile: *caFile, CertFile: *certFile, KeyFile: *keyFile}
+	secured, err := files.ClientConfig()
+	if err != nil {
+		return nil, err
+	}
+	client, err := etcd.New(etcd.Config{
+		Endpoints: []string{*endpoint}, TLS: secured, Logger: zap.NewNop(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(int(ttl.Seconds())))
+	return etcdProgram{client, session}, err
+}
+
+// patiently retries while etcd refuses requests because thousands are not yet applied.
+func patiently(request func() error) error {
+	for {
+		err := request()
+		if !errors.Is(err, rpctypes.ErrTooManyRequests) {
+			return err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+func (p etcdProgram) put(name string, value int) error {
+	_, err := p.client.Put(ctx, name, strconv.Itoa(value))
+	return err
+}
+
+func (p etcdProgram) get(name string) error {
+	response, err := p.client.Get(ctx, name)
+	if err == nil && response.Count != 1 {
+		return fmt.Errorf("%s does not exist", name)
+	}
+	return err
+}
+
+func (p etcdProgram) register(name string) error {
+	free := etcd.Compare(etcd.CreateRevision(name), "=", 0)
+	put := etcd.OpPut(name, "1", etcd.WithLease(p.session.Lease()))
+	response, err := p.client.Txn(ctx).If(free).Then(put).Commit()
+	if err == nil && !response.Succeeded {
+		return fmt.Errorf("%s exists", name)
+	}
+	return err
+}
+
+func (p etcdProgram) lock(name string) (lock, error) {
+	mutex := concurrency.NewMutex(p.session, name)
+	err := patiently(func() error { return mutex.Lock(ctx) })
+	return etcdLock{mutex, p.session}, err
+}
+
+func (p etcdProgram) count(prefix string) (int, error) {
+	response, err := p.client.Get(ctx, prefix, etcd.WithPrefix(), etcd.WithCountOnly())
+	if err != nil {
+		return 0, err
+	}
+	return int(response.Count), nil
+}
+
+// Close revokes the lease, which releases all locks with one commit.
+func (p etcdProgram) stop([]lock) error { return p.session.Close() }
+
+func (l etcdLock) lost() bool { return l.session.Ctx().Err() != nil }
+
+func (l etcdLock) release() error {
+	return patiently(func() error { return l.mutex.Unlock(ctx) })
+}

@@ -1,0 +1,103 @@
+"""Runs one job of ./bench jobs once: starts the client's program, and follows it."""
+
+import argparse
+import contextlib
+import itertools
+import json
+import os
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Iterator
+from typing import IO, NamedTuple
+
+import jobs_systems
+import systems
+
+LIMIT_S = 60  # of one run, in addition to its planned time
+PROGRAMS = {
+    "go": [systems.TOOLS / "jobs"],
+    "python": [systems.TOOLS / "python" / "bin" / "python", "-B", systems.BENCH / "jobs_client.py"],
+}
+run_numbers = itertools.count(1)
+Figures = dict[str, float]
+
+
+class Failed(Exception):
+    """The run has no valid figures."""
+
+
+class Job(NamedTuple):
+    language: str
+    name: str
+    seconds: float  # for which a rate is measured, or the shards are held
+    shards: int
+
+
+def command(options: argparse.Namespace, system: jobs_systems.System, member: systems.Member,
+            job: Job, prefix: str) -> list[str]:
+    line = [*PROGRAMS[job.language], "--endpoint", member.url, "--ca", member.ca,
+            *system.credentials(), "--prefix", prefix, "--seconds", job.seconds,
+            "--shards", job.shards]
+    if options.profile and job.language == "go":
+        line += ["--profile", options.results / f"jobs-{system.name}-{job.name}.pprof"]
+    return [str(part) for part in (*line, system.name, job.name)]
+
+
+@contextlib.contextmanager
+def started(line: list[str], errors: IO[str], limit_s: float) -> Iterator[subprocess.Popen[str]]:
+    """The program and its children are killed after `limit_s`, or at the end of the block."""
+    env = {**os.environ, "PYTHONPATH": str(systems.TOP / "client" / "python" / "src")}
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors,
+                          text=True, env=env, start_new_session=True) as program:
+        def kill() -> None:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(program.pid, signal.SIGKILL)
+
+        timer = threading.Timer(limit_s, kill)
+        timer.start()
+        try:
+            yield program
+        finally:
+            timer.cancel()
+            kill()
+
+
+def follow(program: subprocess.Popen[str], system: jobs_systems.System, member: systems.Member,
+           job: Job, prefix: str) -> Figures:
+    """Responds to the pauses of the program, and returns its figures with those of the members."""
+    figures = {"idle_member_mb": system.rss_mb()}
+    for line in program.stdout:
+        if line == "waiting\n":
+            while program.poll() is None and not system.all_wait(member, f"{prefix}/0", job.shards):
+                time.sleep(0.2)
+        elif line == "holding\n":
+            time.sleep(job.seconds)
+            figures["member_mb"] = system.rss_mb()
+        else:
+            figures |= json.loads(line)
+            continue
+        with contextlib.suppress(BrokenPipeError):
+            os.write(program.stdin.fileno(), b"\n")
+    return figures
+
+
+def run(options: argparse.Namespace, system: jobs_systems.System, job: Job) -> Figures:
+    member = system.leader() if options.through == "leader" else system.follower()
+    prefix = f"/run{next(run_numbers)}"
+    line = command(options, system, member, job, prefix)
+    limit_s = job.seconds + LIMIT_S
+    with tempfile.TemporaryFile("w+") as errors, started(line, errors, limit_s) as program:
+        figures = follow(program, system, member, job, prefix)
+        status = program.wait()
+        errors.seek(0)
+        said = errors.read().strip()
+    if said:
+        print(f"{system.name}, {job.name}: {said[-2000:]}", flush=True)
+    if status == -signal.SIGKILL:
+        raise Failed(f"did not finish within {limit_s:.0f} s")
+    if status != 0:
+        raise Failed(said.splitlines()[-1] if said else f"exit status {status}")
+    return figures

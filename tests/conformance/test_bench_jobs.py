@@ -1,0 +1,90 @@
+"""./bench jobs works with the present clients. etcd and ZooKeeper take no part."""
+
+import argparse
+import json
+import pathlib
+import subprocess
+import sys
+import types
+
+import pytest
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TOP / "tests" / "bench"))
+
+import jobs  # noqa: E402
+import jobs_run  # noqa: E402
+import jobs_systems  # noqa: E402
+import systems  # noqa: E402
+
+
+@pytest.fixture(name="programs", scope="module", autouse=True)
+def built_programs(tmp_path_factory):
+    go = tmp_path_factory.mktemp("jobs") / "jobs"
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", go, "."], cwd=systems.BENCH / "jobs",
+                   check=True)
+    python = subprocess.check_output([TOP / "client/python/check", "--python"], text=True).strip()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(jobs_run.PROGRAMS, "go", [go])
+        patch.setitem(jobs_run.PROGRAMS, "python", [python, *jobs_run.PROGRAMS["python"][1:]])
+        yield
+
+
+def options(folder, *words):
+    parser = argparse.ArgumentParser()
+    jobs.add_options(parser)
+    parser.set_defaults(runs=1, seconds=0.1, quick=True, results=folder / "results")
+    return parser.parse_args(["--systems", "callsign", "--shards", "20", *words])
+
+
+def series(*runs, failure=""):
+    made = jobs.Series()
+    made.runs, made.failure = list(runs), failure
+    return made
+
+
+@pytest.mark.parametrize("language", jobs.LANGUAGES)
+def test_every_job_has_a_figure(folder, language):
+    jobs.run(options(folder, "--languages", language), folder)
+    results = json.loads((folder / "results" / "jobs.json").read_text())
+    rows = set(jobs.ROWS) - {"scale", *(jobs.ONLY_GO if language == "python" else ())}
+    assert set(results[language]) == rows
+    for row, by_system in results[language].items():
+        (run,) = by_system["callsign"]["runs"]
+        assert run["seconds" if row in jobs.NOT_RATES else "rate"] > 0
+    assert list(results.get("scale", [])) == (["20", "200"] if language == "go" else [])
+
+
+def test_lock_that_is_removed_counts_as_lost(folder, monkeypatch):
+    with jobs_systems.Callsign(folder) as system:
+        def remove_one(_):
+            request = system.request(system.leader(), "/api/registry?name=%2Frun7%2F3")
+            request.method = "DELETE"
+            systems.OPENER.open(request).close()
+
+        # The removal takes the place of the time for which the locks are held.
+        monkeypatch.setattr(jobs_run, "time", types.SimpleNamespace(sleep=remove_one))
+        monkeypatch.setattr(jobs_run, "run_numbers", iter([7]))
+        figures = jobs_run.run(options(folder), system, jobs.Job("go", "shards", 0, 20))
+    assert figures["lost"] == 1
+    assert jobs.problems([{"callsign": series(figures)}], ["callsign"]) == ["callsign lost 1 locks"]
+
+
+def test_refused_job_has_no_figure_and_fails_the_run(folder, monkeypatch):
+    monkeypatch.setattr(jobs_systems.Callsign, "credentials", lambda _: [])
+    with pytest.raises(SystemExit, match="FAILED"):
+        jobs.run(options(folder, "--languages", "go", "--rows", "put"), folder)
+    text = (folder / "results" / "jobs.md").read_text()
+    assert "| puts per second, 64 goroutines | failed |" in text
+    assert "callsign failed at put (go): " in text
+
+
+def test_ratio_of_medians_is_above_one_if_callsign_is_better():
+    measured = {
+        "lock": {"callsign": series({"rate": 900}, {"rate": 300}, {"rate": 1}),
+                 "etcd": series({"rate": 100})},
+        "takeover": {"callsign": series({"seconds": 0.1}), "etcd": series({"seconds": 0.4})},
+        "handover": {"callsign": series({"seconds": 0.1}), "etcd": series(failure="too slow")},
+    }
+    assert [row[1:] for row in jobs.job_rows("go", 1000, measured)] == [
+        ["300", "100", "3.00"], ["100", "400", "4.00"], ["100", "failed", ""]]
