@@ -136,3 +136,15 @@ void exchange_core_admit(struct exchange_host *h)
         hand_over(x);
     }
 }
+
+void exchange_core_abandon(struct exchange *x)
+{
+    list_remove(&x->link);
+    x->abandoned = true;
+    if (service_op_reads(x->request.op)) {
+        atomic_store_explicit(&x->request.gone, true, memory_order_relaxed);
+    }
+    if (x->job != NULL) {
+        x->job->cancel(x);
+    }
+}

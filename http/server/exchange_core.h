@@ -22,6 +22,9 @@ void exchange_core_submit(struct exchange *x);
  * exchange waits in h->unreserved, and the core is not asked. */
 void exchange_core_ask(struct exchange *x);
 
+/* The client does not wait any more. The memory is kept until the core is done. */
+void exchange_core_abandon(struct exchange *x);
+
 /* The core should have answered the requests in h->waiting that expire at this time or earlier. To
  * be called by each sweep. After a pause of this process it is 0 for a while: the core refuses the
  * requests that became too old, and that is more than "outcome unknown". Only time in which this

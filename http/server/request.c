@@ -154,23 +154,10 @@ void request_collect(struct exchange_host *h)
     exchange_core_admit(h);
 }
 
-/* The client does not wait any more. The memory is kept until the core is done. */
-static void leave_to_core(struct exchange *x)
-{
-    list_remove(&x->link);
-    x->abandoned = true;
-    if (service_op_reads(x->request.op)) {
-        atomic_store_explicit(&x->request.gone, true, memory_order_relaxed);
-    }
-    if (x->job != NULL) {
-        x->job->cancel(x);
-    }
-}
-
 /* Answers the client before the core did. The request still belongs to the core. */
 static void abandon(struct exchange *x)
 {
-    leave_to_core(x);
+    exchange_core_abandon(x);
     request_answer_late(x);
     make_ready(x);
 }
@@ -182,8 +169,23 @@ void request_lose(struct exchange *x)
     } else {
         drop(x); /* its answer was withheld */
     }
-    leave_to_core(x);
+    exchange_core_abandon(x);
     make_ready(x);
+}
+
+void request_renew_tokens(struct exchange_host *h)
+{
+    struct list *next;
+
+    for (struct list *link = h->holding.next; link != &h->holding; link = next) {
+        struct exchange *x = LIST_ENTRY(link, struct exchange, link);
+
+        next = link->next;
+        if (x->request.op == SERVICE_LOCKS_WAIT && !auth_renew(x)) {
+            exchange_core_abandon(x);
+            make_ready(x);
+        }
+    }
 }
 
 static void refuse_unreserved(struct exchange *x)
@@ -559,7 +561,7 @@ void request_complete(struct exchange *x)
         if (x->disconnect.withholds) {
             drop(x);
         }
-        leave_to_core(x);
+        exchange_core_abandon(x);
         longpoll_drop(x->poll);
     }
     if (x->state != EXCHANGE_SENT) {

@@ -80,8 +80,11 @@ void request_expire(struct exchange_host *h, bool all);
 /* The core answered x, and its client is connected: sets the answer. */
 void request_deliver(struct exchange *x);
 
-/* The client of x, which waits for a claim, has gone: closes the connection, and returns the
- * claim. */
+/* The client of x, which waits for a claim or a lock, has gone: closes the connection, and returns
+ * a claim. */
 void request_lose(struct exchange *x);
+
+/* The tokens have changed: refuses the requests that wait for locks, if theirs is gone. */
+void request_renew_tokens(struct exchange_host *h);
 
 #endif

@@ -9,10 +9,11 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "http/control/sign.h"
+#include "http/server/request.h"
 #include "http/server/server_thread.h"
 #include "http/watch/watches.h"
 
-/* Ends the watches whose token was removed or may do less now. */
+/* Ends the watches and waits for locks whose token was removed or may do less now. */
 static void replace_tokens(struct server_thread *t)
 {
     struct tokens *before = t->host.tokens;
@@ -22,6 +23,7 @@ static void replace_tokens(struct server_thread *t)
                                          service_time_s(t->host.service), &t->tokens_period);
     t->host.tokens_changes = t->host.vault_changes;
     ended = before != NULL ? watches_renew(&t->hub) : 0;
+    request_renew_tokens(&t->host);
     tokens_release(before);
     if (ended > 0) {
         log_event(LOG_INFO, "watches_revoked", "watches=%u", ended);
