@@ -36,11 +36,15 @@ bool core_lanes_wait(const struct core_lanes *l)
     return false;
 }
 
-/* Whether no client waits for the result of its step. */
+/* Whether no client waits for the result of its step. A wait for locks goes on without its client,
+ * to report that it has gone. */
 static bool is_pointless(const struct core *c, const struct service_request *r)
 {
-    return (!service_op_reports(r->op) && c->env.now_ms(c->env.data) >= r->deadline_ms) ||
-           (service_op_reads(r->op) && atomic_load_explicit(&r->gone, memory_order_relaxed));
+    if (!service_op_reports(r->op) && c->env.now_ms(c->env.data) >= r->deadline_ms) {
+        return true;
+    }
+    return service_op_reads(r->op) && r->op != SERVICE_LOCKS_WAIT &&
+           atomic_load_explicit(&r->gone, memory_order_relaxed);
 }
 
 /* Whether to read the clock after this step. */

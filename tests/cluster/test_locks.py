@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import itertools
+import signal
 import socket
 import time
 
@@ -187,20 +188,15 @@ def test_a_waiter_that_has_disconnected_is_passed_over_and_keeps_its_place(share
     holder, absent, second, third = (Node(replica) for _ in range(4))
     for node in holder, absent, second, third:
         node.acquire(name)
-
-    def is_noticed():
-        with socket.create_connection((api.HOST, replica.http_port)) as poll:
-            poll.sendall(f"GET /api/nodes/{absent.id}/locks?wait=30 HTTP/1.1\r\n"
-                         "Host: localhost\r\n\r\n".encode())
-            eventually("it waits", lambda: replica.metric("callsign_requests_waiting") > 1)
-        return (absent.id, "away") in queue(replica, name)
-
-    eventually("the replica notices", is_noticed)
+    with socket.create_connection((api.HOST, replica.http_port)) as poll:
+        poll.sendall(f"GET /api/nodes/{absent.id}/locks?wait=30 HTTP/1.1\r\n"
+                     "Host: localhost\r\n\r\n".encode())
     eventually("it is passed over", lambda: (absent.id, "away") in queue(replica, name))
     holder.release(name)
     assert queue(replica, name) == [(second.id, "held"), (absent.id, "away"), (third.id, "waiting")]
     absent.replica = shared[1]
     absent.tickets("?wait=1")
+    eventually("it is back", lambda: (absent.id, "waiting") in queue(replica, name))
     second.release(name)
     assert queue(replica, name) == [(absent.id, "held"), (third.id, "waiting")]
 
@@ -311,3 +307,18 @@ def test_the_limit_of_a_token_refuses_acquires_but_no_release(new_cluster, folde
     results = node.ask("POST", "/api/locks", items, limited).json()
     assert results["release"] == [{"released": True}]
     assert [r.get("code", r["state"]) for r in results["acquire"]] == ["held", "too_many_names"]
+
+
+def test_a_revocation_ends_the_wait_for_news(new_cluster, folder, threads):
+    path = folder / "tokens"
+    admin = new_token(path, "admin", "admin")
+    without = path.read_text()
+    revoked = bearer(new_token(path, "revoked", "write", "leases"))
+    cluster = new_cluster(1, flags=["--tokens", str(path)])
+    cluster[1].access = api.Access(token=admin)
+    node = Node(cluster.start().wait_ready()[1])
+    poll = threads.submit(node.ask, "GET", f"/api/nodes/{node.id}/locks?wait=30", None, revoked)
+    eventually("it waits", lambda: cluster[1].metric("callsign_requests_waiting") > 1)
+    path.write_text(without)
+    cluster[1].signal(signal.SIGHUP)
+    assert poll.result().code == "unauthorized"

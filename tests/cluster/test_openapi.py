@@ -142,6 +142,12 @@ def with_defaults(operation_id, target):
     return path + ("?" + query if query else "")
 
 
+def has_contradicting_items(query, body):
+    items = body.get("acquire", []) + body.get("release", [])
+    return not items or any(("env_id" in query and "env_id" in item)
+                            or (item.get("try") and "replaces" in item) for item in items)
+
+
 def contradicts_itself(request):
     """Whether the request is invalid for a reason that the document has only in its descriptions.
     """
@@ -154,6 +160,8 @@ def contradicts_itself(request):
                 or ("node_id" in op) != ("process_id" in op)
                 or (op.get("if_absent") and "if_revision" in op)):
             return True
+    if method == "POST" and path == "/api/locks" and has_contradicting_items(query, body):
+        return True
     named = urllib.parse.unquote(path.removeprefix("/api/registry/"))
     return (({"If-Match", "If-None-Match"} & headers.keys() and "if_revision" in body)
             or (body.get("if_absent") and ("if_revision" in body or "If-Match" in headers))
