@@ -14,6 +14,8 @@
  *           "stale" if it gets the other one, and "renewed" at the end
  *   lead    has two processes that want to lead; the one that does prints "leads TOKEN/MS", then
  *           "rules until MS" every 50 ms, with the time of day
+ *   relay   has three processes that call lead twice, print "tokens FIRST/SECOND" and exit; also
+ *           registers itself under another name, leads under that, and prints "leads TOKEN"
  *   meet    waits for the name, and prints "met NODE/PROCESS" and "at ADDRESS"
  *   crew    joins a group, and prints "crew N" when it has another number of members
  *   retire  removes both names of another process, and prints "kept N"
@@ -335,6 +337,26 @@ static void lead(void)
     run_beside("rule", 4);
 }
 
+EXPORT("take_turn") void take_turn(void)
+{
+    uint64_t first = registry_lead("leader", 6);
+    uint64_t second = registry_lead("leader", 6);
+
+    print_place("tokens ", (struct place){first, second});
+}
+
+static void relay(void)
+{
+    run_beside("take_turn", 9);
+    run_beside("take_turn", 9);
+    run_beside("take_turn", 9);
+    registry_put("own", 3, node_id(), process_id());
+    print_number("leads ", registry_lead("own", 3));
+    for (;;) {
+        pause_ms(1000);
+    }
+}
+
 static void meet(void)
 {
     struct place place;
@@ -431,6 +453,7 @@ static const struct role {
     {"lead.wasm", lead},       {"meet.wasm", meet},
     {"crew.wasm", crew},       {"retire.wasm", retire},
     {"probe.wasm", probe},     {"time.wasm", time_others},
+    {"relay.wasm", relay},
 };
 
 static bool is_same(const char *a, const char *b)

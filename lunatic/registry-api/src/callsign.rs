@@ -1,4 +1,4 @@
-//! The registry and claims of callsign over HTTP, for one lunatic node. `groups` and `lead` have more.
+//! The registry and claims of callsign over HTTP, for one lunatic node. Other modules add more.
 //!
 //! 1. "Not registered" is said only for a 404 with callsign's own code. Everything else that is not
 //!    an entry is an error, because a caller that is told "not registered" starts a second process.
@@ -38,11 +38,9 @@ const CLAIM: Duration = Duration::from_secs(20);
 const CLAIM_WAIT: Duration = NAME_WAIT;
 /// How long a claim is tried for: longer than a claim and the lease of a node that died with it.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(45);
-/// How long the name of a leader is cleaned up after it has ended.
-pub(crate) const WITHDRAW_PATIENCE: Duration = Duration::from_secs(600);
 
 /// Where a process is: its node, and its id there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Holder {
     pub node: u64,
     pub process: u64,
@@ -321,6 +319,32 @@ impl Callsign {
         Ok(answer)
     }
 
+    /// As `ask`, but `upgrade_in_progress` is a decision too. The request must be safe to repeat
+    /// without an Idempotency-Key.
+    pub(crate) async fn ask_if_supported(
+        &self,
+        request: &Request<'_>,
+        patience: Duration,
+    ) -> Result<Answer> {
+        let attempt = |client: &Client| {
+            let builder = self.request(client, request);
+            async {
+                let response = builder.send().await?;
+                if response.status() != StatusCode::SERVICE_UNAVAILABLE {
+                    return Outcome::of(response, Answer::read).await;
+                }
+                let answer = Answer::read(response).await?;
+                if answer.is_unsupported() {
+                    return Ok(Outcome::Decided(answer));
+                }
+                Ok(Outcome::Undecided(answer.error(), Duration::ZERO))
+            }
+        };
+        let answer = self.decide(request.wait, patience, attempt).await?;
+        self.note_revision(answer.position.revision);
+        Ok(answer)
+    }
+
     /// For answers that guests do not get.
     pub(crate) async fn ask_unnoted(
         &self,
@@ -409,6 +433,12 @@ impl Answer {
     /// Whether the name is surely not registered.
     pub fn is_free(&self) -> bool {
         self.is(StatusCode::NOT_FOUND, "process_not_found")
+    }
+
+    /// Whether some replica is too old for the request.
+    pub fn is_unsupported(&self) -> bool {
+        self.is(StatusCode::SERVICE_UNAVAILABLE, "upgrade_in_progress")
+            || self.is(StatusCode::NOT_FOUND, "route_not_found")
     }
 
     pub fn success(self) -> Result<Self> {

@@ -1,240 +1,323 @@
-//! One process at a time under a name.
+//! One process at a time under a name, with the locks of the replicas: docs/locks.md.
 //!
-//! Other nodes can get the name when the lease of this node ends. So the process has to end before
-//! that, by the clock of this machine. A lease lasts at least its full time from when a heartbeat
-//! was sent, if that was answered. A name that the process has after the answer stays as long,
-//! unless a client removes or replaces it.
-//!
-//! A leader does not know immediately that its name was removed, and its node lives on. So each
-//! leader also has an entry in `ENV_OF_LEADERS` from before it begins until it has ended, or until
-//! the lease of its node has. A candidate does not begin while a holder that it saw has that entry.
+//! All leaders and candidates of a node share its lease, its heartbeats and one long poll. The node
+//! outlives its locks, so each is released when its process has ended. `tickets` decides what the
+//! responses mean for the processes.
 
-use std::time::Duration;
-
-use anyhow::Result;
-use reqwest::{Method, StatusCode};
-use tokio::time::{sleep, timeout};
-
-use crate::{
-    attempts::{ATTEMPT, PAUSE_MAX},
-    callsign::{
-        about, holder, number, Answer, Callsign, Holder, Request, NAME_WAIT, PATIENCE,
-        WITHDRAW_PATIENCE,
-    },
-    lease::{is_lease_over, now, Lease},
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard},
+    time::Duration,
 };
 
-/// Its names are `ENVIRONMENT/NODE/PROCESS/TOKEN`.
-const ENV_OF_LEADERS: u64 = u64::MAX - 1;
-/// How many holders a candidate remembers.
-const RIVALS_MAX: usize = 16;
+use anyhow::{bail, ensure, Context, Result};
+use reqwest::Method;
+use serde_json::{json, Value};
+use tokio::{
+    sync::{watch, Notify},
+    time::sleep,
+};
 
-/// How often it is checked that the process runs, and that its time is not over.
+pub use crate::tickets::Turn;
+use crate::{
+    attempts::{ATTEMPT, PAUSE_MAX},
+    bid::Candidate,
+    callsign::{holder, number, Answer, Callsign, Request, NAME_WAIT, PATIENCE},
+    lease::{is_lease_over, now, Lease, Tenure},
+    tickets::{Acquired, Item, List, State, Tickets},
+};
+
+/// How often the deadlines are checked. Timers stand still while the machine is suspended.
 const TICK: Duration = Duration::from_millis(200);
 
-/// A process that wants a name for itself.
-pub struct Candidate {
-    pub env: u64,
-    pub name: String,
-    pub process: Holder,
+/// Refusals of an acquire that pass.
+const PASSING: [&str; 5] =
+    ["name_claimed", "node_not_found", "node_down", "incarnation_ended", "too_many_locks"];
+
+/// The locks of one node.
+pub struct Locks {
+    node: u64,
+    tickets: Mutex<Tickets>,
+    /// There may be something to send.
+    changed: Notify,
 }
 
-pub struct Leadership {
-    /// The fencing token: the revision of the registration. Later leaders have higher ones.
-    pub token: u64,
-    lease: Lease,
+/// One call of `lead`.
+pub struct Entrant {
+    /// The process has asked for this name before.
+    pub is_repeated: bool,
+    told: watch::Receiver<Option<Turn>>,
 }
 
-/// With the revision of the entry.
-pub(crate) enum Bid {
-    Won(u64),
-    Taken(Holder, u64),
-    /// The node has no lease, or another one may spawn the process.
-    Open,
+enum Polled {
+    News,
+    /// With the `after` of the next poll.
+    NothingUntil(Option<u64>),
 }
 
-impl Callsign {
-    /// Waits until the candidate has the name; an outage prolongs the wait. `None`: the process has
-    /// ended. Call `resign` after each result.
-    pub async fn win(
-        &self,
-        candidate: &Candidate,
-        is_running: impl Fn() -> bool,
-    ) -> Result<Option<Leadership>> {
-        let mut taken = None;
-        let mut rivals = Vec::new();
-        while is_running() {
-            if let Some(revision) = taken {
-                if self.is_unchanged(candidate, revision).await {
-                    continue;
+impl Entrant {
+    /// Waits until the process leads, or cannot. An outage prolongs the wait.
+    pub async fn turn(&mut self) -> Turn {
+        let turn = self.told.wait_for(Option::is_some).await;
+        turn.ok().and_then(|turn| turn.clone()).unwrap_or(Turn::Lost)
+    }
+
+    /// Returns when the leader has to end immediately.
+    pub async fn lost(&mut self) {
+        let _ = self.told.wait_for(|turn| *turn == Some(Turn::Lost)).await;
+    }
+}
+
+impl Locks {
+    pub fn new(node: u64) -> Self {
+        Self { node, tickets: Mutex::default(), changed: Notify::new() }
+    }
+
+    /// Asks for the lock. Call `release` after every turn, or without one.
+    pub fn enter(&self, candidate: &Candidate) -> Entrant {
+        let mut tickets = self.tickets();
+        let is_repeated = tickets.contains(candidate);
+        let told = tickets.enter(candidate);
+        self.changed.notify_one();
+        Entrant { is_repeated, told }
+    }
+
+    /// Gives up the lock, or the place in its queue, as soon as a replica is reached. The process
+    /// must have ended.
+    pub fn release(&self, candidate: &Candidate) {
+        self.tickets().remove(candidate);
+        self.changed.notify_one();
+    }
+
+    /// Does the work of all candidates. `Callsign::keep_lease` must run too. Never returns.
+    pub async fn serve(&self, callsign: &Callsign, tenure: &Tenure) {
+        tenure.begun().await;
+        // Requests that wait must not delay a proof, and neither must delay a deadline. The proof
+        // is first, so that the first acquire finds a heartbeat.
+        tokio::join!(self.prove(callsign, tenure), self.exchange(callsign), self.keep_deadlines());
+    }
+
+    fn tickets(&self) -> MutexGuard<'_, Tickets> {
+        self.tickets.lock().unwrap()
+    }
+
+    async fn keep_deadlines(&self) {
+        loop {
+            let next = self.tickets().end_overdue();
+            sleep(next.map_or(TICK, |stop| stop.saturating_sub(now()).min(TICK))).await;
+        }
+    }
+
+    /// Compares each heartbeat with the tickets, and lists them if there is a difference.
+    async fn prove(&self, callsign: &Callsign, tenure: &Tenure) {
+        let mut beats = tenure.last_beat.subscribe();
+        beats.mark_changed();
+        while beats.changed().await.is_ok() {
+            let Some(beat) = *beats.borrow_and_update() else { continue };
+            if self.tickets().on_beat(beat) {
+                continue;
+            }
+            if let Err(error) = self.list(callsign, None, Some(beat.lease)).await {
+                log::warn!("the locks of this node cannot be confirmed: {error:#}");
+            }
+            self.changed.notify_one();
+        }
+    }
+
+    /// Sends acquires and releases, and reads the news. It does one at a time, so that no news
+    /// arrives before the response to its acquire. The long poll only says that there is news.
+    async fn exchange(&self, callsign: &Callsign) {
+        let mut after = None;
+        // It is never dropped early: the replicas would pass over the tickets of this node.
+        let mut poll = Box::pin(self.wait_for_news(callsign, after));
+        loop {
+            let items = self.tickets().take_items();
+            if !items.is_empty() {
+                self.send_all(callsign, items).await;
+                self.changed.notify_one();
+            }
+            let resumption = self.tickets().resumption();
+            let pause = resumption.unwrap_or_default().saturating_sub(now());
+            let expects_news = self.tickets().expects_news();
+            tokio::select! {
+                () = self.changed.notified() => {}
+                () = sleep(pause), if resumption.is_some() => {}
+                polled = &mut poll, if expects_news => {
+                    after = match polled {
+                        Polled::News => self.read_news(callsign, after).await,
+                        Polled::NothingUntil(next) => next,
+                    };
+                    poll = Box::pin(self.wait_for_news(callsign, after));
                 }
             }
-            taken = None;
-            let Some(beat) = known(candidate, self.beat(candidate.process.node, ATTEMPT).await)
-            else {
-                continue;
+        }
+    }
+
+    /// An outage is no news, but a refusal is.
+    async fn wait_for_news(&self, callsign: &Callsign, after: Option<u64>) -> Polled {
+        let path = self.list_path();
+        let mut request = list_request(&path, after);
+        request.query.push(("wait", NAME_WAIT.as_secs().to_string()));
+        request.wait = NAME_WAIT;
+        let Ok(answer) = callsign.ask_if_supported(&request, NAME_WAIT + PATIENCE).await else {
+            return Polled::NothingUntil(after);
+        };
+        match answer.body["locks"].as_array() {
+            Some(locks) if locks.is_empty() => Polled::NothingUntil(answer.body["after"].as_u64()),
+            Some(_) => Polled::News,
+            None if is_lease_over(&answer) => Polled::News,
+            None => {
+                sleep(PAUSE_MAX).await;
+                Polled::News
+            }
+        }
+    }
+
+    /// Returns where the next news begins.
+    async fn read_news(&self, callsign: &Callsign, after: Option<u64>) -> Option<u64> {
+        match self.list(callsign, after, None).await {
+            Ok(next) => next,
+            Err(error) => {
+                log::warn!("processes that want to lead have to wait: {error:#}");
+                self.tickets().repeat_acquires();
+                sleep(PAUSE_MAX).await;
+                None
+            }
+        }
+    }
+
+    /// Reads all tickets, or those that have changed. Returns where the next changes begin.
+    async fn list(
+        &self,
+        callsign: &Callsign,
+        mut after: Option<u64>,
+        proof: Option<Lease>,
+    ) -> Result<Option<u64>> {
+        let path = self.list_path();
+        let patience = proof.map_or(PATIENCE, |lease| (lease.ttl / 2).min(ATTEMPT));
+        let is_complete = after.is_none();
+        let mut list = List { requested: now(), is_complete, states: HashMap::new() };
+        loop {
+            let answer = callsign.ask_if_supported(&list_request(&path, after), patience).await?;
+            if is_lease_over(&answer) {
+                self.tickets().on_lease_over(list.requested);
+                return Ok(None);
+            }
+            let page = answer.success()?.body;
+            for ticket in page["locks"].as_array().context("the answer has no locks")? {
+                list.states.insert(candidate_of(ticket)?, state_of(ticket)?);
+            }
+            after = Some(number(&page, "after")?);
+            if page["more"] != true {
+                self.tickets().on_list(&list, proof);
+                return Ok(after);
+            }
+        }
+    }
+
+    fn list_path(&self) -> String {
+        format!("nodes/{}/locks", self.node)
+    }
+
+    /// One bad item makes the replica refuse the whole request. Then each is sent alone.
+    async fn send_all(&self, callsign: &Callsign, mut items: Vec<Item>) {
+        let mut count = items.len();
+        while !items.is_empty() {
+            let part = &items[..count];
+            let request = Request {
+                body: Some(request_body(self.node, part)),
+                ..Request::new(Method::POST, "locks", vec![])
             };
-            if is_lease_over(&beat) {
-                sleep(PAUSE_MAX).await; // the node takes a new one when it polls
+            let answer = match callsign.ask_if_supported(&request, PATIENCE).await {
+                Ok(answer) => answer,
+                Err(error) => {
+                    log::warn!("processes that want to lead have to wait: {error:#}");
+                    self.tickets().give_items(items);
+                    return;
+                }
+            };
+            let is_refused = !answer.status.is_success() && !answer.is_unsupported();
+            if is_refused && count > 1 {
+                count = 1;
                 continue;
             }
-            beat.success()?;
-            // One request until it is decided: one that was given up could still take effect after
-            // `resign`.
-            let bid = self.bid(candidate, WITHDRAW_PATIENCE).await;
-            let Some(answer) = known(candidate, bid) else { continue };
-            match Bid::new(answer, candidate.process)? {
-                Bid::Won(token) => {
-                    while !self.have_ended(&mut rivals).await {
-                        if !is_running() {
-                            return Ok(None);
-                        }
-                        sleep(TICK).await;
-                    }
-                    if let Some(lease) = self.begin(candidate, token).await? {
-                        return Ok(Some(Leadership { token, lease }));
-                    }
+            self.on_response(part, &answer);
+            items.drain(..count);
+        }
+    }
+
+    /// A release that was refused is repeated by the next proof.
+    fn on_response(&self, items: &[Item], answer: &Answer) {
+        let acquires = items.iter().filter_map(|item| match item {
+            Item::Acquire(candidate) => Some(candidate),
+            Item::Release(..) => None,
+        });
+        let mut tickets = self.tickets();
+        for (index, candidate) in acquires.enumerate() {
+            let result = result_of(answer, index)
+                .unwrap_or_else(|error| Acquired::Never(Turn::Refused(format!("{error:#}"))));
+            tickets.on_acquired(candidate, result);
+        }
+    }
+}
+
+fn list_request(path: &str, after: Option<u64>) -> Request<'_> {
+    let query = after.map(|after| ("after", after.to_string()));
+    Request::new(Method::GET, path, query.into_iter().collect())
+}
+
+fn request_body(node: u64, items: &[Item]) -> Value {
+    let describe = |Candidate { env, name, process }: &Candidate| json!({"env_id": env, "name": name, "process_id": process.process});
+    let (mut releases, mut acquires) = (Vec::new(), Vec::new());
+    for item in items {
+        match item {
+            Item::Acquire(candidate) => acquires.push(describe(candidate)),
+            Item::Release(candidate, token) => {
+                let mut release = describe(candidate);
+                if let Some(token) = token {
+                    release["token"] = json!(token);
                 }
-                Bid::Taken(rival, revision) => {
-                    taken = Some(revision);
-                    if rivals.len() == RIVALS_MAX {
-                        self.have_ended(&mut rivals).await;
-                    }
-                    if rivals.len() == RIVALS_MAX {
-                        rivals.remove(0);
-                    }
-                    rivals.push(leader_prefix(candidate.env, rival) + &revision.to_string());
-                }
-                Bid::Open => sleep(PAUSE_MAX).await,
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns when the process has ended, or has to end immediately.
-    pub async fn hold(
-        &self,
-        candidate: &Candidate,
-        leadership: Leadership,
-        is_running: impl Fn() -> bool,
-    ) {
-        let Leadership { token, mut lease } = leadership;
-        while is_running() && now() < lease.stop {
-            sleep(TICK).await;
-            if now() < lease.renew {
-                continue;
-            }
-            let left = lease.stop.saturating_sub(now());
-            match timeout(left, self.prolong(candidate, token)).await {
-                Ok(Ok(Some(renewed))) => lease = renewed,
-                Ok(Ok(None)) => return,
-                Ok(Err(error)) => log::warn!("'{}': {error:#}", candidate.name),
-                Err(_) => {}
+                releases.push(release);
             }
         }
     }
-
-    /// Frees the name if the candidate has it. The process must have ended.
-    pub async fn resign(&self, candidate: &Candidate) -> Result<()> {
-        let Candidate { env, name, process } = candidate;
-        let mut entries = Vec::new();
-        let only = ("prefix", leader_prefix(*env, *process));
-        let note = |entry: &str, _| entries.push(entry.to_owned());
-        self.list(ENV_OF_LEADERS, only, note).await?;
-        for entry in entries {
-            self.remove_from(ENV_OF_LEADERS, &entry, *process, WITHDRAW_PATIENCE).await?;
+    let mut body = json!({"node_id": node});
+    for (member, list) in [("release", releases), ("acquire", acquires)] {
+        if !list.is_empty() {
+            body[member] = list.into();
         }
-        self.remove_from(*env, name, *process, WITHDRAW_PATIENCE).await
     }
+    body
+}
 
-    /// Whether none of these leaders works any more. Forgets those that have ended.
-    async fn have_ended(&self, rivals: &mut Vec<String>) -> bool {
-        for entry in std::mem::take(rivals) {
-            if !matches!(self.get(ENV_OF_LEADERS, &entry).await, Ok(None)) {
-                rivals.push(entry);
-            }
-        }
-        rivals.is_empty()
+/// Of the acquire with this index. An error is a refusal that lasts.
+fn result_of(answer: &Answer, index: usize) -> Result<Acquired> {
+    if answer.is_unsupported() {
+        return Ok(Acquired::Never(Turn::NoLocks));
     }
-
-    /// Makes the entry of a leader, and only then confirms its name: a candidate that has won the
-    /// name since, and found no entry, is the only one that begins. `None`: it does not lead.
-    async fn begin(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
-        let process = candidate.process;
-        let name = leader_prefix(candidate.env, process) + &token.to_string();
-        let entry = Candidate { env: ENV_OF_LEADERS, name, process };
-        if let Bid::Won(_) = Bid::new(self.bid(&entry, WITHDRAW_PATIENCE).await?, process)? {
-            let lease = self.prolong(candidate, token).await.ok().flatten();
-            if lease.as_ref().is_some_and(|lease| now() < lease.stop) {
-                return Ok(lease);
-            }
-        }
-        self.remove_from(entry.env, &entry.name, process, WITHDRAW_PATIENCE).await?;
-        Ok(None)
+    if is_lease_over(answer) {
+        return Ok(Acquired::Later);
     }
-
-    /// `None`: the process surely does not have the name any more.
-    async fn prolong(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
-        let sent = now();
-        let beat = self.beat(candidate.process.node, ATTEMPT).await?;
-        if is_lease_over(&beat) {
-            return Ok(None);
-        }
-        let lease = Lease::new(sent, beat)?;
-        let request = Request::new(Method::GET, "registry", about(candidate.env, &candidate.name));
-        let answer = self.ask(&request, PATIENCE).await?;
-        if answer.is_free() {
-            return Ok(None);
-        }
-        let entry = answer.success()?.body;
-        let leads = holder(&entry)? == candidate.process && number(&entry, "revision")? == token;
-        Ok(leads.then_some(lease))
+    ensure!(answer.status.is_success(), answer.error());
+    let result = &answer.body["acquire"][index];
+    if result["state"] != "refused" {
+        return state_of(result).map(Acquired::Ticket);
     }
+    let code = result["code"].as_str().unwrap_or_default();
+    ensure!(PASSING.contains(&code), "callsign refuses the lock ({code})");
+    Ok(Acquired::Later)
+}
 
-    /// Registers the process if the name is free: `Bid::new` has the outcome.
-    pub(crate) async fn bid(&self, candidate: &Candidate, patience: Duration) -> Result<Answer> {
-        let Candidate { env, name, process } = candidate;
-        self.ask(&Request::put(*env, name, *process).only("if_absent", true.into()), patience).await
-    }
-
-    /// Waits for a change, but not for ever. An outage is no change.
-    async fn is_unchanged(&self, candidate: &Candidate, revision: u64) -> bool {
-        let mut query = about(candidate.env, &candidate.name);
-        query.push(("after", revision.to_string()));
-        query.push(("wait", NAME_WAIT.as_secs().to_string()));
-        let request = Request { wait: NAME_WAIT, ..Request::new(Method::GET, "registry", query) };
-        let answer = self.ask(&request, NAME_WAIT + ATTEMPT).await;
-        known(candidate, answer).is_none_or(|answer| answer.status == StatusCode::NOT_MODIFIED)
+fn state_of(ticket: &Value) -> Result<State> {
+    match ticket["state"].as_str() {
+        Some("waiting") => Ok(State::Waiting),
+        Some("held") => number(ticket, "token").map(State::Held),
+        Some("lost") => Ok(State::Lost(ticket["token"].as_u64())),
+        _ => bail!("the answer has no known state of a lock"),
     }
 }
 
-impl Bid {
-    pub fn new(answer: Answer, process: Holder) -> Result<Self> {
-        if answer.is(StatusCode::PRECONDITION_FAILED, "name_taken") {
-            let entry = &answer.body["current"];
-            let revision = number(entry, "revision")?;
-            // It has the name already if the answer to an earlier request was lost.
-            let won = holder(entry)? == process;
-            return Ok(if won {
-                Self::Won(revision)
-            } else {
-                Self::Taken(holder(entry)?, revision)
-            });
-        }
-        if answer.is(StatusCode::PRECONDITION_FAILED, "name_claimed")
-            || answer.is(StatusCode::CONFLICT, "node_down")
-        {
-            return Ok(Self::Open);
-        }
-        answer.success()?.number("revision").map(Self::Won)
-    }
-}
-
-fn leader_prefix(env: u64, process: Holder) -> String {
-    format!("{env}/{}/{}/", process.node, process.process)
-}
-
-/// What a replica decided, if one did.
-fn known(candidate: &Candidate, answer: Result<Answer>) -> Option<Answer> {
-    answer.inspect_err(|error| log::warn!("'{}' has to wait: {error:#}", candidate.name)).ok()
+fn candidate_of(ticket: &Value) -> Result<Candidate> {
+    let name = ticket["name"].as_str().context("the answer has no name")?;
+    Ok(Candidate { env: number(ticket, "env_id")?, name: name.into(), process: holder(ticket)? })
 }

@@ -20,17 +20,47 @@ use crate::{
 /// Between heartbeats that were not confirmed.
 const RETRY: Duration = Duration::from_millis(100);
 
+/// If the revision rises by this much between two heartbeats, the cluster may have been rebuilt.
+const REVISION_LEAP: u64 = 500_000_000;
+
 /// What one heartbeat has confirmed. Times are those of `now`.
+#[derive(Clone, Copy)]
 pub(crate) struct Lease {
+    pub ttl: Duration,
     /// When the next heartbeat is sent.
     pub renew: Duration,
+    /// Work that depends on the lease begins only before this time: half of the lease.
+    pub begin: Duration,
     /// When what depends on the lease has to end: a tenth of the lease before its end.
     pub stop: Duration,
 }
 
+/// A heartbeat that has succeeded.
+#[derive(Clone, Copy)]
+pub(crate) struct Beat {
+    pub lease: Lease,
+    /// The tickets of the node after the heartbeat arrived.
+    pub tickets: Summary,
+    /// Until then, leaders may work that the cluster does not know.
+    pub doubt_until: Duration,
+    revision: u64,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Summary {
+    pub held: u64,
+    pub waiting: u64,
+    pub lost: u64,
+    /// The sum of the tokens of the held locks, modulo 2^53.
+    pub tokens: u64,
+}
+
 /// The period in which the node has certainly had its lease without a break.
 #[derive(Default)]
-pub struct Tenure(watch::Sender<Period>);
+pub struct Tenure {
+    period: watch::Sender<Period>,
+    pub(crate) last_beat: watch::Sender<Option<Beat>>,
+}
 
 #[derive(Default)]
 struct Period {
@@ -51,27 +81,48 @@ pub fn now() -> Duration {
 }
 
 impl Lease {
-    pub fn new(sent: Duration, beat: Answer) -> Result<Self> {
-        let lasts = Duration::from_millis(beat.success()?.number("ttl_ms")?);
-        Ok(Self { renew: sent + lasts / 4, stop: sent + lasts - lasts / 10 })
+    pub fn new(sent: Duration, beat: &Answer) -> Result<Self> {
+        let ttl = Duration::from_millis(beat.number("ttl_ms")?);
+        Ok(Self { ttl, renew: sent + ttl / 4, begin: sent + ttl / 2, stop: sent + ttl - ttl / 10 })
+    }
+}
+
+impl Beat {
+    fn new(sent: Duration, answer: &Answer, last: Option<Beat>) -> Result<Self> {
+        let lease = Lease::new(sent, answer)?;
+        let count = |member: &str| answer.body["locks"][member].as_u64().unwrap_or(0);
+        let tickets = Summary {
+            held: count("held"),
+            waiting: count("waiting"),
+            lost: count("lost"),
+            tokens: count("tokens"),
+        };
+        let revision = answer.position.revision;
+        let mut doubt_until = Duration::ZERO;
+        if let Some(last) = last {
+            let is_same_history =
+                revision.checked_sub(last.revision).is_some_and(|rise| rise < REVISION_LEAP);
+            doubt_until = if is_same_history { last.doubt_until } else { now() + lease.ttl };
+        }
+        Ok(Self { lease, tickets, doubt_until, revision })
     }
 }
 
 impl Tenure {
     /// Whether the node has certainly had its lease from that time until now.
     pub fn covers(&self, time: Duration) -> bool {
-        let period = self.0.borrow();
+        let period = self.period.borrow();
         period.since <= time && period.until.is_some_and(|until| now() < until)
     }
 
     /// Waits until the first heartbeat is answered, but not for long.
     pub async fn begun(&self) {
-        let _ =
-            timeout(ATTEMPT, self.0.subscribe().wait_for(|period| period.until.is_some())).await;
+        let mut period = self.period.subscribe();
+        let _ = timeout(ATTEMPT, period.wait_for(|period| period.until.is_some())).await;
     }
 
     fn set_end(&self, until: Duration) {
-        self.0.send_modify(|period| {
+        self.period.send_modify(|period| {
             if period.until.is_some_and(|last| last <= now()) {
                 period.since = now();
             }
@@ -87,15 +138,18 @@ impl Callsign {
         let mut has_warned = false;
         loop {
             let sent = now();
-            let next = match self.renew(node, sent, patience).await {
-                Ok(Some(Lease { renew, stop })) => {
+            let last = *tenure.last_beat.borrow();
+            let next = match self.renew(node, last, patience).await {
+                Ok(Some(beat)) => {
+                    let Lease { renew, stop, ttl, .. } = beat.lease;
+                    tenure.last_beat.send_replace(Some(beat));
                     tenure.set_end(stop);
                     if has_warned {
                         has_warned = false;
                         log::warn!("the lease of this node is renewed again");
                     }
                     // Silent attempts must not use up a short lease.
-                    patience = (renew - sent).clamp(PAUSE_MAX, ATTEMPT);
+                    patience = (ttl / 4).clamp(PAUSE_MAX, ATTEMPT);
                     renew
                 }
                 Ok(None) => {
@@ -128,12 +182,18 @@ impl Callsign {
     }
 
     /// `None`: the lease has ended.
-    async fn renew(&self, node: u64, sent: Duration, patience: Duration) -> Result<Option<Lease>> {
+    async fn renew(
+        &self,
+        node: u64,
+        last: Option<Beat>,
+        patience: Duration,
+    ) -> Result<Option<Beat>> {
+        let sent = now();
         let beat = self.beat(node, patience).await?;
         if is_lease_over(&beat) {
             return Ok(None);
         }
-        Lease::new(sent, beat).map(Some)
+        Beat::new(sent, &beat.success()?, last).map(Some)
     }
 
     pub(crate) async fn beat(&self, node: u64, patience: Duration) -> Result<Answer> {
@@ -142,6 +202,8 @@ impl Callsign {
     }
 }
 
-pub(crate) fn is_lease_over(beat: &Answer) -> bool {
-    beat.is(StatusCode::NOT_FOUND, "node_not_found")
+pub(crate) fn is_lease_over(answer: &Answer) -> bool {
+    answer.is(StatusCode::NOT_FOUND, "node_not_found")
+        || answer.is(StatusCode::CONFLICT, "node_down")
+        || answer.is(StatusCode::CONFLICT, "incarnation_ended")
 }

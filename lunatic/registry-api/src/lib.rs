@@ -6,13 +6,16 @@
 //! them, so it also compiles with the published lunatic.
 
 mod attempts;
+pub mod bid;
 pub mod callsign;
 pub mod events;
 pub mod groups;
 pub mod lead;
+pub mod lead_without_locks;
 pub mod lease;
 mod mirror;
 pub mod scope;
+mod tickets;
 
 #[cfg(feature = "runtime")]
 mod runtime;

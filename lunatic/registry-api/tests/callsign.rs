@@ -1,5 +1,6 @@
 //! Names and claims against a real replica.
 
+#[allow(dead_code)] // other tests use the rest
 mod replica;
 
 use std::{

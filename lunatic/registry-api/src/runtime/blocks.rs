@@ -5,23 +5,20 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use anyhow::{ensure, Context, Result};
+use anyhow::{anyhow, ensure, Context, Result};
 use lunatic_process::{env::Environment, Signal};
 use tokio::{sync::oneshot, time::sleep};
 use wasmtime::{Caller, Linker};
 
 use super::{
+    ends::{ended, runs},
     functions::{read_text, reply, write_bytes, write_holder, Reply, State},
     local::{Local, LOCAL_PAUSE},
     names::Names,
-    node::node_id,
+    node::{node_id, Node},
     shared::Shared,
 };
-use crate::{
-    callsign::{Callsign, Holder},
-    groups::member_name,
-    lead::Candidate,
-};
+use crate::{bid::Candidate, callsign::Holder, groups::member_name, lead::Turn};
 
 pub(crate) fn register<T: State<E>, E: Environment + 'static>(
     linker: &mut Linker<T>,
@@ -145,7 +142,7 @@ fn lead<T: State<E>, E: Environment + 'static>(
             Names::Shared(Shared { node, environment, .. }) => {
                 let name = node.scope.qualify(&name);
                 let candidate = Candidate { env: environment.id(), name, process };
-                tokio::spawn(lead_shared(&node.callsign, environment, candidate, begins));
+                tokio::spawn(lead_shared(node, environment, candidate, begins));
             }
             Names::Local(names) => {
                 tokio::spawn(lead_local(names, state.environment(), name, process, begins));
@@ -156,27 +153,41 @@ fn lead<T: State<E>, E: Environment + 'static>(
 }
 
 async fn lead_shared(
-    callsign: &'static Callsign,
+    node: &'static Node,
     environment: Arc<dyn Environment>,
     candidate: Candidate,
     begins: oneshot::Sender<Result<u64>>,
 ) {
     let process = candidate.process.process;
-    let is_running = || environment.get_process(process).is_some();
-    match callsign.win(&candidate, is_running).await {
-        Ok(Some(leadership)) => {
-            let _ = begins.send(Ok(leadership.token));
-            callsign.hold(&candidate, leadership, is_running).await;
-            end(&environment, process, &candidate.name).await;
+    let kill = end(&environment, process, &candidate.name);
+    let locks = node.locks();
+    let mut entrant = locks.enter(&candidate);
+    let turn = tokio::select! {
+        turn = entrant.turn() => turn,
+        () = ended(&environment, process) => return locks.release(&candidate),
+    };
+    match turn {
+        Turn::Leads(token) => {
+            let _ = begins.send(Ok(token));
+            if entrant.is_repeated {
+                return; // the task of the first call ends the process and the lock
+            }
+            tokio::select! {
+                () = entrant.lost() => kill.await,
+                () = ended(&environment, process) => {}
+            }
         }
-        Ok(None) => {}
-        Err(error) => {
-            let _ = begins.send(Err(error));
+        Turn::Lost => kill.await,
+        Turn::Refused(why) => {
+            let _ = begins.send(Err(anyhow!(why)));
+        }
+        Turn::NoLocks => {
+            let is_running = || runs(&environment, process);
+            node.callsign.lead_without_locks(&candidate, begins, is_running, kill).await;
         }
     }
-    if let Err(error) = callsign.resign(&candidate).await {
-        log::error!("a process that has ended may still be registered: {error:#}");
-    }
+    ended(&environment, process).await;
+    locks.release(&candidate);
 }
 
 /// The time is the token: it also rises when lunatic starts again.

@@ -17,6 +17,7 @@ pub use super::process_ids::process_ids;
 use super::{functions::State, keeper::Keeper, local::Local, restore, stop};
 use crate::{
     callsign::{Callsign, Holder},
+    lead::Locks,
     lease::{now, Tenure},
     scope::{as_written, Scope},
 };
@@ -41,12 +42,15 @@ pub(crate) struct Node {
     pub scope: Scope,
     pub keeper: Keeper,
     pub tenure: Tenure,
+    locks: Locks,
     /// Until then, an earlier run of this node may have its lease.
     settled: Duration,
     /// By environment.
     local: Mutex<HashMap<u64, Local>>,
     collisions: Mutex<HashSet<String>>,
     keeps_lease: Once,
+    restores_names: Once,
+    serves_locks: Once,
 }
 
 /// Call it after the registration, with its URLs. Checks the settings, and asks for the lease.
@@ -68,7 +72,7 @@ pub fn start(control: &Client) -> Result<bool> {
     log::warn!("node {} has joined callsign with {}", node.id, node.scope);
     // lunatic's own requests renew the lease only every 5 s.
     if lease()?.is_some() {
-        node.keep_lease();
+        node.keep_names();
     }
     stop::on_signals(connect(control).context("the control server is not callsign")?)?;
     Ok(true)
@@ -118,25 +122,43 @@ impl Node {
             scope: scope()?,
             keeper: Keeper::default(),
             tenure: Tenure::default(),
+            locks: Locks::new(id),
             settled: now() + lease()?.unwrap_or_default().max(LEASE_DEFAULT) + LEASE_SLACK,
             local: Mutex::default(),
             collisions: Mutex::default(),
             keeps_lease: Once::new(),
+            restores_names: Once::new(),
+            serves_locks: Once::new(),
         })
     }
 
     /// Call it before a process of this node gets a shared name. Nodes without such names cause the
     /// cluster no more work than lunatic's own.
     pub async fn expect_names(&'static self) {
-        self.keep_lease();
+        self.keep_names();
         self.tenure.begun().await;
     }
 
+    /// From the first call on, sends heartbeats and the requests for the locks.
+    pub fn locks(&'static self) -> &'static Locks {
+        self.keep_lease();
+        self.serves_locks.call_once(|| {
+            tokio::spawn(self.locks.serve(&self.callsign, &self.tenure));
+        });
+        &self.locks
+    }
+
     /// From now on, sends heartbeats and restores names that were lost with the lease.
+    fn keep_names(&'static self) {
+        self.keep_lease();
+        self.restores_names.call_once(|| {
+            tokio::spawn(restore::follow(self));
+        });
+    }
+
     fn keep_lease(&'static self) {
         self.keeps_lease.call_once(|| {
             tokio::spawn(self.callsign.keep_lease(self.id, &self.tenure));
-            tokio::spawn(restore::follow(self));
         });
     }
 

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     attempts::PAUSE_MAX,
+    bid::{Bid, Candidate},
     callsign::Holder,
-    lead::{Bid, Candidate},
     lease::now,
     scope::as_written,
 };

@@ -13,8 +13,8 @@ use super::{
     turns::Key,
 };
 use crate::{
+    bid::{Bid, Candidate},
     callsign::{Holder, NodeDown},
-    lead::{Bid, Candidate},
     lease::now,
     mirror::AGE_MAX,
 };

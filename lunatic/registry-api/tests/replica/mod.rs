@@ -11,6 +11,9 @@ use std::{
 };
 
 use lunatic_registry_api::callsign::Callsign;
+use serde_json::{json, Value};
+
+pub const LEASE: Duration = Duration::from_secs(5);
 
 /// A replica with an empty registry, killed at the end.
 pub struct Replica {
@@ -61,6 +64,19 @@ impl Drop for Replica {
         self.daemon.wait().unwrap();
         fs::remove_dir_all(&self.folder).unwrap();
     }
+}
+
+pub async fn send(replica: &Replica, method: reqwest::Method, path: &str, body: Option<Value>) {
+    let url = format!("http://127.0.0.1:{}/api/{path}", replica.port);
+    let request = reqwest::Client::new()
+        .request(method, url)
+        .body(body.map_or(String::new(), |body| body.to_string()));
+    request.send().await.unwrap().error_for_status().unwrap();
+}
+
+pub async fn take_lease(replica: &Replica, node: u64) {
+    let body = json!({"ttl_ms": LEASE.as_millis() as u64, "address": "10.0.0.9:4000"});
+    send(replica, reqwest::Method::PUT, &format!("nodes/{node}"), Some(body)).await;
 }
 
 pub fn free_port() -> u16 {

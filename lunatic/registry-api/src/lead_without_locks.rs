@@ -1,0 +1,225 @@
+//! One process at a time under a name, on a cluster that has no locks. Nodes of release 0.3.0 use
+//! this protocol on every cluster.
+//!
+//! Other nodes can get the name when the lease of this node ends. So the process has to end before
+//! that, by the clock of this machine. A lease lasts at least its full time from when a heartbeat
+//! was sent, if that was answered. A name that the process has after the answer stays as long,
+//! unless a client removes or replaces it.
+//!
+//! A leader does not know immediately that its name was removed, and its node lives on. So each
+//! leader also has an entry in `ENV_OF_LEADERS` from before it begins until it has ended, or until
+//! the lease of its node has. A candidate does not begin while a holder that it saw has that entry.
+
+use std::{future::Future, time::Duration};
+
+use anyhow::Result;
+use reqwest::{Method, StatusCode};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    attempts::{ATTEMPT, PAUSE_MAX},
+    bid::{Bid, Candidate},
+    callsign::{about, holder, number, Answer, Callsign, Holder, Request, NAME_WAIT, PATIENCE},
+    lease::{is_lease_over, now, Lease},
+};
+
+/// Its names are `ENVIRONMENT/NODE/PROCESS/TOKEN`.
+const ENV_OF_LEADERS: u64 = u64::MAX - 1;
+/// How many holders a candidate remembers.
+const RIVALS_MAX: usize = 16;
+/// How long the name of a leader is cleaned up after it has ended.
+const WITHDRAW_PATIENCE: Duration = Duration::from_secs(600);
+
+/// How often it is checked that the process runs, and that its time is not over.
+const TICK: Duration = Duration::from_millis(200);
+
+pub struct Leadership {
+    /// The fencing token: the revision of the registration. Later leaders have higher ones.
+    pub token: u64,
+    lease: Lease,
+}
+
+impl Callsign {
+    /// Sends the token when the process leads, and returns when it has ended. `kill` ends it.
+    pub async fn lead_without_locks(
+        &self,
+        candidate: &Candidate,
+        begins: oneshot::Sender<Result<u64>>,
+        is_running: impl Fn() -> bool,
+        kill: impl Future<Output = ()>,
+    ) {
+        match self.win(candidate, &is_running).await {
+            Ok(Some(leadership)) => {
+                let _ = begins.send(Ok(leadership.token));
+                self.hold(candidate, leadership, is_running).await;
+                kill.await;
+            }
+            Ok(None) => {}
+            Err(error) => {
+                let _ = begins.send(Err(error));
+            }
+        }
+        if let Err(error) = self.resign(candidate).await {
+            log::error!("a process that has ended may still be registered: {error:#}");
+        }
+    }
+
+    /// Waits until the candidate has the name; an outage prolongs the wait. `None`: the process has
+    /// ended. Call `resign` after each result.
+    pub async fn win(
+        &self,
+        candidate: &Candidate,
+        is_running: impl Fn() -> bool,
+    ) -> Result<Option<Leadership>> {
+        let mut taken = None;
+        let mut rivals = Vec::new();
+        while is_running() {
+            if let Some(revision) = taken {
+                if self.is_unchanged(candidate, revision).await {
+                    continue;
+                }
+            }
+            taken = None;
+            let Some(beat) = known(candidate, self.beat(candidate.process.node, ATTEMPT).await)
+            else {
+                continue;
+            };
+            if is_lease_over(&beat) {
+                sleep(PAUSE_MAX).await; // the node takes a new one when it polls
+                continue;
+            }
+            beat.success()?;
+            // One request until it is decided: one that was given up could still take effect after
+            // `resign`.
+            let bid = self.bid(candidate, WITHDRAW_PATIENCE).await;
+            let Some(answer) = known(candidate, bid) else { continue };
+            match Bid::new(answer, candidate.process)? {
+                Bid::Won(token) => {
+                    while !self.have_ended(&mut rivals).await {
+                        if !is_running() {
+                            return Ok(None);
+                        }
+                        sleep(TICK).await;
+                    }
+                    if let Some(lease) = self.begin(candidate, token).await? {
+                        return Ok(Some(Leadership { token, lease }));
+                    }
+                }
+                Bid::Taken(rival, revision) => {
+                    taken = Some(revision);
+                    if rivals.len() == RIVALS_MAX {
+                        self.have_ended(&mut rivals).await;
+                    }
+                    if rivals.len() == RIVALS_MAX {
+                        rivals.remove(0);
+                    }
+                    rivals.push(leader_prefix(candidate.env, rival) + &revision.to_string());
+                }
+                Bid::Open => sleep(PAUSE_MAX).await,
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns when the process has ended, or has to end immediately.
+    pub async fn hold(
+        &self,
+        candidate: &Candidate,
+        leadership: Leadership,
+        is_running: impl Fn() -> bool,
+    ) {
+        let Leadership { token, mut lease } = leadership;
+        while is_running() && now() < lease.stop {
+            sleep(TICK).await;
+            if now() < lease.renew {
+                continue;
+            }
+            let left = lease.stop.saturating_sub(now());
+            match timeout(left, self.prolong(candidate, token)).await {
+                Ok(Ok(Some(renewed))) => lease = renewed,
+                Ok(Ok(None)) => return,
+                Ok(Err(error)) => log::warn!("'{}': {error:#}", candidate.name),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Frees the name if the candidate has it. The process must have ended.
+    pub async fn resign(&self, candidate: &Candidate) -> Result<()> {
+        let Candidate { env, name, process } = candidate;
+        let mut entries = Vec::new();
+        let only = ("prefix", leader_prefix(*env, *process));
+        let note = |entry: &str, _| entries.push(entry.to_owned());
+        self.list(ENV_OF_LEADERS, only, note).await?;
+        for entry in entries {
+            self.remove_from(ENV_OF_LEADERS, &entry, *process, WITHDRAW_PATIENCE).await?;
+        }
+        self.remove_from(*env, name, *process, WITHDRAW_PATIENCE).await
+    }
+
+    /// Whether none of these leaders works any more. Forgets those that have ended.
+    async fn have_ended(&self, rivals: &mut Vec<String>) -> bool {
+        for entry in std::mem::take(rivals) {
+            if !matches!(self.get(ENV_OF_LEADERS, &entry).await, Ok(None)) {
+                rivals.push(entry);
+            }
+        }
+        rivals.is_empty()
+    }
+
+    /// Makes the entry of a leader, and only then confirms its name: a candidate that has won the
+    /// name since, and found no entry, is the only one that begins. `None`: it does not lead.
+    async fn begin(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
+        let process = candidate.process;
+        let name = leader_prefix(candidate.env, process) + &token.to_string();
+        let entry = Candidate { env: ENV_OF_LEADERS, name, process };
+        if let Bid::Won(_) = Bid::new(self.bid(&entry, WITHDRAW_PATIENCE).await?, process)? {
+            let lease = self.prolong(candidate, token).await.ok().flatten();
+            if lease.as_ref().is_some_and(|lease| now() < lease.stop) {
+                return Ok(lease);
+            }
+        }
+        self.remove_from(entry.env, &entry.name, process, WITHDRAW_PATIENCE).await?;
+        Ok(None)
+    }
+
+    /// `None`: the process surely does not have the name any more.
+    async fn prolong(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
+        let sent = now();
+        let beat = self.beat(candidate.process.node, ATTEMPT).await?;
+        if is_lease_over(&beat) {
+            return Ok(None);
+        }
+        let lease = Lease::new(sent, &beat.success()?)?;
+        let request = Request::new(Method::GET, "registry", about(candidate.env, &candidate.name));
+        let answer = self.ask(&request, PATIENCE).await?;
+        if answer.is_free() {
+            return Ok(None);
+        }
+        let entry = answer.success()?.body;
+        let leads = holder(&entry)? == candidate.process && number(&entry, "revision")? == token;
+        Ok(leads.then_some(lease))
+    }
+
+    /// Waits for a change, but not for ever. An outage is no change.
+    async fn is_unchanged(&self, candidate: &Candidate, revision: u64) -> bool {
+        let mut query = about(candidate.env, &candidate.name);
+        query.push(("after", revision.to_string()));
+        query.push(("wait", NAME_WAIT.as_secs().to_string()));
+        let request = Request { wait: NAME_WAIT, ..Request::new(Method::GET, "registry", query) };
+        let answer = self.ask(&request, NAME_WAIT + ATTEMPT).await;
+        known(candidate, answer).is_none_or(|answer| answer.status == StatusCode::NOT_MODIFIED)
+    }
+}
+
+fn leader_prefix(env: u64, process: Holder) -> String {
+    format!("{env}/{}/{}/", process.node, process.process)
+}
+
+/// What a replica decided, if one did.
+fn known(candidate: &Candidate, answer: Result<Answer>) -> Option<Answer> {
+    answer.inspect_err(|error| log::warn!("'{}' has to wait: {error:#}", candidate.name)).ok()
+}

@@ -1,0 +1,359 @@
+//! What a node knows about the tickets of its processes. `lead` sends the requests.
+//!
+//! ```text
+//! Unsent -> Waiting -> Granted -> Leading -> Lost
+//!   | ^________|__________|
+//!   +-> Refused
+//! ```
+//!
+//! 1. A ticket stays in the table until its process has ended. Only then is a lock released that
+//!    the process was told about.
+//! 2. A process begins only with a recent proof, and is told to end a tenth of the lease before the
+//!    last proof does (docs/locks.md, "Proof").
+//! 3. A list says nothing about a ticket that has changed here since the list was requested.
+
+use std::{
+    collections::{HashMap, VecDeque},
+    mem::take,
+    time::Duration,
+};
+
+use tokio::sync::watch;
+
+use crate::{
+    attempts::PAUSE_MAX,
+    bid::Candidate,
+    lease::{now, Beat, Lease, Summary},
+};
+
+/// Of one request.
+const ITEMS_MAX: usize = 128;
+const TOKENS_MODULUS: u64 = 1 << 53;
+
+/// What has become of a candidate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Turn {
+    /// With the fencing token. Later leaders have higher ones.
+    Leads(u64),
+    /// The process has led, and has to end immediately.
+    Lost,
+    Refused(String),
+    /// The cluster has no locks.
+    NoLocks,
+}
+
+/// The state of a ticket in the cluster, with its token.
+#[derive(Clone, Copy)]
+pub(crate) enum State {
+    Waiting,
+    Held(u64),
+    Lost(Option<u64>),
+}
+
+/// The result of an acquire.
+pub(crate) enum Acquired {
+    Ticket(State),
+    Later,
+    Never(Turn),
+}
+
+pub(crate) struct List {
+    pub requested: Duration,
+    /// False: it has only the tickets that have changed.
+    pub is_complete: bool,
+    pub states: HashMap<Candidate, State>,
+}
+
+/// A part of a request.
+pub(crate) enum Item {
+    /// With a token, it ends only that grant.
+    Release(Candidate, Option<u64>),
+    Acquire(Candidate),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// Its acquire is queued, paused or not answered yet.
+    Unsent,
+    Waiting,
+    /// The process is not told yet.
+    Granted(u64),
+    Leading(u64),
+    Lost(u64),
+    /// Also by a cluster without locks. If an attempt has made a ticket in spite of that, the
+    /// process may lead with its entry.
+    Refused,
+}
+
+struct Ticket {
+    stage: Stage,
+    entered: Duration,
+    changed: Duration,
+    proof: Option<Lease>,
+    turn: watch::Sender<Option<Turn>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Tickets {
+    all: HashMap<Candidate, Ticket>,
+    releases: HashMap<Candidate, Option<u64>>,
+    acquires: VecDeque<Candidate>,
+    paused: Vec<Candidate>,
+    /// When the paused acquires are sent.
+    resumption: Option<Duration>,
+    /// `None`: there was no heartbeat since the lease began.
+    beat: Option<Beat>,
+    /// No leader has to end before this time.
+    first_stop: Option<Duration>,
+}
+
+impl Ticket {
+    fn set(&mut self, stage: Stage) {
+        self.stage = stage;
+        self.changed = now();
+    }
+
+    fn tell(&mut self, stage: Stage, turn: Turn) {
+        self.set(stage);
+        self.turn.send_replace(Some(turn));
+    }
+
+    /// Whether the cluster has it, as far as this node knows.
+    fn exists(&self) -> bool {
+        matches!(self.stage, Stage::Waiting | Stage::Granted(_) | Stage::Leading(_))
+    }
+}
+
+impl Tickets {
+    pub fn contains(&self, candidate: &Candidate) -> bool {
+        self.all.contains_key(candidate)
+    }
+
+    /// Whether the cluster can have news about a ticket.
+    pub fn expects_news(&self) -> bool {
+        self.all.values().any(Ticket::exists)
+    }
+
+    /// Queues an acquire, unless the candidate has a ticket.
+    pub fn enter(&mut self, candidate: &Candidate) -> watch::Receiver<Option<Turn>> {
+        if let Some(ticket) = self.all.get(candidate) {
+            return ticket.turn.subscribe();
+        }
+        let (turn, told) = watch::channel(None);
+        let entered = now();
+        let ticket = Ticket { stage: Stage::Unsent, entered, changed: entered, proof: None, turn };
+        self.all.insert(candidate.clone(), ticket);
+        self.acquires.push_back(candidate.clone());
+        told
+    }
+
+    /// Queues a release. The process must have ended.
+    pub fn remove(&mut self, candidate: &Candidate) {
+        let Some(ticket) = self.all.remove(candidate) else { return };
+        let token = match ticket.stage {
+            Stage::Unsent | Stage::Waiting => None,
+            Stage::Granted(token) | Stage::Leading(token) | Stage::Lost(token) => Some(token),
+            // The release would be refused too. The next proof finds a ticket, if there is one.
+            Stage::Refused => return,
+        };
+        self.releases.insert(candidate.clone(), token);
+    }
+
+    /// When `take_items` has more, if nothing else happens.
+    pub fn resumption(&self) -> Option<Duration> {
+        self.resumption
+    }
+
+    /// The next request. No acquire overtakes a release.
+    pub fn take_items(&mut self) -> Vec<Item> {
+        if self.resumption.take_if(|time| *time <= now()).is_some() {
+            let mut paused = take(&mut self.paused);
+            paused.sort_by_key(|candidate| self.all.get(candidate).map(|ticket| ticket.entered));
+            self.acquires.extend(paused);
+        }
+        let mut items = Vec::new();
+        for candidate in self.releases.keys().take(ITEMS_MAX).cloned().collect::<Vec<_>>() {
+            let token = self.releases.remove(&candidate).flatten();
+            items.push(Item::Release(candidate, token));
+        }
+        while items.len() < ITEMS_MAX {
+            let Some(candidate) = self.acquires.pop_front() else { break };
+            let Some(ticket) = self.all.get_mut(&candidate) else { continue };
+            ticket.proof = self.beat.map(|beat| beat.lease);
+            items.push(Item::Acquire(candidate));
+        }
+        items
+    }
+
+    /// Takes back the items of a request whose outcome is unknown.
+    pub fn give_items(&mut self, items: Vec<Item>) {
+        for item in items.into_iter().rev() {
+            match item {
+                Item::Release(candidate, token) => {
+                    self.releases.entry(candidate).or_insert(token);
+                }
+                Item::Acquire(candidate) => self.acquires.push_front(candidate),
+            }
+        }
+    }
+
+    pub fn on_acquired(&mut self, candidate: &Candidate, result: Acquired) {
+        let Some(ticket) = self.all.get_mut(candidate) else { return };
+        match result {
+            Acquired::Ticket(State::Waiting) => ticket.set(Stage::Waiting),
+            Acquired::Ticket(State::Held(token)) => {
+                ticket.set(Stage::Granted(token));
+                self.begin(candidate);
+            }
+            Acquired::Ticket(State::Lost(token)) => {
+                self.releases.insert(candidate.clone(), token);
+                self.pause(candidate);
+            }
+            Acquired::Later => self.pause(candidate),
+            Acquired::Never(turn) => ticket.tell(Stage::Refused, turn),
+        }
+    }
+
+    /// True: the heartbeat proves all tickets. False: that needs a complete list.
+    pub fn on_beat(&mut self, beat: Beat) -> bool {
+        self.beat = Some(beat);
+        if beat.tickets != self.summary() {
+            return false;
+        }
+        self.prove(self.candidates(Ticket::exists), beat.lease);
+        true
+    }
+
+    /// `proof` is from a heartbeat that was answered before the list was requested.
+    pub fn on_list(&mut self, list: &List, proof: Option<Lease>) {
+        let mut found = Vec::new();
+        for (candidate, &state) in &list.states {
+            match self.all.get(candidate) {
+                Some(ticket) if ticket.exists() && ticket.changed < list.requested => {
+                    self.update(candidate, Some(state));
+                    found.push(candidate.clone());
+                }
+                Some(_) => {}
+                None => {
+                    self.releases.insert(candidate.clone(), None);
+                }
+            }
+        }
+        if list.is_complete {
+            let is_older = |ticket: &Ticket| ticket.exists() && ticket.changed < list.requested;
+            for candidate in self.candidates(is_older) {
+                if !list.states.contains_key(&candidate) {
+                    self.update(&candidate, None);
+                }
+            }
+        }
+        match proof {
+            Some(lease) => self.prove(found, lease),
+            None => found.iter().for_each(|candidate| self.begin(candidate)),
+        }
+    }
+
+    /// The lease had ended at some time after `requested`, and all tickets with it.
+    pub fn on_lease_over(&mut self, requested: Duration) {
+        // The cluster may be another one now, which only a new heartbeat shows.
+        self.beat = None;
+        self.on_list(&List { requested, is_complete: true, states: HashMap::new() }, None);
+    }
+
+    /// Repeats the acquires of the waiters, which keep their places or learn why they cannot.
+    pub fn repeat_acquires(&mut self) {
+        for candidate in self.candidates(|ticket| ticket.stage == Stage::Waiting) {
+            self.pause(&candidate);
+        }
+    }
+
+    /// Tells the leaders to end whose proof is too old. Returns when the next one may have to.
+    pub fn end_overdue(&mut self) -> Option<Duration> {
+        let time = now();
+        if self.first_stop.is_some_and(|stop| stop <= time) {
+            self.first_stop = None;
+            for ticket in self.all.values_mut() {
+                let Stage::Leading(token) = ticket.stage else { continue };
+                match ticket.proof.filter(|lease| time < lease.stop) {
+                    Some(lease) => lower(&mut self.first_stop, lease.stop),
+                    None => ticket.tell(Stage::Lost(token), Turn::Lost),
+                }
+            }
+        }
+        self.first_stop
+    }
+
+    /// The cluster has the ticket in this state, or not at all.
+    fn update(&mut self, candidate: &Candidate, state: Option<State>) {
+        let Some(ticket) = self.all.get_mut(candidate) else { return };
+        match (ticket.stage, state) {
+            (Stage::Leading(own) | Stage::Granted(own), Some(State::Held(token)))
+                if own == token => {}
+            (Stage::Leading(own), _) => ticket.tell(Stage::Lost(own), Turn::Lost),
+            (Stage::Waiting, Some(State::Waiting)) => {}
+            (Stage::Waiting, Some(State::Held(token))) => ticket.set(Stage::Granted(token)),
+            // The process has not begun, so it can wait again.
+            (_, Some(State::Lost(token))) => {
+                self.releases.insert(candidate.clone(), token);
+                self.pause(candidate);
+            }
+            _ => self.pause(candidate),
+        }
+    }
+
+    fn prove(&mut self, candidates: Vec<Candidate>, lease: Lease) {
+        self.end_overdue();
+        for candidate in candidates {
+            let Some(ticket) = self.all.get_mut(&candidate) else { continue };
+            if !ticket.exists() {
+                continue;
+            }
+            ticket.proof = Some(lease);
+            lower(&mut self.first_stop, lease.stop);
+            self.begin(&candidate);
+        }
+    }
+
+    /// Lets the process lead if it has the lock and enough time.
+    fn begin(&mut self, candidate: &Candidate) {
+        let Some(ticket) = self.all.get_mut(candidate) else { return };
+        let Stage::Granted(token) = ticket.stage else { return };
+        let (Some(lease), Some(beat)) = (ticket.proof, self.beat) else { return };
+        if (beat.doubt_until..lease.begin).contains(&now()) {
+            ticket.tell(Stage::Leading(token), Turn::Leads(token));
+            lower(&mut self.first_stop, lease.stop);
+        }
+    }
+
+    /// Sends the acquire again after a pause.
+    fn pause(&mut self, candidate: &Candidate) {
+        let Some(ticket) = self.all.get_mut(candidate) else { return };
+        ticket.set(Stage::Unsent);
+        self.paused.push(candidate.clone());
+        self.resumption.get_or_insert(now() + PAUSE_MAX);
+    }
+
+    fn candidates(&self, fits: impl Fn(&Ticket) -> bool) -> Vec<Candidate> {
+        let found = self.all.iter().filter(|(_, ticket)| fits(ticket));
+        found.map(|(candidate, _)| candidate.clone()).collect()
+    }
+
+    fn summary(&self) -> Summary {
+        let mut summary = Summary::default();
+        for ticket in self.all.values() {
+            match ticket.stage {
+                Stage::Waiting => summary.waiting += 1,
+                Stage::Granted(token) | Stage::Leading(token) => {
+                    summary.held += 1;
+                    summary.tokens = summary.tokens.wrapping_add(token) % TOKENS_MODULUS;
+                }
+                Stage::Unsent | Stage::Lost(_) | Stage::Refused => {}
+            }
+        }
+        summary
+    }
+}
+
+fn lower(limit: &mut Option<Duration>, time: Duration) {
+    *limit = Some(limit.map_or(time, |limit| limit.min(time)));
+}

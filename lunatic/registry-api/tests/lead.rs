@@ -1,0 +1,394 @@
+//! Leaders with the locks of a real replica.
+
+#[allow(dead_code)] // other tests use the rest
+mod replica;
+
+use std::{
+    future::Future,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use lunatic_registry_api::{
+    bid::Candidate,
+    callsign::{Callsign, Holder},
+    lead::{Entrant, Locks, Turn},
+    lease::Tenure,
+};
+use replica::{hasty_client, send, take_lease, Replica, LEASE};
+use reqwest::Method;
+use serde_json::{json, Value};
+use tokio::{
+    io::{copy, AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    time::{sleep, timeout},
+};
+
+const NAME: &str = "leader";
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// What the runtime has for a node. It reaches the replica through a gateway of its own.
+struct Node {
+    id: u64,
+    callsign: Callsign,
+    tenure: Tenure,
+    locks: Locks,
+    gateway: Arc<Mutex<Gateway>>,
+}
+
+struct Gateway {
+    /// `None`: all connections break.
+    port: Option<u16>,
+    /// The first line of each request.
+    requests: Vec<String>,
+    connections: usize,
+}
+
+async fn forward(mut client: TcpStream, gateway: Arc<Mutex<Gateway>>) -> Option<()> {
+    gateway.lock().unwrap().connections += 1;
+    let port = gateway.lock().unwrap().port?;
+    let mut replica = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
+    let ((mut from_client, mut to_client), (mut from_replica, mut to_replica)) =
+        (client.split(), replica.split());
+    let requests = async {
+        let mut buffer = vec![0; 1 << 16];
+        loop {
+            let size = from_client.read(&mut buffer).await.ok().filter(|size| *size > 0)?;
+            let text = String::from_utf8_lossy(&buffer[..size]).into_owned();
+            let line = text.lines().next().filter(|line| line.ends_with(" HTTP/1.1"));
+            gateway.lock().unwrap().port.filter(|now| *now == port)?;
+            gateway.lock().unwrap().requests.extend(line.map(str::to_owned));
+            to_replica.write_all(&buffer[..size]).await.ok()?;
+        }
+    };
+    tokio::select! {
+        ended = requests => ended,
+        _ = copy(&mut from_replica, &mut to_client) => None,
+    }
+}
+
+impl Node {
+    async fn start(replica: &Replica, id: u64) -> &'static Self {
+        take_lease(replica, id).await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let gateway = Gateway { port: Some(replica.port), requests: vec![], connections: 0 };
+        let node: &'static Self = Box::leak(Box::new(Self {
+            id,
+            callsign: hasty_client(listener.local_addr().unwrap().port()),
+            tenure: Tenure::default(),
+            locks: Locks::new(id),
+            gateway: Arc::new(Mutex::new(gateway)),
+        }));
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(forward(client, node.gateway.clone()));
+            }
+        });
+        tokio::spawn(node.callsign.keep_lease(id, &node.tenure));
+        tokio::spawn(node.locks.serve(&node.callsign, &node.tenure));
+        node
+    }
+
+    fn candidate(&self, name: &str, process: u64) -> Candidate {
+        Candidate { env: 1, name: name.into(), process: Holder { node: self.id, process } }
+    }
+
+    fn enter(&self, process: u64) -> Entrant {
+        self.locks.enter(&self.candidate(NAME, process))
+    }
+
+    /// Returns when the replica has the ticket.
+    async fn queue(&self, replica: &Replica, process: u64) -> Entrant {
+        let entrant = self.enter(process);
+        wait_for_ticket(replica, self.id, process, "waiting").await;
+        entrant
+    }
+
+    fn release(&self, process: u64) {
+        self.locks.release(&self.candidate(NAME, process));
+    }
+
+    fn connect(&self, replica: Option<&Replica>) {
+        self.gateway.lock().unwrap().port = replica.map(|replica| replica.port);
+    }
+
+    fn count(&self, text: &str) -> usize {
+        self.gateway.lock().unwrap().requests.iter().filter(|line| line.contains(text)).count()
+    }
+
+    async fn wait_for_heartbeats(&self, count: usize) {
+        let end = self.count("/heartbeat") + count;
+        eventually(async || self.count("/heartbeat") >= end).await;
+    }
+}
+
+async fn soon<T>(future: impl Future<Output = T>) -> T {
+    timeout(PATIENCE, future).await.expect("in time")
+}
+
+async fn eventually(condition: impl AsyncFn() -> bool) {
+    soon(async {
+        while !condition().await {
+            sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+}
+
+async fn leads(entrant: &mut Entrant) -> u64 {
+    match soon(entrant.turn()).await {
+        Turn::Leads(token) => token,
+        other => panic!("{other:?}"),
+    }
+}
+
+async fn is_waiting(entrant: &mut Entrant) -> bool {
+    timeout(Duration::ZERO, entrant.turn()).await.is_err()
+}
+
+async fn is_lost(entrant: &mut Entrant) -> bool {
+    timeout(Duration::ZERO, entrant.lost()).await.is_ok()
+}
+
+async fn tickets(replica: &Replica) -> Vec<Value> {
+    let url = format!("http://127.0.0.1:{}/api/locks?name={NAME}", replica.port);
+    let body = reqwest::get(url).await.unwrap().bytes().await.unwrap();
+    serde_json::from_slice::<Value>(&body).unwrap()["locks"].as_array().unwrap().clone()
+}
+
+async fn wait_for_ticket(replica: &Replica, node: u64, process: u64, state: &str) {
+    let fits = |ticket: &Value| {
+        ticket["node_id"] == node && ticket["process_id"] == process && ticket["state"] == state
+    };
+    eventually(async || tickets(replica).await.iter().any(fits)).await;
+}
+
+#[tokio::test]
+async fn waiters_lead_in_order_unless_they_have_ended() {
+    let replica = Replica::start("order");
+    let (one, two) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
+    let mut last = (one, 1, leads(&mut one.enter(1)).await);
+    let _ended = two.queue(&replica, 2).await;
+    let mut waiters = Vec::new();
+    for (node, process) in [(two, 9), (one, 8), (one, 3), (two, 4)] {
+        waiters.push((node, process, node.queue(&replica, process).await));
+    }
+    two.release(2);
+    for (node, process, mut entrant) in waiters {
+        assert!(is_waiting(&mut entrant).await);
+        last.0.release(last.1);
+        let token = leads(&mut entrant).await;
+        assert!(token > last.2);
+        assert_eq!(replica.client().get(1, NAME).await.unwrap().unwrap().process, process);
+        last = (node, process, token);
+    }
+    last.0.release(last.1);
+    eventually(async || tickets(&replica).await.is_empty()).await;
+}
+
+#[tokio::test]
+async fn a_second_call_has_the_same_token() {
+    let replica = Replica::start("twice");
+    let node = Node::start(&replica, 3).await;
+    let mut first = node.enter(1);
+    let token = leads(&mut first).await;
+    let mut second = node.enter(1);
+    assert!(second.is_repeated && !first.is_repeated);
+    assert_eq!(leads(&mut second).await, token);
+}
+
+#[tokio::test]
+async fn a_candidate_waits_for_a_removed_leader_that_it_never_saw() {
+    let replica = Replica::start("unseen");
+    let (one, two) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
+    let mut first = one.enter(1);
+    leads(&mut first).await;
+    replica.client().remove(1, NAME).await.unwrap();
+    soon(first.lost()).await;
+    let mut second = two.queue(&replica, 2).await;
+    one.wait_for_heartbeats(2).await; // a proof does not release it
+    assert!(is_waiting(&mut second).await);
+    one.release(1);
+    leads(&mut second).await;
+}
+
+#[tokio::test]
+async fn a_candidate_that_is_given_the_name_leads_after_the_last_leader() {
+    let replica = Replica::start("given");
+    let (one, two) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
+    let mut first = one.enter(1);
+    leads(&mut first).await;
+    let mut second = two.queue(&replica, 2).await;
+    replica.client().put(1, NAME, two.candidate(NAME, 2).process).await.unwrap();
+    soon(first.lost()).await;
+    two.wait_for_heartbeats(2).await;
+    assert!(is_waiting(&mut second).await);
+    one.release(1);
+    leads(&mut second).await;
+}
+
+#[tokio::test]
+async fn a_leader_that_is_cut_off_ends_before_the_next_begins() {
+    let replica = Replica::start("cut-off");
+    let (one, two) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
+    let mut first = one.enter(1);
+    leads(&mut first).await;
+    let mut second = two.queue(&replica, 2).await;
+    one.connect(None);
+    soon(first.lost()).await;
+    assert!(is_waiting(&mut second).await);
+    leads(&mut second).await;
+}
+
+#[tokio::test]
+async fn a_release_waits_for_the_end_of_an_outage() {
+    let replica = Replica::start("late-release");
+    let node = Node::start(&replica, 3).await;
+    leads(&mut node.enter(1)).await;
+    send(&replica, Method::PUT, "nodes/3", Some(json!({"ttl_ms": 600_000}))).await;
+    node.connect(None);
+    node.release(1);
+    let mut second = node.enter(2);
+    let connections = || node.gateway.lock().unwrap().connections;
+    let before = connections();
+    eventually(async || connections() > before + 5).await;
+    assert_eq!(tickets(&replica).await.len(), 1);
+    node.connect(Some(&replica));
+    leads(&mut second).await;
+}
+
+/// The node sees no end of its lease, only that its tickets are gone.
+#[tokio::test]
+async fn a_new_lease_ends_the_leaders_and_queues_the_waiters_again() {
+    let replica = Replica::start("new-lease");
+    let node = Node::start(&replica, 3).await;
+    let mut first = node.enter(1);
+    let token = leads(&mut first).await;
+    let mut second = node.queue(&replica, 2).await;
+    node.connect(None);
+    send(&replica, Method::DELETE, "nodes/3", None).await;
+    take_lease(&replica, 3).await;
+    node.connect(Some(&replica));
+    soon(first.lost()).await;
+    node.release(1);
+    assert!(leads(&mut second).await > token);
+}
+
+#[tokio::test]
+async fn a_candidate_waits_for_the_lease_of_its_node() {
+    let replica = Replica::start("no-lease");
+    let node = Node::start(&replica, 3).await;
+    send(&replica, Method::DELETE, "nodes/3", None).await;
+    let mut entrant = node.enter(1);
+    eventually(async || node.count("POST /api/locks") >= 2).await;
+    assert!(is_waiting(&mut entrant).await);
+    take_lease(&replica, 3).await;
+    leads(&mut entrant).await;
+}
+
+#[tokio::test]
+async fn nobody_begins_for_one_lease_in_a_rebuilt_cluster() {
+    let (old, new) = (Replica::start("before"), Replica::start("rebuilt"));
+    let (one, two) = (Node::start(&old, 3).await, Node::start(&old, 4).await);
+    leads(&mut one.enter(1)).await;
+    let mut second = two.queue(&old, 2).await;
+    two.wait_for_heartbeats(2).await;
+    take_lease(&new, 4).await;
+    let rebuilt = Instant::now();
+    two.connect(Some(&new));
+    leads(&mut second).await;
+    assert!(rebuilt.elapsed() >= LEASE, "{:?}", rebuilt.elapsed());
+}
+
+#[tokio::test]
+async fn a_late_copy_of_an_acquire_is_released() {
+    let replica = Replica::start("late-copy");
+    let node = Node::start(&replica, 3).await;
+    leads(&mut node.enter(1)).await;
+    node.release(1);
+    eventually(async || tickets(&replica).await.is_empty()).await;
+    let copy = json!({"node_id": 3, "acquire": [{"name": NAME, "process_id": 1}]});
+    send(&replica, Method::POST, "locks", Some(copy)).await;
+    leads(&mut node.enter(2)).await;
+}
+
+#[tokio::test]
+async fn a_bad_name_does_not_affect_other_candidates() {
+    let replica = Replica::start("bad-name");
+    let node = Node::start(&replica, 3).await;
+    let mut before = node.locks.enter(&node.candidate("other", 1));
+    let mut bad = node.locks.enter(&node.candidate(&"x".repeat(2000), 2));
+    let mut after = node.enter(3);
+    let turn = soon(bad.turn()).await;
+    assert!(matches!(&turn, Turn::Refused(why) if why.contains("name")), "{turn:?}");
+    leads(&mut before).await;
+    leads(&mut after).await;
+}
+
+#[tokio::test]
+async fn idle_leaders_and_candidates_share_their_requests() {
+    let replica = Replica::start("idle");
+    let node = Node::start(&replica, 3).await;
+    let enter = |process| node.locks.enter(&node.candidate(&format!("{}", process % 700), process));
+    let mut entrants: Vec<_> = (0..1400).map(enter).collect();
+    for entrant in &mut entrants[..700] {
+        leads(entrant).await;
+    }
+    node.wait_for_heartbeats(2).await;
+    node.gateway.lock().unwrap().requests.clear();
+    node.wait_for_heartbeats(5).await; // longer than a lease
+    assert_eq!(node.count("POST /api/locks"), 0);
+    assert!(node.count("/locks") <= 5, "{:?}", node.gateway.lock().unwrap().requests);
+    for entrant in &mut entrants[..700] {
+        assert!(!is_lost(entrant).await);
+    }
+    (0..700).for_each(|process| node.locks.release(&node.candidate(&process.to_string(), process)));
+    for entrant in &mut entrants[700..] {
+        leads(entrant).await;
+    }
+}
+
+/// It waits only for entries of leaders, which a holder of a lock does not have.
+async fn a_released_candidate_waits(test: &str, operator: impl AsyncFn(&Callsign, Holder)) {
+    let replica = Replica::start(test);
+    let (new, old) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
+    let mut leader = new.enter(1);
+    leads(&mut leader).await;
+    let candidate = old.candidate(NAME, 2);
+    let process = candidate.process;
+    let winner = tokio::spawn(async move { old.callsign.win(&candidate, || true).await });
+    eventually(async || old.count("&after=") > 0).await;
+    let bids = old.count("POST /api/registry");
+    operator(&replica.client(), process).await;
+    soon(leader.lost()).await;
+    eventually(async || winner.is_finished() || old.count("POST /api/registry") > bids + 2).await;
+    assert!(!winner.is_finished());
+    new.release(1);
+    assert!(soon(winner).await.unwrap().unwrap().is_some());
+}
+
+#[tokio::test]
+async fn a_released_candidate_waits_for_a_removed_leader() {
+    let remove = async |callsign: &Callsign, _| callsign.remove(1, NAME).await.unwrap();
+    a_released_candidate_waits("old-removed", remove).await;
+}
+
+#[tokio::test]
+async fn a_released_candidate_waits_although_it_was_given_the_name() {
+    let give = async |callsign: &Callsign, process| {
+        callsign.put(1, NAME, process).await.unwrap();
+    };
+    a_released_candidate_waits("old-given", give).await;
+}
+
+#[tokio::test]
+async fn a_candidate_waits_for_the_time_of_a_released_leader() {
+    let replica = Replica::start("old-leader");
+    let (new, old) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
+    old.callsign.win(&old.candidate(NAME, 1), || true).await.unwrap().unwrap();
+    let mut second = new.queue(&replica, 2).await;
+    let removed = Instant::now();
+    replica.client().remove(1, NAME).await.unwrap();
+    leads(&mut second).await;
+    assert!(removed.elapsed() >= LEASE, "{:?}", removed.elapsed());
+}
