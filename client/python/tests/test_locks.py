@@ -4,6 +4,7 @@ import asyncio
 import dataclasses
 import os
 import subprocess
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -169,6 +170,29 @@ def test_lock_ends_before_its_lease(shared, client, other, pool):
         overlap = pool.submit(succeed)
         shared.expire(session.node_id)
         assert overlap.result(LIMIT) is False
+
+
+def test_grant_without_recent_proof_waits_for_a_heartbeat(client, session, other, states, pool,
+                                                          monkeypatch):
+    withheld, reached, send = threading.Event(), threading.Event(), Transport.send
+
+    async def withhold_heartbeats(transport, request, timeout):
+        while request.path.endswith("/heartbeat") and withheld.is_set():
+            reached.set()
+            await asyncio.sleep(0.02)
+        return await send(transport, request, timeout)
+
+    monkeypatch.setattr(Transport, "send", withhold_heartbeats)
+    withheld.set()
+    with other.lock("a"):
+        waiter = pool.submit(session.lock, "a")
+        until(lambda: states() == ["held", "waiting"])
+        [ticket] = session._core._tickets._tickets.values()
+        ticket.deadline -= 301  # as after half of the ttl without heartbeats
+    assert reached.wait(LIMIT) and states() == ["held"] and not waiter.done()
+    withheld.clear()
+    with waiter.result(LIMIT) as lock:
+        assert lock.time_left > 300
 
 
 def test_lock_waits_for_a_claim(client, session, pool):
