@@ -274,6 +274,14 @@ static bool is_complete(struct call *call)
     return false;
 }
 
+static bool lacks_route(const struct call *call)
+{
+    const char *code = call->from->code;
+
+    return call->request.http.is_optional &&
+           (strcmp(code, "upgrade_in_progress") == 0 || strcmp(code, "route_not_found") == 0);
+}
+
 /* The transport calls this for each answer. */
 static bool accept(void *data)
 {
@@ -290,7 +298,7 @@ static bool accept(void *data)
     case CALLSIGN_UNCHANGED:
         return call->may_wait;
     case CALLSIGN_FAILED:
-        return false;
+        return lacks_route(call);
     default:
         /* A 4xx without a code comes from another server, such as a load balancer. */
         return from->code[0] != '\0';
@@ -372,6 +380,10 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
         return sent.outcome == TRANSPORT_UNKNOWN
                    ? call_finish(a, CALLSIGN_UNKNOWN, "outcome_unknown", sent.why)
                    : give_up(call, &sent);
+    }
+    if (lacks_route(call)) {
+        return call_finish(a, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                           "not all replicas support this request: upgrade them");
     }
     return a->result == CALLSIGN_DONE ? CALLSIGN_DONE : refuse(call, a->result);
 }

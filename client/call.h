@@ -24,6 +24,8 @@ struct cancel;
 struct local;
 struct trouble_queue;
 
+enum { CALL_LEFTOVERS_MAX = 16 };
+
 struct callsign {
     struct transport *transport;    /* NULL in local mode */
     struct local *local;            /* NULL except in local mode */
@@ -36,7 +38,9 @@ struct callsign {
     bool is_branch;        /* does not own `transport`, `local` and `troubles` */
     struct cancel *cancel; /* NULL: its calls cannot be cancelled */
     uint64_t until_ms;     /* no request lasts longer; 0: no such limit */
-    unsigned forks;        /* call_count_forks() when it was made */
+    /* Nodes of callsign_lead() that it could not remove, or 0; shared with the branches. */
+    _Atomic(uint64_t) *leftovers;
+    unsigned forks; /* call_count_forks() when it was made */
 };
 
 /* How many times fork() lies between the program that first called this and this process. */

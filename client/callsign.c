@@ -174,12 +174,13 @@ static enum callsign_result open_local(struct callsign *c, char *ret_why)
 struct handle {
     struct callsign c; /* must be the first member */
     struct cancel cancel;
+    _Atomic(uint64_t) leftovers[CALL_LEFTOVERS_MAX]; /* not used in a branch */
 };
 
 /* NULL without memory. */
 static struct callsign *new_handle(const struct callsign *like)
 {
-    struct handle *h = malloc(sizeof(*h));
+    struct handle *h = calloc(1, sizeof(*h));
 
     if (h == NULL) {
         return NULL;
@@ -187,6 +188,9 @@ static struct callsign *new_handle(const struct callsign *like)
     cancel_init(&h->cancel, like->cancel);
     h->c = *like;
     h->c.cancel = &h->cancel;
+    if (like->leftovers == NULL) {
+        h->c.leftovers = h->leftovers;
+    }
     return &h->c;
 }
 

@@ -604,21 +604,109 @@ enum callsign_result callsign_keeper_end_process(struct callsign_keeper *k, uint
                                                  uint64_t *ret_removed,
                                                  struct callsign_answer *ret_answer);
 
-/* Stops the thread, and waits for a request in progress. The lease stays until it
- * expires; to revoke it immediately, call callsign_keeper_leave() instead. NULL-safe. Call it
- * before callsign_free(). */
+/* Stops the threads, and waits for a request in progress. The lease stays until it
+ * expires; to revoke it immediately, call callsign_keeper_leave() instead. Locks that are not
+ * released are lost, and requests for locks fail. NULL-safe. Call it before callsign_free(). */
 void callsign_keeper_stop(struct callsign_keeper *k);
 
 /* Stops the keeper, revokes the lease and removes all names of the node as callsign_node_remove()
- * does, unless a later incarnation has begun (REFUSED). `k` is freed in every case. */
+ * does, unless a later incarnation has begun (REFUSED). REFUSED "locks_held": a lock is not
+ * released, even by its on_lost. Its work may still run, so the lease is left to expire. `k` is
+ * freed in every case. */
 enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *ret_removed,
+                                           struct callsign_answer *ret_answer);
+
+/* --- Locks: one holder of a name --------------------------------------------- */
+
+/*
+ * A lock is a name of the keeper's node that no other client can lock before this one has released
+ * it, or its time has run out. That also holds if the name is removed or replaced, or a backup is
+ * restored; only revoking the lease counts as a release. Waiters are served in order.
+ *
+ * All locks of a keeper share its lease, three threads and two connections. Any thread may call
+ * these functions, but not after the keeper has begun to stop; a lock can be used and released even
+ * then. A cluster without locks is UNAVAILABLE "upgrade_in_progress", and local mode is INVALID.
+ *
+ * Callbacks are called one at a time by a thread of the keeper, so they should not wait for long.
+ * They may take and release locks, but must not stop the keeper. They delay no heartbeat.
+ */
+struct callsign_lock;
+
+typedef void (*callsign_lock_cb)(void *data, struct callsign_lock *lock);
+
+/* `answer` is what callsign_keeper_lock() would return. Release the lock also if it is not DONE. */
+typedef void (*callsign_grant_cb)(void *data, struct callsign_lock *lock,
+                                  const struct callsign_answer *answer);
+
+struct callsign_locking {
+    uint64_t env_id;
+    const char *name;
+    /* callsign_keeper_lock(): wait for the lock; 0: no limit. The first request is always
+     * completed */
+    uint32_t wait_ms;
+    /* A branch of the keeper's handle, whose callsign_cancel() ends only this call; NULL: none */
+    struct callsign *branch;
+    /* Called once if the lock is lost before it is released. Stop the work, then release the lock:
+     * the next holder waits for that. NULL: no callback */
+    callsign_lock_cb on_lost;
+    void *data; /* for the callbacks */
+    uint64_t reserved[4];
+};
+
+/*
+ * Waits for the lock. An outage prolongs the wait. If the lease is lost meanwhile, the call queues
+ * again with the next one. With DONE *ret_lock is set, before on_lost is called; the answer has the
+ * entry, and at least half of the lease is left.
+ *
+ * REFUSED: "name_taken" or "name_claimed" after wait_ms; "too_many_locks"; "incarnation_ended".
+ * UNAVAILABLE, UNKNOWN: wait_ms has passed during an outage, or the call was cancelled. INVALID
+ * FAILED. After all of these the keeper releases a grant that comes late.
+ */
+enum callsign_result callsign_keeper_lock(struct callsign_keeper *k,
+                                          const struct callsign_locking *locking,
+                                          struct callsign_lock **ret_lock,
+                                          struct callsign_answer *ret_answer);
+
+/* The same without queueing, within the timeout of the handle. REFUSED "name_taken" has the entry
+ * of the holder; "name_claimed": the last holder may still work. */
+enum callsign_result callsign_keeper_try_lock(struct callsign_keeper *k,
+                                              const struct callsign_locking *locking,
+                                              struct callsign_lock **ret_lock,
+                                              struct callsign_answer *ret_answer);
+
+/* Queues for the lock and returns immediately, so one thread can wait for thousands. With DONE
+ * *ret_lock is set, and then `on_grant` is called once, unless the lock is released before; that
+ * ends the wait. `wait_ms` and `branch` must be zero. DONE INVALID REFUSED UNAVAILABLE FAILED */
+enum callsign_result callsign_keeper_request_lock(struct callsign_keeper *k,
+                                                  const struct callsign_locking *locking,
+                                                  callsign_grant_cb on_grant,
+                                                  struct callsign_lock **ret_lock,
+                                                  struct callsign_answer *ret_answer);
+
+/* Minimum time left as holder, by this machine's clock. Grows each time that the cluster confirms
+ * the lock. 0: it is not granted yet, or it is lost; then it stays 0. */
+uint64_t callsign_lock_left_ms(const struct callsign_lock *lock);
+
+/* The fencing token: the revision of the entry. Later holders have higher ones. 0: not granted. */
+uint64_t callsign_lock_token(const struct callsign_lock *lock);
+
+/*
+ * States that the work of the lock has ended, and frees it in every case. Waits for its callback,
+ * unless that is the caller. NULL-safe.
+ *
+ * Waits until the cluster has released the name, for up to the timeout of the handle; with
+ * `ret_answer` NULL it does not. After UNKNOWN the keeper continues to try. UNAVAILABLE: the keeper
+ * was stopped, so the lock ends with the lease. DONE INVALID UNAVAILABLE UNKNOWN FAILED
+ */
+enum callsign_result callsign_lock_release(struct callsign_lock *lock,
                                            struct callsign_answer *ret_answer);
 
 /* --- Leaders: one at a time --------------------------------------------------- */
 
 struct callsign_leadership;
 
-/* The leader is registered as a process of a new node, whose lease is revoked afterwards. */
+/* The leader holds a lock for a new node, whose lease is revoked afterwards. The node has the
+ * attributes callsign.host and callsign.pid. */
 struct callsign_lead {
     uint64_t env_id;
     const char *name;
@@ -638,16 +726,16 @@ struct callsign_lead {
 typedef void (*callsign_work_cb)(void *data, const struct callsign_leadership *l);
 
 /*
- * Waits until the name is free, registers it with a lease, calls `work`, and frees the name.
+ * Waits for the lock on the name, calls `work`, and releases the lock.
  * An outage of the cluster prolongs the wait, and does not end it.
  * DONE: `work` has returned. REFUSED, UNAVAILABLE, UNKNOWN: wait_ms has passed, and *ret_answer
  * says why; after UNKNOWN the name may be registered until the lease expires. INVALID FAILED
  *
- * At most one candidate has time left, unless a client takes the name away. Then the time of the
- * leader runs out within ttl_ms, and a candidate that has seen this leader waits until its `work`
- * has returned or its lease has expired; a new candidate cannot know of it. After a suspension of
- * the machine, `work` continues briefly until it notices. So what must never be done twice also
- * needs the fencing token.
+ * Candidates are served in order. The next one begins when `work` has returned or the leader's time
+ * has run out, also if a client takes the name away; revoking the lease counts as a release. In
+ * local mode, and while the cluster has replicas without locks, there is no order, and a candidate
+ * waits only for leaders that it has seen. After a suspension of the machine, `work` continues
+ * briefly until it notices. So what must never be done twice also needs the fencing token.
  */
 enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
                                    callsign_work_cb work, void *data,

@@ -27,7 +27,7 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
-#include "client/lease.h"
+#include "client/locker.h"
 
 enum {
     HEARTBEATS_N = 3, /* in the time of a lease */
@@ -144,10 +144,13 @@ static bool pause_keeper(struct callsign_keeper *k)
 
 /* --- The lease -------------------------------------------------------------------- */
 
-static void begin_lease(struct callsign_keeper *k, uint64_t sent_ms)
+static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
 {
-    k->renewed_ms = sent_ms;
-    atomic_store(&k->end_ms, sent_ms + k->node.ttl_ms);
+    k->renewed_ms = beat.sent_ms;
+    atomic_store(&k->end_ms, beat.sent_ms + k->node.ttl_ms);
+    beat.revision = k->answer.has_revision ? k->answer.revision : 0;
+    beat.incarnation = callsign_keeper_incarnation(k);
+    locker_renew(k->locker, &beat);
 }
 
 uint64_t callsign_keeper_left_ms(const struct callsign_keeper *k)
@@ -175,13 +178,13 @@ static void notice_restore(struct callsign_keeper *k)
 
 /* Returns the time until the next heartbeat, as the functions below do. That is 0 if the lease was
  * taken by a request that had to be repeated for long, as it may have ended since. */
-static uint64_t renew(struct callsign_keeper *k, uint64_t sent_ms)
+static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
 {
-    const uint64_t due_ms = sent_ms + k->node.ttl_ms / k->owner.heartbeats;
+    const uint64_t due_ms = beat.sent_ms + k->node.ttl_ms / k->owner.heartbeats;
     const uint64_t now_ms = clock_now_ms();
     bool is_news = has_lease(k) && (k->silent || k->refused);
 
-    begin_lease(k, sent_ms);
+    begin_lease(k, beat);
     k->silent = k->expired = k->refused = false;
     report_health(k, NULL);
     notice_restore(k);
@@ -205,6 +208,7 @@ static uint64_t lose(struct callsign_keeper *k)
     k->tend_ms = UINT64_MAX;
     atomic_store(&k->end_ms, 0);
     holdings_lose(&k->holdings);
+    locker_lose(k->locker, NULL);
     if (is_news) {
         tell(k, CALLSIGN_NODE_LOST);
     }
@@ -234,6 +238,7 @@ static uint64_t give_up(struct callsign_keeper *k)
     k->phase = KEEPER_REPLACED;
     k->tend_ms = UINT64_MAX;
     atomic_store(&k->end_ms, 0);
+    locker_lose(k->locker, &k->answer);
     tell(k, CALLSIGN_NODE_REPLACED);
     return UINT64_MAX;
 }
@@ -258,12 +263,13 @@ static bool owner_agrees(struct callsign_keeper *k)
 
 static uint64_t heartbeat(struct callsign_keeper *k)
 {
-    uint64_t sent_ms = clock_now_ms();
+    const uint64_t incarnation = callsign_keeper_incarnation(k);
+    struct lease_beat beat = {.sent_ms = clock_now_ms()};
 
-    k->hurried.timeout_ms = patience_ms(k, sent_ms);
-    switch (lease_renew(&k->hurried, k->node.node_id, callsign_keeper_incarnation(k), &k->answer)) {
+    k->hurried.timeout_ms = patience_ms(k, beat.sent_ms);
+    switch (lease_prove(&k->hurried, k->node.node_id, incarnation, &beat.tally, &k->answer)) {
     case CALLSIGN_DONE:
-        return owner_agrees(k) ? renew(k, sent_ms) : fail(k);
+        return owner_agrees(k) ? renew(k, beat) : fail(k);
     case CALLSIGN_NOT_FOUND:
         return lose(k);
     case CALLSIGN_REFUSED:
@@ -339,7 +345,10 @@ static uint64_t take_again(struct callsign_keeper *k)
     if (!may_begin(k)) {
         return k->answer.result == CALLSIGN_REFUSED ? give_up(k) : fail(k);
     }
-    return take_lease(k, &k->steady) == CALLSIGN_DONE ? renew(k, k->begun_ms) : fail(k);
+    if (take_lease(k, &k->steady) != CALLSIGN_DONE) {
+        return fail(k);
+    }
+    return renew(k, (struct lease_beat){.sent_ms = k->begun_ms});
 }
 
 /* --- The thread --------------------------------------------------------------------- */
@@ -365,6 +374,7 @@ static void tend_names(struct callsign_keeper *k)
     }
     if (keeper_remove_ended(k) != KEEPER_MORE) {
         k->tend_ms = UINT64_MAX;
+        keeper_add_origin(k);
     }
 }
 
@@ -391,6 +401,7 @@ static void *run(void *data)
 
 static void free_keeper(struct callsign_keeper *k)
 {
+    locker_free(k->locker);
     holdings_fini(&k->holdings);
     (void)pthread_cond_destroy(&k->wake);
     (void)pthread_mutex_destroy(&k->lock);
@@ -454,7 +465,8 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     holdings_init(&k->holdings);
     (void)pthread_mutex_init(&k->lock, NULL);
     thread_cond_init(&k->wake);
-    if (!copy_texts(k, node)) {
+    k->locker = keeper_new_locker(k);
+    if (k->locker == NULL || !copy_texts(k, node)) {
         free_keeper(k);
         return NULL;
     }
@@ -466,7 +478,7 @@ static bool start(struct callsign_keeper *k, struct callsign_keeper **ret_keeper
 {
     bool started;
 
-    begin_lease(k, k->begun_ms);
+    begin_lease(k, (struct lease_beat){.sent_ms = k->begun_ms});
     k->revision = k->answer.revision;
     k->send_ms = k->begun_ms + k->node.ttl_ms / k->owner.heartbeats;
     (void)pthread_mutex_lock(&k->lock); /* the thread begins when *ret_keeper is set */
@@ -513,8 +525,10 @@ enum callsign_result callsign_keeper_start(struct callsign *c, const struct call
     return keeper_start(c, node, &owner, ret_keeper, &a);
 }
 
+/* The locker is closed. */
 static void join(struct callsign_keeper *k)
 {
+    locker_stop(k->locker);
     (void)pthread_mutex_lock(&k->lock);
     k->stopping = true;
     (void)pthread_cond_signal(&k->wake);
@@ -522,9 +536,18 @@ static void join(struct callsign_keeper *k)
     (void)pthread_join(k->thread, NULL);
 }
 
+void keeper_abandon(struct callsign_keeper *k)
+{
+    (void)locker_close(k->locker);
+    join(k);
+    free_keeper(k);
+}
+
 void callsign_keeper_stop(struct callsign_keeper *k)
 {
     if (k != NULL && !call_is_inherited(&k->steady)) {
+        (void)locker_close(k->locker);
+        locker_flush(k->locker);
         join(k);
         free_keeper(k);
     }
@@ -533,12 +556,21 @@ void callsign_keeper_stop(struct callsign_keeper *k)
 enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *ret_removed,
                                            struct callsign_answer *ret_answer)
 {
+    bool has_work;
+
     if (!call_check(&k->steady, ret_answer, NULL, 0)) {
         return ret_answer->result;
     }
+    has_work = locker_close(k->locker);
+    locker_flush(k->locker); /* removing the node ends no ticket of an earlier lease */
     join(k);
-    (void)lease_drop(&k->steady, k->node.node_id, callsign_keeper_incarnation(k), ret_removed,
-                     ret_answer);
+    if (has_work) {
+        (void)call_finish(ret_answer, CALLSIGN_REFUSED, "locks_held",
+                          "a lock is not released, so the lease is left to expire");
+    } else {
+        (void)lease_drop(&k->steady, k->node.node_id, callsign_keeper_incarnation(k), ret_removed,
+                         ret_answer);
+    }
     free_keeper(k);
     return ret_answer->result;
 }

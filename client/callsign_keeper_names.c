@@ -17,14 +17,19 @@ static uint64_t incarnation_of(const struct callsign_keeper *k)
     return atomic_load(&k->incarnation);
 }
 
+void keeper_hurry(struct callsign_keeper *k)
+{
+    (void)pthread_mutex_lock(&k->lock);
+    k->doubted = true;
+    (void)pthread_cond_signal(&k->wake);
+    (void)pthread_mutex_unlock(&k->lock);
+}
+
 void keeper_note(struct callsign_keeper *k, const struct callsign_answer *a)
 {
     if (a->result == CALLSIGN_REFUSED &&
         (strcmp(a->code, "node_down") == 0 || strcmp(a->code, "incarnation_ended") == 0)) {
-        (void)pthread_mutex_lock(&k->lock);
-        k->doubted = true;
-        (void)pthread_cond_signal(&k->wake);
-        (void)pthread_mutex_unlock(&k->lock);
+        keeper_hurry(k);
     }
 }
 

@@ -1,9 +1,9 @@
 /*
  * keeper.h - a keeper, shared by its thread (callsign_keeper.c) and the requests about its names
- * (callsign_keeper_names.c).
+ * (callsign_keeper_names.c) and locks (callsign_keeper_locks.c).
  *
- * Threads: members are used by the thread of the keeper, except `holdings`, those that are atomic,
- * and those after `lock`, which it protects.
+ * Threads: members are used by the thread of the keeper, except `holdings`, `locker`, those that
+ * are atomic, and those after `lock`, which it protects.
  */
 #ifndef CALLSIGN_CLIENT_KEEPER_H
 #define CALLSIGN_CLIENT_KEEPER_H
@@ -16,7 +16,10 @@
 
 #include "client/call.h"
 #include "client/holdings.h"
+#include "client/lease.h"
 #include "client/trouble.h"
+
+struct locker;
 
 enum keeper_phase {
     KEEPER_HELD,
@@ -37,6 +40,8 @@ struct keeper_owner {
     /* Gets the cause when heartbeats fail, and NULL when one has succeeded. NULL: the keeper
      * reports that itself. */
     void (*on_health)(void *data, const struct callsign_answer *failure);
+    /* As on_answer of a locker. May be NULL. */
+    void (*on_lock_answer)(void *data, const struct callsign_answer *a);
 };
 
 struct callsign_keeper {
@@ -64,7 +69,11 @@ struct callsign_keeper {
     char key[CHANNEL_KEY_MAX]; /* "": there is none */
     uint64_t begun_ms;         /* when it was sent first */
 
+    struct lease_origin origin; /* `node` points to it once the cluster has it */
+    atomic_bool needs_origin;
+
     struct holdings holdings;
+    struct locker *locker;
     atomic_uint_fast64_t end_ms;      /* the lease lasts at least until then; 0: it was lost */
     atomic_uint_fast64_t incarnation; /* the present one; 0: none */
 
@@ -72,7 +81,7 @@ struct callsign_keeper {
     pthread_mutex_t lock;
     pthread_cond_t wake;
     bool stopping;
-    bool doubted; /* a request was refused because there is no lease */
+    bool doubted; /* the next heartbeat is due now */
 };
 
 /* As callsign_keeper_start(); *ret_answer is that of the request for the lease. */
@@ -81,7 +90,12 @@ enum callsign_result keeper_start(struct callsign *c, const struct callsign_node
                                   struct callsign_keeper **ret_keeper,
                                   struct callsign_answer *ret_answer);
 
-/* The next heartbeat is sent immediately if the answer says that there is no lease. Any thread. */
+/* As callsign_keeper_stop(), but sends no releases: the caller removes the node. */
+void keeper_abandon(struct callsign_keeper *k);
+
+/* The next heartbeat is sent immediately. Any thread. */
+void keeper_hurry(struct callsign_keeper *k);
+/* The same if the answer says that there is no lease. Any thread. */
 void keeper_note(struct callsign_keeper *k, const struct callsign_answer *a);
 
 enum keeper_progress {
@@ -96,5 +110,11 @@ enum keeper_progress keeper_register_lost(struct callsign_keeper *k);
 
 /* Removes a name whose process has ended. */
 enum keeper_progress keeper_remove_ended(struct callsign_keeper *k);
+
+/* Makes the locker of a new keeper. NULL without memory. */
+struct locker *keeper_new_locker(struct callsign_keeper *k);
+
+/* Adds the host and the process to the attributes of the node, once it uses locks. */
+void keeper_add_origin(struct callsign_keeper *k);
 
 #endif

@@ -1,12 +1,66 @@
 #include "client/lease.h"
 
+#include <stdio.h>
 #include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
 
 #include "base/utf8.h"
 #include "client/call.h"
 #include "client/local/local.h"
 
-enum { RESERVED_N = 1, RESTORE_REVISIONS_MIN = 500000000 };
+enum { RESERVED_N = 1, RESTORE_REVISIONS_MIN = 500000000, ID_BITS = 53 };
+
+static void add_attribute(struct lease_origin *o, const char *name, const char *value)
+{
+    size_t i = 0;
+
+    for (; o->attributes[i] != NULL; i += 2) {
+        if (strcmp(o->attributes[i], name) == 0) {
+            return;
+        }
+    }
+    if (i / 2 < LEASE_ATTRIBUTES_MAX) {
+        o->attributes[i] = name;
+        o->attributes[i + 1] = value;
+    }
+}
+
+const char *const *lease_add_origin(struct lease_origin *o, const char *const *attributes)
+{
+    *o = (struct lease_origin){.host = ""};
+    for (size_t i = 0; attributes != NULL && attributes[i] != NULL; i++) {
+        if (i / 2 == LEASE_ATTRIBUTES_MAX) {
+            return attributes;
+        }
+        o->attributes[i] = attributes[i];
+    }
+    (void)gethostname(o->host, sizeof(o->host) - 1);
+    if (o->host[0] != '\0' && utf8_valid(o->host, strlen(o->host))) {
+        add_attribute(o, "callsign.host", o->host);
+    }
+    (void)snprintf(o->pid, sizeof(o->pid), "%ld", (long)getpid());
+    add_attribute(o, "callsign.pid", o->pid);
+    return o->attributes;
+}
+
+uint64_t lease_random_id(void)
+{
+    uint64_t id = 0;
+
+    while (id == 0) {
+        if (getrandom(&id, sizeof(id), 0) != sizeof(id)) {
+            id = 0;
+        }
+        id >>= 64 - ID_BITS;
+    }
+    return id;
+}
+
+bool lease_is_break(uint64_t before, uint64_t revision)
+{
+    return before != 0 && (revision < before || revision - before >= RESTORE_REVISIONS_MIN);
+}
 
 static bool check(const struct callsign *c, const struct callsign_node *node,
                   struct callsign_answer *a)
@@ -102,11 +156,36 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     return call_end(&call);
 }
 
+static bool take_tally(struct call *call, const void *data)
+{
+    const struct json_doc *doc = &call->from->doc;
+    const unsigned locks = json_doc_member(doc, 0, "locks");
+    struct lease_tally *tally = *(struct lease_tally *const *)data;
+
+    *tally = (struct lease_tally){.held = 0};
+    if (locks == JSON_DOC_NONE) {
+        return take_lease(call, NULL);
+    }
+    return take_lease(call, NULL) && json_doc_u64(doc, locks, "held", &tally->held) &&
+           json_doc_u64(doc, locks, "waiting", &tally->waiting) &&
+           json_doc_u64(doc, locks, "lost", &tally->lost) &&
+           json_doc_u64(doc, locks, "tokens", &tally->tokens);
+}
+
 enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct callsign_answer *ret_answer)
 {
+    struct lease_tally tally;
+
+    return lease_prove(c, node_id, incarnation, &tally, ret_answer);
+}
+
+enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t incarnation,
+                                 struct lease_tally *ret_tally, struct callsign_answer *ret_answer)
+{
     struct call call;
 
+    *ret_tally = (struct lease_tally){.held = 0};
     if (!call_check(c, ret_answer, NULL, 0)) {
         return ret_answer->result;
     }
@@ -120,7 +199,7 @@ enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t 
     text_put_string(call.target, "/heartbeat");
     call_put_incarnation(call.target, incarnation);
     /* Sent like a read: it may be repeated, and a lost one has no effect. */
-    (void)call_send(&call, "POST", TRANSPORT_READ, take_lease, NULL);
+    (void)call_send(&call, "POST", TRANSPORT_READ, take_tally, &ret_tally);
     return call_end(&call);
 }
 

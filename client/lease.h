@@ -11,6 +11,39 @@
 
 #include "client/callsign.h"
 
+enum { LEASE_ATTRIBUTES_MAX = 16, LEASE_HOST_MAX = 256 };
+
+/* The tickets of a node, in the answer to a heartbeat. */
+struct lease_tally {
+    uint64_t held, waiting, lost;
+    uint64_t tokens; /* the sum of those that are held */
+};
+
+/* A request about the lease that has succeeded. */
+struct lease_beat {
+    uint64_t sent_ms;
+    uint64_t incarnation; /* 0: none */
+    uint64_t revision;    /* 0: not known */
+    struct lease_tally tally;
+};
+
+/* Memory for lease_add_origin(). */
+struct lease_origin {
+    const char *attributes[2 * LEASE_ATTRIBUTES_MAX + 1];
+    char host[LEASE_HOST_MAX];
+    char pid[24];
+};
+
+/* Returns the attributes (NULL: none) with callsign.host and callsign.pid, as far as they are
+ * missing and there is room. The result borrows from both arguments. */
+const char *const *lease_add_origin(struct lease_origin *o, const char *const *attributes);
+
+/* An id for a node or process that is not 0, and that JavaScript reads exactly. */
+uint64_t lease_random_id(void);
+
+/* Whether the cluster was restored or rebuilt between two revisions. `before` 0: not known. */
+bool lease_is_break(uint64_t before, uint64_t revision);
+
 /* Whether a backup was restored since the answer with *revision, which becomes that of `a`. A
  * restore raises the revision by a billion (RESTORE_REVISIONS in raft_fsm/restore.h). No writes
  * raise it by half of that between two heartbeats, and a restore is not so slow that they do
@@ -26,6 +59,10 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
  * 0: the request names none. */
 enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct callsign_answer *ret_answer);
+
+/* The same. *ret_tally is valid with DONE. */
+enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t incarnation,
+                                 struct lease_tally *ret_tally, struct callsign_answer *ret_answer);
 
 /* The same as callsign_node_remove(), but REFUSED if a later incarnation has begun. incarnation 0:
  * the request names none. */

@@ -68,6 +68,7 @@ struct channel_request {
     const char *key;       /* Idempotency-Key, or NULL */
     bool fresh;            /* sent once, on a new connection; otherwise it is sent again
                             * if a kept connection turns out to be closed */
+    bool is_optional;      /* the cluster may lack the route: 503 upgrade_in_progress is final */
     /* Takes the body of an answer with status 200, in pieces; NULL: it is stored in the answer.
      * Each attempt begins with a call with NULL, 0. False ends the transfer. */
     bool (*sink)(void *data, const char *bytes, size_t n);

@@ -66,8 +66,8 @@ def test_the_leader_fails_together_with_a_replica(cluster, name):
     with start(other, name, STARTED + "cat", "--ttl", "1") as first:
         first.stdout.readline()
         with start(asked, name, STARTED, "--ttl", "1", "--endpoint", url(other)) as second:
-            with asked.api() as a:
-                clusters.eventually("it waits", lambda: a.metric("callsign_watches") == 1)
+            clusters.eventually("it waits", lambda: len(asked.ask(
+                "GET", f"/api/locks?name={api.quote(name)}").json()["locks"]) == 2)
             asked.pause()
             first.kill()
             clusters.eventually("the second one leads", lambda: second.poll() is not None)

@@ -120,6 +120,7 @@ def test_a_waiting_process_1_can_be_stopped(new_cluster, process_1, command):
         assert callsign("put", "a", 1, 1, endpoints=[replica]).returncode == DONE
     with process_1(clusters.COMMAND, command[0], "a", "--endpoint", url(replica),
                    *command[1:]) as container:
-        eventually("it waits", lambda: replica.metric("callsign_watches") == 1)
+        eventually("it waits", lambda: replica.metric("callsign_watches") == 1
+                   or replica.ask("GET", "/api/locks?name=a").json()["locks"])
         os.kill(children(container.pid)[0], signal.SIGTERM)
         assert container.wait(clusters.WAIT_S) in (DONE, 128 + signal.SIGTERM)

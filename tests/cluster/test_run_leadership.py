@@ -2,8 +2,11 @@
 
 import contextlib
 import http.server
+import os
 import subprocess
 import threading
+
+import pytest
 
 import api
 import cluster as clusters
@@ -14,12 +17,12 @@ WORK = ["--", "sh", "-c", "echo $$; exec sleep 600"]
 
 
 class Proxy(http.server.BaseHTTPRequestHandler):
-    """Passes requests on, without their Idempotency-Key. Streams stay silent. `server.drops` says
-    which answers are lost."""
+    """Passes requests on, without their Idempotency-Key. Streams and the long poll for locks stay
+    silent. `server.drops` says which answers are lost."""
 
     def forward(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        if self.path.startswith("/api/watch"):
+        if self.path.startswith("/api/watch") or "/locks" in self.path and "wait=" in self.path:
             self.rfile.read(1)  # until the client leaves
             return
         conditions = {k: v for k, v in self.headers.items() if k.startswith("If-")}
@@ -47,8 +50,8 @@ def proxy(replica):
 
 
 @contextlib.contextmanager
-def candidate(endpoint, name, *more):
-    with subprocess.Popen([clusters.COMMAND, "run", name, "--endpoint", endpoint, *more], text=True,
+def candidate(endpoint, name, *more, program=clusters.COMMAND):
+    with subprocess.Popen([program, "run", name, "--endpoint", endpoint, *more], text=True,
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as process:
         try:
             yield process
@@ -64,25 +67,35 @@ def test_a_leader_without_events_notices_its_removal(shared, name):
         assert leader.wait(clusters.WAIT_S) == UNAVAILABLE
 
 
-def test_a_candidate_waits_for_a_leader_whose_name_was_removed(new_cluster):
+def tickets(replica, name):
+    return replica.ask("GET", f"/api/locks?name={api.quote(name)}").json()["locks"]
+
+
+def await_waiters(replica, name, count):
+    eventually("they wait", lambda: [t["state"] for t in tickets(replica, name)].count(
+        "waiting") == count)
+
+
+def after(leader):
+    """A command that fails if the WORK of the leader still runs."""
+    return ["--", "test", "!", "-e", f"/proc/{int(leader.stdout.readline())}"]
+
+
+def test_a_new_candidate_waits_for_a_leader_whose_name_was_removed(shared, name):
     """The leader gets no answer any more, so it works until its time is over."""
-    replica = new_cluster(1).start().wait_ready()[1]
-    with proxy(replica) as way, candidate(way.url, "a", "--ttl", "6", *WORK) as leader:
-        ended = ["--", "test", "!", "-e", f"/proc/{int(leader.stdout.readline())}"]
-        with candidate(url(replica), "a", *ended) as second:
-            eventually("it waits", lambda: replica.metric("callsign_watches") == 1)
-            way.drops = lambda _: True
-            assert callsign("remove", "a", endpoints=[replica]).returncode == DONE
-            assert second.wait(clusters.WAIT_S) == DONE
-        assert leader.wait(clusters.WAIT_S) == UNAVAILABLE
+    with proxy(shared[1]) as way, candidate(way.url, name, "--ttl", "3", *WORK) as leader:
+        ended = after(leader)
+        way.drops = lambda _: True
+        assert callsign("remove", name, endpoints=[shared[2]]).returncode == DONE
+        assert callsign("run", name, "--endpoint", url(shared[2]), *ended).returncode == DONE
 
 
-def test_a_registration_whose_answer_was_lost(shared, name):
-    """The candidate does not wait for itself, and leads with another node."""
+def test_a_grant_whose_answer_was_lost(shared, name):
+    """The candidate does not wait for itself."""
     lost = []
 
     def drops(request):
-        if request.path.startswith("/api/registry") and request.command != "GET" and not lost:
+        if request.path == "/api/locks" and not lost:
             lost.append(shared[1].ask("GET", f"/api/registry/{api.quote(name)}").json())
             return True
         return False
@@ -90,8 +103,111 @@ def test_a_registration_whose_answer_was_lost(shared, name):
         way.drops = drops
         done = callsign("run", name, "--ttl", 600, "--endpoint", way.url, "--", "printenv",
                         "CALLSIGN_REVISION")
-    assert int(done.stdout) > lost[0]["revision"]
+    assert int(done.stdout) == lost[0]["revision"]
     assert shared[1].ask("GET", f"/api/nodes/{lost[0]['node_id']}").json()["state"] == "down"
+
+
+def test_waiters_are_served_in_order_and_a_dead_one_is_skipped(shared, name):
+    """Its lease would outlast the test."""
+    with contextlib.ExitStack() as stack:
+        leader = stack.enter_context(candidate(url(shared[1]), name, *WORK))
+        leader.stdout.readline()
+        node = shared[1].ask("GET", f"/api/nodes/{tickets(shared[1], name)[0]['node_id']}").json()
+        assert node["attributes"] == {"callsign.lead": "1", "callsign.host": os.uname().nodename,
+                                      "callsign.pid": str(leader.pid)}
+        waiters = []
+        for replica in [*shared, *shared][:5]:
+            waiters.append(stack.enter_context(candidate(
+                url(replica), name, "--ttl", "600", "--", "printenv", "CALLSIGN_REVISION")))
+            await_waiters(shared[1], name, len(waiters))
+        waiters.pop(0).kill()
+        eventually("it is passed over",
+                   lambda: tickets(shared[1], name)[1].get("connected") is False)
+        leader.terminate()
+        assert [waiter.wait(clusters.WAIT_S) for waiter in waiters] == [DONE] * 4
+        tokens = [int(waiter.stdout.read()) for waiter in waiters]
+    assert tokens == sorted(tokens)
+
+
+def test_waiters_keep_their_order_during_an_outage(new_cluster):
+    replica = new_cluster(1).start().wait_ready()[1]
+    token = ["--ttl", "30", "--", "printenv", "CALLSIGN_REVISION"]
+    with contextlib.ExitStack() as stack:
+        leader = stack.enter_context(candidate(url(replica), "a", "--ttl", "1", *WORK))
+        leader.stdout.readline()
+        waiters = []
+        for count in 1, 2:
+            waiters.append(stack.enter_context(candidate(url(replica), "a", *token)))
+            await_waiters(replica, "a", count)
+        replica.kill()
+        assert leader.wait(clusters.WAIT_S) == UNAVAILABLE
+        replica.start()
+        first, second = (int(waiter.stdout.read()) for waiter in waiters)
+    assert first < second
+
+
+def test_a_leader_releases_a_lock_that_has_outlasted_its_lease(new_cluster):
+    """The backup lacks its node. The next candidate does not wait for the rest of ten minutes."""
+    replica = new_cluster(1).start().wait_ready()[1]
+    backup = replica.ask("GET", "/api/snapshot").body
+    with candidate(url(replica), "a", "--ttl", "600", *WORK) as leader:
+        ended = after(leader)
+        assert replica.ask("PUT", "/api/snapshot?replace=true", backup).status == 200
+        assert callsign("run", "a", "--endpoint", url(replica), *ended).returncode == DONE
+        assert leader.wait(clusters.WAIT_S) == UNAVAILABLE
+
+
+def test_a_waiter_whose_lease_was_revoked_queues_again(shared, name):
+    with candidate(url(shared[1]), name, *WORK) as leader:
+        with candidate(url(shared[2]), name, *after(leader)) as second:
+            await_waiters(shared[1], name, 1)
+            node_id = tickets(shared[1], name)[1]["node_id"]
+            assert callsign("node", "down", node_id, endpoints=[shared[3]]).returncode == DONE
+            await_waiters(shared[1], name, 1)
+            leader.terminate()
+            assert second.wait(clusters.WAIT_S) == DONE
+
+
+@pytest.mark.since_release("0.3.0")
+@pytest.mark.parametrize("first", ["released", "new"])
+def test_candidates_of_a_release_and_of_this_version(shared, released, name, first):
+    """The second one waits for the first one, although its name was removed."""
+    programs = [released.COMMAND, clusters.COMMAND][::1 if first == "released" else -1]
+    with proxy(shared[1]) as way, candidate(way.url, name, "--ttl", "4", *WORK,
+                                            program=programs[0]) as leader:
+        with candidate(url(shared[2]), name, *after(leader), program=programs[1]) as second:
+            if first == "released":
+                await_waiters(shared[2], name, 1)
+            else:
+                eventually("it waits", lambda: shared[2].metric("callsign_watches") == 1)
+            way.drops = lambda _: True
+            assert callsign("remove", name, endpoints=[shared[3]]).returncode == DONE
+            assert second.wait(clusters.WAIT_S) == DONE
+
+
+@pytest.mark.since_release("0.3.0")
+def test_without_locks_a_candidate_waits_for_a_leader_that_it_saw(released_cluster):
+    replica = released_cluster(1).start().wait_ready()[1]
+    with proxy(replica) as way, candidate(way.url, "a", "--ttl", "4", *WORK) as leader:
+        with candidate(url(replica), "a", "--timeout", "600", *after(leader)) as second:
+            eventually("it waits", lambda: replica.metric("callsign_watches") == 1)
+            once = callsign("run", "a", "--wait", 0, "--endpoint", url(replica), "--", "true")
+            assert once.returncode == REFUSED
+            way.drops = lambda _: True
+            assert callsign("remove", "a", endpoints=[replica]).returncode == DONE
+            assert second.wait(clusters.WAIT_S) == DONE
+
+
+@pytest.mark.since_release("0.3.0")
+def test_during_an_upgrade_a_candidate_does_without_locks(released_cluster):
+    """It does not use up its timeout first."""
+    cluster = released_cluster(3)
+    cluster[1].daemon = cluster[2].daemon = clusters.DAEMON
+    cluster.start().wait_ready()
+    for replica in cluster[1], cluster[3]:
+        done = callsign("run", "a", "--wait", 0, "--timeout", 600, "--endpoint", url(replica), "--",
+                        "echo", "ran")
+        assert (done.returncode, done.stdout, done.stderr) == (DONE, "ran\n", "")
 
 
 def test_wait_0_tries_once(shared, name):

@@ -1,0 +1,125 @@
+/*
+ * locker.h - the locks of one keeper: their tickets (tickets.h), and the threads that serve them.
+ * locker.c has the calls of the keeper and the program, and locker_requests.c talks to the cluster.
+ *
+ *     sender     sends queued acquires and releases together, and lists the tickets for a proof
+ *     listener   has the long poll
+ *     notifier   watches the deadlines and calls the program, so that it waits for no request
+ *
+ * They start with the first lock. Until then, a locker only follows the lease.
+ *
+ * Threads: any; `mutex` protects all members that change. Memory: about 250 bytes and the name for
+ * each lock. A locker is freed when it is stopped and its last lock is released.
+ */
+#ifndef CALLSIGN_CLIENT_LOCKER_H
+#define CALLSIGN_CLIENT_LOCKER_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "client/call.h"
+#include "client/cancel.h"
+#include "client/tickets.h"
+
+/* These are called with the mutex held, and not after locker_close(). */
+struct locker_owner {
+    void (*hurry)(void *data);   /* asks for a heartbeat now */
+    void (*on_used)(void *data); /* the cluster has the first ticket */
+    /* Gets the answer to each request of the locker. May be NULL. */
+    void (*on_answer)(void *data, const struct callsign_answer *a);
+    void *data;
+};
+
+enum { LOCKER_SENDER, LOCKER_LISTENER, LOCKER_NOTIFIER, LOCKER_THREADS_N };
+
+struct locker {
+    struct callsign c; /* its requests end with `cancel` */
+    struct cancel cancel;
+    struct locker_owner owner;
+    uint64_t node_id;
+
+    pthread_mutex_t mutex;
+    pthread_cond_t wakes[LOCKER_THREADS_N];
+    pthread_cond_t progress; /* a callback has returned, or releases were answered */
+    pthread_t threads[LOCKER_THREADS_N];
+    unsigned threads_count;
+    size_t users; /* the keeper, and each lock */
+
+    struct tickets tickets;
+    struct list news;               /* locks for the notifier */
+    struct callsign_lock *calling;  /* its callback runs */
+    uint64_t notifier_ms;           /* when it wakes up */
+    struct list releasing;          /* releases that are being sent */
+    struct callsign_answer failure; /* of the sender's last request; DONE: it has not failed */
+    struct callsign_answer end;     /* why there are no more locks; DONE: there are */
+    bool is_used;                   /* the cluster has or had one, so the listener is needed */
+    bool is_closed;                 /* the notifier ends */
+    bool is_stopped;                /* the other threads end */
+};
+
+/* A call that waits for a release. */
+struct locker_waiter {
+    pthread_cond_t wake;
+    struct tickets_release *release; /* NULL: it was answered */
+    struct callsign_answer *answer;
+};
+
+/* How a lock is taken. */
+struct locker_wish {
+    const struct callsign_locking *locking;
+    bool is_try;
+    bool is_single;             /* as in struct ticket */
+    callsign_grant_cb on_grant; /* NULL: the call waits */
+    struct cancel *cancel;      /* ends the wait; may be NULL */
+    uint64_t until_ms;          /* ends the wait; UINT64_MAX: never */
+    uint64_t first_ms;          /* the first acquire may be answered until then, even if later */
+};
+
+/* --- For the keeper ---------------------------------------------------------------------- */
+
+/* NULL without memory. */
+struct locker *locker_new(const struct callsign *c, const struct callsign_node *node,
+                          const struct locker_owner *owner);
+
+/* A request about the lease has succeeded. */
+void locker_renew(struct locker *l, const struct lease_beat *beat);
+/* The lease has ended. `end`: why the keeper takes no other one; NULL: it does. */
+void locker_lose(struct locker *l, const struct callsign_answer *end);
+
+struct tickets_past locker_past(struct locker *l);
+/* No work begins before this time. */
+void locker_keep_quiet(struct locker *l, uint64_t until_ms);
+
+/* Refuses the locks that wait, loses those that are held, and waits for their callbacks. Returns
+ * whether the work of a lock may still run, because it is not released. */
+bool locker_close(struct locker *l);
+/* After locker_close(): waits until all releases are answered, or one has failed. */
+void locker_flush(struct locker *l);
+/* After locker_close(): ends the threads. Locks can still be released, which only frees them. */
+void locker_stop(struct locker *l);
+/* After locker_stop(), or without any lock. NULL-safe. */
+void locker_free(struct locker *l);
+
+/* --- For the program --------------------------------------------------------------------- */
+
+/* As callsign_keeper_lock() or, with `on_grant`, callsign_keeper_request_lock(). */
+enum callsign_result locker_take(struct locker *l, const struct locker_wish *wish,
+                                 struct callsign_lock **ret_lock, struct callsign_answer *a);
+
+/* As callsign_lock_release(), callsign_lock_left_ms() and callsign_lock_token(). */
+enum callsign_result locker_release(struct callsign_lock *lock, struct callsign_answer *a);
+uint64_t locker_left_ms(const struct callsign_lock *lock);
+uint64_t locker_token(const struct callsign_lock *lock);
+
+/* --- Between the two files ---------------------------------------------------------------- */
+
+/* The functions of two threads. `data` is the locker. */
+void *locker_run_sender(void *data);
+void *locker_run_listener(void *data);
+
+/* Wakes what has to act after the tickets have changed. The mutex must be held. */
+void locker_wake(struct locker *l);
+
+#endif

@@ -1,0 +1,399 @@
+/*
+ * The threads of a locker that make requests. Each holds the mutex, except during a request.
+ *
+ * The sender has one request at a time. So a release follows its acquire, and no acquire is
+ * answered during a list. What is queued during a request goes into the next one.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "client/locker.h"
+
+enum { POLLS_N = 3 }; /* in the time of a lease */
+
+/* What the reports of one request need. */
+struct lock_request {
+    struct locker *locker;
+    uint64_t leases;      /* of the tickets when it was sent */
+    uint64_t deadline_ms; /* that a list proves; 0: it is not a proof */
+    size_t reports;
+};
+
+/* Repeats a kind of request after a pause that grows. */
+struct lock_retry {
+    size_t failures;
+    uint64_t at_ms;
+};
+
+struct lock_sender {
+    struct locker *locker;
+    struct lock_retry list, send;
+    size_t singles; /* the next requests have one item: a replica has refused them together */
+};
+
+static void note_attempt(struct lock_retry *r, bool has_succeeded)
+{
+    if (has_succeeded) {
+        *r = (struct lock_retry){.failures = 0};
+    } else {
+        r->at_ms = clock_now_ms() + transport_pause_ms(r->failures++);
+    }
+}
+
+/* Whether the same request may succeed later. */
+static bool may_pass(const struct locker *l, const struct callsign_answer *a)
+{
+    if (strcmp(a->code, "unauthorized") == 0) {
+        return l->c.waits_for_tokens && transport_follows_token(l->c.transport);
+    }
+    return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
+}
+
+/* Does not wait for the keeper to notice it. */
+static void note_lease_end(const struct lock_request *r)
+{
+    struct tickets *s = &r->locker->tickets;
+
+    if (s->leases == r->leases) {
+        tickets_lose_lease(s);
+        s->needs_heartbeat = true;
+    }
+}
+
+static void note_lock_answer(const struct lock_request *r, const struct callsign_answer *a)
+{
+    struct locker *l = r->locker;
+
+    if (lock_call_lacks_lease(a)) {
+        note_lease_end(r);
+    }
+    if (!l->is_closed && l->owner.on_answer != NULL) {
+        l->owner.on_answer(l->owner.data, a);
+    }
+}
+
+/* The first ticket starts the long poll. The keeper then describes the node. */
+static void note_first_ticket(struct locker *l)
+{
+    if (!l->is_used) {
+        l->is_used = true;
+        (void)pthread_cond_signal(&l->wakes[LOCKER_LISTENER]);
+        if (!l->is_closed) {
+            l->owner.on_used(l->owner.data);
+        }
+    }
+}
+
+static void on_report(void *data, const struct lock_call_report *report)
+{
+    struct lock_request *r = data;
+    struct locker *l = r->locker;
+
+    (void)pthread_mutex_lock(&l->mutex);
+    if (r->reports++ == 0) {
+        note_lock_answer(r, &(struct callsign_answer){.result = CALLSIGN_DONE});
+    }
+    if (report->refusal == NULL) {
+        note_first_ticket(l);
+    }
+    if (report->refusal != NULL && lock_call_lacks_lease(report->refusal)) {
+        note_lease_end(r);
+    } else if (r->deadline_ms != 0 && r->leases == l->tickets.leases) {
+        tickets_prove(&l->tickets, report, r->deadline_ms, clock_now_ms());
+    } else {
+        tickets_learn(&l->tickets, report, clock_now_ms());
+    }
+    locker_wake(l);
+    (void)pthread_mutex_unlock(&l->mutex);
+}
+
+/* A handle whose requests leave time for a proof. */
+static struct callsign hurried_handle(const struct locker *l)
+{
+    struct callsign c = l->c;
+
+    if (c.timeout_ms > l->tickets.ttl_ms / 3) {
+        c.timeout_ms = l->tickets.ttl_ms / 3;
+    }
+    return c;
+}
+
+/* --- Lists ------------------------------------------------------------------------------- */
+
+static void list_tickets(struct lock_sender *sender)
+{
+    struct locker *l = sender->locker;
+    struct callsign c = hurried_handle(l);
+    struct lock_call_page page = {.node_id = l->node_id, .incarnation = l->tickets.incarnation};
+    struct lock_request r = {.locker = l, .leases = l->tickets.leases};
+    struct callsign_answer a;
+
+    r.deadline_ms = tickets_begin_list(&l->tickets);
+    (void)pthread_mutex_unlock(&l->mutex);
+    while (lock_call_list(&c, &page, on_report, &r, &a) == CALLSIGN_DONE && page.more) {
+    }
+    (void)pthread_mutex_lock(&l->mutex);
+    note_lock_answer(&r, &a);
+    note_attempt(&sender->list, a.result == CALLSIGN_DONE);
+    if (r.leases != l->tickets.leases) {
+        return;
+    }
+    if (a.result == CALLSIGN_DONE) {
+        tickets_end_list(&l->tickets);
+    } else {
+        l->tickets.needs_list = true;
+    }
+}
+
+/* --- Acquires and releases ----------------------------------------------------------------- */
+
+static struct tickets_release *release_at(struct list *link)
+{
+    return LIST_ENTRY(link, struct tickets_release, link);
+}
+
+/* A request is for one incarnation, so the releases of an earlier one go first. */
+static void fill_batch(struct locker *l, struct lock_call_batch *b, size_t most)
+{
+    struct tickets *s = &l->tickets;
+    uint64_t incarnation = s->incarnation;
+
+    if (!list_empty(&s->releases)) {
+        incarnation = release_at(s->releases.next)->item.incarnation;
+    }
+    lock_call_init(b, l->node_id, incarnation);
+    while (b->releases_count < most && !list_empty(&s->releases)) {
+        struct tickets_release *release = release_at(s->releases.next);
+
+        if (release->item.incarnation != incarnation) {
+            return;
+        }
+        list_remove(&release->link);
+        list_push_back(&l->releasing, &release->link);
+        lock_call_add_release(b, &release->item);
+    }
+    while (incarnation == s->incarnation && b->releases_count + b->acquires_count < most) {
+        const struct ticket *t = tickets_take_acquire(s);
+
+        if (t == NULL) {
+            break;
+        }
+        lock_call_add_acquire(b, &t->item);
+    }
+}
+
+static void finish_releases(struct list *releases, const struct callsign_answer *a)
+{
+    struct list *at = releases->next;
+
+    while (at != releases) {
+        struct tickets_release *release = release_at(at);
+        struct locker_waiter *w = release->waiter;
+
+        at = at->next;
+        if (w != NULL) {
+            *w->answer = *a;
+            w->release = NULL;
+            (void)pthread_cond_signal(&w->wake);
+        }
+        free(release);
+    }
+    list_init(releases);
+}
+
+static void repeat_batch(struct locker *l, const struct lock_call_batch *b,
+                         const struct callsign_answer *a)
+{
+    list_splice_back(&l->releasing, &l->tickets.releases);
+    list_splice_back(&l->tickets.releases, &l->releasing);
+    for (size_t i = b->acquires_count; i > 0; i--) {
+        tickets_repeat(&l->tickets, b->process_ids[i - 1], a->result == CALLSIGN_UNKNOWN);
+    }
+}
+
+static void refuse_batch(struct locker *l, const struct lock_call_batch *b,
+                         const struct callsign_answer *a)
+{
+    finish_releases(&l->releasing, a);
+    for (size_t i = 0; i < b->acquires_count; i++) {
+        const struct lock_call_report report = {
+            .state = LOCK_CALL_REFUSED, .process_id = b->process_ids[i], .refusal = a};
+
+        tickets_learn(&l->tickets, &report, clock_now_ms());
+    }
+}
+
+/* Returns false if the request has to be repeated after a pause. */
+static bool settle_batch(struct lock_sender *sender, const struct lock_call_batch *b,
+                         const struct callsign_answer *a)
+{
+    struct locker *l = sender->locker;
+    const size_t items = b->releases_count + b->acquires_count;
+
+    if (a->result == CALLSIGN_DONE) {
+        finish_releases(&l->releasing, a);
+        return true;
+    }
+    if (may_pass(l, a) && !lock_call_is_unsupported(a)) {
+        repeat_batch(l, b, a);
+        return false;
+    }
+    /* One name that the token may not use must not fail the others. */
+    if (items > 1 && a->result == CALLSIGN_INVALID) {
+        repeat_batch(l, b, a);
+        sender->singles = items;
+        return true;
+    }
+    refuse_batch(l, b, a);
+    return true;
+}
+
+static void send_batch(struct lock_sender *sender)
+{
+    struct locker *l = sender->locker;
+    struct lock_request r = {.locker = l, .leases = l->tickets.leases};
+    struct lock_call_batch b;
+    struct callsign_answer a;
+    struct callsign c;
+    bool is_settled;
+
+    fill_batch(l, &b, sender->singles > 0 ? 1 : LOCK_CALL_ITEMS_MAX);
+    sender->singles -= sender->singles > 0;
+    c = l->tickets.count > b.acquires_count ? hurried_handle(l) : l->c;
+    (void)pthread_mutex_unlock(&l->mutex);
+    (void)lock_call_send(&c, &b, on_report, &r, &a);
+    (void)pthread_mutex_lock(&l->mutex);
+    note_lock_answer(&r, &a);
+    is_settled = settle_batch(sender, &b, &a);
+    note_attempt(&sender->send, is_settled && r.leases == l->tickets.leases);
+    if (is_settled) {
+        (void)call_finish(&l->failure, CALLSIGN_DONE, "", "");
+    } else {
+        l->failure = a;
+    }
+    lock_call_fini(&b);
+    (void)pthread_cond_broadcast(&l->progress);
+}
+
+/* When the next request of each kind is due; UINT64_MAX: none is. */
+static uint64_t list_due_ms(const struct lock_sender *sender)
+{
+    return sender->locker->tickets.needs_list ? sender->list.at_ms : UINT64_MAX;
+}
+
+static uint64_t send_due_ms(const struct lock_sender *sender)
+{
+    const struct tickets *s = &sender->locker->tickets;
+    const bool has_acquires = s->lease_end_ms != 0 && !list_empty(&s->acquires);
+
+    return has_acquires || !list_empty(&s->releases) ? sender->send.at_ms : UINT64_MAX;
+}
+
+void *locker_run_sender(void *data)
+{
+    struct locker *l = data;
+    struct lock_sender sender = {.locker = l};
+    struct callsign_answer stopped = {.has_entry = false};
+
+    (void)pthread_mutex_lock(&l->mutex);
+    while (!l->is_stopped) {
+        uint64_t list_ms, send_ms;
+
+        if (clock_now_ms() >= list_due_ms(&sender)) {
+            list_tickets(&sender);
+            locker_wake(l);
+        }
+        if (clock_now_ms() >= send_due_ms(&sender)) {
+            send_batch(&sender);
+            locker_wake(l);
+        }
+        list_ms = list_due_ms(&sender);
+        send_ms = send_due_ms(&sender);
+        if (!l->is_stopped && list_ms != 0 && send_ms != 0) {
+            (void)transport_wait(&l->wakes[LOCKER_SENDER], &l->mutex,
+                                 list_ms < send_ms ? list_ms : send_ms);
+        }
+    }
+    (void)call_finish(&stopped, CALLSIGN_UNKNOWN, "outcome_unknown",
+                      "the keeper was stopped before the release was answered");
+    finish_releases(&l->tickets.releases, &stopped);
+    (void)pthread_mutex_unlock(&l->mutex);
+    return NULL;
+}
+
+/* --- The long poll ------------------------------------------------------------------------- */
+
+struct lock_listener {
+    struct locker *locker;
+    struct lock_call_page page;
+    uint64_t leases, quiet_ms; /* of the tickets; `page` is void when they change */
+    struct lock_retry retry;
+    bool has_failed;
+};
+
+/* Behind a load balancer, a replica that never answers is not noticed by a probe. So polls are
+ * short. After a failure the first one does not wait, so that the recovery is reported at once. */
+static uint32_t poll_wait_ms(const struct lock_listener *listener)
+{
+    const uint32_t wait_ms = listener->locker->tickets.ttl_ms / POLLS_N;
+
+    if (listener->has_failed || listener->page.more) {
+        return 0;
+    }
+    return wait_ms < CALLSIGN_WAIT_MAX_MS ? wait_ms : CALLSIGN_WAIT_MAX_MS;
+}
+
+static void poll_tickets(struct lock_listener *listener)
+{
+    struct locker *l = listener->locker;
+    struct lock_call_page *page = &listener->page;
+    struct lock_request r = {.locker = l, .leases = l->tickets.leases};
+    const uint64_t sent_ms = clock_now_ms();
+    struct callsign c = l->c;
+    struct callsign_answer a;
+    bool is_early;
+
+    if (listener->leases != r.leases || listener->quiet_ms != l->tickets.past.quiet_ms) {
+        listener->leases = r.leases;
+        listener->quiet_ms = l->tickets.past.quiet_ms;
+        page->has_after = page->more = false;
+    }
+    page->incarnation = l->tickets.incarnation;
+    page->wait_ms = poll_wait_ms(listener);
+    (void)pthread_mutex_unlock(&l->mutex);
+    (void)lock_call_list(&c, page, on_report, &r, &a);
+    (void)pthread_mutex_lock(&l->mutex);
+    note_lock_answer(&r, &a);
+    if (!may_pass(l, &a)) {
+        tickets_refuse_all(&l->tickets, &a);
+    }
+    listener->has_failed = a.result != CALLSIGN_DONE;
+    /* A server that keeps answering early without news must not cause a busy loop. */
+    is_early = r.reports == 0 && clock_now_ms() - sent_ms < page->wait_ms / 2;
+    note_attempt(&listener->retry, !listener->has_failed && !is_early);
+    if (!listener->has_failed && listener->retry.failures == 1) {
+        listener->retry.at_ms = 0;
+    }
+}
+
+void *locker_run_listener(void *data)
+{
+    struct locker *l = data;
+    struct lock_listener listener = {.locker = l, .page = {.node_id = l->node_id}};
+
+    (void)pthread_mutex_lock(&l->mutex);
+    while (!l->is_stopped) {
+        const bool is_needed = l->is_used && l->tickets.lease_end_ms != 0;
+        const uint64_t due_ms = is_needed ? listener.retry.at_ms : UINT64_MAX;
+
+        if (clock_now_ms() >= due_ms) {
+            poll_tickets(&listener);
+            locker_wake(l);
+        } else {
+            (void)transport_wait(&l->wakes[LOCKER_LISTENER], &l->mutex, due_ms);
+        }
+    }
+    (void)pthread_mutex_unlock(&l->mutex);
+    return NULL;
+}

@@ -1,0 +1,16 @@
+/*
+ * lockless.h - leads without locks: in a cluster with replicas of 0.3.0 or older, and in local
+ * mode.
+ *
+ * Threads: as for a candidate, and a watcher. Memory: on the stack.
+ */
+#ifndef CALLSIGN_CLIENT_LOCKLESS_H
+#define CALLSIGN_CLIENT_LOCKLESS_H
+
+struct callsign_answer;
+struct candidate;
+
+/* As candidate_repeat(). */
+void lockless_lead(struct candidate *k, struct callsign_answer *a);
+
+#endif

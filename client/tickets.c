@@ -1,0 +1,495 @@
+#include "client/tickets.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/call.h"
+
+enum {
+    BUCKETS_MIN = 16,
+    CLAIM_PAUSE_MS = 250, /* before a name that is claimed is acquired again */
+    TOKENS_BITS = 53,     /* of the sum in a heartbeat */
+};
+
+static struct ticket *ticket_at(struct list *link)
+{
+    return LIST_ENTRY(link, struct ticket, link);
+}
+
+static bool is_final(const struct ticket *t)
+{
+    return t->state == TICKET_LOST || t->state == TICKET_REFUSED;
+}
+
+/* Whether the cluster has confirmed the ticket, and still has it as far as is known. */
+static bool is_confirmed(enum ticket_state state)
+{
+    return state == TICKET_WAITING || state == TICKET_GRANTED || state == TICKET_HELD;
+}
+
+bool tickets_may_exist(const struct ticket *t)
+{
+    return t->state != TICKET_UNSENT && t->state != TICKET_REFUSED;
+}
+
+static void tick_at(struct tickets *s, uint64_t at_ms)
+{
+    if (at_ms < s->due_ms) {
+        s->due_ms = at_ms;
+    }
+}
+
+/* --- The index -------------------------------------------------------------------------- */
+
+/* Process ids are consecutive, so they need no hash function. */
+static struct ticket **slot_of(const struct tickets *s, uint64_t process_id)
+{
+    struct ticket **at = &s->buckets[process_id % s->buckets_count];
+
+    while (*at != NULL && (*at)->item.process_id != process_id) {
+        at = &(*at)->next;
+    }
+    return at;
+}
+
+static struct ticket *find_ticket(const struct tickets *s, uint64_t process_id)
+{
+    return s->buckets != NULL ? *slot_of(s, process_id) : NULL;
+}
+
+static void index_ticket(struct tickets *s, struct ticket *t)
+{
+    t->next = NULL;
+    *slot_of(s, t->item.process_id) = t;
+}
+
+static void unindex_ticket(struct tickets *s, struct ticket *t)
+{
+    *slot_of(s, t->item.process_id) = t->next;
+    list_remove(&t->queue);
+}
+
+static bool grow_index(struct tickets *s)
+{
+    const size_t count = s->buckets_count > 0 ? 2 * s->buckets_count : BUCKETS_MIN;
+    struct ticket **buckets = calloc(count, sizeof(struct ticket *));
+
+    if (buckets == NULL) {
+        return false;
+    }
+    free(s->buckets);
+    s->buckets = buckets;
+    s->buckets_count = count;
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        if (ticket_at(at)->state != TICKET_REFUSED) {
+            index_ticket(s, ticket_at(at));
+        }
+    }
+    return true;
+}
+
+/* --- Transitions ------------------------------------------------------------------------ */
+
+static struct tickets_release *queue_release(struct tickets *s, const struct lock_call_item *item)
+{
+    const size_t bytes = strlen(item->name) + 1;
+    struct tickets_release *r = malloc(sizeof(*r) + bytes);
+
+    if (r == NULL) {
+        return NULL;
+    }
+    memcpy(r->name, item->name, bytes);
+    r->item = *item;
+    r->item.name = r->name;
+    r->item.is_try = false;
+    r->waiter = NULL;
+    list_push_back(&s->releases, &r->link);
+    return r;
+}
+
+/* Ends the present process id of the ticket. */
+static struct tickets_release *withdraw(struct tickets *s, struct ticket *t)
+{
+    unindex_ticket(s, t);
+    return tickets_may_exist(t) ? queue_release(s, &t->item) : NULL;
+}
+
+static void queue_acquire(struct tickets *s, struct ticket *t, struct list *queue)
+{
+    t->item.process_id = ++s->last_id;
+    t->state = t->listed = TICKET_UNSENT;
+    t->token = 0;
+    t->may_have_arrived = false;
+    index_ticket(s, t);
+    list_push_back(queue, &t->queue);
+}
+
+static void refuse_ticket(struct tickets *s, struct ticket *t, const struct callsign_answer *why)
+{
+    (void)withdraw(s, t);
+    t->state = TICKET_REFUSED;
+    t->refusal = malloc(sizeof(*why));
+    if (t->refusal != NULL) {
+        *t->refusal = *why;
+    }
+    s->on_news(s->data, t);
+}
+
+/* The cluster has lost the ticket, or its name. */
+static void lose_ticket(struct tickets *s, struct ticket *t)
+{
+    if (t->state == TICKET_HELD) {
+        t->state = TICKET_LOST;
+        s->on_news(s->data, t);
+    } else if (t->is_single) {
+        struct callsign_answer why = {.has_entry = false};
+
+        (void)call_finish(&why, CALLSIGN_UNAVAILABLE, "node_down",
+                          "the name or the lease was lost before the work began");
+        refuse_ticket(s, t, &why);
+    } else {
+        (void)withdraw(s, t);
+        queue_acquire(s, t, &s->acquires);
+    }
+}
+
+static bool has_half_left(const struct tickets *s, const struct ticket *t, uint64_t now_ms)
+{
+    return t->deadline_ms >= now_ms + s->ttl_ms / 2;
+}
+
+static void begin_quiet(struct tickets *s, uint64_t now_ms)
+{
+    s->past.quiet_ms = now_ms + s->ttl_ms;
+}
+
+/* A token can show a rebuilt cluster before the next heartbeat does. */
+static void grant_ticket(struct tickets *s, struct ticket *t, uint64_t token, uint64_t now_ms)
+{
+    const bool has_jumped = token > s->past.revision && lease_is_break(s->past.revision, token);
+
+    if (token <= t->revision || has_jumped) {
+        begin_quiet(s, now_ms);
+    }
+    list_remove(&t->queue);
+    t->state = TICKET_GRANTED;
+    t->token = token;
+    s->needs_heartbeat |= !has_half_left(s, t, now_ms);
+    s->on_news(s->data, t);
+}
+
+static void extend_deadline(struct tickets *s, struct ticket *t, uint64_t deadline_ms,
+                            uint64_t now_ms)
+{
+    if (t->state == TICKET_HELD && now_ms >= t->deadline_ms) {
+        lose_ticket(s, t); /* the proof is too late */
+        return;
+    }
+    if (deadline_ms > t->deadline_ms) {
+        t->deadline_ms = deadline_ms;
+    }
+    if (t->state == TICKET_GRANTED) {
+        s->on_news(s->data, t);
+    }
+}
+
+/* --- For the owners of tickets ------------------------------------------------------------ */
+
+void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, void *data)
+{
+    /* Half of the range, so that the ids stay in it. */
+    *s = (struct tickets){.ttl_ms = ttl_ms,
+                          .on_news = on_news,
+                          .data = data,
+                          .last_id = lease_random_id() / 2,
+                          .due_ms = UINT64_MAX};
+    list_init(&s->all);
+    list_init(&s->acquires);
+    list_init(&s->paused);
+    list_init(&s->releases);
+}
+
+void tickets_fini(struct tickets *s)
+{
+    struct list *at = s->releases.next;
+
+    while (at != &s->releases) {
+        struct tickets_release *r = LIST_ENTRY(at, struct tickets_release, link);
+
+        at = at->next;
+        free(r);
+    }
+    free(s->buckets);
+}
+
+bool tickets_add(struct tickets *s, struct ticket *t)
+{
+    if (s->count == s->buckets_count && !grow_index(s)) {
+        return false;
+    }
+    s->count++;
+    list_push_back(&s->all, &t->link);
+    queue_acquire(s, t, &s->acquires);
+    return true;
+}
+
+struct tickets_release *tickets_remove(struct tickets *s, struct ticket *t)
+{
+    s->count--;
+    list_remove(&t->link);
+    if (t->state != TICKET_REFUSED) {
+        return withdraw(s, t);
+    }
+    free(t->refusal);
+    t->refusal = NULL;
+    return NULL;
+}
+
+bool tickets_begin(struct tickets *s, struct ticket *t, uint64_t now_ms)
+{
+    if (t->state != TICKET_GRANTED) {
+        return false;
+    }
+    if (now_ms < s->past.quiet_ms) {
+        tick_at(s, s->past.quiet_ms);
+        return false;
+    }
+    if (!has_half_left(s, t, now_ms)) {
+        return false;
+    }
+    t->state = TICKET_HELD;
+    tick_at(s, t->deadline_ms);
+    return true;
+}
+
+void tickets_tick(struct tickets *s, uint64_t now_ms)
+{
+    s->due_ms = UINT64_MAX;
+    if (now_ms >= s->resume_ms) {
+        list_splice_back(&s->acquires, &s->paused);
+    } else {
+        tick_at(s, s->resume_ms);
+    }
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        struct ticket *t = ticket_at(at);
+
+        if (t->state == TICKET_GRANTED) {
+            s->on_news(s->data, t);
+        } else if (t->state == TICKET_HELD && now_ms >= t->deadline_ms) {
+            lose_ticket(s, t);
+        } else if (t->state == TICKET_HELD) {
+            tick_at(s, t->deadline_ms);
+        }
+    }
+}
+
+void tickets_refuse_all(struct tickets *s, const struct callsign_answer *why)
+{
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        struct ticket *t = ticket_at(at);
+
+        if (t->state != TICKET_HELD && !is_final(t)) {
+            refuse_ticket(s, t, why);
+        }
+    }
+}
+
+void tickets_lose_all(struct tickets *s)
+{
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        if (ticket_at(at)->state == TICKET_HELD) {
+            lose_ticket(s, ticket_at(at));
+        }
+    }
+}
+
+/* --- Acquires and news -------------------------------------------------------------------- */
+
+struct ticket *tickets_take_acquire(struct tickets *s)
+{
+    struct ticket *t;
+
+    if (s->lease_end_ms == 0 || list_empty(&s->acquires)) {
+        return NULL;
+    }
+    t = LIST_ENTRY(list_pop_front(&s->acquires), struct ticket, queue);
+    if (t->state == TICKET_UNSENT) {
+        t->state = TICKET_SENT;
+        t->item.incarnation = s->incarnation;
+        t->deadline_ms = s->lease_end_ms;
+        t->revision = s->past.revision;
+    }
+    return t;
+}
+
+void tickets_repeat(struct tickets *s, uint64_t process_id, bool may_have_arrived)
+{
+    struct ticket *t = find_ticket(s, process_id);
+
+    if (t == NULL || t->state != TICKET_SENT) {
+        return;
+    }
+    t->may_have_arrived |= may_have_arrived;
+    if (!t->may_have_arrived) {
+        t->state = TICKET_UNSENT;
+    }
+    list_push_front(&s->acquires, &t->queue);
+}
+
+static void take_refusal(struct tickets *s, struct ticket *t, const struct callsign_answer *why,
+                         uint64_t now_ms)
+{
+    if (t->state != TICKET_SENT) {
+        return; /* a long poll has shown the ticket of an earlier copy */
+    }
+    t->state = TICKET_UNSENT;
+    if (t->item.is_try || strcmp(why->code, "name_claimed") != 0) {
+        refuse_ticket(s, t, why);
+        return;
+    }
+    if (list_empty(&s->paused)) {
+        s->resume_ms = now_ms + CLAIM_PAUSE_MS;
+        tick_at(s, s->resume_ms);
+    }
+    (void)withdraw(s, t);
+    queue_acquire(s, t, &s->paused);
+}
+
+/* Responses arrive in any order, so a report never takes a ticket back to an earlier state. */
+void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t now_ms)
+{
+    struct ticket *t = find_ticket(s, r->process_id);
+
+    if (t == NULL && r->name != NULL && r->state != LOCK_CALL_OTHER) {
+        const struct lock_call_item item = {.env_id = r->env_id,
+                                            .name = r->name,
+                                            .process_id = r->process_id,
+                                            .incarnation = r->incarnation};
+
+        (void)queue_release(s, &item);
+    }
+    if (t == NULL || t->state == TICKET_UNSENT || is_final(t)) {
+        return;
+    }
+    if (!t->was_answered) {
+        t->was_answered = true;
+        s->on_news(s->data, t);
+    }
+    switch (r->state) {
+    case LOCK_CALL_WAITING:
+        if (t->state == TICKET_SENT) {
+            list_remove(&t->queue);
+            t->state = TICKET_WAITING;
+        }
+        break;
+    case LOCK_CALL_HELD:
+        if (t->token == 0) {
+            grant_ticket(s, t, r->token, now_ms);
+        } else if (t->token != r->token) {
+            lose_ticket(s, t);
+        }
+        break;
+    case LOCK_CALL_REFUSED:
+        take_refusal(s, t, r->refusal, now_ms);
+        break;
+    case LOCK_CALL_LOST:
+    case LOCK_CALL_OTHER:
+        lose_ticket(s, t);
+        break;
+    }
+}
+
+/* --- Proof -------------------------------------------------------------------------------- */
+
+static bool matches_tally(struct tickets *s, const struct lease_tally *tally)
+{
+    struct lease_tally own = {.held = 0};
+
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        const struct ticket *t = ticket_at(at);
+
+        if (t->state == TICKET_WAITING) {
+            own.waiting++;
+        } else if (is_confirmed(t->state)) {
+            own.held++;
+            own.tokens += t->token;
+        }
+    }
+    own.tokens &= (UINT64_C(1) << TOKENS_BITS) - 1;
+    return tally->lost == 0 && tally->held == own.held && tally->waiting == own.waiting &&
+           tally->tokens == own.tokens;
+}
+
+void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t now_ms)
+{
+    if (beat->revision != 0) {
+        if (lease_is_break(s->past.revision, beat->revision)) {
+            begin_quiet(s, now_ms);
+        }
+        s->past.revision = beat->revision;
+    }
+    s->incarnation = beat->incarnation;
+    s->lease_end_ms = beat->sent_ms + s->ttl_ms;
+    s->needs_list = !matches_tally(s, &beat->tally);
+    if (s->needs_list) {
+        return;
+    }
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        if (is_confirmed(ticket_at(at)->state)) {
+            extend_deadline(s, ticket_at(at), s->lease_end_ms, now_ms);
+        }
+    }
+}
+
+void tickets_lose_lease(struct tickets *s)
+{
+    s->lease_end_ms = 0;
+    s->leases++;
+    s->needs_list = false;
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        struct ticket *t = ticket_at(at);
+
+        if (!is_final(t) && (t->state != TICKET_UNSENT || t->is_single)) {
+            lose_ticket(s, t);
+        }
+    }
+}
+
+uint64_t tickets_begin_list(struct tickets *s)
+{
+    s->needs_list = false;
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        ticket_at(at)->listed = ticket_at(at)->state;
+    }
+    return s->lease_end_ms;
+}
+
+void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t deadline_ms,
+                   uint64_t now_ms)
+{
+    struct ticket *t;
+
+    tickets_learn(s, r, now_ms);
+    t = find_ticket(s, r->process_id);
+    if (t == NULL || !is_confirmed(t->state)) {
+        return;
+    }
+    if (r->state == LOCK_CALL_WAITING &&
+        (t->listed == TICKET_GRANTED || t->listed == TICKET_HELD)) {
+        lose_ticket(s, t); /* the cluster has forgotten the grant */
+        return;
+    }
+    t->listed = TICKET_UNSENT;
+    extend_deadline(s, t, deadline_ms, now_ms);
+}
+
+void tickets_end_list(struct tickets *s)
+{
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        struct ticket *t = ticket_at(at);
+
+        if (is_confirmed(t->listed) && is_confirmed(t->state)) {
+            lose_ticket(s, t);
+        }
+    }
+}

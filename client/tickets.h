@@ -1,0 +1,147 @@
+/*
+ * tickets.h - the tickets of one node, as its client knows them: "Proof" in docs/locks.md, without
+ * requests and threads.
+ *
+ *     UNSENT   to be acquired                           -> SENT (tickets_take_acquire)
+ *     SENT     the acquire may have arrived             -> UNSENT, WAITING, GRANTED, REFUSED
+ *     WAITING  in the queue of the name                 -> GRANTED (tickets_learn)
+ *     GRANTED  held, but its work has not begun         -> HELD (tickets_begin)
+ *     HELD     its work may run until the deadline      -> LOST
+ *     LOST     its work has to stop; final
+ *     REFUSED  final
+ *
+ * A ticket that the cluster loses before it is HELD becomes UNSENT, with another process id.
+ *
+ * Invariants
+ *   1. A deadline moves only with proof, and that of a HELD ticket not after it has passed.
+ *   2. A ticket that may exist in the cluster is released once it is not wanted. That of a HELD or
+ *      LOST one is wanted until tickets_remove(), because the next grant waits for its work.
+ *   3. A process id is used once. So a late response finds no ticket.
+ *
+ * Threads: one at a time. Memory: tickets belong to the caller; 16 bytes for each, and a copy of
+ * the name for each release that is not answered yet.
+ */
+#ifndef CALLSIGN_CLIENT_TICKETS_H
+#define CALLSIGN_CLIENT_TICKETS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/list.h"
+#include "client/callsign.h"
+#include "client/lease.h"
+#include "client/lock_call.h"
+
+enum ticket_state {
+    TICKET_UNSENT,
+    TICKET_SENT,
+    TICKET_WAITING,
+    TICKET_GRANTED,
+    TICKET_HELD,
+    TICKET_LOST,
+    TICKET_REFUSED,
+};
+
+struct ticket {
+    /* Set by the caller. `name` is borrowed; `process_id` is chosen here. */
+    struct lock_call_item item;
+    bool is_single; /* it is refused instead of being acquired again */
+
+    enum ticket_state state;
+    enum ticket_state listed; /* when the current list began; UNSENT: the list need not have it */
+    bool was_answered;        /* an acquire of it */
+    bool may_have_arrived;    /* an earlier attempt of the present acquire */
+    uint64_t token;
+    uint64_t deadline_ms;
+    uint64_t revision;               /* of the cluster, before the acquire */
+    struct callsign_answer *refusal; /* REFUSED: the reason; NULL: there was no memory */
+    struct list link;                /* in `all` */
+    struct list queue;               /* in `acquires` or `paused` */
+    struct ticket *next;             /* in its bucket */
+};
+
+/* A release that is not answered yet. Freed with free(). */
+struct tickets_release {
+    struct list link;
+    struct lock_call_item item;
+    void *waiter; /* for the caller */
+    char name[];
+};
+
+/* What a client has seen of the history of the cluster. */
+struct tickets_past {
+    uint64_t revision; /* in the last answer about the lease; 0: there was none */
+    uint64_t quiet_ms; /* no work begins earlier: the cluster may not know running holders */
+};
+
+/* Called when a ticket is first answered, when it may be able to begin, and when it is LOST or
+ * REFUSED. */
+typedef void (*tickets_news_cb)(void *data, struct ticket *t);
+
+struct tickets {
+    uint32_t ttl_ms;
+    tickets_news_cb on_news;
+    void *data;
+
+    struct list all;
+    struct ticket **buckets; /* by process id; without REFUSED tickets */
+    size_t buckets_count, count;
+    uint64_t last_id;
+
+    struct list acquires; /* to be sent */
+    struct list paused;   /* to be sent at resume_ms */
+    struct list releases;
+    uint64_t resume_ms;
+
+    uint64_t lease_end_ms; /* after the last successful heartbeat; 0: there is no lease */
+    uint64_t incarnation;  /* of the lease; 0: none */
+    uint64_t leases;       /* how many have ended */
+    struct tickets_past past;
+    uint64_t due_ms;      /* tickets_tick() has nothing to do earlier */
+    bool needs_list;      /* the last heartbeat did not prove the tickets */
+    bool needs_heartbeat; /* a grant has too little time left; the caller resets it */
+};
+
+void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, void *data);
+/* No ticket may be left. */
+void tickets_fini(struct tickets *s);
+
+/* Queues the acquire. False without memory. */
+bool tickets_add(struct tickets *s, struct ticket *t);
+/* Forgets the ticket. Returns its queued release. NULL: it needs none, or there is no memory; then
+ * the next list releases it. */
+struct tickets_release *tickets_remove(struct tickets *s, struct ticket *t);
+/* Whether the cluster may have the ticket. */
+bool tickets_may_exist(const struct ticket *t);
+
+/* Makes a GRANTED ticket HELD, if its work may begin now. */
+bool tickets_begin(struct tickets *s, struct ticket *t, uint64_t now_ms);
+/* Loses the tickets whose deadline has passed, and ends pauses. Call it at `due_ms`. */
+void tickets_tick(struct tickets *s, uint64_t now_ms);
+
+/* The next acquire to send, which becomes SENT; NULL: there is none, or no lease. */
+struct ticket *tickets_take_acquire(struct tickets *s);
+/* Queues an acquire that was not answered, ahead of the others. */
+void tickets_repeat(struct tickets *s, uint64_t process_id, bool may_have_arrived);
+/* Takes the result of an acquire, or a ticket from a long poll. */
+void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t now_ms);
+
+/* A request about the lease has succeeded. `beat->tally` is zero unless it was a heartbeat. */
+void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t now_ms);
+/* The lease has ended, and all tickets with it. */
+void tickets_lose_lease(struct tickets *s);
+
+/* A list of all tickets, during which no acquire is answered. tickets_begin_list() returns the
+ * deadline that it proves. Only a complete list is ended. */
+uint64_t tickets_begin_list(struct tickets *s);
+void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t deadline_ms,
+                   uint64_t now_ms);
+void tickets_end_list(struct tickets *s);
+
+/* Refuses all tickets whose work has not begun. */
+void tickets_refuse_all(struct tickets *s, const struct callsign_answer *why);
+/* Loses all HELD tickets. */
+void tickets_lose_all(struct tickets *s);
+
+#endif
