@@ -6,6 +6,9 @@
  * the same grace period. The name is released when the last one has ended. They are children of the
  * reaper (reaper.h), which kills them if this program cannot.
  *
+ * With --hold, this program then keeps the name for the rest of that time, unless it has got a
+ * signal that asks it to end.
+ *
  * If the terminal stops the command, this program stops as well. So the shell notices it, and
  * others get the name if the shell does not continue both before the end of the lease.
  *
@@ -14,8 +17,10 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -44,8 +49,9 @@ struct job {
     bool has_terminated;   /* all have got SIGTERM */
     bool has_asked;        /* them to end, because of the lease */
     bool has_killed;
-    bool is_lost; /* the command was ended because of the lease */
-    int terminal; /* -1: there is none */
+    bool is_interrupted; /* this program has got a signal that asks it to end */
+    bool is_lost;        /* the command was ended because of the lease */
+    int terminal;        /* -1: there is none */
     bool wants_terminal;
     bool has_terminal;
     bool continues; /* this program, after it was stopped */
@@ -91,6 +97,9 @@ static void forward_signal(struct job *j, int number)
     const bool of_terminal =
         number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTSTP;
 
+    if (number == SIGTERM || (of_terminal && number != SIGTSTP)) {
+        j->is_interrupted = true;
+    }
     if (number == SIGTERM) {
         terminate_all(j);
     } else if (!j->has_ended) {
@@ -323,9 +332,41 @@ static bool start(struct job *j, const struct callsign_leadership *l)
     return true;
 }
 
+/* The other programs of a pipeline should not wait for the end of the hold. */
+static void leave_pipeline(void)
+{
+    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+
+    if (null >= 0) {
+        (void)dup2(null, STDIN_FILENO);
+        (void)dup2(null, STDOUT_FILENO);
+        (void)close(null);
+    }
+}
+
+/* The command and its descendants have ended. */
+static void hold_name(struct job *j, const struct callsign_leadership *l, uint64_t until_ms)
+{
+    uint64_t now_ms = clock_now_ms();
+
+    if (now_ms >= until_ms || j->is_lost) {
+        return;
+    }
+    j->has_ended = true; /* also if the reaper was killed: its process id gets no more signals */
+    leave_pipeline();
+    for (; now_ms < until_ms && !j->is_interrupted; now_ms = clock_now_ms()) {
+        if (callsign_lead_left_ms(l) == 0) {
+            command_warn("the name was lost before the end of --hold", "");
+            return;
+        }
+        await_news(j, until_ms - now_ms);
+    }
+}
+
 static void work(void *data, const struct callsign_leadership *l)
 {
     struct job *j = data;
+    const uint64_t hold_end_ms = clock_now_ms() + j->o->hold_ms;
 
     if (!start(j, l)) {
         return;
@@ -344,6 +385,29 @@ static void work(void *data, const struct callsign_leadership *l)
         command_warn("the process run-reaper was killed", "the command was killed as well");
     }
     take_terminal(j);
+    hold_name(j, l, hold_end_ms);
+}
+
+/* The command was not started. Standard output belongs to it, unless JSON is asked for. */
+static enum callsign_result report_no_run(struct command_state *r)
+{
+    struct callsign_answer *a = &r->answer;
+    const bool is_taken =
+        strcmp(a->code, "name_taken") == 0 || strcmp(a->code, "name_claimed") == 0;
+    const bool is_skipped = is_taken && r->o->has_skip_status;
+
+    if (r->form != PRINT_JSON && a->has_entry) {
+        const size_t len = strlen(a->message);
+
+        (void)snprintf(a->message + len, sizeof(a->message) - len,
+                       " (node %" PRIu64 ", revision %" PRIu64 ")", a->entry.node_id,
+                       a->entry.revision);
+        a->has_entry = false;
+    }
+    if (r->form == PRINT_JSON || !is_skipped) {
+        (void)command_fail(r);
+    }
+    return is_skipped ? (enum callsign_result)r->o->skip_status : a->result;
 }
 
 enum callsign_result command_lead(struct command_state *r)
@@ -363,7 +427,7 @@ enum callsign_result command_lead(struct command_state *r)
     }
     if (callsign_lead(r->c, &lead, work, &j, &r->answer) != CALLSIGN_DONE) {
         (void)reaper_finish(&j.reaper);
-        return command_fail(r);
+        return report_no_run(r);
     }
     if (j.pid == 0) {
         command_warn("the command was not started", "the process run-reaper has exited");

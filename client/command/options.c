@@ -257,6 +257,9 @@ static enum options_action check(struct options *o, uint64_t used, char *ret_why
     if (o->command == OPTIONS_MEMBER_INVITE && o->replace != (o->name != NULL)) {
         return wrong(ret_why, "member invite takes no arguments, or --replace ID");
     }
+    if (o->has_skip_status && !o->has_wait) {
+        return wrong(ret_why, "--skip-status needs --wait, such as --wait 0");
+    }
     if (o->command == OPTIONS_LIST && o->name != NULL) {
         o->prefix = o->name;
     }

@@ -147,6 +147,9 @@ struct options {
     uint32_t wait_ms;
     bool has_wait;
     uint32_t ttl_ms;
+    uint64_t hold_ms;
+    bool has_skip_status;
+    uint64_t skip_status;
     bool if_absent;
     bool replace;
     bool without_authority;

@@ -22,7 +22,7 @@ static const struct own_help {
     {OPTIONS_BIT(OPTIONS_CLAIM), "wait",
      "how long to wait for the claim of another client to\nend (up to 30)"},
     {OPTIONS_BIT(OPTIONS_LEAD), "wait",
-     "how long to wait for the name (default: without a\nlimit)"},
+     "how long to wait for the name (default: without a\nlimit); 0 tries once"},
     {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
 };
 
@@ -133,6 +133,17 @@ static void print_options(FILE *out, uint64_t commands)
     }
 }
 
+static void print_notes(FILE *out, uint64_t commands)
+{
+    if ((commands & OPTIONS_BIT(OPTIONS_NODE_DOWN)) != 0) {
+        (void)fputs(
+            "\nnode down counts as a release: whoever sends it states that the work of the\n"
+            "node has stopped, and the next holders of its locks begin immediately. To stop\n"
+            "a holder that may still work, remove its name instead.\n",
+            out);
+    }
+}
+
 static void print_statuses(FILE *out, uint64_t commands)
 {
     const uint64_t doctor = OPTIONS_BIT(OPTIONS_DOCTOR);
@@ -166,9 +177,11 @@ void options_help(FILE *out, uint64_t commands)
                     "'callsign help COMMAND' shows only what concerns that command.\n\n",
                     out);
         print_commands(out);
+        print_notes(out, commands);
         print_options(out, commands);
     } else {
         print_usage(out, commands);
+        print_notes(out, commands);
         print_options(out, commands);
         (void)fputs("\n'callsign help' has the options of every command, such as --endpoint.\n",
                     out);

@@ -52,7 +52,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_NODE_KEEP] = {"node", "keep", "NODE_ID", 1, 1,
                            "take a lease, and renew it until interrupted"},
     [OPTIONS_NODE_DOWN] = {"node", "down", "NODE_ID", 1, 1,
-                           "revoke the lease of a node, and remove its names"},
+                           "revoke a lease: remove names, release locks"},
     [OPTIONS_ENV_LIST] = {"env", "list", "", 0, 0,
                           "list the environments, with the number of names"},
     [OPTIONS_ENV_REMOVE] = {"env", "remove", "ENV_ID", 1, 1, "remove all names of an environment"},
@@ -285,6 +285,28 @@ static bool set_grace(struct options *o, char *value)
     return to_s(value, &o->grace_s);
 }
 
+static bool set_hold(struct options *o, char *value)
+{
+    uint64_t hold_s;
+    uint32_t hold_ms;
+
+    if (to_ms(value, &hold_ms)) {
+        o->hold_ms = hold_ms;
+        return true;
+    }
+    if (!to_s(value, &hold_s)) {
+        return false;
+    }
+    o->hold_ms = hold_s * 1000;
+    return true;
+}
+
+static bool set_skip_status(struct options *o, char *value)
+{
+    o->has_skip_status = true;
+    return to_u64(value, &o->skip_status) && o->skip_status <= UINT8_MAX;
+}
+
 static bool set_keep(struct options *o, char *value)
 {
     return to_u64(value, &o->keep) && o->keep > 0;
@@ -361,6 +383,11 @@ const struct options_spec options_specs[] = {
      "without a limit);\n0 tries once"},
     {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 500ms, 2m"},
+    {"hold", "DURATION", ON(LEAD), set_hold, 0,
+     "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
+     "fails"},
+    {"skip-status", "N", ON(LEAD), set_skip_status, 0,
+     "if the name is still taken after --wait, exit with\nN (0 to 255) and print no message"},
     {"chunk", NULL, ON(BATCH), NULL, TO(chunk),
      "for long files: apply the operations in groups of\n128, each of them all or none"},
     {"address", "TEXT", ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), NULL, TO(address),

@@ -1,0 +1,70 @@
+"""callsign run for cron: --hold, --skip-status, and standard output."""
+
+import json
+import signal
+
+import pytest
+
+import cluster as clusters
+from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, USAGE, callsign
+from test_run import STARTED, run, start
+
+
+@pytest.mark.parametrize("wait", [0, 0.1])
+def test_a_run_that_is_skipped(shared, name, wait):
+    assert callsign("put", name, 3, 42, endpoints=[shared[1]]).returncode == DONE
+    refused = run(shared[1], name, "--wait", wait, "--", "echo", "ran")
+    assert (refused.returncode, refused.stdout) == (REFUSED, "")
+    assert "name_taken" in refused.stderr and "node 3," in refused.stderr
+    quiet = run(shared[1], name, "--wait", wait, "--skip-status", 0, "--", "echo", "ran")
+    assert (quiet.returncode, quiet.stdout, quiet.stderr) == (0, "", "")
+    told = run(shared[1], name, "--wait", wait, "--skip-status", 75, "--json", "--", "echo", "ran")
+    assert (told.returncode, json.loads(told.stdout)["current"]["process_id"]) == (75, 42)
+
+
+def test_an_outage_is_not_a_skip(name):
+    done = callsign("run", name, "--wait", 0, "--skip-status", 0, "--endpoint",
+                    f"127.0.0.1:{clusters.free_port()}", "--", "true")
+    assert (done.returncode, done.stdout) == (UNAVAILABLE, "") and "unavailable" in done.stderr
+
+
+@pytest.mark.parametrize("options", [("--skip-status", 0), ("--wait", 0, "--skip-status", 256),
+                                     ("--hold", "soon"), ("--hold", "-1")])
+def test_wrong_options(shared, name, options):
+    assert run(shared[1], name, *options, "--", "true").returncode == USAGE
+
+
+def test_a_hold_ends_by_itself(shared, name):
+    """It outlasts the lease, and the next command begins only afterwards."""
+    clock = "cut -d ' ' -f 1 /proc/uptime"
+    before = float(clusters.run("sh", "-c", clock).stdout)
+    with start(shared[1], name, STARTED, "--hold", "2.5s", "--ttl", "2") as first:
+        first.stdout.readline()
+        assert float(run(shared[2], name, "--", "sh", "-c", clock).stdout) >= before + 2.49
+        assert (first.wait(clusters.WAIT_S), first.stderr.read()) == (DONE, "")
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_a_failed_command_is_held_until_a_signal(shared, name, number):
+    """Its output ends before the hold does."""
+    with start(shared[1], name, "echo ran; exit 7", "--hold", "1d") as first:
+        assert first.stdout.read() == "ran\n"
+        assert run(shared[2], name, "--wait", 0, "--", "true").returncode == REFUSED
+        first.send_signal(number)
+        assert first.wait(clusters.WAIT_S) == 7
+    assert callsign("get", name, endpoints=[shared[2]]).returncode == NOT_FOUND
+
+
+def test_a_signal_for_the_command_skips_the_hold(shared, name):
+    with start(shared[1], name, STARTED + "exec cat", "--hold", "1h") as first:
+        first.stdout.readline()
+        first.terminate()
+        assert first.wait(clusters.WAIT_S) == 128 + signal.SIGTERM
+
+
+def test_the_loss_of_the_name_ends_the_hold(shared, name):
+    with start(shared[1], name, "true", "--hold", "1h") as first:
+        first.stdout.read()
+        assert callsign("remove", name, endpoints=[shared[2]]).returncode == DONE
+        assert first.wait(clusters.WAIT_S) == DONE
+        assert "--hold" in first.stderr.read()
