@@ -12,7 +12,7 @@
 #include "node.h"
 #include "world.h"
 
-enum { TIMEOUT_MIN_MS = 30, TIMEOUT_MAX_MS = 3000, LONG_NAME_BYTES = 1000 };
+enum { TIMEOUT_MIN_MS = 30, TIMEOUT_MAX_MS = 3000, LONG_NAME_BYTES = 1000, LOCKS_PER_MILLE = 300 };
 
 /* --- Creating requests ------------------------------------------------------- */
 
@@ -198,6 +198,7 @@ void clients_drop(struct client_call *c)
     verdict_clear(&c->request.verdict);
     free(c->request.cluster);
     free(c->request.nodes);
+    free(c->request.locks);
     free(c->request.metrics);
     free(c->request.members);
     buf_fini(&c->ops);
@@ -293,6 +294,10 @@ static void submit_any(struct world *w)
         return;
     }
     c = clients_call(n, (uint32_t)rng_between(&w->rng, TIMEOUT_MIN_MS, TIMEOUT_MAX_MS));
+    if (rng_chance(&w->rng, LOCKS_PER_MILLE) && !w->tuning.long_names && clients_locks_fill(c)) {
+        clients_submit(c);
+        return;
+    }
     fill_name(w, c);
     c->request.op = SERVICE_WRITE;
     if (chance < 2) {
@@ -510,9 +515,10 @@ void clients_collect(struct node *n)
             clients_nodes_judge(c);
         } else if (r->op == SERVICE_MEMBERS) {
             operator_answered(w, r);
-        } else if (r->err != ERR_OK) {
+        } else if (service_op_reports(r->op) && r->err != ERR_OK) {
             world_fail(w, "a request for the state is answered %s", err_code(r->err));
         }
+        clients_locks_judge(c);
         finish(c, r->err);
     }
 }

@@ -15,6 +15,7 @@
 
 #include "base/buf.h"
 #include "base/list.h"
+#include "clients_locks.h"
 #include "service.h"
 
 struct node;
@@ -41,8 +42,11 @@ struct client_call {
     bool *ret_replayed;
     struct command asked; /* a copy, because the core may change the one in `request` */
     bool claims;
-    struct buf ops;    /* operations of a batch */
-    unsigned attempts; /* number of earlier attempts */
+    bool is_own;               /* a session of clients_locks.h has sent it */
+    uint64_t poll;             /* number of a poll whose client disconnects; 0: it does not */
+    struct holder_time proves; /* of the heartbeat after which it lists the tickets */
+    struct buf ops;            /* operations of a batch */
+    unsigned attempts;         /* number of earlier attempts */
     char text[CLIENTS_KEY_MAX];
     char name[CLIENTS_NAME_MAX];
 };
@@ -54,6 +58,8 @@ struct clients {
     uint64_t last_nonce;                       /* nonce of the last claim */
     struct verdict_claim told[CLIENTS_RECENT]; /* claims last told to spawn */
     unsigned told_at;
+    struct client_session sessions[CLIENTS_SESSIONS];
+    uint64_t last_poll;
     unsigned joins; /* lunatic nodes that were submitted */
     unsigned submitted;
     uint64_t last_process;

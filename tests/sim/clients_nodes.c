@@ -28,6 +28,18 @@ void clients_nodes_sign(struct world *w, struct command *k)
     }
 }
 
+void clients_nodes_fill_lease(struct world *w, struct command *k)
+{
+    static const char lead[] = "\15\1\0callsign.lead1";
+
+    k->op = COMMAND_NODE_UP;
+    k->node.ttl_ms = (uint32_t)rng_between(&w->rng, COMMAND_TTL_MIN_MS, MODEL_NODES_TTL_MAX_MS);
+    if (k->node_id == MODEL_NODES_LEASED) {
+        k->node.attributes = lead;
+        k->node.attributes_len = sizeof lead - 1;
+    }
+}
+
 /* Requests of lunatic nodes. Each joins, starts, sends heartbeats and stops, in any order. False:
  * none is possible now. */
 static bool fill_runtime(struct client_call *c)
@@ -59,8 +71,7 @@ static bool fill_runtime(struct client_call *c)
     }
     *k = (struct command){.node_id = clients_nodes_some(w)};
     if (chance < 40) {
-        k->op = COMMAND_NODE_UP;
-        k->node.ttl_ms = (uint32_t)rng_between(&w->rng, COMMAND_TTL_MIN_MS, MODEL_NODES_TTL_MAX_MS);
+        clients_nodes_fill_lease(w, k);
     } else if (chance < 45) {
         k->op = chance % 2 == 0 ? COMMAND_RUNTIME_REMOVE : COMMAND_NODE_DOWN;
     } else {
@@ -87,8 +98,7 @@ void clients_nodes_fill(struct client_call *c)
         k->incarnation = 0; /* begins a new one */
     }
     if (chance < 20) {
-        k->op = COMMAND_NODE_UP;
-        k->node.ttl_ms = (uint32_t)rng_between(&w->rng, COMMAND_TTL_MIN_MS, MODEL_NODES_TTL_MAX_MS);
+        clients_nodes_fill_lease(w, k);
     } else if (chance < 25) {
         k->op = COMMAND_NODE_DOWN;
     } else if (chance < 90) {

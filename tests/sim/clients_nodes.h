@@ -18,6 +18,10 @@ struct world;
 /* Fills in a random request about a node. */
 void clients_nodes_fill(struct client_call *c);
 
+/* Makes `k` a request for a lease with a random ttl. The last node that takes leases has the
+ * attribute of a leader of release 0.3.0. */
+void clients_nodes_fill_lease(struct world *w, struct command *k);
+
 /* Makes some requests name the incarnation of their node, or one that has ended. */
 void clients_nodes_sign(struct world *w, struct command *k);
 

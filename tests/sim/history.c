@@ -100,6 +100,9 @@ uint64_t history_key(struct history *h, const struct command *c)
     uint64_t key;
 
     anonymous.flags &= ~(unsigned)COMMAND_AUTHORED;
+    if (c->op == COMMAND_LOCKS) {
+        anonymous.limits.bytes_max = 0; /* the replica sets it */
+    }
     buf_reset(&h->scratch);
     command_encode(&anonymous, &h->scratch);
     key = history_hash(h->scratch.data, h->scratch.len);
@@ -209,6 +212,7 @@ static void apply_first(struct history *h, const struct command *c, const struct
     row_of->by_replicas =
         (c->flags & COMMAND_KEYED) == 0 && c->op >= COMMAND_CLAIM_ABORT && command_claims(c->op);
     h->claims.by_leader = row_of->by_replicas && row_of->submitted == 0;
+    row_of->by_replicas |= command_locks(c->op) && c->op != COMMAND_LOCKS;
     call->verdict = model_apply(h, c);
     if (h->claims.wrong != NULL) {
         world_fail(h->world, "entry %" PRIu64 ": %s", index, h->claims.wrong);
@@ -288,6 +292,7 @@ void history_applied(struct history *h, struct node *n, uint64_t index, const vo
     if (!model_vault_matches(&h->vault, registry_vault(f->registry))) {
         world_fail(h->world, "entry %" PRIu64 ": the vault differs from the model", index);
     }
+    model_locks_compare(h, f->registry);
     *entry_row(h, index) = now;
 }
 
@@ -388,6 +393,7 @@ void history_fini(struct history *h)
     }
     model_keys_fini(&h->keys);
     model_claims_fini(&h->claims);
+    model_locks_fini(&h->locks);
     model_restore_fini(&h->restore);
     free(h->names);
     free(h->commands);

@@ -25,6 +25,7 @@
 #include "command.h"
 #include "model_claims.h"
 #include "model_keys.h"
+#include "model_locks.h"
 #include "model_nodes.h"
 #include "model_restore.h"
 #include "model_vault.h"
@@ -72,6 +73,8 @@ struct history_name {
     size_t len;
     struct history_change *changes; /* by rising revision */
     size_t count, capacity;
+    bool had_tickets;   /* of locks */
+    bool queue_changed; /* the present command has added or removed one */
 };
 
 struct history_table {
@@ -88,6 +91,7 @@ struct history {
     size_t names_count, names_capacity;
     struct model_keys keys;
     struct model_claims claims;
+    struct model_locks locks;
     struct model_restore restore;
     struct history_command *commands; /* open hash table */
     size_t commands_count, commands_capacity;

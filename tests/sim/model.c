@@ -28,14 +28,45 @@ static struct history_name *name_row(struct history *h, const struct command *c)
     return n;
 }
 
-static void change(struct history *h, struct history_name *n, bool held, struct owner owner)
+size_t model_name(struct history *h, const struct command *c)
 {
+    const struct history_name *n = name_row(h, c);
+
+    return (size_t)(n - h->names);
+}
+
+struct command model_name_command(const struct history *h, size_t name)
+{
+    const struct history_name *n = &h->names[name];
+
+    return (struct command){.env_id = n->env_id, .name = n->name, .name_len = n->len};
+}
+
+/* Returns the current state of a name. */
+static struct history_change now_of(const struct history_name *n)
+{
+    return n->count > 0 ? n->changes[n->count - 1] : (struct history_change){0};
+}
+
+struct history_change model_now(const struct history *h, size_t name)
+{
+    return now_of(&h->names[name]);
+}
+
+void model_change(struct history *h, size_t name, struct history_change next)
+{
+    struct history_name *n = &h->names[name];
+
     if (n->count == n->capacity) {
         n->capacity = 2 * n->capacity + 8;
         n->changes = mem_resize(n->changes, n->capacity, sizeof *n->changes);
     }
-    n->changes[n->count++] =
-        (struct history_change){.revision = h->revision, .held = held, .owner = owner};
+    n->changes[n->count++] = next;
+}
+
+static void change(struct history *h, struct history_name *n, bool held, struct owner owner)
+{
+    model_change(h, (size_t)(n - h->names), (struct history_change){h->revision, held, owner});
 }
 
 /* Binary search, because the changes are ordered by revision. */
@@ -56,7 +87,19 @@ struct history_change model_state_at(struct history *h, const struct command *c,
     return low == 0 ? (struct history_change){0} : n->changes[low - 1];
 }
 
-static enum err refusal(const struct history *h, const struct command *c,
+/* Whether a put with IF_ABSENT has to wait for the former holder of a lock. */
+static bool awaits_former(struct history *h, const struct command *c,
+                          const struct history_change *now)
+{
+    const bool is_own = now->owner.node_id == c->node_id && now->owner.process_id == c->process_id;
+
+    if (c->op != COMMAND_PUT || (c->flags & COMMAND_IF_ABSENT) == 0 || (now->held && !is_own)) {
+        return false;
+    }
+    return now->revision <= h->revision && model_locks_await_former(h, c);
+}
+
+static enum err refusal(struct history *h, const struct command *c,
                         const struct history_change *now)
 {
     const unsigned held = COMMAND_IF_REVISION | COMMAND_IF_OWNER;
@@ -73,6 +116,10 @@ static enum err refusal(const struct history *h, const struct command *c,
     }
     if (c->op == COMMAND_REMOVE && !now->held) {
         return ERR_PROCESS_NOT_FOUND;
+    }
+    if (awaits_former(h, c, now)) {
+        h->world->seen[SEEN_LOCK_GUARDED]++;
+        return ERR_NAME_CLAIMED;
     }
     if ((c->flags & COMMAND_IF_ABSENT) != 0 && now->held) {
         return ERR_NAME_TAKEN;
@@ -156,7 +203,7 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
             op.flags |= c->flags & COMMAND_INCARNATION;
             op.incarnation = c->incarnation;
         }
-        names[done] = (size_t)(name_row(h, &op) - h->names);
+        names[done] = model_name(h, &op);
         h->revision = before;
         one = apply_one(h, &op);
         if (one.err == ERR_PROCESS_NOT_FOUND &&
@@ -215,6 +262,11 @@ static struct verdict apply_claim(struct history *h, const struct command *c)
     }
     if (model_nodes_down(&h->nodes, c->node_id)) {
         v.err = ERR_NODE_DOWN;
+        return v;
+    }
+    if (model_locks_wanted(h, c)) {
+        h->world->seen[SEEN_LOCK_GUARDED]++;
+        v.err = ERR_CLAIM_HELD;
         return v;
     }
     if (model_claims_claimed(&h->claims, c)) {
@@ -285,15 +337,24 @@ static struct verdict apply_offer(struct history *h, const struct command *c)
     return v;
 }
 
-/* Returns the current state of a name. */
-static struct history_change now_of(const struct history_name *n)
+/* `c` has ended the lease `was`. Its holders may have time left, unless the node was deleted or the
+ * longest ttl has passed. */
+static void end_locks(struct history *h, const struct command *c, const struct model_node *was)
 {
-    return n->count > 0 ? n->changes[n->count - 1] : (struct history_change){0};
+    const bool expires = (c->flags & COMMAND_IF_REVISION) != 0;
+    const bool is_early = c->op == COMMAND_NODE_UP || (c->flags & COMMAND_EARLY) != 0;
+    const bool lingers = is_early || (expires && was->longest_ms > was->ttl_ms);
+
+    if (!expires && !is_early) {
+        holders_deleted(h->world, c->node_id, was->began_us);
+    }
+    model_locks_end_node(h, c->node_id, was->up && lingers ? was->longest_ms : 0);
 }
 
 /* Applies a change of a node to up or down. If it goes down, its names and claims are removed. */
 static struct verdict apply_node(struct history *h, const struct command *c)
 {
+    const struct model_node was = *model_nodes_find(&h->nodes, c->node_id);
     struct verdict v;
     uint64_t held = 0;
 
@@ -312,6 +373,7 @@ static struct verdict apply_node(struct history *h, const struct command *c)
     }
     if (v.changed && (c->op != COMMAND_NODE_UP || model_nodes_begins(c))) {
         h->world->seen[SEEN_CLAIM_GONE] += model_claims_end_node(&h->claims, c->node_id);
+        end_locks(h, c, &was);
     }
     return v;
 }
@@ -320,6 +382,9 @@ static struct verdict apply_any(struct history *h, const struct command *c)
 {
     struct verdict v = {.revision = h->revision};
 
+    if (command_locks(c->op)) {
+        return model_locks_apply(h, c);
+    }
     v.err = c->op != COMMAND_BATCH ? model_nodes_judge(&h->nodes, c) : ERR_OK;
     if (v.err != ERR_OK) {
         return v;
@@ -389,6 +454,9 @@ static void replace_all(struct history *h)
         if (model_nodes_outlived(&h->nodes, id, &r->leases[id])) {
             (void)model_claims_end_node(&h->claims, id);
         }
+        if (!model_nodes_continues(&h->nodes, id, &r->leases[id])) {
+            model_locks_end_node(h, id, h->nodes.rows[id].up ? h->nodes.rows[id].longest_ms : 0);
+        }
     }
     model_nodes_restore(&h->nodes, r->leases, r->revision);
 }
@@ -404,6 +472,7 @@ static struct verdict apply_restore(struct history *h, const struct command *c)
     v.err = model_restore_apply(&h->restore, c, &now);
     v.changed = v.err == ERR_OK && c->op == COMMAND_RESTORE_COMMIT;
     if (v.changed) {
+        h->world->seen[SEEN_LOCK_RESTORED] += h->locks.count > 0;
         replace_all(h);
     }
     v.revision = h->revision;
@@ -425,6 +494,11 @@ void model_originate(struct history *h, const struct command *c)
     h->vault.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_VAULT);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
+    if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LOCKS) &&
+        !h->locks.enabled) {
+        h->locks.enabled = true;
+        model_nodes_forget_ttls(&h->nodes);
+    }
 }
 
 struct verdict model_apply(struct history *h, const struct command *c)
@@ -438,9 +512,11 @@ struct verdict model_apply(struct history *h, const struct command *c)
         return v;
     }
     if (command_restores(c->op)) {
-        return apply_restore(h, c);
+        v = apply_restore(h, c);
+    } else {
+        v = apply_any(h, c);
+        model_keys_add(&h->keys, c, &v);
     }
-    v = apply_any(h, c);
-    model_keys_add(&h->keys, c, &v);
+    model_locks_settle(h);
     return v;
 }

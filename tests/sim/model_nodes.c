@@ -22,14 +22,14 @@ const struct model_node *model_nodes_runtime(const struct model_nodes *m, uint64
     return NULL;
 }
 
-static const struct model_node *find(const struct model_nodes *m, uint64_t id)
+const struct model_node *model_nodes_find(const struct model_nodes *m, uint64_t id)
 {
     return id < MODEL_NODES_MAX ? &m->rows[id] : model_nodes_runtime(m, id);
 }
 
 static struct model_node *node(struct model_nodes *m, uint64_t id)
 {
-    const struct model_node *found = find(m, id);
+    const struct model_node *found = model_nodes_find(m, id);
 
     CHECK(found != NULL);
     return &m->rows[found - m->rows];
@@ -37,7 +37,7 @@ static struct model_node *node(struct model_nodes *m, uint64_t id)
 
 bool model_nodes_down(const struct model_nodes *m, uint64_t id)
 {
-    const struct model_node *found = find(m, id);
+    const struct model_node *found = model_nodes_find(m, id);
 
     return found != NULL && (found->removed || (found->leased && !found->up));
 }
@@ -57,7 +57,7 @@ static enum err judge_incarnation(uint64_t named, uint64_t present)
 
 enum err model_nodes_judge(const struct model_nodes *m, const struct command *c)
 {
-    const struct model_node *n = find(m, c->node_id);
+    const struct model_node *n = model_nodes_find(m, c->node_id);
     enum err err = ERR_OK;
 
     if ((c->flags & COMMAND_INCARNATION) != 0) {
@@ -121,10 +121,29 @@ static void note_rivals(struct model_nodes *m, const struct model_node *started)
     }
 }
 
+static void raise_longest(struct model_node *n, uint32_t ttl_ms)
+{
+    n->longest_ms = ttl_ms > n->longest_ms ? ttl_ms : n->longest_ms;
+}
+
+void model_nodes_forget_ttls(struct model_nodes *m)
+{
+    for (unsigned i = 0; i < MODEL_NODES_MAX + m->runtimes; i++) {
+        m->rows[i].longest_ms = m->rows[i].ttl_ms;
+        m->rows[i].began_us = m->world->now_us;
+    }
+}
+
 static void take_lease(struct model_nodes *m, const struct command *c, uint64_t revision)
 {
     struct model_node *n = node(m, c->node_id);
 
+    if (!n->up || model_nodes_begins(c)) {
+        n->longest_ms = 0;
+        n->began_us = m->world->now_us;
+    }
+    raise_longest(n, c->node.ttl_ms);
+    n->leads = c->node.attributes_len > 0; /* clients have no other attribute */
     n->incarnation = n->leased ? n->incarnation : 0;
     if (model_nodes_begins(c) || (n->incarnation != 0 && !n->up)) {
         n->ended = n->incarnation;
@@ -230,6 +249,14 @@ bool model_nodes_outlived(const struct model_nodes *m, uint64_t id, const struct
     return !n->up || n->incarnation != restored;
 }
 
+bool model_nodes_continues(const struct model_nodes *m, uint64_t id, const struct model_lease *l)
+{
+    const struct model_node *n = &m->rows[id];
+    const uint64_t incarnation = n->leased ? n->incarnation : 0;
+
+    return l->ttl_ms != 0 && !model_nodes_outlived(m, id, l) && incarnation == l->incarnation;
+}
+
 void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[MODEL_NODES_MAX],
                          uint64_t revision)
 {
@@ -238,6 +265,12 @@ void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[
         const bool outlived = model_nodes_outlived(m, i, &leases[i]);
         const bool up = leases[i].ttl_ms != 0 && !outlived;
 
+        if (!n->up || !model_nodes_continues(m, i, &leases[i])) {
+            n->longest_ms = n->up ? n->ttl_ms : 0;
+            n->began_us = m->world->now_us;
+        }
+        raise_longest(n, leases[i].ttl_ms);
+        n->leads = false;
         if (!outlived) {
             n->incarnation = up ? leases[i].incarnation : 0;
             n->ttl_ms = leases[i].ttl_ms;
@@ -255,18 +288,26 @@ void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[
     keep_runtimes(m, revision);
 }
 
+/* The clock of a replica may be a tenth too fast. */
+uint64_t model_nodes_sure_us(const struct world *w, uint64_t ttl_ms)
+{
+    return MS(ttl_ms) - GRAIN_US - (w->tuning.drift ? MS(ttl_ms) / 10 : 0);
+}
+
+/* The replica that received the request measures how long it has waited, also with such a clock. */
+uint64_t model_nodes_until_us(const struct world *w, uint64_t since_us, uint64_t ttl_ms)
+{
+    const uint64_t doubt_us = w->tuning.drift ? (w->now_us - since_us) / 5 : 0;
+
+    return since_us + model_nodes_sure_us(w, ttl_ms) - doubt_us;
+}
+
 /* Stores until when the client relies on the lease. */
 static void promise(struct model_nodes *m, uint64_t id, uint64_t since_us, uint64_t ttl_ms)
 {
     struct model_node *n = node(m, id);
-    uint64_t us = MS(ttl_ms) - GRAIN_US, until_us;
+    uint64_t until_us = model_nodes_until_us(m->world, since_us, ttl_ms);
 
-    if (m->world->tuning.drift) {
-        /* The clocks of the leader and of the replica that received the request may be a tenth too
-         * fast. */
-        us -= MS(ttl_ms) / 10 + (m->world->now_us - since_us) / 5;
-    }
-    until_us = since_us + us;
     if (since_us <= n->rival_us && until_us > n->rival_us + MS(LEASES_RIVAL_MS) - GRAIN_US) {
         until_us = n->rival_us + MS(LEASES_RIVAL_MS) - GRAIN_US;
     }

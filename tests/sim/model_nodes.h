@@ -49,6 +49,9 @@ struct model_node {
     uint64_t incarnation; /* 0: it never began one */
     uint64_t ended;       /* the one before, if any */
     uint32_t ttl_ms;
+    uint32_t longest_ms;  /* the longest ttl since began_us */
+    uint64_t began_us;    /* since when it has had a lease without a break, in one incarnation */
+    bool leads;           /* it has the attribute of a leader of release 0.3.0 */
     uint64_t changed_us;  /* when the first replica applied its last change to up or down */
     uint64_t taken_us;    /* when its lease was granted or replaced */
     uint64_t taken;       /* revision of that change */
@@ -72,6 +75,17 @@ struct model_nodes {
     bool authority;    /* it was set */
     bool incarnations; /* the cluster has FEATURE_INCARNATIONS */
 };
+
+/* NULL: the id is too high, and not that of a lunatic node. */
+const struct model_node *model_nodes_find(const struct model_nodes *m, uint64_t id);
+
+/* The simulated time that surely passes while a replica measures ttl_ms. */
+uint64_t model_nodes_sure_us(const struct world *w, uint64_t ttl_ms);
+/* Until when a client may rely on the answer that it gets now, to a request of since_us. */
+uint64_t model_nodes_until_us(const struct world *w, uint64_t since_us, uint64_t ttl_ms);
+
+/* The cluster begins to support locks, and does not know the ttls that leases had before. */
+void model_nodes_forget_ttls(struct model_nodes *m);
 
 /* Whether the lease of node `id` has ended, or the node was removed. */
 bool model_nodes_down(const struct model_nodes *m, uint64_t id);
@@ -106,6 +120,9 @@ struct model_lease {
 /* Whether a restore brings back nothing of the node, because its incarnation in the backup ended.
  */
 bool model_nodes_outlived(const struct model_nodes *m, uint64_t id, const struct model_lease *l);
+
+/* Whether the node has a lease after a restore, and the same incarnation as before. */
+bool model_nodes_continues(const struct model_nodes *m, uint64_t id, const struct model_lease *l);
 
 /* A backup was restored: these leases begin. */
 void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[MODEL_NODES_MAX],

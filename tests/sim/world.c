@@ -11,6 +11,7 @@
 enum {
     HEAL_SECONDS_MAX = 30, /* simulated time until everything works again */
     ASK_TIMEOUT_MS = 3000,
+    OUTLIVE_MS = MODEL_NODES_TTL_MAX_MS * 11 / 10 + 2000,
 };
 
 /* --- Time ----------------------------------------------------------------------- */
@@ -204,6 +205,7 @@ void world_fini(struct world *w)
     history_fini(&w->history);
     judge_fini(&w->judge);
     clients_fini(w);
+    holders_fini(&w->holders);
     watchers_fini(w);
 }
 
@@ -381,10 +383,25 @@ static bool leases_over(struct world *w, void *data)
  * after everything works again. */
 static bool outlive_leases(struct world *w)
 {
-    const uint64_t at_most_ms = MODEL_NODES_TTL_MAX_MS * 11 / 10 + 2000;
+    if (!world_run(w, MS(OUTLIVE_MS), leases_over, NULL)) {
+        world_fail(w, "a lease still runs, %d ms after everything was whole", OUTLIVE_MS);
+        return false;
+    }
+    windup_end(w);
+    return true;
+}
 
-    if (!world_run(w, MS(at_most_ms), leases_over, NULL)) {
-        world_fail(w, "a lease still runs, %" PRIu64 " ms after everything was whole", at_most_ms);
+static bool tickets_over(struct world *w, void *data)
+{
+    (void)data;
+    return w->history.locks.count == 0;
+}
+
+/* Checks that no ticket outlasts the leases by more than its timer. */
+static bool outlive_tickets(struct world *w)
+{
+    if (!world_run(w, MS(OUTLIVE_MS), tickets_over, NULL)) {
+        world_fail(w, "a lock still has a ticket, %d ms after all leases have ended", OUTLIVE_MS);
         return false;
     }
     return world_run(w, SECONDS(HEAL_SECONDS_MAX), all_equal, NULL);
@@ -410,7 +427,8 @@ bool world_torture(struct world *w)
     if (!recover(w)) {
         return !w->failed; /* the cluster may have to stop (losses.h) */
     }
-    if (!outlive_leases(w)) {
+    windup_begin(w);
+    if (!outlive_leases(w) || !outlive_tickets(w)) {
         return false;
     }
     history_check_end(&w->history);

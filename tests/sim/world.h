@@ -12,6 +12,8 @@
  *     clients.h  reads and writes
  *     history.h  records what was applied and what was answered
  *     watchers.h follows the changes
+ *     holders.h  checks the guarantees of locks
+ *     windup.h   checks that their waiters are served in the end
  *     judge.h    checks what must be true after every step
  *     rewind.h   puts old images of all disks back
  *
@@ -29,6 +31,7 @@
 #include "events.h"
 #include "faults.h"
 #include "history.h"
+#include "holders.h"
 #include "judge.h"
 #include "node.h"
 #include "operator.h"
@@ -36,6 +39,7 @@
 #include "rng.h"
 #include "simnet.h"
 #include "watchers.h"
+#include "windup.h"
 
 enum {
     WORLD_REPLICAS_MAX = 7,
@@ -93,6 +97,8 @@ struct world {
     struct history history;
     struct judge judge;
     struct clients clients;
+    struct holders holders;
+    struct windup windup;
     struct faults faults;
     struct operator operator;
     struct restorer restorer;

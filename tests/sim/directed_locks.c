@@ -1,0 +1,275 @@
+/*
+ * The times that docs/locks.md promises to clients of locks. Random runs have faults nearly all the
+ * time, so they cannot check them.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "clients_nodes.h"
+#include "directed.h"
+#include "model.h"
+
+/* Sessions of clients_locks.h, in the order of the queue. */
+enum { HOLDER = 1, FIRST = 2, SECOND = 6 };
+
+enum {
+    TTL_MS = 20000,
+    POLL_MS = 10000,
+    TIMEOUT_MS = 3000,
+    ELECTION_MS = 3000,
+    SKIP_MS = 2000, /* until a client that has disconnected is passed over */
+    SOON_MS = 100,
+};
+
+static const struct command name = {.env_id = 1, .name = "a", .name_len = 1};
+
+static struct world world;
+static struct world *const w = &world;
+
+/* Returns the i-th replica that runs and does not lead. */
+static struct node *follower(unsigned i)
+{
+    for (unsigned k = 0; k < w->options.replicas; k++) {
+        struct node *n = &w->nodes[k];
+
+        if (n->up && n != world_leader(w) && i-- == 0) {
+            return n;
+        }
+    }
+    fail_msg("no replica is left");
+    return NULL;
+}
+
+static void ask(struct client_call *c)
+{
+    bool done = false;
+    enum err err = ERR_OK;
+
+    c->ret_done = &done;
+    c->ret_err = &err;
+    clients_submit(c);
+    assert_true(world_run(w, MS(TIMEOUT_MS), directed_is_done, &done));
+    assert_int_equal(err, ERR_OK);
+}
+
+static void ask_for(enum service_op op, const struct command *command)
+{
+    struct client_call *c = clients_call(follower(0), TIMEOUT_MS);
+
+    c->request.op = op;
+    c->request.command = *command;
+    ask(c);
+}
+
+static void take_lease(uint64_t node_id, uint32_t ttl_ms)
+{
+    ask_for(SERVICE_WRITE, &(struct command){.op = COMMAND_NODE_UP,
+                                             .flags = COMMAND_INCARNATION,
+                                             .node_id = node_id,
+                                             .node.ttl_ms = ttl_ms});
+}
+
+static void acquire(uint64_t node_id)
+{
+    struct client_call *c = clients_call(follower(0), TIMEOUT_MS);
+
+    clients_locks_fill_acquire(c, node_id, name.name);
+    ask(c);
+}
+
+static uint64_t owner(void)
+{
+    return model_now(&w->history, model_name(&w->history, &name)).owner.node_id;
+}
+
+/* Releases the first ticket of the node. */
+static void release(uint64_t node_id)
+{
+    struct client_call *c = clients_call(follower(0), TIMEOUT_MS);
+    struct holder *t = w->holders.rows;
+
+    while (t->owner.node_id != node_id) {
+        t++;
+    }
+    clients_locks_fill_release(c, t);
+    ask(c);
+}
+
+/* Returns a poll that waits at `n`. It is valid until *ret_done is set. */
+static struct client_call *poll_at(struct node *n, uint64_t node_id, bool *ret_done)
+{
+    struct client_call *c = clients_call(n, TIMEOUT_MS);
+
+    *ret_done = false;
+    clients_locks_fill_poll(c, node_id, POLL_MS);
+    c->ret_done = ret_done;
+    clients_submit(c);
+    world_pass(w, MS(SOON_MS));
+    return c;
+}
+
+static void disconnect(struct client_call *poll)
+{
+    atomic_store(&poll->request.gone, true);
+    world_pass(w, MS(SKIP_MS));
+}
+
+static bool has_locks(struct world *of, void *data)
+{
+    (void)data;
+    return of->history.locks.enabled;
+}
+
+static void begin(uint32_t holder_ttl_ms)
+{
+    directed_begin_real(w, 3);
+    assert_true(world_run(w, MS(TIMEOUT_MS), has_locks, NULL));
+    world_pass(w, MS(SOON_MS));
+    take_lease(HOLDER, holder_ttl_ms);
+    take_lease(FIRST, TTL_MS);
+    take_lease(SECOND, TTL_MS);
+    acquire(HOLDER);
+    acquire(FIRST);
+    acquire(SECOND);
+    assert_int_equal(owner(), HOLDER);
+}
+
+static void end(void)
+{
+    assert_false(w->failed);
+    world_fini(w);
+}
+
+static void change_leader(void)
+{
+    struct node *old = world_leader(w);
+
+    node_crash(old);
+    assert_true(world_run(w, MS(ELECTION_MS), directed_another_leads, old));
+}
+
+static void holding_and_waiting_write_nothing(void **state)
+{
+    bool done[2];
+    uint64_t index;
+
+    (void)state;
+    begin(TTL_MS);
+    index = w->history.last_commit;
+    poll_at(follower(0), HOLDER, &done[0]);
+    poll_at(follower(1), FIRST, &done[1]);
+    ask_for(SERVICE_HEARTBEAT, &(struct command){.node_id = HOLDER});
+    world_pass(w, MS(POLL_MS / 2));
+    assert_false(done[0] || done[1]);
+    assert_true(world_run(w, MS(POLL_MS), directed_is_done, &done[1]));
+    assert_int_equal(w->history.last_commit, index);
+    end();
+}
+
+static void only_the_clients_concerned_are_told_and_at_once(void **state)
+{
+    struct command remove = name;
+    bool holder, first, second;
+
+    (void)state;
+    begin(TTL_MS);
+    poll_at(follower(1), HOLDER, &holder);
+    poll_at(follower(1), FIRST, &first);
+    poll_at(follower(1), SECOND, &second);
+    remove.op = COMMAND_REMOVE;
+    ask_for(SERVICE_WRITE, &remove);
+    assert_true(world_run(w, MS(SOON_MS), directed_is_done, &holder));
+    assert_false(first);
+    assert_int_equal(owner(), 0);
+    release(HOLDER);
+    assert_true(world_run(w, MS(SOON_MS), directed_is_done, &first));
+    world_pass(w, MS(SOON_MS));
+    assert_false(second);
+    end();
+}
+
+static void a_waiter_that_disconnects_is_passed_over_and_keeps_its_place(void **state)
+{
+    bool done;
+
+    (void)state;
+    begin(TTL_MS);
+    disconnect(poll_at(follower(0), FIRST, &done));
+    release(owner());
+    assert_int_equal(owner(), SECOND);
+    acquire(HOLDER);
+    poll_at(follower(1), FIRST, &done);
+    release(owner());
+    assert_int_equal(owner(), FIRST);
+    assert_true(world_run(w, MS(SOON_MS), directed_is_done, &done));
+    end();
+}
+
+static void a_disconnect_that_is_noticed_late_is_taken_back(void **state)
+{
+    struct client_call *old;
+    bool done[2];
+
+    (void)state;
+    begin(TTL_MS);
+    old = poll_at(follower(0), FIRST, &done[0]);
+    poll_at(follower(1), FIRST, &done[1]);
+    disconnect(old);
+    assert_int_equal(w->seen[SEEN_LOCK_AWAY], 1);
+    assert_int_equal(w->seen[SEEN_LOCK_BACK], 1);
+    release(owner());
+    assert_int_equal(owner(), FIRST);
+    end();
+}
+
+static void the_order_outlasts_the_leader(void **state)
+{
+    bool done;
+
+    (void)state;
+    begin(TTL_MS);
+    poll_at(world_leader(w), FIRST, &done);
+    change_leader();
+    release(owner());
+    assert_int_equal(owner(), FIRST);
+    release(owner());
+    assert_int_equal(owner(), SECOND);
+    end();
+}
+
+static void a_new_leader_restarts_a_timer_and_heartbeats_do_not(void **state)
+{
+    enum { SHORT_MS = 2000, BEAT_MS = 100 };
+    uint64_t since_us;
+
+    (void)state;
+    begin(SHORT_MS);
+    take_lease(HOLDER, SHORT_MS);
+    world_pass(w, MS(SHORT_MS - SOON_MS));
+    change_leader();
+    since_us = w->now_us;
+    while (owner() == 0 && w->now_us < since_us + MS(TTL_MS)) {
+        ask_for(SERVICE_HEARTBEAT, &(struct command){.node_id = HOLDER});
+        world_pass(w, MS(BEAT_MS));
+    }
+    assert_int_equal(owner(), FIRST);
+    assert_in_range(w->now_us - since_us, MS(SHORT_MS), MS(SHORT_MS + 4 * BEAT_MS));
+    end();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(holding_and_waiting_write_nothing),
+        cmocka_unit_test(only_the_clients_concerned_are_told_and_at_once),
+        cmocka_unit_test(a_waiter_that_disconnects_is_passed_over_and_keeps_its_place),
+        cmocka_unit_test(a_disconnect_that_is_noticed_late_is_taken_back),
+        cmocka_unit_test(the_order_outlasts_the_leader),
+        cmocka_unit_test(a_new_leader_restarts_a_timer_and_heartbeats_do_not),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,499 @@
+#include "model_locks.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "model.h"
+#include "world.h"
+
+/* --- The list --------------------------------------------------------------------- */
+
+void model_locks_fini(struct model_locks *k)
+{
+    free(k->rows);
+}
+
+static bool blocks(const struct model_lock *t)
+{
+    return t->state != MODEL_LOCK_WAITING;
+}
+
+static bool waits(const struct model_lock *t)
+{
+    return t->state == MODEL_LOCK_WAITING && !t->expiring;
+}
+
+static bool is_next(const struct model_lock *t)
+{
+    return waits(t) && !t->away;
+}
+
+static bool holds(const struct model_lock *t)
+{
+    return t->state == MODEL_LOCK_HELD && !t->expiring;
+}
+
+static bool is_former(const struct model_lock *t)
+{
+    return blocks(t) && !holds(t);
+}
+
+static bool is_plain_timer(const struct model_lock *t)
+{
+    return t->plain && t->state == MODEL_LOCK_LOST && t->expiring;
+}
+
+static struct model_lock *first(const struct history *h, size_t name,
+                                bool (*is)(const struct model_lock *t))
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        if (h->locks.rows[i].name == name && is(&h->locks.rows[i])) {
+            return &h->locks.rows[i];
+        }
+    }
+    return NULL;
+}
+
+static bool is_of(const struct model_lock *t, size_t name, const struct command *op)
+{
+    return t->name == name && !t->plain && t->owner.node_id == op->node_id &&
+           t->owner.process_id == op->process_id;
+}
+
+static struct model_lock *find_own(const struct history *h, size_t name, const struct command *op)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        if (is_of(&h->locks.rows[i], name, op) && !h->locks.rows[i].expiring) {
+            return &h->locks.rows[i];
+        }
+    }
+    return NULL;
+}
+
+static struct model_lock *add(struct history *h, struct model_lock t)
+{
+    struct model_locks *k = &h->locks;
+
+    if (k->count == k->capacity) {
+        k->capacity = 2 * k->capacity + 16;
+        k->rows = mem_resize(k->rows, k->capacity, sizeof *k->rows);
+    }
+    h->names[t.name].queue_changed = true;
+    h->names[t.name].had_tickets = true;
+    k->rows[k->count] = t;
+    return &k->rows[k->count++];
+}
+
+static void drop(struct history *h, struct model_lock *t)
+{
+    struct model_locks *k = &h->locks;
+
+    h->names[t->name].queue_changed = true;
+    k->count--;
+    memmove(t, t + 1, (size_t)(k->rows + k->count - t) * sizeof *t);
+}
+
+bool model_locks_await_former(struct history *h, const struct command *c)
+{
+    return first(h, model_name(h, c), is_former) != NULL;
+}
+
+bool model_locks_wanted(struct history *h, const struct command *c)
+{
+    const size_t name = model_name(h, c);
+
+    return first(h, name, blocks) != NULL || first(h, name, waits) != NULL;
+}
+
+/* --- Timers ----------------------------------------------------------------------- */
+
+static void start_timer(struct history *h, struct model_lock *t, uint32_t ttl_ms)
+{
+    t->expiring = true;
+    t->timer = 0;
+    t->since_us = h->world->now_us;
+    t->ttl_ms = ttl_ms;
+}
+
+void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_ms)
+{
+    struct model_locks *k = &h->locks;
+    bool lingers = false;
+
+    for (size_t i = 0; i < k->count && linger_ms > 0; i++) {
+        const struct model_lock *t = &k->rows[i];
+
+        lingers |= t->owner.node_id == node_id && !t->expiring && blocks(t);
+    }
+    h->world->seen[SEEN_LOCK_LINGERED] += lingers;
+    for (size_t i = k->count; i > 0; i--) {
+        struct model_lock *t = &k->rows[i - 1];
+
+        if (t->owner.node_id != node_id || t->expiring) {
+            continue;
+        }
+        if (lingers) {
+            start_timer(h, t, linger_ms);
+        } else {
+            drop(h, t);
+        }
+    }
+}
+
+static void end_timer(struct history *h, const struct command *c)
+{
+    struct world *w = h->world;
+
+    for (size_t i = h->locks.count; i > 0; i--) {
+        struct model_lock *t = &h->locks.rows[i - 1];
+
+        if (!t->expiring || t->timer != c->session || t->owner.node_id != c->node_id) {
+            continue;
+        }
+        if (w->now_us < t->since_us + model_nodes_sure_us(w, t->ttl_ms)) {
+            world_fail(w,
+                       "a timer of %" PRIu32 " ms for node %" PRIu64 " ends after %" PRIu64 " us",
+                       t->ttl_ms, c->node_id, w->now_us - t->since_us);
+        }
+        w->seen[SEEN_LOCK_TIMER]++;
+        drop(h, t);
+    }
+}
+
+/* --- After each command ------------------------------------------------------------- */
+
+/* The owner of a plain entry sends no release. A name has one timer for all such owners. */
+static void take_from_plain(struct history *h, struct model_lock *t)
+{
+    const struct model_node *n = model_nodes_find(&h->nodes, t->owner.node_id);
+    struct model_lock timer = *t;
+    struct model_lock *earlier = NULL;
+
+    if (n == NULL || !n->up) {
+        drop(h, t);
+        return;
+    }
+    h->world->seen[SEEN_LOCK_PLAIN_LOST]++;
+    if (n->leads) {
+        return;
+    }
+    drop(h, t);
+    start_timer(h, &timer, n->longest_ms);
+    for (size_t i = 0; i < h->locks.count; i++) {
+        if (h->locks.rows[i].name == timer.name && is_plain_timer(&h->locks.rows[i])) {
+            earlier = &h->locks.rows[i];
+        }
+    }
+    if (earlier != NULL) {
+        timer.ttl_ms = earlier->ttl_ms > timer.ttl_ms ? earlier->ttl_ms : timer.ttl_ms;
+        drop(h, earlier);
+    }
+    add(h, timer);
+}
+
+static void notice_loss(struct history *h, size_t name)
+{
+    const struct history_change now = model_now(h, name);
+    struct model_lock *t = first(h, name, holds);
+
+    if (t == NULL || (now.held && now.owner.revision == t->owner.revision)) {
+        return;
+    }
+    t->state = MODEL_LOCK_LOST;
+    if (t->plain) {
+        take_from_plain(h, t);
+    } else {
+        h->world->seen[SEEN_LOCK_LOST]++;
+    }
+}
+
+/* A plain entry has a ticket while others wait. That of a released leader keeps it. */
+static void follow_entry(struct history *h, size_t name, struct owner owner)
+{
+    const struct model_node *n = model_nodes_find(&h->nodes, owner.node_id);
+    const bool leads = n != NULL && n->leads;
+    const bool has_waiters = first(h, name, waits) != NULL;
+    struct model_lock *t = first(h, name, holds);
+
+    if (t == NULL && has_waiters) {
+        add(h, (struct model_lock){
+                   .name = name, .owner = owner, .state = MODEL_LOCK_HELD, .plain = true});
+    } else if (t != NULL && t->plain && !has_waiters && !leads && h->names[name].queue_changed) {
+        drop(h, t);
+    }
+}
+
+/* Registers the name for `t` at `revision`. */
+static void grant(struct history *h, struct model_lock *t, uint64_t revision)
+{
+    const struct command name = model_name_command(h, t->name);
+
+    t->state = MODEL_LOCK_HELD;
+    t->away = false;
+    t->owner.revision = revision;
+    model_change(h, t->name, (struct history_change){revision, true, t->owner});
+    model_claims_end_all(&h->claims, &name);
+    holders_granted(h->world, t->name, &t->owner);
+}
+
+/* The ticket of the process that has the name as a plain entry, if it need not wait; or NULL. */
+static struct model_lock *take_over(struct history *h, size_t name, struct owner owner)
+{
+    const struct command own = {.node_id = owner.node_id, .process_id = owner.process_id};
+    struct model_lock *t = find_own(h, name, &own);
+    struct model_lock *plain = first(h, name, holds);
+
+    if (t == NULL || !waits(t) || first(h, name, is_former) != NULL) {
+        return NULL;
+    }
+    if (plain != NULL) {
+        drop(h, plain);
+    }
+    h->world->seen[SEEN_LOCK_OWN_ENTRY]++;
+    return find_own(h, name, &own);
+}
+
+/* True: the name was granted, at the next revision. */
+static bool settle_name(struct history *h, size_t name)
+{
+    const struct history_change now = model_now(h, name);
+    struct model_lock *next = NULL;
+
+    notice_loss(h, name);
+    if (now.held) {
+        next = take_over(h, name, now.owner);
+    } else if (first(h, name, blocks) == NULL) {
+        next = first(h, name, is_next);
+        h->world->seen[SEEN_LOCK_PASSED_OVER] += next != NULL && next != first(h, name, waits);
+    }
+    if (next != NULL) {
+        grant(h, next, h->revision + 1);
+    } else if (now.held) {
+        follow_entry(h, name, now.owner);
+    }
+    return next != NULL;
+}
+
+void model_locks_settle(struct history *h)
+{
+    bool granted = false;
+
+    for (size_t name = 0; name < h->names_count && h->locks.count > 0; name++) {
+        if (h->names[name].had_tickets) {
+            granted |= settle_name(h, name);
+            h->names[name].queue_changed = false;
+        }
+    }
+    h->revision += granted;
+}
+
+/* --- Acquire and release -------------------------------------------------------------- */
+
+static void set_away(struct history *h, uint64_t node_id, bool away)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        struct model_lock *t = &h->locks.rows[i];
+
+        if (t->owner.node_id == node_id && waits(t)) {
+            t->away = away;
+        }
+    }
+}
+
+/* One command. */
+struct request {
+    struct history *history;
+    uint64_t incarnation;
+    bool changes;                /* it has changed an entry, at the next revision */
+    bool added[COMMAND_OPS_MAX]; /* the item has made a ticket */
+};
+
+static bool ends(const struct request *q, const struct command *op, const struct model_lock *t)
+{
+    const bool is_present = q->incarnation == 0 && !t->expiring;
+
+    if ((op->flags & COMMAND_IF_REVISION) != 0 && t->owner.revision != op->if_revision) {
+        return false;
+    }
+    return (waits(t) || blocks(t)) && (is_present || q->incarnation == t->incarnation);
+}
+
+static enum err release(struct request *q, const struct command *op)
+{
+    struct history *h = q->history;
+    const size_t name = model_name(h, op);
+    enum err err = ERR_PROCESS_NOT_FOUND;
+
+    for (size_t i = h->locks.count; i > 0; i--) {
+        struct model_lock *t = &h->locks.rows[i - 1];
+
+        if (!is_of(t, name, op) || !ends(q, op, t)) {
+            continue;
+        }
+        if (holds(t)) {
+            model_change(h, name, (struct history_change){.revision = h->revision + 1});
+            q->changes = true;
+        }
+        h->world->seen[SEEN_LOCK_RELEASED_LATE] += t->expiring;
+        drop(h, t);
+        err = ERR_OK;
+    }
+    return err;
+}
+
+static enum err judge_lease(const struct request *q, const struct command *op)
+{
+    const struct model_nodes *m = &q->history->nodes;
+    const struct model_node *n = model_nodes_find(m, op->node_id);
+    const struct command named = {
+        .flags = COMMAND_INCARNATION, .incarnation = q->incarnation, .node_id = op->node_id};
+    const enum err err = model_nodes_judge(m, &named);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (n == NULL || !n->leased) {
+        return ERR_NODE_NOT_FOUND;
+    }
+    return n->up ? ERR_OK : ERR_NODE_DOWN;
+}
+
+static struct model_lock *enqueue(struct history *h, size_t name, const struct command *op)
+{
+    const struct model_node *n = model_nodes_find(&h->nodes, op->node_id);
+
+    return add(h, (struct model_lock){.name = name,
+                                      .owner = {op->node_id, op->process_id, 0},
+                                      .incarnation = n->incarnation});
+}
+
+/* False: no other process of the node holds the lock with the token of `op`. */
+static bool pass_on(struct request *q, size_t name, const struct command *op)
+{
+    struct history *h = q->history;
+    struct model_lock *holder = first(h, name, holds);
+    struct model_lock *own = find_own(h, name, op);
+
+    if ((op->flags & COMMAND_IF_REVISION) == 0 || holder == NULL || holder->plain) {
+        return false;
+    }
+    if (holder->owner.node_id != op->node_id || holder->owner.revision != op->if_revision) {
+        return false;
+    }
+    if (op->if_revision > h->revision || (own != NULL && !waits(own))) {
+        return false;
+    }
+    drop(h, holder);
+    own = find_own(h, name, op);
+    grant(h, own != NULL ? own : enqueue(h, name, op), h->revision + 1);
+    h->world->seen[SEEN_LOCK_REPLACED]++;
+    q->changes = true;
+    return true;
+}
+
+static enum err acquire(struct request *q, const struct command *op, bool *ret_added)
+{
+    struct history *h = q->history;
+    const size_t name = model_name(h, op);
+    const struct history_change now = model_now(h, name);
+    const bool is_own = now.owner.node_id == op->node_id && now.owner.process_id == op->process_id;
+    const enum err err = judge_lease(q, op);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (!pass_on(q, name, op) && find_own(h, name, op) == NULL) {
+        if (now.held && !is_own && (op->flags & COMMAND_IF_ABSENT) != 0) {
+            return ERR_NAME_TAKEN;
+        }
+        if (!now.held && model_claims_claimed(&h->claims, op)) {
+            h->world->seen[SEEN_LOCK_CLAIMED]++;
+            return ERR_NAME_CLAIMED;
+        }
+        enqueue(h, name, op);
+        *ret_added = true;
+    }
+    set_away(h, op->node_id, false);
+    return ERR_OK;
+}
+
+static struct verdict_result refuse_try(struct history *h, const struct command *op)
+{
+    const struct history_change now = model_now(h, model_name(h, op));
+
+    h->world->seen[SEEN_LOCK_TRY_REFUSED]++;
+    return (struct verdict_result){.err = now.held ? ERR_NAME_TAKEN : ERR_NAME_CLAIMED,
+                                   .has_owner = now.held,
+                                   .owner = now.owner};
+}
+
+/* The result of an acquire that was not refused, after the grants. */
+static struct verdict_result conclude(struct history *h, const struct command *op, bool added)
+{
+    struct model_lock *own = find_own(h, model_name(h, op), op);
+
+    if (own != NULL && blocks(own)) {
+        return (struct verdict_result){
+            .err = holds(own) ? ERR_OK : ERR_NOT_OWNER, .has_owner = true, .owner = own->owner};
+    }
+    if (own != NULL && !(added && (op->flags & COMMAND_IF_ABSENT) != 0)) {
+        return (struct verdict_result){.err = ERR_OK};
+    }
+    if (own != NULL) {
+        drop(h, own);
+    }
+    return refuse_try(h, op);
+}
+
+static struct verdict apply_items(struct history *h, const struct command *c)
+{
+    struct verdict v = {.results = verdict_results_new(c->ops.count)};
+    struct request q = {.history = h};
+    const uint64_t before = h->revision;
+    struct command op;
+    size_t at = 0;
+
+    if ((c->flags & COMMAND_INCARNATION) != 0) {
+        q.incarnation = c->incarnation;
+    }
+    for (unsigned i = 0; i < c->ops.count; i++) {
+        command_ops_next(&c->ops, &at, &op);
+        v.results->at[i].err =
+            op.op == COMMAND_PUT ? acquire(&q, &op, &q.added[i]) : release(&q, &op);
+    }
+    h->revision += q.changes;
+    model_locks_settle(h);
+    at = 0;
+    for (unsigned i = 0; i < c->ops.count; i++) {
+        const enum err err = v.results->at[i].err;
+
+        command_ops_next(&c->ops, &at, &op);
+        if (err == ERR_NAME_TAKEN) {
+            v.results->at[i] = refuse_try(h, &op);
+        } else if (op.op == COMMAND_PUT && err == ERR_OK) {
+            v.results->at[i] = conclude(h, &op, q.added[i]);
+        }
+    }
+    v.changed = h->revision != before;
+    return v;
+}
+
+struct verdict model_locks_apply(struct history *h, const struct command *c)
+{
+    struct verdict v = {.err = ERR_OK};
+
+    if (!h->locks.enabled) {
+        v.err = ERR_PRECONDITION_FAILED;
+    } else if (c->op == COMMAND_LOCKS) {
+        v = apply_items(h, c);
+    } else if (c->op == COMMAND_LOCKS_END) {
+        end_timer(h, c);
+    } else {
+        h->world->seen[c->op == COMMAND_LOCKS_AWAY ? SEEN_LOCK_AWAY : SEEN_LOCK_BACK]++;
+        set_away(h, c->node_id, c->op == COMMAND_LOCKS_AWAY);
+    }
+    v.revision = h->revision;
+    return v;
+}

@@ -1,0 +1,63 @@
+/*
+ * model_locks.h - a second implementation of locks (docs/locks.md), which shares no code with the
+ * state machine. It has one list of tickets, in the order of their arrival. After each command it
+ * looks at all of them: a holder whose entry has changed has lost it, and a free name is granted.
+ *
+ * No run reaches a limit, has more tickets than one command removes, or gives a ticket to a node
+ * with the attribute callsign.lead. tests/unit/raft_fsm/test_locks*.c have these cases.
+ */
+#ifndef CALLSIGN_TESTS_SIM_MODEL_LOCKS_H
+#define CALLSIGN_TESTS_SIM_MODEL_LOCKS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "verdict.h"
+
+struct command;
+struct history;
+struct registry;
+
+enum model_lock_state { MODEL_LOCK_WAITING, MODEL_LOCK_HELD, MODEL_LOCK_LOST };
+
+struct model_lock {
+    size_t name;        /* index in history.names */
+    struct owner owner; /* revision: the token; 0 while it waits */
+    uint64_t incarnation;
+    enum model_lock_state state;
+    bool plain;     /* it stands for an entry that is not a lock */
+    bool away;      /* it waits, and is passed over */
+    bool expiring;  /* it is left to a timer. If it was waiting, it has no effect any more */
+    uint64_t timer; /* the number by which the leader ends it; 0: not known yet */
+    uint64_t since_us;
+    uint32_t ttl_ms; /* of the timer */
+};
+
+struct model_locks {
+    bool enabled; /* the cluster has FEATURE_LOCKS */
+    struct model_lock *rows;
+    size_t count, capacity;
+};
+
+void model_locks_fini(struct model_locks *k);
+
+/* Whether the next grant of the name in `c` waits for a former holder. */
+bool model_locks_await_former(struct history *h, const struct command *c);
+/* Whether the name has a holder, a former one or a waiter. */
+bool model_locks_wanted(struct history *h, const struct command *c);
+
+/* Applies a command about locks. */
+struct verdict model_locks_apply(struct history *h, const struct command *c);
+
+/* Ends the tickets of a node with its lease. linger_ms: for how long its holders may still work. */
+void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_ms);
+
+/* To be called after each command. The grants take one further revision. */
+void model_locks_settle(struct history *h);
+
+/* Checks that the registry has the same tickets, and learns the numbers of its timers
+ * (model_locks_compare.c). */
+void model_locks_compare(struct history *h, struct registry *r);
+
+#endif
