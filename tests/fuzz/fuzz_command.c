@@ -2,7 +2,8 @@
  * fuzz_command.c - any bytes as a command, as a verdict and as a log entry.
  *
  * What decodes is valid and encodes to the very same bytes; an entry whose
- * commands decode leaves two registries with different hash keys the same.
+ * commands decode leaves two registries with different hash keys the same,
+ * in a state whose snapshot can be loaded.
  * An entry is also read with its checksum set right, which the mutations
  * would hardly ever hit.
  */
@@ -16,7 +17,9 @@
 #include "base/mem.h"
 #include "command.h"
 #include "registry.h"
+#include "registry_locks.h"
 #include "restore.h"
+#include "snapshot.h"
 
 /* Of an entry, docs/internals/protocol.md. */
 enum { CRC_AT = 4, CRC_END = 8 };
@@ -78,6 +81,7 @@ static void apply(struct side *s, const struct command *c, uint64_t now_ms)
 {
     if (command_restores(c->op)) {
         (void)restore_apply(&s->restore, &s->registry, c, now_ms, &s->verdict);
+        registry_locks_settle(s->registry);
     } else {
         registry_apply(s->registry, c, now_ms, &s->verdict);
     }
@@ -87,6 +91,29 @@ static void end(struct side *s)
 {
     registry_free(s->registry);
     restore_fini(&s->restore);
+}
+
+static enum err collect(void *data, const void *bytes, size_t n)
+{
+    buf_put(data, bytes, n);
+    return ERR_OK;
+}
+
+static void try_snapshot(struct registry *r)
+{
+    struct registry_view *view = registry_view_new(r);
+    struct registry *loaded = NULL;
+    struct buf bytes;
+    enum err err;
+
+    buf_init(&bytes, (size_t)1 << 30);
+    err = snapshot_write(view, collect, &bytes);
+    CHECK(err == ERR_OK);
+    err = snapshot_read(bytes.data, bytes.len, (const uint8_t *)"a third        ", &loaded);
+    CHECK(err == ERR_OK && registry_digest(loaded) == registry_digest(r));
+    registry_free(loaded);
+    registry_view_free(view);
+    buf_fini(&bytes);
 }
 
 static void try_entry(const uint8_t *data, size_t size)
@@ -111,6 +138,7 @@ static void try_entry(const uint8_t *data, size_t size)
         verdict_clear(&b.verdict);
     }
     CHECK(registry_digest(a.registry) == registry_digest(b.registry));
+    try_snapshot(a.registry);
     end(&a);
     end(&b);
 }

@@ -20,6 +20,7 @@ struct values {
     uint64_t process_id;
     uint64_t env_id;
     struct json_list ops;
+    struct json_list acquire;
     bool if_absent;
     unsigned ops_taken;
 };
@@ -31,6 +32,7 @@ static const struct json_member members[] = {
     {"env_id", JSON_ID, offsetof(struct values, env_id)},
     {"ops", JSON_LIST, offsetof(struct values, ops)},
     {"if_absent", JSON_BOOL, offsetof(struct values, if_absent)},
+    {"acquire", JSON_LIST, offsetof(struct values, acquire)},
 };
 static const struct json_schema schema = {members, sizeof(members) / sizeof(members[0])};
 
@@ -77,14 +79,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const char *text = (const char *)data;
     struct json_result result, again;
     struct values op = {0};
-    struct values v = {.ops = {&name_schema, &op.name, take_op, &op}};
+    struct values item = {0};
+    struct values v = {.ops = {&name_schema, &op.name, take_op, &op},
+                       .acquire = {&name_schema, &item.name, take_op, &item}};
     enum err err = json_read(text, size, &schema, &v, &result);
     char name[4096];
     size_t len;
 
     CHECK(err == ERR_OK || (result.why != NULL && result.at <= size));
-    CHECK(op.ops_taken == result.taken &&
-          (err == ERR_OK || err == ERR_BAD_JSON || err == ERR_BAD_ID || result.list != NULL));
+    CHECK(result.taken == op.ops_taken || result.taken == item.ops_taken); /* of the last list */
+    CHECK(err == ERR_OK || err == ERR_BAD_JSON || err == ERR_BAD_ID || result.list != NULL);
     CHECK(result.condition.raw == NULL ||
           (err == ERR_BAD_JSON && condition_is_member(&result.condition) &&
            result.condition.raw + result.condition.raw_len < text + size));

@@ -13,6 +13,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "registry.h"
+#include "registry_internal.h"
 #include "snapshot.h"
 #include "snapshot_scan.h"
 
@@ -112,7 +113,13 @@ static bool on_items(void *data, unsigned kind, const uint8_t *items, size_t n)
     return true;
 }
 
-/* A snapshot that can be read completely can also be read in sections. */
+static bool has_tickets(const struct registry *r)
+{
+    return r->locks->weight > 0;
+}
+
+/* A snapshot that can be read completely can also be read in sections, as a backup, unless it has
+ * tickets of locks. */
 static void try_scan(const uint8_t *data, size_t size)
 {
     struct cursor in;
@@ -125,7 +132,8 @@ static void try_scan(const uint8_t *data, size_t size)
     err = snapshot_scan(&scan, &summary);
     CHECK(err == ERR_OK || err == ERR_MALFORMED || err == ERR_VERSION);
     if (snapshot_read(data, size, hash_key, &r) == ERR_OK) {
-        CHECK(err == ERR_OK && summary.digest == registry_digest(r));
+        CHECK(err == (has_tickets(r) ? ERR_MALFORMED : ERR_OK));
+        CHECK(err != ERR_OK || summary.digest == registry_digest(r));
         registry_free(r);
     }
 }

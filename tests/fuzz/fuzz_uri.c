@@ -16,10 +16,10 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* Every parameter the API knows. */
+/* The parameters of names and of locks. */
 enum {
     ALL_PARAMS = QUERY_NAME | QUERY_ENV_ID | QUERY_NODE_ID | QUERY_PROCESS_ID | QUERY_CONSISTENCY |
-                 QUERY_AT_LEAST
+                 QUERY_AT_LEAST | QUERY_WAIT | QUERY_AFTER | QUERY_INCARNATION
 };
 
 static void try_target(char *target, size_t len, const char *method)

@@ -17,6 +17,7 @@
 #include "command.h"
 #include "registry.h"
 #include "snapshot.h"
+#include "testlocks.h"
 #include "testsnapshot.h"
 
 enum { SEED_BYTES_MAX = 1 << 16 };
@@ -302,6 +303,72 @@ static void seeds_of_the_vault(void **state)
     registry_free(r);
 }
 
+/* Acquires, a try, a lock that is passed on, and a release. */
+static struct command lock_items(struct buf *ops)
+{
+    struct command items[] = {
+        testlocks_put("a", 1, 1), testlocks_put("a", 2, 1),
+        testlocks_put("b", 2, 1), testlocks_put("c", 1, 1),
+        testlocks_put("a", 1, 2), testlocks_release_of(testlocks_put("c", 1, 1)),
+    };
+    const unsigned count = sizeof items / sizeof items[0];
+
+    items[3].flags = COMMAND_IF_ABSENT;
+    items[4].flags = COMMAND_IF_REVISION;
+    items[4].if_revision = 4;
+    for (unsigned i = 0; i < count; i++) {
+        command_ops_add(ops, &items[i]);
+    }
+    return (struct command){.op = COMMAND_LOCKS, .ops = {ops->data, ops->len, count}};
+}
+
+static void settle_locks(const struct command *items)
+{
+    static const uint8_t key[16] = "test_seeds";
+    const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 9},
+        {.op = COMMAND_NODE_UP, .node_id = 1, .node.ttl_ms = 10000},
+        {.op = COMMAND_NODE_UP, .node_id = 2, .node.ttl_ms = 10000},
+        testlocks_put("b", 1, 9),
+        *items,
+        *items,
+        {.op = COMMAND_LOCKS_AWAY, .node_id = 2},
+        {.op = COMMAND_REMOVE, .env_id = 1, .name = "b", .name_len = 1},
+        {.op = COMMAND_NODE_DOWN,
+         .flags = COMMAND_IF_REVISION | COMMAND_EARLY,
+         .node_id = 1,
+         .if_revision = 1},
+        {.op = COMMAND_LOCKS_END, .node_id = 1, .session = 1},
+        {.op = COMMAND_LOCKS_BACK, .node_id = 2},
+    };
+    const unsigned count = sizeof all / sizeof all[0];
+    struct registry *r = registry_new(key);
+    struct buf b;
+
+    settle_commands("lock", all, count);
+    for (unsigned i = 0; i < count; i++) {
+        testlocks_apply(r, &all[i]);
+        if (all[i].op == COMMAND_LOCKS_AWAY || all[i].op == COMMAND_LOCKS_END) {
+            testsnapshot_of(r, &b);
+            settle("snapshot", all[i].op == COMMAND_LOCKS_END ? "locks-expiring" : "locks", &b);
+            buf_fini(&b);
+        }
+    }
+    registry_free(r);
+}
+
+static void seeds_of_locks(void **state)
+{
+    struct command items;
+    struct buf ops;
+
+    (void)state;
+    buf_init(&ops, COMMAND_ENCODED_MAX);
+    items = lock_items(&ops);
+    settle_locks(&items);
+    buf_fini(&ops);
+}
+
 /* All commands as one batch, and one with a key. */
 static void seeds_of_batches(void **state)
 {
@@ -415,6 +482,7 @@ int main(void)
         cmocka_unit_test(seeds_of_nodes),        cmocka_unit_test(seeds_of_entries),
         cmocka_unit_test(seeds_of_snapshots),    cmocka_unit_test(seeds_of_control),
         cmocka_unit_test(seeds_of_incarnations), cmocka_unit_test(seeds_of_the_vault),
+        cmocka_unit_test(seeds_of_locks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
