@@ -12,14 +12,15 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
 )
 
-// Real programs that know all replicas: candidates for one name, with `callsign run` and with
-// callsign_lead(), a `callsign watch` for each replica, and a keeper. An operator removes the name
-// of the leader now and then. They use an environment that the other clients do not.
+// Real programs that know all replicas: candidates for names (candidates.go), an operator who
+// disturbs the holders (operator.go), a `callsign watch` for each replica, and a keeper. They use
+// an environment that the other clients do not.
 
 // tests/client/application.c has the same environment, name and leases.
 const (
@@ -30,9 +31,9 @@ const (
 	expired  = 5 // CALLSIGN_NODE_EXPIRED
 	appPause = 50 * time.Millisecond
 
-	candidatesOfKind = 2
-	tickEvery        = 200 * time.Millisecond
-	removalsWithin   = 4 * time.Second
+	ownProgram = "tests/client/application"
+
+	tickEvery = 200 * time.Millisecond
 
 	clockMonotonic = 1
 )
@@ -45,18 +46,21 @@ type stamp struct {
 
 // applications is what these programs did.
 type applications struct {
-	Work      map[uint64]span  `json:"work"`     // by fencing token
-	Removals  map[uint64]int64 `json:"removals"` // by token: when it was acknowledged, or forever
-	Ticks     []stamp          `json:"ticks"`    // acknowledged changes of a name
-	Seen      [][]stamp        `json:"seen"`     // by watcher: what it printed
-	Expiries  []int64          `json:"expiries"` // of the keeper
-	Writes    uint64           `json:"writes"`   // that this program sent
-	Replicas  int              `json:"replicas"`
-	MayBeLate bool             `json:"may_be_late"` // released replicas keep stale streams open
+	Turns     []*turn   `json:"turns"`
+	Deeds     []*deed   `json:"deeds"`    // of the operator
+	Lookups   []lookup  `json:"lookups"`  // of the operator
+	Ticks     []stamp   `json:"ticks"`    // acknowledged changes of a name
+	Seen      [][]stamp `json:"seen"`     // by watcher: what it printed
+	Expiries  []int64   `json:"expiries"` // of the keeper
+	Writes    uint64    `json:"writes"`   // that this program sent
+	Replicas  int       `json:"replicas"`
+	MayBeLate bool      `json:"may_be_late"` // released replicas keep stale streams open
 
-	mu     sync.Mutex
-	run    *run
-	origin int64 // the beginning of the history, in nanoseconds of CLOCK_MONOTONIC
+	mu         sync.Mutex
+	run        *run
+	candidates []*candidate
+	healed     int64 // when the cluster was ready after all faults, or forever
+	origin     int64 // the beginning of the history, in nanoseconds of CLOCK_MONOTONIC
 }
 
 func monotonic() int64 {
@@ -65,37 +69,29 @@ func monotonic() int64 {
 	return t.Nano()
 }
 
-// runApplications returns when the context has ended, and all programs with it.
-func (r *run) runApplications(ctx context.Context) {
-	a := &applications{Work: map[uint64]span{}, Removals: map[uint64]int64{},
-		Seen: make([][]stamp, r.o.replicas), Replicas: r.o.replicas, MayBeLate: r.o.released != "",
-		run: r, origin: monotonic() - r.history.now()}
-	command := filepath.Join(r.o.applications, "callsign")
-	own := filepath.Join(r.o.applications, "tests/client/application")
-	lead := "lead"
-	if r.plant.has(deafLeaders) {
-		lead = "stubborn"
+func (r *run) newApplications() *applications {
+	a := &applications{Replicas: r.o.replicas, MayBeLate: r.o.released != "", run: r,
+		healed: forever, origin: monotonic() - r.history.now()}
+	if r.o.locks {
+		a.candidates = a.allCandidates()
+	} else {
+		a.candidates = a.candidatesInC()
+		a.Seen = make([][]stamp, r.o.replicas)
 	}
-	jobs := []func(){
-		func() { a.tick(ctx) },
-		func() { a.operate(ctx) },
-		func() { a.repeat(ctx, a.takeLine, append([]string{own, "keep"}, a.endpoints(0)...)) },
-	}
-	for i := 0; i < candidatesOfKind; i++ {
-		byCommand := []string{command, "run", appName, "--env", appEnv, "--ttl", leadTTL.String(),
-			"--endpoint", strings.Join(a.endpoints(i), ","), "--", own, "work"}
-		byLibrary := append([]string{own, lead}, a.endpoints(i+1)...)
-		jobs = append(jobs, func() { a.repeat(ctx, a.takeLine, byCommand) },
-			func() { a.repeat(ctx, a.takeLine, byLibrary) })
-	}
-	for i := range a.Seen {
-		i, endpoints := i, a.endpoints(i)
-		if r.plant.has(loyalWatchers) {
-			endpoints = endpoints[:1]
-		}
-		watch := []string{command, "watch", "tick", "--env", appEnv, "--json", "--endpoint",
-			strings.Join(endpoints, ",")}
-		jobs = append(jobs, func() { a.repeat(ctx, func(line string) { a.takeEvent(i, line) }, watch) })
+	return a
+}
+
+// built returns the path of a program of the build.
+func (a *applications) built(name string) string {
+	return filepath.Join(a.run.o.applications, name)
+}
+
+// runAll returns when the context has ended, and all programs with it.
+func (a *applications) runAll(ctx context.Context) {
+	jobs := []func(){func() { a.tick(ctx) }, func() { a.newOperator().operate(ctx) }}
+	for _, p := range a.services() {
+		p := p
+		jobs = append(jobs, func() { a.repeat(ctx, p) })
 	}
 	var all sync.WaitGroup
 	for _, job := range jobs {
@@ -106,7 +102,46 @@ func (r *run) runApplications(ctx context.Context) {
 		}(job)
 	}
 	all.Wait()
-	r.end.Applications = a
+}
+
+// service is a program that is started again whenever it has ended, as by a service manager.
+type service struct {
+	words func() []string
+	take  func(from *process, line string)
+	rest  time.Duration // at most, before a start
+}
+
+// process is one start of a program.
+type process struct {
+	*os.Process
+	killed atomic.Bool // by the operator
+}
+
+func fixed(words ...string) func() []string { return func() []string { return words } }
+
+func (a *applications) services() []service {
+	var all []service
+	for _, c := range a.candidates {
+		c := c
+		take := func(from *process, line string) { a.takeWork(c, from, line) }
+		all = append(all, service{c.words, take, c.rest})
+	}
+	for i := range a.Seen {
+		i, endpoints := i, a.endpoints(i)
+		if a.run.plant.has(loyalWatchers) {
+			endpoints = endpoints[:1]
+		}
+		watch := fixed(a.built("callsign"), "watch", "tick", "--env", appEnv, "--json", "--endpoint",
+			strings.Join(endpoints, ","))
+		take := func(_ *process, line string) { a.takeEvent(i, line) }
+		all = append(all, service{words: watch, take: take})
+	}
+	// A restore would end the lease of the keeper.
+	if !a.run.o.locks {
+		keep := append([]string{a.built(ownProgram), "keep"}, a.endpoints(0)...)
+		all = append(all, service{words: fixed(keep...), take: a.takeKeeperEvent})
+	}
+	return all
 }
 
 // endpoints returns the URLs of all replicas, each program in its own order.
@@ -118,23 +153,26 @@ func (a *applications) endpoints(first int) []string {
 	return urls
 }
 
-// repeat starts a program again whenever it has ended, as a service manager does.
-func (a *applications) repeat(ctx context.Context, take func(line string), words []string) {
+func (a *applications) repeat(ctx context.Context, p service) {
 	path := filepath.Join(a.run.o.dir, "applications.log")
 	log, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
-	if err == nil {
-		defer log.Close()
+	if err != nil {
+		a.run.find("harness", "%v", err)
+		return
 	}
-	for err == nil && wait(ctx, appPause) {
-		err = runProgram(ctx, log, take, words)
-	}
-	if err != nil && ctx.Err() == nil {
-		a.run.find("application", "%s: %v", strings.Join(words[:2], " "), err)
+	defer log.Close()
+	for wait(ctx, appPause+time.Duration(rand.Int63n(int64(p.rest)+1))) {
+		words := p.words()
+		if err := runProgram(ctx, log, p.take, words); err != nil && ctx.Err() == nil {
+			a.run.find("application", "%s: %v; see %s", strings.Join(words, " "), err, path)
+			return
+		}
 	}
 }
 
 // runProgram returns an error unless the program ends as it may during faults.
-func runProgram(ctx context.Context, log *os.File, take func(line string), words []string) error {
+func runProgram(ctx context.Context, log *os.File, take func(*process, string),
+	words []string) error {
 	const unavailable, unknownOutcome = 4, 5
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -145,34 +183,25 @@ func runProgram(ctx context.Context, log *os.File, take func(line string), words
 	if err != nil {
 		return err
 	}
+	started := &process{Process: cmd.Process}
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		take(lines.Text())
+		take(started, lines.Text())
 	}
 	err = cmd.Wait()
-	if code := cmd.ProcessState.ExitCode(); code == unavailable || code == unknownOutcome {
+	code := cmd.ProcessState.ExitCode()
+	if code == unavailable || code == unknownOutcome || started.killed.Load() {
 		return nil
 	}
 	return err
 }
 
-// takeLine reads a line of tests/client/application.
-func (a *applications) takeLine(line string) {
-	var word string
-	var number uint64
-	var at int64
-	if _, err := fmt.Sscan(line, &word, &number, &at); err != nil {
+// takeKeeperEvent reads a line of `application keep`.
+func (a *applications) takeKeeperEvent(_ *process, line string) {
+	var event, at int64
+	if _, err := fmt.Sscanf(line, "event %d %d", &event, &at); err != nil {
 		a.run.find("application", "%q: %v", line, err)
-		return
-	}
-	at -= a.origin
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if word == "event" && number == expired {
-		a.Expiries = append(a.Expiries, at)
-	} else if s, known := a.Work[number]; word == "works" && known {
-		a.Work[number] = span{s.From, at}
-	} else if word == "works" {
-		a.Work[number] = span{at, at}
+	} else if event == expired {
+		a.Expiries = append(a.Expiries, at-a.origin)
 	}
 }
 
@@ -187,18 +216,20 @@ func (a *applications) takeEvent(watcher int, line string) {
 	a.Seen[watcher] = append(a.Seen[watcher], seen)
 }
 
-// write sends a write to a random replica. Returns its revision; 0: it was not acknowledged.
-func (a *applications) write(rng *rand.Rand, what *request) uint64 {
-	l := &link{address: a.run.lab.httpAddress(1 + rng.Intn(a.Replicas)), timeout: beatTimeout}
+// send sends a request to a random replica.
+func (a *applications) send(rng *rand.Rand, what *request, timeout time.Duration) (*answer, error) {
+	l := &link{address: a.run.lab.httpAddress(1 + rng.Intn(a.Replicas)), timeout: timeout}
 	defer l.close()
-	a.mu.Lock()
-	a.Writes++
-	a.mu.Unlock()
-	answer, err := l.do(what)
-	if err != nil || answer.status/100 != 2 {
-		return 0
+	if what.method != "GET" {
+		a.mu.Lock()
+		a.Writes++
+		a.mu.Unlock()
 	}
-	revision, _ := strconv.ParseUint(answer.header.Get("Callsign-Revision"), 10, 64)
+	return l.do(what)
+}
+
+func (a *answer) revision() uint64 {
+	revision, _ := strconv.ParseUint(a.header.Get("Callsign-Revision"), 10, 64)
 	return revision
 }
 
@@ -208,32 +239,8 @@ func (a *applications) tick(ctx context.Context) {
 	for i := 1; wait(ctx, tickEvery); i++ {
 		put := &request{method: "POST", target: "/api/registry?env_id=" + appEnv,
 			body: []byte(fmt.Sprintf(`{"name":"tick","node_id":1,"process_id":%d}`, i))}
-		if revision := a.write(rng, put); revision != 0 {
-			a.Ticks = append(a.Ticks, stamp{revision, a.run.history.now()})
-		}
-	}
-}
-
-// operate removes the name of the last leader.
-func (a *applications) operate(ctx context.Context) {
-	rng := rand.New(rand.NewSource(a.run.o.seed + 1))
-	for wait(ctx, time.Duration(rng.Int63n(int64(removalsWithin)))) {
-		last := uint64(0)
-		a.mu.Lock()
-		for token := range a.Work {
-			if token > last {
-				last = token
-			}
-		}
-		a.mu.Unlock()
-		if _, tried := a.Removals[last]; tried || last == 0 {
-			continue
-		}
-		a.Removals[last] = forever
-		remove := &request{method: "DELETE", target: "/api/registry/" + appName + "?env_id=" + appEnv,
-			headers: [][2]string{{"If-Match", `"` + decimal(last) + `"`}}}
-		if a.write(rng, remove) != 0 {
-			a.Removals[last] = a.run.history.now()
+		if answer, err := a.send(rng, put, beatTimeout); err == nil && answer.status/100 == 2 {
+			a.Ticks = append(a.Ticks, stamp{answer.revision(), a.run.history.now()})
 		}
 	}
 }

@@ -11,7 +11,11 @@ const (
 	answerGapMax = time.Second
 
 	foreignNodeFirst = 1 << 24 // lower ids belong to the clients of this program
-	changesOfLease   = 4       // it begins and ends, and so does its name
+	// A lease begins and ends, and so does its name. A grant counts for the lease that gets it,
+	// whichever command has freed the name.
+	changesOfLease = 4
+	// A candidate that has lost the name before it began may get and release it again.
+	changesAfterDeed = 2
 )
 
 // judgeApplications checks the guarantees of docs/safety.md for leaders, watchers and keepers.
@@ -19,7 +23,7 @@ func judgeApplications(v *verdict, ops []*op, a *applications) {
 	if a == nil {
 		return
 	}
-	a.judgeWork(v)
+	a.judgeTurns(v)
 	if a.MayBeLate {
 		return
 	}
@@ -35,28 +39,6 @@ func judgeApplications(v *verdict, ops []*op, a *applications) {
 	for _, at := range a.Expiries {
 		if health.hasMajority(span{at - int64(keepTTL), at}) {
 			v.find("keeper", "its lease ended at %v, although a majority answered", time.Duration(at))
-		}
-	}
-}
-
-// judgeWork checks that leaders work one after the other, in the order of their tokens. One whose
-// name was removed may go on for one lease.
-func (a *applications) judgeWork(v *verdict) {
-	for token, work := range a.Work {
-		removed, tried := a.Removals[token]
-		if tried && work.To-int64(leadTTL) > removed {
-			v.find("overlap", "leader %d worked for %v after its name was removed", token,
-				time.Duration(work.To-removed))
-		}
-		allowed := int64(0)
-		if tried {
-			allowed = int64(leadTTL)
-		}
-		for later, next := range a.Work {
-			if later > token && work.To-next.From > allowed {
-				v.find("overlap", "leader %d worked for %v after leader %d had begun at %v", token,
-					time.Duration(work.To-next.From), later, time.Duration(next.From))
-			}
 		}
 	}
 }
@@ -132,5 +114,6 @@ func (a *applications) changesAtMost(streams []*stream) uint64 {
 			}
 		}
 	}
-	return a.Writes + changesOfLease*uint64(len(ends)+2*candidatesOfKind+1)
+	leases := len(ends) + 2*candidatesOfKind + 1
+	return a.Writes + uint64(changesOfLease*leases+changesAfterDeed*len(a.Deeds))
 }

@@ -351,7 +351,8 @@ func judgeSameReplica(v *verdict, ops []*op) {
 // or to the end of a lease. If a write was applied twice, or a refused one was
 // applied, there are more revisions than changes.
 func judgeRevisionCount(v *verdict, ops []*op, end ending) {
-	if end.Revision == 0 {
+	// A run with --locks has no operations, and its restores raise the revision.
+	if end.Revision == 0 || len(ops) == 0 {
 		return
 	}
 	var acknowledged, high uint64

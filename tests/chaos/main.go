@@ -27,7 +27,10 @@
 //	workload.go   clients that read and write names; claimants.go: that claim
 //	              names; nodes.go: that have leases; streams.go: that watch;
 //	              mirrors.go: that look names up in memory
-//	applications.go  real programs that lead, watch and keep a lease
+//	applications.go  real programs that lead, watch and keep a lease; candidates.go:
+//	              those that lead; operator.go: what is done to them
+//	locks.go      a run with only these candidates, of all clients; candidate/ has
+//	              the programs in Go and Python
 //	history.go    the operations of all clients
 //	model.go      the registry as a state machine, for porcupine
 //	judge*.go     the checks
@@ -64,6 +67,8 @@ type options struct {
 	released     string
 	mirror       string
 	applications string
+	candidates   string
+	locks        bool
 	replicas     int
 	seconds      int
 	seed         int64
@@ -96,6 +101,10 @@ func parse() *options {
 		"the program tests/client/lookups: some names are looked up with it, in the memory of a client")
 	flag.StringVar(&o.applications, "applications", "",
 		"the absolute path of a build folder: its callsign and tests/client/application are run too")
+	flag.StringVar(&o.candidates, "candidates", "",
+		"the absolute path of the programs of tests/chaos/candidate/build, for --locks and --self-test")
+	flag.BoolVar(&o.locks, "locks", false,
+		"only run candidates of all clients, and an operator who also restores backups")
 	flag.IntVar(&o.replicas, "replicas", 3, "3 or 5")
 	flag.IntVar(&o.seconds, "seconds", 25, "how long faults happen")
 	flag.Int64Var(&o.seed, "seed", 0,
@@ -127,6 +136,10 @@ func parse() *options {
 		usage("--seconds must be from 1 to 3600")
 	case o.netns != "auto" && o.netns != "yes" && o.netns != "no":
 		usage("--netns must be auto, yes or no")
+	case (o.locks || o.selfTest) && (o.applications == "" || o.candidates == ""):
+		usage("--locks and --self-test need --applications and --candidates")
+	case o.locks && o.released != "":
+		usage("--locks needs replicas of this version")
 	case !o.plant.known():
 		usage("--plant: unknown bug: %s", o.plant)
 	}
@@ -218,6 +231,7 @@ func enter(o *options) int {
 func runNamespaced(o *options, extra ...string) (int, error) {
 	args := []string{"--inside", "--netns=yes", "--bin", o.bin, "--dir", o.dir,
 		"--released=" + o.released, "--mirror=" + o.mirror, "--applications=" + o.applications,
+		"--candidates=" + o.candidates, "--locks=" + strconv.FormatBool(o.locks),
 		"--replicas", strconv.Itoa(o.replicas), "--seconds", strconv.Itoa(o.seconds),
 		"--seed", strconv.FormatInt(o.seed, 10), "--faults", o.faults,
 		"--self-test=" + strconv.FormatBool(o.selfTest), "--links=" + strconv.FormatBool(o.links),

@@ -136,6 +136,9 @@ func (r *run) possible(kinds []*fault) []*fault {
 func (r *run) prepare(kinds []*fault) error {
 	rng := rand.New(rand.NewSource(r.o.seed))
 	thresholds := []int{32, 100, 400, 2000}
+	if r.o.locks {
+		thresholds = thresholds[:2] // such a run has only some hundred entries
+	}
 	r.snapshotThreshold = thresholds[rng.Intn(len(thresholds))]
 	r.snapshotTrailing = 1 + rng.Intn(r.snapshotThreshold)
 	has := map[string]bool{}
@@ -195,6 +198,9 @@ func (r *run) phases(ctx context.Context, kinds []*fault) error {
 	}
 	r.note("a new cluster of %d replicas was ready after %d ms", r.o.replicas, took.Milliseconds())
 	r.noteDisturbance(0, r.history.now())
+	if r.o.locks {
+		return r.lockPhases(ctx, kinds)
+	}
 	if r.o.mirror != "" {
 		if err := r.startMirror(); err != nil {
 			return err
@@ -270,8 +276,22 @@ func (r *run) load(ctx context.Context, kinds []*fault) {
 		begin(&nodes, func() { n.live(working, dying) })
 	}
 	if r.o.applications != "" {
-		begin(&busy, func() { r.runApplications(working) })
+		r.end.Applications = r.newApplications()
+		begin(&busy, func() { r.end.Applications.runAll(working) })
 	}
+	r.strikeAndHeal(ctx, kinds)
+	close(dying)
+	// Without faults all leases end in time. Clients continue until then, because their later
+	// look-ups show whether the names were removed.
+	calm := time.Now().Add(time.Duration(leaseTTLMs+leaseTTLSpan)*time.Millisecond + leaseSlack)
+	nodes.Wait()
+	wait(ctx, time.Until(calm))
+	rest()
+	busy.Wait()
+}
+
+// strikeAndHeal lets the faults happen, and waits until the cluster is ready again.
+func (r *run) strikeAndHeal(ctx context.Context, kinds []*fault) {
 	striking, stop := context.WithTimeout(ctx, r.length)
 	if r.o.scenario != nil {
 		r.strikeLink(striking)
@@ -285,14 +305,6 @@ func (r *run) load(ctx context.Context, kinds []*fault) {
 		r.find("liveness", "the cluster was not ready again after all faults had ended: %v", err)
 	}
 	r.note("ready again after %d ms", r.healed.Milliseconds())
-	close(dying)
-	// Without faults all leases end in time. Clients continue until then, because their later
-	// look-ups show whether the names were removed.
-	calm := time.Now().Add(time.Duration(leaseTTLMs+leaseTTLSpan)*time.Millisecond + leaseSlack)
-	nodes.Wait()
-	wait(ctx, time.Until(calm))
-	rest()
-	busy.Wait()
 }
 
 // conclude checks logs, coverage and history, and completes the verdict.
@@ -304,21 +316,12 @@ func (r *run) conclude(kinds []*fault) {
 	if len(kinds) > 0 && r.nemesis.count() < min {
 		r.find("harness", "only %d faults happened; expected at least %d", r.nemesis.count(), min)
 	}
-	answered := map[int]int{}
-	for _, o := range r.history.ops {
-		if o.Outcome == decided {
-			answered[o.By]++
-		}
-	}
-	for id := 1; id <= r.o.replicas; id++ {
-		if answered[id] < 10*r.o.seconds && (r.linkCut == nil || r.linkCut.victim != id) {
-			r.find("harness", "replica %d answered only %d operations", id, answered[id])
-		}
-	}
 	if r.linkCut != nil && r.linkCut.end > 0 {
 		r.o.scenario.judge(r, r.linkCut)
 	}
-	r.judgeCoverage()
+	if !r.o.locks {
+		r.judgeCoverage()
+	}
 	v := judge(r.history.ops, r.end, r.o.dir)
 	r.mu.Lock()
 	r.verdict.findings = append(r.verdict.findings, v.findings...)
@@ -371,7 +374,7 @@ func (r *run) features() map[string]int {
 		n["events"] += len(s.Events)
 	}
 	if a := r.end.Applications; a != nil {
-		n["leaderships"], n["removals"] = len(a.Work), len(a.Removals)
+		n["leaderships"], n["removals"] = len(a.Turns), len(a.Deeds)
 		n["ticks_judged"] = len(a.judgedTicks(a.healthOf(r.history.ops)))
 	}
 	return n
@@ -380,6 +383,17 @@ func (r *run) features() map[string]int {
 // judgeCoverage reports checks that had nothing to judge in a run of at least
 // coverageSeconds: passing them would prove nothing.
 func (r *run) judgeCoverage() {
+	answered := map[int]int{}
+	for _, o := range r.history.ops {
+		if o.Outcome == decided {
+			answered[o.By]++
+		}
+	}
+	for id := 1; id <= r.o.replicas; id++ {
+		if answered[id] < 10*r.o.seconds && (r.linkCut == nil || r.linkCut.victim != id) {
+			r.find("harness", "replica %d answered only %d operations", id, answered[id])
+		}
+	}
 	n := r.features()
 	for _, what := range []string{"leases_judged", "batches", "batches_refused", "claims", "lists",
 		"heartbeats", "replays", "events"} {
@@ -397,30 +411,45 @@ func (r *run) judgeCoverage() {
 
 func (r *run) found(kind string) bool { return r.verdict.counts[kind] > 0 }
 
-// summary returns the figures of the run, as one line.
-func (r *run) summary() string {
+// listCounts returns " (a 1, b 2)", or nothing if there are no counts.
+func listCounts(counts map[string]int) string {
+	if len(counts) == 0 {
+		return ""
+	}
+	var texts []string
+	for name, n := range counts {
+		texts = append(texts, fmt.Sprintf("%s %d", name, n))
+	}
+	sort.Strings(texts)
+	return " (" + strings.Join(texts, ", ") + ")"
+}
+
+func (r *run) summaryOfRequests() string {
 	outcomes := map[outcome]int{}
 	for _, o := range r.history.ops {
 		outcomes[o.Outcome]++
 	}
-	struck := r.nemesis.struck
-	kinds := make([]string, 0, len(struck))
-	for name, n := range struck {
-		kinds = append(kinds, fmt.Sprintf("%s %d", name, n))
-	}
-	sort.Strings(kinds)
-	text := fmt.Sprintf("seed=%d replicas=%d netns=%s seconds=%d ops=%d decided=%d refused=%d "+
-		"unknown=%d revision=%d leader_terms=%d digests_compared=%d ready_after_ms=%d faults=%d",
-		r.o.seed, r.o.replicas, r.o.netns, r.o.seconds, len(r.history.ops), outcomes[decided],
-		outcomes[refused], outcomes[unknown], r.end.Revision, r.watcher.leaderTerms(),
-		r.watcher.compared, r.healed.Milliseconds(), r.nemesis.count())
-	if len(kinds) > 0 {
-		text += " (" + strings.Join(kinds, ", ") + ")"
-	}
+	text := fmt.Sprintf(" ops=%d decided=%d refused=%d unknown=%d", len(r.history.ops),
+		outcomes[decided], outcomes[refused], outcomes[unknown])
 	features := r.features()
 	for _, what := range []string{"batches", "claims", "keys_resolved", "replays", "leases_judged",
 		"events", "leaderships", "removals", "ticks_judged"} {
 		text += fmt.Sprintf(" %s=%d", what, features[what])
+	}
+	return text
+}
+
+// summary returns the figures of the run, as one line.
+func (r *run) summary() string {
+	text := fmt.Sprintf("seed=%d replicas=%d netns=%s seconds=%d revision=%d leader_terms=%d "+
+		"digests_compared=%d ready_after_ms=%d faults=%d", r.o.seed, r.o.replicas, r.o.netns,
+		r.o.seconds, r.end.Revision, r.watcher.leaderTerms(), r.watcher.compared,
+		r.healed.Milliseconds(), r.nemesis.count())
+	text += listCounts(r.nemesis.struck)
+	if r.o.locks {
+		text += r.end.Applications.summary()
+	} else {
+		text += r.summaryOfRequests()
 	}
 	if n := r.tallies["from memory"]; n > 0 {
 		text += fmt.Sprintf(" from_memory=%d", n)

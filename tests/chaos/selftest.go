@@ -30,6 +30,7 @@ const (
 	staleMirrors     plant = "stale-mirrors"      // a mirror reports an age of 0
 	deafLeaders      plant = "deaf-leaders"       // a leader does not notice that its name is gone
 	loyalWatchers    plant = "loyal-watchers"     // a watcher stays with its replica
+	earlyGrant       plant = "early-grant"        // a lock whose name is removed passes on without a release
 )
 
 // plants has all simulated bugs, with the kinds of findings that the judge has to
@@ -41,7 +42,7 @@ var plants = map[plant][]string{
 	// A heartbeat that is acknowledged after the lease has ended is not linearizable.
 	earlyExpiry: {"linearizability"},
 	lateExpiry:  {"lease"}, lostEvents: {"watch"}, staleMirrors: {"real-time"},
-	deafLeaders: {"overlap"}, loyalWatchers: {"behind"},
+	deafLeaders: {"loss"}, loyalWatchers: {"behind"}, earlyGrant: {"overlap"},
 }
 
 const (
@@ -157,6 +158,16 @@ func (p plant) sendLateHeartbeats(r *run, beat *op) {
 	}
 }
 
+// releaseEarly ends the ticket of a holder whose name was removed, and keeps no record of that.
+func (p plant) releaseEarly(o *operator, t *target) {
+	if !p.has(earlyGrant) {
+		return
+	}
+	body := fmt.Sprintf(`{"node_id":%d,"release":[{"env_id":%s,"name":%q,"process_id":%d}]}`,
+		t.entry.Node, appEnv, t.name, t.entry.Process)
+	o.send(o.rng, &request{method: "POST", target: "/api/locks", body: []byte(body)}, clientTimeout)
+}
+
 // dropsEvent tells whether the bug omits an event of a stream.
 func (p plant) dropsEvent(e *event) bool {
 	return p.has(lostEvents) && e.Type == eventPut && rand.Intn(lostEventRate) == 0
@@ -183,6 +194,7 @@ func selfTest(ctx context.Context, o *options) int {
 		{secondSpawner + "+" + earlyExpiry, "none", 4},
 		{halfBatches + "+" + lateExpiry + "+" + lostEvents, "none", 4},
 		{deafLeaders + "+" + loyalWatchers, "long-pause", 12},
+		{earlyGrant, "none", 6},
 	}
 	status := exitPass
 	for i, s := range runs {
@@ -205,6 +217,7 @@ func tryPlantedRun(ctx context.Context, o *options, number int, s plantedRun) (b
 	for try := 0; try < plantTriesMax; try++ {
 		mine := *o
 		mine.plant, mine.faults, mine.seconds = s.plant, s.faults, s.seconds
+		mine.locks = s.plant.has(earlyGrant)
 		mine.seed = o.seed + int64(try)
 		mine.dir = filepath.Join(o.dir, fmt.Sprintf("self-test-%d-%d", number, try))
 		if err := os.MkdirAll(mine.dir, 0o755); err != nil {

@@ -1,0 +1,7 @@
+module callsign/tests/chaos/candidate
+
+go 1.19
+
+require callsign.example/callsign v0.0.0
+
+replace callsign.example/callsign => ../../../client/go

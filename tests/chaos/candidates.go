@@ -1,0 +1,125 @@
+package main
+
+import (
+	"fmt"
+	"math/rand"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+const (
+	candidatesOfKind = 2                       // in an ordinary run
+	restMax          = 1500 * time.Millisecond // as in candidate/main.go
+)
+
+// lockNames are few enough for queues, and enough for gaps in which released candidates can win.
+var lockNames = []string{appName, "lock/1", "lock/2"}
+
+// candidate is a program that competes for names, and prints when it works.
+type candidate struct {
+	kind string
+	// It uses no lock, or may not: its client is of the last release, or the replicas begin with it.
+	released bool
+	words    func() []string
+	rest     time.Duration
+}
+
+// turn is the work of one process with one fencing token.
+type turn struct {
+	Name     string `json:"name"`
+	Token    uint64 `json:"token"`
+	Node     uint64 `json:"node,omitempty"` // only of a session, which has further turns
+	Kind     string `json:"kind"`
+	Released bool   `json:"released,omitempty"`
+	span
+
+	process *process
+}
+
+func (t *turn) String() string {
+	return fmt.Sprintf("%s with token %d of %s (%.3f-%.3f s)", t.Kind, t.Token, t.Name,
+		float64(t.From)/1e9, float64(t.To)/1e9)
+}
+
+// runWords returns the command line of `callsign run`, up to the command.
+func (a *applications) runWords(callsign, name string, first int) []string {
+	return []string{callsign, "run", name, "--env", appEnv, "--ttl", leadTTL.String(), "--endpoint",
+		strings.Join(a.endpoints(first), ","), "--"}
+}
+
+// candidatesInC compete for appName, beside the other clients of an ordinary run.
+func (a *applications) candidatesInC() []*candidate {
+	lead := "lead"
+	if a.run.plant.has(deafLeaders) {
+		lead = "stubborn"
+	}
+	var all []*candidate
+	own, released := a.built(ownProgram), a.run.o.released != ""
+	for i := 0; i < candidatesOfKind; i++ {
+		byCommand := append(a.runWords(a.built("callsign"), appName, i), own, "work")
+		byLibrary := append([]string{own, lead}, a.endpoints(i+1)...)
+		all = append(all, &candidate{kind: "run", released: released, words: fixed(byCommand...)},
+			&candidate{kind: "c-lead", released: released, words: fixed(byLibrary...)})
+	}
+	return all
+}
+
+// allCandidates returns one of each kind. The self-test has none of the last release.
+func (a *applications) allCandidates() []*candidate {
+	path := func(name string) string { return filepath.Join(a.run.o.candidates, name) }
+	var all []*candidate
+	add := func(kind string, words func() []string, rest time.Duration) {
+		all = append(all, &candidate{kind, strings.HasPrefix(kind, "released-"), words, rest})
+	}
+	addLoop := func(program, mode string) {
+		endpoints := "CALLSIGN_ENDPOINTS=" + strings.Join(a.endpoints(len(all)), ",")
+		words := append([]string{"env", endpoints, path(program), mode}, lockNames...)
+		add(program+"-"+mode, fixed(words...), 0)
+	}
+	addRun := func(kind, callsign string) {
+		add(kind, func() []string {
+			name := lockNames[rand.Intn(len(lockNames))]
+			return append(a.runWords(callsign, name, rand.Intn(a.Replicas)), path("go"), "work", name)
+		}, restMax)
+	}
+	// These have only long turns, and only appName.
+	addLibrary := func(kind, program string) {
+		add(kind, fixed(append([]string{program, "lead"}, a.endpoints(len(all))...)...), 2*restMax)
+	}
+	addRun("run", a.built("callsign"))
+	addLibrary("c-lead", a.built(ownProgram))
+	addLoop("go", "lead")
+	addLoop("go", "lock")
+	addLoop("go", "http")
+	addLoop("python", "lead")
+	addLoop("python", "lock")
+	if !a.run.o.selfTest {
+		addRun("released-run", path("released-callsign"))
+		addLibrary("released-c-lead", path("released-application"))
+		addLoop("released-go", "lead")
+		addLoop("released-python", "lead")
+	}
+	return all
+}
+
+// takeWork reads "works TOKEN TIME NAME NODE". tests/client/application omits the last two.
+func (a *applications) takeWork(c *candidate, from *process, line string) {
+	t := &turn{Name: appName, Kind: c.kind, Released: c.released, process: from}
+	n, err := fmt.Sscanf(line, "works %d %d %s %d", &t.Token, &t.To, &t.Name, &t.Node)
+	if n != 2 && err != nil {
+		a.run.find("application", "%s: %q: %v", c.kind, line, err)
+		return
+	}
+	t.To -= a.origin
+	t.From = t.To
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i := len(a.Turns) - 1; i >= 0; i-- {
+		if known := a.Turns[i]; known.process == from && known.Token == t.Token && known.Name == t.Name {
+			known.To = t.To
+			return
+		}
+	}
+	a.Turns = append(a.Turns, t)
+}

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"fmt"
+	"time"
+)
+
+// judgeTurns checks the guarantees for holders in docs/safety.md, "Leaders".
+func (a *applications) judgeTurns(v *verdict) {
+	for i, t := range a.Turns {
+		a.judgeLoss(v, t)
+		a.judgeToken(v, t)
+		for _, other := range a.Turns[:i] {
+			switch {
+			case other.Name != t.Name:
+			case other.Token == t.Token:
+				v.find("token", "two holders have the same token: %v, and %v", other, t)
+			case other.Token < t.Token:
+				a.judgeOrder(v, other, t)
+			default:
+				a.judgeOrder(v, t, other)
+			}
+		}
+	}
+}
+
+// concerns tells whether the deed is about the turn's entry or node, or about all names.
+func (d *deed) concerns(t *turn) bool {
+	aimed := d.Name == t.Name && d.Token == t.Token
+	switch d.Action {
+	case removeName, replaceName:
+		return aimed
+	case shortenLease, beginIncarnation, revokeLease:
+		return aimed || d.Node == t.Node
+	case removeEnvironment, restoreBackup:
+		return true
+	}
+	return false
+}
+
+// mayHaveHit tells whether the deed may have affected the turn before a time. It has not affected a
+// grant that followed it.
+func (d *deed) mayHaveHit(t *turn, before int64) bool {
+	return d.concerns(t) && d.Sent < before && (d.Done == forever || t.Token <= d.Revision)
+}
+
+// hasEnded tells whether the turn definitely had no name any more when the deed was acknowledged.
+func (d *deed) hasEnded(t *turn) bool {
+	return d.concerns(t) && d.Action != shortenLease && d.Done != forever && t.From < d.Sent
+}
+
+// judgeLoss checks that a holder stops within one lease after its name was taken away.
+func (a *applications) judgeLoss(v *verdict, t *turn) {
+	for _, d := range a.Deeds {
+		if d.hasEnded(t) && t.To-d.Done > int64(leadTTL) {
+			v.find("loss", "%v worked for %v after: %v", t, time.Duration(t.To-d.Done), d)
+			return
+		}
+	}
+}
+
+// judgeOrder checks that the holder with the lower token had stopped when the other one began. The
+// holder of a lock may work for one more lease only if its node was deleted; a leader without a
+// lock also if its name or lease was taken away in any other way.
+func (a *applications) judgeOrder(v *verdict, first, next *turn) {
+	allowed, deeds := int64(0), ""
+	for _, d := range a.Deeds {
+		if !d.mayHaveHit(first, next.From) {
+			continue
+		}
+		deeds += fmt.Sprintf("; before: %v", d)
+		if first.Released || d.Action == revokeLease {
+			allowed = int64(leadTTL)
+		}
+	}
+	switch {
+	case first.To-next.From <= allowed:
+	case first.From > next.To:
+		v.find("token", "the token fell: %v followed %v%s", first, next, deeds)
+	default:
+		v.find("overlap", "%v worked for %v after %v had begun%s", first,
+			time.Duration(first.To-next.From), next, deeds)
+	}
+}
+
+// judgeToken checks that the name of an undisturbed holder is registered, at the revision that is
+// its token.
+func (a *applications) judgeToken(v *verdict, t *turn) {
+	for _, l := range a.Lookups {
+		during := l.Name == t.Name && t.From < l.From && l.To < t.To
+		if during && l.Revision != t.Token && !a.mayBeDisturbed(t, l.To) {
+			v.find("token", "%v worked while its name had revision %d, at %v", t, l.Revision,
+				time.Duration(l.To))
+		}
+	}
+}
+
+func (a *applications) mayBeDisturbed(t *turn, before int64) bool {
+	for _, d := range a.Deeds {
+		if d.mayHaveHit(t, before) {
+			return true
+		}
+	}
+	return false
+}
