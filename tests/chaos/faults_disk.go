@@ -38,6 +38,8 @@ func withoutTmpfs(r *run) string {
 // System calls that write to the disk, for the log and for snapshots.
 const diskCalls = "io_submit,fsync,fdatasync,pwrite64,pwritev,pwritev2"
 
+const detachMax = 2 * time.Second
+
 // inject lets strace delay or fail the disk writes of a running daemon. `how`
 // is an option of strace's inject. The returned function ends it.
 func (n *nemesis) inject(r *replica, how string) (func(), error) {
@@ -60,7 +62,10 @@ func (n *nemesis) inject(r *replica, how string) (func(), error) {
 	}
 	undo := func() {
 		cmd.Process.Signal(syscall.SIGTERM)
+		// If the daemon exits at this moment, strace can wait for one of its threads for ever.
+		stuck := time.AfterFunc(detachMax, func() { cmd.Process.Kill() })
 		cmd.Wait()
+		stuck.Stop()
 	}
 	for deadline := time.Now().Add(3 * time.Second); ; {
 		said, _ := os.ReadFile(attached.Name())
