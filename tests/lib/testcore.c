@@ -170,6 +170,8 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         break;
     case SERVICE_LAST:
     case SERVICE_CATCH_UP:
+    case SERVICE_LOCKS:
+    case SERVICE_LOCKS_WAIT:
         CHECK(!"a request that tests/cluster covers");
         break;
     case SERVICE_LIST:
