@@ -174,6 +174,8 @@ class AsyncSession(Activity):
                 return await self._try_lock(lock)
             return await self._acquire(lock, wait)
         except (Conflict, TimeoutError) as error:
+            if isinstance(error, Conflict) and error.code not in ("name_taken", "name_claimed"):
+                raise
             why = self.error or str(error) or "a holder may still work, or no replica responds"
             raise TimeoutError(f"the lock {lock.name!r} was not granted in time: {why}") from None
 
