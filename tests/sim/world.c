@@ -172,7 +172,7 @@ static void draw_tuning(struct world *w)
         t->election_timeout_ms = 1000;
         t->heartbeat_ms = 100;
         t->latency_us = CHOOSE(w, 40000, 120000, 160000);
-        t->op_gap_us = t->latency_us / 16;
+        t->op_gap_us = t->latency_us / 32;
         t->burst_max = 1;
         t->calm_us = SECONDS(4);
     }
