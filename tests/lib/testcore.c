@@ -145,6 +145,18 @@ static void find_name(const struct testcore *core, struct service_request *r)
     }
 }
 
+static struct service_metrics *make_metrics(uint64_t revision)
+{
+    struct service_metrics *m = mem_zalloc(1, sizeof(*m));
+
+    m->term = 3;
+    m->revision = revision;
+    m->guard_hits[6] = 2;
+    m->loop_stall_max_us = 1500;
+    m->loop_cpu_max_us = 700;
+    return m;
+}
+
 static void respond(struct testcore *core, struct service_request *r, enum err fail, bool ready)
 {
     const struct command *c = &r->command;
@@ -207,12 +219,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         r->cluster = describe(core, ready);
         break;
     case SERVICE_METRICS:
-        r->metrics = mem_zalloc(1, sizeof(*r->metrics));
-        r->metrics->term = 3;
-        r->metrics->revision = r->revision;
-        r->metrics->guard_hits[6] = 2;
-        r->metrics->loop_stall_max_us = 1500;
-        r->metrics->loop_cpu_max_us = 700;
+        r->metrics = make_metrics(r->revision);
         break;
     }
     service_answer(r);
