@@ -231,6 +231,7 @@ void registry_change_entry(struct registry *r, const struct registry_change *cha
     const struct owner owner = {c->node_id, c->process_id, revision};
 
     if (c->op == COMMAND_REMOVE) {
+        CHECK(change->held != NULL);
         remove_entry(r, change, revision);
     } else if (change->held != NULL) {
         replace_owner(r, change, &owner);
