@@ -22,7 +22,10 @@ static void replace_tokens(struct server_thread *t)
     t->host.tokens = token_vault_combine(t->file_tokens, &t->host.vault,
                                          service_time_s(t->host.service), &t->tokens_period);
     t->host.tokens_changes = t->host.vault_changes;
-    ended = before != NULL ? watches_renew(&t->hub) : 0;
+    if (before == NULL) {
+        return; /* the first ones: no request has begun, and the thread may not be set up */
+    }
+    ended = watches_renew(&t->hub);
     request_renew_tokens(&t->host);
     tokens_release(before);
     if (ended > 0) {
