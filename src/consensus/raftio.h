@@ -55,6 +55,7 @@ struct raftio_peer {
     struct raftio_outgoing outgoing;
     struct raftio_incoming incoming;
     raft_index commit_sent; /* highest commit index sent to this peer */
+    raft_index commit_owed; /* to be pushed after its next acknowledgement; 0: none */
 };
 
 /* Which Raft messages may pass. A replica that may have lost its data is restricted
@@ -123,7 +124,8 @@ void raftio_drained(struct raftio *x, uint64_t id);
 void raftio_turn(struct raftio *x);
 
 /* Sends the commit index to a follower immediately instead of with the next heartbeat, as an
- * AppendEntries without entries. A leader may send that at any time. */
+ * AppendEntries without entries. A leader may send that at any time. If the follower has not
+ * acknowledged the committed entries yet, it gets the index as soon as it has. */
 void raftio_push_commit(struct raftio *x, uint64_t to);
 
 /* The address of replica `id` in libraft's messages. It is only a name, so that a replica can move

@@ -284,12 +284,35 @@ void raftio_push_commit(struct raftio *x, uint64_t to)
     if (match == 0 || p == NULL || p->commit_sent >= r->commit_index) {
         return;
     }
+    /* The message commits only what the follower has acknowledged (R12). */
+    if (match < r->commit_index) {
+        p->commit_owed = r->commit_index;
+    }
+    if (match <= p->commit_sent) {
+        return;
+    }
     m.append_entries.term = r->current_term;
     m.append_entries.prev_log_index = match;
     m.append_entries.prev_log_term = guard_term_of(r, match);
     m.append_entries.leader_commit = r->commit_index;
     if (m.append_entries.prev_log_term != 0) {
         send_append_entries(x, &m);
+    }
+}
+
+/* Completes a push to a follower that was not in the majority of that commit. */
+static void push_owed_commit(struct raftio *x, uint64_t to)
+{
+    struct raftio_peer *p = peer_of(x, to);
+    raft_index owed;
+
+    if (p == NULL) {
+        return;
+    }
+    owed = p->commit_owed;
+    p->commit_owed = 0;
+    if (p->commit_sent < owed) {
+        raftio_push_commit(x, to);
     }
 }
 
@@ -369,6 +392,9 @@ void raftio_net_hand_over(struct raftio *x, struct raft_message *m)
     g->context = GUARD_NONE;
     guard_track_configuration(g);
     guard_start_leadership(g);
+    if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
+        push_owed_commit(x, m->server_id);
+    }
 }
 
 static void deliver(struct raftio *x, struct raft_message *m)

@@ -203,6 +203,30 @@ static void a_read_does_not_wait_for_an_earlier_round(void **state)
     }
 }
 
+/* The other two replicas commit the write first. The follower does not wait for a heartbeat. */
+static void the_slowest_follower_serves_a_read_once_it_has_the_entry(void **state)
+{
+    enum { DISK_MS = 8, ROUNDS = 20 };
+    struct node *leader = begin(200);
+    struct node *slow = &w->nodes[(leader->index + 1) % 3];
+
+    (void)state;
+    slow->disk.slow_us = MS(DISK_MS);
+    slow->disk.slow_until_us = UINT64_MAX;
+    for (unsigned i = 0; i < ROUNDS; i++) {
+        struct call *read;
+
+        write_steadily(leader, 1);
+        finish(leader);
+        read = &calls[begun++];
+        *read = (struct call){.began_us = w->now_us};
+        clients_read(slow, "name", TIMEOUT_MS, &read->done, &read->err);
+        finish(leader);
+    }
+    assert_int_equal(count_with(ERR_OK), 2 * ROUNDS);
+    assert_in_range(longest_ms(), DISK_MS / 2, DISK_MS + 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -212,6 +236,7 @@ int main(void)
         cmocka_unit_test_teardown(a_leader_without_a_majority_fills_the_window_once, end),
         cmocka_unit_test_teardown(a_refusal_waits_for_the_entries_in_flight, end),
         cmocka_unit_test_teardown(a_read_does_not_wait_for_an_earlier_round, end),
+        cmocka_unit_test_teardown(the_slowest_follower_serves_a_read_once_it_has_the_entry, end),
     };
 
     return cmocka_run_group_tests_name("window, directed", tests, NULL, NULL);
