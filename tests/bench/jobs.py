@@ -251,8 +251,10 @@ def run(options: Options, folder: pathlib.Path) -> None:
             page.say(scale_table(measured["scale"]))
 
     synced_ms = sync_ms(folder)
-    page.say(f"Medians of {options.runs} runs through the {options.through}; rates are measured "
-             f"for {options.seconds} s. One `fdatasync` takes {report.figure(synced_ms)} ms.")
+    idle = ", with `--let-idle`" if options.let_idle else ""
+    page.say(f"Medians of {options.runs} runs through the {options.through}{idle}; rates are "
+             f"measured for {options.seconds} s. "
+             f"One `fdatasync` takes {report.figure(synced_ms)} ms.")
     every = [by_system for table in measured.values() for by_system in table.values()]
     for problem in problems(every, SYSTEMS):
         page.say(f"{problem}.")
