@@ -253,6 +253,13 @@ def test_the_status_is_that_of_the_command(folder):
     assert not processes_in(folder)
 
 
+def test_the_command_gets_exactly_the_descriptors_of_the_caller(folder):
+    with socket.socket() as passed:
+        done = run(folder, "run", "--", "sh", "-c", "ls /proc/$$/fd; true",
+                   pass_fds=[passed.fileno()])
+        assert sorted(map(int, done.stdout.split())) == [0, 1, 2, passed.fileno()]
+
+
 def test_a_seed_repeats_the_faults(folder):
     def faults(seed):
         script = "callsign put a 1 1 --timeout 30 && sleep 8"

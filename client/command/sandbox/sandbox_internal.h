@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/resource.h>
+#include <sys/select.h>
 #include <sys/types.h>
 
 #include "client/callsign.h"
@@ -69,6 +70,7 @@ struct sandbox {
     uint64_t muted_node;
 
     struct rlimit files; /* of the caller, which the command of `run` gets */
+    fd_set inherited;    /* the caller's descriptors, which it gets too */
 
     int signals;   /* a signalfd */
     int parent;    /* a pipe that ends with the first process; -1: that does not matter any more */

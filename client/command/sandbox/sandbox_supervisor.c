@@ -282,6 +282,27 @@ static bool announce(struct sandbox *s)
     return is_done || sandbox_fail(s, "cannot pass the endpoints on: %s", strerror(errno));
 }
 
+static void note_inherited(struct sandbox *s)
+{
+    FD_ZERO(&s->inherited);
+    for (int fd = 0; fd < FD_SETSIZE; fd++) {
+        if (fcntl(fd, F_GETFD) >= 0) {
+            FD_SET(fd, &s->inherited);
+        }
+    }
+}
+
+/* libcurl 7.88 opens a socket pair without close-on-exec for each connection. The supervisor has
+ * far fewer than FD_SETSIZE descriptors when the command starts. */
+static void close_own_descriptors(const struct sandbox *s)
+{
+    for (int fd = 0; fd < FD_SETSIZE; fd++) {
+        if (!FD_ISSET(fd, &s->inherited)) {
+            (void)close(fd);
+        }
+    }
+}
+
 /* The command joins `group`, that of the first process, and so gets its terminal. */
 static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
 {
@@ -291,6 +312,7 @@ static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
         if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) {
             _exit(SANDBOX_RUN_FAILED);
         }
+        close_own_descriptors(s);
         (void)setpgid(0, group);
         (void)setrlimit(RLIMIT_NOFILE, &s->files);
         (void)signal(SIGPIPE, SIG_DFL);
@@ -357,6 +379,7 @@ static int supervise(struct sandbox *s, struct sandbox_schedule *schedule, const
 
     (void)(s->o->detach ? setsid() : setpgid(0, 0));
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    note_inherited(s);
     raise_file_limit(s);
     s->signals = signalfd(-1, &handled, SFD_NONBLOCK | SFD_CLOEXEC);
     is_up = (s->signals >= 0 || sandbox_fail(s, "signalfd: %s", strerror(errno))) &&
