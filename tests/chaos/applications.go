@@ -22,9 +22,8 @@ import (
 // disturbs the holders (operator.go), a `callsign watch` for each replica, and a keeper. They use
 // an environment that the other clients do not.
 
-// tests/client/application.c has the same environment, name and leases.
+// tests/client/application.c has the same name and leases.
 const (
-	appEnv   = "3"
 	appName  = "leader"
 	leadTTL  = 3 * time.Second
 	keepTTL  = 6 * time.Second
@@ -81,6 +80,14 @@ func (r *run) newApplications() *applications {
 	return a
 }
 
+// env returns the environment. Guests of lunatic are always in 1, which is free only with --locks.
+func (a *applications) env() string {
+	if a.run.o.locks {
+		return "1"
+	}
+	return "3"
+}
+
 // built returns the path of a program of the build.
 func (a *applications) built(name string) string {
 	return filepath.Join(a.run.o.applications, name)
@@ -109,6 +116,8 @@ type service struct {
 	words func() []string
 	take  func(from *process, line string)
 	rest  time.Duration // at most, before a start
+	// Its status after an outage, if that is not one of callsign's.
+	outageStatus int
 }
 
 // process is one start of a program.
@@ -124,14 +133,17 @@ func (a *applications) services() []service {
 	for _, c := range a.candidates {
 		c := c
 		take := func(from *process, line string) { a.takeWork(c, from, line) }
-		all = append(all, service{c.words, take, c.rest})
+		all = append(all, service{c.words, take, c.rest, c.outageStatus})
+	}
+	if a.hasLunatic() {
+		all = append(all, a.lunaticProxy())
 	}
 	for i := range a.Seen {
 		i, endpoints := i, a.endpoints(i)
 		if a.run.plant.has(loyalWatchers) {
 			endpoints = endpoints[:1]
 		}
-		watch := fixed(a.built("callsign"), "watch", "tick", "--env", appEnv, "--json", "--endpoint",
+		watch := fixed(a.built("callsign"), "watch", "tick", "--env", a.env(), "--json", "--endpoint",
 			strings.Join(endpoints, ","))
 		take := func(_ *process, line string) { a.takeEvent(i, line) }
 		all = append(all, service{words: watch, take: take})
@@ -163,7 +175,7 @@ func (a *applications) repeat(ctx context.Context, p service) {
 	defer log.Close()
 	for wait(ctx, appPause+time.Duration(rand.Int63n(int64(p.rest)+1))) {
 		words := p.words()
-		if err := runProgram(ctx, log, p.take, words); err != nil && ctx.Err() == nil {
+		if err := runProgram(ctx, log, p, words); err != nil && ctx.Err() == nil {
 			a.run.find("application", "%s: %v; see %s", strings.Join(words, " "), err, path)
 			return
 		}
@@ -171,8 +183,7 @@ func (a *applications) repeat(ctx context.Context, p service) {
 }
 
 // runProgram returns an error unless the program ends as it may during faults.
-func runProgram(ctx context.Context, log *os.File, take func(*process, string),
-	words []string) error {
+func runProgram(ctx context.Context, log *os.File, p service, words []string) error {
 	const unavailable, unknownOutcome = 4, 5
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -185,11 +196,12 @@ func runProgram(ctx context.Context, log *os.File, take func(*process, string),
 	}
 	started := &process{Process: cmd.Process}
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		take(started, lines.Text())
+		p.take(started, lines.Text())
 	}
 	err = cmd.Wait()
 	code := cmd.ProcessState.ExitCode()
-	if code == unavailable || code == unknownOutcome || started.killed.Load() {
+	isOutage := code == unavailable || code == unknownOutcome || code == p.outageStatus
+	if isOutage || started.killed.Load() {
 		return nil
 	}
 	return err
@@ -237,7 +249,7 @@ func (a *answer) revision() uint64 {
 func (a *applications) tick(ctx context.Context) {
 	rng := rand.New(rand.NewSource(a.run.o.seed))
 	for i := 1; wait(ctx, tickEvery); i++ {
-		put := &request{method: "POST", target: "/api/registry?env_id=" + appEnv,
+		put := &request{method: "POST", target: "/api/registry?env_id=" + a.env(),
 			body: []byte(fmt.Sprintf(`{"name":"tick","node_id":1,"process_id":%d}`, i))}
 		if answer, err := a.send(rng, put, beatTimeout); err == nil && answer.status/100 == 2 {
 			a.Ticks = append(a.Ticks, stamp{answer.revision(), a.run.history.now()})

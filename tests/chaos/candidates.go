@@ -20,9 +20,10 @@ var lockNames = []string{appName, "lock/1", "lock/2"}
 type candidate struct {
 	kind string
 	// It uses no lock, or may not: its client is of the last release, or the replicas begin with it.
-	released bool
-	words    func() []string
-	rest     time.Duration
+	released     bool
+	words        func() []string
+	rest         time.Duration
+	outageStatus int // see service
 }
 
 // turn is the work of one process with one fencing token.
@@ -44,7 +45,7 @@ func (t *turn) String() string {
 
 // runWords returns the command line of `callsign run`, up to the command.
 func (a *applications) runWords(callsign, name string, first int) []string {
-	return []string{callsign, "run", name, "--env", appEnv, "--ttl", leadTTL.String(), "--endpoint",
+	return []string{callsign, "run", name, "--env", a.env(), "--ttl", leadTTL.String(), "--endpoint",
 		strings.Join(a.endpoints(first), ","), "--"}
 }
 
@@ -65,12 +66,14 @@ func (a *applications) candidatesInC() []*candidate {
 	return all
 }
 
-// allCandidates returns one of each kind. The self-test has none of the last release.
+// allCandidates returns one of each kind. The self-test has none of the last release, and no
+// lunatic node.
 func (a *applications) allCandidates() []*candidate {
 	path := func(name string) string { return filepath.Join(a.run.o.candidates, name) }
 	var all []*candidate
 	add := func(kind string, words func() []string, rest time.Duration) {
-		all = append(all, &candidate{kind, strings.HasPrefix(kind, "released-"), words, rest})
+		released := strings.HasPrefix(kind, "released-")
+		all = append(all, &candidate{kind: kind, released: released, words: words, rest: rest})
 	}
 	addLoop := func(program, mode string) {
 		endpoints := "CALLSIGN_ENDPOINTS=" + strings.Join(a.endpoints(len(all)), ",")
@@ -83,12 +86,14 @@ func (a *applications) allCandidates() []*candidate {
 			return append(a.runWords(callsign, name, rand.Intn(a.Replicas)), path("go"), "work", name)
 		}, restMax)
 	}
-	// These have only long turns, and only appName.
-	addLibrary := func(kind, program string) {
-		add(kind, fixed(append([]string{program, "lead"}, a.endpoints(len(all))...)...), 2*restMax)
+	// With "lead", these have only long turns, and only appName.
+	addLibrary := func(kind, program, mode string) {
+		words := []string{"env", "CHAOS_ENV_ID=" + a.env(), program, mode}
+		add(kind, fixed(append(words, a.endpoints(len(all))...)...), 2*restMax)
 	}
 	addRun("run", a.built("callsign"))
-	addLibrary("c-lead", a.built(ownProgram))
+	addLibrary("c-lead", a.built(ownProgram), "lead")
+	addLibrary("c-lock", a.built(ownProgram), "lock")
 	addLoop("go", "lead")
 	addLoop("go", "lock")
 	addLoop("go", "http")
@@ -96,20 +101,29 @@ func (a *applications) allCandidates() []*candidate {
 	addLoop("python", "lock")
 	if !a.run.o.selfTest {
 		addRun("released-run", path("released-callsign"))
-		addLibrary("released-c-lead", path("released-application"))
+		addLibrary("released-c-lead", path("released-application"), "lead")
 		addLoop("released-go", "lead")
 		addLoop("released-python", "lead")
+	}
+	if a.hasLunatic() {
+		all = append(all, a.lunaticCandidate())
 	}
 	return all
 }
 
-// takeWork reads "works TOKEN TIME NAME NODE". tests/client/application omits the last two.
+// takeWork reads "works TOKEN TIME NAME NODE". `application lead` and `work` omit the last two.
 func (a *applications) takeWork(c *candidate, from *process, line string) {
+	if c.kind == lunaticKind && strings.HasPrefix(line, "node ") {
+		return
+	}
 	t := &turn{Name: appName, Kind: c.kind, Released: c.released, process: from}
 	n, err := fmt.Sscanf(line, "works %d %d %s %d", &t.Token, &t.To, &t.Name, &t.Node)
 	if n != 2 && err != nil {
 		a.run.find("application", "%s: %q: %v", c.kind, line, err)
 		return
+	}
+	if c.kind == lunaticKind {
+		t.To -= dayAtBoot
 	}
 	t.To -= a.origin
 	t.From = t.To

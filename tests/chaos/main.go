@@ -30,7 +30,7 @@
 //	applications.go  real programs that lead, watch and keep a lease; candidates.go:
 //	              those that lead; operator.go: what is done to them
 //	locks.go      a run with only these candidates, of all clients; candidate/ has
-//	              the programs in Go and Python
+//	              the programs in Go and Python; lunatic.go: a real node
 //	history.go    the operations of all clients
 //	model.go      the registry as a state machine, for porcupine
 //	judge*.go     the checks

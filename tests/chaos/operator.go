@@ -66,6 +66,7 @@ type lookup struct {
 // target is a holder that is working.
 type target struct {
 	name    string
+	kind    string
 	process *process
 	entry   struct {
 		Node     uint64 `json:"node_id"`
@@ -141,8 +142,8 @@ func (o *operator) chooseTarget() *target {
 		return nil
 	}
 	chosen := working[o.rng.Intn(len(working))]
-	t := &target{name: chosen.Name, process: chosen.process}
-	status := o.read(t.path(), &t.entry)
+	t := &target{name: chosen.Name, kind: chosen.Kind, process: chosen.process}
+	status := o.read(o.path(t), &t.entry)
 	if status == 200 || status == 404 {
 		o.Lookups = append(o.Lookups, lookup{t.name, t.entry.Revision, span{now, o.run.history.now()}})
 	}
@@ -152,7 +153,7 @@ func (o *operator) chooseTarget() *target {
 	return t
 }
 
-func (t *target) path() string { return "/api/registry/" + t.name + "?env_id=" + appEnv }
+func (o *operator) path(t *target) string { return "/api/registry/" + t.name + "?env_id=" + o.env() }
 
 func nodePath(id uint64) string { return "/api/nodes/" + decimal(id) }
 
@@ -198,6 +199,11 @@ func (o *operator) act(what action, t *target) {
 	switch what {
 	case removeName:
 		o.run.plant.releaseEarly(o, t)
+	case revokeLease:
+		// A deleted lunatic node has to be restarted. First it must stop its leaders by itself.
+		if t.kind == lunaticKind {
+			time.AfterFunc(leadTTL+time.Second, t.process.kill)
+		}
 	case replaceName:
 		// The name becomes free while its former holder may still work.
 		o.send(o.rng, &request{method: "DELETE", target: nodePath(o.replacementNode())}, beatTimeout)
@@ -209,6 +215,10 @@ func (o *operator) signal(what action, p *process) {
 		p.pause(o.upTo(2 * leadTTL))
 		return
 	}
+	p.kill()
+}
+
+func (p *process) kill() {
 	p.killed.Store(true)
 	p.Kill()
 }
@@ -245,7 +255,7 @@ func (o *operator) prepare(what action, t *target) *request {
 	shortLease := []byte(fmt.Sprintf(`{"ttl_ms":%d}`, shortTTL.Milliseconds()))
 	switch what {
 	case removeName:
-		return &request{"DELETE", t.path(), guarded, nil}
+		return &request{"DELETE", o.path(t), guarded, nil}
 	case replaceName:
 		// With a lease, the new entry cannot stay for ever, not even by a restore.
 		lease := &request{"PUT", nodePath(o.replacementNode()), nil, shortLease}
@@ -253,9 +263,9 @@ func (o *operator) prepare(what action, t *target) *request {
 			return nil
 		}
 		entry := fmt.Sprintf(`{"node_id":%d,"process_id":1}`, o.replacementNode())
-		return &request{"PUT", t.path(), guarded, []byte(entry)}
+		return &request{"PUT", o.path(t), guarded, []byte(entry)}
 	case removeEnvironment:
-		return &request{"DELETE", "/api/environments/" + appEnv, nil, nil}
+		return &request{"DELETE", "/api/environments/" + o.env(), nil, nil}
 	case restoreBackup:
 		if len(o.backups) == 0 {
 			return nil

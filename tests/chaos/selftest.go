@@ -164,7 +164,7 @@ func (p plant) releaseEarly(o *operator, t *target) {
 		return
 	}
 	body := fmt.Sprintf(`{"node_id":%d,"release":[{"env_id":%s,"name":%q,"process_id":%d}]}`,
-		t.entry.Node, appEnv, t.name, t.entry.Process)
+		t.entry.Node, o.env(), t.name, t.entry.Process)
 	o.send(o.rng, &request{method: "POST", target: "/api/locks", body: []byte(body)}, clientTimeout)
 }
 

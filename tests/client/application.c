@@ -1,16 +1,18 @@
 /*
- * application - what the applications of tests/chaos do, in environment 3.
+ * application - what the applications of tests/chaos do, in environment CHAOS_ENV_ID, or 3.
  *
  *     application work              the command of `callsign run`
  *     application lead URL...       leads once, with callsign_lead()
  *     application stubborn URL...   the same with a bug: it works on when it has lost
+ *     application lock URL...       takes locks of one keeper, two at a time, until it is replaced
  *     application keep URL...       keeps a lease until it is killed
  *
  * Each line is "WORD NUMBER TIME", with the time in nanoseconds of CLOCK_MONOTONIC: "works" with a
- * fencing token, or "event" with an event of the keeper.
+ * fencing token, or "event" with an event of the keeper. "lock" appends the name and the node.
  */
 #include <inttypes.h>
 #include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +23,21 @@
 
 /* tests/chaos/applications.go has the same environment, name and leases. */
 enum { ENV_ID = 3, LEAD_TTL_MS = 3000, KEEP_TTL_MS = 6000, STEP_MS = 20, STEPS_N = 300 };
+
+/* tests/chaos/candidate/main.go explains these. */
+enum {
+    WIND_DOWN_MS = 200,
+    SHORT_STEPS_N = 5,
+    LONG_PERCENT = 40,
+    PATIENCE_MS_MAX = 3 * LEAD_TTL_MS,
+    REST_MS_MAX = 1500,
+};
+
+struct lock_session {
+    struct callsign_keeper *keeper;
+    uint64_t env_id;
+    uint64_t node_id;
+};
 
 static const uint64_t keeper_node_id = UINT64_C(1) << 40;
 
@@ -76,9 +93,84 @@ static enum callsign_result keep(struct callsign *c)
     return result;
 }
 
+static uint32_t random_below(uint32_t limit)
+{
+    return (uint32_t)(now_ns() / 1000 % limit);
+}
+
+static void work_with_lock(const struct callsign_lock *lock, const char *name, uint64_t node_id)
+{
+    const int steps = random_below(100) < LONG_PERCENT ? STEPS_N : SHORT_STEPS_N;
+    const uint64_t token = callsign_lock_token(lock);
+    uint64_t allowed_ns = 0;
+
+    for (int i = 0; i < steps; i++) {
+        const uint64_t time_ns = now_ns();
+
+        if (callsign_lock_left_ms(lock) > WIND_DOWN_MS) {
+            allowed_ns = time_ns + WIND_DOWN_MS * UINT64_C(1000000);
+        }
+        if (time_ns >= allowed_ns) {
+            return;
+        }
+        (void)printf("works %" PRIu64 " %" PRIu64 " %s %" PRIu64 "\n", token, time_ns, name,
+                     node_id);
+        (void)fflush(stdout);
+        (void)poll(NULL, 0, STEP_MS);
+    }
+}
+
+static void *lock_until_replaced(void *data)
+{
+    static const char *const names[] = {"leader", "lock/1", "lock/2"};
+    const struct lock_session *s = data;
+
+    for (;;) {
+        const struct callsign_locking locking = {.env_id = s->env_id,
+                                                 .name = names[random_below(3)],
+                                                 .wait_ms = 1 + random_below(PATIENCE_MS_MAX)};
+        struct callsign_lock *lock;
+        struct callsign_answer a;
+        const enum callsign_result result = callsign_keeper_lock(s->keeper, &locking, &lock, &a);
+
+        if (result == CALLSIGN_DONE) {
+            work_with_lock(lock, locking.name, s->node_id);
+            (void)callsign_lock_release(lock, NULL);
+        } else if (result == CALLSIGN_INVALID || result == CALLSIGN_FAILED) {
+            (void)fprintf(stderr, "application lock: %s\n", a.message);
+            _exit((int)result);
+        } else if (strcmp(a.code, "incarnation_ended") == 0) {
+            return NULL;
+        }
+        (void)poll(NULL, 0, (int)random_below(REST_MS_MAX));
+    }
+}
+
+static enum callsign_result take_locks(struct callsign *c, uint64_t env_id)
+{
+    struct lock_session s = {.env_id = env_id, .node_id = keeper_node_id + (uint64_t)getpid()};
+    const struct callsign_node node = {
+        .node_id = s.node_id, .ttl_ms = LEAD_TTL_MS, .incarnation = CALLSIGN_INCARNATION_NEW};
+    const enum callsign_result result = callsign_keeper_start(c, &node, NULL, NULL, &s.keeper);
+    pthread_t second;
+
+    if (result != CALLSIGN_DONE) {
+        return result;
+    }
+    if (pthread_create(&second, NULL, lock_until_replaced, &s) != 0) {
+        _exit(CALLSIGN_FAILED);
+    }
+    (void)lock_until_replaced(&s);
+    (void)pthread_join(second, NULL);
+    callsign_keeper_stop(s.keeper);
+    return CALLSIGN_DONE;
+}
+
 int main(int argc, char **argv)
 {
-    const struct callsign_lead lead = {.env_id = ENV_ID, .name = "leader", .ttl_ms = LEAD_TTL_MS};
+    const char *env = getenv("CHAOS_ENV_ID");
+    const uint64_t env_id = env != NULL ? strtoull(env, NULL, 10) : ENV_ID;
+    const struct callsign_lead lead = {.env_id = env_id, .name = "leader", .ttl_ms = LEAD_TTL_MS};
     const struct callsign_config config = {.size = sizeof(config),
                                            .endpoints = (const char *const *)argv + 2,
                                            .endpoints_count = argc > 2 ? (size_t)argc - 2 : 0};
@@ -92,10 +184,16 @@ int main(int argc, char **argv)
         return 0;
     }
     if (argc < 3 || callsign_new(&config, NULL, &c) != CALLSIGN_DONE) {
-        (void)fprintf(stderr, "usage: application work | lead|stubborn|keep URL...\n");
+        (void)fprintf(stderr, "usage: application work | lead|stubborn|lock|keep URL...\n");
         return 2;
     }
-    result = strcmp(argv[1], "keep") == 0 ? keep(c) : callsign_lead(c, &lead, work, argv[1], &a);
+    if (strcmp(argv[1], "keep") == 0) {
+        result = keep(c);
+    } else if (strcmp(argv[1], "lock") == 0) {
+        result = take_locks(c, env_id);
+    } else {
+        result = callsign_lead(c, &lead, work, argv[1], &a);
+    }
     callsign_free(c);
     return (int)result;
 }

@@ -16,6 +16,8 @@
  *           "rules until MS" every 50 ms, with the time of day
  *   relay   has three processes that call lead twice, print "tokens FIRST/SECOND" and exit; also
  *           registers itself under another name, leads under that, and prints "leads TOKEN"
+ *   compete is a candidate of tests/chaos: two processes at a time lead under random names, and
+ *           print "works TOKEN NS NAME NODE", with the time of day
  *   meet    waits for the name, and prints "met NODE/PROCESS" and "at ADDRESS"
  *   crew    joins a group, and prints "crew N" when it has another number of members
  *   retire  removes both names of another process, and prints "kept N"
@@ -65,6 +67,7 @@ uint32_t get_or_spawn(const char *name, uint32_t name_len, int64_t link, int64_t
                       int64_t module, const char *function, uint32_t function_len,
                       const uint8_t *params, uint32_t params_len, uint64_t *node, uint64_t *id);
 IMPORT("lunatic::process", "process_id") uint64_t process_id(void);
+IMPORT("lunatic::process", "exists") uint32_t process_exists(uint64_t id);
 IMPORT("lunatic::process", "sleep_ms") void pause_ms(uint64_t ms);
 IMPORT("lunatic::message", "create_data") void message_new(int64_t tag, uint64_t capacity);
 IMPORT("lunatic::message", "receive")
@@ -441,6 +444,71 @@ static void probe(void)
     }
 }
 
+/* --- A candidate of tests/chaos ------------------------------------------------- */
+
+/* As in tests/chaos/candidate/main.go. */
+enum { STEP_MS = 20, SHORT_STEPS = 5, LONG_STEPS = 300, LONG_PERCENT = 40, REST_MS_MAX = 1500 };
+
+/* A guest cannot check its lock, and runs for a moment when its node resumes. So after a gap that
+ * could use up the node's margin, a tenth of the lease, the node gets some time to kill it. */
+enum { GAP_US = 200000, KILL_MS = 500 };
+
+static uint64_t random_below(uint64_t limit)
+{
+    return now_us(CLOCK_DAY) % limit;
+}
+
+static void print_work(uint64_t token, uint64_t time_us, const char *lock)
+{
+    struct line line;
+
+    line.len = 0;
+    add_text(&line, "works ");
+    add_number(&line, token);
+    add_text(&line, " ");
+    add_number(&line, time_us * 1000);
+    add_text(&line, " ");
+    add_text(&line, lock);
+    add_text(&line, " ");
+    add_number(&line, node_id());
+    print_line(&line);
+}
+
+EXPORT("candidate") void run_candidate(void)
+{
+    static const char locks[][7] = {"leader", "lock/1", "lock/2"};
+    const char *lock = locks[random_below(3)];
+    const int steps = random_below(100) < LONG_PERCENT ? LONG_STEPS : SHORT_STEPS;
+    const uint64_t token = registry_lead(lock, sizeof(locks[0]) - 1);
+    uint64_t last_us = now_us(CLOCK_DAY);
+
+    for (int i = 0; i < steps; i++) {
+        const uint64_t time_us = now_us(CLOCK_DAY);
+        const uint64_t wait_ms = time_us - last_us > GAP_US ? KILL_MS : STEP_MS;
+
+        pause_ms(wait_ms);
+        print_work(token, time_us, lock);
+        last_us = time_us + wait_ms * 1000;
+    }
+}
+
+EXPORT("candidates") void run_candidates(void)
+{
+    for (;; pause_ms(random_below(REST_MS_MAX))) {
+        const uint64_t id = run_beside("candidate", 9);
+
+        while (process_exists(id)) {
+            pause_ms(STEP_MS);
+        }
+    }
+}
+
+static void compete(void)
+{
+    run_beside("candidates", 10);
+    run_candidates();
+}
+
 /* --- Start ---------------------------------------------------------------------- */
 
 static const struct role {
@@ -453,7 +521,7 @@ static const struct role {
     {"lead.wasm", lead},       {"meet.wasm", meet},
     {"crew.wasm", crew},       {"retire.wasm", retire},
     {"probe.wasm", probe},     {"time.wasm", time_others},
-    {"relay.wasm", relay},
+    {"relay.wasm", relay},     {"compete.wasm", compete},
 };
 
 static bool is_same(const char *a, const char *b)

@@ -14,7 +14,7 @@ import time
 import callsign
 
 # main.go explains these.
-ENV_ID = 3
+ENV_ID = 1
 TTL = 3.0
 STEP = 0.02
 WIND_DOWN = 0.2

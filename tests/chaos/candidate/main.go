@@ -1,4 +1,4 @@
-// Candidate competes for names in environment 3 until it is killed, and prints when it works.
+// Candidate competes for names in environment 1 until it is killed, and prints when it works.
 //
 //	candidate lead NAME...   with Client.Lead
 //	candidate lock NAME...   with Session.Lock, two at a time; not with the build tag "released"
@@ -27,7 +27,7 @@ import (
 
 // candidate.py has the same values, and ../applications.go the same environment and lease.
 const (
-	envID = 3
+	envID = 1
 	ttl   = 3 * time.Second
 
 	step = 20 * time.Millisecond
