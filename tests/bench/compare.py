@@ -1,6 +1,7 @@
 """The CPU time of a plain put in two builds of the daemon: ./bench compare --other DAEMON."""
 
 import argparse
+import concurrent.futures
 import pathlib
 import statistics
 
@@ -11,7 +12,7 @@ import systems
 KEYS = 10000
 CONNECTIONS = 64
 # Two clusters of one build differ a little, so the runs are spread over several of each.
-CLUSTERS = 3
+CLUSTERS = 10
 
 
 def put(system: systems.Callsign, seconds: int) -> load.Run:
@@ -23,17 +24,19 @@ def put(system: systems.Callsign, seconds: int) -> load.Run:
 
 def measure(options: argparse.Namespace, folder: pathlib.Path,
             numbers: range) -> list[tuple[load.Run, load.Run]]:
-    """Pairs of runs, this build's first. The builds take turns in beginning."""
+    """Pairs of runs, this build's first. Both run at the same time, so that changes in the speed
+    of the machine affect them equally. They take turns in beginning."""
     pairs = []
     with (systems.Callsign(folder / "this") as this,
-          systems.Callsign(folder / "other", daemon=options.other.resolve()) as other):
+          systems.Callsign(folder / "other", daemon=options.other.resolve()) as other,
+          concurrent.futures.ThreadPoolExecutor() as pool):
         for system in (this, other):
             system.fill(KEYS)
             put(system, 1)
         for number in numbers:
             order = (other, this) if number % 2 else (this, other)
-            runs = {system: put(system, options.seconds) for system in order}
-            pairs.append((runs[this], runs[other]))
+            runs = {system: pool.submit(put, system, options.seconds) for system in order}
+            pairs.append((runs[this].result(), runs[other].result()))
     return pairs
 
 
