@@ -4,7 +4,7 @@
     suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [OPTION...] [MODE...]
 
 Modes, up to million by default:
-    jobs          what applications do, through the Go and Python clients: 6 minutes
+    jobs          what applications do, through the Go and Python clients: 5 minutes
     floor         what a server costs that does nothing
     side-by-side  rates, latency and CPU of callsign, etcd and ZooKeeper, secured and plain
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
