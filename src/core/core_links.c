@@ -159,6 +159,7 @@ void core_links_init(struct core *c, const struct core_config *config,
         .answer = answer,
         .data = c,
         .consent = &c->consent,
+        .probation = &c->probation,
     };
     struct consent_config consent = {
         .consensus = &c->consensus,

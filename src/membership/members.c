@@ -25,6 +25,7 @@
 #include "base/mem.h"
 #include "membership/consent.h"
 #include "membership/members_known.h"
+#include "membership/probation.h"
 
 enum {
     /* A member that sends nothing for this many election timeouts counts as unreachable. A new
@@ -162,7 +163,7 @@ static bool may_vote(const struct members *m, uint64_t id)
             return false;
         }
     }
-    return answers(m, id) &&
+    return answers(m, id) && probation_has_passed(m->config.probation, id) &&
            consensus_match_index(c, id) + PROMOTE_LAG_MAX >= consensus_last_index(c);
 }
 

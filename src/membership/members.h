@@ -7,7 +7,8 @@
  *   R10  Every change: the leader has applied the barrier of its own term, and no other change is
  *        under way (consensus.h).
  *   H1   Removal of a voter: a majority of the remaining voters answers.
- *   H2   Promotion to voter: all voters answer, the new one answers too, and it has caught up.
+ *   H2   Promotion to voter: all voters answer, the new one answers too, it has caught up, and its
+ *        probation is over. Voters on probation could not help to elect the next leader.
  *   H3   Removal of one of two voters, or promotion of a third one: the voter that does not lead
  *        agrees (consent.h).
  *
@@ -47,6 +48,7 @@
 struct consent;
 struct members_places;
 struct net;
+struct probation;
 
 enum { MEMBERS_WAITING_MAX = 64, MEMBERS_KNOWN_MAX = 32 };
 
@@ -71,6 +73,7 @@ struct members_config {
     void *clock; /* now_ms' data */
     members_heard_cb heard;
     struct consent *consent;
+    const struct probation *probation;
     members_places_cb places; /* NULL: only the addresses in the configuration are known */
     void *places_data;
     /* Called when a request is answered; r->err is set. The callback may only queue the answer. */

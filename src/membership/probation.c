@@ -211,6 +211,37 @@ static void ask(struct probation *p)
     }
 }
 
+/* As the leader: asks the standbys whether their probation is over. */
+static void ask_standbys(struct probation *p)
+{
+    const struct frame probe = {.type = FRAME_PROBE, .id = p->round};
+    const uint64_t now_ms = p->now_ms(p->data);
+
+    if (now_ms - p->asked_ms < p->retry_ms) {
+        return;
+    }
+    p->passed_count = 0;
+    for (unsigned i = 0; i < consensus_members(p->consensus); i++) {
+        int role;
+        const uint64_t id = consensus_member(p->consensus, i, &role);
+
+        if (role == RAFT_STANDBY) {
+            p->asked_ms = now_ms;
+            (void)p->net->send(p->net->impl, id, &probe); /* after an error, it is asked again */
+        }
+    }
+}
+
+bool probation_has_passed(const struct probation *p, uint64_t id)
+{
+    for (unsigned i = 0; i < p->passed_count; i++) {
+        if (p->passed[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void tell(struct probation *p, uint64_t to, const struct frame *probe)
 {
     struct consensus *c = p->consensus;
@@ -301,6 +332,8 @@ static enum err on_result(struct probation *p, uint64_t from, const struct frame
         if ((flags & RESULT_SURE_LEADER) != 0) {
             aim(p, &a, last_index);
         }
+    } else if (!a.without_past && p->passed_count < CONSENSUS_MEMBERS_MAX) {
+        p->passed[p->passed_count++] = from;
     }
     return ERR_OK;
 }
@@ -363,6 +396,9 @@ static bool caught_up(const struct probation *p)
 enum err probation_turn(struct probation *p)
 {
     if (p->state == PROBATION_VOTING) {
+        if (consensus_leads_for_sure(p->consensus)) {
+            ask_standbys(p);
+        }
         return ERR_OK;
     }
     if (p->state == PROBATION_FORMING && census_complete(&p->census)) {

@@ -66,6 +66,9 @@ struct probation {
     uint64_t floor; /* highest term that the others know */
     uint64_t target_term;  /* term of the leader to catch up with */
     uint64_t target_index; /* last index of that leader's log; 0: not known yet */
+    /* As the leader: the members that reported the end of their probation since the last probe. */
+    uint64_t passed[CONSENSUS_MEMBERS_MAX];
+    unsigned passed_count;
 };
 
 void probation_init(struct probation *p, struct consensus *consensus, const struct consent *consent,
@@ -98,6 +101,8 @@ void probation_accept(struct probation *p, const struct raftio_gate *accepted);
 enum err probation_lead(struct probation *p, uint64_t vote_floor);
 
 bool probation_over(const struct probation *p);
+/* As the leader: whether standby `id` has recently reported that its probation is over. */
+bool probation_has_passed(const struct probation *p, uint64_t id);
 /* Writes one sentence that says why the probation is not over; "" if it is. */
 enum service_trouble probation_why(const struct probation *p, char *ret_why, unsigned n);
 

@@ -103,6 +103,42 @@ static void one_disk_of_two_is_lost(void **state)
     }
 }
 
+/* Two such voters among four would leave the cluster without a majority for the next election. */
+static void a_standby_on_probation_is_not_promoted(void **state)
+{
+    struct service_members removal = {.op = SERVICE_MEMBERS_REMOVE};
+    struct service_members addition = {
+        .op = SERVICE_MEMBERS_ADD, .peer_address = "new:7101", .http_address = "new:8101"};
+    struct node *leader, *joining;
+
+    (void)state;
+    directed_begin_real(w, 3);
+    leader = world_leader(w);
+    joining = &w->nodes[(leader->index + 1) % 3];
+    removal.id = joining->id;
+    addition.id = joining->id;
+    lose_disk(joining);
+    clients_ask(leader, &removal, ANSWER_MS);
+    world_pass(w, MS(ANSWER_MS));
+    clients_ask(leader, &addition, ANSWER_MS);
+    world_pass(w, MS(ANSWER_MS));
+
+    /* It gets the log, but waits for the leader of another term. */
+    node_start(joining);
+    joining->core->probation.target_term = UINT64_MAX;
+    joining->core->probation.target_index = 1;
+    world_pass(w, MS(ANSWER_MS));
+    assert_int_equal(consensus_last_index(&joining->core->consensus),
+                     consensus_last_index(&leader->core->consensus));
+    assert_false(consensus_is_voter(&leader->core->consensus, joining->id));
+
+    joining->core->probation.target_index = 0;
+    world_pass(w, MS(ANSWER_MS));
+    assert_true(consensus_is_voter(&leader->core->consensus, joining->id));
+    assert_false(w->failed);
+    directed_end(w);
+}
+
 /* --- The other voter may lack something --------------------------------------------------- */
 
 static bool leads_alone(struct world *unused, void *data)
@@ -260,6 +296,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_disk_of_two_is_lost),
+        cmocka_unit_test(a_standby_on_probation_is_not_promoted),
         cmocka_unit_test(a_removed_replica_is_no_witness),
         cmocka_unit_test(only_a_witness_is_enough),
         cmocka_unit_test(it_votes_for_a_complete_log),
