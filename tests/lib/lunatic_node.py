@@ -62,11 +62,11 @@ def pad(wasm, size):
 class Node:
     """A node that runs a guest. Tests wait for lines that the guest prints to FOLDER/NAME.log."""
 
-    def __init__(self, folder, name, control_url, wasm, env=(), port=None):
+    def __init__(self, folder, name, control_url, wasm, env=(), port=None, flags=()):
         self.log_path = folder / f"{name}.log"
         self.port = port or clusters.free_port()
         address = f"{api.HOST}:{self.port}"  # UDP for the node, and TCP for a guest that listens
-        command = [program(), "node", control_url, "--bind-socket", address, "--wasm", wasm]
+        command = [program(), "node", control_url, "--bind-socket", address, "--wasm", wasm, *flags]
         env = {**os.environ, "ADDRESS": address, **dict(env)}
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,

@@ -45,10 +45,10 @@ def new_node(runtime, folder):
     lunatic_node.build_guest(folder)
     nodes = []
 
-    def start(role, control_url, env=(), port=None):
+    def start(role, control_url, env=(), port=None, flags=()):
         name = f"{role}-{len(nodes) + 1}"
         wasm = folder / f"{role}.wasm"
-        nodes.append(lunatic_node.Node(folder, name, control_url, wasm, env, port))
+        nodes.append(lunatic_node.Node(folder, name, control_url, wasm, env, port, flags))
         return nodes[-1]
 
     yield start

@@ -97,11 +97,18 @@ def test_the_first_collision_is_explained(new_puppet):
     assert "already registered" not in one.log
 
 
-@pytest.mark.parametrize(("name", "value"), [("CALLSIGN_APP", "a/b"), ("CALLSIGN_LEASE_MS", "5s")])
+@pytest.mark.parametrize(("name", "value"), [
+    ("CALLSIGN_APP", "a/b"), ("CALLSIGN_LEASE_MS", "5s"), ("CALLSIGN_ON_MAIN_FAILURE", "yes")])
 def test_a_node_with_a_bad_setting_does_not_start(proxy, new_node, name, value):
     node = new_node("hold", proxy, {name: value})
     assert node.process.wait(clusters.WAIT_S) == 1
     assert f'{name} is "{value}", but must be' in node.log
+
+
+def test_tags_are_the_attributes_of_a_node(cluster, proxy, new_node):
+    node = new_node("hold", proxy, flags=["--tag", "group=workers", "--tag", "zone=a"])
+    found = cluster[1].ask("GET", f"/api/nodes/{node.id}").json()
+    assert found["attributes"] == {"group": "workers", "zone": "a"}
 
 
 # --- Processes of other nodes --------------------------------------------------------
@@ -119,13 +126,10 @@ def test_never_the_wrong_process(new_puppet):
     # With ids that count from 1 on each node, these two would have the same.
     theirs, mine = place(far("start theirs")), place(near("start mine"))
     assert process(theirs) != process(mine)
-    for verb, function in ("kill", "kill"), ("link-and-crash", "link"), ("monitor", "monitor"):
-        assert near(f"{verb} theirs") == "died"
-        assert (f"lunatic::process::{function}: process {process(theirs)} is on node {far.id}"
-                in near.log)
-    assert near(f"id-runs {process(theirs)}") == "died"
     near("add-later theirs")
     clusters.eventually("the delayed message arrives", lambda: far("ask theirs") == "100")
+    assert near("monitor theirs") == "true"
+    assert far(f"id-runs {process(theirs)}") == "false"
     assert near("ask mine") == "0"
 
 
@@ -163,6 +167,7 @@ def test_an_unknown_node_is_given_up(cluster, new_puppet):
     assert node("ask-briefly ghost") == "timeout"
     assert node("ask-without-timeout ghost") == "died"
     assert "node 999 is not in the cluster" in node.log
+    assert node("start-on 999") == "died"
     assert polls() < 150  # two a second, for 30 s
 
 
@@ -212,6 +217,14 @@ def test_a_supervisor_keeps_the_names_of_its_children(new_puppet):
         finally:
             done.set()
     assert [one.result() for one in starts] == [{f"exists {owner.id}"}] * 2
+
+
+def test_a_lookup_during_a_restart_finds_a_process(new_puppet):
+    owner, other = new_puppet(CALLSIGN_LOCAL="cache"), new_puppet()
+    place(owner("supervise job"))
+    place(owner("supervise cache"))
+    for node, name in (owner, "job"), (other, "job"), (owner, "cache"):
+        assert {node(f"misses-in-restart {name}") for _ in range(20)} == {"0"}
 
 
 def test_a_node_that_lost_its_names_leaves_the_successors_alone(new_puppet):
@@ -270,6 +283,24 @@ def test_a_signal_ends_the_names_immediately(cluster, new_puppet, number):
     node.process.send_signal(number)
     assert node.process.wait(clusters.WAIT_S) == 0
     assert names(cluster) == set()
+
+
+def test_a_node_exits_when_main_fails(cluster, proxy, new_puppet, new_node):
+    exits = {"CALLSIGN_ON_MAIN_FAILURE": "exit"}
+    returned, stayed = new_puppet(END_OF_MAIN="return", **exits), new_puppet(END_OF_MAIN="panic")
+    place(returned("start returned"))
+    place(stayed("start stayed"))
+    stayed.wait_for(".*main has failed, and this node continues.*CALLSIGN_ON_MAIN_FAILURE=exit.*")
+    panicked, killed = new_puppet(END_OF_MAIN="panic", **exits), new_puppet(**exits)
+    place(panicked("start panicked"))
+    place(killed("start killed"))
+    assert (killed("ask returned"), killed("ask stayed")) == ("0", "0")
+    killed(f"id-kill {killed.id}0000000001")
+    for node in panicked, killed, new_node("missing", proxy, exits):
+        assert node.process.wait(clusters.WAIT_S) == 1
+        assert "main has failed, so this node releases its names and exits" in node.log
+    assert names(cluster) == {"returned", "stayed"}
+    assert "main has failed" not in returned.log
 
 
 def test_a_signal_ends_a_node_during_an_outage(cluster, new_puppet):

@@ -44,6 +44,11 @@ impl Callsign {
         self.events(ENV_WITHOUT_NAMES, Some(only), after.map(|id| id.to_string())).await
     }
 
+    /// As `lease_events`, for all nodes.
+    pub async fn node_events(&self, after: Option<u64>) -> Result<Events> {
+        self.events(ENV_WITHOUT_NAMES, None, after.map(|id| id.to_string())).await
+    }
+
     /// Without `after`, it begins with all names, as a linearizable read has them, and `synced`.
     pub(crate) async fn name_events(&self, env: u64, after: Option<String>) -> Result<Events> {
         self.events(env, None, after).await

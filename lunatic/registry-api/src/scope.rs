@@ -4,8 +4,9 @@ use std::fmt;
 
 use anyhow::{ensure, Result};
 
-/// The names that lunatic-log and submillisecond register for themselves.
-const LIBRARIES: &str = "lunatic-log@*,submillisecond@*,submillisecond-state-*";
+/// The names that lunatic-log, submillisecond and submillisecond-live-view register for themselves.
+const LIBRARIES: &str =
+    "lunatic-log@*,submillisecond@*,submillisecond-state-*,e6cdcfeb-8552-4de2-8e8b-484724380248-*";
 const APP_BYTES_MAX: usize = 64;
 
 pub struct Scope {
@@ -13,6 +14,7 @@ pub struct Scope {
     share: Vec<Pattern>,
     local: Vec<Pattern>,
     libraries: Vec<Pattern>,
+    standby: Vec<Pattern>,
 }
 
 /// `*` stands for any text.
@@ -31,18 +33,27 @@ impl Scope {
             share: patterns(share),
             local: patterns(local),
             libraries: patterns(LIBRARIES),
+            standby: Vec::new(),
         })
+    }
+
+    /// With the value of `CALLSIGN_STANDBY`.
+    pub fn with_standbys(self, standby: &str) -> Self {
+        Self { standby: patterns(standby), ..self }
+    }
+
+    pub fn has_standbys(&self) -> bool {
+        !self.standby.is_empty()
+    }
+
+    pub fn is_standby(&self, name: &str) -> bool {
+        best_match(&self.standby, name).is_some()
     }
 
     /// Of the patterns that match, the one with the most characters besides `*` decides. If two
     /// have as many, `CALLSIGN_LOCAL` wins over `CALLSIGN_SHARE`, and that over the libraries.
     pub fn is_shared(&self, name: &str) -> bool {
-        let name = as_written(name);
-        let type_name = derived_from(name);
-        let best = |patterns: &[Pattern]| {
-            let matches = |p: &&Pattern| p.matches(name) || type_name.is_some_and(|t| p.matches(t));
-            patterns.iter().filter(matches).map(Pattern::weight).max()
-        };
+        let best = |patterns| best_match(patterns, name);
         let (local, library) = (best(&self.local), best(&self.libraries));
         if self.share.is_empty() {
             return local.is_none() && library.is_none();
@@ -64,7 +75,8 @@ impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let share = if self.share.is_empty() { "*".into() } else { list(self.share.iter()) };
         let local = list(self.local.iter().chain(&self.libraries));
-        write!(f, "CALLSIGN_APP='{}' CALLSIGN_SHARE='{share}' CALLSIGN_LOCAL='{local}'", self.app)
+        write!(f, "CALLSIGN_APP='{}' CALLSIGN_SHARE='{share}' CALLSIGN_LOCAL='{local}'", self.app)?;
+        write!(f, " CALLSIGN_STANDBY='{}'", list(self.standby.iter()))
     }
 }
 
@@ -79,6 +91,14 @@ impl Pattern {
     fn weight(&self) -> usize {
         self.0.chars().filter(|&c| c != '*').count()
     }
+}
+
+/// The highest weight of the patterns that match.
+fn best_match(patterns: &[Pattern], name: &str) -> Option<usize> {
+    let name = as_written(name);
+    let type_name = derived_from(name);
+    let matches = |p: &&Pattern| p.matches(name) || type_name.is_some_and(|t| p.matches(t));
+    patterns.iter().filter(matches).map(Pattern::weight).max()
 }
 
 fn patterns(text: &str) -> Vec<Pattern> {

@@ -6,6 +6,7 @@ const LOGGER: &str = "lunatic_log::Event/lunatic::serializer::Bincode/Process/\
                       lunatic-log@0.4.0::lunatic_log::LoggingProcessID";
 const STATE: &str = "submillisecond::state::StateProcess<u8>/lunatic::serializer::Bincode/\
                      ProcessRef/submillisecond-state-u8";
+const TEMPLATE: &str = "e6cdcfeb-8552-4de2-8e8b-484724380248-index.html-#app";
 
 fn is_shared(share: &str, local: &str, name: &str) -> bool {
     Scope::new("", share, local).unwrap().is_shared(name)
@@ -18,7 +19,7 @@ fn typed(name: &str) -> String {
 #[test]
 fn only_the_names_of_the_libraries_are_local_by_default() {
     assert!(is_shared("", "", &typed("lobby")) && is_shared("", "", "plain"));
-    for name in [LOGGER, STATE] {
+    for name in [LOGGER, STATE, &typed(TEMPLATE)] {
         assert!(!is_shared("", "", name) && !is_shared("*", "", name), "{name}");
         assert!(!is_shared("", "cache", name), "{name}");
     }

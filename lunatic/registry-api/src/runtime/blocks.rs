@@ -45,7 +45,7 @@ fn wait<T: State<E>, E: Environment + 'static>(
     reply("lunatic::registry::wait", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
         let time = Duration::from_millis(timeout_ms);
-        let holder = Names::of(caller.data(), &name).wait(&name, time).await?;
+        let holder = Names::wait(caller.data(), &name, time).await?;
         write_holder(&mut caller, node_at, process_at, holder)
     })
 }

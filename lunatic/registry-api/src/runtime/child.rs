@@ -32,8 +32,8 @@ pub(crate) struct Wanted {
 
 /// It can be sent messages, but has not begun. Dropping it ends it without notice to its parent.
 pub(crate) struct Child {
-    process: Arc<dyn Process>,
-    parent: Arc<dyn Process>,
+    pub process: Arc<dyn Process>,
+    pub parent: Arc<dyn Process>,
     environment: Arc<dyn Environment>,
     gate: Option<Arc<Gate>>,
     /// A process begins with taking this lock.
@@ -80,6 +80,12 @@ impl Child {
         let gate = Arc::new(Gate { process, parent: task::try_id(), waiting });
         self.environment.add_process(self.id(), gate.clone());
         self.gate = Some(gate);
+    }
+
+    /// Ends the child before it begins. Its parent sees a failure.
+    pub fn fail(self) {
+        self.process.send(Signal::Kill);
+        self.run();
     }
 
     pub fn run(mut self) {

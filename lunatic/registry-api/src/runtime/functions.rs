@@ -95,7 +95,7 @@ fn get<T: State<E>, E: Environment + 'static>(
 ) -> Reply<'_, u32> {
     reply("lunatic::registry::get", async move {
         let name = read_text(&mut caller, name_at, name_len)?;
-        let holder = Names::of(caller.data(), &name).wait(&name, Duration::ZERO).await?;
+        let holder = Names::wait(caller.data(), &name, Duration::ZERO).await?;
         write_holder(&mut caller, node_at, process_at, holder)
     })
 }
@@ -119,7 +119,7 @@ pub(crate) fn reply<'a, R>(
 }
 
 /// By default lunatic's log says that a process failed, but not why.
-pub(crate) fn report<R>(function: &'static str, result: Result<R>) -> Result<R> {
+fn report<R>(function: &'static str, result: Result<R>) -> Result<R> {
     result.context(function).inspect_err(|error| log::error!("{error:#}"))
 }
 

@@ -22,9 +22,9 @@ use super::{
 use crate::{callsign::Holder, lease::now};
 
 /// How long the name of a supervised process waits for the next step of a restart.
-const GRACE: Duration = Duration::from_millis(700);
+pub(crate) const GRACE: Duration = Duration::from_millis(700);
 /// The same for all steps together, if the supervisor restarts other children first.
-const GRACE_MAX: Duration = Duration::from_secs(5);
+pub(crate) const GRACE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct Keeper {

@@ -15,7 +15,10 @@ use tokio::{
     time::sleep,
 };
 
-use super::ends::{ended, runs};
+use super::{
+    ends::{ended, runs},
+    keeper::GRACE,
+};
 use crate::callsign::Holder;
 
 /// How often a local name that a process waits for is looked up.
@@ -35,6 +38,14 @@ struct Holders {
     node: u64,
     environment: Arc<dyn Environment>,
     names: Mutex<HashMap<u64, HashSet<String>>>,
+    /// By name. A record stays for `GRACE` after its child has ended.
+    supervised: Mutex<HashMap<String, Supervised>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Supervised {
+    child: u64,
+    supervisor: u64,
 }
 
 /// Excludes all other users of the names.
@@ -49,7 +60,8 @@ impl Local {
     }
 
     pub fn of_node(node: u64, environment: Arc<dyn Environment>) -> Self {
-        let holders = Holders { node, environment, names: Mutex::default() };
+        let holders =
+            Holders { node, environment, names: Mutex::default(), supervised: Mutex::default() };
         Self { table: Arc::default(), holders: Some(Arc::new(holders)) }
     }
 
@@ -62,15 +74,30 @@ impl Local {
     }
 
     /// `None`: the name was not registered within this time.
-    pub async fn wait(&self, name: &str, time: Duration) -> Option<Holder> {
+    pub async fn wait(&self, name: &str, time: Duration, caller: u64) -> Option<Holder> {
         let began = Instant::now();
         loop {
-            let found = self.get(name).await;
-            if found.is_some() || began.elapsed() >= time {
+            let table = self.table.read().await;
+            let found = table.get(name).map(holder);
+            if found.is_some() {
                 return found;
             }
+            if began.elapsed() >= time && !self.is_restarted(name, caller) {
+                return None;
+            }
+            drop(table);
             sleep(LOCAL_PAUSE).await;
         }
+    }
+
+    /// Whether the process with this name has just ended, and another process than the caller may
+    /// restart it.
+    fn is_restarted(&self, name: &str, caller: u64) -> bool {
+        let Some(holders) = &self.holders else { return false };
+        let record = holders.supervised.lock().unwrap().get(name).copied();
+        let Some(Supervised { child, supervisor }) = record else { return false };
+        let environment = &holders.environment;
+        supervisor != caller && !runs(environment, child) && runs(environment, supervisor)
     }
 
     /// Registers the process if the name is free. Returns whether it has the name. The name does
@@ -128,6 +155,21 @@ impl Locked<'_> {
             let mut names = holders.names.lock().unwrap();
             names.entry(process.process).or_insert_with(watch).insert(name.into());
         }
+    }
+
+    /// Makes lookups of the name wait for the restart of this child.
+    pub fn note_supervisor(&self, name: &str, child: u64, supervisor: u64) {
+        let Some(holders) = self.local.holders.clone() else { return };
+        let (name, record) = (name.to_owned(), Supervised { child, supervisor });
+        holders.supervised.lock().unwrap().insert(name.clone(), record);
+        tokio::spawn(async move {
+            ended(&holders.environment, child).await;
+            sleep(GRACE).await;
+            let mut supervised = holders.supervised.lock().unwrap();
+            if supervised.get(&name) == Some(&record) {
+                supervised.remove(&name);
+            }
+        });
     }
 
     pub fn remove(&mut self, name: &str) {

@@ -2,18 +2,25 @@
 
 mod blocks;
 mod child;
+mod departures;
 mod ends;
 pub mod functions;
+mod handshake;
 mod keeper;
 mod local;
 mod names;
 pub mod node;
+mod peers;
 mod process_ids;
 mod processes;
 mod remote;
 mod restore;
 mod shared;
+mod signals;
 mod spawn;
+mod stand_in;
+mod standby;
 mod stop;
 mod supervisors;
+mod ties;
 mod turns;

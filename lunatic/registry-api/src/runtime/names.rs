@@ -36,10 +36,14 @@ impl Names {
     }
 
     /// `None`: the name was not registered within this time.
-    pub async fn wait(self, name: &str, time: Duration) -> Result<Option<Holder>> {
-        match self {
+    pub async fn wait<T: State<E>, E: Environment>(
+        state: &T,
+        name: &str,
+        time: Duration,
+    ) -> Result<Option<Holder>> {
+        match Self::of(state, name) {
             Self::Shared(names) => names.wait(name, time).await,
-            Self::Local(names) => Ok(names.wait(name, time).await),
+            Self::Local(names) => Ok(names.wait(name, time, state.id()).await),
         }
     }
 

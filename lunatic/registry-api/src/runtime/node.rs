@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result};
+use anyhow::{bail, Context, Result};
 use lunatic_distributed::control::Client;
 use lunatic_process::env::Environment;
 
-pub use super::process_ids::process_ids;
-use super::{functions::State, keeper::Keeper, local::Local, restore, stop};
+use super::{functions::State, keeper::Keeper, local::Local, restore, standby::Standbys, stop};
+pub use super::{peers::connect_peers, process_ids::process_ids, signals::receive_signal};
 use crate::{
     callsign::{Callsign, Holder},
     lead::Locks,
@@ -41,6 +41,7 @@ pub(crate) struct Node {
     pub callsign: Callsign,
     pub scope: Scope,
     pub keeper: Keeper,
+    pub standbys: Standbys,
     pub tenure: Tenure,
     locks: Locks,
     /// Until then, an earlier run of this node may have its lease.
@@ -55,6 +56,7 @@ pub(crate) struct Node {
 
 /// Call it after the registration, with its URLs. Checks the settings, and asks for the lease.
 pub fn prepare(api_base: &str, started_url: &mut String) -> Result<()> {
+    exits_with_main()?;
     if Callsign::api(api_base).is_some() {
         scope()?;
         if let Some(lease) = lease()? {
@@ -76,6 +78,19 @@ pub fn start(control: &Client) -> Result<bool> {
     }
     stop::on_signals(connect(control).context("the control server is not callsign")?)?;
     Ok(true)
+}
+
+/// Call it when the main process could not start, has trapped or was killed.
+pub fn main_has_failed() {
+    if matches!(exits_with_main(), Ok(true)) {
+        log::error!("main has failed, so this node releases its names and exits");
+        stop::with_failure();
+    } else {
+        log::error!(
+            "main has failed, and this node continues without it. With \
+             CALLSIGN_ON_MAIN_FAILURE=exit it would exit, so that it can be restarted"
+        );
+    }
 }
 
 /// The control server. Call `Node::of` or `node_id` first.
@@ -100,7 +115,8 @@ impl Node {
         Self::get()
     }
 
-    fn get() -> Option<&'static Self> {
+    /// As `of`, for code that runs only with the patches.
+    pub fn get() -> Option<&'static Self> {
         let new = || {
             let control = control()?;
             match Self::new(control.node_id(), connect(control)?.patient()) {
@@ -121,6 +137,7 @@ impl Node {
             callsign,
             scope: scope()?,
             keeper: Keeper::default(),
+            standbys: Standbys::default(),
             tenure: Tenure::default(),
             locks: Locks::new(id),
             settled: now() + lease()?.unwrap_or_default().max(LEASE_DEFAULT) + LEASE_SLACK,
@@ -182,8 +199,9 @@ impl Node {
         if holder.node != self.id && logged.len() < COLLISIONS_MAX && logged.insert(name.into()) {
             log::warn!(
                 "'{name}' is already registered by node {}. That is normal for a singleton. If \
-                 each node needs its own, set CALLSIGN_LOCAL='{name}'. If the nodes run different \
-                 applications, give each its own CALLSIGN_APP",
+                 a supervisor starts it, set CALLSIGN_STANDBY='{name}'. If each node needs its \
+                 own, set CALLSIGN_LOCAL='{name}'. If the nodes run different applications, give \
+                 each its own CALLSIGN_APP",
                 holder.node
             );
         }
@@ -205,7 +223,17 @@ fn setting(name: &str) -> Result<String> {
 }
 
 fn scope() -> Result<Scope> {
-    Scope::new(&setting("CALLSIGN_APP")?, &setting("CALLSIGN_SHARE")?, &setting("CALLSIGN_LOCAL")?)
+    let (share, local) = (setting("CALLSIGN_SHARE")?, setting("CALLSIGN_LOCAL")?);
+    let scope = Scope::new(&setting("CALLSIGN_APP")?, &share, &local)?;
+    Ok(scope.with_standbys(&setting("CALLSIGN_STANDBY")?))
+}
+
+fn exits_with_main() -> Result<bool> {
+    match setting("CALLSIGN_ON_MAIN_FAILURE")?.as_str() {
+        "" | "stay" => Ok(false),
+        "exit" => Ok(true),
+        text => bail!("CALLSIGN_ON_MAIN_FAILURE is {text:?}, but must be stay or exit"),
+    }
 }
 
 fn lease() -> Result<Option<Duration>> {

@@ -1,7 +1,7 @@
 //! The host functions of lunatic that take a process id without a node.
 //!
-//! lunatic's own would treat a process of another node as one that has ended. Delayed messages are
-//! sent to that node. For the others, nodes have no request, so they trap with the reason.
+//! lunatic's own would treat a process of another node as one that has ended. These find the node
+//! from the id of the process.
 
 use std::{
     sync::Arc,
@@ -10,67 +10,144 @@ use std::{
 
 use anyhow::{bail, Context, Result};
 use lunatic_process::{env::Environment, DeathReason, Process, Signal, WasmProcess};
-use tokio::time::sleep;
+use tokio::{task::yield_now, time::sleep};
 use wasmtime::{Caller, Linker};
 
 use super::{
-    functions::{report, State},
-    process_ids::other_node,
+    functions::{reply, Reply, State},
+    node::Node,
+    peers::{self, Request, Response},
+    process_ids::{learn_node, other_node},
     remote::Delivery,
+    ties::{self, Key, Notice, Role},
 };
+use crate::callsign::Holder;
 
 pub(crate) fn register<T: State<E>, E: Environment + 'static>(
     linker: &mut Linker<T>,
 ) -> Result<()> {
-    linker.func_wrap("lunatic::process", "kill", kill::<T, E>)?;
-    linker.func_wrap("lunatic::process", "exists", exists::<T, E>)?;
-    linker.func_wrap("lunatic::process", "link", link::<T, E>)?;
-    linker.func_wrap("lunatic::process", "monitor", monitor::<T, E>)?;
-    linker.func_wrap("lunatic::timer", "send_after", send_after::<T, E>)?;
+    linker.func_wrap1_async("lunatic::process", "kill", kill::<T, E>)?;
+    linker.func_wrap1_async("lunatic::process", "exists", exists::<T, E>)?;
+    linker.func_wrap2_async("lunatic::process", "link", link::<T, E>)?;
+    linker.func_wrap("lunatic::process", "unlink", unlink::<T, E>)?;
+    linker.func_wrap1_async("lunatic::process", "monitor", monitor::<T, E>)?;
+    linker.func_wrap("lunatic::process", "stop_monitoring", stop_monitoring::<T, E>)?;
+    linker.func_wrap2_async("lunatic::timer", "send_after", send_after::<T, E>)?;
     Ok(())
 }
 
-fn kill<T: State<E>, E: Environment>(caller: Caller<T>, process: u64) -> Result<()> {
-    if let Some(target) = find("lunatic::process::kill", caller.data(), process)? {
-        target.send(Signal::Kill);
-    }
-    Ok(())
+fn kill<T: State<E>, E: Environment>(caller: Caller<'_, T>, process: u64) -> Reply<'_, ()> {
+    let (environment, this) = (caller.data().environment(), caller.data().id());
+    reply("lunatic::process::kill", async move {
+        learn_node(process).await;
+        let Some(node) = other_node(process) else {
+            environment.send(process, Signal::Kill);
+            return Ok(());
+        };
+        let request = Request::Kill { process };
+        let pending = peers::begin(peers::insist(node, environment.id(), request));
+        tokio::spawn(async move {
+            if pending.await == Response::Unsupported {
+                ties::refuse_caller(&environment, this, node);
+            }
+        });
+        Ok(())
+    })
 }
 
-fn exists<T: State<E>, E: Environment>(caller: Caller<T>, process: u64) -> Result<u32> {
-    Ok(find("lunatic::process::exists", caller.data(), process)?.is_some().into())
+/// Waits while the node of the process is in the cluster and does not respond.
+fn exists<T: State<E>, E: Environment>(caller: Caller<'_, T>, process: u64) -> Reply<'_, u32> {
+    let environment = caller.data().environment();
+    reply("lunatic::process::exists", async move {
+        learn_node(process).await;
+        let Some(node) = other_node(process) else {
+            return Ok(environment.get_process(process).is_some().into());
+        };
+        match peers::insist(node, environment.id(), Request::Exists { process }).await {
+            Response::Unsupported => bail!(ties::too_old(node)),
+            response => Ok((response == Response::Done).into()),
+        }
+    })
 }
 
 /// Tag 0 is none.
-fn link<T: State<E>, E: Environment>(caller: Caller<T>, tag: i64, process: u64) -> Result<()> {
-    let (this, tag) = (handle(caller.data()), (tag != 0).then_some(tag));
-    match find("lunatic::process::link", caller.data(), process)? {
-        Some(target) => {
-            target.send(Signal::Link(tag, this.clone()));
-            this.send(Signal::Link(tag, target));
+fn link<T: State<E>, E: Environment>(
+    caller: Caller<'_, T>,
+    tag: i64,
+    process: u64,
+) -> Reply<'_, ()> {
+    reply("lunatic::process::link", async move {
+        learn_node(process).await;
+        let (state, tag) = (caller.data(), (tag != 0).then_some(tag));
+        if let Some((node, key)) = tie_with(state, process, Role::Linked) {
+            ties::add(state.environment(), node, key, Notice::Link(tag));
+            // Otherwise an immediate normal end would look like a failure to the other process.
+            yield_now().await;
+            return Ok(());
         }
-        None => this.send(Signal::LinkDied(process, tag, DeathReason::NoProcess)),
-    }
-    Ok(())
+        let this = handle(state);
+        match state.environment().get_process(process) {
+            Some(target) => {
+                target.send(Signal::Link(tag, this.clone()));
+                this.send(Signal::Link(tag, target));
+            }
+            None => this.send(Signal::LinkDied(process, tag, DeathReason::NoProcess)),
+        }
+        Ok(())
+    })
 }
 
-fn monitor<T: State<E>, E: Environment>(caller: Caller<T>, process: u64) -> Result<()> {
-    if let Some(target) = find("lunatic::process::monitor", caller.data(), process)? {
-        target.send(Signal::Monitor(handle(caller.data())));
+fn unlink<T: State<E>, E: Environment>(caller: Caller<T>, process: u64) {
+    let state = caller.data();
+    if let Some((node, key)) = tie_with(state, process, Role::Linked) {
+        ties::remove(node, key);
     }
-    Ok(())
+    state.environment().send(process, Signal::UnLink { process_id: state.id() });
+    handle(state).send(Signal::UnLink { process_id: process });
+}
+
+fn monitor<T: State<E>, E: Environment>(caller: Caller<'_, T>, process: u64) -> Reply<'_, ()> {
+    reply("lunatic::process::monitor", async move {
+        learn_node(process).await;
+        let state = caller.data();
+        match tie_with(state, process, Role::Monitor) {
+            Some((node, key)) => {
+                ties::add(state.environment(), node, key, Notice::Monitor(process))
+            }
+            None => state.environment().send(process, Signal::Monitor(handle(state))),
+        }
+        Ok(())
+    })
+}
+
+fn stop_monitoring<T: State<E>, E: Environment>(caller: Caller<T>, process: u64) {
+    let state = caller.data();
+    if let Some((node, key)) = tie_with(state, process, Role::Monitor) {
+        ties::remove(node, key);
+    }
+    state.environment().send(process, Signal::StopMonitoring { process_id: state.id() });
 }
 
 /// Returns the id of the timer.
 fn send_after<T: State<E>, E: Environment>(
-    mut caller: Caller<T>,
+    mut caller: Caller<'_, T>,
     process: u64,
     delay_ms: u64,
+) -> Reply<'_, u64> {
+    reply("lunatic::timer::send_after", async move {
+        learn_node(process).await;
+        start_timer(caller.data_mut(), process, Duration::from_millis(delay_ms))
+    })
+}
+
+fn start_timer<T: State<E>, E: Environment>(
+    state: &mut T,
+    process: u64,
+    delay: Duration,
 ) -> Result<u64> {
-    let (state, delay) = (caller.data_mut(), Duration::from_millis(delay_ms));
     let due = sleep(delay);
     let task = if let Some(node) = other_node(process) {
-        let delivery = report("lunatic::timer::send_after", Delivery::take(state, node, process))?;
+        let delivery = Delivery::take(state, node, process)?;
         tokio::spawn(async {
             due.await;
             let _ = delivery.send().await;
@@ -89,20 +166,19 @@ fn send_after<T: State<E>, E: Environment>(
     Ok(state.timer_resources_mut().add(task, time))
 }
 
-/// `None`: the process has ended.
-fn find<T: State<E>, E: Environment>(
-    function: &'static str,
+/// The node and the key for a tie of the caller, unless the process runs on this node. A tie with a
+/// standby is one with the holder of its name.
+fn tie_with<T: State<E>, E: Environment>(
     state: &T,
     process: u64,
-) -> Result<Option<Arc<dyn Process>>> {
-    let find = || match other_node(process) {
-        Some(node) => bail!(
-            "process {process} is on node {node}, but this works only within a node: send it a \
-             message instead"
-        ),
-        None => Ok(state.environment().get_process(process)),
+    role: Role,
+) -> Option<(u64, Key)> {
+    let env = state.environment().id();
+    let target = match other_node(process) {
+        Some(node) => Holder { node, process },
+        None => Node::of(state)?.standbys.holder_for(env, process)?,
     };
-    report(function, find())
+    Some((target.node, Key { env, local: state.id(), remote: target.process, role }))
 }
 
 pub(crate) fn handle<T: State<E>, E: Environment>(state: &T) -> Arc<dyn Process> {

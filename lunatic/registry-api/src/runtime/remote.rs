@@ -3,15 +3,30 @@
 //! lunatic's own functions wait without a limit until the other node acknowledges a message, and
 //! miss a reply that arrives before the acknowledgement.
 
-use std::{collections::BTreeSet, future::pending, sync::Mutex, time::Duration};
+use std::{
+    collections::BTreeSet,
+    future::{pending, Future},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use anyhow::{bail, ensure, Context, Result};
 use lunatic_distributed::distributed::{message::ClientError, Client};
-use lunatic_process::{env::Environment, message::Message};
-use tokio::time::timeout;
+use lunatic_process::{env::Environment, message::Message, Signal};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 use wasmtime::{Caller, Linker};
 
-use super::functions::{is_lunatic_rs, reply, Reply, State};
+use super::{
+    ends::End,
+    functions::{is_lunatic_rs, reply, Reply, State},
+    node::Node,
+    peers::{self, Response, SILENCE_MAX},
+    ties::{self, Key, Notice, Role},
+};
+use crate::{callsign::Holder, lease::now};
 
 const DONE: u32 = 0;
 const NO_PROCESS: u32 = 1;
@@ -20,15 +35,17 @@ const TIMED_OUT: u32 = 9027;
 
 /// How long a send waits for its acknowledgement. The message stays in the queue afterwards.
 const ACKNOWLEDGEMENT: Duration = Duration::from_millis(500);
-/// An acknowledgement that takes longer counts as lost.
-const LATE_MAX: Duration = Duration::from_secs(60);
+/// A request gets a tie only after this time, so a fast one costs no further messages.
+const SLOW_REQUEST: Duration = Duration::from_millis(200);
+/// For a reply that has arrived before the end of its sender, but is not in the mailbox yet.
+const LAST_REPLY: Duration = Duration::from_millis(10);
 
 /// Nodes with an overdue acknowledgement. Sends to them do not wait, so that a process that has to
 /// reply to a dead node continues to serve the others.
 static SILENT: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
 
 pub(crate) struct Delivery {
-    client: Client,
+    client: &'static Client,
     node: u64,
     env: u64,
     process: u64,
@@ -36,11 +53,18 @@ pub(crate) struct Delivery {
     bytes: Vec<u8>,
 }
 
+/// Removes the tie of a request when the request ends.
+struct Waiting(u64, Key);
+
 pub(crate) fn register<T: State<E>, E: Environment + 'static>(
     linker: &mut Linker<T>,
 ) -> Result<()> {
     linker.func_wrap2_async("lunatic::distributed", "send", send::<T, E>)?;
     linker.func_wrap4_async("lunatic::distributed", "send_receive_skip_search", request::<T, E>)?;
+    if Node::get().is_some_and(|node| node.scope.has_standbys()) {
+        let function = request_nearby::<T, E>;
+        linker.func_wrap3_async("lunatic::message", "send_receive_skip_search", function)?;
+    }
     Ok(())
 }
 
@@ -64,7 +88,7 @@ fn send<T: State<E>, E: Environment + 'static>(
             return result;
         }
         SILENT.lock().unwrap().insert(node);
-        tokio::spawn(timeout(LATE_MAX, sending));
+        tokio::spawn(sending);
         Ok(DONE)
     })
 }
@@ -78,36 +102,119 @@ fn request<T: State<E>, E: Environment + 'static>(
     timeout_ms: u64,
 ) -> Reply<'_, u32> {
     reply("lunatic::distributed::send_receive_skip_search", async move {
-        let knows_only_timeouts = is_lunatic_rs(&mut caller);
         let state = caller.data_mut();
         let sending = Delivery::take(state, node, process)?.send();
+        let (environment, this) = (state.environment(), state.id());
+        let callee = Holder { node, process };
         let refusal = async {
             match sending.await? {
                 DONE => pending().await,
-                // lunatic-rs would read a reply. It gets what it gets for an ended local process.
-                _ if knows_only_timeouts && timeout_ms != u64::MAX => pending().await,
-                NO_NODE if knows_only_timeouts => bail!("node {node} is not in the cluster"),
-                _ if knows_only_timeouts => bail!("process {process} of node {node} has ended"),
                 refused => Ok(refused),
             }
         };
-        let (mailbox, tags) = (state.mailbox().clone(), [tag]);
-        // Messages enter the mailbox only while this task waits, so the reply cannot be missed.
-        let exchange = async {
+        let end = async {
+            sleep(SLOW_REQUEST).await;
+            callee_end(environment, this, callee).await
+        };
+        let failure = async {
             tokio::select! {
-                biased;
-                message = mailbox.pop_skip_search(Some(&tags)) => {
-                    *state.message_scratch_area() = Some(message);
-                    Ok(DONE)
-                }
-                refused = refusal => refused,
+                refused = refusal => refused.map(|code| (callee, code)),
+                code = end => Ok((callee, code)),
             }
         };
-        timeout(Duration::from_millis(timeout_ms), exchange).await.unwrap_or(Ok(TIMED_OUT))
+        await_reply(&mut caller, tag, timeout_ms, failure).await
     })
 }
 
+/// A request within this node. If a standby forwards it, it fails like one to the holder.
+fn request_nearby<T: State<E>, E: Environment + 'static>(
+    mut caller: Caller<'_, T>,
+    process: u64,
+    tag: i64,
+    timeout_ms: u64,
+) -> Reply<'_, u32> {
+    reply("lunatic::message::send_receive_skip_search", async move {
+        let state = caller.data_mut();
+        let (environment, this) = (state.environment(), state.id());
+        let message = state.message_scratch_area().take().context("there is no message")?;
+        let holder = || Node::get()?.standbys.holder_for(environment.id(), process);
+        let first_holder = holder();
+        environment.send(process, Signal::Message(message));
+        let failure = async {
+            sleep(SLOW_REQUEST).await;
+            let Some(callee) = first_holder.or_else(holder) else { return pending().await };
+            Ok((callee, callee_end(environment.clone(), this, callee).await))
+        };
+        await_reply(&mut caller, tag, timeout_ms, failure).await
+    })
+}
+
+/// Waits for the message with this tag, until `failure` returns the callee and what became of it.
+async fn await_reply<T: State<E>, E: Environment>(
+    caller: &mut Caller<'_, T>,
+    tag: i64,
+    timeout_ms: u64,
+    failure: impl Future<Output = Result<(Holder, u32)>>,
+) -> Result<u32> {
+    // lunatic-rs reads a reply after every result except a timeout.
+    let knows_only_timeouts = is_lunatic_rs(caller);
+    let has_timeout = timeout_ms != u64::MAX;
+    let failure = async {
+        let (Holder { node, process }, code) = failure.await?;
+        match code {
+            _ if !knows_only_timeouts => Ok(code),
+            NO_NODE if has_timeout => Ok(TIMED_OUT),
+            NO_NODE => bail!("node {node} is not in the cluster, or cannot be reached"),
+            _ if has_timeout => pending().await, // as for an ended process of this node
+            _ => bail!("process {process} of node {node} has ended"),
+        }
+    };
+    let state = caller.data_mut();
+    let (mailbox, tags) = (state.mailbox().clone(), [tag]);
+    // Messages enter the mailbox only while this task waits, so the reply cannot be missed.
+    let exchange = async {
+        tokio::select! {
+            biased;
+            message = mailbox.pop_skip_search(Some(&tags)) => {
+                *state.message_scratch_area() = Some(message);
+                Ok(DONE)
+            }
+            result = failure => result,
+        }
+    };
+    timeout(Duration::from_millis(timeout_ms), exchange).await.unwrap_or(Ok(TIMED_OUT))
+}
+
+/// Returns `NO_PROCESS` or `NO_NODE` when the callee cannot reply any more.
+async fn callee_end(environment: Arc<dyn Environment>, caller: u64, callee: Holder) -> u32 {
+    let env = environment.id();
+    let key = Key { env, local: caller, remote: callee.process, role: Role::Caller };
+    let (notice, end) = oneshot::channel();
+    ties::add(environment, callee.node, key, Notice::Caller(notice));
+    let _waiting = Waiting(callee.node, key);
+    let end = end.await;
+    sleep(LAST_REPLY).await;
+    match end {
+        Ok(End::Disconnected) => NO_NODE,
+        _ => NO_PROCESS,
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        ties::remove(self.0, self.1);
+    }
+}
+
 impl Delivery {
+    pub fn new(env: u64, to: Holder, message: Message) -> Result<Self> {
+        let Message::Data(message) = message else { bail!("only data can be sent to a node") };
+        ensure!(message.resources.is_empty(), "resources cannot be sent to another node");
+        let client = peers::CLIENT.get().context("this program is not a node")?;
+        let Holder { node, process } = to;
+        Ok(Self { client, node, env, process, tag: message.tag, bytes: message.buffer })
+    }
+
     /// Takes the message that the process has written.
     pub fn take<T: State<E>, E: Environment>(
         state: &mut T,
@@ -115,20 +222,28 @@ impl Delivery {
         process: u64,
     ) -> Result<Self> {
         let message = state.message_scratch_area().take().context("there is no message")?;
-        let Message::Data(message) = message else { bail!("only data can be sent to a node") };
-        ensure!(message.resources.is_empty(), "resources cannot be sent to another node");
-        let (client, env) = (state.distributed()?.node_client.clone(), state.environment_id());
-        Ok(Self { client, node, env, process, tag: message.tag, bytes: message.buffer })
+        Self::new(state.environment_id(), Holder { node, process }, message)
     }
 
     /// The first poll queues the message behind the earlier ones for that node.
     pub async fn send(self) -> Result<u32> {
         let Self { client, node, env, process, tag, bytes } = self;
-        match client.message_process(node, env, process, tag, bytes).await {
+        let sent = now();
+        let sending = client.message_process(node, env, process, tag, bytes);
+        let Ok(acknowledgement) = timeout(SILENCE_MAX, sending).await else {
+            // It may have been a reply, for which a process of that node still waits.
+            ties::note_failure(node, Response::Lost, sent);
+            return Ok(NO_NODE);
+        };
+        match acknowledgement {
             Ok(()) => Ok(DONE),
             Err(ClientError::ProcessNotFound) => Ok(NO_PROCESS),
             Err(ClientError::NodeNotFound) => Ok(NO_NODE),
             Err(error) => bail!("node {node} did not take the message: {error:?}"),
         }
+    }
+
+    pub fn send_in_background(self) {
+        tokio::spawn(peers::begin(self.send()));
     }
 }

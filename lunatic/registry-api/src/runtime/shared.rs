@@ -8,8 +8,10 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     ends::{ended, runs},
-    keeper::{Kept, Origin},
+    keeper::{Kept, Origin, GRACE_MAX},
+    local::LOCAL_PAUSE,
     node::Node,
+    peers::{self, Request, Response},
     turns::Key,
 };
 use crate::{
@@ -92,18 +94,60 @@ impl Shared {
     /// `None`: the name was not registered within this time.
     pub async fn wait(&self, name: &str, time: Duration) -> Result<Option<Holder>> {
         let (key, began) = (self.key(name), now());
-        let mut found = self.get(&key).await?;
+        let mut found = self.get_running(&key).await?;
         loop {
             let left = time.saturating_sub(now() - began);
             match found {
                 Some(holder) if self.node.is_last_run(holder.node) => sleep(PAUSE).await,
                 Some(holder) if !self.has_ended(&key, holder) => return Ok(found),
+                // It may have ended just after the lookup.
+                Some(holder) if left.is_zero() && self.is_restarted(&key, holder) => {
+                    return Ok(found);
+                }
                 _ if left.is_zero() => return Ok(None),
                 Some(_) => sleep(PAUSE).await,
                 None => {}
             }
             found = self.node.callsign.wait(key.0, &key.1, left).await?;
         }
+    }
+
+    /// As `get`, but waits for a successor that is about to replace an ended holder.
+    async fn get_running(&self, key: &Key) -> Result<Option<Holder>> {
+        let mut vacant_since = None;
+        loop {
+            // Before the lookup, because the standby may take over meanwhile.
+            let has_standby = self.node.standbys.waits_for(key);
+            let found = self.get(key).await?;
+            let expects_successor = match found {
+                Some(holder) if holder.node == self.node.id => self.is_restarted(key, holder),
+                Some(holder) => has_standby && is_gone(key.0, holder).await,
+                None => has_standby,
+            };
+            if !expects_successor {
+                return Ok(found);
+            }
+            // An entry for a process that never ran has no successor.
+            let since = *vacant_since.get_or_insert_with(now);
+            if now() - since > GRACE_MAX {
+                return Ok(found);
+            }
+            sleep(LOCAL_PAUSE).await;
+        }
+    }
+
+    /// Whether this process of this node has ended, and its supervisor can replace it while the
+    /// caller waits.
+    fn is_restarted(&self, key: &Key, holder: Holder) -> bool {
+        if runs(&self.environment, holder.process) {
+            return false;
+        }
+        let keeper = &self.node.keeper;
+        let Some(supervisor) = keeper.get(key).and_then(|kept| kept.supervisor()) else {
+            return false;
+        };
+        runs(&self.environment, supervisor)
+            && !keeper.supervisors.may_wait_for(key.0, supervisor, self.caller)
     }
 
     async fn get(&self, key: &Key) -> Result<Option<Holder>> {
@@ -195,6 +239,12 @@ impl Shared {
         })
         .await
     }
+}
+
+/// Whether a process of another node has ended, or its node has left. Waits while that is silent.
+async fn is_gone(env: u64, Holder { node, process }: Holder) -> bool {
+    let response = peers::ask(node, env, Request::Exists { process }).await;
+    matches!(response, Response::NoProcess | Response::Left)
 }
 
 /// Runs a change in a task of its own. The guest may be killed while it waits, and the keeper still

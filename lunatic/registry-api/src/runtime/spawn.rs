@@ -12,11 +12,13 @@ use super::{
     child::{Child, Wanted},
     ends::runs,
     functions::{is_lunatic_rs, read_bytes, read_text, reply, write_u64, Reply, State},
+    handshake::Serializer,
     keeper::{Kept, Origin},
     local::Local,
     names::Names,
     node::{node_id, Node},
     shared::{to_the_end, Shared, PAUSE},
+    standby,
     turns::{Key, Turn},
 };
 use crate::{
@@ -36,14 +38,14 @@ enum Spawn {
 }
 
 /// The right to spawn the process for a name.
-enum Right {
+pub(crate) enum Right {
     Claim(Turn, Unused),
     /// To replace the entry with this revision, which is of an ended process of this node.
     Replace(Turn, u64),
 }
 
 /// A claim that is given back when it is dropped, so that the next client need not wait.
-struct Unused(&'static Callsign, Option<Claim>);
+pub(crate) struct Unused(&'static Callsign, Option<Claim>);
 
 /// Writes node and process, or with `FAILED` the id of the error in place of the process.
 #[allow(clippy::too_many_arguments)] // lunatic's signature
@@ -72,7 +74,9 @@ pub(crate) fn get_or_spawn<T: State<E>, E: Environment + 'static>(
             Names::Shared(names) => {
                 spawn_shared(&names, state, &name, &wanted, has_arguments).await?
             }
-            Names::Local(names) => spawn_local(&names, state, &name, &wanted).await?,
+            Names::Local(names) => {
+                spawn_local(&names, state, &name, &wanted, has_arguments).await?
+            }
         };
         let (result, node, id) = match spawn {
             Spawn::Done(process) => (SPAWNED, node_id(state), process),
@@ -93,13 +97,20 @@ async fn spawn_local<T: State<E>, E: Environment>(
     parent: &T,
     name: &str,
     wanted: &Wanted,
+    has_arguments: bool,
 ) -> Result<Spawn> {
     let mut names = names.lock().await;
     if let Some(holder) = names.get(name) {
         return Ok(Spawn::Exists(holder));
     }
-    Ok(Child::new(parent, wanted).await?.map_or_else(Spawn::Failed, |child| {
+    Ok(Child::new(parent, wanted).await?.map_or_else(Spawn::Failed, |mut child| {
         let process = child.id();
+        if has_arguments {
+            child.expect_arguments();
+        }
+        if wanted.link != 0 {
+            names.note_supervisor(name, process, parent.id());
+        }
         names.put(name, Holder { node: node_id(parent), process });
         child.run();
         Spawn::Done(process)
@@ -116,14 +127,22 @@ async fn spawn_shared<T: State<E>, E: Environment>(
     let (Node { callsign, keeper, .. }, key) = (names.node, names.key(name));
     let origin = if wanted.link == 0 { Origin::Spawned } else { Origin::Supervised };
     let is_restart = wanted.link != 0 && keeper.supervisors.take_restart(names.caller, &key);
+    let is_standby = wanted.link != 0 && names.node.scope.is_standby(name);
     loop {
         let right = match acquire(names, &key).await? {
             // The supervisor would take `EXISTS` for a failure, and end.
-            Err(holder) if is_restart => {
-                let (name, node) = (as_written(name), holder.node);
-                log::warn!("'{name}' runs on node {node}: its supervisor waits as a standby");
-                callsign.wait_for_end(key.0, &key.1, holder).await?;
-                continue;
+            Err(holder) if is_restart || is_standby && holder.node != names.node.id => {
+                let (written, node) = (as_written(name), holder.node);
+                log::warn!("'{written}' runs on node {node}: its supervisor waits as a standby");
+                let Some(serializer) = Serializer::of(name).filter(|_| is_standby) else {
+                    callsign.wait_for_end(key.0, &key.1, holder).await?;
+                    continue;
+                };
+                return Ok(Child::new(parent, wanted).await?.map_or_else(Spawn::Failed, |child| {
+                    let process = child.id();
+                    standby::start(names, key, child, serializer, holder);
+                    Spawn::Done(process)
+                }));
             }
             Err(holder) => {
                 names.node.note_collision(name, holder);
@@ -141,7 +160,7 @@ async fn spawn_shared<T: State<E>, E: Environment>(
         let process = child.id();
         if to_the_end(register(names.clone(), right, process, origin)).await? {
             if is_restart {
-                keeper.supervisors.note_restart(&names.environment, names.caller);
+                keeper.supervisors.note_restart(&names.environment, names.caller, process);
             }
             child.run();
             return Ok(Spawn::Done(process));
@@ -150,7 +169,7 @@ async fn spawn_shared<T: State<E>, E: Environment>(
 }
 
 /// The inner error is the process that has the name.
-async fn acquire(names: &Shared, key: &Key) -> Result<Result<Right, Holder>> {
+pub(crate) async fn acquire(names: &Shared, key: &Key) -> Result<Result<Right, Holder>> {
     let Node { id, callsign, keeper, tenure, .. } = names.node;
     let has_ended = |kept: &Kept| !kept.runs();
     loop {
@@ -197,7 +216,12 @@ async fn acquire(names: &Shared, key: &Key) -> Result<Result<Right, Holder>> {
 }
 
 /// False: the process does not have the name.
-async fn register(names: Shared, right: Right, process: u64, origin: Origin) -> Result<bool> {
+pub(crate) async fn register(
+    names: Shared,
+    right: Right,
+    process: u64,
+    origin: Origin,
+) -> Result<bool> {
     let Node { id, callsign, keeper, tenure, .. } = names.node;
     let (holder, mut sent) = (Holder { node: *id, process }, now());
     let (turn, revision) = match right {

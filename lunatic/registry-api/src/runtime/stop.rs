@@ -1,8 +1,8 @@
-//! Ends the node on SIGINT and SIGTERM: first its processes stop, then their names end.
+//! Ends the node on SIGINT, SIGTERM or a failure: first its processes stop, then their names end.
 
 use std::{
     process::exit,
-    sync::mpsc,
+    sync::{mpsc, OnceLock},
     thread,
     time::{Duration, Instant},
 };
@@ -10,7 +10,7 @@ use std::{
 use anyhow::Result;
 use signal_hook::{
     consts::{SIGINT, SIGTERM},
-    iterator::Signals,
+    iterator::{self, Signals},
 };
 use tokio::runtime::{Builder, Handle};
 
@@ -19,19 +19,31 @@ use crate::callsign::Callsign;
 /// For all threads to stop. One may be busy with compiling a module.
 const HALT: Duration = Duration::from_secs(2);
 
+/// Closing it ends the wait for a signal.
+static SIGNALS: OnceLock<iterator::Handle> = OnceLock::new();
+
 /// `callsign` must have no connections yet: they would belong to the threads that are stopped.
 pub(crate) fn on_signals(callsign: Callsign) -> Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
+    SIGNALS.get_or_init(|| signals.handle());
     let (guests, own) = (Handle::current(), Builder::new_current_thread().enable_all().build()?);
     thread::Builder::new().name("stop".into()).spawn(move || {
-        signals.forever().next();
+        let signal = signals.forever().next();
         halt(&guests);
         if let Err(error) = own.block_on(callsign.leave()) {
             log::error!("the names of this node stay until its lease ends: {error:#}");
         }
-        exit(0)
+        exit(if signal.is_some() { 0 } else { 1 })
     })?;
     Ok(())
+}
+
+/// Ends the node as a signal does, but with exit status 1.
+pub(crate) fn with_failure() {
+    match SIGNALS.get() {
+        Some(signals) => signals.close(),
+        None => exit(1), // the control server is not callsign, so there are no shared names
+    }
 }
 
 /// Blocks every thread that runs processes. Otherwise a singleton would still work while another

@@ -32,6 +32,8 @@ struct Supervisor {
     removed: Option<(String, Duration)>,
     /// When it last removed or spawned a child during a restart.
     active: Duration,
+    /// The child that it has restarted last. It may still wait for the `init` of that child.
+    last_child: u64,
 }
 
 impl Supervisors {
@@ -72,8 +74,22 @@ impl Supervisors {
         removed.is_some_and(|(removed, time)| removed == *name && now() - time < RESTART)
     }
 
-    pub fn note_restart(&'static self, environment: &Arc<dyn Environment>, process: u64) {
-        self.change(environment, process, |supervisor| supervisor.active = now());
+    pub fn note_restart(
+        &'static self,
+        environment: &Arc<dyn Environment>,
+        process: u64,
+        child: u64,
+    ) {
+        self.change(environment, process, |supervisor| {
+            supervisor.active = now();
+            supervisor.last_child = child;
+        });
+    }
+
+    /// Whether the supervisor may be unable to continue a restart while `other` waits.
+    pub fn may_wait_for(&self, env: u64, process: u64, other: u64) -> bool {
+        let all = self.0.lock().unwrap();
+        other == process || all.get(&(env, process)).is_some_and(|s| s.last_child == other)
     }
 
     pub fn last_active(&self, env: u64, process: u64) -> Duration {

@@ -1,6 +1,9 @@
 //! A guest that tests control. It listens on `$ADDRESS`. Each connection sends "VERB ARGUMENT",
 //! which a new process does with lunatic-rs. No answer means that this process has died.
 
+mod serializers;
+mod ties;
+
 use std::{
     any::type_name,
     io::{BufRead, BufReader, Write},
@@ -9,8 +12,9 @@ use std::{
 
 use lunatic::{
     ap::{
-        handlers::{Message, Request},
-        Config, MessageHandler, ProcessRef, RequestHandler, StartupError, State,
+        handlers::{DeferredRequest, Message, Request},
+        Config, DeferredRequestHandler, DeferredResponse, MessageHandler, ProcessRef,
+        RequestHandler, StartupError, State,
     },
     host::{api::registry, node_id},
     net::{TcpListener, TcpStream},
@@ -19,6 +23,7 @@ use lunatic::{
     supervisor::{Supervisor, SupervisorConfig, SupervisorStrategy},
     AbstractProcess, Mailbox, Process,
 };
+use serializers::MixedParent;
 
 const BRIEFLY: Duration = Duration::from_secs(1);
 const PATIENTLY: Duration = Duration::from_secs(30);
@@ -30,10 +35,11 @@ impl AbstractProcess for Sum {
     type Arg = bool;
     type State = u64;
     type Serializer = Bincode;
-    type Handlers = (Request<()>, Message<u64>, Request<String>);
+    type Handlers = (Request<()>, Message<u64>, Request<String>, DeferredRequest<()>);
     type StartupError = ();
 
     fn init(_: Config<Self>, succeeds: bool) -> Result<u64, ()> {
+        assert!(std::env::var("FAIL_INIT").is_err(), "asked to fail");
         succeeds.then_some(0).ok_or(())
     }
 }
@@ -44,6 +50,13 @@ impl RequestHandler<()> for Sum {
     fn handle(sum: State<Self>, (): ()) -> u64 {
         *sum
     }
+}
+
+/// Never replies.
+impl DeferredRequestHandler<()> for Sum {
+    type Response = ();
+
+    fn handle(_: State<Self>, (): (), _: DeferredResponse<(), Self>) {}
 }
 
 impl MessageHandler<u64> for Sum {
@@ -143,17 +156,43 @@ fn count(times: u32, succeeds: impl Fn() -> bool) -> String {
     (0..times).take_while(|_| succeeds()).count().to_string()
 }
 
+/// Crashes a supervised process, and counts the lookups that find nothing until it is restarted.
+fn misses_in_restart(name: &str) -> String {
+    let old = ProcessRef::<Sum>::lookup(name).expect("not registered");
+    old.send(0u64);
+    let mut misses = 0;
+    loop {
+        match ProcessRef::<Sum>::lookup(name) {
+            Some(new) if new != old => return misses.to_string(),
+            Some(_) => {}
+            None => misses += 1,
+        }
+        sleep(Duration::from_millis(1));
+    }
+}
+
 fn run(verb: &str, name: &str, mailbox: Mailbox<()>) -> String {
-    let find = || ProcessRef::<Sum>::lookup(name).expect("not registered");
+    let parent = || ProcessRef::<Parent>::lookup("parent").expect("not registered");
+    let find = || match name {
+        "first-child" => parent().children().0,
+        _ => ProcessRef::<Sum>::lookup(name).expect("not registered"),
+    };
     let number = || name.parse::<u64>().expect("not a number");
     let local = || unsafe { Process::<()>::new(node_id(), number()) };
     match verb {
         "node" => return node_id().to_string(),
         "start" => return outcome(Sum::start_as(&name, true)),
         "start-failing" => return outcome(Sum::start_as(&name, false)),
+        "start-on" => return outcome(Sum::on_node(number()).start(true)),
         "start-many-on" => return count(300, || Sum::on_node(number()).start(false).is_err()),
         "supervise" => return outcome(SingleParent::start(name.into())),
         "supervise-two" => return outcome(Parent::start(name.into())),
+        "supervise-as-parent" => return outcome(Parent::start_as(&"parent", name.into())),
+        "shutdown-parent" => parent().shutdown(),
+        "supervise-mixed" => return outcome(MixedParent::start(name.into())),
+        "supervise-mixed-and-stop" => MixedParent::start(name.into()).unwrap().shutdown(),
+        "start-linked" => return outcome(Sum::link().start_as(&name, true)),
+        "misses-in-restart" => return misses_in_restart(name),
         "client" => return outcome(Client::start(name.into())),
         "lookup" => return ProcessRef::<Sum>::lookup(name).map_or("none".into(), place),
         "ask" => return ask(find(), PATIENTLY),
@@ -200,7 +239,7 @@ fn run(verb: &str, name: &str, mailbox: Mailbox<()>) -> String {
             sum.kill();
             return mailbox.receive_timeout(PATIENTLY).is_ok().to_string();
         }
-        _ => return "unknown".into(),
+        _ => return ties::run(verb, find(), mailbox).unwrap_or("unknown".into()),
     }
     "done".into()
 }
@@ -215,6 +254,11 @@ fn serve(mut stream: TcpStream, mailbox: Mailbox<()>) {
 fn main() {
     let listener = TcpListener::bind(std::env::var("ADDRESS").unwrap().as_str()).unwrap();
     println!("node {}", node_id());
+    if let Ok(end) = std::env::var("END_OF_MAIN") {
+        // `main` ends after one command, which it does itself.
+        serve(listener.accept().unwrap().0, unsafe { Mailbox::new() });
+        return assert_eq!(end, "return");
+    }
     loop {
         Process::spawn(listener.accept().unwrap().0, serve);
     }

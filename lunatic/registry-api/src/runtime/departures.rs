@@ -1,0 +1,60 @@
+//! Breaks the ties with a node when its lease ends.
+//!
+//! Pings do not show this if the node has lost only callsign. Its processes still respond then,
+//! although their names have moved to successors.
+
+use std::sync::Once;
+
+use anyhow::Result;
+use tokio::time::sleep;
+
+use super::{
+    node::Node,
+    peers::{has_left, Response},
+    ties,
+};
+use crate::{attempts::PAUSE_MAX, callsign::number, lease::now};
+
+/// From the first call on, follows the leases of all nodes, if the control server is callsign.
+pub(crate) fn follow() {
+    static STARTED: Once = Once::new();
+
+    if let Some(node) = Node::get() {
+        STARTED.call_once(|| drop(tokio::spawn(follow_streams(node))));
+    }
+}
+
+async fn follow_streams(node: &Node) {
+    let mut after = None;
+    loop {
+        let began = now();
+        if let Err(error) = follow_stream(node, &mut after).await {
+            log::info!("the leases of other nodes are not followed: {error:#}");
+        }
+        sleep((began + PAUSE_MAX).saturating_sub(now())).await;
+    }
+}
+
+async fn follow_stream(node: &Node, after: &mut Option<u64>) -> Result<()> {
+    let mut events = node.callsign.node_events(*after).await?;
+    loop {
+        let event = events.next().await?;
+        let subject = || number(&serde_json::from_str(&event.data)?, "node_id");
+        match event.kind.as_str() {
+            "node_down" => ties::note_failure(subject()?, Response::Left, now()),
+            "node_up" => ties::note_return(subject()?),
+            "synced" => compare_with_list().await,
+            _ => {}
+        }
+        *after = event.id.or(*after);
+    }
+}
+
+/// Finds the nodes that left before the stream began.
+async fn compare_with_list() {
+    for node in ties::nodes() {
+        if has_left(node).await {
+            ties::note_failure(node, Response::Left, now());
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! A supervised child that waits for its name, while its supervisor continues: `CALLSIGN_STANDBY`.
+//!
+//! The child exists, but runs no code. Its parent is told that it has started, and a stand-in
+//! forwards its messages to the holder of the name. When the child gets the name, it begins with the
+//! arguments of that start. It keeps its id, so the supervisor sees no restart.
+
+use std::{
+    collections::HashMap,
+    future::{pending, Future},
+    sync::{Arc, Mutex},
+};
+
+use anyhow::{ensure, Result};
+use lunatic_process::{
+    env::Environment,
+    message::{DataMessage, Message},
+    Process, Signal, WasmProcess,
+};
+use tokio::sync::mpsc::unbounded_channel;
+
+use super::{
+    child::Child,
+    ends::{ended, observe, End},
+    handshake::Serializer,
+    keeper::Origin,
+    shared::{to_the_end, Shared},
+    spawn::{acquire, register},
+    stand_in::{Mode, StandIn},
+    turns::Key,
+};
+use crate::{callsign::Holder, scope::as_written};
+
+/// The children of this node that wait.
+#[derive(Default)]
+pub(crate) struct Standbys {
+    /// By environment and process: the holder that it has seen last.
+    holders: Mutex<HashMap<(u64, u64), Holder>>,
+    /// How many wait for a name.
+    counts: Mutex<HashMap<Key, usize>>,
+}
+
+struct Standby {
+    /// Their caller is the parent.
+    names: Shared,
+    key: Key,
+    serializer: Serializer,
+    stand_in: Arc<StandIn>,
+}
+
+impl Standbys {
+    /// The process that this one stands in for.
+    pub fn holder_for(&self, env: u64, process: u64) -> Option<Holder> {
+        self.holders.lock().unwrap().get(&(env, process)).copied()
+    }
+
+    pub fn waits_for(&self, key: &Key) -> bool {
+        self.counts.lock().unwrap().contains_key(key)
+    }
+
+    fn add(&self, key: &Key) {
+        *self.counts.lock().unwrap().entry(key.clone()).or_default() += 1;
+    }
+
+    fn remove(&self, key: &Key, process: u64) {
+        self.holders.lock().unwrap().remove(&(key.0, process));
+        let mut counts = self.counts.lock().unwrap();
+        match counts.get_mut(key) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(counts.remove(key)),
+        }
+    }
+}
+
+/// Makes a new child of the caller wait until `holder` has lost the name.
+pub(crate) fn start(
+    names: &Shared,
+    key: Key,
+    child: Child,
+    serializer: Serializer,
+    holder: Holder,
+) {
+    let Shared { node, environment, caller } = names;
+    // A supervisor removes the name of an ended child, which must not affect the holder.
+    node.keeper.supervisors.note_loss(environment, *caller, &key);
+    node.standbys.add(&key);
+    let parent = Holder { node: node.id, process: *caller };
+    let stand_in = StandIn::install(&child, environment, parent, serializer);
+    let parent_failed = failure(environment, *caller);
+    let standby = Standby { names: names.clone(), key, serializer, stand_in };
+    tokio::spawn(standby.run(child, holder, parent_failed));
+}
+
+/// Never returns if the process ends normally, because its linked children continue then.
+fn failure(environment: &Arc<dyn Environment>, process: u64) -> impl Future<Output = ()> {
+    let end = observe(environment, process);
+    async {
+        if end.await == End::Normal {
+            pending().await
+        }
+    }
+}
+
+impl Standby {
+    async fn run(self, child: Child, holder: Holder, parent_failed: impl Future<Output = ()>) {
+        let outcome = tokio::select! {
+            outcome = self.wait_for_name(holder) => outcome,
+            () = parent_failed => Ok(None),
+        };
+        self.names.node.standbys.remove(&self.key, child.id());
+        let result = match outcome {
+            Ok(Some(arguments)) => self.take_over(child, arguments).await,
+            Ok(None) if self.stand_in.mode() == Mode::Stopped => return drop(child),
+            Ok(None) => return child.fail(),
+            Err(error) => {
+                child.fail();
+                Err(error)
+            }
+        };
+        if let Err(error) = result {
+            // A supervisor does not survive a child that fails to start.
+            let name = as_written(&self.key.1);
+            log::error!("the standby for '{name}' has failed, so its parent is killed: {error:#}");
+            self.names.environment.send(self.names.caller, Signal::Kill);
+        }
+    }
+
+    /// Returns the first message of the child once it has the name. `None`: it was dismissed.
+    async fn wait_for_name(&self, mut holder: Holder) -> Result<Option<DataMessage>> {
+        let Self { names, key, stand_in, .. } = self;
+        let arguments = stand_in.arguments().await?;
+        self.forward_to(holder);
+        stand_in.tell_parent(self.serializer.started(&arguments.buffer)?);
+        loop {
+            tokio::select! {
+                result = names.node.callsign.wait_for_end(key.0, &key.1, holder) => result?,
+                () = stand_in.dismissed() => {}
+            }
+            stand_in.set_mode(Mode::Keeps);
+            if stand_in.mode() != Mode::Keeps {
+                return Ok(None);
+            }
+            let Some(winner) = self.compete().await? else { return Ok(Some(arguments)) };
+            holder = winner;
+            self.forward_to(holder);
+        }
+    }
+
+    fn forward_to(&self, holder: Holder) {
+        let holders = &self.names.node.standbys.holders;
+        holders.lock().unwrap().insert((self.key.0, self.stand_in.id()), holder);
+        self.stand_in.set_mode(Mode::Forwards(holder));
+    }
+
+    /// Returns the other process that has the name, or `None` if the child has got it.
+    async fn compete(&self) -> Result<Option<Holder>> {
+        let (names, process) = (&self.names, self.stand_in.id());
+        // Lookups find the child before its registration returns. Links must then reach it, and
+        // not the former holder.
+        names.node.standbys.holders.lock().unwrap().remove(&(self.key.0, process));
+        loop {
+            let right = match acquire(names, &self.key).await? {
+                Ok(right) => right,
+                Err(winner) => return Ok(Some(winner)),
+            };
+            if to_the_end(register(names.clone(), right, process, Origin::Supervised)).await? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Runs the child, and receives the result of its `init` in place of the parent.
+    async fn take_over(&self, child: Child, mut arguments: DataMessage) -> Result<()> {
+        let Shared { node, environment, caller } = &self.names;
+        let success = self.serializer.started(&arguments.buffer)?.buffer;
+        let parent = Holder { node: node.id, process: *caller };
+        let receiver = Holder { node: node.id, process: environment.get_next_process_id() };
+        self.serializer.redirect(&mut arguments.buffer, parent, receiver)?;
+
+        let (sender, mut replies) = unbounded_channel();
+        let mailbox = Arc::new(WasmProcess::new(receiver.process, sender));
+        environment.add_process(receiver.process, mailbox);
+        log::warn!("the standby for '{}' takes over", as_written(&self.key.1));
+        child.process.send(Signal::Message(Message::Data(arguments)));
+        self.stand_in.set_mode(Mode::Runs);
+        child.run();
+
+        let reply = tokio::select! {
+            reply = replies.recv() => reply,
+            () = ended(environment, self.stand_in.id()) => replies.try_recv().ok(),
+        };
+        environment.remove_process(receiver.process);
+        // Without a reply the child was killed, which its link reports.
+        if let Some(Signal::Message(Message::Data(reply))) = reply {
+            ensure!(reply.buffer == success, "its init has panicked or returned an error");
+        }
+        Ok(())
+    }
+}
