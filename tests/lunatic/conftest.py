@@ -73,6 +73,12 @@ def examples(folder):
 
 
 @pytest.fixture
+def typed(folder):
+    """Makes the guest in typed/ a role of `new_node`."""
+    copy_guests("tests/lunatic/typed", ["typed"], folder)
+
+
+@pytest.fixture
 def new_puppet(new_node, proxy, folder):
     """Starts a node with the guest in puppet/, and waits until it takes commands."""
     copy_guests("tests/lunatic/puppet", ["puppet"], folder)

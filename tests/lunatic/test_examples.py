@@ -178,9 +178,9 @@ def test_one_command_runs_the_counter(cluster, runtime, examples):
 
 
 def test_the_scheduler(cluster, proxy, new_node, examples):
-    page = (clusters.TOP / "docs" / "lunatic.md").read_text()
+    page = (clusters.TOP / "lunatic" / "guest" / "README.md").read_text()
     source = (EXAMPLES / "src" / "bin" / "scheduler.rs").read_text()
-    assert source[source.index("#[link"):] in page
+    assert source[source.index("use "):] in page
     nodes = [new_node("scheduler", proxy), new_node("scheduler", proxy)]
     runs = r"job 1 with token (\d+)"
     clusters.eventually("one runs", lambda: any(node.printed(runs) for node in nodes),
