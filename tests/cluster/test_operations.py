@@ -1,30 +1,17 @@
 """The commands in docs/operations/ work without changes, on a cluster bootstrapped with them."""
 
-import os
 import re
-import subprocess
 
 import pytest
 
-import cluster as clusters
+import operations
+from operations import BOOTSTRAP, READY
 
-PAGES = sorted((clusters.TOP / "docs/operations").glob("*.md"))
+PAGES = [page for page in operations.PAGES if page != operations.LUNATIC_PAGE]
 
-READY = """
-for n in 1 2 3; do
-    until curl -sf --cacert ca.crt https://10.0.0.$n:8101/readyz; do sleep 0.1; done
-done
-"""
 KEPT = "[ \"$(callsign get kept | cut -f 1,2)\" = $'3\\t42' ]\n"
 
 # Headings of the pages whose commands are run, in this order, and what happens between them.
-BOOTSTRAP = [
-    "Bootstrap a cluster",
-    "Get access from your machine",
-    READY,
-    "Run commands against the cluster",
-    "callsign put kept 3 42\n",
-]
 MANAGED = [
     *BOOTSTRAP,
     "Tokens",
@@ -118,20 +105,6 @@ STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES,
            **{f"emergencies-{n}": emergencies(n) for n in (1, 2, 3)}}
 
 
-def commands():
-    """Returns {heading: blocks of commands}."""
-    found = {}
-    heading = None
-    text = "\n".join(page.read_text(encoding="utf-8") for page in PAGES)
-    for match in re.finditer(r"^#+ ([^\n]*)$|^( *)```sh\n(.*?)^ *```$", text, re.M | re.S):
-        if match[1]:
-            heading = match[1]
-        else:
-            found.setdefault(heading, "")
-            found[heading] += re.sub(f"^{match[2]}", "", match[3], flags=re.M)
-    return found
-
-
 def script(page, step):
     if isinstance(step, str):
         return page.get(step, step)
@@ -142,19 +115,10 @@ def script(page, step):
 
 def test_all_commands_are_run():
     steps = {s if isinstance(s, str) else s[0] for story in STORIES.values() for s in story}
-    assert set(commands()) - steps == set()
+    assert set(operations.commands(PAGES)) - steps == set()
 
 
 @pytest.mark.parametrize("story", STORIES)
 def test_the_commands_of_the_page(folder, story):
-    if os.geteuid() != 0:
-        pytest.skip("namespaces are made by root only")
-    page = commands()
-    # The pages wait without a limit.
-    machines = ["timeout", "--signal=KILL", str(5 * clusters.LONG_WAIT_S),
-                clusters.TOP / "tests/lib/machines", folder, clusters.BUILD, clusters.TOP]
-    done = subprocess.run(machines, input="".join(script(page, step) for step in STORIES[story]),
-                          text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-    if done.returncode == 77:
-        pytest.skip(f"no namespaces here: {done.stdout.strip()}")
-    assert done.returncode == 0, done.stdout[-8000:]
+    page = operations.commands(PAGES)
+    operations.run(folder, [script(page, step) for step in STORIES[story]])

@@ -13,7 +13,7 @@ import cluster as clusters
 import lunatic
 from command import DONE, FAILED, UNAVAILABLE, callsign
 from managed import Managed
-from test_operations import READY, commands
+from operations import PAGES, READY, commands
 
 HEADING = "After the loss of all hosts"
 HOLDER = {"node_id": 3, "process_id": 42}
@@ -225,7 +225,7 @@ def test_a_rehearsal_keeps_the_profile_of_the_running_cluster(old):
 def test_the_commands_of_the_page(folder, source):
     if os.geteuid() != 0:
         pytest.skip("namespaces are made by root only")
-    page = commands()
+    page = commands(PAGES)
     story = [
         page["Bootstrap a cluster"],
         page["Get access from your machine"],

@@ -1,0 +1,53 @@
+"""Runs the commands in docs/operations/ on simulated machines."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+import cluster as clusters
+
+PAGES = sorted((clusters.TOP / "docs/operations").glob("*.md"))
+LUNATIC_PAGE = clusters.TOP / "docs/operations/lunatic.md"  # run by tests/lunatic
+
+READY = """
+for n in 1 2 3; do
+    until curl -sf --cacert ca.crt https://10.0.0.$n:8101/readyz; do sleep 0.1; done
+done
+"""
+BOOTSTRAP = [
+    "Bootstrap a cluster",
+    "Get access from your machine",
+    READY,
+    "Run commands against the cluster",
+    "callsign put kept 3 42\n",
+]
+
+
+def commands(pages):
+    """Returns {heading: blocks of commands}."""
+    found = {}
+    heading = None
+    text = "\n".join(page.read_text(encoding="utf-8") for page in pages)
+    for match in re.finditer(r"^#+ ([^\n]*)$|^( *)```sh\n(.*?)^ *```$", text, re.M | re.S):
+        if match[1]:
+            heading = match[1]
+        else:
+            found.setdefault(heading, "")
+            found[heading] += re.sub(f"^{match[2]}", "", match[3], flags=re.M)
+    return found
+
+
+def run(folder, scripts):
+    """Fails the test at the first command that fails."""
+    if os.geteuid() != 0:
+        pytest.skip("namespaces are made by root only")
+    # The pages wait without a limit.
+    machines = ["timeout", "--signal=KILL", str(5 * clusters.LONG_WAIT_S),
+                clusters.TOP / "tests/lib/machines", folder, clusters.BUILD, clusters.TOP]
+    done = subprocess.run(machines, input="".join(scripts),
+                          text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    if done.returncode == 77:
+        pytest.skip(f"no namespaces here: {done.stdout.strip()}")
+    assert done.returncode == 0, done.stdout[-8000:]
