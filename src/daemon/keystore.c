@@ -21,6 +21,10 @@
 
 #define MAGIC "CSVAULT1"
 
+/* A name in the certificates of all replicas, for proxies such as HAProxy that cannot verify an IP
+ * address. It identifies the cluster, because the CA signs only for its replicas. */
+#define SHARED_HOST "callsign.internal"
+
 enum {
     MAGIC_BYTES = sizeof MAGIC - 1,
     HEAD_BYTES = MAGIC_BYTES + 4,
@@ -135,6 +139,7 @@ static void put_hosts(const struct config *c, struct buf *out)
         strcmp(listening.host, advertised.host) != 0) {
         buf_printf(out, "%s,", listening.host);
     }
+    buf_put_string(out, SHARED_HOST ",");
     buf_put(out, c->http_names, strlen(c->http_names) + 1);
 }
 
