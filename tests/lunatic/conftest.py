@@ -68,8 +68,8 @@ def copy_guests(package, names, folder):
 
 @pytest.fixture
 def examples(folder):
-    """Makes "counter" and "scheduler" roles of `new_node`."""
-    copy_guests("lunatic/examples", ["counter", "scheduler"], folder)
+    """Makes "chat", "counter" and "scheduler" roles of `new_node`."""
+    copy_guests("lunatic/examples", ["chat", "counter", "scheduler"], folder)
 
 
 @pytest.fixture
