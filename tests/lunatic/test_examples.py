@@ -2,8 +2,12 @@
 
 import collections
 import concurrent.futures
+import contextlib
 import http.client
+import os
 import re
+import signal
+import socket
 import subprocess
 import threading
 import time
@@ -14,6 +18,7 @@ import lunatic_node
 
 EXAMPLES = clusters.TOP / "lunatic" / "examples"
 OUTAGE_S = 30
+SETTINGS = {"CALLSIGN_LEASE_MS": "3000", "CALLSIGN_STANDBY": "counter"}
 
 
 def fetch(port, path, method="GET", timeout=clusters.WAIT_S):
@@ -76,7 +81,7 @@ class Site:
     def __init__(self, new_node, proxy):
         self.ports = [clusters.free_port() for _ in range(3)]
         self.load, self.nodes, self.ids = Load(), {}, {}
-        self.new_node = lambda port: new_node("counter", proxy, {"CALLSIGN_LEASE_MS": "3000"}, port)
+        self.new_node = lambda port: new_node("counter", proxy, SETTINGS, port)
 
     def start(self, *ports):
         self.nodes.update({port: self.new_node(port) for port in ports})
@@ -157,24 +162,58 @@ def test_the_counter_under_faults(cluster, proxy, new_node, examples):
         client.result()
     assert len(set(site.load.counts)) == len(site.load.counts) > 0
     # Of the counters that the living nodes have started, all others have ended.
+    running = set()
     for node in site.nodes.values():
-        started = len(node.printed(r".*(the counter runs on node).*"))
-        ended = len(node.printed(r".*Process \d+ (was killed|failed), notifying: 1 links.*"))
-        assert started - ended == (site.ids[counter[0]] == node.port), node.log
+        running.update(node.printed(r".*the counter runs as process (\d+).*"))
+        running.difference_update(node.printed(r".*Process (\d+) (?:was killed|failed),.*"))
+    assert running == {str(counter[1])}
 
 
-def test_one_command_runs_the_counter(cluster, runtime, examples):
-    ports = [clusters.free_port() for _ in range(3)]
-    nodes = [f"{port}=http://{api.HOST}:{replica.http_port}/"
-             for port, replica in zip(ports, cluster, strict=True)]
-    with subprocess.Popen([EXAMPLES / "run", *nodes], stdin=subprocess.DEVNULL,
-                          stdout=subprocess.DEVNULL) as script:
+@contextlib.contextmanager
+def run_example(cluster, *words):
+    """Runs the script with two nodes, yields their ports, and ends it as Ctrl-C does."""
+    proxy, *ports = (clusters.free_port() for _ in range(3))
+    env = {**os.environ, "CALLSIGN_LISTEN": f"{api.HOST}:{proxy}", "CALLSIGN_LEASE_MS": "20000",
+           **{f"CALLSIGN_REPLICA_{r.id}": f"{api.HOST}:{r.http_port}" for r in cluster}}
+    command = ["env", "--default-signal=INT", EXAMPLES / "run", *words, *map(str, ports)]
+    with subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL,
+                          start_new_session=True) as script:
         try:
-            wait_for_one_counter(ports)
+            yield ports
         finally:
-            script.terminate()
-    assert [fetch(port, "/")[0] for port in ports] == ["ConnectionRefusedError"] * 3
-    assert cluster[1].ask("GET", "/api/registry").json()["entries"] == []
+            os.killpg(script.pid, signal.SIGINT)
+    assert {fetch(port, "/")[0] for port in (proxy, *ports)} == {"ConnectionRefusedError"}
+    assert cluster[1].ask("GET", "/api/registry?env_id=1").json()["entries"] == []
+
+
+def test_run_survives_the_loss_of_any_replica(cluster, runtime, examples, new_proxy):
+    with run_example(cluster) as ports:
+        counter = wait_for_one_counter(ports)
+        for replica in cluster:
+            replica.kill()
+            cluster.leader()
+            # The new counter needs the cluster to register, and both nodes need it to find it.
+            assert fetch(ports[0], "/crash", "POST")[0] == 202
+            counter = wait_for_one_counter(ports, counter)
+            replica.start()
+            cluster.wait_ready()
+
+
+def read_greeting(port):
+    try:
+        connection = socket.create_connection((api.HOST, port), clusters.WAIT_S)
+    except ConnectionRefusedError:
+        return None
+    with connection, connection.makefile() as lines:
+        return lines.readline()
+
+
+def test_run_starts_the_chat(cluster, runtime, examples, new_proxy):
+    with run_example(cluster, "chat") as ports:
+        for number, port in enumerate(ports, 1):
+            greeting = clusters.eventually("the node greets", lambda port=port: read_greeting(port),
+                                           clusters.LONG_WAIT_S)
+            assert f"you are guest{number}," in greeting
 
 
 def test_the_scheduler(cluster, proxy, new_node, examples):

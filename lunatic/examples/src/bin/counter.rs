@@ -1,6 +1,6 @@
 //! A web server on each node, and one counter for all of them. It uses nothing of callsign's own.
 //!
-//! The server listens on `$ADDRESS`:
+//! Start each node with `CALLSIGN_STANDBY=counter`. The server listens on `$ADDRESS`:
 //!
 //!     GET /         which node this is
 //!     GET /count    the next number, from whichever node has the counter
@@ -12,7 +12,6 @@ use lunatic::{
     abstract_process,
     ap::{Config, ProcessRef},
     distributed::node_id,
-    sleep, spawn_link,
     supervisor::{Supervisor, SupervisorConfig},
     AbstractProcess,
 };
@@ -26,8 +25,8 @@ struct Counter(u64);
 #[abstract_process]
 impl Counter {
     #[init]
-    fn init(_: Config<Self>, _: ()) -> Result<Self, ()> {
-        info!("the counter runs on node {}", node_id());
+    fn init(config: Config<Self>, _: ()) -> Result<Self, ()> {
+        info!("the counter runs as process {} on node {}", config.self_ref().id(), node_id());
         Ok(Self(0))
     }
 
@@ -59,13 +58,6 @@ fn counter() -> Option<ProcessRef<Counter>> {
     ProcessRef::lookup(NAME)
 }
 
-/// A supervisor fails to start while another node has the name of its child.
-fn supervise_when_free() {
-    while counter().is_some() || CounterSupervisor::start(()).is_err() {
-        sleep(Duration::from_millis(250));
-    }
-}
-
 fn home() -> String {
     format!("node {}\n", node_id())
 }
@@ -91,7 +83,7 @@ fn crash() -> StatusCode {
 
 fn main() -> io::Result<()> {
     lunatic_log::init(FmtSubscriber::new(LevelFilter::Info));
-    spawn_link!(|| supervise_when_free());
+    CounterSupervisor::link().start(()).unwrap();
     let routes = router! {
         GET "/" => home
         GET "/count" => count
