@@ -58,8 +58,9 @@ type applications struct {
 	mu         sync.Mutex
 	run        *run
 	candidates []*candidate
-	healed     int64 // when the cluster was ready after all faults, or forever
-	origin     int64 // the beginning of the history, in nanoseconds of CLOCK_MONOTONIC
+	makeRoom   func() // ends the candidates that use locks
+	healed     int64  // when the cluster was ready after all faults, or forever
+	origin     int64  // the beginning of the history, in nanoseconds of CLOCK_MONOTONIC
 }
 
 func monotonic() int64 {
@@ -96,8 +97,16 @@ func (a *applications) built(name string) string {
 // runAll returns when the context has ended, and all programs with it.
 func (a *applications) runAll(ctx context.Context) {
 	jobs := []func(){func() { a.tick(ctx) }, func() { a.newOperator().operate(ctx) }}
+	queueing, makeRoom := context.WithCancel(ctx)
+	defer makeRoom()
+	a.mu.Lock()
+	a.makeRoom = makeRoom
+	a.mu.Unlock()
 	for _, p := range a.services() {
-		p := p
+		p, ctx := p, ctx
+		if p.usesLocks {
+			ctx = queueing
+		}
 		jobs = append(jobs, func() { a.repeat(ctx, p) })
 	}
 	var all sync.WaitGroup
@@ -118,6 +127,7 @@ type service struct {
 	rest  time.Duration // at most, before a start
 	// Its status after an outage, if that is not one of callsign's.
 	outageStatus int
+	usesLocks    bool
 }
 
 // process is one start of a program.
@@ -133,7 +143,7 @@ func (a *applications) services() []service {
 	for _, c := range a.candidates {
 		c := c
 		take := func(from *process, line string) { a.takeWork(c, from, line) }
-		all = append(all, service{c.words, take, c.rest, c.outageStatus})
+		all = append(all, service{c.words, take, c.rest, c.outageStatus, !c.released})
 	}
 	if a.hasLunatic() {
 		all = append(all, a.lunaticProxy())

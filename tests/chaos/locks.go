@@ -45,7 +45,12 @@ func (a *applications) awaitProgress(ctx context.Context) {
 	a.healed = a.run.history.now()
 	a.mu.Unlock()
 	for wait(ctx, appPause) {
-		missing := a.missing()
+		missing, released := a.missing()
+		if len(missing) == 0 {
+			// Released candidates do not queue, so they may never win while others wait.
+			a.makeRoom()
+		}
+		missing = append(missing, released...)
 		if len(missing) == 0 {
 			a.run.note("all candidates have led")
 			return
@@ -59,8 +64,9 @@ func (a *applications) awaitProgress(ctx context.Context) {
 }
 
 // missing returns the turns and deeds that the run still needs. Candidates with locks are served in
-// order, so each has to lead after the faults. For a released one, any turn is enough.
-func (a *applications) missing() []string {
+// order, so each has to lead after the faults. For a released one, any turn is enough; those
+// are in the second list.
+func (a *applications) missing() (missing, released []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	led := map[string]bool{}
@@ -69,16 +75,19 @@ func (a *applications) missing() []string {
 			led[t.Kind] = true
 		}
 	}
-	var missing []string
 	for _, c := range a.candidates {
-		if !led[c.kind] {
+		switch {
+		case led[c.kind]:
+		case c.released:
+			released = append(released, "turn of "+c.kind)
+		default:
 			missing = append(missing, "turn of "+c.kind)
 		}
 	}
 	for _, what := range a.missingActions() {
 		missing = append(missing, string(what)+" by the operator")
 	}
-	return missing
+	return missing, released
 }
 
 // missingActions returns those that have not succeeded yet. To be called with mu held.
