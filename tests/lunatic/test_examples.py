@@ -170,12 +170,13 @@ def test_the_counter_under_faults(cluster, proxy, new_node, examples):
 
 
 @contextlib.contextmanager
-def run_example(cluster, *words):
+def run_example(cluster, *words, suffix=""):
     """Runs the script with two nodes, yields their ports, and ends it as Ctrl-C does."""
     proxy, *ports = (clusters.free_port() for _ in range(3))
     env = {**os.environ, "CALLSIGN_LISTEN": f"{api.HOST}:{proxy}", "CALLSIGN_LEASE_MS": "20000",
            **{f"CALLSIGN_REPLICA_{r.id}": f"{api.HOST}:{r.http_port}" for r in cluster}}
-    command = ["env", "--default-signal=INT", EXAMPLES / "run", *words, *map(str, ports)]
+    command = ["env", "--default-signal=INT", EXAMPLES / "run", *words,
+               *(f"{port}{suffix}" for port in ports)]
     with subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL,
                           start_new_session=True) as script:
         try:
@@ -208,8 +209,9 @@ def read_greeting(port):
         return lines.readline()
 
 
-def test_run_starts_the_chat(cluster, runtime, examples, new_proxy):
-    with run_example(cluster, "chat") as ports:
+def test_run_starts_the_chat_with_a_given_url(cluster, runtime, examples, new_proxy):
+    url = f"http://{api.HOST}:{cluster[1].http_port}/"
+    with run_example(cluster, "chat", suffix=f"={url}") as ports:
         for number, port in enumerate(ports, 1):
             greeting = clusters.eventually("the node greets", lambda port=port: read_greeting(port),
                                            clusters.LONG_WAIT_S)
