@@ -138,7 +138,7 @@ static void heed(struct node *n)
 bool identity_meet(struct node *from, struct node *to)
 {
     struct greeting own, theirs;
-    bool open;
+    bool open, to_is_refused, from_is_refused;
 
     if (from->puppet || to->puppet) {
         return true;
@@ -151,11 +151,16 @@ bool identity_meet(struct node *from, struct node *to)
         from->adopted = theirs;
         (void)greet(from, &own);
     }
-    if (greeting_judge(&own, level(from), &theirs) != NULL ||
-        greeting_judge(&theirs, level(to), &own) != NULL) {
-        from->world->seen[SEEN_APART]++;
+    to_is_refused = greeting_judge(&own, level(from), &theirs) != NULL;
+    from_is_refused = greeting_judge(&theirs, level(to), &own) != NULL;
+    if (from_is_refused) {
         heed(from);
+    }
+    if (to_is_refused) {
         heed(to);
+    }
+    if (from_is_refused || to_is_refused) {
+        from->world->seen[SEEN_APART]++;
         return false;
     }
     core_on_greeting(to->core, from->id, &own);
