@@ -479,9 +479,9 @@ enum err command_decode(const void *bytes, size_t n, struct command *ret_command
     return ERR_OK;
 }
 
-struct command_print command_print(const struct command *c)
+struct command_fingerprint command_fingerprint(const struct command *c)
 {
-    struct command_print print;
+    struct command_fingerprint print;
     struct command asked = *c;
     struct buf bytes;
 

@@ -231,10 +231,10 @@ void command_ops_next(const struct command_ops *ops, size_t *at, struct command 
 
 /* A digest of the request without key and author. Two requests with the same digest count as equal.
  * It is the same on every machine. */
-struct command_print {
+struct command_fingerprint {
     uint64_t words[2];
 };
-struct command_print command_print(const struct command *c);
+struct command_fingerprint command_fingerprint(const struct command *c);
 
 /*
  * A log entry under construction. begin, add..., end; the result is padded

@@ -16,7 +16,7 @@
 uint64_t command_restore_id(const struct command *c)
 {
     static const uint8_t digest_key[16] = "callsign restore";
-    const struct command_print print = command_print(c);
+    const struct command_fingerprint print = command_fingerprint(c);
     uint64_t id = siphash_1_3(digest_key, print.words, 2, c->key, c->key_len);
 
     return id != 0 ? id : 1;

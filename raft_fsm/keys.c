@@ -40,7 +40,7 @@ struct key {
     uint64_t hash;
     uint64_t at_ms;
     uint64_t scope;
-    struct command_print print;
+    struct command_fingerprint print;
     uint16_t verdict_len;
     uint8_t key_len;
     char bytes[]; /* the key, then the verdict */

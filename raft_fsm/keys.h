@@ -70,8 +70,8 @@ struct keys_entry {
     uint64_t scope;
     const char *key;
     size_t key_len;
-    struct command_print print; /* of the request */
-    const uint8_t *verdict;     /* encoded (verdict.h) */
+    struct command_fingerprint print; /* of the request */
+    const uint8_t *verdict;           /* encoded (verdict.h) */
     size_t verdict_len;
 };
 
@@ -83,7 +83,7 @@ void keys_fini(struct keys *k);
 /* A command with a key that is being applied. */
 struct keys_use {
     const struct command *command;
-    struct command_print print;
+    struct command_fingerprint print;
     uint64_t now_ms; /* log time */
 };
 

@@ -358,7 +358,7 @@ bool registry_key_decides(const struct registry *r, const struct keys_use *use, 
 
 static void apply_keyed(struct registry *r, const struct command *c, struct verdict *v)
 {
-    const struct keys_use use = {c, command_print(c), r->log_time_ms};
+    const struct keys_use use = {c, command_fingerprint(c), r->log_time_ms};
 
     if (!registry_key_decides(r, &use, v)) {
         apply(r, c, v);

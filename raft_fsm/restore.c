@@ -234,7 +234,7 @@ static bool apply_commit(struct restore *s, struct registry **registry, const st
                          struct verdict *v)
 {
     struct registry *old = *registry;
-    const struct keys_use use = {c, command_print(c), old->log_time_ms};
+    const struct keys_use use = {c, command_fingerprint(c), old->log_time_ms};
     struct registry *made;
 
     if (registry_key_decides(old, &use, v)) {

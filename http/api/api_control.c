@@ -30,8 +30,8 @@
 #include "http/control/nodelist.h"
 #include "http/control/sign.h"
 #include "http/server/exchange.h"
+#include "http/server/exchange_budget.h"
 #include "http/server/exchange_call.h"
-#include "http/server/exchange_room.h"
 #include "http/uri.h"
 #include "http/write.h"
 #include "roster.h"
@@ -333,7 +333,7 @@ static void answer_list(struct exchange *x)
         return;
     }
     x->answer_room = (size_t)t->roster->count * NODELIST_NODE_BYTES_MAX;
-    if (!exchange_room_for_answer(x)) {
+    if (!exchange_budget_for_answer(x)) {
         exchange_refuse(x, ERR_OVERLOADED, NULL);
         return;
     }

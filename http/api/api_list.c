@@ -10,7 +10,7 @@
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
-#include "http/server/exchange_room.h"
+#include "http/server/exchange_budget.h"
 #include "http/watch/hub.h"
 
 enum {
@@ -146,7 +146,7 @@ void api_list_reply(struct exchange *x)
     unsigned count = 0;
 
     buf_put_string(&x->out, "{\"entries\":[");
-    while (count < page->count && (count == 0 || exchange_room_for_entry(x))) {
+    while (count < page->count && (count == 0 || exchange_budget_for_entry(x))) {
         if (count > 0) {
             buf_put_char(&x->out, ',');
         }

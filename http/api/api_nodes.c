@@ -12,7 +12,7 @@
 #include "http/cursor.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
-#include "http/server/exchange_room.h"
+#include "http/server/exchange_budget.h"
 #include "http/write.h"
 
 #define JSON_CONTENT_TYPE "application/json"
@@ -276,7 +276,7 @@ static void put_page(struct exchange *x)
     unsigned count = 0;
 
     buf_put_string(out, "{\"nodes\":[");
-    while (count < page->count && (count == 0 || exchange_room_for_node(x))) {
+    while (count < page->count && (count == 0 || exchange_budget_for_node(x))) {
         if (count > 0) {
             buf_put_char(out, ',');
         }

@@ -6,7 +6,7 @@
  *
  * Threads: the HTTP thread that owns the host. Memory: about 10 KiB for an exchange, of which a
  * short request touches 2; its body up to EXCHANGE_BODY_MAX more, that of a batch
- * EXCHANGE_BATCH_MAX and its operations. The sum is limited (exchange_room.h).
+ * EXCHANGE_BATCH_MAX and its operations. The sum is limited (exchange_budget.h).
  */
 #ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_H
 #define CALLSIGN_HTTP_SERVER_EXCHANGE_H
@@ -85,7 +85,7 @@ struct exchange_host {
     struct exchange_logged failures;     /* of any request */
     struct exchange_logged nodes_refused;
 
-    size_t held_bytes;    /* reserved for bodies and answers (exchange_room.h) */
+    size_t held_bytes;    /* reserved for bodies and answers (exchange_budget.h) */
     bool draining;        /* requests that need the core are refused */
     bool unflushed;       /* requests were submitted: call service_flush() */
     bool again;           /* libmicrohttpd has work that no socket announces: call MHD_run() */
@@ -160,7 +160,7 @@ struct exchange {
     struct exchange_disconnect disconnect;
     uint64_t body_bytes;  /* received, kept or not */
     size_t held;          /* its part of the host's held_bytes */
-    size_t answer_room;   /* WAIT: bytes to reserve for the answer (exchange_room.h) */
+    size_t answer_room;   /* WAIT: bytes to reserve for the answer (exchange_budget.h) */
     uint64_t complete_ns; /* when the last byte of the request arrived */
     uint64_t waits_ms;    /* WAIT: since when */
     uint64_t expires_ms;  /* WAIT: when it is abandoned */

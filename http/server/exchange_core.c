@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "http/control/node_call.h"
 #include "http/server/exchange.h"
-#include "http/server/exchange_room.h"
+#include "http/server/exchange_budget.h"
 
 /* The core answers within the timeout of a request. If its thread is blocked, for example by a
  * disk, the client gets its answer this much later. */
@@ -72,8 +72,8 @@ void exchange_core_ask(struct exchange *x)
     /* Not the time of the loop: the process may have been paused since this turn began. */
     x->request.since_ms = clock_now_ms();
     x->request.owner = x;
-    x->answer_room = exchange_room_needed(x);
-    if ((list_empty(&h->unreserved) || skips_queue(x)) && exchange_room_for_answer(x)) {
+    x->answer_room = exchange_budget_needed(x);
+    if ((list_empty(&h->unreserved) || skips_queue(x)) && exchange_budget_for_answer(x)) {
         hand_over(x);
         return;
     }
@@ -129,7 +129,7 @@ void exchange_core_admit(struct exchange_host *h)
         struct exchange *x = LIST_ENTRY(h->unreserved.next, struct exchange, link);
 
         /* After a pause of this process the client may have given up: request_expire() refuses. */
-        if (x->expires_ms <= h->conns.now_ms || !exchange_room_for_answer(x)) {
+        if (x->expires_ms <= h->conns.now_ms || !exchange_budget_for_answer(x)) {
             return;
         }
         list_remove(&x->link);

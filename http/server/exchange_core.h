@@ -18,7 +18,7 @@ void exchange_core_leave(struct exchange *x);
 void exchange_core_submit(struct exchange *x);
 
 /* Submits the request of an exchange in WAIT, which then waits in one of the host's lists until the
- * answer arrives or it expires. As long as there is no memory for the answer (exchange_room.h), the
+ * answer arrives or it expires. As long as there is no memory for the answer (exchange_budget.h), the
  * exchange waits in h->unreserved, and the core is not asked. */
 void exchange_core_ask(struct exchange *x);
 

@@ -7,7 +7,7 @@
 #include "http/backup.h"
 #include "http/control/node_call.h"
 #include "http/server/exchange.h"
-#include "http/server/exchange_room.h"
+#include "http/server/exchange_budget.h"
 #include "http/upload.h"
 #include "modules/modstore.h"
 
@@ -71,7 +71,7 @@ void exchange_pool_release(struct exchange *x)
         return;
     }
     exchange_pool_drop_answer(x);
-    exchange_room_return(x);
+    exchange_budget_return(x);
     free(x->request.members);
     x->request.members = NULL;
     free(x->location);

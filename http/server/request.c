@@ -9,10 +9,10 @@
 #include "http/auth.h"
 #include "http/backup.h"
 #include "http/server/exchange.h"
+#include "http/server/exchange_budget.h"
 #include "http/server/exchange_call.h"
 #include "http/server/exchange_core.h"
 #include "http/server/exchange_pool.h"
-#include "http/server/exchange_room.h"
 #include "http/server/request_answer.h"
 #include "http/server/request_target.h"
 #include "http/watch/disconnect.h"
@@ -399,7 +399,7 @@ static enum MHD_Result receive(struct exchange *x, const char *bytes, size_t n)
     if (body != NULL && body->receive != NULL) {
         body->receive(x, bytes, n);
     } else if (x->status == 0 && body != NULL) {
-        if (exchange_room_for_body(x, n)) {
+        if (exchange_budget_for_body(x, n)) {
             buf_put(&x->body, bytes, n);
         } else {
             exchange_refuse(x, ERR_OVERLOADED, "too many large requests are being received");

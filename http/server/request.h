@@ -34,7 +34,7 @@
  *   5. Bodies and answers take at most config->held_bytes_max bytes in a thread, without the small
  *      buffers that each exchange keeps. Memory for an answer is reserved before the core is asked.
  *      If none becomes free within half of the timeout, the answer is 503 and nothing was started
- *      (exchange_room.h).
+ *      (exchange_budget.h).
  *
  * Threads: the HTTP thread that owns the host.
  */

@@ -7,8 +7,8 @@
 #include "http/backup.h"
 #include "http/control/node_call.h"
 #include "http/server/exchange.h"
+#include "http/server/exchange_budget.h"
 #include "http/server/exchange_pool.h"
-#include "http/server/exchange_room.h"
 #include "http/watch/disconnect.h"
 #include "http/watch/stream.h"
 
@@ -62,7 +62,7 @@ void request_answer_core(struct exchange *x)
         exchange_refuse(x, r->err, NULL);
     }
     exchange_pool_drop_answer(x);
-    exchange_room_settle(x);
+    exchange_budget_settle(x);
 }
 
 void request_answer_refused(struct exchange *x, unsigned status)

@@ -113,7 +113,7 @@ struct consensus {
     unsigned queued;
     struct window window;
     struct consensus_flight flights[WINDOW_ENTRIES_MAX]; /* by their place in the window */
-    bool lets_land; /* no entry is submitted until none is in flight */
+    bool draining_window; /* no entry is submitted until none is in flight */
     struct buf encoded;
     struct raft_transfer transfer;
     bool transferring;

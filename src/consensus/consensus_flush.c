@@ -8,7 +8,7 @@
 #include "command.h"
 #include "consensus/consensus.h"
 #include "consensus/consensus_mark.h"
-#include "consensus/consensus_room.h"
+#include "consensus/consensus_quota.h"
 #include "consensus/consensus_stats.h"
 #include "registry.h"
 
@@ -190,17 +190,17 @@ static bool submit(struct consensus *c)
  * more, and the entry does not use them yet. */
 static bool may_follow(const struct consensus *c)
 {
-    return !c->lets_land && consensus_leads_for_sure(c) &&
+    return !c->draining_window && consensus_leads_for_sure(c) &&
            registry_has(c->fsm.registry, FEATURE_MARKS);
 }
 
 bool consensus_flush(struct consensus *c)
 {
     while (!list_empty(&c->queue) && !c->closing && consensus_leads(c) &&
-           consensus_mark_settled(c) && consensus_room_settled(c)) {
+           consensus_mark_settled(c) && consensus_quota_settled(c)) {
         if (c->window.count == 0) {
-            c->lets_land = false;
-            consensus_room_refuse(c);
+            c->draining_window = false;
+            consensus_quota_refuse(c);
         } else {
             const enum window_state state =
                 may_follow(c) ? window_state(&c->window, now(c)) : WINDOW_CLOSED;
@@ -208,9 +208,9 @@ bool consensus_flush(struct consensus *c)
             if (state != WINDOW_OPEN) {
                 return state == WINDOW_SOON;
             }
-            c->lets_land = consensus_room_would_refuse(c);
+            c->draining_window = consensus_quota_would_refuse(c);
         }
-        if (list_empty(&c->queue) || c->lets_land || !submit(c)) {
+        if (list_empty(&c->queue) || c->draining_window || !submit(c)) {
             break;
         }
     }

@@ -10,7 +10,7 @@
 #include "peer/frame.h"
 #include "registry.h"
 #include "registry_nodes.h"
-#include "registry_room.h"
+#include "registry_quota.h"
 
 /* Deadlines are looked at this often. */
 enum { SCAN_MS = 20 };
@@ -52,7 +52,7 @@ static void answer(struct core *c, struct service_request *r, enum err e)
 
 /* --- Writes -------------------------------------------------------------------- */
 
-bool core_is_hopeless(const struct core *c)
+bool core_leader_wait_expired(const struct core *c)
 {
     return now(c) - c->leader_seen_ms > (uint64_t)CORE_LEADER_PATIENCE * c->election_timeout_ms;
 }
@@ -83,7 +83,7 @@ static void route(struct core *c, struct proposal *p)
         p->place = PROPOSAL_FORWARD;
         forward_submit(&c->forward, p);
         return;
-    } else if (!core_is_hopeless(c)) {
+    } else if (!core_leader_wait_expired(c)) {
         park(c, p);
         return;
     } else {
@@ -116,7 +116,8 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
     if (err == ERR_SHUTTING_DOWN && !c->draining) {
         err = ERR_NO_LEADER; /* it is the leader that shuts down, not this replica */
     }
-    if (err == ERR_NO_LEADER && !c->draining && !core_is_hopeless(c) && now(c) < r->deadline_ms) {
+    if (err == ERR_NO_LEADER && !c->draining && !core_leader_wait_expired(c) &&
+        now(c) < r->deadline_ms) {
         /* Not applied for certain, and there is time for another attempt. */
         park(c, p);
     } else if (r->lock_state == CORE_LOCK_TELLING) {
@@ -144,7 +145,7 @@ void core_propose(struct core *c, struct service_request *r)
 
 static bool exceeds(struct core *c, const struct service_request *r, struct verdict *v)
 {
-    return r->names_max != 0 && registry_room_exceeds(registry(c), &r->command, r->names_max, v);
+    return r->names_max != 0 && registry_quota_exceeds(registry(c), &r->command, r->names_max, v);
 }
 
 /* The limits of a COMMAND_LOCKS go with it, so that its releases are carried out in any case. True:
@@ -155,7 +156,7 @@ static bool add_limits(struct core *c, struct service_request *r)
         return false;
     }
     r->command.limits.bytes_max = c->consensus.config.names_bytes_max;
-    return r->names_max != 0 && registry_room_mark_crowded(registry(c), &r->command, r->names_max);
+    return r->names_max != 0 && registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
 }
 
 /* After a start this replica does not know yet how many names there are, and whether the cluster
@@ -215,7 +216,7 @@ static void reroute(struct core *c)
     if (leader == 0 || leader == c->id) {
         forward_take_queue(&c->forward, &queue);
     }
-    if (leader != 0 || core_is_hopeless(c)) {
+    if (leader != 0 || core_leader_wait_expired(c)) {
         list_splice_back(&queue, &c->parked);
     }
     while ((link = list_pop_front(&queue)) != NULL) {
@@ -351,7 +352,8 @@ static bool is_over(const struct service_request *r, uint64_t now_ms)
 static bool waits_for_nothing(const struct core *c, const struct service_request *r)
 {
     return r->lane == CORE_LANE_NONE && r->op != SERVICE_WRITE && r->op != SERVICE_MEMBERS &&
-           r->consistency == SERVICE_LINEARIZABLE && c->seen_leader == 0 && core_is_hopeless(c);
+           r->consistency == SERVICE_LINEARIZABLE && c->seen_leader == 0 &&
+           core_leader_wait_expired(c);
 }
 
 /* Checks all requests every SCAN_MS, over several turns if there are many. Checked ones move to the
@@ -431,7 +433,7 @@ void core_turn(struct core *c)
     leases_turn(&c->leases, c->seen_leader);
     c->busy = readgate_turn(&c->readgate);
     core_reads_turn(c);
-    core_view_turn(&c->cut, registry(c), now(c));
+    core_view_turn(&c->view, registry(c), now(c));
     core_claims_turn(c);
     core_locks_turn(c);
     scan_deadlines(c);
@@ -553,7 +555,7 @@ void core_close(struct core *c, void (*closed)(void *data))
         expire(c, r, ERR_SHUTTING_DOWN);
     }
     list_remove(&c->confirm.waiter.link);
-    core_view_drop(&c->cut);
+    core_view_drop(&c->view);
     leases_close(&c->leases);
     consensus_close(&c->consensus, closed);
 }

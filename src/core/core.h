@@ -134,7 +134,7 @@ struct core {
     uint64_t leader_contact_ms; /* when it last received something from a leader; 0: never */
     struct clock_pause pause;
     uint64_t before_pause_ms; /* after a pause: the last turn before it; otherwise 0 */
-    struct core_view cut;
+    struct core_view view;
     struct core_lanes lanes;
     bool busy;    /* work is left: another turn is needed soon */
     bool hurried; /* requests are queued: the next turn should begin immediately */

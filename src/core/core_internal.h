@@ -38,7 +38,7 @@ enum { CORE_LEADER_PATIENCE = 5 };
 /* --- core.c --- */
 
 /* There has been no leader for CORE_LEADER_PATIENCE election timeouts. */
-bool core_is_hopeless(const struct core *c);
+bool core_leader_wait_expired(const struct core *c);
 /* Sends the request's command to the leader, or keeps it until there is one. */
 void core_propose(struct core *c, struct service_request *r);
 /* Answers the request, which then belongs to its caller again. */

@@ -38,7 +38,7 @@ static void look_up(struct core *c, struct service_request *r)
         return;
     }
     if (r->op == SERVICE_WATCH) {
-        if (!core_view_serve(&c->cut, registry(c), c->consensus.fsm.history, now(c), r)) {
+        if (!core_view_serve(&c->view, registry(c), c->consensus.fsm.history, now(c), r)) {
             core_answer(c, r, ERR_OVERLOADED);
             return;
         }
@@ -129,7 +129,7 @@ void core_reads_begin(struct core *c, struct service_request *r)
         return;
     }
     c->stats.reads_linearizable++;
-    if (consensus_leader(&c->consensus) == 0 && core_is_hopeless(c)) {
+    if (consensus_leader(&c->consensus) == 0 && core_leader_wait_expired(c)) {
         core_answer(c, r, ERR_NO_LEADER);
     } else {
         readgate_submit(&c->readgate, &r->waiter);

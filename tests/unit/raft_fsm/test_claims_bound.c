@@ -102,7 +102,7 @@ static void only_its_own_client_ends_a_claim(void **state)
 
 static void bindings_travel(void **state)
 {
-    struct command_print plain, print;
+    struct command_fingerprint plain, print;
     struct command c, decoded;
     struct buf room, b;
 
@@ -118,9 +118,9 @@ static void bindings_travel(void **state)
         assert_memory_equal(decoded.claim.binding, c.claim.binding, c.claim.binding_len);
         assert_false(command_binding_permits(&decoded, ENV, NODE));
         /* It is the same request when its client gets another token. */
-        print = command_print(&c);
+        print = command_fingerprint(&c);
         c.flags = 0;
-        plain = command_print(&c);
+        plain = command_fingerprint(&c);
         assert_memory_equal(&print, &plain, sizeof print);
         for (size_t n = b.len - c.claim.binding_len; n < b.len; n++) {
             const size_t left = n - (b.len - c.claim.binding_len);

@@ -146,12 +146,12 @@ static struct command random_command(struct testrandom *random, char name[COMMAN
 static void decodes_what_it_encodes_with_a_key(void **state)
 {
     struct command c = put_one, decoded;
-    struct command_print print, plain;
+    struct command_fingerprint print, plain;
     struct buf b;
 
     (void)state;
     buf_init(&b, COMMAND_ENCODED_MAX);
-    plain = command_print(&c);
+    plain = command_fingerprint(&c);
     c.flags = COMMAND_KEYED;
     c.key = "0123456789012345678901234567890123456789012345678901234567890123";
     for (c.key_len = 1; c.key_len <= COMMAND_KEY_MAX; c.key_len++) {
@@ -162,12 +162,12 @@ static void decodes_what_it_encodes_with_a_key(void **state)
         assert_same(&c, &decoded);
         assert_int_equal(decoded.key_len, c.key_len);
         assert_memory_equal(decoded.key, c.key, c.key_len);
-        print = command_print(&decoded);
+        print = command_fingerprint(&decoded);
         assert_memory_equal(&print, &plain, sizeof print);
     }
     assert_int_equal(command_check(&c), ERR_MALFORMED);
     decoded.process_id++;
-    print = command_print(&decoded);
+    print = command_fingerprint(&decoded);
     assert_true(print.words[0] != plain.words[0] && print.words[1] != plain.words[1]);
     buf_fini(&b);
 }

@@ -13,7 +13,7 @@
 #include "registry.h"
 #include "registry_environments.h"
 #include "registry_nodes.h"
-#include "registry_room.h"
+#include "registry_quota.h"
 
 enum { ENV = 7, NODE = 3 };
 
@@ -55,7 +55,7 @@ static enum err judge(const struct registry *r, enum command_op op, const char *
     const struct command c = command_of(op, name);
     struct verdict v;
 
-    return registry_room_exceeds(r, &c, max, &v) ? v.err : ERR_OK;
+    return registry_quota_exceeds(r, &c, max, &v) ? v.err : ERR_OK;
 }
 
 static void a_token_registers_no_more_than_its_limit(void **state)
@@ -71,7 +71,7 @@ static void a_token_registers_no_more_than_its_limit(void **state)
     assert_int_equal(judge(r, COMMAND_PUT, "a", 2), ERR_OK); /* it may move */
     assert_int_equal(judge(r, COMMAND_REMOVE, "a", 2), ERR_OK);
     other.env_id = ENV + 1;
-    assert_false(registry_room_exceeds(r, &other, 2, &v));
+    assert_false(registry_quota_exceeds(r, &other, 2, &v));
     registry_free(r);
 }
 
@@ -100,12 +100,12 @@ static void a_repeated_write_is_not_refused(void **state)
     first.flags = COMMAND_KEYED;
     first.key = "key";
     first.key_len = 3;
-    assert_true(registry_room_exceeds(r, &first, 2, &v));
+    assert_true(registry_quota_exceeds(r, &first, 2, &v));
     apply(r, &first);
     removal.node_id = 0;
     apply(r, &removal);
-    assert_false(registry_room_exceeds(r, &first, 2, &v));
-    assert_false(registry_room_lacks_lease(r, &first, &v));
+    assert_false(registry_quota_exceeds(r, &first, 2, &v));
+    assert_false(registry_quota_lacks_lease(r, &first, &v));
     registry_free(r);
 }
 
@@ -127,12 +127,12 @@ static void a_batch_is_refused_by_its_first_new_name(void **state)
         command_ops_add(&encoded, &ops[i]);
     }
     batch.ops = (struct command_ops){encoded.data, encoded.len, 3};
-    assert_false(registry_room_exceeds(r, &batch, 3, &v));
-    assert_true(registry_room_exceeds(r, &batch, 2, &v));
+    assert_false(registry_quota_exceeds(r, &batch, 3, &v));
+    assert_true(registry_quota_exceeds(r, &batch, 2, &v));
     assert_int_equal(v.err, ERR_BATCH_REFUSED);
     assert_int_equal(v.refused_at, 2);
     assert_int_equal(v.refused_by, ERR_TOO_MANY_NAMES);
-    assert_true(registry_room_lacks_lease(r, &batch, &v));
+    assert_true(registry_quota_lacks_lease(r, &batch, &v));
     assert_int_equal(v.refused_at, 1);
     assert_int_equal(v.refused_by, ERR_NODE_DOWN);
     buf_fini(&encoded);
@@ -150,15 +150,15 @@ static void only_nodes_with_a_lease_register(void **state)
     struct verdict v;
 
     (void)state;
-    assert_true(registry_room_lacks_lease(r, &claim, &v));
+    assert_true(registry_quota_lacks_lease(r, &claim, &v));
     assert_int_equal(v.err, ERR_NODE_DOWN);
     assert_true(v.revision == registry_revision(r));
-    assert_false(registry_room_lacks_lease(r, &removal, &v));
-    assert_false(registry_room_lacks_lease(r, &up, &v));
+    assert_false(registry_quota_lacks_lease(r, &removal, &v));
+    assert_false(registry_quota_lacks_lease(r, &up, &v));
     apply(r, &up);
-    assert_false(registry_room_lacks_lease(r, &claim, &v));
+    assert_false(registry_quota_lacks_lease(r, &claim, &v));
     apply(r, &down);
-    assert_true(registry_room_lacks_lease(r, &claim, &v));
+    assert_true(registry_quota_lacks_lease(r, &claim, &v));
     registry_free(r);
 }
 

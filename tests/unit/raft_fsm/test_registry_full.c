@@ -11,7 +11,7 @@
 #include "base/buf.h"
 #include "command.h"
 #include "registry_internal.h"
-#include "registry_room.h"
+#include "registry_quota.h"
 #include "snapshot.h"
 
 static const uint8_t hash_key[16] = "registry_full..";
@@ -100,7 +100,7 @@ static bool refuses(struct registry *r, const struct command *c, uint64_t bytes_
     bool refused;
 
     assert_int_equal(command_check(c), ERR_OK);
-    refused = registry_room_refuses(r, c, bytes_max, &v);
+    refused = registry_quota_refuses(r, c, bytes_max, &v);
     assert_int_equal(refused, v.err != ERR_OK);
     if (c->op == COMMAND_BATCH && refused) {
         assert_int_equal(v.err, ERR_BATCH_REFUSED);

@@ -1,5 +1,5 @@
 /*
- * exchange_room.h - limits the memory of bodies and answers.
+ * exchange_budget.h - limits the memory of bodies and answers.
  *
  * Each exchange keeps two small buffers (exchange_pool.h). Memory beyond them is reserved before it
  * is used: for a body as it arrives; for an answer before the core is asked, as much as the longest
@@ -15,8 +15,8 @@
  *
  * Threads: the HTTP thread of the exchange.
  */
-#ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_ROOM_H
-#define CALLSIGN_HTTP_SERVER_EXCHANGE_ROOM_H
+#ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_BUDGET_H
+#define CALLSIGN_HTTP_SERVER_EXCHANGE_BUDGET_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -24,24 +24,24 @@
 struct exchange;
 
 /* Reserves memory for n more bytes in x->body; false: there is none. */
-bool exchange_room_for_body(struct exchange *x, size_t n);
+bool exchange_budget_for_body(struct exchange *x, size_t n);
 
 /* Bytes that the answer to x->request may take; 0 if the small buffer is enough. */
-size_t exchange_room_needed(const struct exchange *x);
+size_t exchange_budget_needed(const struct exchange *x);
 
 /* Reserves x->answer_room bytes for the answer; false: they are not free now. */
-bool exchange_room_for_answer(struct exchange *x);
+bool exchange_budget_for_answer(struct exchange *x);
 
 /* Whether one more entry or node fits into the memory reserved for the text of a page. A full page
  * of names without escapes always fits; with many escapes a page has fewer entries, but at least
  * one. */
-bool exchange_room_for_entry(const struct exchange *x);
-bool exchange_room_for_node(const struct exchange *x);
+bool exchange_budget_for_entry(const struct exchange *x);
+bool exchange_budget_for_node(const struct exchange *x);
 
 /* The answer is in x->out, and the core's data is freed: keeps only what x->out takes. */
-void exchange_room_settle(struct exchange *x);
+void exchange_budget_settle(struct exchange *x);
 
 /* Ends the reservation. */
-void exchange_room_return(struct exchange *x);
+void exchange_budget_return(struct exchange *x);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * registry_room.h - refuses names that the state machine would register.
+ * registry_quota.h - refuses names that the state machine would register.
  *
  * The state machine has one limit, REGISTRY_ENTRIES_BYTES_MAX, because each replica has to give the
  * same verdict. An operator may set a lower one, for machines with less memory, require leases, or
@@ -9,8 +9,8 @@
  *
  * Threads: as registry.h.
  */
-#ifndef CALLSIGN_RAFT_FSM_REGISTRY_ROOM_H
-#define CALLSIGN_RAFT_FSM_REGISTRY_ROOM_H
+#ifndef CALLSIGN_RAFT_FSM_REGISTRY_QUOTA_H
+#define CALLSIGN_RAFT_FSM_REGISTRY_QUOTA_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -22,21 +22,21 @@ struct verdict;
 /* Whether the state machine would refuse `c` as REGISTRY_FULL if bytes_max were its limit; then
  * *ret_verdict is its verdict. No command may be on its way to `r`: an earlier one with the same
  * key could still succeed. */
-bool registry_room_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
-                           struct verdict *ret_verdict);
+bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
+                            struct verdict *ret_verdict);
 
 /* Whether `c` registers or claims a name for a node without a lease; then *ret_verdict is
  * NODE_DOWN. As above. */
-bool registry_room_lacks_lease(const struct registry *r, const struct command *c,
-                               struct verdict *ret_verdict);
+bool registry_quota_lacks_lease(const struct registry *r, const struct command *c,
+                                struct verdict *ret_verdict);
 
 /* Whether `c` registers or claims a new name in an environment that has `names_max` names or more;
  * then *ret_verdict is TOO_MANY_NAMES. The operations of a batch are not added up. */
-bool registry_room_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,
-                           struct verdict *ret_verdict);
+bool registry_quota_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,
+                            struct verdict *ret_verdict);
 
 /* The same limit for a COMMAND_LOCKS, whose other operations are still carried out: sets
  * c->limits.crowded. False: it concerns no operation. */
-bool registry_room_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max);
+bool registry_quota_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max);
 
 #endif

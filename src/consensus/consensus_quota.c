@@ -1,10 +1,10 @@
-#include "consensus/consensus_room.h"
+#include "consensus/consensus_quota.h"
 
 #include "base/check.h"
 #include "command.h"
 #include "consensus/consensus.h"
 #include "registry.h"
-#include "registry_room.h"
+#include "registry_quota.h"
 
 /* The last entry before the registry was full may have exceeded the limit. A backup of it can be
  * restored. */
@@ -24,7 +24,7 @@ static bool has_room(const struct consensus *c)
 
 static bool refuses(const struct consensus *c, const struct command *command, struct verdict *v)
 {
-    if (c->config.require_leases && registry_room_lacks_lease(c->fsm.registry, command, v)) {
+    if (c->config.require_leases && registry_quota_lacks_lease(c->fsm.registry, command, v)) {
         return true;
     }
     if (has_room(c)) {
@@ -35,10 +35,10 @@ static bool refuses(const struct consensus *c, const struct command *command, st
                               .revision = registry_revision(c->fsm.registry)};
         return true;
     }
-    return registry_room_refuses(c->fsm.registry, command, c->config.names_bytes_max, v);
+    return registry_quota_refuses(c->fsm.registry, command, c->config.names_bytes_max, v);
 }
 
-bool consensus_room_settled(const struct consensus *c)
+bool consensus_quota_settled(const struct consensus *c)
 {
     return !c->config.require_leases || consensus_leads_for_sure(c);
 }
@@ -48,7 +48,7 @@ static bool has_conditions(const struct consensus *c)
     return (!has_room(c) || c->config.require_leases) && consensus_leads_for_sure(c);
 }
 
-bool consensus_room_would_refuse(const struct consensus *c)
+bool consensus_quota_would_refuse(const struct consensus *c)
 {
     const struct list *link = c->queue.next;
     struct verdict v;
@@ -66,7 +66,7 @@ bool consensus_room_would_refuse(const struct consensus *c)
     return false;
 }
 
-void consensus_room_refuse(struct consensus *c)
+void consensus_quota_refuse(struct consensus *c)
 {
     unsigned count = 0; /* the next entry has at most COMMAND_BATCH_COUNT_MAX of them */
     struct list accepted;

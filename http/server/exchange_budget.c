@@ -1,4 +1,4 @@
-#include "http/server/exchange_room.h"
+#include "http/server/exchange_budget.h"
 
 #include "base/check.h"
 #include "command.h"
@@ -65,14 +65,14 @@ static size_t nodes_room(unsigned limit)
     return limit * (size_t)NODE_BYTES + node_texts_bytes(limit) + escaped(SERVICE_NODE_TEXT_MAX);
 }
 
-bool exchange_room_for_entry(const struct exchange *x)
+bool exchange_budget_for_entry(const struct exchange *x)
 {
     const struct service_list *list = &x->request.list;
 
     return x->out.len + entry_bytes(list) + entry_texts_bytes(list) <= entries_room(list);
 }
 
-bool exchange_room_for_node(const struct exchange *x)
+bool exchange_budget_for_node(const struct exchange *x)
 {
     return x->out.len + NODE_BYTES + escaped(SERVICE_NODE_TEXT_MAX) <=
            nodes_room(x->request.list.limit);
@@ -157,7 +157,7 @@ static size_t beyond(size_t capacity, size_t kept)
     return capacity > kept ? capacity : 0;
 }
 
-size_t exchange_room_needed(const struct exchange *x)
+size_t exchange_budget_needed(const struct exchange *x)
 {
     return beyond(answer_bytes(x), EXCHANGE_POOL_ANSWER_KEPT);
 }
@@ -189,17 +189,17 @@ static bool reserve(struct exchange *x, size_t bytes, bool for_body)
     return true;
 }
 
-bool exchange_room_for_body(struct exchange *x, size_t n)
+bool exchange_budget_for_body(struct exchange *x, size_t n)
 {
     return reserve(x, beyond(buf_capacity_for(&x->body, n), EXCHANGE_POOL_BODY_KEPT), true);
 }
 
-bool exchange_room_for_answer(struct exchange *x)
+bool exchange_budget_for_answer(struct exchange *x)
 {
     return reserve(x, beyond(x->body.capacity, EXCHANGE_POOL_BODY_KEPT) + x->answer_room, false);
 }
 
-void exchange_room_settle(struct exchange *x)
+void exchange_budget_settle(struct exchange *x)
 {
     if (x->out.capacity > EXCHANGE_POOL_ANSWER_KEPT) {
         buf_trim(&x->out);
@@ -208,7 +208,7 @@ void exchange_room_settle(struct exchange *x)
                beyond(x->out.capacity, EXCHANGE_POOL_ANSWER_KEPT));
 }
 
-void exchange_room_return(struct exchange *x)
+void exchange_budget_return(struct exchange *x)
 {
     set(x, 0);
 }

@@ -1,4 +1,4 @@
-#include "registry_room.h"
+#include "registry_quota.h"
 
 #include <string.h>
 
@@ -36,7 +36,7 @@ static bool is_full(const struct verdict *v)
 /* Whether the verdict on an earlier command with the same key counts. */
 static bool is_decided(const struct registry *r, const struct command *c)
 {
-    const struct keys_use use = {c, command_print(c), r->log_time_ms};
+    const struct keys_use use = {c, command_fingerprint(c), r->log_time_ms};
     struct verdict v = {.err = ERR_OK};
     bool decided = registry_key_decides(r, &use, &v);
 
@@ -44,8 +44,8 @@ static bool is_decided(const struct registry *r, const struct command *c)
     return decided;
 }
 
-bool registry_room_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
-                           struct verdict *ret_verdict)
+bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
+                            struct verdict *ret_verdict)
 {
     const uint64_t reserved = REGISTRY_ENTRIES_BYTES_MAX - bytes_max;
     struct verdict v = {.err = ERR_OK};
@@ -109,8 +109,8 @@ static enum err judge_lease(const struct registry *r, const struct command *c, u
     return node != NULL && node->lease != NULL && node->lease->up ? ERR_OK : ERR_NODE_DOWN;
 }
 
-bool registry_room_lacks_lease(const struct registry *r, const struct command *c,
-                               struct verdict *ret_verdict)
+bool registry_quota_lacks_lease(const struct registry *r, const struct command *c,
+                                struct verdict *ret_verdict)
 {
     return refuses(r, c, judge_lease, 0, ret_verdict);
 }
@@ -125,13 +125,13 @@ static enum err judge_count(const struct registry *r, const struct command *c, u
                : ERR_TOO_MANY_NAMES;
 }
 
-bool registry_room_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,
-                           struct verdict *ret_verdict)
+bool registry_quota_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,
+                            struct verdict *ret_verdict)
 {
     return refuses(r, c, judge_count, names_max, ret_verdict);
 }
 
-bool registry_room_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max)
+bool registry_quota_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max)
 {
     bool is_crowded = false;
     struct command op;
