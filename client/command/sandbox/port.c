@@ -28,9 +28,10 @@ int port_new_socket(void)
     const int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), on = 1;
 
     /* Accepted sockets inherit TCP_NODELAY. */
-    return fd >= 0 && setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) == 0
-               ? fd
-               : port_close(fd);
+    if (fd < 0 || setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) != 0) {
+        return port_close(fd);
+    }
+    return fd;
 }
 
 static int bind_to(uint16_t port)

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -18,11 +19,11 @@
 enum {
     READ_BYTES = 64 << 10,
     ACCEPT_PAUSE_MS = 100, /* when there are no file descriptors left */
-    LINE_BYTES = 128,      /* of a request line, as far as it matters here */
-    EVENTS_MAX = 256,      /* of one iteration */
+    LINE_BYTES = 128,      /* the prefix of a request line that is examined */
+    EVENTS_MAX = 256,      /* events handled in one iteration */
 };
 
-/* The end that has connected, and the target. */
+/* NEAR is the end that opened the connection, FAR is the target of the route. */
 enum { NEAR, FAR, ENDS };
 
 struct proxy_chunk {
@@ -32,12 +33,12 @@ struct proxy_chunk {
     char bytes[];
 };
 
-/* What one end has sent. */
+/* The bytes that one end has sent, and that are not forwarded yet. */
 struct proxy_flow {
     struct proxy_chunk *first, *last;
     size_t size;
-    bool ended;  /* nothing follows */
-    bool passed; /* the other end was told so */
+    bool ended;  /* the sender has closed its side */
+    bool passed; /* the close was forwarded to the other end */
 };
 
 /* What an event of epoll points to. */
@@ -51,7 +52,7 @@ struct proxy_socket {
 struct proxy_connection {
     struct list link;      /* in proxy.connections */
     struct list work_link; /* in proxy.ready or proxy.delayed; in neither while it is idle */
-    uint64_t due_ms;       /* in proxy.delayed: of its next chunk */
+    uint64_t due_ms;       /* in proxy.delayed: when its next chunk is due */
     unsigned route;
     struct proxy_socket ends[ENDS];
     struct proxy_flow flows[ENDS];
@@ -62,11 +63,11 @@ struct proxy {
     pthread_t thread;
     int epoll, wake;
     int fd_max;           /* connections get no descriptors above it */
-    pthread_mutex_t lock; /* of all below; the thread releases it only while it waits */
+    pthread_mutex_t lock; /* protects all below; the thread releases it only to wait */
     bool stops;
     bool has_new_routes;   /* the thread has not applied them to its connections yet */
-    bool has_warned;       /* that descriptors ran out */
-    uint64_t losing;       /* proxy_lose_response() */
+    bool has_warned;       /* the warning about descriptors was printed */
+    uint64_t losing;       /* the routes given to proxy_lose_response() */
     uint64_t accept_at_ms; /* the end of a pause in accepting; 0: there is none */
     struct proxy_route routes[PROXY_ROUTES_MAX];
     struct proxy_socket listeners[PROXY_ROUTES_MAX];
@@ -98,7 +99,7 @@ static bool watch_socket(struct proxy *p, struct proxy_socket *s, uint32_t event
     return true;
 }
 
-/* After close() alone it would stay in the epoll set while a forked child has a copy. */
+/* close() alone would leave the socket in the epoll set while a forked child has a copy. */
 static void close_socket(struct proxy *p, struct proxy_socket *s)
 {
     (void)watch_socket(p, s, 0);
@@ -121,8 +122,17 @@ static bool is_about_node(const char *line, const char *method, uint64_t node)
     return begins_with(line, start) && strchr("/? ", line[len]) != NULL;
 }
 
-/* Clients send a request only after the last response, so a request begins a chunk. False: the
- * connection has to be closed. */
+static bool is_write(const char *line)
+{
+    if (strstr(line, "/heartbeat") != NULL) {
+        return false;
+    }
+    return begins_with(line, "POST /") || begins_with(line, "PUT /") ||
+           begins_with(line, "DELETE /");
+}
+
+/* Applies the HTTP faults. Clients send a request only after the previous response, so each request
+ * starts a chunk. False: the connection has to be closed. */
 static bool examine(struct proxy *p, struct proxy_connection *c, int from, const char *bytes,
                     size_t n)
 {
@@ -130,7 +140,7 @@ static bool examine(struct proxy *p, struct proxy_connection *c, int from, const
     const uint64_t bit = c->route < 64 ? UINT64_C(1) << c->route : 0;
     char line[LINE_BYTES] = "";
 
-    memcpy(line, bytes, n < sizeof(line) ? n : sizeof(line) - 1);
+    memcpy(line, bytes, MIN(n, sizeof(line) - 1));
     line[strcspn(line, "\r\n")] = '\0';
     if (from == FAR) {
         if (c->loses_response && begins_with(line, "HTTP/1.1 503")) {
@@ -143,9 +153,7 @@ static bool examine(struct proxy *p, struct proxy_connection *c, int from, const
                                   is_about_node(line, "PUT", route->muted_node))) {
         return false;
     }
-    if ((p->losing & bit) != 0 && strstr(line, "/heartbeat") == NULL &&
-        (begins_with(line, "POST /") || begins_with(line, "PUT /") ||
-         begins_with(line, "DELETE /"))) {
+    if ((p->losing & bit) != 0 && is_write(line)) {
         c->loses_response = true;
         p->losing = 0;
     }
@@ -169,17 +177,24 @@ static bool receive(struct proxy *p, struct proxy_connection *c, int from)
 
     if (n <= 0) {
         flow->ended = n == 0 || errno != EAGAIN;
-        /* Across a cut, neither the last bytes nor a half-closed connection are of use. */
+        /* If one end of a cut route closes, drop the connection with its queued bytes. */
         return !flow->ended || !p->routes[c->route].cut;
     }
-    if (!examine(p, c, from, bytes, (size_t)n) ||
-        (chunk = malloc(sizeof(*chunk) + (size_t)n)) == NULL) {
+    if (!examine(p, c, from, bytes, (size_t)n)) {
+        return false;
+    }
+    chunk = malloc(sizeof(*chunk) + (size_t)n);
+    if (chunk == NULL) {
         return false;
     }
     *chunk = (struct proxy_chunk){.due_ms = clock_now_ms() + p->routes[c->route].delay_ms,
                                   .size = (size_t)n};
     memcpy(chunk->bytes, bytes, (size_t)n);
-    *(flow->first == NULL ? &flow->first : &flow->last->next) = chunk;
+    if (flow->first == NULL) {
+        flow->first = chunk;
+    } else {
+        flow->last->next = chunk;
+    }
     flow->last = chunk;
     flow->size += (size_t)n;
     return true;
@@ -302,7 +317,7 @@ static bool watch_listeners(struct proxy *p, uint32_t events)
     return is_done;
 }
 
-/* New connections stay in the backlog meanwhile. */
+/* New connections stay in the backlog during the pause. */
 static void pause_accepting(struct proxy *p)
 {
     p->accept_at_ms = clock_now_ms() + ACCEPT_PAUSE_MS;
@@ -317,7 +332,7 @@ static void resume_accepting(struct proxy *p)
     }
 }
 
-/* Otherwise, the delay would look like a fault of the program under test. */
+/* Without this warning, the delay would look like a fault of the program under test. */
 static void warn_of_descriptors(struct proxy *p)
 {
     if (!p->has_warned) {
@@ -388,9 +403,7 @@ static int next_wait_ms(const struct proxy *p)
     for (struct list *link = p->delayed.next; link != &p->delayed; link = link->next) {
         const struct proxy_connection *c = LIST_ENTRY(link, struct proxy_connection, work_link);
 
-        if (c->due_ms < until_ms) {
-            until_ms = c->due_ms;
-        }
+        until_ms = MIN(until_ms, c->due_ms);
     }
     if (until_ms == UINT64_MAX) {
         return -1;
@@ -549,7 +562,7 @@ bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route)
     if (route->open && listener->fd < 0) {
         is_set = open_listener(p, listener, route->port);
     } else if (!route->open && listener->fd >= 0) {
-        /* After close() alone it would listen while a forked child has a copy. */
+        /* close() alone would leave the port open while a forked child has a copy. */
         (void)shutdown(listener->fd, SHUT_RDWR);
         close_socket(p, listener);
     }

@@ -6,8 +6,8 @@
  *
  * Invariants
  *   1. A change of a route applies to all bytes that are relayed after the call has returned.
- *   2. Bytes are never changed or reordered. Those of a cut route arrive when it is mended, unless
- *      their connection is closed before.
+ *   2. Bytes are never changed or reordered. Bytes on a cut route arrive when the route is healed,
+ *      unless their connection is closed first.
  *   3. The port of a closed route refuses connections, as that of a dead process does.
  *   4. Idle connections cost no time, except when a route changes.
  *   5. A connection takes two descriptors. Beyond the limit that the process had at proxy_start(),
@@ -48,8 +48,8 @@ void proxy_stop(struct proxy *p);
 /* Adds or changes route `index`. False: it cannot be opened, and errno has the reason. */
 bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route);
 
-/* The next write over one of these routes, a bit for each of the first 64, has its connection
- * closed in place of the response. Heartbeats, and writes that get 503, do not count. */
+/* Closes the connection of the next write instead of forwarding its response. `routes` has a bit
+ * for each of the first 64 routes. Heartbeats, and writes that get 503, do not count. */
 void proxy_lose_response(struct proxy *p, uint64_t routes);
 
 #endif

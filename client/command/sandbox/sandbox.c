@@ -1,6 +1,6 @@
 /*
- * The command line of `callsign sandbox`. It has its own options: those of the other commands say
- * how to reach a cluster, and may be shortened in ways that new ones would make ambiguous.
+ * The command line of `callsign sandbox`. It has its own option table, because users may abbreviate
+ * the options of the other commands, and new options would make such abbreviations ambiguous.
  */
 #include "client/command/sandbox/sandbox.h"
 
@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/decimal.h"
@@ -86,32 +87,49 @@ static bool read_within(const char *word, uint64_t max, uint64_t *ret)
 /* False: the value is wrong. */
 static bool set_option(struct sandbox_options *o, int letter, const char *value)
 {
-    o->detach |= letter == 'D';
-    o->json |= letter == 'j';
-    o->one_way |= letter == 'o';
-    o->secure |= letter == 'S';
-    o->until_eof |= letter == 'u';
-    o->has_seed |= letter == 's';
-    o->daemon = letter == 'b' ? value : o->daemon;
-    o->dir = letter == 'd' ? value : o->dir;
-    o->faults = letter == 'f' ? value : o->faults;
     switch (letter) {
+    case 'D':
+        o->detach = true;
+        break;
+    case 'j':
+        o->json = true;
+        break;
+    case 'o':
+        o->one_way = true;
+        break;
+    case 'S':
+        o->secure = true;
+        break;
+    case 'u':
+        o->until_eof = true;
+        break;
+    case 'b':
+        o->daemon = value;
+        break;
+    case 'd':
+        o->dir = value;
+        break;
+    case 'f':
+        o->faults = value;
+        break;
     case 'r':
         return read_within(value, SANDBOX_REPLICAS_MAX, &o->replicas);
     case 't':
         return read_within(value, TIMEOUT_MAX_S, &o->timeout_s);
     case 's':
+        o->has_seed = true;
         return decimal_parse(value, strlen(value), &o->seed);
     default:
-        return value == NULL || value[0] != '\0';
+        break;
     }
+    return value == NULL || value[0] != '\0';
 }
 
 /* Sends a command to a running sandbox. */
 static int send_command(const struct sandbox_options *o, const char *given, int count, char **words)
 {
     const struct sandbox_command *c = sandbox_find_command(words[0]);
-    const char *dir = o->dir != NULL ? o->dir : getenv("CALLSIGN_SANDBOX");
+    const char *dir = o->dir;
     struct text_buf line;
     int status;
 
@@ -122,20 +140,30 @@ static int send_command(const struct sandbox_options *o, const char *given, int 
         return refuse_usage("sandbox %s takes %s", c->name,
                             c->count_max > 0 ? c->arguments : "no arguments");
     }
+    if (dir == NULL) {
+        dir = getenv("CALLSIGN_SANDBOX");
+    }
     if (dir == NULL || dir[0] == '\0') {
-        return refuse_usage("--dir or CALLSIGN_SANDBOX must say which sandbox");
+        return refuse_usage("--dir or CALLSIGN_SANDBOX must name the directory of a sandbox");
     }
     if (strchr(given, 't') != NULL && !sandbox_is_local(dir)) {
         return refuse_usage("a sandbox keeps the --timeout that it was started with");
     }
     text_init(&line, SANDBOX_TEXT_MAX);
     for (int i = 0; i < count; i++) {
-        text_put_string(&line, i > 0 ? " " : "");
+        if (i > 0) {
+            text_put_string(&line, " ");
+        }
         text_put_string(&line, words[i]);
     }
-    text_put_string(&line, o->one_way ? " --one-way" : "");
-    status = sandbox_is_local(dir) ? sandbox_local_request(dir, o->timeout_s, text_string(&line))
-                                   : sandbox_request(dir, text_string(&line));
+    if (o->one_way) {
+        text_put_string(&line, " --one-way");
+    }
+    if (sandbox_is_local(dir)) {
+        status = sandbox_local_request(dir, o->timeout_s, text_string(&line));
+    } else {
+        status = sandbox_request(dir, text_string(&line));
+    }
     text_fini(&line);
     return status;
 }
@@ -144,10 +172,16 @@ static int send_command(const struct sandbox_options *o, const char *given, int 
 static int dispatch(struct sandbox_options *o, const char *given, int count, char **words)
 {
     const bool starts = strcmp(words[0], "start") == 0;
-    const char *taken = strcmp(words[0], "cut") == 0 ? OF_CUT : OF_OTHER;
+    const char *taken = OF_OTHER;
 
     o->runs = strcmp(words[0], "run") == 0;
-    taken = starts ? OF_START : o->runs ? OF_RUN : taken;
+    if (starts) {
+        taken = OF_START;
+    } else if (o->runs) {
+        taken = OF_RUN;
+    } else if (strcmp(words[0], "cut") == 0) {
+        taken = OF_CUT;
+    }
     for (const struct option *l = longs; l->name != NULL; l++) {
         if (strchr(given, l->val) != NULL && strchr(taken, l->val) == NULL) {
             return refuse_usage("sandbox %.100s does not take --%s", words[0], l->name);
@@ -163,7 +197,9 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
     if (o->detach && o->until_eof) {
         return refuse_usage("--detach and --until-eof exclude each other");
     }
-    o->seed = o->has_seed ? o->seed : clock_now_ms() % SEEDS;
+    if (!o->has_seed) {
+        o->seed = clock_now_ms() % SEEDS;
+    }
     return sandbox_supervise(o);
 }
 
@@ -176,16 +212,18 @@ int sandbox_main(int argc, char **argv)
     while (own < argc && strcmp(argv[own], "--") != 0) {
         own++;
     }
-    o.rest = argv + own + (own < argc);
+    o.rest = argv + MIN(own + 1, argc);
     opterr = 0;
     while ((letter = getopt_long(own, argv, ":h", longs, &index)) != -1) {
         if (letter == 'h') {
             sandbox_help(stdout);
             return SANDBOX_DONE;
         }
-        if (letter == '?' || letter == ':') {
-            return refuse_usage("'%.100s' %s", argv[optind - 1],
-                                letter == '?' ? "is not an option" : "needs a value");
+        if (letter == '?') {
+            return refuse_usage("'%.100s' is not an option", argv[optind - 1]);
+        }
+        if (letter == ':') {
+            return refuse_usage("'%.100s' needs a value", argv[optind - 1]);
         }
         if (!set_option(&o, letter, optarg)) {
             return refuse_usage("--%s cannot be '%.100s'", longs[index].name, optarg);

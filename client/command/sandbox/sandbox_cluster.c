@@ -18,7 +18,7 @@
 #include "client/text.h"
 
 enum {
-    ASK_MS = 500, /* for the state of one replica */
+    ASK_MS = 500, /* timeout of a status request to one replica */
     ARGUMENTS_MAX = 128,
     OPEN_DIRECTORIES_MAX = 16,
 };
@@ -42,8 +42,10 @@ static bool find_daemon(struct sandbox *s)
     char self[PATH_MAX] = "";
 
     if (s->o->daemon != NULL) {
-        return realpath(s->o->daemon, s->daemon) != NULL ||
-               sandbox_fail(s, "%s: %s", s->o->daemon, strerror(errno));
+        if (realpath(s->o->daemon, s->daemon) == NULL) {
+            return sandbox_fail(s, "%s: %s", s->o->daemon, strerror(errno));
+        }
+        return true;
     }
     if (readlink("/proc/self/exe", self, sizeof(self) - 1) > 0 && strrchr(self, '/') != NULL) {
         const size_t len = (size_t)(strrchr(self, '/') - self);
@@ -63,7 +65,7 @@ static bool find_daemon(struct sandbox *s)
             at += len;
         }
     }
-    return sandbox_fail(s, "callsignd is not installed; --daemon PATH says where it is");
+    return sandbox_fail(s, "callsignd is not installed; give its location with --daemon PATH");
 }
 
 /* The sockets stay open until the process ends, so that no other program gets a port while its
@@ -73,7 +75,10 @@ static bool reserve(struct sandbox *s, uint16_t *ret_port)
     int fd;
 
     *ret_port = port_reserve(&fd);
-    return *ret_port != 0 || sandbox_fail(s, "no free port on 127.0.0.1: %s", strerror(errno));
+    if (*ret_port == 0) {
+        return sandbox_fail(s, "no free port on 127.0.0.1: %s", strerror(errno));
+    }
+    return true;
 }
 
 static bool reserve_ports(struct sandbox *s)
@@ -114,19 +119,24 @@ static bool new_client(struct sandbox *s, unsigned first, unsigned last, struct 
 {
     char urls[SANDBOX_REPLICAS_MAX][SANDBOX_URL_MAX], why[CALLSIGN_MESSAGE_MAX];
     const char *endpoints[SANDBOX_REPLICAS_MAX];
-    const struct callsign_config config = {.size = sizeof(config),
-                                           .endpoints = endpoints,
-                                           .endpoints_count = last - first + 1,
-                                           .timeout_ms = first == last ? ASK_MS : 0,
-                                           .ca_file = s->o->secure ? s->ca_file : NULL,
-                                           .token_file = s->o->secure ? s->token_file : NULL,
-                                           .on_trouble = ignore_trouble};
+    struct callsign_config config = {.size = sizeof(config),
+                                     .endpoints = endpoints,
+                                     .endpoints_count = last - first + 1,
+                                     .timeout_ms = first == last ? ASK_MS : 0,
+                                     .on_trouble = ignore_trouble};
 
+    if (s->o->secure) {
+        config.ca_file = s->ca_file;
+        config.token_file = s->token_file;
+    }
     for (unsigned id = first; id <= last; id++) {
         format_url(s, s->replicas[id].http, urls[id - first]);
         endpoints[id - first] = urls[id - first];
     }
-    return callsign_new(&config, why, ret) == CALLSIGN_DONE || sandbox_fail(s, "%s", why);
+    if (callsign_new(&config, why, ret) != CALLSIGN_DONE) {
+        return sandbox_fail(s, "%s", why);
+    }
+    return true;
 }
 
 bool sandbox_connect(struct sandbox *s)
@@ -211,18 +221,40 @@ static void put_arguments(const struct sandbox *s, unsigned id, struct text_buf 
     }
 }
 
-/* In the child, where other threads' locks may be held. `supervisor` is 0 if there is none. */
+/* Makes the replica die with its supervisor, or starts a new session if `supervisor` is 0. */
+static bool tie_to_supervisor(pid_t supervisor)
+{
+    if (supervisor == 0) {
+        return setsid() > 0;
+    }
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0) {
+        return false;
+    }
+    return getppid() == supervisor;
+}
+
+static bool redirect_to_log(int log)
+{
+    int nothing;
+
+    if (dup2(log, STDOUT_FILENO) < 0 || dup2(log, STDERR_FILENO) < 0) {
+        return false;
+    }
+    nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    return dup2(nothing, STDIN_FILENO) >= 0;
+}
+
+/* Runs in the forked child, so it must not take locks that other threads may have held. */
 static void become_replica(char **argv, int log, pid_t supervisor)
 {
     static const char failure[] = "the daemon cannot be executed\n";
     sigset_t none;
 
     (void)sigemptyset(&none);
-    if ((supervisor == 0 ? setsid() > 0
-                         : prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == supervisor) &&
-        dup2(log, STDOUT_FILENO) >= 0 && dup2(log, STDERR_FILENO) >= 0 &&
-        dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 &&
-        sigprocmask(SIG_SETMASK, &none, NULL) == 0) {
+    if (!tie_to_supervisor(supervisor) || !redirect_to_log(log)) {
+        _exit(SANDBOX_FAILED);
+    }
+    if (sigprocmask(SIG_SETMASK, &none, NULL) == 0) {
         (void)execv(argv[0], argv);
         (void)!write(log, failure, sizeof(failure) - 1);
     }
@@ -237,7 +269,7 @@ void sandbox_path(const struct sandbox *s, unsigned id, const char *suffix,
 
 static bool spawn(struct sandbox *s, unsigned id, const struct text_buf *arguments)
 {
-    const pid_t supervisor = s->is_local ? 0 : getpid();
+    pid_t supervisor = 0;
     char *argv[ARGUMENTS_MAX + 1] = {NULL}, path[SANDBOX_PATH_MAX];
     size_t at = 0;
     pid_t pid;
@@ -256,6 +288,9 @@ static bool spawn(struct sandbox *s, unsigned id, const struct text_buf *argumen
         return sandbox_fail(s, "%s: %s", path, strerror(errno));
     }
     s->replicas[id].log_start = lseek(log, 0, SEEK_END);
+    if (!s->is_local) {
+        supervisor = getpid();
+    }
     pid = fork();
     if (pid == 0) {
         become_replica(argv, log, supervisor);
@@ -265,10 +300,13 @@ static bool spawn(struct sandbox *s, unsigned id, const struct text_buf *argumen
         return sandbox_fail(s, "cannot start replica %u: %s", id, strerror(errno));
     }
     s->replicas[id].pid = pid;
-    return !s->is_local || sandbox_local_remember(s, id);
+    if (s->is_local) {
+        return sandbox_local_remember(s, id);
+    }
+    return true;
 }
 
-/* Quotes the last line of its log, which may be about to be removed. */
+/* Reports that a replica has exited. Quotes its last log line, as the log may be temporary. */
 static bool fail_ended(struct sandbox *s, unsigned id)
 {
     char path[SANDBOX_PATH_MAX], line[SANDBOX_TEXT_MAX / 2], last[sizeof(line)] = "";
@@ -287,10 +325,19 @@ static bool fail_ended(struct sandbox *s, unsigned id)
     return sandbox_fail(s, "replica %u has exited: %s", id, last);
 }
 
+static bool is_listening(struct sandbox *s, unsigned id)
+{
+    struct callsign_cluster view;
+
+    if (s->is_local) {
+        return sandbox_local_has_started(s, id);
+    }
+    return sandbox_ask(s, id, &view);
+}
+
 bool sandbox_start(struct sandbox *s, unsigned id, bool waits)
 {
     const uint64_t deadline_ms = sandbox_deadline(s);
-    struct callsign_cluster view;
     struct text_buf arguments;
     bool is_spawned;
 
@@ -298,8 +345,10 @@ bool sandbox_start(struct sandbox *s, unsigned id, bool waits)
     put_arguments(s, id, &arguments);
     is_spawned = spawn(s, id, &arguments);
     text_fini(&arguments);
-    while (is_spawned && waits &&
-           !(s->is_local ? sandbox_local_has_started(s, id) : sandbox_ask(s, id, &view))) {
+    if (!is_spawned) {
+        return false;
+    }
+    while (waits && !is_listening(s, id)) {
         if (s->replicas[id].pid == 0) {
             return fail_ended(s, id);
         }
@@ -307,7 +356,7 @@ bool sandbox_start(struct sandbox *s, unsigned id, bool waits)
             return false;
         }
     }
-    return is_spawned && sandbox_route(s);
+    return sandbox_route(s);
 }
 
 void sandbox_signal(const struct sandbox *s, unsigned id, int number)
@@ -337,8 +386,13 @@ bool sandbox_end(struct sandbox *s, unsigned id, int number)
 
 bool sandbox_open(struct sandbox *s)
 {
-    if (!find_daemon(s) || !reserve_ports(s) || (s->o->secure && !sandbox_make_secrets(s)) ||
-        !sandbox_connect(s)) {
+    if (!find_daemon(s) || !reserve_ports(s)) {
+        return false;
+    }
+    if (s->o->secure && !sandbox_make_secrets(s)) {
+        return false;
+    }
+    if (!sandbox_connect(s)) {
         return false;
     }
     s->proxy = proxy_start();
@@ -373,8 +427,12 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
 
 bool sandbox_remove(struct sandbox *s, const char *path)
 {
-    return nftw(path, remove_one, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS) == 0 ||
-           errno == ENOENT || sandbox_fail(s, "cannot remove %s: %s", path, strerror(errno));
+    const int result = nftw(path, remove_one, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
+
+    if (result != 0 && errno != ENOENT) {
+        return sandbox_fail(s, "cannot remove %s: %s", path, strerror(errno));
+    }
+    return true;
 }
 
 /* --- State -------------------------------------------------------------------------- */
@@ -392,14 +450,16 @@ bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_vi
            callsign_status(s->replicas[id].client, ret_view, &answer) == CALLSIGN_DONE;
 }
 
-/* A replica that is cut off takes itself for the leader a little longer. In a local cluster
- * nothing is cut, and the members may have changed. */
+/* An isolated leader still reports itself as the leader for a short time. Always true in a local
+ * cluster, which has no cut links, and whose members may have changed. */
 static bool reaches_majority(const struct sandbox *s, unsigned id)
 {
     unsigned reached = 0;
 
     for (unsigned other = 1; other <= s->count; other++) {
-        reached += is_active(s, other) && !s->cut[id][other] && !s->cut[other][id];
+        if (is_active(s, other) && !s->cut[id][other] && !s->cut[other][id]) {
+            reached++;
+        }
     }
     return s->is_local || reached > s->count / 2;
 }
@@ -418,7 +478,11 @@ bool sandbox_leader(struct sandbox *s, unsigned *ret_id)
             if (reaches_majority(s, id) && sandbox_ask(s, id, &view) && view.term >= term) {
                 const bool leads = view.leader_id == id && (view.ready || s->is_local);
 
-                leader = leads ? id : view.term > term ? 0 : leader;
+                if (leads) {
+                    leader = id;
+                } else if (view.term > term) {
+                    leader = 0;
+                }
                 term = view.term;
             }
         }

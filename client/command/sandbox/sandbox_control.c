@@ -11,9 +11,22 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "client/command/sandbox/port.h"
 #include "client/command/sandbox/sandbox_internal.h"
 
 enum { REQUEST_MAX = 256, REQUEST_WAIT_S = 2 };
+
+static bool listen_privately(int fd, const struct sockaddr_un *address)
+{
+    (void)unlink(address->sun_path);
+    if (bind(fd, (const struct sockaddr *)address, sizeof(*address)) != 0) {
+        return false;
+    }
+    if (chmod(address->sun_path, 0600) != 0) {
+        return false;
+    }
+    return listen(fd, SOMAXCONN) == 0;
+}
 
 /* Calls bind() or connect(). The path of the directory may be too long for an address, so it is
  * named by a descriptor. */
@@ -22,28 +35,28 @@ static int open_control(const char *dir, bool binds)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     const struct sockaddr *generic = (const struct sockaddr *)&address;
     const int directory = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const int fd = directory >= 0 ? socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0) : -1;
-    bool is_open = fd >= 0;
-    int saved;
+    bool is_open;
+    int fd;
 
+    if (directory < 0) {
+        return -1;
+    }
+    fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return port_close(directory);
+    }
     (void)snprintf(address.sun_path, sizeof(address.sun_path), "/proc/self/fd/%d/control",
                    directory);
-    if (is_open && binds) {
-        (void)unlink(address.sun_path);
-        is_open = bind(fd, generic, sizeof(address)) == 0 && chmod(address.sun_path, 0600) == 0 &&
-                  listen(fd, SOMAXCONN) == 0;
-    } else if (is_open) {
+    if (binds) {
+        is_open = listen_privately(fd, &address);
+    } else {
         is_open = connect(fd, generic, sizeof(address)) == 0;
     }
-    saved = errno;
-    if (directory >= 0) {
-        (void)close(directory);
+    (void)port_close(directory);
+    if (!is_open) {
+        return port_close(fd);
     }
-    if (fd >= 0 && !is_open) {
-        (void)close(fd);
-    }
-    errno = saved;
-    return is_open ? fd : -1;
+    return fd;
 }
 
 int sandbox_listen(struct sandbox *s)
@@ -58,14 +71,14 @@ int sandbox_listen(struct sandbox *s)
 
 void sandbox_serve(struct sandbox *s, int listener)
 {
-    const struct timeval patience = {.tv_sec = REQUEST_WAIT_S};
+    const struct timeval timeout = {.tv_sec = REQUEST_WAIT_S};
     const int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
     char line[REQUEST_MAX] = "", response[1 + SANDBOX_TEXT_MAX];
 
     if (fd < 0) {
         return;
     }
-    (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
+    (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
     if (recv(fd, line, sizeof(line) - 1, 0) > 0) {
         const bool is_done = sandbox_do(s, line);
 
@@ -88,11 +101,13 @@ int sandbox_request(const char *dir, const char *line)
     }
     if (send(fd, line, strlen(line), MSG_NOSIGNAL) > 0 &&
         recv(fd, response, sizeof(response) - 1, 0) > 0) {
-        (void)recv(fd, &nothing, 1, 0); /* after "stop", until all has ended */
+        (void)recv(fd, &nothing, 1, 0); /* after "stop", waits until the supervisor exits */
     }
     (void)close(fd);
-    return sandbox_print(response[0] == '0',
-                         response[0] != '\0' ? response + 1 : "the sandbox has ended");
+    if (response[0] == '\0') {
+        return sandbox_print(false, "the sandbox has ended");
+    }
+    return sandbox_print(response[0] == '0', response + 1);
 }
 
 int sandbox_print(bool is_done, const char *text)

@@ -1,5 +1,5 @@
 /*
- * The commands that a running sandbox takes. Each returns when its effect has set in.
+ * The commands that a running sandbox accepts. Each returns when it has taken effect.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -35,13 +35,16 @@ static bool find_follower(struct sandbox *s, unsigned *ret_id)
     return sandbox_fail(s, "no follower runs");
 }
 
-/* Adds the id to the output. */
+/* Resolves an id, "leader" or "follower", and appends the id to the output. */
 static bool find_replica(struct sandbox *s, const char *word, unsigned *ret_id)
 {
     const size_t len = strlen(s->text);
     uint64_t id = 0;
 
-    *ret_id = read_number(word, &id) && id <= s->count ? (unsigned)id : 0;
+    *ret_id = 0;
+    if (read_number(word, &id) && id <= s->count) {
+        *ret_id = (unsigned)id;
+    }
     if (strcmp(word, "leader") == 0 && !sandbox_leader(s, ret_id)) {
         return false;
     }
@@ -62,7 +65,10 @@ static bool do_kill(struct sandbox *s, char **words)
 {
     unsigned id;
 
-    return find_replica(s, words[0], &id) && sandbox_end(s, id, SIGKILL);
+    if (!find_replica(s, words[0], &id)) {
+        return false;
+    }
+    return sandbox_end(s, id, SIGKILL);
 }
 
 static bool set_paused(struct sandbox *s, unsigned id, bool paused)
@@ -86,22 +92,30 @@ static bool do_pause(struct sandbox *s, char **words)
 {
     unsigned id;
 
-    return find_replica(s, words[0], &id) && set_paused(s, id, true);
+    if (!find_replica(s, words[0], &id)) {
+        return false;
+    }
+    return set_paused(s, id, true);
 }
 
 static bool do_resume(struct sandbox *s, char **words)
 {
     unsigned id;
 
-    return find_replica(s, words[0], &id) && set_paused(s, id, false);
+    if (!find_replica(s, words[0], &id)) {
+        return false;
+    }
+    return set_paused(s, id, false);
 }
 
 static bool do_restart(struct sandbox *s, char **words)
 {
     unsigned id;
 
-    return find_replica(s, words[0], &id) && sandbox_end(s, id, SIGTERM) &&
-           sandbox_start(s, id, true);
+    if (!find_replica(s, words[0], &id) || !sandbox_end(s, id, SIGTERM)) {
+        return false;
+    }
+    return sandbox_start(s, id, true);
 }
 
 static bool do_wipe(struct sandbox *s, char **words)
@@ -113,7 +127,10 @@ static bool do_wipe(struct sandbox *s, char **words)
         return false;
     }
     sandbox_path(s, id, "", path);
-    return sandbox_remove(s, path) && sandbox_start(s, id, true);
+    if (!sandbox_remove(s, path)) {
+        return false;
+    }
+    return sandbox_start(s, id, true);
 }
 
 /* --- The network -------------------------------------------------------------------- */
@@ -144,10 +161,12 @@ static bool do_cut(struct sandbox *s, char **words)
         return false;
     }
     if (from == to || (words[2] != NULL && strcmp(words[2], "--one-way") != 0)) {
-        return sandbox_fail(s, "cut takes two different replicas, and perhaps --one-way");
+        return sandbox_fail(s, "cut takes two different replicas, and optionally --one-way");
     }
     s->cut[from][to] = true;
-    s->cut[to][from] |= words[2] == NULL;
+    if (words[2] == NULL) {
+        s->cut[to][from] = true;
+    }
     return sandbox_route(s);
 }
 
@@ -188,8 +207,12 @@ static bool do_lose_response(struct sandbox *s, char **words)
     if (words[0] != NULL && !find_replica(s, words[0], &id)) {
         return false;
     }
-    /* The routes of clients have the ids of their replicas. */
-    proxy_lose_response(s->proxy, id != 0 ? UINT64_C(1) << id : (UINT64_C(2) << s->count) - 1);
+    /* The route from clients to a replica has the id of that replica as its index. */
+    if (id != 0) {
+        proxy_lose_response(s->proxy, UINT64_C(1) << id);
+    } else {
+        proxy_lose_response(s->proxy, (UINT64_C(2) << s->count) - 1);
+    }
     return true;
 }
 
@@ -224,6 +247,14 @@ static bool do_expire(struct sandbox *s, char **words)
     return sandbox_route(s) && is_over;
 }
 
+static bool start_or_resume(struct sandbox *s, unsigned id)
+{
+    if (s->replicas[id].pid == 0) {
+        return sandbox_start(s, id, true);
+    }
+    return set_paused(s, id, false);
+}
+
 static bool do_heal(struct sandbox *s, char **words)
 {
     (void)words;
@@ -233,11 +264,14 @@ static bool do_heal(struct sandbox *s, char **words)
     }
     for (unsigned id = 1; id <= s->count; id++) {
         s->replicas[id].delay_ms = 0;
-        if (s->replicas[id].pid == 0 ? !sandbox_start(s, id, true) : !set_paused(s, id, false)) {
+        if (!start_or_resume(s, id)) {
             return false;
         }
     }
-    return sandbox_route(s) && sandbox_ready(s);
+    if (!sandbox_route(s)) {
+        return false;
+    }
+    return sandbox_ready(s);
 }
 
 /* --- Others ------------------------------------------------------------------------- */
@@ -257,15 +291,18 @@ static bool do_status(struct sandbox *s, char **words)
         const struct sandbox_replica *r = &s->replicas[id];
         const size_t len = strlen(s->text);
         struct callsign_cluster view = {.state = "silent"};
+        const char *state = view.state;
         char url[SANDBOX_URL_MAX];
 
         (void)sandbox_ask(s, id, &view);
+        if (r->pid == 0) {
+            state = "down";
+        } else if (r->paused) {
+            state = "paused";
+        }
         sandbox_endpoint(s, id, url);
         (void)snprintf(s->text + len, sizeof(s->text) - len, "%s%u\t%s\t%ld\t%s\t%s\t%" PRIu64,
-                       id > 1 ? "\n" : "", id, url, (long)r->pid,
-                       r->pid == 0 ? "down"
-                       : r->paused ? "paused"
-                                   : view.state,
+                       id > 1 ? "\n" : "", id, url, (long)r->pid, state,
                        view.ready ? "ready" : "not-ready", view.leader_id);
     }
     return true;
@@ -286,7 +323,9 @@ static bool do_wait(struct sandbox *s, char **words)
         for (unsigned id = 1; id <= s->count; id++) {
             struct callsign_cluster view;
 
-            ready += sandbox_ask(s, id, &view) && view.ready;
+            if (sandbox_ask(s, id, &view) && view.ready) {
+                ready++;
+            }
         }
         (void)snprintf(what, sizeof(what), "%u of %u replicas are ready", ready, (unsigned)wanted);
     } while (ready < wanted && sandbox_wait(s, deadline_ms, what));
@@ -337,15 +376,19 @@ bool sandbox_do(struct sandbox *s, const char *line)
 {
     char copy[LINE_MAX_BYTES] = "", *words[SANDBOX_WORDS_MAX + 1] = {NULL}, *rest = NULL;
     const uint64_t began_ms = clock_now_ms();
-    const struct sandbox_command *c;
+    const struct sandbox_command *c = NULL;
+    char *word;
     int count = 0;
 
     (void)text_copy(copy, sizeof(copy), line, strlen(line));
-    while (count < SANDBOX_WORDS_MAX &&
-           (words[count] = strtok_r(count == 0 ? copy : NULL, " ", &rest)) != NULL) {
-        count++;
+    word = strtok_r(copy, " ", &rest);
+    while (word != NULL && count < SANDBOX_WORDS_MAX) {
+        words[count++] = word;
+        word = strtok_r(NULL, " ", &rest);
     }
-    c = count > 0 ? sandbox_find_command(words[0]) : NULL;
+    if (count > 0) {
+        c = sandbox_find_command(words[0]);
+    }
     if (c == NULL || count - 1 < c->count_min || count - 1 > c->count_max) {
         return sandbox_fail(s, "'%.100s' is not a command of this sandbox", line);
     }
@@ -362,7 +405,11 @@ bool sandbox_do(struct sandbox *s, const char *line)
     if (c->run != do_leader && c->run != do_status && c->run != do_wait && c->run != do_stop) {
         const bool has_role = strstr(line, "leader") != NULL || strstr(line, "follower") != NULL;
 
-        sandbox_note(s, began_ms, "fault", has_role ? "%s (%s)" : "%s", line, s->text);
+        if (has_role) {
+            sandbox_note(s, began_ms, "fault", "%s (%s)", line, s->text);
+        } else {
+            sandbox_note(s, began_ms, "fault", "%s", line);
+        }
     }
     return true;
 }

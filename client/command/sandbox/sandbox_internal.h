@@ -31,14 +31,14 @@ enum {
     SANDBOX_WORDS_MAX = 8, /* of a command to the supervisor */
 };
 
-/* Exit statuses, besides that of the command of `run`. */
+/* Exit statuses. `run` normally exits with the status of its command instead. */
 enum { SANDBOX_DONE = 0, SANDBOX_FAILED = 1, SANDBOX_USAGE = 2, SANDBOX_RUN_FAILED = 125 };
 
 struct sandbox_options {
     uint64_t replicas, seed, timeout_s;
     const char *dir;    /* NULL: a temporary one */
     const char *daemon; /* NULL: it is searched for */
-    const char *faults; /* of `run`; NULL: none */
+    const char *faults; /* the value of --faults; NULL: none */
     bool has_seed, secure, json, until_eof, detach, one_way;
     char **rest; /* after "--": options of the daemon, or the command of `run`; ends with NULL */
     bool runs;
@@ -49,8 +49,8 @@ struct sandbox_replica {
     bool paused;
     uint32_t delay_ms;
     off_t log_start;         /* the size of its log when it was started */
-    uint16_t http, peer;     /* where it listens itself */
-    struct callsign *client; /* to `http`, past all faults of the network */
+    uint16_t http, peer;     /* the replica's own ports, behind the proxy */
+    struct callsign *client; /* connects to `http`, bypassing the proxy */
 };
 
 struct sandbox {
@@ -61,21 +61,21 @@ struct sandbox {
     char daemon[PATH_MAX];
     char ca_file[SANDBOX_PATH_MAX], token_file[SANDBOX_PATH_MAX]; /* used with o->secure */
     struct sandbox_replica replicas[SANDBOX_PARTIES];
-    struct callsign *client; /* to all replicas, past all faults of the network */
+    struct callsign *client; /* connects to all replicas, bypassing the proxy */
 
     struct proxy *proxy;
-    uint16_t routes[SANDBOX_PARTIES][SANDBOX_PARTIES]; /* the port by which one reaches another */
+    uint16_t routes[SANDBOX_PARTIES][SANDBOX_PARTIES]; /* proxy ports, by [from][to] */
     bool cut[SANDBOX_PARTIES][SANDBOX_PARTIES];
-    bool has_muted_node; /* its heartbeats do not arrive */
+    bool has_muted_node; /* the heartbeats of muted_node are dropped */
     uint64_t muted_node;
 
-    struct rlimit files; /* of the caller, which the command of `run` gets */
-    fd_set inherited;    /* the caller's descriptors, which it gets too */
+    struct rlimit files; /* the caller's limit, restored for the command of `run` */
+    fd_set inherited;    /* the caller's descriptors, passed to that command */
 
     int signals;   /* a signalfd */
-    int parent;    /* a pipe that ends with the first process; -1: that does not matter any more */
-    bool ends;     /* all waits are given up */
-    pid_t command; /* of `run`; 0: it does not run */
+    int parent;    /* a socket that closes when the first process exits; -1: not watched */
+    bool ends;     /* the sandbox is shutting down, so all waits fail */
+    pid_t command; /* the command of `run`; 0: it does not run */
     int status;    /* the exit status */
     struct sandbox_timeline *timeline; /* of `run`, or NULL */
     char text[SANDBOX_TEXT_MAX];       /* the output of a command, or why it failed */
@@ -114,9 +114,9 @@ void sandbox_endpoint(const struct sandbox *s, unsigned id, char ret_url[SANDBOX
 bool sandbox_start(struct sandbox *s, unsigned id, bool waits);
 /* Sends the signal to a replica, if it runs, and resumes it. */
 void sandbox_signal(const struct sandbox *s, unsigned id, int number);
-/* The same, and returns when it has ended. */
+/* Like sandbox_signal(), but waits until the replica has exited. */
 bool sandbox_end(struct sandbox *s, unsigned id, int number);
-/* False: it is down, paused or silent. Sets no reason. */
+/* Reads the status of a replica. False: it is down, paused or silent; `text` is not set. */
 bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_view);
 /* Wait until the cluster has a leader that reaches a majority, or until all replicas are ready. */
 bool sandbox_leader(struct sandbox *s, unsigned *ret_id);
@@ -150,7 +150,7 @@ bool sandbox_do(struct sandbox *s, const char *line);
 
 /* sandbox_control.c */
 
-/* The socket in s->dir that takes commands; -1 with a reason. */
+/* Opens the control socket in s->dir. On failure, returns -1 and sets `text`. */
 int sandbox_listen(struct sandbox *s);
 /* Carries out the command of one connection. If the sandbox ends, the connection stays open until
  * the process does, and its client waits for that. */
@@ -170,7 +170,8 @@ int sandbox_local_request(const char *dir, uint64_t timeout_s, const char *line)
 void sandbox_local_refresh(struct sandbox *s);
 /* Writes the pid file of a replica. If that fails, the replica is killed. */
 bool sandbox_local_remember(struct sandbox *s, unsigned id);
-/* Whether its log says that it listens. A response could come from another program on its port. */
+/* Whether the replica has logged its start. A request would not prove that, because another program
+ * could respond on its port. */
 bool sandbox_local_has_started(const struct sandbox *s, unsigned id);
 
 /* sandbox_schedule.c */

@@ -1,6 +1,6 @@
 /*
  * A cluster of deploy/local-cluster. It has fixed ports, no proxy and no supervisor, so its
- * replicas run on whatever happens to other processes. Each command reads the state from the
+ * replicas do not depend on any other process. Each command reads the state from the
  * directory: cluster.conf has the settings, and replica-N.pid the processes.
  */
 #include <errno.h>
@@ -34,9 +34,10 @@ struct sandbox_conf {
 static size_t read_text(const char *path, char *text, size_t size)
 {
     FILE *file = fopen(path, "re");
-    const size_t len = file != NULL ? fread(text, 1, size - 1, file) : 0;
+    size_t len = 0;
 
     if (file != NULL) {
+        len = fread(text, 1, size - 1, file);
         (void)fclose(file);
     }
     text[len] = '\0';
@@ -53,7 +54,8 @@ bool sandbox_is_local(const char *dir)
 
 /* --- Processes ---------------------------------------------------------------------- */
 
-/* The id may belong to another process by now. A replica has its data directory as an argument. */
+/* Returns the pid of a replica, or 0. The pid may have been reused, so the process must have the
+ * replica's data directory among its arguments. */
 static pid_t read_pid(const struct sandbox *s, unsigned id)
 {
     static char arguments[CONF_MAX];
@@ -85,7 +87,8 @@ static char read_state(pid_t pid)
     const char *state, *threads;
 
     (void)snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    state = read_text(path, line, sizeof(line)) > 0 ? strrchr(line, ')') : NULL;
+    (void)read_text(path, line, sizeof(line));
+    state = strrchr(line, ')');
     if (state == NULL || state[1] == '\0') {
         return 0;
     }
@@ -108,7 +111,9 @@ void sandbox_local_refresh(struct sandbox *s)
             const char state = read_state(r->pid);
 
             r->paused = state == 'T';
-            r->pid = state != 0 ? r->pid : 0;
+            if (state == 0) {
+                r->pid = 0;
+            }
         }
     }
 }
@@ -128,7 +133,7 @@ bool sandbox_local_remember(struct sandbox *s, unsigned id)
         }
     }
     (void)sandbox_fail(s, "%s: %s", path, strerror(errno));
-    (void)kill(s->replicas[id].pid, SIGKILL); /* nothing could find it again */
+    (void)kill(s->replicas[id].pid, SIGKILL); /* later commands could not find it */
     return false;
 }
 
@@ -174,11 +179,15 @@ static bool stop_replicas(struct sandbox *s)
 /* False: the value is wrong. */
 static bool read_setting(struct sandbox_conf *conf, const char *key, char *value)
 {
-    uint64_t *number = strcmp(key, "replicas") == 0    ? &conf->options.replicas
-                       : strcmp(key, "base_http") == 0 ? &conf->base_http
-                       : strcmp(key, "base_peer") == 0 ? &conf->base_peer
-                                                       : NULL;
-
+    if (strcmp(key, "replicas") == 0) {
+        return decimal_parse(value, strlen(value), &conf->options.replicas);
+    }
+    if (strcmp(key, "base_http") == 0) {
+        return decimal_parse(value, strlen(value), &conf->base_http);
+    }
+    if (strcmp(key, "base_peer") == 0) {
+        return decimal_parse(value, strlen(value), &conf->base_peer);
+    }
     if (strcmp(key, "bin") == 0) {
         conf->options.daemon = value;
     } else if (strcmp(key, "secure") == 0) {
@@ -189,15 +198,27 @@ static bool read_setting(struct sandbox_conf *conf, const char *key, char *value
         while (conf->flags[count] != NULL) {
             count++;
         }
-        conf->flags[count] = count < FLAGS_MAX ? value : NULL;
-        return count < FLAGS_MAX;
+        if (count >= FLAGS_MAX) {
+            return false;
+        }
+        conf->flags[count] = value;
     }
-    return number == NULL || decimal_parse(value, strlen(value), number);
+    return true;
 }
 
 static bool are_ports(uint64_t base, uint64_t count)
 {
     return base >= 1 && base <= UINT16_MAX - (count - 1);
+}
+
+static bool is_complete_conf(const struct sandbox_conf *conf)
+{
+    const uint64_t count = conf->options.replicas;
+
+    if (count < 1 || count > SANDBOX_REPLICAS_MAX || conf->options.daemon == NULL) {
+        return false;
+    }
+    return are_ports(conf->base_http, count) && are_ports(conf->base_peer, count);
 }
 
 static bool read_conf(struct sandbox *s, struct sandbox_conf *conf)
@@ -217,12 +238,12 @@ static bool read_conf(struct sandbox *s, struct sandbox_conf *conf)
             is_valid = read_setting(conf, line, equals + 1);
         }
     }
-    is_valid = is_valid && o->replicas >= 1 && o->replicas <= SANDBOX_REPLICAS_MAX &&
-               are_ports(conf->base_http, o->replicas) && are_ports(conf->base_peer, o->replicas) &&
-               o->daemon != NULL &&
-               text_copy(s->daemon, sizeof(s->daemon), o->daemon, strlen(o->daemon));
-    return is_valid || sandbox_fail(s, "%s must have a daemon, 1 to %d replicas, and valid ports",
-                                    path, SANDBOX_REPLICAS_MAX);
+    is_valid = is_valid && is_complete_conf(conf);
+    if (is_valid && text_copy(s->daemon, sizeof(s->daemon), o->daemon, strlen(o->daemon))) {
+        return true;
+    }
+    return sandbox_fail(s, "%s must have a daemon, 1 to %d replicas, and valid ports", path,
+                        SANDBOX_REPLICAS_MAX);
 }
 
 static bool open_local(struct sandbox *s, const char *dir, struct sandbox_conf *conf)
@@ -256,7 +277,13 @@ int sandbox_local_request(const char *dir, uint64_t timeout_s, const char *line)
     conf.options = (struct sandbox_options){.timeout_s = timeout_s, .rest = conf.flags};
     s = (struct sandbox){.o = &conf.options, .is_local = true, .signals = -1, .parent = -1};
     sandbox_close_inherited();
-    is_done = open_local(&s, dir, &conf) && sandbox_do(&s, line) && (!s.ends || stop_replicas(&s));
+    is_done = open_local(&s, dir, &conf);
+    if (is_done) {
+        is_done = sandbox_do(&s, line);
+    }
+    if (is_done && s.ends) {
+        is_done = stop_replicas(&s);
+    }
     sandbox_close(&s);
     return sandbox_print(is_done, s.text);
 }

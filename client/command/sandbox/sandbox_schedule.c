@@ -58,8 +58,18 @@ static unsigned draw(struct sandbox_schedule *schedule, unsigned min, unsigned m
 /* A wipe loses data unless two other replicas have it. */
 static unsigned possible_kinds(const struct sandbox_options *o)
 {
-    return ((1U << KINDS) - 1) & ~(o->secure ? 1U << LOSE_RESPONSE : 0) &
-           ~(o->replicas < 3 ? 1U << WIPE : 0) & ~(o->replicas < 2 ? 1U << CUT | 1U << ISOLATE : 0);
+    unsigned kinds = (1U << KINDS) - 1;
+
+    if (o->secure) {
+        kinds &= ~(1U << LOSE_RESPONSE);
+    }
+    if (o->replicas < 3) {
+        kinds &= ~(1U << WIPE);
+    }
+    if (o->replicas < 2) {
+        kinds &= ~(1U << CUT | 1U << ISOLATE);
+    }
+    return kinds;
 }
 
 /* 0: the word is not a fault. */
@@ -70,7 +80,10 @@ static unsigned kinds_of(const struct sandbox_options *o, const char *word, size
             return 1U << kind;
         }
     }
-    return len == strlen("all") && memcmp(word, "all", len) == 0 ? possible_kinds(o) : 0;
+    if (len == strlen("all") && memcmp(word, "all", len) == 0) {
+        return possible_kinds(o);
+    }
+    return 0;
 }
 
 bool sandbox_plan(const struct sandbox_options *o, struct sandbox_schedule *ret_schedule)
@@ -95,7 +108,10 @@ bool sandbox_plan(const struct sandbox_options *o, struct sandbox_schedule *ret_
         schedule.kinds |= kinds;
         schedule.is_faulty = true; /* the first step begins a calm time */
         schedule.next_ms = 0;
-        at = at[len] != '\0' ? at + len + 1 : NULL;
+        if (at[len] == '\0') {
+            break;
+        }
+        at += len + 1;
     }
     *ret_schedule = schedule;
     return true;
@@ -112,11 +128,20 @@ static bool on_node(void *data, const struct callsign_node_info *node)
     return nodes->count < NODES_MAX;
 }
 
-/* Each fault draws the same numbers, so that the later ones do not depend on the run. An empty
- * line: there is nothing to do. */
+/* Returns the id of a replica, or 0 for the leader. */
+static unsigned draw_target(const struct sandbox *s, struct sandbox_schedule *schedule)
+{
+    if (draw(schedule, 0, 1) == 0) {
+        return 0;
+    }
+    return draw(schedule, 1, s->count);
+}
+
+/* Writes the command for the next fault, or "" if there is nothing to do. The state of the cluster
+ * does not affect how many numbers are drawn, so later faults depend only on the seed. */
 static void choose(struct sandbox *s, struct sandbox_schedule *schedule, char *ret_line)
 {
-    const unsigned id = draw(schedule, 0, 1) == 0 ? 0 : draw(schedule, 1, s->count);
+    const unsigned id = draw_target(s, schedule);
     const unsigned number = draw(schedule, LATENCY_MIN_MS, LATENCY_MAX_MS);
     struct sandbox_nodes nodes = {.count = 0};
     struct callsign_answer answer;

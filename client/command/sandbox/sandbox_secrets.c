@@ -61,13 +61,27 @@ static bool init_identity(struct certify_identity *i, const char *name)
     return certify_init(i, &(struct certify_subject){"callsign", name, time(NULL) + VALID_S});
 }
 
-/* `id` 0: the certificate for HTTPS. */
+/* Adds the names of replica `id` to the certificate, or those for HTTPS if `id` is 0. */
 static bool describe(gnutls_x509_crt_t certificate, unsigned id)
 {
-    return certify_as_server(certificate) &&
-           (id != 0 ? certify_add_replica(certificate, "callsign", id)
-                    : certify_add_host(certificate, "localhost") &&
-                          certify_add_host(certificate, "127.0.0.1"));
+    if (!certify_as_server(certificate)) {
+        return false;
+    }
+    if (id != 0) {
+        return certify_add_replica(certificate, "callsign", id);
+    }
+    if (!certify_add_host(certificate, "localhost")) {
+        return false;
+    }
+    return certify_add_host(certificate, "127.0.0.1");
+}
+
+static bool write_certificate(struct sandbox *s, const char *name, gnutls_x509_crt_t certificate)
+{
+    gnutls_datum_t pem;
+    const int exported = gnutls_x509_crt_export2(certificate, GNUTLS_X509_FMT_PEM, &pem);
+
+    return write_pem(s, name, "crt", exported, &pem);
 }
 
 static bool make_leaf(struct sandbox *s, const struct certify_identity *ca, unsigned id)
@@ -75,17 +89,23 @@ static bool make_leaf(struct sandbox *s, const struct certify_identity *ca, unsi
     char name[NAME_MAX_BYTES / 2] = "http";
     struct certify_identity leaf;
     gnutls_datum_t pem;
-    bool is_made;
+    bool is_made = false;
+    int exported;
 
     if (id != 0) {
         (void)snprintf(name, sizeof(name), "replica-%u", id);
     }
-    is_made = init_identity(&leaf, name) && describe(leaf.certificate, id) &&
-              certify_sign(leaf.certificate, ca) &&
-              write_pem(s, name, "key",
-                        gnutls_x509_privkey_export2(leaf.key, GNUTLS_X509_FMT_PEM, &pem), &pem) &&
-              write_pem(s, name, "crt",
-                        gnutls_x509_crt_export2(leaf.certificate, GNUTLS_X509_FMT_PEM, &pem), &pem);
+    if (!init_identity(&leaf, name) || !describe(leaf.certificate, id)) {
+        goto free_leaf;
+    }
+    if (!certify_sign(leaf.certificate, ca)) {
+        goto free_leaf;
+    }
+    exported = gnutls_x509_privkey_export2(leaf.key, GNUTLS_X509_FMT_PEM, &pem);
+    if (write_pem(s, name, "key", exported, &pem)) {
+        is_made = write_certificate(s, name, leaf.certificate);
+    }
+free_leaf:
     certify_fini(&leaf);
     return is_made;
 }
@@ -94,15 +114,17 @@ static bool make_leaf(struct sandbox *s, const struct certify_identity *ca, unsi
 static bool make_certificates(struct sandbox *s)
 {
     struct certify_identity ca;
-    gnutls_datum_t pem;
-    bool is_made = init_identity(&ca, "callsign sandbox") && certify_as_ca(&ca);
+    bool is_made = init_identity(&ca, "callsign sandbox");
 
+    if (is_made) {
+        is_made = certify_as_ca(&ca);
+    }
     for (unsigned id = 0; is_made && id <= s->count; id++) {
         is_made = make_leaf(s, &ca, id);
     }
-    is_made = is_made &&
-              write_pem(s, "ca", "crt",
-                        gnutls_x509_crt_export2(ca.certificate, GNUTLS_X509_FMT_PEM, &pem), &pem);
+    if (is_made) {
+        is_made = write_certificate(s, "ca", ca.certificate);
+    }
     certify_fini(&ca);
     return is_made;
 }
@@ -122,8 +144,10 @@ static bool make_token(struct sandbox *s)
     }
     hex_format(bytes, sizeof(bytes), digits);
     (void)snprintf(line, sizeof(line), "sandbox admin %s\n", digits);
-    return write_secret(s, "tokens", line, strlen(line)) &&
-           write_secret(s, "admin.token", token, strlen(token));
+    if (!write_secret(s, "tokens", line, strlen(line))) {
+        return false;
+    }
+    return write_secret(s, "admin.token", token, strlen(token));
 }
 
 bool sandbox_make_secrets(struct sandbox *s)
@@ -134,7 +158,12 @@ bool sandbox_make_secrets(struct sandbox *s)
     if (mkdir(certs, 0700) != 0 && errno != EEXIST) {
         return sandbox_fail(s, "%s: %s", certs, strerror(errno));
     }
-    (void)sandbox_fail(s, "GnuTLS cannot make keys"); /* unless there is a better reason */
-    return (access(s->ca_file, F_OK) == 0 || make_certificates(s)) &&
-           (access(s->token_file, F_OK) == 0 || make_token(s));
+    (void)sandbox_fail(s, "GnuTLS cannot make keys"); /* the default reason for a failure below */
+    if (access(s->ca_file, F_OK) != 0 && !make_certificates(s)) {
+        return false;
+    }
+    if (access(s->token_file, F_OK) != 0) {
+        return make_token(s);
+    }
+    return true;
 }

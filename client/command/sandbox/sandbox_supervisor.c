@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -67,7 +68,9 @@ static void on_child(struct sandbox *s, pid_t pid, int status)
     for (unsigned id = 1; id <= s->count; id++) {
         if (pid == s->replicas[id].pid) {
             s->replicas[id].paused = WIFSTOPPED(status);
-            s->replicas[id].pid = has_ended ? 0 : pid;
+            if (has_ended) {
+                s->replicas[id].pid = 0;
+            }
             if (has_ended && s->proxy != NULL) {
                 (void)sandbox_route(s);
             }
@@ -103,8 +106,12 @@ static bool handle_events(struct sandbox *s, int listener, int wait_ms)
     char ignored[256];
 
     (void)poll(fds, sizeof(fds) / sizeof(fds[0]), wait_ms);
-    s->ends |= fds[1].revents != 0;
-    s->ends |= fds[2].revents != 0 && read(STDIN_FILENO, ignored, sizeof(ignored)) <= 0;
+    if (fds[1].revents != 0) {
+        s->ends = true;
+    }
+    if (fds[2].revents != 0 && read(STDIN_FILENO, ignored, sizeof(ignored)) <= 0) {
+        s->ends = true;
+    }
     read_signals(s);
     return fds[0].revents != 0;
 }
@@ -123,8 +130,10 @@ bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what)
     if (s->ends) {
         return sandbox_fail(s, "the sandbox has ended");
     }
-    return clock_now_ms() < deadline_ms ||
-           sandbox_fail(s, "%s after %u s", what, (unsigned)s->o->timeout_s);
+    if (clock_now_ms() >= deadline_ms) {
+        return sandbox_fail(s, "%s after %u s", what, (unsigned)s->o->timeout_s);
+    }
+    return true;
 }
 
 /* --- Beginning ---------------------------------------------------------------------- */
@@ -169,26 +178,31 @@ static void raise_file_limit(struct sandbox *s)
 
     (void)getrlimit(RLIMIT_NOFILE, &s->files);
     raised = s->files;
-    raised.rlim_cur = raised.rlim_max < FILES_MAX ? raised.rlim_max : FILES_MAX;
+    raised.rlim_cur = MIN(raised.rlim_max, (rlim_t)FILES_MAX);
     if (raised.rlim_cur > s->files.rlim_cur) {
         (void)setrlimit(RLIMIT_NOFILE, &raised);
     }
 }
 
-/* The lock lasts until the process ends. */
+/* Creates the directory, and locks it until the process exits. */
 static bool open_directory(struct sandbox *s)
 {
     const char *temporary = getenv("TMPDIR");
     char wanted[PATH_MAX];
+    bool exists;
     int lock;
 
     if (s->o->dir != NULL) {
         (void)snprintf(wanted, sizeof(wanted), "%s", s->o->dir);
+        exists = mkdir(wanted, 0700) == 0 || errno == EEXIST;
     } else {
-        (void)snprintf(wanted, sizeof(wanted), "%s/callsign-sandbox-XXXXXX",
-                       temporary != NULL && temporary[0] != '\0' ? temporary : "/tmp");
+        if (temporary == NULL || temporary[0] == '\0') {
+            temporary = "/tmp";
+        }
+        (void)snprintf(wanted, sizeof(wanted), "%s/callsign-sandbox-XXXXXX", temporary);
+        exists = mkdtemp(wanted) != NULL;
     }
-    if (s->o->dir != NULL ? mkdir(wanted, 0700) != 0 && errno != EEXIST : !mkdtemp(wanted)) {
+    if (!exists) {
         return sandbox_fail(s, "%.1000s: %s", wanted, strerror(errno));
     }
     if (!sandbox_set_directory(s, wanted)) {
@@ -199,20 +213,24 @@ static bool open_directory(struct sandbox *s)
     }
     lock = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0) {
-        return sandbox_fail(s, "%s: %s", s->dir,
-                            errno == EWOULDBLOCK ? "another sandbox runs there" : strerror(errno));
+        if (errno == EWOULDBLOCK) {
+            return sandbox_fail(s, "%s: another sandbox runs there", s->dir);
+        }
+        return sandbox_fail(s, "%s: %s", s->dir, strerror(errno));
     }
     return true;
 }
 
-/* Separated by commas, with `quote` around each. */
+/* Appends the endpoints, separated by commas, with `quote` around each. */
 static void put_endpoints(const struct sandbox *s, struct text_buf *t, const char *quote)
 {
     for (unsigned id = 1; id <= s->count; id++) {
         char url[SANDBOX_URL_MAX];
 
         sandbox_endpoint(s, id, url);
-        text_put_string(t, id > 1 ? "," : "");
+        if (id > 1) {
+            text_put_string(t, ",");
+        }
         text_put_string(t, quote);
         text_put_string(t, url);
         text_put_string(t, quote);
@@ -242,9 +260,22 @@ static void put_export(struct text_buf *t, const char *name, const char *value)
     text_put_string(t, name);
     text_put_string(t, "='");
     for (const char *at = value; *at != '\0'; at++) {
-        text_put(t, *at == '\'' ? "'\\''" : at, *at == '\'' ? strlen("'\\''") : 1);
+        if (*at == '\'') {
+            text_put_string(t, "'\\''");
+        } else {
+            text_put(t, at, 1);
+        }
     }
     text_put_string(t, "'\n");
+}
+
+/* An empty value unsets the variable, so that no setting for another cluster is inherited. */
+static bool set_variable(const char *name, const char *value)
+{
+    if (value[0] == '\0') {
+        return unsetenv(name) == 0;
+    }
+    return setenv(name, value, 1) == 0;
 }
 
 /* Prints the variables for clients, or with `run` sets them. */
@@ -264,9 +295,10 @@ static bool announce(struct sandbox *s)
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++) {
         const char *name = variables[i][0], *value = variables[i][1];
 
-        /* Those of another cluster must not reach this one. */
         if (s->o->runs) {
-            is_done &= (value[0] != '\0' ? setenv(name, value, 1) : unsetenv(name)) == 0;
+            if (!set_variable(name, value)) {
+                is_done = false;
+            }
         } else if (!s->o->json && value[0] != '\0') {
             put_export(&out, name, value);
         }
@@ -276,10 +308,15 @@ static bool announce(struct sandbox *s)
     } else if (s->o->json) {
         put_json(s, &out);
     }
-    is_done &= fputs(text_string(&out), stdout) >= 0 && fflush(stdout) == 0;
+    if (fputs(text_string(&out), stdout) < 0 || fflush(stdout) != 0) {
+        is_done = false;
+    }
     text_fini(&out);
     text_fini(&endpoints);
-    return is_done || sandbox_fail(s, "cannot pass the endpoints on: %s", strerror(errno));
+    if (!is_done) {
+        return sandbox_fail(s, "cannot print or export the endpoints: %s", strerror(errno));
+    }
+    return true;
 }
 
 static void note_inherited(struct sandbox *s)
@@ -323,11 +360,14 @@ static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
         (void)dprintf(STDERR_FILENO, "callsign: %s: %s\n", s->o->rest[0], strerror(why));
         _exit(why == ENOENT ? SHELL_NOT_FOUND : SHELL_NOT_EXECUTABLE);
     }
-    s->command = pid > 0 ? pid : 0;
-    return pid > 0 || sandbox_fail(s, "cannot start the command: %s", strerror(errno));
+    if (pid < 0) {
+        return sandbox_fail(s, "cannot start the command: %s", strerror(errno));
+    }
+    s->command = pid;
+    return true;
 }
 
-/* Lets the first process exit. A caller that reads the output waits until it is closed. */
+/* Lets the first process exit. Closes the output too, because the caller may wait for its end. */
 static void detach(struct sandbox *s)
 {
     const int nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -346,12 +386,16 @@ static void serve(struct sandbox *s, int listener, struct sandbox_schedule *sche
 {
     while (!s->ends) {
         const uint64_t now_ms = clock_now_ms(), next_ms = schedule->next_ms;
+        int wait_ms = -1;
 
         if (next_ms <= now_ms) {
             sandbox_step(s, schedule);
-        } else if (handle_events(s, listener,
-                                 next_ms == UINT64_MAX ? -1 : (int)(next_ms - now_ms)) &&
-                   !s->ends) {
+            continue;
+        }
+        if (next_ms != UINT64_MAX) {
+            wait_ms = (int)(next_ms - now_ms);
+        }
+        if (handle_events(s, listener, wait_ms) && !s->ends) {
             sandbox_serve(s, listener);
         }
     }
@@ -365,27 +409,58 @@ static void end_descendants(struct sandbox *s)
             (void)waitpid(s->replicas[id].pid, NULL, 0);
         }
     }
-    while (waitpid(-1, NULL, WNOHANG) >= 0 &&
-           descendants_signal(SIGKILL) == DESCENDANTS_SIGNALLED && waitpid(-1, NULL, 0) > 0) {
+    while (waitpid(-1, NULL, WNOHANG) >= 0) {
+        if (descendants_signal(SIGKILL) != DESCENDANTS_SIGNALLED) {
+            break;
+        }
+        if (waitpid(-1, NULL, 0) <= 0) {
+            break;
+        }
     }
+}
+
+/* Starts the cluster, and the command of `run`. */
+static bool start_sandbox(struct sandbox *s, pid_t group, const sigset_t *mask, int *ret_listener)
+{
+    const sigset_t handled = handled_signals();
+
+    s->signals = signalfd(-1, &handled, SFD_NONBLOCK | SFD_CLOEXEC);
+    if (s->signals < 0) {
+        return sandbox_fail(s, "signalfd: %s", strerror(errno));
+    }
+    if (!open_directory(s)) {
+        return false;
+    }
+    *ret_listener = sandbox_listen(s);
+    if (*ret_listener < 0) {
+        return false;
+    }
+    if (!sandbox_open(s) || !announce(s)) {
+        return false;
+    }
+    if (!s->o->runs) {
+        return true;
+    }
+    if (!sandbox_record(s)) {
+        return false;
+    }
+    return start_command(s, group, mask);
 }
 
 static int supervise(struct sandbox *s, struct sandbox_schedule *schedule, const sigset_t *mask)
 {
-    const sigset_t handled = handled_signals();
     const pid_t group = getpgrp();
     int listener = -1;
-    bool is_up;
 
-    (void)(s->o->detach ? setsid() : setpgid(0, 0));
+    if (s->o->detach) {
+        (void)setsid();
+    } else {
+        (void)setpgid(0, 0);
+    }
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     note_inherited(s);
     raise_file_limit(s);
-    s->signals = signalfd(-1, &handled, SFD_NONBLOCK | SFD_CLOEXEC);
-    is_up = (s->signals >= 0 || sandbox_fail(s, "signalfd: %s", strerror(errno))) &&
-            open_directory(s) && (listener = sandbox_listen(s)) >= 0 && sandbox_open(s) &&
-            announce(s) && (!s->o->runs || (sandbox_record(s) && start_command(s, group, mask)));
-    if (is_up) {
+    if (start_sandbox(s, group, mask, &listener)) {
         s->status = s->o->runs ? SANDBOX_RUN_FAILED : SANDBOX_DONE;
         if (s->o->detach) {
             detach(s);
@@ -418,16 +493,21 @@ static int await_supervisor(const struct sandbox_options *o, pid_t supervisor, i
 
     while (fds[0].revents == 0) {
         (void)poll(fds, 2, -1);
+        if (fds[1].revents == 0 || read(fds[1].fd, &info, sizeof(info)) != sizeof(info)) {
+            continue;
+        }
         /* The terminal sends its signals to the command of `run` itself. */
-        if (fds[1].revents != 0 && read(fds[1].fd, &info, sizeof(info)) == sizeof(info) &&
-            info.ssi_signo != SIGCHLD && !(o->runs && info.ssi_code == SI_KERNEL)) {
+        if (info.ssi_signo != SIGCHLD && !(o->runs && info.ssi_code == SI_KERNEL)) {
             (void)kill(supervisor, (int)info.ssi_signo);
         }
     }
     if (read(link, &detached, 1) == 1) {
         return SANDBOX_DONE;
     }
-    return waitpid(supervisor, &status, 0) > 0 ? shell_status(status) : SANDBOX_FAILED;
+    if (waitpid(supervisor, &status, 0) <= 0) {
+        return SANDBOX_FAILED;
+    }
+    return shell_status(status);
 }
 
 int sandbox_supervise(const struct sandbox_options *o)
@@ -437,7 +517,7 @@ int sandbox_supervise(const struct sandbox_options *o)
     struct sandbox_schedule schedule;
     sigset_t mask, blocked = handled;
     int link[2];
-    pid_t pid;
+    pid_t pid = -1;
 
     if (!sandbox_plan(o, &schedule)) {
         return SANDBOX_USAGE;
@@ -450,14 +530,18 @@ int sandbox_supervise(const struct sandbox_options *o)
     (void)sigaddset(&blocked, SIGTTOU);
     (void)sigaddset(&blocked, SIGTTIN);
     (void)sigprocmask(SIG_BLOCK, &blocked, &mask);
-    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, link) != 0 || (pid = fork()) < 0) {
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, link) == 0) {
+        pid = fork();
+    }
+    if (pid < 0) {
         perror("callsign: cannot start the sandbox");
         return o->runs ? SANDBOX_RUN_FAILED : SANDBOX_FAILED;
     }
-    (void)close(link[pid == 0 ? 0 : 1]);
     if (pid != 0) {
+        (void)close(link[1]);
         return await_supervisor(o, pid, link[0]);
     }
+    (void)close(link[0]);
     s = (struct sandbox){.o = o, .count = (unsigned)o->replicas, .parent = link[1]};
     return supervise(&s, &schedule, &mask);
 }

@@ -1,7 +1,7 @@
 /*
  * The timeline of `callsign sandbox run`: faults, outages, and changes of holders in the default
- * environment. It observes the replicas past the faults of the network, so an outage is one of the
- * cluster, and not of the way to it.
+ * environment. It bypasses the proxy, so it records outages of the cluster itself, and not faults
+ * between clients and the cluster.
  */
 #include <inttypes.h>
 #include <poll.h>
@@ -18,7 +18,7 @@
 
 enum {
     LINES_MAX = 10000,
-    CHANGES_MAX = 1000, /* so that they leave space for faults and outages */
+    CHANGES_MAX = 1000, /* the other lines are reserved for faults and outages */
     LINE_BYTES = 200,
     PROBE_MS = 20,
     OUTAGE_MIN_MS = 300, /* a client needs 200 ms to leave a silent replica */
@@ -37,8 +37,8 @@ struct sandbox_timeline {
     pthread_t thread;
     atomic_bool stops;
     struct callsign_watcher *watcher;
-    uint64_t changes;     /* of the thread of the watcher */
-    pthread_mutex_t lock; /* of the lines */
+    uint64_t changes;     /* counted by the watcher's thread */
+    pthread_mutex_t lock; /* protects `count` and `lines` */
     unsigned count;
     struct sandbox_line lines[LINES_MAX];
 };
@@ -73,8 +73,11 @@ static bool on_event(void *data, const struct callsign_event *e)
     if (e->kind == CALLSIGN_EVENT_RESET) {
         sandbox_note(s, clock_now_ms(), "holder", "some changes are missing; the holders now:");
     }
-    if ((e->kind != CALLSIGN_EVENT_PUT && e->kind != CALLSIGN_EVENT_REMOVE && !frees) ||
-        ++t->changes > CHANGES_MAX) {
+    if (e->kind != CALLSIGN_EVENT_PUT && e->kind != CALLSIGN_EVENT_REMOVE && !frees) {
+        return true;
+    }
+    t->changes++;
+    if (t->changes > CHANGES_MAX) {
         return true;
     }
     if (frees) {
@@ -117,6 +120,19 @@ static void *probe(void *data)
     return NULL;
 }
 
+static bool start_observers(struct sandbox *s, const struct callsign_watch *watch)
+{
+    struct sandbox_timeline *t = s->timeline;
+
+    if (callsign_branch(s->client, &t->prober) != CALLSIGN_DONE) {
+        return false;
+    }
+    if (callsign_watcher_start(s->client, watch, on_event, s, &t->watcher) != CALLSIGN_DONE) {
+        return false;
+    }
+    return thread_create(&t->thread, NULL, probe, s) == 0;
+}
+
 bool sandbox_record(struct sandbox *s)
 {
     const struct callsign_watch watch = {.env_id = CALLSIGN_ENV_DEFAULT};
@@ -128,9 +144,7 @@ bool sandbox_record(struct sandbox *s)
     t->began_ms = clock_now_ms();
     (void)pthread_mutex_init(&t->lock, NULL);
     s->timeline = t;
-    if (callsign_branch(s->client, &t->prober) == CALLSIGN_DONE &&
-        callsign_watcher_start(s->client, &watch, on_event, s, &t->watcher) == CALLSIGN_DONE &&
-        thread_create(&t->thread, NULL, probe, s) == 0) {
+    if (start_observers(s, &watch)) {
         return true;
     }
     if (t->watcher != NULL) {
