@@ -4,6 +4,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "client/command/command_state.h"
@@ -11,7 +12,7 @@
 
 enum {
     BETWEEN_MS = 1000, /* between the two states, so that changes can be seen */
-    LINE_MAX = 4 * DOCTOR_TEXT_MAX,
+    FINDING_BYTES_MAX = 4 * DOCTOR_TEXT_MAX,
 };
 
 static const char *const severities[] = {
@@ -21,11 +22,14 @@ static void print_json(const struct doctor *d, const char *verdict)
 {
     struct text_buf t;
 
-    text_init(&t, DOCTOR_FINDINGS_MAX * 4 * LINE_MAX);
+    text_init(&t, DOCTOR_FINDINGS_MAX * 4 * FINDING_BYTES_MAX);
     print_put_member(&t, "{\"verdict\":", verdict);
     text_put_string(&t, ",\"endpoints\":[");
     for (unsigned i = 0; i < d->looks_count; i++) {
-        print_put_member(&t, i > 0 ? ",{\"endpoint\":" : "{\"endpoint\":", d->looks[i].url);
+        if (i > 0) {
+            text_put_string(&t, ",");
+        }
+        print_put_member(&t, "{\"endpoint\":", d->looks[i].url);
         text_put_string(&t, ",\"replica\":");
         text_put_u64(&t, d->looks[i].id);
         text_put_string(&t, d->looks[i].reach == DOCTOR_ANSWERS ? ",\"answers\":true}"
@@ -35,7 +39,10 @@ static void print_json(const struct doctor *d, const char *verdict)
     for (unsigned i = 0; i < d->findings_count; i++) {
         const struct doctor_finding *f = &d->findings[i];
 
-        print_put_member(&t, i > 0 ? ",{\"severity\":" : "{\"severity\":", severities[f->severity]);
+        if (i > 0) {
+            text_put_string(&t, ",");
+        }
+        print_put_member(&t, "{\"severity\":", severities[f->severity]);
         print_put_member(&t, ",\"code\":", f->code);
         print_put_member(&t, ",\"what\":", f->what);
         print_put_member(&t, ",\"why\":", f->why);
@@ -57,8 +64,11 @@ static void print_finding(const struct doctor_finding *f, enum print_form form)
     static const char *const before_lines[] = {
         " ", "\n         why: ", "\n         do:  ", ":\n         "};
 
-    (void)fprintf(stdout, form == PRINT_TABLE ? "%-8s" : "%s\t%s", severities[f->severity],
-                  form == PRINT_TABLE ? "" : f->code);
+    if (form == PRINT_TABLE) {
+        (void)fprintf(stdout, "%-8s", severities[f->severity]);
+    } else {
+        (void)fprintf(stdout, "%s\t%s", severities[f->severity], f->code);
+    }
     for (unsigned i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
         (void)fputs(form == PRINT_TABLE ? before_lines[i] : before[i], stdout);
         print_visible(stdout, parts[i]);
@@ -72,7 +82,7 @@ static enum callsign_result print_all(const struct doctor *d, enum print_form fo
     const char *verdict;
 
     for (unsigned i = 0; i < d->findings_count; i++) {
-        worst = d->findings[i].severity > worst ? d->findings[i].severity : worst;
+        worst = MAX(worst, d->findings[i].severity);
     }
     verdict = worst == DOCTOR_NOTE ? "healthy" : severities[worst];
     if (form == PRINT_JSON) {
@@ -90,12 +100,18 @@ static enum callsign_result print_all(const struct doctor *d, enum print_form fo
             (void)printf("healthy: %u replicas checked\n", d->looks_count);
         }
     }
-    return worst == DOCTOR_BROKEN    ? CALLSIGN_UNAVAILABLE
-           : worst == DOCTOR_WARNING ? CALLSIGN_NOT_FOUND
-                                     : CALLSIGN_DONE;
+    switch (worst) {
+    case DOCTOR_BROKEN:
+        return CALLSIGN_UNAVAILABLE;
+    case DOCTOR_WARNING:
+        return CALLSIGN_NOT_FOUND;
+    case DOCTOR_NOTE:
+        break;
+    }
+    return CALLSIGN_DONE;
 }
 
-/* Whether the state of any replica is known, with `led` that of one that has a leader. */
+/* Whether the state of any replica is known. With `led`, that replica must also have a leader. */
 static bool is_known(const struct doctor *d, bool led)
 {
     for (unsigned i = 0; i < d->looks_count; i++) {

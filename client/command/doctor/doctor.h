@@ -102,6 +102,7 @@ struct doctor_state {
     uint64_t metrics[DOCTOR_METRICS_N];
 };
 
+/* A look: everything that was read from one endpoint. */
 struct doctor_look {
     char url[DOCTOR_URL_MAX];
     uint64_t id; /* of the replica at this URL; 0: not known */
@@ -113,10 +114,10 @@ struct doctor_look {
     char ready_why[256];
     bool open;               /* the state can be read without a token */
     int64_t certificate_end; /* earliest in its chain, in seconds since 1970; 0: there is none */
-    uint64_t unleased;       /* names without a lease; 0 also if it does not tell */
+    uint64_t unleased;       /* names without a lease; 0 if not reported */
     bool managed;            /* its cluster was created by callsignd init */
     struct doctor_ca ca;
-    struct doctor_offset clock; /* from that of this machine */
+    struct doctor_offset clock; /* relative to this machine */
     struct doctor_state first, last;
     /* A replica of the cluster that it should be in, but is not; or NULL. */
     const struct doctor_look *home;
@@ -140,7 +141,7 @@ struct doctor_access {
     bool insecure_token;
 };
 
-/* A cluster of deploy/local-cluster in the current folder. */
+/* A cluster of deploy/local-cluster in the current directory. */
 struct doctor_local {
     const char *folder;
     uint64_t base_http, base_peer, replicas;
@@ -148,10 +149,10 @@ struct doctor_local {
 
 struct doctor {
     struct doctor_access access;
-    unsigned asked; /* the first looks are at the endpoints that the user gave */
+    unsigned asked; /* the number of endpoints that the user gave; they are first in `looks` */
     struct doctor_local locals[DOCTOR_LOCALS_MAX];
     unsigned locals_count;
-    bool sudo;             /* commands for this machine need it */
+    bool sudo;             /* commands for this machine need sudo */
     const char *certifier; /* path of make-certificates here; NULL: not found */
     unsigned looks_count, findings_count;
     struct doctor_look looks[DOCTOR_LOOKS_MAX];
@@ -159,8 +160,8 @@ struct doctor {
     int64_t now_s; /* since 1970 */
 };
 
-/* Adds a look at `url`, in any form of an endpoint. False: it is malformed, or there is no memory.
- */
+/* Reads the state of the endpoint `url`, and adds it to d->looks. False: the URL is malformed, or
+ * there is no memory. */
 bool doctor_look(struct doctor *d, const char *url, const struct channel_config *config,
                  uint64_t timeout_ms);
 void doctor_follow(struct doctor *d, const struct channel_config *config, uint64_t timeout_ms);
@@ -168,8 +169,8 @@ void doctor_again(struct doctor *d, const struct channel_config *config, uint64_
 
 /* Reads the values from a page of metrics. */
 void doctor_read_metrics(const char *page, uint64_t ret_metrics[DOCTOR_METRICS_N]);
-/* When the authority in `ca_file` ends that has signed this certificate, in seconds since 1970; 0:
- * not known, or one of them is NULL. */
+/* Returns the expiry of the CA in `ca_file` that signed `pem`, in seconds since 1970. Returns 0 if
+ * it is unknown, or if an argument is NULL. */
 int64_t doctor_authority_end(const char *ca_file, const char *pem);
 /* Whether this certificate was signed by the CA of a managed cluster. False for NULL. */
 bool doctor_is_managed_certificate(const char *pem);
@@ -183,7 +184,7 @@ bool doctor_member_url(const struct callsign_member *m, const char *via,
  * state of one is not known. */
 bool doctor_same_cluster(const struct doctor *d, const struct doctor_look *a,
                          const struct doctor_look *b);
-/* Whether `l` belongs to a managed cluster. If its state is unknown, the others decide. */
+/* Whether `l` belongs to a managed cluster. If its state is unknown, any managed replica counts. */
 bool doctor_is_managed(const struct doctor *d, const struct doctor_look *l);
 /* The identity of the cluster of `l`; "": not known. Borrowed. */
 const char *doctor_identity(const struct doctor *d, const struct doctor_look *l);
@@ -223,24 +224,24 @@ void doctor_judge(struct doctor *d);
 void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool links);
 /* Reports a replica that wants to join and is no member. `led`: the cluster works without it. */
 void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool led);
-/* The same for a replica whose state is not known: one that is no member has never received the
- * tokens of the cluster. False: it does not say that it is no member. */
+/* Like doctor_judge_outsider(), for a replica whose state is unknown because it never received
+ * the tokens of the cluster. False: the replica does not report that it waits to be added. */
 bool doctor_judge_mute_outsider(struct doctor *d, const struct doctor_look *l);
 /* Finds members that prevent a higher feature level, or can be confused with another cluster.
  * `source` is the leader, if there is one. */
 void doctor_judge_levels(struct doctor *d, const struct doctor_look *source);
-/* Finds replicas that were started with the options of another cluster, and do not find the others
- * for this reason. */
+/* Finds strays: replicas that cannot join their cluster, because they were started with the options
+ * of another one. */
 void doctor_judge_strays(struct doctor *d);
-/* Whether one of them is missing in the cluster of `l`, which may have no leader for this reason.
- * `id` 0: any member. */
+/* Whether member `id` of the cluster of `l` is a stray, which may explain a missing leader. `id` 0
+ * means any member. */
 bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint64_t id);
-/* Finds members that run, but have no connection to the others, and the reason. If there is no
- * leader, only the one with most such links. Returns a bit for each, in the order of v->cluster. */
+/* Reports members that run, but have no connection to the others. Without a leader, reports only
+ * the member that lacks most links. Returns a bit for each, in the order of v->cluster. */
 unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v);
 /* Finds problems of one replica. */
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
-/* Finds problems of its certificates and tokens. */
+/* Finds problems with the certificates and tokens of one replica. */
 void doctor_judge_credentials(struct doctor *d, const struct doctor_look *l);
 /* Finds keys of former members, and rotations that cannot continue. */
 void doctor_judge_ca(struct doctor *d, const struct doctor_view *v);
@@ -260,7 +261,7 @@ struct doctor_finding *doctor_find(struct doctor *d, enum doctor_severity severi
 /* Sets a text of a finding, cut if it is too long. */
 __attribute__((format(printf, 2, 3))) void doctor_say(char ret_text[DOCTOR_TEXT_MAX],
                                                       const char *format, ...);
-/* Adds to it. */
+/* Appends to a text of a finding. */
 __attribute__((format(printf, 2, 3))) void doctor_add(char text[DOCTOR_TEXT_MAX],
                                                       const char *format, ...);
 

@@ -18,7 +18,7 @@ enum {
 struct clock_reading {
     uint64_t id;
     const char *place; /* for doctor_add_job(); borrowed */
-    int64_t ahead_s;   /* of this machine */
+    int64_t ahead_s;   /* relative to this machine */
 };
 
 struct clock_readings {
@@ -79,7 +79,9 @@ static unsigned count_agreeing(const struct clock_readings *all, const struct cl
     unsigned count = 0;
 
     for (unsigned i = 0; i < all->count; i++) {
-        count += agree(all->at[i].ahead_s, r->ahead_s);
+        if (agree(all->at[i].ahead_s, r->ahead_s)) {
+            count++;
+        }
     }
     return count;
 }

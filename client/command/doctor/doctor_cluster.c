@@ -43,7 +43,7 @@ static bool has_no_addresses(const struct doctor_look *l)
            l->first.cluster.members[0].peer_address[0] == '\0';
 }
 
-/* Whether one of them may know members of the other, as far as their addresses tell. */
+/* Whether the member addresses allow that both replicas belong to one cluster. */
 static bool may_be_related(const struct doctor_look *a, const struct doctor_look *b)
 {
     return has_no_addresses(a) || has_no_addresses(b) ||
@@ -135,9 +135,13 @@ static bool answers(const struct doctor *d, const struct doctor_view *v,
 {
     const struct doctor_look *l = doctor_look_of(d, v, m->id);
 
-    return l != NULL && (l->reach == DOCTOR_ANSWERS || l->reach == DOCTOR_STUCK)
-               ? l->reach == DOCTOR_ANSWERS
-               : m->connected;
+    if (l != NULL && l->reach == DOCTOR_ANSWERS) {
+        return true;
+    }
+    if (l != NULL && l->reach == DOCTOR_STUCK) {
+        return false;
+    }
+    return m->connected;
 }
 
 static void count_voters(const struct doctor *d, struct doctor_view *v)
@@ -162,19 +166,26 @@ static void count_voters(const struct doctor *d, struct doctor_view *v)
 }
 
 /* Prefers the state of the leader, then that with the highest term. */
+static bool is_better_source(const struct doctor_look *l, const struct doctor_look *best)
+{
+    if (leads(l) != leads(best)) {
+        return leads(l);
+    }
+    return l->first.cluster.term > best->first.cluster.term;
+}
+
 void doctor_fill_view(const struct doctor *d, const struct doctor_look *first,
                       struct doctor_view *ret)
 {
     *ret = (struct doctor_view){.source = first, .managed = doctor_is_managed(d, first)};
     for (unsigned i = 0; i < d->looks_count; i++) {
         const struct doctor_look *l = &d->looks[i];
-        const struct callsign_cluster *best = &ret->source->first.cluster;
 
         if (!doctor_same_cluster(d, l, first)) {
             continue;
         }
         ret->led = ret->led || l->first.cluster.leader_id != 0;
-        if (leads(l) != leads(ret->source) ? leads(l) : l->first.cluster.term > best->term) {
+        if (is_better_source(l, ret->source)) {
             ret->source = l;
         }
     }

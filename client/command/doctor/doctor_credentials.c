@@ -1,4 +1,4 @@
-/* Finds certificates that end, failed reloads, and tokens that differ between replicas. */
+/* Finds expiring certificates, failed reloads, and tokens that differ between replicas. */
 #include <gnutls/x509.h>
 #include <inttypes.h>
 #include <string.h>
@@ -22,18 +22,23 @@ int64_t doctor_authority_end(const char *ca_file, const char *pem)
         return 0;
     }
     text.size = (unsigned)strlen(pem);
-    if (gnutls_x509_trust_list_init(&trusted, 0) == 0 && gnutls_x509_crt_init(&certificate) == 0 &&
-        gnutls_x509_crt_import(certificate, &text, GNUTLS_X509_FMT_PEM) == 0 &&
-        gnutls_x509_trust_list_add_trust_file(trusted, ca_file, NULL, GNUTLS_X509_FMT_PEM, 0, 0) >
-            0) {
+    if (gnutls_x509_trust_list_init(&trusted, 0) != 0 || gnutls_x509_crt_init(&certificate) != 0) {
+        goto free_both;
+    }
+    if (gnutls_x509_crt_import(certificate, &text, GNUTLS_X509_FMT_PEM) != 0) {
+        goto free_both;
+    }
+    if (gnutls_x509_trust_list_add_trust_file(trusted, ca_file, NULL, GNUTLS_X509_FMT_PEM, 0, 0) >
+        0) {
         end = issuer_expiry(trusted, certificate);
     }
+free_both:
     gnutls_x509_crt_deinit(certificate);
     gnutls_x509_trust_list_deinit(trusted, 1);
     return end;
 }
 
-/* The name that trust/ca.c gives its CAs is the only sign that needs neither token nor leader. */
+/* Checks for the issuer name that trust/ca.c uses. Any other test needs a token or a leader. */
 bool doctor_is_managed_certificate(const char *pem)
 {
     static const char prefix[] = "callsign CA ";
@@ -87,22 +92,22 @@ static void advise_renewal(const struct doctor *d, const struct doctor_look *l,
 
 static void judge_end(struct doctor *d, const struct doctor_look *l, int64_t end_s, bool of_links)
 {
+    const char *purpose = of_links ? "the links" : "HTTPS";
     int64_t left_s = end_s - d->now_s;
     struct doctor_finding *f;
 
     if (end_s == 0 || left_s > CERTIFICATE_WARN_S) {
         return;
     }
-    f = doctor_find(d, left_s > 0 ? DOCTOR_WARNING : DOCTOR_BROKEN,
-                    left_s > 0 ? "certificate_ends" : "certificate_ended");
     if (left_s > 0) {
+        f = doctor_find(d, DOCTOR_WARNING, "certificate_ends");
         doctor_say(f->what, "the certificate of %s for %s expires in %" PRIi64 " days",
-                   doctor_name(l), of_links ? "the links" : "HTTPS", left_s / 86400);
+                   doctor_name(l), purpose, left_s / 86400);
     } else {
-        doctor_say(f->what, "the certificate of %s for %s has expired", doctor_name(l),
-                   of_links ? "the links" : "HTTPS");
+        f = doctor_find(d, DOCTOR_BROKEN, "certificate_ended");
+        doctor_say(f->what, "the certificate of %s for %s has expired", doctor_name(l), purpose);
     }
-    doctor_say(f->why, "this is the earliest expiry of it and the CAs that sign it; %s",
+    doctor_say(f->why, "this is the earliest expiry among the certificate and its CAs; %s",
                of_links ? "then the other replicas close their connections to this one"
                         : "then clients refuse to connect");
     add_own_time(d, f->why);
@@ -120,7 +125,7 @@ static void judge_reload(struct doctor *d, const struct doctor_look *l)
         return;
     }
     f = doctor_find(d, DOCTOR_WARNING, "reload_failed");
-    doctor_say(f->what, "%s could not read a file again", doctor_name(l));
+    doctor_say(f->what, "%s could not reload a file", doctor_name(l));
     doctor_say(f->why, "it still uses the previous %s",
                m[DOCTOR_HTTP_RELOAD] == 0
                    ? "certificates for the links"
@@ -140,12 +145,14 @@ static unsigned count_alike(const struct doctor *d, const struct doctor_look *l)
     unsigned count = 0;
 
     for (const struct doctor_look *o = d->looks; o < d->looks + d->looks_count; o++) {
-        count += tokens_of(o) == tokens_of(l) && doctor_same_cluster(d, l, o);
+        if (tokens_of(o) == tokens_of(l) && doctor_same_cluster(d, l, o)) {
+            count++;
+        }
     }
     return count;
 }
 
-/* Compares a replica with the first one of those that most others agree with. Only the operator
+/* Compares the tokens of a replica with the most common ones in its cluster. Only the operator
  * knows which file is right, so the command shows both. */
 static void judge_own_tokens(struct doctor *d, const struct doctor_look *l)
 {
@@ -165,7 +172,7 @@ static void judge_own_tokens(struct doctor *d, const struct doctor_look *l)
     doctor_say(f->what, "%s has other tokens than %s", doctor_name(l), doctor_name(usual));
     if (doctor_is_managed(d, l)) {
         doctor_say(f->why, "a replica accepts the tokens in its own file in addition to those of "
-                           "the cluster, and callsign token revoke does not end them");
+                           "the cluster, and callsign token revoke does not revoke them");
         doctor_say(f->advice,
                    "replace them with callsign token create, empty the files, and send SIGHUP "
                    "(docs/operations/security.md, A lost admin token); the two files are shown by");

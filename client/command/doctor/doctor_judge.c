@@ -15,9 +15,12 @@ enum {
  * default. */
 static bool lacks_port(const char *url)
 {
-    const char *bracket = strchr(url, ']');
+    const char *from = strchr(url, ']');
 
-    return strchr(bracket != NULL ? bracket : strstr(url, "://") + 3, ':') == NULL;
+    if (from == NULL) {
+        from = strstr(url, "://") + 3;
+    }
+    return strchr(from, ':') == NULL;
 }
 
 static void judge_silent(struct doctor *d, const struct doctor_look *l, const struct doctor_view *v,
@@ -45,7 +48,10 @@ static void judge_silent(struct doctor *d, const struct doctor_look *l, const st
         doctor_add_call(d, f->command, "doctor", url);
         return;
     }
-    doctor_say(f->why, "%s%s", l->why, v != NULL ? "; no other replica reaches it either" : "");
+    doctor_say(f->why, "%s", l->why);
+    if (v != NULL) {
+        doctor_add(f->why, "; no other replica reaches it either");
+    }
     doctor_say(f->advice, "start it; if that fails, the reason is shown");
     doctor_add_job(d, f->command, DOCTOR_START, l->url);
 }
@@ -91,34 +97,44 @@ static void judge_role(struct doctor *d, const struct doctor_view *v,
     doctor_say(
         f->why,
         "it becomes a voter automatically when it has caught up and all voters answer; it is "
-        "%" PRIu64 " log entries behind%s%s",
-        m->lag, v->missing[0] != '\0' ? ", and these voters do not answer: " : "", v->missing);
-    doctor_say(f->advice, "%s",
-               v->missing[0] != '\0' ? "start these voters" : "wait; its state is shown by");
+        "%" PRIu64 " log entries behind",
+        m->lag);
+    if (v->missing[0] != '\0') {
+        doctor_add(f->why, ", and these voters do not answer: %s", v->missing);
+        doctor_say(f->advice, "start these voters");
+    } else {
+        doctor_say(f->advice, "wait; its state is shown by");
+    }
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
     if (f->command[0] == '\0') {
         doctor_add_call(d, f->command, "member list", v->source->url);
     }
 }
 
-/* Uses both states of the leader. */
+/* Reports a member that lags in both readings of the leader's state. */
 static void judge_lag(struct doctor *d, const struct doctor_view *v,
                       const struct callsign_member *m)
 {
     const struct doctor_state *last = &v->source->last;
-    const struct callsign_member *later = last->known ? doctor_member(&last->cluster, m->id) : NULL;
+    const struct callsign_member *later;
+    const char *trend = "it does not catch up";
     struct doctor_finding *f;
 
-    if (!m->lag_known || m->lag < LAG_MAX || later == NULL || !later->lag_known ||
-        later->lag < LAG_MAX) {
+    if (!last->known || !m->lag_known || m->lag < LAG_MAX) {
         return;
+    }
+    later = doctor_member(&last->cluster, m->id);
+    if (later == NULL || !later->lag_known || later->lag < LAG_MAX) {
+        return;
+    }
+    if (later->lag < m->lag) {
+        trend = "it catches up";
+    } else if (later->lag > m->lag) {
+        trend = "it falls further behind";
     }
     f = doctor_find(d, DOCTOR_WARNING, "replica_lags");
     doctor_say(f->what, "replica %" PRIu64 " is %" PRIu64 " log entries behind", m->id, later->lag);
-    doctor_say(f->why, "%s: its disk or network is too slow for the load, or it hangs",
-               later->lag < m->lag   ? "it catches up"
-               : later->lag > m->lag ? "it falls further behind"
-                                     : "it does not catch up");
+    doctor_say(f->why, "%s: its disk or network is too slow for the load, or it hangs", trend);
     doctor_say(f->advice, "look for what keeps its CPUs and disks busy, or restart it");
     doctor_add_job(d, f->command, DOCTOR_LOAD, doctor_place(d, v, m));
 }
@@ -187,14 +203,20 @@ static void judge_readiness(struct doctor *d, const struct doctor_view *v,
         judge_stale(d, l);
         return;
     }
-    f = doctor_find(d, DOCTOR_WARNING, doubt ? "replica_in_doubt" : "replica_not_ready");
-    doctor_say(f->what, "%s %s", doctor_name(l),
-               doubt ? "does not vote: its log is in doubt, or lost" : "is not ready");
+    if (doubt) {
+        f = doctor_find(d, DOCTOR_WARNING, "replica_in_doubt");
+        doctor_say(f->what, "%s does not vote: its log is in doubt, or lost", doctor_name(l));
+    } else {
+        f = doctor_find(d, DOCTOR_WARNING, "replica_not_ready");
+        doctor_say(f->what, "%s is not ready", doctor_name(l));
+    }
     doctor_say(f->why, "%s", l->ready_why[0] != '\0' ? l->ready_why : "it is catching up");
-    doctor_say(f->advice, "%s",
-               doubt && v->missing[0] != '\0' ? "it has to hear from every voter once: start those "
-                                                "that do not answer"
-                                              : "it recovers automatically: look again");
+    if (doubt && v->missing[0] != '\0') {
+        doctor_say(f->advice,
+                   "it has to hear from every voter once: start those that do not answer");
+    } else {
+        doctor_say(f->advice, "it recovers automatically; run doctor again");
+    }
     if (doubt) {
         doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
     }
@@ -220,14 +242,16 @@ static void judge_pair(struct doctor *d, const struct doctor_look *a, const stru
         doctor_say(f->what, "%s and %s have different registries", doctor_name(a), doctor_name(b));
         doctor_say(f->why,
                    "their digests differ after the same log entry, which is a bug in callsign");
-        doctor_say(
-            f->advice,
-            "copy the data directories of all replicas and report the error; then %s. To "
-            "compare them",
-            doctor_is_managed(d, a)
-                ? "stop the replica that differs from the majority, and replace it with "
-                  "callsign member invite --replace ID"
-                : "start the replica that differs from the majority with an empty directory");
+        doctor_say(f->advice,
+                   "copy the data directories of all replicas and report the error; then ");
+        if (doctor_is_managed(d, a)) {
+            doctor_add(f->advice, "stop the replica that differs from the majority, and replace it "
+                                  "with callsign member invite --replace ID");
+        } else {
+            doctor_add(f->advice,
+                       "start the replica that differs from the majority with an empty directory");
+        }
+        doctor_add(f->advice, ". To compare them");
         doctor_add_call(d, f->command, "status --json", a->url);
         doctor_add_call(d, f->command, "status --json", b->url);
     }
@@ -297,9 +321,12 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
     struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "two_clusters");
 
     doctor_say(f->what, "%s and %s belong to different clusters", doctor_name(a), doctor_name(b));
-    doctor_say(f->why, "%s and %s: names that are registered in one cluster are not in the other",
-               alike ? name_cluster(d, a) : a->first.cluster.cluster_id,
-               alike ? name_cluster(d, b) : b->first.cluster.cluster_id);
+    if (alike) {
+        doctor_say(f->why, "%s and %s", name_cluster(d, a), name_cluster(d, b));
+    } else {
+        doctor_say(f->why, "%s and %s", a->first.cluster.cluster_id, b->first.cluster.cluster_id);
+    }
+    doctor_add(f->why, ": names that are registered in one cluster are not in the other");
     if (doctor_is_managed(d, a) && doctor_is_managed(d, b)) {
         doctor_add(f->why, "; each callsignd init creates a cluster");
         doctor_say(f->advice,
@@ -314,8 +341,8 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
                    "them with empty data directories, which removes their names "
                    "(docs/operations/own-certificates.md); otherwise ");
     }
-    doctor_add(f->advice, "use only the right one in --endpoint and CALLSIGN_ENDPOINTS of every "
-                          "client; to compare them");
+    doctor_add(f->advice, "give every client the replicas of only one cluster in --endpoint and "
+                          "CALLSIGN_ENDPOINTS; to compare the clusters");
     doctor_add_call(d, f->command, "status", a->url);
     doctor_add_call(d, f->command, "status", b->url);
 }
@@ -377,7 +404,9 @@ static unsigned judge_clusters(struct doctor *d)
         for (unsigned k = 0; k < i; k++) {
             seen = seen || doctor_same_cluster(d, &d->looks[k], l);
         }
-        known += l->first.known;
+        if (l->first.known) {
+            known++;
+        }
         if (l->first.known && !seen) {
             if (before != NULL) {
                 judge_two_clusters(d, before, l);
@@ -408,7 +437,7 @@ void doctor_judge(struct doctor *d)
     doctor_judge_scheme(d);
     doctor_judge_tokens(d);
     doctor_judge_exposure(d);
-    /* If no replica tells its state, the problem is not only that of one of them. */
+    /* If no replica reports its state, the whole cluster counts as broken. */
     for (unsigned i = 0; known == 0 && i < d->findings_count; i++) {
         d->findings[i].severity = DOCTOR_BROKEN;
     }

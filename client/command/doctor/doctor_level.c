@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/command/doctor/doctor.h"
 
@@ -28,7 +29,10 @@ static uint64_t own_level(const struct doctor_look *l)
     const struct doctor_state *s = state_of(l);
     const struct callsign_member *own = doctor_member(&s->cluster, s->cluster.replica_id);
 
-    return own == NULL ? 0 : s->levels.members[own - s->cluster.members];
+    if (own == NULL) {
+        return 0;
+    }
+    return s->levels.members[own - s->cluster.members];
 }
 
 static void fill_standing(const struct doctor *d, const struct doctor_look *source, unsigned at,
@@ -73,11 +77,11 @@ static void judge_standing(struct doctor *d, const struct standing *s,
     const char *place = s->look != NULL ? s->look->url : s->member->peer_address;
     bool old = level_of(s) != 0 && level_of(s) <= level;
     bool silent = s->heard == 0 && own_level(source) > LEVEL_RELEASED;
+    bool lacks_identity = s->look != NULL && state_of(source)->levels.identity[0] != '\0' &&
+                          state_of(s->look)->levels.identity[0] == '\0';
     struct doctor_finding *f;
 
-    if (!old && !silent &&
-        (s->look == NULL || state_of(source)->levels.identity[0] == '\0' ||
-         state_of(s->look)->levels.identity[0] != '\0')) {
+    if (!old && !silent && !lacks_identity) {
         return;
     }
     f = doctor_find(d, DOCTOR_NOTE, "level_held");
@@ -99,7 +103,7 @@ static void judge_standing(struct doctor *d, const struct standing *s,
         doctor_add_job(d, f->command, DOCTOR_START, place);
     } else {
         doctor_say(f->why, "it does not have the identity of the cluster on its disk yet");
-        doctor_say(f->advice, "wait until it has caught up, and look again");
+        doctor_say(f->advice, "wait until it has caught up, and run doctor again");
         doctor_add_retry(d, f->command, &d->access);
     }
 }
@@ -133,7 +137,7 @@ void doctor_judge_levels(struct doctor *d, const struct doctor_look *source)
         size_t len = strlen(ids);
 
         fill_standing(d, source, i, &s);
-        highest = level_of(&s) > highest ? level_of(&s) : highest;
+        highest = MAX(highest, level_of(&s));
         if (level_of(&s) == LEVEL_RELEASED) {
             (void)snprintf(ids + len, sizeof(ids) - len, "%s%" PRIu64, released > 0 ? ", " : "",
                            s.member->id);

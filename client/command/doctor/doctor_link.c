@@ -17,13 +17,15 @@ static unsigned weight(const struct doctor *d, const struct doctor_look *l)
     unsigned alike = 0;
 
     for (unsigned i = 0; i < d->looks_count; i++) {
-        alike += doctor_same_cluster(d, l, &d->looks[i]);
+        if (doctor_same_cluster(d, l, &d->looks[i])) {
+            alike++;
+        }
     }
     return alike * (CALLSIGN_MEMBERS_MAX + 1) + l->first.cluster.members_count;
 }
 
 /* Whether `l` should be in the cluster of `home`, because they name the same addresses. A cluster
- * that has a leader and names stays what it is. */
+ * that has a leader and names is never reported as a stray. */
 static bool is_stray(const struct doctor *d, const struct doctor_look *l,
                      const struct doctor_look *home)
 {
@@ -159,11 +161,11 @@ bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint6
     "one of them refuses the certificate of the other: a clock is wrong, or its data directory "   \
     "has another CA"
 
-/* The reasons of src/peer, and of GnuTLS, if the other side runs. */
+/* Fragments of the errors that src/peer and GnuTLS report when the other replica is running. */
 static const struct link_cause {
     const char *part, *cause, *advice;
-    /* In a managed cluster: replaces `cause`, and the advice is to replace the replica. NULL: both
-     * apply there too. */
+    /* In a managed cluster, this replaces `cause`, and the advice is to replace the replica.
+     * NULL: `cause` and `advice` apply to managed clusters too. */
     const char *managed_cause;
 } causes[] = {
     {"another cluster",
@@ -216,14 +218,14 @@ static bool lacks_in(const struct doctor_state *s, uint64_t id, const char **ret
     return true;
 }
 
-/* Whether `l` has no connection to a member, and the reason in its words. */
+/* Whether `l` has no connection to member `id`. `ret_why` gets the reason that `l` reports. */
 static bool lacks(const struct doctor_look *l, uint64_t id, const char **ret_why)
 {
     return lacks_in(&l->first, id, ret_why) && (!l->last.known || lacks_in(&l->last, id, ret_why));
 }
 
-/* The replica that tells about `m`: the leader, or any other of the cluster. NULL: none misses it.
- */
+/* Returns a replica that has no connection to member `id`, or NULL. If the cluster has a leader,
+ * only v->source is considered. */
 static const struct doctor_look *find_source(const struct doctor *d, const struct doctor_view *v,
                                              uint64_t id, const char **ret_why)
 {
@@ -247,9 +249,14 @@ static void advise_id(const struct doctor *d, const struct doctor_view *v,
 
     doctor_say(f->advice,
                "set id = %" PRIu64 " in its configuration, or correct its address in "
-               "initial-cluster; then start it%s",
-               m->id, fresh ? " with an empty data directory" : "");
-    doctor_add_job(d, f->command, fresh ? DOCTOR_AFRESH : DOCTOR_START, doctor_place(d, v, m));
+               "initial-cluster; then start it",
+               m->id);
+    if (fresh) {
+        doctor_add(f->advice, " with an empty data directory");
+        doctor_add_job(d, f->command, DOCTOR_AFRESH, doctor_place(d, v, m));
+    } else {
+        doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
+    }
 }
 
 static void advise_link(const struct doctor *d, const struct doctor_view *v,
@@ -276,7 +283,7 @@ static void advise_link(const struct doctor *d, const struct doctor_view *v,
     doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
 }
 
-/* The replicas tell no known reason. */
+/* Gives general advice, for a reason that is not in `causes`. */
 static void advise_address(const struct doctor *d, const struct doctor_view *v,
                            const struct callsign_member *m, struct doctor_finding *f)
 {
@@ -298,11 +305,17 @@ static bool judge_link(struct doctor *d, const struct doctor_view *v,
     const struct doctor_look *from = find_source(d, v, m->id, &why);
     struct doctor_finding *f;
     unsigned i = 0;
+    bool runs;
 
     while (i < CAUSES_N && strstr(why, causes[i].part) == NULL) {
         i++;
     }
-    if (from == NULL || (look == NULL ? i == CAUSES_N : look->reach != DOCTOR_ANSWERS)) {
+    if (look != NULL) {
+        runs = look->reach == DOCTOR_ANSWERS;
+    } else {
+        runs = i < CAUSES_N;
+    }
+    if (from == NULL || !runs) {
         return false;
     }
     f = doctor_find(d, v->led ? DOCTOR_WARNING : DOCTOR_BROKEN, "link_down");
@@ -325,8 +338,8 @@ static bool judge_link(struct doctor *d, const struct doctor_view *v,
 }
 
 /* The number of missing connections from and to a member that runs. A replica with wrong options
- * has more of them than those that refuse it. The address of a member with another id is the cause
- * of all others: that replica takes the place of the one whose id it has. */
+ * has more of them than those that refuse it. A replica with a wrong id gets the highest count: it
+ * displaces the member whose id it uses, and so causes the other failures. */
 static unsigned count_missing(const struct doctor *d, const struct doctor_view *v, uint64_t id)
 {
     const char *why;
@@ -366,7 +379,7 @@ unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v)
             }
         }
         if (!v->led && found != 0 && most < OTHER_ID_WEIGHT) {
-            break; /* probably a consequence */
+            break; /* the remaining failures probably follow from the reported one */
         }
         tried |= 1u << worst;
         if (!doctor_has_stray(d, v->source, c->members[worst].id) &&

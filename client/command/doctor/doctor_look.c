@@ -45,7 +45,10 @@ void doctor_read_metrics(const char *page, uint64_t ret_metrics[DOCTOR_METRICS_N
         size_t len = strcspn(page, "\n");
 
         read_metric(page, len, ret_metrics);
-        page += len + (page[len] == '\n');
+        page += len;
+        if (*page == '\n') {
+            page++;
+        }
     }
 }
 
@@ -54,7 +57,10 @@ static const char *end_of_host(const char *address)
 {
     const char *colon = strrchr(address, ':');
 
-    return colon != NULL ? colon : address + strlen(address);
+    if (colon == NULL) {
+        return address + strlen(address);
+    }
+    return colon;
 }
 
 static bool is_wildcard(const char *address)
@@ -123,13 +129,15 @@ static bool got(const struct asking *a, const char *path)
  * valid in TLS. In both cases the other scheme shows the reason; no token is sent. */
 static bool has_other_scheme(const struct asking *a, const struct channel_config *config)
 {
-    struct channel_config stranger = {.ca_file = config->ca_file};
+    struct channel_config anonymous = {.ca_file = config->ca_file};
     struct doctor_look *at = calloc(1, sizeof(*at));
     struct asking other = {.look = at, .timeout_ms = a->timeout_ms};
     enum channel_attempt attempt;
     bool has = false;
 
-    other.channel = at != NULL ? channel_new(&stranger) : NULL;
+    if (at != NULL) {
+        other.channel = channel_new(&anonymous);
+    }
     if (other.channel != NULL) {
         doctor_other_scheme(a->look->url, at->url);
         channel_keep_certificate(other.channel);
@@ -141,7 +149,7 @@ static bool has_other_scheme(const struct asking *a, const struct channel_config
     return has;
 }
 
-/* Why there is no answer. `early`: before the time was over, so the connection was closed. */
+/* Classifies a missing response. `early`: the connection was closed before the timeout. */
 static enum doctor_reach explain_silence(const struct asking *a,
                                          const struct channel_config *config,
                                          enum channel_attempt attempt, bool early)
@@ -153,16 +161,19 @@ static enum doctor_reach explain_silence(const struct asking *a,
     if ((refused || (lost && early)) && has_other_scheme(a, config)) {
         return DOCTOR_SCHEME;
     }
-    if (answer->untrusted || answer->guarded) {
-        return answer->untrusted ? DOCTOR_UNTRUSTED : DOCTOR_GUARDED;
+    if (answer->untrusted) {
+        return DOCTOR_UNTRUSTED;
     }
-    if (!lost) { /* with https, an answer is needed to connect */
+    if (answer->guarded) {
+        return DOCTOR_GUARDED;
+    }
+    if (!lost) { /* with https, a stuck replica already stalls the handshake */
         return answer->stalled ? DOCTOR_STUCK : DOCTOR_SILENT;
     }
     return early ? DOCTOR_STRANGER : DOCTOR_STUCK;
 }
 
-/* The last answer was made between `asked_s` and now, so a slow one is not taken for an offset. */
+/* Any date between `asked_s` and now is correct, so a slow response does not count as an offset. */
 static void read_clock(const struct asking *a, int64_t asked_s)
 {
     const int64_t date_s = channel_date(a->channel);
@@ -177,7 +188,7 @@ static void read_clock(const struct asking *a, int64_t asked_s)
     }
 }
 
-static void ask_whether_it_lives(const struct asking *a, const struct channel_config *config)
+static void ask_liveness(const struct asking *a, const struct channel_config *config)
 {
     struct doctor_look *l = a->look;
     uint64_t until_ms = clock_now_ms() + a->timeout_ms;
@@ -202,8 +213,10 @@ static void ask_whether_it_lives(const struct asking *a, const struct channel_co
     } else {
         l->id = answer->served_by;
         read_clock(a, asked_s);
-        l->reach = status == 200 ? DOCTOR_ANSWERS : DOCTOR_STUCK;
-        if (status != 200) {
+        if (status == 200) {
+            l->reach = DOCTOR_ANSWERS;
+        } else {
+            l->reach = DOCTOR_STUCK;
             (void)snprintf(l->why, sizeof(l->why), "%.*s",
                            (int)strcspn(text_string(&answer->body), "\n"),
                            text_string(&answer->body));
@@ -217,7 +230,10 @@ static const char *trouble_in_words(const char *why)
     if (strstr(why, "lost their data") != NULL || strstr(why, "accept-data-loss") != NULL) {
         return "data_lost";
     }
-    return strstr(why, "waiting once") != NULL ? "waits_for_replicas" : "";
+    if (strstr(why, "waiting once") != NULL) {
+        return "waits_for_replicas";
+    }
+    return "";
 }
 
 static void read_trouble(const struct json_doc *doc, struct doctor_state *s)
@@ -247,7 +263,7 @@ static struct doctor_offset read_offset(const struct json_doc *doc, unsigned mem
     return offset;
 }
 
-/* Release 0.1.0 tells no reasons, and those before 0.4.0 no clocks. */
+/* Release 0.1.0 does not report `why`, and releases before 0.4.0 do not report clock offsets. */
 static void read_links(const struct json_doc *doc, struct doctor_state *s)
 {
     unsigned members = json_doc_member(doc, 0, "members");
@@ -291,7 +307,7 @@ static void ask_readiness(const struct asking *a)
     (void)json_doc_string(doc, 0, "why", a->look->ready_why, sizeof(a->look->ready_why));
 }
 
-/* Older versions, and tokens that are bound to an environment, do not tell. */
+/* The count is unavailable from older versions, and with a token bound to an environment. */
 static void ask_unleased(const struct asking *a)
 {
     if (got(a, "/api/environments?limit=1&consistency=stale")) {
@@ -333,12 +349,12 @@ static void ask_ca(const struct asking *a)
 /* Whether the state can be read without a token. */
 static bool is_open(const struct asking *a, const struct channel_config *config)
 {
-    struct channel_config stranger = *config;
+    struct channel_config anonymous = *config;
     struct asking other = *a;
     bool open;
 
-    stranger.token = NULL;
-    other.channel = channel_new(&stranger);
+    anonymous.token = NULL;
+    other.channel = channel_new(&anonymous);
     open = other.channel != NULL && got(&other, "/api/cluster");
     channel_free(other.channel);
     return open;
@@ -362,7 +378,7 @@ bool doctor_look(struct doctor *d, const char *url, const struct channel_config 
     (void)snprintf(l->url, sizeof(l->url), "%s", normal);
     free(normal);
     channel_keep_certificate(a.channel);
-    ask_whether_it_lives(&a, config);
+    ask_liveness(&a, config);
     if (l->reach == DOCTOR_ANSWERS) {
         doc = &channel_answer(a.channel)->doc;
         if (got(&a, "/version")) {

@@ -5,26 +5,36 @@
 
 #include "client/command/doctor/doctor.h"
 
+static const char *missing_noun(const struct doctor_view *v)
+{
+    return v->many ? "replicas" : "replica";
+}
+
+static void say_missing(char ret_text[DOCTOR_TEXT_MAX], const struct doctor_view *v)
+{
+    doctor_say(ret_text, "%s %s %s not answer", missing_noun(v), v->missing,
+               v->many ? "do" : "does");
+}
+
 static void judge_lost_majority(struct doctor *d, const struct doctor_view *v)
 {
     struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "majority_lost");
 
     doctor_say(f->what, "the majority is lost: %u of %u voters answer, %u are needed", v->answering,
                v->voters, v->needed);
-    doctor_say(f->why,
-               "replica%s %s %s not answer, so no leader can be elected: all writes and reads are "
-               "refused, except stale reads",
-               v->many ? "s" : "", v->missing, v->many ? "do" : "does");
+    say_missing(f->why, v);
+    doctor_add(
+        f->why,
+        ", so no leader can be elected: all writes and reads are refused, except stale reads");
     doctor_say(f->advice,
-               "start replica%s %s. Only if they and their data directories are lost permanently, "
+               "start %s %s. Only if they and their data directories are lost permanently, "
                "continue with one replica: callsignd recover (docs/operations/troubleshooting.md, "
                "A lost majority)",
-               v->many ? "s" : "", v->missing);
+               missing_noun(v), v->missing);
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
 }
 
-/* Returns the address in `why`, or, if it is that of all interfaces, the same port on the host of
- * `url`. */
+/* Copies `address` to `ret_place`. A wildcard host is replaced by the host of `url`. */
 static void find_place(const char *address, const char *url, char ret_place[DOCTOR_URL_MAX])
 {
     struct callsign_member m = {.id = 0};
@@ -57,8 +67,8 @@ static const char *find_led(const struct doctor *d)
 
 /* Advises to add the replica. The command must be sent to the cluster that the replica wants to
  * join. */
-static void judge_stranger(const struct doctor *d, const struct doctor_look *l,
-                           struct doctor_finding *f)
+static void advise_membership(const struct doctor *d, const struct doctor_look *l,
+                              struct doctor_finding *f)
 {
     char words[DOCTOR_TEXT_MAX];
     char peer[CALLSIGN_ADDRESS_MAX] = "PEER_ADDRESS", http[CALLSIGN_ADDRESS_MAX] = "HTTP_ADDRESS";
@@ -93,13 +103,17 @@ static void judge_stranger(const struct doctor *d, const struct doctor_look *l,
 void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool led)
 {
     const char *why = why_of(l);
-    struct doctor_finding *f =
-        doctor_find(d, led ? DOCTOR_WARNING : DOCTOR_BROKEN, led ? "not_a_member" : "no_leader");
+    struct doctor_finding *f;
 
+    if (led) {
+        f = doctor_find(d, DOCTOR_WARNING, "not_a_member");
+    } else {
+        f = doctor_find(d, DOCTOR_BROKEN, "no_leader");
+    }
     doctor_say(f->what, "%s belongs to no cluster yet", doctor_name(l));
     doctor_say(f->why, "%s", why);
     if (strstr(why, "member add ") != NULL) {
-        judge_stranger(d, l, f);
+        advise_membership(d, l, f);
         return;
     }
     doctor_say(f->advice, "start the replicas in its option join, or name running members of the "
@@ -165,7 +179,7 @@ static void judge_leaderless(struct doctor *d, const struct doctor_view *v)
                               "replicas in doubt); to see what each one has");
         doctor_add_jobs(d, v, DOCTOR_INSPECT, true, f->command);
     } else {
-        doctor_say(f->advice, "an election takes a second: look again");
+        doctor_say(f->advice, "an election takes a second; run doctor again");
         doctor_add_retry(d, f->command, &d->access);
     }
 }
@@ -179,10 +193,8 @@ static void judge_few_left(struct doctor *d, const struct doctor_view *v)
         f->what,
         "the cluster does not survive another failure: %u of %u voters answer, %u are needed",
         v->answering, v->voters, v->needed);
-    doctor_say(f->why, "replica%s %s %s not answer", v->many ? "s" : "", v->missing,
-               v->many ? "do" : "does");
-    doctor_say(f->advice,
-               "start replica%s %s. If it is lost permanently, replace it: ", v->many ? "s" : "",
+    say_missing(f->why, v);
+    doctor_say(f->advice, "start %s %s. If it is lost permanently, replace it: ", missing_noun(v),
                v->missing);
     if (v->managed) {
         doctor_add(f->advice,
@@ -194,7 +206,7 @@ static void judge_few_left(struct doctor *d, const struct doctor_view *v)
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
 }
 
-/* The number of voters is allowed, but seldom intended. */
+/* Reports a single voter or an even number of voters, which is allowed but seldom intended. */
 static void judge_count(struct doctor *d, const struct doctor_view *v)
 {
     struct doctor_finding *f;
@@ -202,11 +214,12 @@ static void judge_count(struct doctor *d, const struct doctor_view *v)
     if (v->voters != 1 && v->voters % 2 != 0) {
         return;
     }
-    f = doctor_find(d, DOCTOR_NOTE, v->voters == 1 ? "single_voter" : "even_voters");
     if (v->voters == 1) {
+        f = doctor_find(d, DOCTOR_NOTE, "single_voter");
         doctor_say(f->what, "the cluster has only one voter, and does not survive its failure");
         doctor_say(f->why, "three voters survive one failure, five survive two");
     } else {
+        f = doctor_find(d, DOCTOR_NOTE, "even_voters");
         doctor_say(f->what, "the cluster stops if %u of its %u voters fail%s", v->voters / 2,
                    v->voters, v->voters == 2 ? "s" : ", as with one voter less");
         doctor_say(f->why, "the majority of %u is %u", v->voters, v->needed);

@@ -18,7 +18,9 @@ struct doctor_finding *doctor_find(struct doctor *d, enum doctor_severity severi
 {
     struct doctor_finding *f;
 
-    d->findings_count += d->findings_count < DOCTOR_FINDINGS_MAX;
+    if (d->findings_count < DOCTOR_FINDINGS_MAX) {
+        d->findings_count++;
+    }
     f = &d->findings[d->findings_count - 1];
     *f = (struct doctor_finding){.severity = severity, .code = code};
     return f;
@@ -61,14 +63,16 @@ static void advise_name(const struct doctor *d, const struct doctor_look *l,
 {
     doctor_say(f->why, "it is not made for %s: %s", doctor_host(l->url), l->why);
     if (doctor_is_managed(d, l)) {
-        doctor_say(f->advice, "use a name of the certificate in --endpoint, or add this one to "
-                              "http-name in its configuration and restart it; it has the names");
+        doctor_say(f->advice,
+                   "use a name of the certificate in --endpoint, or add this one to "
+                   "http-name in its configuration and restart it; the valid names are shown by");
         doctor_add_job(d, f->command, DOCTOR_MANAGED_NAMES, l->url);
         return;
     }
     doctor_say(f->advice,
                "use a name of the certificate in --endpoint, or make a certificate with this "
-               "one (docs/operations/own-certificates.md, Renew certificates); it has the names");
+               "one (docs/operations/own-certificates.md, Renew certificates); the valid names are "
+               "shown by");
     doctor_add_job(d, f->command, DOCTOR_NAMES, l->url);
 }
 
@@ -100,11 +104,13 @@ static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
         advise_name(d, l, f);
         return;
     }
-    doctor_say(f->why, "%s: %s",
-               d->access.ca_file != NULL
-                   ? "the CA that signed it is not in the file of --ca"
-                   : "--ca is missing, and the system does not know the CA that signed it",
-               l->why);
+    if (d->access.ca_file != NULL) {
+        doctor_say(f->why, "the CA that signed it is not in the file of --ca: %s", l->why);
+    } else {
+        doctor_say(f->why,
+                   "--ca is missing, and the system does not know the CA that signed it: %s",
+                   l->why);
+    }
     doctor_say(f->advice, "get the CA certificate from the replica, and use it");
     doctor_add_job(d, f->command, DOCTOR_CA, l->url);
     doctor_add(f->command, " >callsign-ca.crt");
@@ -167,7 +173,7 @@ static void judge_reach(struct doctor *d, const struct doctor_look *l)
     }
 }
 
-/* One finding for all, because they are usually in one list. */
+/* Makes one finding for all such endpoints, because they usually come from one list. */
 void doctor_judge_scheme(struct doctor *d)
 {
     struct doctor_access access = d->access;
@@ -176,6 +182,7 @@ void doctor_judge_scheme(struct doctor *d)
     for (unsigned i = 0; i < d->looks_count; i++) {
         const char *url = d->looks[i].url;
         bool plain = strncmp(url, "http:", 5) == 0;
+        const char *scheme = plain ? "https" : "http";
 
         if (d->looks[i].reach != DOCTOR_SCHEME) {
             continue;
@@ -185,11 +192,10 @@ void doctor_judge_scheme(struct doctor *d)
             continue;
         }
         f = doctor_find(d, DOCTOR_WARNING, "wrong_scheme");
-        doctor_say(f->what, "this must be %s: %s", plain ? "https" : "http", url);
+        doctor_say(f->what, "the scheme must be %s: %s", scheme, url);
         doctor_say(f->why, "the server at this address %s TLS", plain ? "uses" : "does not use");
         if (plain || access.token_file == NULL || loopback_judge_url(url) == LOOPBACK_YES) {
-            doctor_say(f->advice, "write %s:// in --endpoint and CALLSIGN_ENDPOINTS",
-                       plain ? "https" : "http");
+            doctor_say(f->advice, "write %s:// in --endpoint and CALLSIGN_ENDPOINTS", scheme);
         } else {
             doctor_say(f->advice,
                        "switch TLS on (docs/operations/own-certificates.md, Certificates); or, "
@@ -220,6 +226,21 @@ static void advise_new_token(const struct doctor *d, const struct doctor_look *l
     doctor_add(f->command, " >doctor.token");
 }
 
+static const char *explain_refused_token(const struct doctor *d, const struct doctor_look *l,
+                                         bool is_valid_elsewhere)
+{
+    if (strcmp(l->refused, "forbidden") == 0) {
+        return "the token lacks the role read";
+    }
+    if (d->access.token_file == NULL) {
+        return "there is no --token-file";
+    }
+    if (is_valid_elsewhere) {
+        return "the token is valid only for other replicas";
+    }
+    return "the token is not valid for this replica";
+}
+
 /* With token files, a new token is made on the first replica, unless another one accepts the
  * present token. The others get the same file, so that the token is valid on all. */
 void doctor_judge_tokens(struct doctor *d)
@@ -229,7 +250,9 @@ void doctor_judge_tokens(struct doctor *d)
     const struct doctor_look *from = NULL;
 
     for (unsigned i = 0; i < d->looks_count && d->access.token_file != NULL; i++) {
-        from = d->looks[i].first.known && !d->looks[i].open ? &d->looks[i] : from;
+        if (d->looks[i].first.known && !d->looks[i].open) {
+            from = &d->looks[i];
+        }
     }
     for (unsigned i = 0; i < d->looks_count; i++) {
         const struct doctor_look *l = &d->looks[i];
@@ -241,15 +264,13 @@ void doctor_judge_tokens(struct doctor *d)
             f = doctor_find(d, DOCTOR_BROKEN, "token_refused");
             doctor_say(f->what, "the state can be read only with a valid token: %s",
                        doctor_name(l));
-            doctor_say(f->why, "%s",
-                       strcmp(l->refused, "forbidden") == 0 ? "the token lacks the role read"
-                       : d->access.token_file == NULL       ? "there is no --token-file"
-                       : from != NULL ? "the token is valid only for other replicas"
-                                      : "the token is not valid for this replica");
-            doctor_say(f->advice, "%s",
-                       from != NULL ? "copy the file of tokens from a replica that accepts it"
-                                    : "give a token with the role read in --token-file; to make "
-                                      "one");
+            doctor_say(f->why, "%s", explain_refused_token(d, l, from != NULL));
+            if (from != NULL) {
+                doctor_say(f->advice, "copy the file of tokens from a replica that accepts it");
+            } else {
+                doctor_say(f->advice,
+                           "give a token with the role read in --token-file; to make one");
+            }
         } else {
             doctor_add(f->what, ", %s", doctor_name(l));
         }
@@ -287,8 +308,11 @@ static void judge_access(struct doctor *d, const struct doctor_look *l)
     f = doctor_find(d, DOCTOR_BROKEN, "state_not_told");
     doctor_say(f->what, "%s does not return its state: %s", doctor_name(l),
                l->refused[0] != '\0' ? l->refused : "no answer");
-    doctor_say(f->why, "the request failed, or was not answered in time; it is %sready%s%s",
-               l->ready ? "" : "not ", l->ready_why[0] != '\0' ? ": " : "", l->ready_why);
+    doctor_say(f->why, "the status request failed or timed out; according to /readyz, it is %s",
+               l->ready ? "ready" : "not ready");
+    if (l->ready_why[0] != '\0') {
+        doctor_add(f->why, ": %s", l->ready_why);
+    }
     doctor_say(f->advice, "look for the reason in its log");
     doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
 }
@@ -299,10 +323,18 @@ enum { NO_TOKENS = 1, NO_TLS = 2 };
 
 static unsigned exposure(const struct doctor_look *l)
 {
+    unsigned how = 0;
+
     if (l->reach != DOCTOR_ANSWERS || loopback_judge_url(l->url) == LOOPBACK_YES) {
         return 0;
     }
-    return (l->open ? NO_TOKENS : 0) | (strncmp(l->url, "http://", 7) == 0 ? NO_TLS : 0);
+    if (l->open) {
+        how |= NO_TOKENS;
+    }
+    if (strncmp(l->url, "http://", 7) == 0) {
+        how |= NO_TLS;
+    }
+    return how;
 }
 
 /* Adds one finding for all replicas with the same problem. */
@@ -351,7 +383,10 @@ static uint64_t growth(const struct doctor_look *l, enum doctor_metric m)
     uint64_t before = l->first.metrics[m];
     uint64_t after = l->last.metrics[m];
 
-    return l->last.counted && after > before ? after - before : 0;
+    if (!l->last.counted || after <= before) {
+        return 0;
+    }
+    return after - before;
 }
 
 static void judge_disk(struct doctor *d, const struct doctor_look *l)
@@ -363,13 +398,16 @@ static void judge_disk(struct doctor *d, const struct doctor_look *l)
     if (m[DOCTOR_STORAGE_SPACE] > 0) {
         bool full = m[DOCTOR_STORAGE_SPACE] > 1;
 
-        f = doctor_find(d, DOCTOR_WARNING, full ? "disk_full" : "disk_low");
-        doctor_say(f->what, "the disk of %s %s", doctor_name(l),
-                   full ? "is full" : "has little space left");
-        doctor_say(f->why, "%s",
-                   full ? "it cannot write its log; the other replicas continue without it"
-                        : "less is free than --disk-low-mib, so it gives up leadership and refuses "
-                          "writes");
+        if (full) {
+            f = doctor_find(d, DOCTOR_WARNING, "disk_full");
+            doctor_say(f->what, "the disk of %s is full", doctor_name(l));
+            doctor_say(f->why, "it cannot write its log; the other replicas continue without it");
+        } else {
+            f = doctor_find(d, DOCTOR_WARNING, "disk_low");
+            doctor_say(f->what, "the disk of %s has little space left", doctor_name(l));
+            doctor_say(f->why, "the free space is below --disk-low-mib, so the replica gives up "
+                               "leadership and refuses writes");
+        }
         doctor_say(f->advice, "free some space, and it recovers automatically");
         doctor_add_job(d, f->command, DOCTOR_SPACE, l->url);
     }

@@ -90,7 +90,11 @@ void doctor_add_word(char text[DOCTOR_TEXT_MAX], const char *word)
     }
     doctor_add(text, "'");
     for (; *word != '\0'; word++) {
-        doctor_add(text, *word == '\'' ? "'\\''" : "%c", *word);
+        if (*word == '\'') {
+            doctor_add(text, "'\\''");
+        } else {
+            doctor_add(text, "%c", *word);
+        }
     }
     doctor_add(text, "'");
 }
@@ -107,7 +111,9 @@ static void begin_command(char command[DOCTOR_TEXT_MAX])
 {
     size_t len = strlen(command);
 
-    doctor_add(command, "%s", len > 0 && command[len - 1] != ' ' ? " && " : "");
+    if (len > 0 && command[len - 1] != ' ') {
+        doctor_add(command, " && ");
+    }
 }
 
 /* --- Clusters of deploy/local-cluster ------------------------------------------------- */
@@ -180,7 +186,7 @@ static bool is_loopback(const char *address)
     return loopback_judge_url(url) == LOOPBACK_YES;
 }
 
-/* The one with a replica at `address`, or NULL. */
+/* Returns the local cluster that has a replica at `address`, or NULL. */
 static const struct doctor_local *find_local(const struct doctor *d, const char *address,
                                              uint64_t *ret_id)
 {
@@ -194,9 +200,13 @@ static const struct doctor_local *find_local(const struct doctor *d, const char 
     for (unsigned i = 0; i < d->locals_count; i++) {
         const struct doctor_local *l = &d->locals[i];
 
-        /* A difference below zero is a huge number. */
-        *ret_id = port - l->base_http < l->replicas ? port - l->base_http : port - l->base_peer;
-        if ((*ret_id)++ < l->replicas) {
+        /* For a port below the base, the unsigned difference is too large to match. */
+        if (port - l->base_http < l->replicas) {
+            *ret_id = port - l->base_http + 1;
+            return l;
+        }
+        if (port - l->base_peer < l->replicas) {
+            *ret_id = port - l->base_peer + 1;
             return l;
         }
     }
@@ -227,7 +237,9 @@ static void add_script(const struct doctor *d, char command[DOCTOR_TEXT_MAX], co
         const char *host = doctor_host(address);
         char login[DOCTOR_URL_MAX + 8];
 
-        host += host[0] == '['; /* ssh takes an IPv6 address without brackets */
+        if (host[0] == '[') {
+            host++; /* ssh takes an IPv6 address without brackets */
+        }
         (void)snprintf(login, sizeof(login), "root@%.*s", (int)strcspn(host, "]"), host);
         doctor_add(command, "ssh ");
         doctor_add_word(command, login);
@@ -246,7 +258,7 @@ static void add_script(const struct doctor *d, char command[DOCTOR_TEXT_MAX], co
 void doctor_add_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], enum doctor_job job,
                     const char *address)
 {
-    uint64_t id;
+    uint64_t id = 0;
     const struct doctor_local *local = find_local(d, address, &id);
 
     begin_command(command);
@@ -271,7 +283,9 @@ static void add_access(char command[DOCTOR_TEXT_MAX], const struct doctor_access
     add_option(command, "cert", access->cert_file);
     add_option(command, "key", access->key_file);
     add_option(command, "token-file", access->token_file);
-    doctor_add(command, "%s", access->insecure_token ? " --insecure-token" : "");
+    if (access->insecure_token) {
+        doctor_add(command, " --insecure-token");
+    }
 }
 
 void doctor_add_call(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *words,
@@ -299,7 +313,7 @@ void doctor_add_rejoin(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
 {
     char text[DOCTOR_TEXT_MAX] = "";
 
-    /* The host is not touched unless there is an invitation, which is in no process argument. */
+    /* Get the invitation before changing the host. A pipe keeps it out of the process list. */
     begin_command(command);
     doctor_add(command, "invitation=$(callsign member invite");
     if (rejoin->replaces != 0) {
