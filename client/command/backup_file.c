@@ -67,7 +67,9 @@ static ssize_t read_some(struct backup_reader *in, uint8_t *bytes, size_t n)
         if (got == 0) {
             break;
         }
-        have += got > 0 ? (size_t)got : 0;
+        if (got > 0) {
+            have += (size_t)got;
+        }
     }
     in->file.bytes += have;
     return (ssize_t)have;
@@ -80,7 +82,10 @@ static bool read_all(struct backup_reader *in, uint8_t *bytes, size_t n)
     if (got < 0) {
         return fail(in, strerror(errno));
     }
-    return (size_t)got == n || fail(in, truncated);
+    if ((size_t)got != n) {
+        return fail(in, truncated);
+    }
+    return true;
 }
 
 static bool read_head(struct backup_reader *in)
@@ -167,15 +172,30 @@ static bool read_sections(struct backup_reader *in)
             return fail(in, "the sections are out of order");
         }
         last = kind;
-        names += kind == KIND_NAMES ? count : 0;
-        in->file.keys += kind == KIND_KEYS ? count : 0;
-        in->file.claims += kind == KIND_CLAIMS ? count : 0;
-        in->file.nodes += kind == KIND_NODES ? count : 0;
+        switch (kind) {
+        case KIND_NAMES:
+            names += count;
+            break;
+        case KIND_KEYS:
+            in->file.keys += count;
+            break;
+        case KIND_CLAIMS:
+            in->file.claims += count;
+            break;
+        case KIND_NODES:
+            in->file.nodes += count;
+            break;
+        default:
+            break;
+        }
     }
     if (names != in->file.names) {
         return fail(in, "names are missing");
     }
-    return read_some(in, &more, 1) == 0 || fail(in, "there is more data after the end");
+    if (read_some(in, &more, 1) != 0) {
+        return fail(in, "there is more data after the end");
+    }
+    return true;
 }
 
 bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_t why_size)
@@ -188,7 +208,10 @@ bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_
     if (in.piece == NULL) {
         return fail(&in, "out of memory");
     }
-    whole = read_head(&in) && read_sections(&in);
+    whole = read_head(&in);
+    if (whole) {
+        whole = read_sections(&in);
+    }
     free(in.piece);
     if (whole) {
         *ret_file = in.file;

@@ -67,8 +67,12 @@ static void read_names(struct ca_file_item *item)
 static bool find_item(const char *text, struct ca_file_item *ret_item)
 {
     const char *begin = strstr(text, PEM_BEGIN);
-    const char *end = begin != NULL ? strstr(begin, PEM_END) : NULL;
+    const char *end;
 
+    if (begin == NULL) {
+        return false;
+    }
+    end = strstr(begin, PEM_END);
     if (end == NULL) {
         return false;
     }
@@ -79,7 +83,7 @@ static bool find_item(const char *text, struct ca_file_item *ret_item)
     return true;
 }
 
-/* False with errno. */
+/* Appends the file to `text`. On failure, returns false and sets errno. */
 static bool read_text(const char *path, struct text_buf *text)
 {
     FILE *file = fopen(path, "re");
@@ -118,7 +122,7 @@ static void keep_others(const char *old, const char *cluster, struct text_buf *o
     }
 }
 
-/* False with errno. */
+/* Rewrites the file with `pem` as the certificates of `cluster`. False: errno has the reason. */
 static bool replace_certificates(const char *path, const char *old, const char *cluster,
                                  const char *pem)
 {
@@ -158,8 +162,8 @@ const char *ca_file_update(const char *path, const char *pem)
 
 /* --- Following the replica on this host ------------------------------------------------ */
 
-/* Rises with each change of what a cluster trusts: a new CA is added, and later the old one is
- * dropped. 0: the text has no CA of this cluster. */
+/* Returns a number that rises with each step of a rotation: a new CA is added, and later the old
+ * one is dropped. Returns 0 if `text` has no CA of this cluster. */
 static uint64_t measure_progress(const char *text, const char *cluster)
 {
     struct ca_file_item item;
@@ -175,10 +179,13 @@ static uint64_t measure_progress(const char *text, const char *cluster)
             newest = item.generation;
         }
     }
-    return count == 1 ? 2 * newest + 1 : 2 * newest;
+    if (count == 1) {
+        return 2 * newest + 1;
+    }
+    return 2 * newest;
 }
 
-/* Release 0.3.0 named no source, so its profiles follow the default directories. */
+/* Finds the replica's ca.crt. Files of release 0.3.0 do not name it, so they get a default. */
 static void find_source(const char *text, char ret_path[PATH_MAX])
 {
     const size_t prefix_len = strlen(CERTIFY_SOURCE_PREFIX);

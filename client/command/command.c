@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -13,20 +14,17 @@
 
 /* --- Failures --------------------------------------------------------------------- */
 
-enum {
-    CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* base64 of a name and some numbers */
-    TARGET_BYTES_MAX = 16 << 10,            /* with a prefix and a cursor, percent-encoded */
-};
-
 /* Advice that is added to the message. */
 static const char *advise(const struct options *o, const struct callsign_answer *a)
 {
     if (a->result == CALLSIGN_UNAVAILABLE) {
-        return o->given != 0 ? "; run 'callsign doctor' with the same endpoints to find the reason"
-                             : "; run 'callsign doctor' to find the reason";
+        if (o->given != 0) {
+            return "; run 'callsign doctor' with the same endpoints to find the reason";
+        }
+        return "; run 'callsign doctor' to find the reason";
     }
-    if (strcmp(a->code, "unauthorized") == 0) {
-        return o->token_file == NULL ? "; give it with --token-file FILE" : "";
+    if (strcmp(a->code, "unauthorized") == 0 && o->token_file == NULL) {
+        return "; give it with --token-file FILE";
     }
     return "";
 }
@@ -113,6 +111,14 @@ enum callsign_result command_fail(const struct command_state *r)
     return r->answer.result;
 }
 
+enum callsign_result command_finish_quietly(const struct command_state *r)
+{
+    if (r->answer.result != CALLSIGN_DONE) {
+        return command_fail(r);
+    }
+    return CALLSIGN_DONE;
+}
+
 enum callsign_result command_fail_here(struct command_state *r, const char *what, const char *why)
 {
     r->answer.result = CALLSIGN_FAILED;
@@ -183,10 +189,13 @@ enum callsign_result command_finish_removed(const struct command_state *r, uint6
     if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
     }
-    (void)printf(r->form == PRINT_JSON    ? "{\"removed\":%" PRIu64 "}\n"
-                 : r->form == PRINT_TABLE ? "names removed: %" PRIu64 "\n"
-                                          : "%" PRIu64 "\n",
-                 removed);
+    if (r->form == PRINT_JSON) {
+        (void)printf("{\"removed\":%" PRIu64 "}\n", removed);
+    } else if (r->form == PRINT_TABLE) {
+        (void)printf("names removed: %" PRIu64 "\n", removed);
+    } else {
+        (void)printf("%" PRIu64 "\n", removed);
+    }
     return CALLSIGN_DONE;
 }
 
@@ -213,12 +222,15 @@ static enum callsign_result put(struct command_state *r)
 static void look_up(struct command_state *r, const struct callsign_get *g,
                     struct callsign_node_info *ret_node)
 {
-    (void)(r->o->locate ? callsign_locate(r->c, g, ret_node, &r->answer)
-                        : callsign_get(r->c, g, &r->answer));
+    if (r->o->locate) {
+        (void)callsign_locate(r->c, g, ret_node, &r->answer);
+    } else {
+        (void)callsign_get(r->c, g, &r->answer);
+    }
 }
 
-/* Waits until a name is registered, about which the last answer says that it is not. A replica
- * waits up to CALLSIGN_WAIT_MAX_MS, for the first change after a revision. */
+/* Waits until the name is registered; r->answer must be its "not found" response. Each long poll
+ * waits up to CALLSIGN_WAIT_MAX_MS for the first change after a revision. */
 static void await_name(struct command_state *r, uint64_t until_ms,
                        struct callsign_node_info *ret_node)
 {
@@ -229,13 +241,13 @@ static void await_name(struct command_state *r, uint64_t until_ms,
     while ((r->answer.result == CALLSIGN_NOT_FOUND || r->answer.result == CALLSIGN_UNCHANGED) &&
            missing.has_revision && now_ms < until_ms) {
         const uint64_t left_ms = until_ms - now_ms;
-        const struct callsign_get g = {
-            .env_id = r->o->env_id,
-            .name = r->o->name,
-            .has_after = true,
-            .after = missing.revision,
-            .mark = missing.mark,
-            .wait_ms = left_ms < CALLSIGN_WAIT_MAX_MS ? (uint32_t)left_ms : CALLSIGN_WAIT_MAX_MS};
+        const struct callsign_get g = {.env_id = r->o->env_id,
+                                       .name = r->o->name,
+                                       .has_after = true,
+                                       .after = missing.revision,
+                                       .mark = missing.mark,
+                                       .wait_ms =
+                                           (uint32_t)MIN(left_ms, (uint64_t)CALLSIGN_WAIT_MAX_MS)};
 
         look_up(r, &g, ret_node);
         if (r->answer.result == CALLSIGN_NOT_FOUND) {
@@ -296,7 +308,9 @@ static enum callsign_result get(struct command_state *r)
         if (result != CALLSIGN_DONE && result != CALLSIGN_NOT_FOUND) {
             return result;
         }
-        worst = result != CALLSIGN_DONE ? result : worst;
+        if (result != CALLSIGN_DONE) {
+            worst = result;
+        }
     }
     return worst;
 }
@@ -319,7 +333,10 @@ static enum callsign_result remove_one(struct command_state *r)
 
 static enum callsign_result remove_names(struct command_state *r)
 {
-    return r->o->names_count > 1 ? command_remove_names(r) : remove_one(r);
+    if (r->o->names_count > 1) {
+        return command_remove_names(r);
+    }
+    return remove_one(r);
 }
 
 static bool on_entry(void *data, const struct callsign_entry *entry)
@@ -352,9 +369,11 @@ enum callsign_result command_list(struct command_state *r)
     }
     print_no_entry(stdout, r->form, &r->rows);
     if (r->form == PRINT_TABLE && !r->rows.begun) {
-        (void)printf("no names in environment %" PRIu64 "%s", o->env_id,
-                     o->prefix != NULL ? " begin with " : "");
-        print_visible(stdout, o->prefix != NULL ? o->prefix : "");
+        (void)printf("no names in environment %" PRIu64, o->env_id);
+        if (o->prefix != NULL) {
+            (void)fputs(" begin with ", stdout);
+            print_visible(stdout, o->prefix);
+        }
         (void)printf("%s\n", o->has_node ? " on that node" : "");
     }
     return CALLSIGN_DONE;
@@ -370,7 +389,7 @@ static bool on_event(void *data, const struct callsign_event *event)
     return fflush(stdout) == 0;
 }
 
-/* SIGINT ends the program, and nothing is lost. */
+/* Runs until a signal ends the program. Each event is flushed, so no output is lost. */
 enum callsign_result command_watch(struct command_state *r)
 {
     const struct options *o = r->o;
@@ -385,7 +404,7 @@ enum callsign_result command_watch(struct command_state *r)
                                      .last_event = CALLSIGN_EVENT_NODE_CHANGED};
 
     (void)callsign_watch(r->c, &w, on_event, r, &r->answer);
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }
 
 /* --- Claims ------------------------------------------------------------------------- */
@@ -449,81 +468,6 @@ static enum callsign_result claim_abort(struct command_state *r)
         (void)callsign_claim_abort(r->c, &claimed, &r->answer);
     }
     return command_finish(r, "the claim has ended");
-}
-
-/* --- Answers in JSON -------------------------------------------------------------------- */
-
-/* Without a sink, so that another endpoint is asked if this one is silent. */
-bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
-                    struct command_body *ret_body)
-{
-    const enum transport_kind kind = strcmp(method, "GET") == 0 ? TRANSPORT_READ : TRANSPORT_ONCE;
-    struct call call;
-
-    text_init(&ret_body->text, CHANNEL_BODY_MAX);
-    ret_body->doc = (struct json_doc){.count = 0};
-    if (!call_check(r->c, &r->answer, NULL, 0) || !call_begin(&call, r->c, 0, &r->answer)) {
-        return false;
-    }
-    text_put_string(call.target, path);
-    if (json[0] != '\0') {
-        text_put_string(call.body, json);
-    }
-    if (call_send(&call, method, kind, NULL, NULL) == CALLSIGN_DONE) {
-        text_put_string(&ret_body->text, text_string(&call.from->body));
-        (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
-    }
-    return call_end(&call) == CALLSIGN_DONE;
-}
-
-bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body)
-{
-    return command_change(r, "GET", path, "", ret_body);
-}
-
-void command_free_body(struct command_body *body)
-{
-    json_doc_fini(&body->doc);
-    text_fini(&body->text);
-}
-
-enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,
-                                        command_page_cb take)
-{
-    char cursor[CURSOR_MAX] = "";
-    struct text_buf target;
-    bool more = true;
-
-    text_init(&target, TARGET_BYTES_MAX);
-    while (more) {
-        const bool first = cursor[0] == '\0';
-        struct command_body body;
-
-        text_clear(&target);
-        text_put_string(&target, path);
-        if (!first) {
-            call_put_text(&target, "&cursor=", cursor);
-        }
-        more = false;
-        if (command_fetch(r, text_string(&target), &body)) {
-            if (json_doc_member(&body.doc, 0, name) == JSON_DOC_NONE) {
-                command_refuse_body(r);
-            } else {
-                take(r, &body, first);
-                more = json_doc_string(&body.doc, 0, "next", cursor, sizeof(cursor)) &&
-                       r->answer.result == CALLSIGN_DONE;
-            }
-        }
-        command_free_body(&body);
-    }
-    text_fini(&target);
-    return r->answer.result;
-}
-
-void command_refuse_body(struct command_state *r)
-{
-    (void)call_finish(&r->answer, CALLSIGN_FAILED, "bad_answer",
-                      "the response is not from callsign, or is from another version");
 }
 
 /* --- All commands ------------------------------------------------------------------------- */

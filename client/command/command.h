@@ -10,8 +10,7 @@
 #include "client/command/options.h"
 #include "client/command/print.h"
 
-/* Runs the command, prints its result and returns the exit status. `config` is that of the handle.
- */
+/* Runs the command, prints its result and returns the exit status. `c` was made from `config`. */
 enum callsign_result command_run(struct callsign *c, const struct callsign_config *config,
                                  const struct options *o, enum print_form form);
 

@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/plaintext.h"
@@ -46,8 +47,12 @@ static char *next_word(char **at, bool *ret_whole)
         return NULL;
     }
     for (; *from != '\0' && (quote != '\0' || strchr(" \t\r\n", *from) == NULL); from++) {
-        if (quote == '\0' ? *from == '"' || *from == '\'' : *from == quote) {
-            quote = quote == '\0' ? *from : '\0';
+        if (quote == '\0' && (*from == '"' || *from == '\'')) {
+            quote = *from;
+            continue;
+        }
+        if (*from == quote) {
+            quote = '\0';
             continue;
         }
         if (*from == '\\' && quote != '\'' && from[1] != '\0') {
@@ -55,7 +60,10 @@ static char *next_word(char **at, bool *ret_whole)
         }
         *to++ = *from;
     }
-    *at = *from != '\0' ? from + 1 : from;
+    if (*from != '\0') {
+        from++;
+    }
+    *at = from;
     *to = '\0';
     *ret_whole = quote == '\0';
     return word;
@@ -63,25 +71,30 @@ static char *next_word(char **at, bool *ret_whole)
 
 static struct callsign_op make_op(const struct options *o)
 {
-    bool puts = o->command == OPTIONS_PUT;
-
-    return (struct callsign_op){
-        .kind = puts                        ? CALLSIGN_OP_PUT
-                : o->command == OPTIONS_GET ? CALLSIGN_OP_GET
-                                            : CALLSIGN_OP_REMOVE,
+    struct callsign_op op = {
+        .kind = CALLSIGN_OP_REMOVE,
         .if_absent = o->if_absent,
         .has_if_revision = o->has_if_revision,
         .has_if_owner = o->has_if_owner,
         .env_id = o->env_id,
         .name = o->name,
-        .node_id = puts ? o->node_id : o->if_node_id,
-        .process_id = puts ? o->process_id : o->if_process_id,
+        .node_id = o->if_node_id,
+        .process_id = o->if_process_id,
         .if_revision = o->if_revision,
     };
+
+    if (o->command == OPTIONS_PUT) {
+        op.kind = CALLSIGN_OP_PUT;
+        op.node_id = o->node_id;
+        op.process_id = o->process_id;
+    } else if (o->command == OPTIONS_GET) {
+        op.kind = CALLSIGN_OP_GET;
+    }
+    return op;
 }
 
-/* Splits a line into words after the name of the program, which a line may begin with. Returns NULL
- * or what is wrong. */
+/* Splits a line into an argument vector. words[0] is "callsign", whether or not the line begins
+ * with it. Returns NULL, or an error message. */
 static const char *split(char *line, char *words[WORDS_MAX], int *ret_count)
 {
     static char program[] = "callsign";
@@ -92,7 +105,7 @@ static const char *split(char *line, char *words[WORDS_MAX], int *ret_count)
     *ret_count = 1;
     while ((word = next_word(&line, &whole)) != NULL) {
         if (!whole) {
-            return "a quote has no end";
+            return "a quoted word has no end";
         }
         if (*ret_count == 1 && word[0] == '#') {
             return NULL;
@@ -100,7 +113,9 @@ static const char *split(char *line, char *words[WORDS_MAX], int *ret_count)
         if (*ret_count == WORDS_MAX) {
             return "too many words";
         }
-        *ret_count += *ret_count > 1 || strcmp(word, program) != 0;
+        if (*ret_count > 1 || strcmp(word, program) != 0) {
+            (*ret_count)++;
+        }
         words[*ret_count - 1] = word;
     }
     return NULL;
@@ -114,7 +129,7 @@ static int find_comment(char *const words[WORDS_MAX], int count)
     while (at < count && words[at][0] != '#') {
         at++;
     }
-    return at < count ? at : count;
+    return MIN(at, count);
 }
 
 /* Parses one line, and changes it. Returns NULL or what is wrong. *ret_is_op is false for empty
@@ -135,8 +150,7 @@ static const char *parse_line(char *line, uint64_t env_id, struct callsign_op *r
     }
     memcpy(permuted, words, (size_t)count * sizeof(words[0]));
     if (options_parse_op(count, permuted, env_id, &o, why) != OPTIONS_RUN) {
-        /* A name may begin with #. So the rest is taken for a comment only if the line is wrong
-         * with it. */
+        /* A name may begin with #, so # starts a comment only if the whole line does not parse. */
         int shorter = find_comment(words, count);
 
         memcpy(permuted, words, (size_t)shorter * sizeof(words[0]));
@@ -173,8 +187,12 @@ static bool add(struct lines *lines, const struct callsign_op *op, unsigned numb
         struct callsign_op *ops = reallocarray(lines->ops, cap, sizeof(*ops));
         unsigned *numbers = reallocarray(lines->numbers, cap, sizeof(*numbers));
 
-        lines->ops = ops != NULL ? ops : lines->ops;
-        lines->numbers = numbers != NULL ? numbers : lines->numbers;
+        if (ops != NULL) {
+            lines->ops = ops;
+        }
+        if (numbers != NULL) {
+            lines->numbers = numbers;
+        }
         if (ops == NULL || numbers == NULL) {
             return false;
         }
@@ -189,17 +207,21 @@ static bool add(struct lines *lines, const struct callsign_op *op, unsigned numb
 static bool read_text(struct command_state *r, FILE *file, struct text_buf *text)
 {
     char bytes[16 << 10];
-    const char *wrong;
+    const char *wrong = NULL;
     size_t n;
 
     while ((n = fread(bytes, 1, sizeof(bytes), file)) > 0) {
         text_put(text, bytes, n);
     }
-    if (ferror(file) != 0 || text->failed) {
-        return refuse(r, CALLSIGN_FAILED, 0,
-                      text->failed ? "the file is too large" : "the file cannot be read");
+    if (text->failed) {
+        return refuse(r, CALLSIGN_FAILED, 0, "the file is too large");
     }
-    wrong = text->len > 0 ? plaintext_clean(text->data, &text->len) : NULL;
+    if (ferror(file) != 0) {
+        return refuse(r, CALLSIGN_FAILED, 0, "the file cannot be read");
+    }
+    if (text->len > 0) {
+        wrong = plaintext_clean(text->data, &text->len);
+    }
     if (wrong != NULL) {
         char message[CALLSIGN_MESSAGE_MAX];
 
@@ -225,7 +247,7 @@ static bool read_lines(struct command_state *r, FILE *file, struct lines *lines)
 
         if (wrong == NULL && is_op && r->o->incarnation != 0 && op.kind != CALLSIGN_OP_PUT &&
             !op.has_if_owner) {
-            wrong = "with --incarnation, it needs --if-owner, which names the node";
+            wrong = "with --incarnation, this operation needs --if-owner, which names the node";
         }
         if (wrong == NULL && is_op && lines->count == CALLSIGN_BATCH_MAX && !r->o->chunk) {
             wrong = "a batch has up to 128 operations; --chunk splits longer files";
@@ -277,7 +299,10 @@ static enum callsign_result run_group(struct command_state *r, const struct line
             (void)refuse(r, CALLSIGN_REFUSED, lines->numbers[from + refused], r->answer.message);
         }
         progress_end(&r->progress);
-        return r->o->chunk ? fail_group(r, lines, from, to) : command_fail(r);
+        if (r->o->chunk) {
+            return fail_group(r, lines, from, to);
+        }
+        return command_fail(r);
     }
     for (size_t i = from; i < to; i++) {
         if (!r->o->chunk || r->form != PRINT_TABLE || lines->ops[i].kind == CALLSIGN_OP_GET) {
@@ -299,7 +324,7 @@ static enum callsign_result run(struct command_state *r, const struct lines *lin
     progress_begin(&r->progress, unit, r->o->chunk);
     while (result == CALLSIGN_DONE && from < lines->count) {
         size_t left = lines->count - from;
-        size_t to = from + (left < CALLSIGN_BATCH_MAX ? left : CALLSIGN_BATCH_MAX);
+        size_t to = from + MIN(left, (size_t)CALLSIGN_BATCH_MAX);
 
         result = run_group(r, lines, from, to);
         from = to;
@@ -315,10 +340,13 @@ enum callsign_result command_batch(struct command_state *r)
 {
     const char *path = r->o->name;
     bool is_stdin = path == NULL || strcmp(path, "-") == 0;
-    FILE *file = is_stdin ? stdin : fopen(path, "re");
+    FILE *file = stdin;
     struct lines lines = {.count = 0};
     enum callsign_result result;
 
+    if (!is_stdin) {
+        file = fopen(path, "re");
+    }
     if (file == NULL) {
         char why[CALLSIGN_MESSAGE_MAX];
 
@@ -331,7 +359,11 @@ enum callsign_result command_batch(struct command_state *r)
         (void)fprintf(stderr, "Enter lines such as 'put NAME 3 42', and then Ctrl-D:\n");
     }
     text_init(&lines.text, TEXT_BYTES_MAX);
-    result = read_lines(r, file, &lines) ? run(r, &lines) : command_fail(r);
+    if (read_lines(r, file, &lines)) {
+        result = run(r, &lines);
+    } else {
+        result = command_fail(r);
+    }
     if (!is_stdin) {
         (void)fclose(file);
     }

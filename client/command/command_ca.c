@@ -16,7 +16,7 @@ static const char *store_certificates(const struct command_state *r, const struc
     char pem[PEM_BYTES_MAX];
 
     if (r->o->ca_file == NULL || strncmp(r->answer.endpoint, "https:", strlen("https:")) != 0) {
-        return "this takes https and --ca FILE";
+        return "the update needs an https endpoint and --ca FILE";
     }
     if (!json_doc_string(doc, 0, "certificates", pem, sizeof(pem))) {
         return "the response has no certificates";
@@ -75,24 +75,35 @@ enum callsign_result command_ca_status(struct command_state *r)
         print_phase(r, &body);
     }
     command_free_body(&body);
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }
 
 enum callsign_result command_ca_update(struct command_state *r)
 {
     struct command_body body;
-    const char *why = command_fetch(r, CA_PATH, &body) ? store_certificates(r, &body.doc) : NULL;
+    const char *why = NULL;
 
+    if (command_fetch(r, CA_PATH, &body)) {
+        why = store_certificates(r, &body.doc);
+    }
     command_free_body(&body);
-    return why != NULL ? command_fail_here(r, "the file of --ca was not updated", why)
-                       : command_finish(r, "%s is up to date", r->o->ca_file);
+    if (why != NULL) {
+        return command_fail_here(r, "the file of --ca was not updated", why);
+    }
+    return command_finish(r, "%s is up to date", r->o->ca_file);
 }
 
 static void put_rotation(const struct options *o, struct text_buf *request)
 {
-    text_put_string(request, o->fresh ? "{\"fresh\":true" : "{");
+    text_put_string(request, "{");
+    if (o->fresh) {
+        text_put_string(request, "\"fresh\":true");
+    }
+    if (o->fresh && o->has_grace) {
+        text_put_string(request, ",");
+    }
     if (o->has_grace) {
-        call_put_number(request, o->fresh ? ",\"grace_s\":" : "\"grace_s\":", o->grace_s);
+        call_put_number(request, "\"grace_s\":", o->grace_s);
     }
     text_put_string(request, "}");
 }
@@ -127,5 +138,5 @@ enum callsign_result command_ca_rotate(struct command_state *r)
     }
     command_free_body(&body);
     text_fini(&request);
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }

@@ -15,7 +15,7 @@ static enum callsign_result print_route(struct command_state *r, const char *pat
         print_foreign_json(stdout, text_string(&body.text));
     }
     command_free_body(&body);
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }
 
 static enum callsign_result show_cluster(struct command_state *r,
@@ -59,7 +59,10 @@ enum callsign_result command_health(struct command_state *r)
     } else {
         print_health(stdout, &cluster);
     }
-    return strcmp(cluster.health, "no_quorum") == 0 ? CALLSIGN_UNAVAILABLE : CALLSIGN_DONE;
+    if (strcmp(cluster.health, "no_quorum") == 0) {
+        return CALLSIGN_UNAVAILABLE;
+    }
+    return CALLSIGN_DONE;
 }
 
 enum callsign_result command_version(struct command_state *r)

@@ -8,7 +8,8 @@
 
 enum { PATH_BYTES_MAX = 8192 };
 
-static const char environments[] = "/api/environments?limit=100"; /* less than a print_table */
+/* A page must fit into a print_table. */
+static const char environments[] = "/api/environments?limit=100";
 
 /* --- Environments --------------------------------------------------------------------------- */
 
@@ -54,9 +55,8 @@ static void print_environments(struct command_state *r, const struct command_bod
 
 enum callsign_result command_env_list(struct command_state *r)
 {
-    return command_fetch_list(r, environments, "environments", print_environments) == CALLSIGN_DONE
-               ? CALLSIGN_DONE
-               : command_fail(r);
+    (void)command_fetch_list(r, environments, "environments", print_environments);
+    return command_finish_quietly(r);
 }
 
 static bool take_removed(struct call *call, const void *data)

@@ -26,7 +26,7 @@ static void set_number(struct print_table *t, unsigned column, const struct json
     print_table_number(t, column, is_known, number);
 }
 
-/* Says how far back the table reaches; on standard error unless people read it. */
+/* Prints how far back the history reaches. If the output is for scripts, uses standard error. */
 static void print_reach(const struct command_state *r, const struct json_doc *doc)
 {
     const unsigned since = json_doc_member(doc, 0, "since");
@@ -45,12 +45,19 @@ static void print_reach(const struct command_state *r, const struct json_doc *do
         (void)fprintf(out, "the history reaches back to the start of the cluster\n");
         return;
     }
-    (void)fprintf(out, "the history reaches back to %srevision %" PRIu64 "%s",
-                  json_doc_member(doc, since, "cause") != JSON_DOC_NONE ? "the restore at " : "",
-                  revision, time[0] != '\0' ? ", " : "");
-    print_visible(out, time);
-    (void)fputs(by[0] != '\0' ? ", by " : "", out);
-    print_visible(out, by);
+    (void)fputs("the history reaches back to ", out);
+    if (json_doc_member(doc, since, "cause") != JSON_DOC_NONE) {
+        (void)fputs("the restore at ", out);
+    }
+    (void)fprintf(out, "revision %" PRIu64, revision);
+    if (time[0] != '\0') {
+        (void)fputs(", ", out);
+        print_visible(out, time);
+    }
+    if (by[0] != '\0') {
+        (void)fputs(", by ", out);
+        print_visible(out, by);
+    }
     (void)fputc('\n', out);
 }
 
@@ -108,7 +115,8 @@ enum callsign_result command_history(struct command_state *r)
         return command_fail(r);
     }
     text_init(&path, PATH_BYTES_MAX);
-    call_put_text(&path, "/api/history?limit=100&name=", r->o->name); /* less than a print_table */
+    /* The response must fit into a print_table. */
+    call_put_text(&path, "/api/history?limit=100&name=", r->o->name);
     call_put_number(&path, "&env_id=", r->o->env_id);
     call_put_consistency(&path, r->o->consistency, r->o->at_least);
     if (command_fetch(r, text_string(&path), &body)) {
@@ -125,5 +133,5 @@ enum callsign_result command_history(struct command_state *r)
     }
     command_free_body(&body);
     text_fini(&path);
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }

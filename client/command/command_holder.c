@@ -9,7 +9,7 @@
 
 enum {
     PATH_BYTES_MAX = 8192,
-    EXPLAIN_MS = 3000,  /* for all requests about one name: its entry is printed already */
+    EXPLAIN_MS = 3000,  /* total timeout of the extra requests about one name */
     WAITERS_SHOWN = 20, /* each of them takes a request */
     VALUE_BYTES = 257,  /* of an attribute, with its NUL */
     STATE_BYTES = 32,
@@ -158,7 +158,9 @@ static void print_tickets(struct command_state *r, const struct json_doc *doc, u
             continue;
         }
         waiters++;
-        connected += is_connected(doc, i);
+        if (is_connected(doc, i)) {
+            connected++;
+        }
         if (waiters <= WAITERS_SHOWN) {
             add_waiter(r, &t, doc, i);
         }

@@ -21,6 +21,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -34,9 +35,9 @@
 enum {
     ASK_AT = 3,   /* SIGTERM when a third of the lease is left */
     KILL_AT = 10, /* SIGKILL when a tenth of the lease is left */
-    /* The time of poll() stops while the machine is suspended, and the lease does not. So the time
-     * that is left is read this often. */
-    LOOK_MS = 500,
+    /* The timeout of poll() pauses while the machine is suspended, but the lease does not. So the
+     * remaining time of the lease is checked at this interval. */
+    POLL_INTERVAL_MS = 500,
 };
 
 struct job {
@@ -44,26 +45,26 @@ struct job {
     struct reaper reaper;
     pid_t pid;             /* of the command; 0: it was not started */
     int status;            /* as waitpid() gives it */
-    bool has_ended;        /* the command; descendants may be left */
-    uint64_t grace_end_ms; /* of those */
-    bool has_terminated;   /* all have got SIGTERM */
-    bool has_asked;        /* them to end, because of the lease */
+    bool has_ended;        /* the command has exited; descendants may be left */
+    uint64_t grace_end_ms; /* when the remaining descendants are killed */
+    bool has_terminated;   /* SIGTERM was sent to all descendants */
+    bool has_asked;        /* SIGTERM was sent because the lease is about to expire */
     bool has_killed;
     bool is_interrupted; /* this program has got a signal that asks it to end */
     bool is_lost;        /* the command was ended because of the lease */
     int terminal;        /* -1: there is none */
     bool wants_terminal;
     bool has_terminal;
-    bool continues; /* this program, after it was stopped */
+    bool continues; /* this program was resumed, and has to resume the command */
 };
 
-/* --- News: numbers of signals, and 0 from on_lost() --------------------------------------- */
+/* --- The wakeup pipe: signal numbers, and 0 from on_lost() -------------------------------- */
 
-static int news[2] = {-1, -1};
+static int wakeup_pipe[2] = {-1, -1};
 
-static void tell(uint8_t what)
+static void send_wakeup(uint8_t what)
 {
-    ssize_t n = write(news[1], &what, 1);
+    ssize_t n = write(wakeup_pipe[1], &what, 1);
 
     (void)n; /* a full pipe wakes the reader as well */
 }
@@ -72,17 +73,17 @@ static void on_signal(int number)
 {
     int error = errno;
 
-    tell((uint8_t)number);
+    send_wakeup((uint8_t)number);
     errno = error;
 }
 
 static void on_lost(void *data)
 {
     (void)data;
-    tell(0);
+    send_wakeup(0);
 }
 
-/* SIGCONT, because a stopped process would not end. */
+/* Also sends SIGCONT, because a stopped process would not handle SIGTERM. */
 static void terminate_all(struct job *j)
 {
     j->has_terminated = true;
@@ -107,15 +108,15 @@ static void forward_signal(struct job *j, int number)
     }
 }
 
-/* Waits for signals and reports, up to `most_ms` or LOOK_MS, and passes signals on. */
-static void await_news(struct job *j, uint64_t most_ms)
+/* Waits up to `most_ms` or POLL_INTERVAL_MS for signals and reports, and forwards signals. */
+static void await_events(struct job *j, uint64_t most_ms)
 {
-    struct pollfd in[] = {{.fd = news[0], .events = POLLIN},
+    struct pollfd in[] = {{.fd = wakeup_pipe[0], .events = POLLIN},
                           {.fd = j->reaper.fd, .events = POLLIN}};
     uint8_t what;
 
-    (void)poll(in, 2, most_ms < LOOK_MS ? (int)most_ms : LOOK_MS);
-    while (read(news[0], &what, 1) == 1) {
+    (void)poll(in, 2, (int)MIN(most_ms, (uint64_t)POLL_INTERVAL_MS));
+    while (read(wakeup_pipe[0], &what, 1) == 1) {
         if (what == SIGCONT) {
             j->continues = true;
         } else if (what != 0 && what != SIGCHLD) {
@@ -136,7 +137,7 @@ static void catch_signal(int number)
     }
 }
 
-/* All except those that are about this process itself, such as SIGSEGV and SIGXCPU. */
+/* Catches all signals except those about this process itself, such as SIGSEGV and SIGXCPU. */
 static void catch_signals(void)
 {
     static const int caught[] = {SIGALRM, SIGCHLD, SIGCONT, SIGHUP,  SIGINT,  SIGPWR,
@@ -199,7 +200,7 @@ static void on_stop(struct job *j, int number)
     }
     take_terminal(j);
     (void)signal(SIGTSTP, SIG_DFL);
-    await_news(j, 0);
+    await_events(j, 0);
     if (!j->continues) {
         (void)kill(0, SIGTSTP);
         j->continues = number == SIGTSTP;
@@ -225,7 +226,9 @@ static void kill_all(struct job *j, const char *why)
 {
     if (!j->has_killed) {
         j->has_killed = true;
-        j->is_lost |= !j->has_ended;
+        if (!j->has_ended) {
+            j->is_lost = true;
+        }
         reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
         command_warn(why, j->has_ended ? "what the command left running was killed"
                                        : "the command was killed");
@@ -251,8 +254,12 @@ static uint64_t enforce(struct job *j, const struct callsign_leadership *l)
         terminate_all(j);
         command_warn("the lease cannot be renewed", "the command must exit");
     }
-    /* The reaper has to get a later deadline long before this one. */
-    rest_ms = left_ms > ask_ms ? left_ms - ask_ms : (left_ms - kill_ms + 1) / 2;
+    /* Wake up early enough to extend the reaper's deadline before it passes. */
+    if (left_ms > ask_ms) {
+        rest_ms = left_ms - ask_ms;
+    } else {
+        rest_ms = (left_ms - kill_ms + 1) / 2;
+    }
     if (!j->has_ended) {
         return rest_ms;
     }
@@ -260,7 +267,7 @@ static uint64_t enforce(struct job *j, const struct callsign_leadership *l)
         kill_all(j, "the grace period is over");
         return UINT64_MAX;
     }
-    return j->grace_end_ms - now_ms < rest_ms ? j->grace_end_ms - now_ms : rest_ms;
+    return MIN(j->grace_end_ms - now_ms, rest_ms);
 }
 
 static void on_status(struct job *j, int status)
@@ -344,7 +351,7 @@ static void leave_pipeline(void)
     }
 }
 
-/* The command and its descendants have ended. */
+/* Keeps the name until `until_ms` (--hold), after the command and its descendants have exited. */
 static void hold_name(struct job *j, const struct callsign_leadership *l, uint64_t until_ms)
 {
     uint64_t now_ms = clock_now_ms();
@@ -359,7 +366,7 @@ static void hold_name(struct job *j, const struct callsign_leadership *l, uint64
             command_warn("the name was lost before the end of --hold", "");
             return;
         }
-        await_news(j, until_ms - now_ms);
+        await_events(j, until_ms - now_ms);
     }
 }
 
@@ -378,7 +385,7 @@ static void work(void *data, const struct callsign_leadership *l)
             resume(j);
         }
         tend_children(j);
-        await_news(j, rest_ms);
+        await_events(j, rest_ms);
     }
     if (!reaper_finish(&j->reaper) && !j->has_ended) {
         j->status = SIGKILL;
@@ -388,7 +395,7 @@ static void work(void *data, const struct callsign_leadership *l)
     hold_name(j, l, hold_end_ms);
 }
 
-/* The command was not started. Standard output belongs to it, unless JSON is asked for. */
+/* Reports why the command was not started. Writes to standard output only with --json. */
 static enum callsign_result report_no_run(struct command_state *r)
 {
     struct callsign_answer *a = &r->answer;
@@ -407,7 +414,10 @@ static enum callsign_result report_no_run(struct command_state *r)
     if (r->form == PRINT_JSON || !is_skipped) {
         (void)command_fail(r);
     }
-    return is_skipped ? (enum callsign_result)r->o->skip_status : a->result;
+    if (is_skipped) {
+        return (enum callsign_result)r->o->skip_status;
+    }
+    return a->result;
 }
 
 enum callsign_result command_lead(struct command_state *r)
@@ -421,7 +431,7 @@ enum callsign_result command_lead(struct command_state *r)
                                  .address = o->address,
                                  .on_lost = on_lost};
 
-    if (!reaper_start(&j.reaper, o->names + 1) || pipe2(news, O_CLOEXEC | O_NONBLOCK) != 0) {
+    if (!reaper_start(&j.reaper, o->names + 1) || pipe2(wakeup_pipe, O_CLOEXEC | O_NONBLOCK) != 0) {
         perror("callsign: the command cannot be started");
         return CALLSIGN_FAILED;
     }

@@ -54,9 +54,8 @@ static void print_nodes(struct command_state *r, const struct command_body *page
 
 enum callsign_result command_node_list(struct command_state *r)
 {
-    return command_fetch_list(r, "/api/nodes?limit=100", "nodes", print_nodes) == CALLSIGN_DONE
-               ? CALLSIGN_DONE
-               : command_fail(r);
+    (void)command_fetch_list(r, "/api/nodes?limit=100", "nodes", print_nodes);
+    return command_finish_quietly(r);
 }
 
 /* --- Signals --------------------------------------------------------------------------------- */
@@ -104,10 +103,13 @@ static struct callsign_node node_of(const struct options *o)
 /* Prints the number of an incarnation, which other commands take. */
 static void print_incarnation(enum print_form form, uint64_t incarnation)
 {
-    (void)printf(form == PRINT_JSON    ? "{\"outcome\":\"done\",\"incarnation\":%" PRIu64 "}\n"
-                 : form == PRINT_TABLE ? "this is incarnation %" PRIu64 "\n"
-                                       : "%" PRIu64 "\n",
-                 incarnation);
+    if (form == PRINT_JSON) {
+        (void)printf("{\"outcome\":\"done\",\"incarnation\":%" PRIu64 "}\n", incarnation);
+    } else if (form == PRINT_TABLE) {
+        (void)printf("this is incarnation %" PRIu64 "\n", incarnation);
+    } else {
+        (void)printf("%" PRIu64 "\n", incarnation);
+    }
     (void)fflush(stdout);
 }
 
@@ -208,7 +210,7 @@ enum callsign_result command_node_keep(struct command_state *r)
     (void)fflush(stdout);
     wait_for_signal(&mask);
     (void)callsign_keeper_leave(k.keeper, &removed, &r->answer);
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }
 
 enum callsign_result command_node_down(struct command_state *r)

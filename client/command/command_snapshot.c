@@ -25,7 +25,7 @@ enum {
     WHEN_MAX = 32,
     US_PER_S = 1000000,
     RESTORE_BEGIN_MS = 10000, /* to find a replica that accepts the backup */
-    /* More than a restore takes, and than a few restores in a row gain on the clock. */
+    /* Allows for the duration of a restore, and for the revision jumps of a few in a row. */
     CLOCK_SLACK_S = 3 * 3600,
 };
 
@@ -39,10 +39,17 @@ struct backup_target {
     struct progress *progress;
 };
 
-static bool begin_again(struct backup_target *out)
+static bool rewind_target(struct backup_target *out)
 {
-    if (out->once ? out->begun : ftruncate(out->fd, 0) != 0 || lseek(out->fd, 0, SEEK_SET) != 0) {
-        out->failure = out->once ? EPIPE : errno;
+    if (out->once && out->begun) {
+        out->failure = EPIPE;
+        return false;
+    }
+    if (out->once) {
+        return true;
+    }
+    if (ftruncate(out->fd, 0) != 0 || lseek(out->fd, 0, SEEK_SET) != 0) {
+        out->failure = errno;
         return false;
     }
     return true;
@@ -53,7 +60,7 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
     struct backup_target *out = data;
 
     if (bytes == NULL) {
-        return begin_again(out);
+        return rewind_target(out);
     }
     progress_add(out->progress, n);
     out->begun = true;
@@ -72,7 +79,10 @@ static const char *choose_path(const struct options *o)
     if (o->with_credentials) {
         return "/api/snapshot?credentials=true";
     }
-    return o->without_authority ? "/api/snapshot?authority=false" : "/api/snapshot";
+    if (o->without_authority) {
+        return "/api/snapshot?authority=false";
+    }
+    return "/api/snapshot";
 }
 
 /* An older replica only says that it does not know a parameter. */
@@ -100,7 +110,7 @@ static enum callsign_result fetch(struct command_state *r, struct backup_target 
     if (r->o->with_credentials) {
         explain_old_replica(r, "--with-credentials");
     }
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }
 
 /* Checks that the backup is complete, and has what was asked for: a proxy may drop the query. */
@@ -118,8 +128,8 @@ static enum callsign_result verify(struct command_state *r, int fd, struct backu
     return CALLSIGN_DONE;
 }
 
-/* Syncs the folder, so that the new name survives a loss of power. */
-static bool sync_folder(const char *path)
+/* Syncs the directory, so that the new name survives a loss of power. */
+static bool sync_parent(const char *path)
 {
     const char *name;
     const int fd = file_open_parent(path, &name);
@@ -140,7 +150,7 @@ static enum callsign_result keep(struct command_state *r, int fd, const char *pa
     if (result != CALLSIGN_DONE) {
         return result;
     }
-    if (!file_sync(fd) || rename(part, r->o->name) != 0 || !sync_folder(r->o->name)) {
+    if (!file_sync(fd) || rename(part, r->o->name) != 0 || !sync_parent(r->o->name)) {
         return command_fail_here(r, r->o->name, strerror(errno));
     }
     return command_finish(r, "saved %" PRIu64 " names at revision %" PRIu64 ", %" PRIu64 " bytes",
@@ -233,9 +243,12 @@ static void remove_old(const char *dir, int dir_fd, const char *newest, uint64_t
 
     for (int i = scandir(dir, &found, is_of_series, alphasort); i > 0; i--) {
         const char *name = found[i - 1]->d_name;
+        const bool is_newest = strcmp(name, newest) == 0;
+        const bool is_complete = fnmatch(SERIES, name, 0) == 0;
 
-        if (strcmp(name, newest) != 0 && (fnmatch(SERIES, name, 0) != 0 || ++kept > keep) &&
-            unlinkat(dir_fd, name, 0) != 0) {
+        if (!is_newest && is_complete && kept < keep) {
+            kept++;
+        } else if (!is_newest && unlinkat(dir_fd, name, 0) != 0) {
             command_warn("an old backup cannot be removed", strerror(errno));
         }
         free(found[i - 1]);
@@ -284,7 +297,10 @@ enum callsign_result command_snapshot_save(struct command_state *r)
     if (strcmp(r->o->name, "-") != 0) {
         return save_file(r);
     }
-    return r->o->with_credentials ? print_verified(r) : fetch(r, &out);
+    if (r->o->with_credentials) {
+        return print_verified(r);
+    }
+    return fetch(r, &out);
 }
 
 /* --- restore --------------------------------------------------------------------------- */
@@ -301,7 +317,10 @@ static size_t on_source(void *data, char *bytes, size_t n)
     ssize_t got;
 
     if (bytes == NULL) {
-        return lseek(in->fd, 0, SEEK_SET) == 0 ? 0 : SIZE_MAX;
+        if (lseek(in->fd, 0, SEEK_SET) != 0) {
+            return SIZE_MAX;
+        }
+        return 0;
     }
     do {
         got = read(in->fd, bytes, n);
@@ -314,8 +333,8 @@ static size_t on_source(void *data, char *bytes, size_t n)
     return (size_t)got;
 }
 
-/* As callsign_restore(), whose struct cannot grow. */
-static void restore_above(struct command_state *r, const struct callsign_restore *wish)
+/* Like callsign_restore(), but with --above. The ABI allows no new field in its struct. */
+static void restore_above(struct command_state *r, const struct callsign_restore *request)
 {
     struct call call;
 
@@ -325,16 +344,18 @@ static void restore_above(struct command_state *r, const struct callsign_restore
     }
     call_hold(&call, r->c->timeout_ms);
     call_put_number(call.target, "/api/snapshot?above=", r->o->above);
-    text_put_string(call.target, wish->replace ? "&replace=true" : "");
-    call.request.http.source = wish->source;
-    call.request.http.source_bytes = wish->bytes;
-    call.request.http.data = wish->data;
+    if (request->replace) {
+        text_put_string(call.target, "&replace=true");
+    }
+    call.request.http.source = request->source;
+    call.request.http.source_bytes = request->bytes;
+    call.request.http.data = request->data;
     (void)call_send(&call, "PUT", TRANSPORT_KEYED, NULL, NULL);
     (void)call_end(&call);
 }
 
-/* A restored revision is the time in microseconds (http/restore_floor.h). Otherwise it may not
- * be above those of a lost cluster, or the next restore may not be above it. */
+/* Warns if the restored revision is far from the time in microseconds (http/restore_floor.h). A
+ * lower one may repeat revisions of a lost cluster; a later restore may not exceed a higher one. */
 static void compare_with_clock(const struct command_state *r)
 {
     const int64_t ahead_s = (int64_t)(r->answer.revision / US_PER_S) - time(NULL);
@@ -353,14 +374,14 @@ static enum callsign_result send_file(struct command_state *r, int fd,
                                       const struct backup_file *file)
 {
     struct backup_source in = {.fd = fd, .progress = &r->progress};
-    const struct callsign_restore wish = {
+    const struct callsign_restore request = {
         .source = on_source, .data = &in, .bytes = file->bytes, .replace = r->o->replace};
 
     progress_begin(&r->progress, "bytes sent", r->form != PRINT_JSON);
     if (r->o->above != 0) {
-        restore_above(r, &wish);
+        restore_above(r, &request);
     } else {
-        (void)callsign_restore(r->c, &wish, &r->answer);
+        (void)callsign_restore(r->c, &request, &r->answer);
     }
     progress_end(&r->progress);
     if (in.failure != 0) {
@@ -369,9 +390,13 @@ static enum callsign_result send_file(struct command_state *r, int fd,
     if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
     }
-    (void)printf(r->form == PRINT_JSON ? "{\"revision\":%" PRIu64 ",\"names\":%" PRIu64 "}\n"
-                                       : "revision\t%" PRIu64 "\nnames\t%" PRIu64 "\n",
-                 r->answer.revision, file->names);
+    if (r->form == PRINT_JSON) {
+        (void)printf("{\"revision\":%" PRIu64 ",\"names\":%" PRIu64 "}\n", r->answer.revision,
+                     file->names);
+    } else {
+        (void)printf("revision\t%" PRIu64 "\nnames\t%" PRIu64 "\n", r->answer.revision,
+                     file->names);
+    }
     compare_with_clock(r);
     return CALLSIGN_DONE;
 }
@@ -387,8 +412,11 @@ enum callsign_result command_snapshot_restore(struct command_state *r)
     if (fd < 0) {
         return command_fail_here(r, r->o->name, strerror(errno));
     }
-    result = backup_file_read(fd, &file, why, sizeof(why)) ? send_file(r, fd, &file)
-                                                           : command_fail_here(r, r->o->name, why);
+    if (backup_file_read(fd, &file, why, sizeof(why))) {
+        result = send_file(r, fd, &file);
+    } else {
+        result = command_fail_here(r, r->o->name, why);
+    }
     (void)close(fd);
     return result;
 }
@@ -408,25 +436,29 @@ static void format_when(uint64_t ms, char ret_when[WHEN_MAX])
 
 static void print_file(const struct command_state *r, const struct backup_file *f)
 {
-    const bool founded = f->identity[0] != '\0';
+    const bool has_identity = f->identity[0] != '\0';
     char when[WHEN_MAX];
 
     format_when(f->log_time_ms, when);
     if (r->form == PRINT_JSON) {
+        char identity[sizeof(f->identity) + 2] = "null";
+
+        if (has_identity) {
+            (void)snprintf(identity, sizeof(identity), "\"%s\"", f->identity);
+        }
         (void)printf("{\"revision\":%" PRIu64 ",\"last_change\":\"%s\",\"names\":%" PRIu64
                      ",\"nodes\":%" PRIu64 ",\"claims\":%" PRIu64 ",\"keys\":%" PRIu64
-                     ",\"digest\":\"%016" PRIx64 "\",\"bytes\":%" PRIu64 ",\"identity\":%s%s%s"
+                     ",\"digest\":\"%016" PRIx64 "\",\"bytes\":%" PRIu64 ",\"identity\":%s"
                      ",\"level\":%" PRIu64 ",\"credentials\":%s}\n",
                      f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
-                     founded ? "\"" : "", founded ? f->identity : "null", founded ? "\"" : "",
-                     f->level, f->has_credentials ? "true" : "false");
+                     identity, f->level, f->has_credentials ? "true" : "false");
         return;
     }
     (void)printf("revision\t%" PRIu64 "\nlast change\t%s\nnames\t%" PRIu64 "\nnodes\t%" PRIu64
                  "\nclaims\t%" PRIu64 "\nkeys\t%" PRIu64 "\ndigest\t%016" PRIx64 "\nbytes\t%" PRIu64
                  "\nidentity\t%s\nlevel\t%" PRIu64 "\ncredentials\t%s\n",
                  f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
-                 founded ? f->identity : "-", f->level, f->has_credentials ? "yes" : "no");
+                 has_identity ? f->identity : "-", f->level, f->has_credentials ? "yes" : "no");
 }
 
 enum callsign_result command_snapshot_inspect(struct command_state *r)

@@ -28,8 +28,10 @@ struct command_state {
 enum callsign_result command_fail(const struct command_state *r);
 /* The same for a local failure, such as a file that cannot be written. */
 enum callsign_result command_fail_here(struct command_state *r, const char *what, const char *why);
-/* Prints a message while the command goes on; `why` may be empty. It is left out if the reader of
- * standard error is stuck: waiting could cost a lease. */
+/* Prints the failure, if there is one, and returns the result. */
+enum callsign_result command_finish_quietly(const struct command_state *r);
+/* Prints a warning; `why` may be empty. The warning is dropped if standard error would block,
+ * because waiting could let a lease expire. */
 void command_warn(const char *what, const char *why);
 /* Prints the entry, or the failure. `done` is what a terminal shows below the entry; NULL: nothing.
  */
@@ -55,7 +57,7 @@ bool command_change(struct command_state *r, const char *method, const char *pat
 void command_free_body(struct command_body *body);
 /* Prints the member "warning" of the response, if it has one, on standard error. */
 void command_pass_warning(const struct command_body *body);
-/* Fails because the answer is not what it should be. */
+/* Sets r->answer to a failure, for a malformed response. */
 void command_refuse_body(struct command_state *r);
 
 /* Gets a page of a list. May fail by changing r->answer, which ends the list. */

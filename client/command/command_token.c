@@ -68,7 +68,10 @@ static bool make_secret(struct command_state *r, const char *path, struct text_b
 
     *ret_secret = (struct command_secret){.text = ""};
     if (r->o->expires_s != 0) {
-        call_put_number(request, request->len > 1 ? ",\"ttl_s\":" : "\"ttl_s\":", r->o->expires_s);
+        if (request->len > 1) {
+            text_put_string(request, ",");
+        }
+        call_put_number(request, "\"ttl_s\":", r->o->expires_s);
     }
     text_put_string(request, "}");
     if (command_change(r, "POST", path, text_string(request), &body)) {
@@ -103,7 +106,7 @@ enum callsign_result command_member_invite(struct command_state *r)
         }
         (void)printf("callsignd join %s --address HOST\n", secret.text);
     }
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }
 
 static void print_invitations(struct command_state *r, const struct command_body *page, bool first)
@@ -178,7 +181,7 @@ enum callsign_result command_token_create(struct command_state *r)
     if (make_secret(r, "/api/tokens", &request, "token", &secret)) {
         (void)printf("%s\n", secret.text);
     }
-    return r->answer.result == CALLSIGN_DONE ? CALLSIGN_DONE : command_fail(r);
+    return command_finish_quietly(r);
 }
 
 static void print_tokens(struct command_state *r, const struct command_body *page, bool first)
@@ -194,17 +197,16 @@ static void print_tokens(struct command_state *r, const struct command_body *pag
 
 enum callsign_result command_token_list(struct command_state *r)
 {
-    /* Less than a print_table. */
-    return command_fetch_list(r, "/api/tokens?limit=100", "tokens", print_tokens) == CALLSIGN_DONE
-               ? CALLSIGN_DONE
-               : command_fail(r);
+    /* A page must fit into a print_table. */
+    (void)command_fetch_list(r, "/api/tokens?limit=100", "tokens", print_tokens);
+    return command_finish_quietly(r);
 }
 
 enum callsign_result command_token_revoke(struct command_state *r)
 {
     struct text_buf path;
 
-    /* The path is logged. */
+    /* Refuse the secret token itself as the argument, because request paths are logged. */
     if (strncmp(r->o->name, "callsign_", strlen("callsign_")) == 0 &&
         strlen(r->o->name) >= TOKEN_TEXT_MIN) {
         (void)call_finish(

@@ -8,12 +8,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 enum { PROCESSES_MIN = 256, STAT_BYTES = 256 };
 
-/* With the ids of /proc. */
+/* The ids are those in /proc, which may belong to an outer PID namespace. */
 struct process {
     pid_t pid;
     pid_t parent;
@@ -24,14 +25,14 @@ struct process_table {
     DIR *proc;
     pid_t self;
     struct process *at; /* by rising id */
-    size_t count, room;
+    size_t count, capacity;
 };
 
 /* The parent in a file /proc/PID/stat; 0: the process has ended. The name before it may have any
  * characters. */
-static pid_t read_parent(int folder, const char *path)
+static pid_t read_parent(int dir_fd, const char *path)
 {
-    const int fd = openat(folder, path, O_RDONLY | O_CLOEXEC);
+    const int fd = openat(dir_fd, path, O_RDONLY | O_CLOEXEC);
     char text[STAT_BYTES];
     const char *name_end;
     ssize_t n;
@@ -41,7 +42,7 @@ static pid_t read_parent(int folder, const char *path)
     }
     n = read(fd, text, sizeof(text) - 1);
     (void)close(fd);
-    text[n > 0 ? n : 0] = '\0';
+    text[MAX(n, 0)] = '\0';
     name_end = strrchr(text, ')');
     if (name_end == NULL || strlen(name_end) < sizeof(") S 1") - 1) {
         return 0;
@@ -53,15 +54,15 @@ static bool add_process(struct process_table *t, pid_t pid)
 {
     char path[32];
 
-    if (t->count == t->room) {
-        const size_t room = t->room > 0 ? 2 * t->room : PROCESSES_MIN;
-        struct process *at = realloc(t->at, room * sizeof(*at));
+    if (t->count == t->capacity) {
+        const size_t capacity = t->capacity > 0 ? 2 * t->capacity : PROCESSES_MIN;
+        struct process *at = realloc(t->at, capacity * sizeof(*at));
 
         if (at == NULL) {
             return false;
         }
         t->at = at;
-        t->room = room;
+        t->capacity = capacity;
     }
     (void)snprintf(path, sizeof(path), "%d/stat", (int)pid);
     t->at[t->count++] = (struct process){.pid = pid, .parent = read_parent(dirfd(t->proc), path)};
@@ -117,24 +118,24 @@ static void mark_descendants(struct process_table *t)
     }
 }
 
-/* The folder stands for one process, even if its id is used again. False: it is not permitted. */
+/* Signals through /proc/PID, which is safe even if the pid is reused. False: permission denied. */
 static bool signal_one(const struct process_table *t, pid_t pid, int number)
 {
     char name[16];
     bool denied = false;
-    int folder;
+    int dir_fd;
 
     (void)snprintf(name, sizeof(name), "%d", (int)pid);
-    folder = openat(dirfd(t->proc), name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0) {
+    dir_fd = openat(dirfd(t->proc), name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) {
         return true;
     }
     /* Linux before 5.1, and some filters of system calls, permit only kill(). */
-    if (is_in_family(t, read_parent(folder, "stat")) &&
-        syscall(SYS_pidfd_send_signal, folder, number, NULL, 0) != 0 && errno != ESRCH) {
+    if (is_in_family(t, read_parent(dir_fd, "stat")) &&
+        syscall(SYS_pidfd_send_signal, dir_fd, number, NULL, 0) != 0 && errno != ESRCH) {
         denied = t->self != getpid() || (kill(pid, number) != 0 && errno == EPERM);
     }
-    (void)close(folder);
+    (void)close(dir_fd);
     return !denied;
 }
 

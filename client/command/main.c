@@ -76,7 +76,7 @@ static void warn_of_http(const struct callsign_config *config)
     }
 }
 
-/* `node keep` prints the events of its keeper, which say more. */
+/* Skips troubles of the keeper: `node keep` prints its events, which have more detail. */
 static void on_trouble(void *data, const struct callsign_trouble *trouble)
 {
     if (trouble->source != CALLSIGN_TROUBLE_KEEPER) {
@@ -84,11 +84,20 @@ static void on_trouble(void *data, const struct callsign_trouble *trouble)
     }
 }
 
+static enum print_form choose_form(const struct options *o)
+{
+    if (o->json) {
+        return PRINT_JSON;
+    }
+    if (isatty(STDOUT_FILENO) != 0) {
+        return PRINT_TABLE;
+    }
+    return PRINT_PLAIN;
+}
+
 static int run(const struct options *o)
 {
-    enum print_form form = o->json                      ? PRINT_JSON
-                           : isatty(STDOUT_FILENO) != 0 ? PRINT_TABLE
-                                                        : PRINT_PLAIN;
+    const enum print_form form = choose_form(o);
     struct callsign_config config = {.size = sizeof(config),
                                      .endpoints = o->endpoints,
                                      .endpoints_count = o->endpoints_count,
@@ -114,7 +123,9 @@ static int run(const struct options *o)
             return CALLSIGN_INVALID;
         }
         config.token = token;
-        config.token_file = is_regular(o->token_file) ? o->token_file : NULL;
+        if (is_regular(o->token_file)) {
+            config.token_file = o->token_file;
+        }
     }
     result = callsign_new(&config, why, &c);
     if (result != CALLSIGN_DONE) {
@@ -144,13 +155,18 @@ static bool has_no_reader(void)
  * so this must not end like a command that changed nothing. */
 static int flush(int status, bool has_written)
 {
-    if ((fflush(stdout) == 0 && ferror(stdout) == 0) || status != CALLSIGN_DONE ||
-        has_no_reader()) {
+    if (fflush(stdout) == 0 && ferror(stdout) == 0) {
         return status;
     }
-    perror(has_written ? "callsign: the change was made, but not printed: standard output"
-                       : "callsign: standard output");
-    return has_written ? CALLSIGN_UNKNOWN : CALLSIGN_FAILED;
+    if (status != CALLSIGN_DONE || has_no_reader()) {
+        return status;
+    }
+    if (has_written) {
+        perror("callsign: the change was made, but not printed: standard output");
+        return CALLSIGN_UNKNOWN;
+    }
+    perror("callsign: standard output");
+    return CALLSIGN_FAILED;
 }
 
 static void on_end(int number)
@@ -191,7 +207,8 @@ int main(int argc, char **argv)
     }
     action = options_parse(argc, argv, &options, why);
     if (action == OPTIONS_RUN && options.command == OPTIONS_SANDBOX) {
-        (void)snprintf(why, sizeof(why), "the options of sandbox must follow that word");
+        (void)snprintf(why, sizeof(why),
+                       "the options of sandbox must come after the word 'sandbox'");
         action = OPTIONS_USAGE;
     }
     if (action == OPTIONS_RUN && !settings_complete(&options, why)) {

@@ -21,7 +21,7 @@ enum {
 /* Bits of the commands that take an option. */
 #define ON(command) OPTIONS_BIT(OPTIONS_##command)
 
-/* Options may be shortened. These were unique in a release, and keep their meaning. */
+/* Abbreviations that were unambiguous in an earlier release, and must keep their meaning. */
 static const struct {
     const char *name;
     const char *meant;
@@ -52,7 +52,8 @@ static void fill_long_options(struct option *longs)
         for (int s = 0; s < SHORTENED_N; s++) {
             if (strcmp(shortened[s].meant, options_specs[i].name) == 0) {
                 *next = longs[i];
-                next++->name = shortened[s].name;
+                next->name = shortened[s].name;
+                next++;
             }
         }
     }
@@ -110,7 +111,9 @@ __attribute__((format(printf, 2, 3))) static enum options_action wrong(char *ret
     (void)vsnprintf(ret_why, OPTIONS_WHY_MAX, format, args);
     va_end(args);
     for (char *c = ret_why; *c != '\0'; c++) {
-        *c = *c == '\n' ? ' ' : *c; /* from the texts of --help */
+        if (*c == '\n') {
+            *c = ' '; /* quoted help texts have line breaks */
+        }
     }
     redact_tokens(ret_why);
     return OPTIONS_USAGE;
@@ -174,6 +177,22 @@ static enum options_action parse_numbers(char **words, struct options *o, char *
     return OPTIONS_RUN;
 }
 
+static enum options_action wrong_argument_count(const struct options_command_spec *spec,
+                                                char *ret_why)
+{
+    const char *takes = "these arguments: ";
+
+    if (spec->count_max == 0) {
+        takes = "no arguments";
+    } else if (spec->count_max == spec->count_min) {
+        takes = "exactly these arguments: ";
+    }
+    if (spec->sub == NULL) {
+        return wrong(ret_why, "%s takes %s%s", spec->name, takes, spec->arguments);
+    }
+    return wrong(ret_why, "%s %s takes %s%s", spec->name, spec->sub, takes, spec->arguments);
+}
+
 /* Parses the command and its arguments. */
 static enum options_action parse_words(int count, char **words, struct options *o, char *ret_why)
 {
@@ -187,12 +206,7 @@ static enum options_action parse_words(int count, char **words, struct options *
     count -= used;
     words += used;
     if (count < spec->count_min || count > spec->count_max) {
-        return wrong(ret_why, "%s%s%s takes %s%s", spec->name, spec->sub != NULL ? " " : "",
-                     spec->sub != NULL ? spec->sub : "",
-                     spec->count_max == 0                 ? "no arguments"
-                     : spec->count_max == spec->count_min ? "exactly these arguments: "
-                                                          : "these arguments: ",
-                     spec->arguments);
+        return wrong_argument_count(spec, ret_why);
     }
     o->names = words;
     o->names_count = count;
@@ -204,7 +218,7 @@ static enum options_action parse_words(int count, char **words, struct options *
     return parse_numbers(words, o, ret_why);
 }
 
-/* Checks --incarnation, which is about the node of the process that changes. */
+/* Checks that the value of --incarnation fits the command. */
 static enum options_action check_incarnation(const struct options *o, char *ret_why)
 {
     const bool begins = o->incarnation == CALLSIGN_INCARNATION_NEW;
@@ -345,12 +359,15 @@ static enum options_action parse_options(int argc, char **argv, struct options *
     return OPTIONS_RUN;
 }
 
-/* Whether an operation of a batch takes the option: only those of a write that are not about
- * sending it. A get in a batch takes the conditions of a remove. */
+/* Whether an operation in a batch accepts the option. It accepts the options of put or remove, but
+ * not the global ones. A get in a batch accepts the conditions of a remove. */
 static bool is_of_op(const struct options_spec *spec, enum options_command command)
 {
-    uint64_t commands = command == OPTIONS_GET ? ON(GET) | ON(REMOVE) : OPTIONS_BIT(command);
+    uint64_t commands = OPTIONS_BIT(command);
 
+    if (command == OPTIONS_GET) {
+        commands |= ON(REMOVE);
+    }
     return spec->commands != OPTIONS_COMMANDS_ALL &&
            (spec->commands & (ON(PUT) | ON(REMOVE))) != 0 && (spec->commands & commands) != 0;
 }
@@ -413,9 +430,13 @@ static uint64_t find_named(int count, char **words)
 static enum options_action parse_help(int argc, char **argv, struct options *o, char *ret_why)
 {
     bool by_option = o->command != OPTIONS_HELP_COMMAND;
-    int count = by_option ? argc - 1 : o->names_count;
-    char **words = by_option ? argv + 1 : o->names;
+    int count = o->names_count;
+    char **words = o->names;
 
+    if (by_option) {
+        count = argc - 1;
+        words = argv + 1;
+    }
     o->shown = find_named(count, words);
     if (!by_option && count > 0 && o->shown == 0) {
         return no_command(count, words, ret_why);
@@ -423,15 +444,18 @@ static enum options_action parse_help(int argc, char **argv, struct options *o, 
     for (; o->shown == 0 && count > 0; count--) {
         o->shown = find_named(count, words++);
     }
-    o->shown = o->shown != 0 ? o->shown : OPTIONS_COMMANDS_ALL;
+    if (o->shown == 0) {
+        o->shown = OPTIONS_COMMANDS_ALL;
+    }
     return OPTIONS_HELP;
 }
 
 static uint32_t default_timeout(enum options_command command)
 {
-    return command == OPTIONS_SNAPSHOT_SAVE || command == OPTIONS_SNAPSHOT_RESTORE
-               ? SAVE_TIMEOUT_DEFAULT_MS
-               : TIMEOUT_DEFAULT_MS;
+    if (command == OPTIONS_SNAPSHOT_SAVE || command == OPTIONS_SNAPSHOT_RESTORE) {
+        return SAVE_TIMEOUT_DEFAULT_MS;
+    }
+    return TIMEOUT_DEFAULT_MS;
 }
 
 enum options_action options_parse(int argc, char **argv, struct options *ret_options, char *ret_why)
@@ -451,11 +475,13 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
     if (action == OPTIONS_HELP || (action == OPTIONS_RUN && o->command == OPTIONS_HELP_COMMAND)) {
         return parse_help(argc, argv, o, ret_why);
     }
-    o->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : default_timeout(o->command);
+    if (o->timeout_ms == 0) {
+        o->timeout_ms = default_timeout(o->command);
+    }
     return action;
 }
 
-/* Reads the value of an option that takes none: yes or no. */
+/* Parses a boolean setting, such as yes or no. */
 static bool read_switch(const char *value, bool *ret_on)
 {
     static const struct {
@@ -491,10 +517,14 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
         spec++;
     }
     if (spec == end || !is_setting(spec)) {
-        (void)wrong(ret_why, "there is no setting '%.200s': %s", name,
-                    spec < end        ? "it is only for the command line"
-                    : similar != NULL ? similar
-                                      : "callsign(1) lists them");
+        const char *hint = "callsign(1) lists them";
+
+        if (spec < end) {
+            hint = "it is only for the command line";
+        } else if (similar != NULL) {
+            hint = similar;
+        }
+        (void)wrong(ret_why, "there is no setting '%.200s': %s", name, hint);
         return false;
     }
     if ((o->given & OPTIONS_BIT(spec - options_specs)) != 0) {

@@ -169,7 +169,7 @@ struct options {
     bool has_node;
     bool unleased;
     const char *address; /* of a node; NULL: none */
-    /* Of a node: a name and a text for each, then NULL. */
+                         /* The attributes of a node: pairs of name and value, followed by NULL. */
     const char *attributes[2 * OPTIONS_ATTRIBUTES_MAX + 1];
     unsigned attributes_count;
     uint64_t incarnation; /* of a node, or CALLSIGN_INCARNATION_NEW; 0: any */

@@ -7,8 +7,8 @@ enum { HELP_COLUMN = 32 };
 
 #define NODE_RUNS (OPTIONS_BIT(OPTIONS_NODE_UP) | OPTIONS_BIT(OPTIONS_NODE_KEEP))
 
-/* For help that is only about these commands, instead of the text in options_specs, which is about
- * all that have the option. */
+/* Help texts for specific commands. They replace the general text in options_specs when the help
+ * covers only these commands. */
 static const struct own_help {
     uint64_t commands;
     const char *option;
@@ -41,23 +41,30 @@ static const char *help_of(const struct options_spec *spec, uint64_t commands)
 static void print_spec(FILE *out, const struct options_spec *spec, uint64_t commands)
 {
     const char *line = help_of(spec, commands);
-    int column = fprintf(out, "  --%s%s%s", spec->name, spec->argument != NULL ? " " : "",
-                         spec->argument != NULL ? spec->argument : "");
+    int column = fprintf(out, "  --%s", spec->name);
 
+    if (spec->argument != NULL) {
+        column += fprintf(out, " %s", spec->argument);
+    }
     while (line != NULL) {
-        const char *end = strchr(line, '\n');
-        int len = (int)(end != NULL ? end - line : (long)strlen(line));
+        const int len = (int)strcspn(line, "\n");
 
         (void)fprintf(out, "%*s%.*s\n", HELP_COLUMN - column, "", len, line);
-        line = end != NULL ? end + 1 : NULL;
+        if (line[len] == '\0') {
+            break;
+        }
+        line += len + 1;
         column = 0;
     }
 }
 
-static void print_command_name(FILE *out, const struct options_command_spec *spec)
+/* Returns the number of columns printed. */
+static int print_command_name(FILE *out, const struct options_command_spec *spec)
 {
-    (void)fprintf(out, "%s%s%s", spec->name, spec->sub != NULL ? " " : "",
-                  spec->sub != NULL ? spec->sub : "");
+    if (spec->sub == NULL) {
+        return fprintf(out, "%s", spec->name);
+    }
+    return fprintf(out, "%s %s", spec->name, spec->sub);
 }
 
 /* Prints "Options of put, node up:", or "Options of every command:". */
@@ -72,7 +79,7 @@ static void print_heading(FILE *out, uint64_t commands)
     for (int i = 0; commands != OPTIONS_COMMANDS_ALL && i < OPTIONS_COMMANDS_N; i++) {
         if ((commands & OPTIONS_BIT(i)) != 0) {
             (void)fputs(comma, out);
-            print_command_name(out, &options_commands[i]);
+            (void)print_command_name(out, &options_commands[i]);
             comma = ", ";
         }
     }
@@ -84,11 +91,13 @@ static void print_commands(FILE *out)
 {
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
         const struct options_command_spec *spec = &options_commands[i];
-        int column = fprintf(out, "  %s%s%s %s", spec->name, spec->sub != NULL ? " " : "",
-                             spec->sub != NULL ? spec->sub : "", spec->arguments);
+        int column = fprintf(out, "  ");
 
+        column += print_command_name(out, spec);
+        column += fprintf(out, " %s", spec->arguments);
         if (column > HELP_COLUMN - 2) {
-            column = fprintf(out, "\n") - 1;
+            (void)fputc('\n', out);
+            column = 0;
         }
         (void)fprintf(out, "%*s%s\n", HELP_COLUMN - column, "", spec->help);
     }
@@ -104,7 +113,7 @@ static void print_usage(FILE *out, uint64_t commands)
 
         if ((commands & OPTIONS_BIT(i)) != 0) {
             (void)fprintf(out, "%6s callsign ", before);
-            print_command_name(out, spec);
+            (void)print_command_name(out, spec);
             (void)fprintf(out, " [OPTION]...%s%s\n           %s\n",
                           spec->arguments[0] != '\0' ? " " : "", spec->arguments, spec->help);
             before = "";
@@ -112,8 +121,8 @@ static void print_usage(FILE *out, uint64_t commands)
     }
 }
 
-/* Prints the options under headings that name those of `commands` which take them. Those of every
- * command are only in the help of all. */
+/* Prints the options of `commands`, grouped by the commands that accept them. Global options appear
+ * only in the full help. */
 static void print_options(FILE *out, uint64_t commands)
 {
     const uint64_t all = OPTIONS_COMMANDS_ALL;

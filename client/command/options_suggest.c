@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "client/command/options.h"
 
@@ -57,11 +58,6 @@ static const struct other_word other_options[] = {
     {"output", "json"},     {"format", "json"},        {NULL, NULL},
 };
 
-static unsigned min(unsigned a, unsigned b)
-{
-    return a < b ? a : b;
-}
-
 /* Users of Redis may write capital letters. */
 static bool is_letter(char typed, char name)
 {
@@ -79,15 +75,21 @@ static unsigned count_edits(const char *from, size_t from_len, const char *to)
     }
     for (unsigned i = 0; i <= from_len; i++) {
         for (unsigned k = 0; k <= to_len; k++) {
+            unsigned replaced;
+
             if (i == 0 || k == 0) {
                 rows[i][k] = i + k;
                 continue;
             }
-            rows[i][k] = min(min(rows[i - 1][k], rows[i][k - 1]) + 1,
-                             rows[i - 1][k - 1] + !is_letter(from[i - 1], to[k - 1]));
+            replaced = rows[i - 1][k - 1];
+            if (!is_letter(from[i - 1], to[k - 1])) {
+                replaced++;
+            }
+            rows[i][k] = MIN(rows[i - 1][k], rows[i][k - 1]) + 1;
+            rows[i][k] = MIN(rows[i][k], replaced);
             if (i > 1 && k > 1 && is_letter(from[i - 1], to[k - 2]) &&
                 is_letter(from[i - 2], to[k - 1])) {
-                rows[i][k] = min(rows[i][k], rows[i - 2][k - 2] + 1);
+                rows[i][k] = MIN(rows[i][k], rows[i - 2][k - 2] + 1);
             }
         }
     }

@@ -154,7 +154,9 @@ static bool set_attribute(struct options *o, char *value)
     }
     o->attributes[2 * i] = value;
     o->attributes[2 * i + 1] = equals + 1;
-    o->attributes_count += i == o->attributes_count;
+    if (i == o->attributes_count) {
+        o->attributes_count++;
+    }
     return true;
 }
 
@@ -176,8 +178,8 @@ static bool set_at_least(struct options *o, char *value)
     return to_u64(value, &o->at_least);
 }
 
-/* One or several, with commas or blanks between them. A port alone is refused: 8101 would be the
- * address 0.0.31.165. */
+/* Parses endpoints separated by commas or blanks. A port alone is refused, because 8101 would mean
+ * the address 0.0.31.165. */
 static bool set_endpoint(struct options *o, char *value)
 {
     size_t before = o->endpoints_count;
@@ -264,9 +266,12 @@ static bool set_ttl(struct options *o, char *value)
 static bool to_s(const char *value, uint64_t *ret_s)
 {
     const size_t len = strspn(value, "0123456789");
-    const uint64_t unit_s = strcmp(value + len, "d") == 0 ? 86400 : ms_of_unit(value + len) / 1000;
+    uint64_t unit_s = ms_of_unit(value + len) / 1000;
     uint64_t count;
 
+    if (strcmp(value + len, "d") == 0) {
+        unit_s = 86400;
+    }
     if (!decimal_parse(value, len, &count) || count > UINT32_MAX || unit_s == 0) {
         return false;
     }

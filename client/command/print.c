@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdbool.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/call.h"
 #include "client/callsign.h"
@@ -38,10 +39,13 @@ void print_foreign_json(FILE *out, const char *json)
 
     while (left > 0) {
         const size_t sequence = utf8_sequence(json, left);
-        const size_t n = sequence > 0 ? sequence : 1;
-        const uint32_t code_point = sequence > 0 ? utf8_decode(json, n) : 0;
+        const size_t n = MAX(sequence, (size_t)1);
+        uint32_t code_point = 0;
 
-        /* These can only be inside a string. */
+        if (sequence > 0) {
+            code_point = utf8_decode(json, n);
+        }
+        /* In valid JSON, these characters occur only in strings, where escapes are allowed. */
         if (code_point >= 0x7f && utf8_is_control(code_point)) {
             (void)fprintf(out, "\\u%04x", (unsigned)code_point);
         } else {
@@ -62,7 +66,7 @@ void print_visible(FILE *out, const char *message)
     text_fini(&t);
 }
 
-/* Without the brace at the end. */
+/* Appends an entry as a JSON object, without the closing brace. */
 static void put_entry_members(struct text_buf *t, const struct callsign_entry *e)
 {
     call_put_number(t, "{\"node_id\":", e->node_id);
@@ -102,7 +106,7 @@ struct print_row {
     char cells[CELLS_N][24];
     const char *color; /* of the first cell */
     const char *name;
-    const struct callsign_node_info *node; /* printed behind the name; NULL: it is not */
+    const struct callsign_node_info *node; /* printed after the name, unless NULL */
 };
 
 static const char *const entry_headings[CELLS_N] = {"NODE", "PROCESS", "REVISION", "ENV"};
@@ -116,13 +120,21 @@ static void put_headings(FILE *out, enum print_form form, const struct print_row
     if (form == PRINT_PLAIN && !headers) {
         return;
     }
-    (void)fputs(bold ? BOLD : "", out);
+    if (bold) {
+        (void)fputs(BOLD, out);
+    }
     for (unsigned c = 0; c < CELLS_N; c++) {
         (void)fprintf(out, "%-*s%s", rows->widths[c], row->headings[c],
                       form == PRINT_TABLE ? "  " : "\t");
     }
-    (void)fprintf(out, "NAME%s%s\n", row->node != NULL ? "\tADDRESS\tATTRIBUTES" : "",
-                  bold ? NORMAL : "");
+    (void)fputs("NAME", out);
+    if (row->node != NULL) {
+        (void)fputs("\tADDRESS\tATTRIBUTES", out);
+    }
+    if (bold) {
+        (void)fputs(NORMAL, out);
+    }
+    (void)fputc('\n', out);
 }
 
 /* Prints each attribute after `before`. */
@@ -147,17 +159,19 @@ static void put_row(FILE *out, enum print_form form, struct print_rows *rows,
         int heading = (int)strlen(row->headings[c]);
         int cell = (int)strlen(row->cells[c]);
 
-        cell = cell > heading ? cell : heading;
-        rows->widths[c] = cell > rows->widths[c] ? cell : rows->widths[c];
+        cell = MAX(cell, heading);
+        rows->widths[c] = MAX(cell, rows->widths[c]);
     }
     if (!rows->begun) {
         put_headings(out, form, rows, row);
         rows->begun = true;
     }
     for (unsigned c = 0; c < CELLS_N; c++) {
-        (void)fputs(c == 0 && colored ? row->color : "", out);
-        (void)fputs(row->cells[c], out);
-        (void)fputs(c == 0 && colored ? NORMAL : "", out);
+        if (c == 0 && colored) {
+            (void)fprintf(out, "%s%s" NORMAL, row->color, row->cells[c]);
+        } else {
+            (void)fputs(row->cells[c], out);
+        }
         if (form == PRINT_TABLE) {
             (void)fprintf(out, "%*s", rows->widths[c] - (int)strlen(row->cells[c]) + 2, "");
         } else {
@@ -232,7 +246,9 @@ static void print_location_json(FILE *out, const struct callsign_entry *entry,
     text_put_json(&t, node->address);
     text_put_string(&t, ",\"attributes\":{");
     for (const char *at = node->attributes; at[0] != '\0'; at += strlen(at) + 1) {
-        text_put_string(&t, at != node->attributes ? "," : "");
+        if (at != node->attributes) {
+            text_put_string(&t, ",");
+        }
         text_put_json(&t, at);
         at += strlen(at) + 1;
         text_put_string(&t, ":");
@@ -368,12 +384,14 @@ void print_event(FILE *out, enum print_form form, struct print_rows *rows,
     struct print_row row = {.headings = headings,
                             .cells = {"", "", "-", "-"},
                             .color = kinds[e->kind].color,
-                            .name = has_owner || e->kind == CALLSIGN_EVENT_REMOVE ? e->entry.name
-                                                                                  : "-"};
+                            .name = "-"};
 
     if (form == PRINT_JSON) {
         print_event_json(out, e);
         return;
+    }
+    if (has_owner || e->kind == CALLSIGN_EVENT_REMOVE) {
+        row.name = e->entry.name;
     }
     if (form == PRINT_TABLE) {
         rows->widths[0] = (int)strlen("disconnected");
@@ -417,10 +435,11 @@ void print_members(FILE *out, enum print_form form, const struct callsign_cluste
         print_table_number(&t, 0, true, m->id);
         print_table_text(&t, 1, m->role);
         print_table_text(&t, 2, m->leader ? "yes" : "no");
-        print_table_text(&t, 3,
-                         m->id == cluster->replica_id ? "self"
-                         : m->connected               ? "yes"
-                                                      : "no");
+        if (m->id == cluster->replica_id) {
+            print_table_text(&t, 3, "self");
+        } else {
+            print_table_text(&t, 3, m->connected ? "yes" : "no");
+        }
         print_table_number(&t, 4, m->lag_known, m->lag);
         print_table_text(&t, 5, m->peer_address);
         print_table_text(&t, 6, m->http_address);
@@ -437,21 +456,35 @@ void print_members(FILE *out, enum print_form form, const struct callsign_cluste
 
 void print_health(FILE *out, const struct callsign_cluster *cluster)
 {
-    const char *color = strcmp(cluster->health, "ok") == 0         ? GREEN
-                        : strcmp(cluster->health, "degraded") == 0 ? YELLOW
-                                                                   : RED;
+    const char *color = RED;
 
-    (void)fprintf(out, "%s", colors ? color : "");
+    if (strcmp(cluster->health, "ok") == 0) {
+        color = GREEN;
+    } else if (strcmp(cluster->health, "degraded") == 0) {
+        color = YELLOW;
+    }
+    if (colors) {
+        (void)fputs(color, out);
+    }
     print_visible(out, cluster->health);
-    (void)fprintf(out, "%s%s", colors ? NORMAL : "", cluster->why[0] != '\0' ? ": " : "");
-    print_visible(out, cluster->why);
+    if (colors) {
+        (void)fputs(NORMAL, out);
+    }
+    if (cluster->why[0] != '\0') {
+        (void)fputs(": ", out);
+        print_visible(out, cluster->why);
+    }
     (void)fputc('\n', out);
 }
 
-/* Prints what a line of print_cluster() is about. */
+/* Prints the label that starts a line of print_cluster(). */
 static void put_label(FILE *out, enum print_form form, const char *label)
 {
-    (void)fprintf(out, form == PRINT_TABLE ? "%-10s" : "%s\t", label);
+    if (form == PRINT_TABLE) {
+        (void)fprintf(out, "%-10s", label);
+    } else {
+        (void)fprintf(out, "%s\t", label);
+    }
 }
 
 static void print_state(FILE *out, enum print_form form, const struct callsign_cluster *cluster,

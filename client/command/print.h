@@ -29,8 +29,8 @@ enum print_form { PRINT_TABLE, PRINT_PLAIN, PRINT_JSON };
 /* Applies to all later output; the default is false. */
 void print_use_colors(bool use);
 
-/* Applies to all later PRINT_PLAIN: headings, and all that PRINT_TABLE shows. The default is false:
- * scripts rely on the number of columns. */
+/* Makes later PRINT_PLAIN output include the headings and details of PRINT_TABLE. The default is
+ * false, because scripts rely on the number of columns. */
 void print_use_headers(bool use);
 
 /* Columns: node, process, revision, environment, name. */
@@ -47,7 +47,7 @@ void print_entry_row(FILE *out, enum print_form form, struct print_rows *rows,
 /* Call it below a list. If it has no entries, prints the headings that --headers asks for. */
 void print_no_entry(FILE *out, enum print_form form, struct print_rows *rows);
 
-/* Prints an entry and its node: behind the name, the address and then the attributes, as NAME=TEXT.
+/* Prints an entry, followed by the address of its node and the attributes, as NAME=TEXT.
  * On a terminal, they are in a line below. */
 void print_location(FILE *out, enum print_form form, struct print_rows *rows,
                     const struct callsign_entry *entry, const struct callsign_node_info *node);

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include "client/text.h"
 
@@ -17,11 +18,14 @@ void print_table_begin(struct print_table *t, const char *const *headings)
 void print_table_text(struct print_table *t, unsigned column, const char *value)
 {
     struct text_buf visible;
+    const char *shown = "-";
 
     text_init(&visible, 4 * PRINT_TABLE_CELL_MAX);
     text_put_visible(&visible, value);
-    (void)snprintf(t->cells[t->rows][column], PRINT_TABLE_CELL_MAX, "%s",
-                   visible.len > 0 ? text_string(&visible) : "-");
+    if (visible.len > 0) {
+        shown = text_string(&visible);
+    }
+    (void)snprintf(t->cells[t->rows][column], PRINT_TABLE_CELL_MAX, "%s", shown);
     text_fini(&visible);
 }
 
@@ -50,7 +54,9 @@ static size_t width(const char *s)
     size_t n = 0;
 
     for (; *s != '\0'; s++) {
-        n += ((unsigned char)*s & 0xc0) != 0x80;
+        if (((unsigned char)*s & 0xc0) != 0x80) {
+            n++;
+        }
     }
     return n;
 }
@@ -63,18 +69,25 @@ void print_table_padded(FILE *out, const struct print_table *t, bool colors)
         for (unsigned c = 0; c < t->columns; c++) {
             size_t w = width(t->cells[r][c]);
 
-            widths[c] = w > widths[c] ? w : widths[c];
+            widths[c] = MAX(w, widths[c]);
         }
     }
     for (unsigned r = 0; r < t->rows; r++) {
-        (void)fputs(r == 0 && colors ? "\x1b[1m" : "", out);
+        const bool bold = r == 0 && colors;
+
+        if (bold) {
+            (void)fputs("\x1b[1m", out);
+        }
         for (unsigned c = 0; c < t->columns; c++) {
             size_t pad = widths[c] - width(t->cells[r][c]);
             bool last = c + 1 == t->columns;
 
             (void)fprintf(out, "%s%*s", t->cells[r][c], last ? 0 : (int)pad + 2, "");
         }
-        (void)fputs(r == 0 && colors ? "\x1b[0m\n" : "\n", out);
+        if (bold) {
+            (void)fputs("\x1b[0m", out);
+        }
+        (void)fputc('\n', out);
     }
 }
 

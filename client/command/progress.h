@@ -12,7 +12,7 @@
 
 struct progress {
     bool shown;
-    bool drawn;       /* the line is there */
+    bool drawn;       /* the line is on the screen */
     const char *unit; /* "names", "bytes" */
     uint64_t count;
     uint64_t next_ms; /* time of the next update */

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -18,9 +19,9 @@
 #include "client/command/shell.h"
 
 enum {
-    /* The time of poll() stops while the machine is suspended, and that of the deadline does not.
-     * So the clock is read this often. */
-    LOOK_MS = 100,
+    /* The timeout of poll() pauses while the machine is suspended, but the deadline does not. So
+     * the clock is read at this interval. */
+    POLL_INTERVAL_MS = 100,
     KILL_AGAIN_MS = 10, /* doubled up to KILL_AGAIN_MAX_MS while descendants are left */
     KILL_AGAIN_MAX_MS = 1000,
 };
@@ -52,7 +53,7 @@ bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret)
     if (r->fd < 0) {
         return false;
     }
-    /* ECONNRESET: the other side has ended with unread messages. Its own ones follow. */
+    /* ECONNRESET means that the other side exited with unread messages. What it sent follows. */
     do {
         n = recv(r->fd, ret, sizeof(*ret), waits ? 0 : MSG_DONTWAIT);
     } while (n < 0 && (errno == EINTR || errno == ECONNRESET));
@@ -67,7 +68,7 @@ bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret)
 
 /* With all signals blocked: waits for SIGCONT, which `callsign run` sends when the terminal is lent
  * and the lease still lasts. */
-static _Noreturn void become(const struct reaping *r, pid_t parent)
+static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
 {
     sigset_t begin;
     int number;
@@ -99,13 +100,16 @@ static void start_command(struct reaping *r, uint64_t token)
     char text[sizeof("18446744073709551615")];
 
     (void)snprintf(text, sizeof(text), "%" PRIu64, token);
-    r->command = setenv("CALLSIGN_REVISION", text, 1) == 0 ? fork() : -1;
+    r->command = -1;
+    if (setenv("CALLSIGN_REVISION", text, 1) == 0) {
+        r->command = fork();
+    }
     if (r->command < 0) {
         perror("callsign: the command cannot be started");
         _exit(EXIT_SUCCESS);
     }
     if (r->command == 0) {
-        become(r, self);
+        exec_command(r, self);
     }
     (void)setpgid(r->command, r->command); /* the child does it too: either may be the first */
     reaper_send(&r->owner, REAPER_STARTED, (uint64_t)r->command);
@@ -141,8 +145,8 @@ static void take_orders(struct reaping *r)
     }
 }
 
-/* What the command sends to its parent is meant for `callsign run`. Other senders, such as systemd,
- * reach both. */
+/* Forwards signals that the command sends to its parent to `callsign run`. Other senders, such as
+ * systemd, signal both processes anyway. */
 static void take_signals(const struct reaping *r)
 {
     struct signalfd_siginfo info;
@@ -175,13 +179,13 @@ static int enforce_deadline(struct reaping *r)
     const uint64_t now_ms = clock_now_ms();
 
     if (r->kill_again_ms == 0 && r->owner.fd >= 0 && now_ms < r->deadline_ms) {
-        return r->deadline_ms - now_ms < LOOK_MS ? (int)(r->deadline_ms - now_ms) : LOOK_MS;
+        return (int)MIN(r->deadline_ms - now_ms, (uint64_t)POLL_INTERVAL_MS);
     }
     if (r->kill_again_ms == 0) {
         reaper_send(&r->owner, REAPER_EXPIRED, 0);
         r->kill_again_ms = KILL_AGAIN_MS;
     }
-    (void)kill(-r->command, SIGKILL); /* most of them, sooner than a search */
+    (void)kill(-r->command, SIGKILL); /* reaches most descendants faster than a scan of /proc */
     signal_all(r, SIGKILL);
     if (r->kill_again_ms < KILL_AGAIN_MAX_MS) {
         r->kill_again_ms *= 2;
@@ -189,7 +193,16 @@ static int enforce_deadline(struct reaping *r)
     return r->kill_again_ms;
 }
 
-/* All signals are blocked. */
+/* Reaps children. False: all descendants have exited, or the owner has exited before the start. */
+static bool keep_serving(const struct reaping *r)
+{
+    if (r->command == 0) {
+        return r->owner.fd >= 0;
+    }
+    return reap(r);
+}
+
+/* The main loop of the reaper. All signals are blocked. */
 static _Noreturn void serve_owner(struct reaping *r, const sigset_t *all)
 {
     (void)setpgid(0, 0);
@@ -200,11 +213,15 @@ static _Noreturn void serve_owner(struct reaping *r, const sigset_t *all)
         perror("callsign: the command cannot be supervised");
         _exit(EXIT_SUCCESS);
     }
-    while (r->command == 0 ? r->owner.fd >= 0 : reap(r)) {
+    while (keep_serving(r)) {
         struct pollfd in[] = {{.fd = r->owner.fd, .events = POLLIN},
                               {.fd = r->signals, .events = POLLIN}};
+        int wait_ms = -1;
 
-        (void)poll(in, 2, r->command == 0 ? -1 : enforce_deadline(r));
+        if (r->command != 0) {
+            wait_ms = enforce_deadline(r);
+        }
+        (void)poll(in, 2, wait_ms);
         take_orders(r);
         take_signals(r);
     }

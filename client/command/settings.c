@@ -47,7 +47,10 @@ static const char *get_variable(const char *name)
 {
     const char *value = getenv(name);
 
-    return value != NULL && value[0] != '\0' ? value : NULL;
+    if (value == NULL || value[0] == '\0') {
+        return NULL;
+    }
+    return value;
 }
 
 /* --- The environment ------------------------------------------------------------------------- */
@@ -100,25 +103,30 @@ static int load(struct settings_file *f, size_t *ret_len)
     const char *base = get_variable("XDG_CONFIG_HOME");
     const char *home = getenv("HOME");
     FILE *file;
-    int failure;
+    int failure = 0;
 
-    (void)snprintf(f->path, sizeof(f->path), "%s%s/callsign/config",
-                   base != NULL   ? base
-                   : home != NULL ? home
-                                  : "",
-                   base != NULL ? "" : "/.config");
+    if (base != NULL) {
+        (void)snprintf(f->path, sizeof(f->path), "%s/callsign/config", base);
+    } else {
+        (void)snprintf(f->path, sizeof(f->path), "%s/.config/callsign/config",
+                       home != NULL ? home : "");
+    }
     file = fopen(f->path, "re");
     if (file == NULL) {
         return errno;
     }
     *ret_len = fread(f->text, 1, FILE_BYTES_MAX, file);
-    failure = ferror(file) != 0 ? errno : *ret_len == FILE_BYTES_MAX ? EFBIG : 0;
+    if (ferror(file) != 0) {
+        failure = errno;
+    } else if (*ret_len == FILE_BYTES_MAX) {
+        failure = EFBIG;
+    }
     f->text[*ret_len] = '\0';
     (void)fclose(file);
     return failure;
 }
 
-/* Makes a CR that ends a line by itself an LF. */
+/* Converts each line ending that is a lone CR to LF. */
 static void convert_line_ends(char *text)
 {
     for (char *at = strchr(text, '\r'); at != NULL; at = strchr(at + 1, '\r')) {
@@ -128,7 +136,7 @@ static void convert_line_ends(char *text)
     }
 }
 
-/* A file that a setting names, as seen from the folder of the configuration. */
+/* Resolves the path in a setting: expands "~/", or starts at the directory of the file. */
 static char *resolve_path(const struct settings_file *f, const char *option, char *value)
 {
     static char paths[VARIABLES_N][PATH_MAX];
@@ -201,7 +209,10 @@ static const char *read_line(struct settings_file *f, struct options *o, char *l
     if (wrong != NULL) {
         return wrong;
     }
-    return options_configure(o, line, resolve_path(f, line, equals), why) ? NULL : why;
+    if (!options_configure(o, line, resolve_path(f, line, equals), why)) {
+        return why;
+    }
+    return NULL;
 }
 
 static bool use_section(struct settings_file *f, struct options *o, char *ret_why)
@@ -287,8 +298,8 @@ static const char *judge_certificates(const gnutls_datum_t *text)
     return count > 0 ? NULL : "must contain undamaged certificates, as PEM in ASCII or UTF-8";
 }
 
-/* Otherwise the cluster would seem to be unavailable. callsign_new() reports a file that cannot be
- * opened, and a pipe can be read only once. */
+/* Reports a bad CA file, which would otherwise look like an unavailable cluster. Skips pipes, which
+ * can be read only once, and files that cannot be opened, which callsign_new() reports. */
 static bool check_ca(const char *path, char *ret_why)
 {
     struct stat status;
@@ -314,10 +325,13 @@ static bool check_ca(const char *path, char *ret_why)
 
 bool settings_complete(struct options *o, char *ret_why)
 {
-    const char *name = o->profile != NULL ? o->profile : get_variable("CALLSIGN_PROFILE");
+    const char *name = o->profile;
     bool has_endpoint = o->endpoints_count > 0;
     bool done;
 
+    if (name == NULL) {
+        name = get_variable("CALLSIGN_PROFILE");
+    }
     if (o->profile == NULL && name != NULL && !has_endpoint &&
         get_variable("CALLSIGN_ENDPOINTS") != NULL) {
         return fail(ret_why, "CALLSIGN_PROFILE and CALLSIGN_ENDPOINTS are both set, perhaps for "

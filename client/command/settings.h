@@ -6,14 +6,14 @@
  *
  *     [prod]
  *     endpoint = https://10.0.0.1:8101, https://10.0.0.2:8101
- *     token-file = prod.token    # relative to the folder of this file
+ *     token-file = prod.token    # relative to the directory of this file
  *     ca = prod-ca.crt
  *
  * Its settings are the options that every command takes, without dashes. Lines before the first
  * section belong to [default]. Quotes and comments are those of callsignd.conf.
  *
  * Invariants
- *   1. Options have precedence over both others.
+ *   1. Options have precedence over the environment and the file.
  *   2. The variables CALLSIGN_* and a profile are never mixed: a token, or a write, must not reach
  *      the endpoints of another cluster.
  *   3. [default] applies only if there is neither --endpoint nor one of the variables, so commands

@@ -12,7 +12,10 @@ enum { SHELL_NOT_EXECUTABLE = 126, SHELL_NOT_FOUND = 127, SHELL_SIGNALED = 128 }
 /* `status` is that of waitpid(2). */
 static inline int shell_status(int status)
 {
-    return WIFSIGNALED(status) ? SHELL_SIGNALED + WTERMSIG(status) : WEXITSTATUS(status);
+    if (WIFSIGNALED(status)) {
+        return SHELL_SIGNALED + WTERMSIG(status);
+    }
+    return WEXITSTATUS(status);
 }
 
 #endif
