@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "client/cancel.h"
 #include "client/local/local.h"
+#include "client/local/local_mirror.h"
 #include "client/mark.h"
 #include "client/mirror/mirror.h"
 
@@ -15,7 +16,7 @@ enum { WAIT_LATE_MS = 500 };
 
 /* --- Handles ----------------------------------------------------------------------- */
 
-/* A counter and not getpid(), because look-ups in a mirror make no system call. */
+/* Counts forks. getpid() cannot be used, because lookups in a mirror make no system call. */
 static atomic_uint forks;
 
 static void on_fork(void)
@@ -48,6 +49,14 @@ struct callsign call_detach(const struct callsign *c, struct cancel *cancel)
     copy.cancel = cancel;
     copy.until_ms = 0;
     return copy;
+}
+
+atomic_uint_fast64_t *call_seen(const struct callsign *c)
+{
+    if (c->local != NULL) {
+        return local_seen(c->local);
+    }
+    return transport_seen(c->transport);
 }
 
 /* --- Requests ---------------------------------------------------------------------- */
@@ -91,9 +100,8 @@ bool call_check(const struct callsign *c, struct callsign_answer *a, const uint6
 
 bool call_check_name(struct callsign_answer *a, const char *name)
 {
-    size_t len = name != NULL ? strlen(name) : 0;
-
-    if (len == 0 || len > CALLSIGN_NAME_MAX || !utf8_valid(name, len)) {
+    if (name == NULL || name[0] == '\0' || strlen(name) > CALLSIGN_NAME_MAX ||
+        !utf8_valid(name, strlen(name))) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_name",
                           "a name is 1 to 1024 bytes of UTF-8 without NUL");
         return false;
@@ -106,8 +114,9 @@ bool call_check_timeout(struct callsign_answer *a, uint32_t timeout_ms)
     if (timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
                           "the timeout must be at most one hour");
+        return false;
     }
-    return timeout_ms <= CALLSIGN_TIMEOUT_MAX_MS;
+    return true;
 }
 
 bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
@@ -125,7 +134,10 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
         (void)call_finish(a, CALLSIGN_FAILED, "no_memory", "out of memory");
         return false;
     }
-    call->request.deadline_ms = clock_now_ms() + (timeout_ms != 0 ? timeout_ms : c->timeout_ms);
+    if (timeout_ms == 0) {
+        timeout_ms = c->timeout_ms;
+    }
+    call->request.deadline_ms = clock_now_ms() + timeout_ms;
     call->from = channel_answer(call->channel);
     call->target = channel_target(call->channel);
     call->body = channel_body(call->channel);
@@ -184,9 +196,9 @@ void call_if_match(struct call *call, uint64_t revision)
 void call_put_incarnation(struct text_buf *target, uint64_t incarnation)
 {
     if (incarnation != 0) {
-        call_put_number(
-            target, strchr(text_string(target), '?') != NULL ? "&incarnation=" : "?incarnation=",
-            incarnation);
+        const bool has_query = strchr(text_string(target), '?') != NULL;
+
+        call_put_number(target, has_query ? "&incarnation=" : "?incarnation=", incarnation);
     }
 }
 
@@ -260,13 +272,14 @@ enum callsign_result call_result_of(long status, const char *code)
     }
 }
 
-/* Whether a successful answer has its results; otherwise the answer is cleared. */
+/* Reads the results of a successful response. If some are missing, clears the entry and returns
+ * false. */
 static bool is_complete(struct call *call)
 {
     const struct channel_answer *from = call->from;
+    const bool has_body = call->request.http.sink != NULL || json_doc_is_object(&from->doc);
 
-    if ((call->request.http.sink != NULL || json_doc_is_object(&from->doc)) &&
-        (call->take == NULL || call->take(call, call->data))) {
+    if (has_body && (call->take == NULL || call->take(call, call->data))) {
         return true;
     }
     call->answer->has_entry = false;
@@ -282,7 +295,7 @@ static bool lacks_route(const struct call *call)
            (strcmp(code, "upgrade_in_progress") == 0 || strcmp(code, "route_not_found") == 0);
 }
 
-/* The transport calls this for each answer. */
+/* The transport calls this for each response. */
 static bool accept(void *data)
 {
     struct call *call = data;
@@ -305,7 +318,7 @@ static bool accept(void *data)
     }
 }
 
-/* Finishes the answer with the code and message of the replica. */
+/* Fills in the response with the code and message of the replica. */
 static enum callsign_result refuse(struct call *call, enum callsign_result result)
 {
     const struct channel_answer *from = call->from;
@@ -324,7 +337,7 @@ static enum callsign_result refuse(struct call *call, enum callsign_result resul
     return call_finish(a, result, from->code[0] != '\0' ? from->code : "bad_request", message);
 }
 
-/* Finishes the answer after a request that changed nothing. */
+/* Fills in the response after a request that changed nothing. */
 static enum callsign_result give_up(struct call *call, const struct transport_result *sent)
 {
     struct callsign_answer *a = call->answer;
@@ -336,13 +349,14 @@ static enum callsign_result give_up(struct call *call, const struct transport_re
         return call_finish(a, CALLSIGN_INVALID, "insecure_token", sent->why);
     }
     if (!sent->strange) {
-        return call_finish(a, CALLSIGN_UNAVAILABLE,
-                           call->from->code[0] != '\0' ? call->from->code : "unreachable",
-                           sent->why);
+        const char *code = call->from->code[0] != '\0' ? call->from->code : "unreachable";
+
+        return call_finish(a, CALLSIGN_UNAVAILABLE, code, sent->why);
     }
-    /* For example, a proxy found the request too long. */
-    return call_finish(a, a->result == CALLSIGN_INVALID ? CALLSIGN_INVALID : CALLSIGN_FAILED,
-                       "bad_answer", sent->why);
+    if (a->result == CALLSIGN_INVALID) { /* for example, a proxy found the request too long */
+        return call_finish(a, CALLSIGN_INVALID, "bad_answer", sent->why);
+    }
+    return call_finish(a, CALLSIGN_FAILED, "bad_answer", sent->why);
 }
 
 enum callsign_result call_send(struct call *call, const char *method, enum transport_kind kind,
@@ -365,7 +379,10 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
     }
     call->request.http.method = method;
     call->request.http.target = text_string(call->target);
-    call->request.http.body = call->body->len > 0 ? text_string(call->body) : NULL;
+    call->request.http.body = NULL;
+    if (call->body->len > 0) {
+        call->request.http.body = text_string(call->body);
+    }
     transport_do(call->c->transport, call->channel, &call->request, &sent);
     (void)text_copy(a->endpoint, sizeof(a->endpoint), sent.endpoint,
                     strnlen(sent.endpoint, sizeof(a->endpoint) - 1));
@@ -376,16 +393,22 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
     if (a->has_revision && !call->c->is_inner) {
         mirror_raise(transport_seen(call->c->transport), a->revision);
     }
-    if (sent.outcome != TRANSPORT_ANSWERED) {
-        return sent.outcome == TRANSPORT_UNKNOWN
-                   ? call_finish(a, CALLSIGN_UNKNOWN, "outcome_unknown", sent.why)
-                   : give_up(call, &sent);
+    switch (sent.outcome) {
+    case TRANSPORT_UNKNOWN:
+        return call_finish(a, CALLSIGN_UNKNOWN, "outcome_unknown", sent.why);
+    case TRANSPORT_NOTHING_DONE:
+        return give_up(call, &sent);
+    case TRANSPORT_ANSWERED:
+        break;
     }
     if (lacks_route(call)) {
         return call_finish(a, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
                            "not all replicas support this request: upgrade them");
     }
-    return a->result == CALLSIGN_DONE ? CALLSIGN_DONE : refuse(call, a->result);
+    if (a->result != CALLSIGN_DONE) {
+        return refuse(call, a->result);
+    }
+    return CALLSIGN_DONE;
 }
 
 /* --- The cluster ------------------------------------------------------------------ */
@@ -407,7 +430,7 @@ bool call_parse_cluster(const struct json_doc *doc, struct callsign_cluster *c)
     unsigned members = json_doc_member(doc, 0, "members");
 
     memset(c, 0, sizeof(*c));
-    /* it is null if there is no leader */
+    /* "leader" is null if there is no leader. */
     (void)json_doc_u64(doc, 0, "leader", &c->leader_id);
     (void)json_doc_bool(doc, 0, "ready", &c->ready);
     (void)json_doc_string(doc, 0, "why", c->why, sizeof(c->why));

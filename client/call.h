@@ -1,11 +1,11 @@
 /*
- * call.h - one call of the library, from checking the request to the answer.
+ * call.h - one call of the library, from checking the request to the response.
  *
  *     call_begin    checks the timeout, and takes a channel
- *     call_send     sends the request, and reads the answer
+ *     call_send     sends the request, and reads the response
  *     call_end      returns the channel
  *
- * Each call has a call_take_cb that checks whether the answer is complete. If it is not, the next
+ * Each call has a call_take_cb that checks whether the response is complete. If it is not, the next
  * endpoint is asked.
  *
  * Threads: a call belongs to the thread that makes it; the handle is shared.
@@ -30,32 +30,36 @@ struct callsign {
     struct transport *transport;    /* NULL in local mode */
     struct local *local;            /* NULL except in local mode */
     struct trouble_queue *troubles; /* NULL: failures are not reported */
-    /* A watch or candidate waits for a new token. An older program would not be told of that, so it
-     * gets the refusal. */
+    /* Whether a watch or candidate waits for a new token after a refusal. False for programs built
+     * before on_trouble existed, because they could not be told about the wait. */
     bool waits_for_tokens;
     uint32_t timeout_ms;
-    bool is_inner;         /* a copy for requests whose answers the handle does not return */
+    bool is_inner;         /* for internal requests, whose results the program never sees */
     bool is_branch;        /* does not own `transport`, `local` and `troubles` */
     struct cancel *cancel; /* NULL: its calls cannot be cancelled */
     uint64_t until_ms;     /* no request lasts longer; 0: no such limit */
-    /* Nodes of callsign_lead() that it could not remove, or 0; shared with the branches. */
+    /* Ids of the nodes that callsign_lead() could not remove; 0: unused. Shared with branches. */
     _Atomic(uint64_t) *leftovers;
     unsigned forks; /* call_count_forks() when it was made */
 };
 
-/* How many times fork() lies between the program that first called this and this process. */
+/* Returns the number of forks between the process that first called this and the current one. */
 unsigned call_count_forks(void);
 /* Whether the handle was made by a parent process. Its connections, locks and threads are those of
  * the parent then, and must not be touched. */
 bool call_is_inherited(const struct callsign *c);
 
-/* A copy of the handle for work in the background, which only `cancel` (or NULL) ends. */
+/* Returns a copy of the handle for background work. Only `cancel`, which may be NULL, cancels
+ * it. */
 struct callsign call_detach(const struct callsign *c, struct cancel *cancel);
+
+/* The highest revision that the handle has returned. Mirrors use nothing older. */
+atomic_uint_fast64_t *call_seen(const struct callsign *c);
 
 struct call;
 
-/* Reads the results of the call from an answer with status DONE. False: they are missing or do not
- * fit the request. May be called again for another answer. */
+/* Reads the results of the call from a response with status DONE. False: they are missing or do not
+ * fit the request. May be called again for another response. */
 typedef bool (*call_take_cb)(struct call *call, const void *data);
 
 struct call {
@@ -68,20 +72,20 @@ struct call {
     struct transport_request request;
     call_take_cb take;  /* NULL: every JSON object is accepted */
     const void *data;   /* for `take` */
-    bool may_wait;      /* 304 is a valid answer */
-    char condition[64]; /* room for a header line */
+    bool may_wait;      /* 304 is a valid response */
+    char condition[64]; /* buffer for a header line */
 };
 
-/* Clears the answer. False, with the answer finished, if the handle is inherited or cancelled, or
- * one of the n words of `reserved` is not zero. */
+/* Clears the response. False, with the response filled in, if the handle is inherited or cancelled,
+ * or one of the n words of `reserved` is not zero. */
 bool call_check(const struct callsign *c, struct callsign_answer *a, const uint64_t *reserved,
                 unsigned n);
 bool call_check_timeout(struct callsign_answer *a, uint32_t timeout_ms);
 
-/* False, with the answer finished as INVALID, if `name` is not a valid name. */
+/* False, with the response filled in as INVALID, if `name` is not a valid name. */
 bool call_check_name(struct callsign_answer *a, const char *name);
 
-/* False, with the answer finished, if the timeout is out of range, there is no memory, or the
+/* False, with the response filled in, if the timeout is out of range, there is no memory, or the
  * handle is in local mode. Otherwise the caller must call call_end(). */
 bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
                 struct callsign_answer *a);
@@ -91,20 +95,20 @@ void call_hold(struct call *call, uint32_t wait_ms);
 /* The same, and asks the replica to wait that long, rounded up to seconds. */
 void call_wait(struct call *call, uint32_t wait_ms);
 
-/* Sends the request, finishes the answer and returns its result. `take` may be NULL. */
+/* Sends the request, fills in the response and returns its result. `take` may be NULL. */
 enum callsign_result call_send(struct call *call, const char *method, enum transport_kind kind,
                                call_take_cb take, const void *data);
 
-/* Copies the entry to the answer. False if it has another environment or name. */
+/* Copies the entry to the response. False if it has another environment or name. */
 bool call_take_entry(struct call *call, uint64_t env_id, const char *name);
 
 /* Returns the result of the call. */
 enum callsign_result call_end(struct call *call);
 
-/* The result for an HTTP status and code; FAILED: it is not an answer of callsign. */
+/* Maps an HTTP status and error code to a result. FAILED: the server is not callsign. */
 enum callsign_result call_result_of(long status, const char *code);
 
-/* Finishes an answer without an entry. */
+/* Fills in a response without an entry. */
 enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result result,
                                  const char *code, const char *message);
 enum callsign_result call_finish_cancelled(struct callsign_answer *a);
@@ -140,7 +144,7 @@ void call_put_consistency(struct text_buf *target, enum callsign_consistency con
 void call_if_match(struct call *call, uint64_t revision);
 /* Appends incarnation= to the query of the target; 0: nothing. */
 void call_put_incarnation(struct text_buf *target, uint64_t incarnation);
-/* Adds a header with the mark of the revision in the request; 0: none. Not with a condition. */
+/* Sends the history mark in a header, unless it is 0. The request must not have a condition. */
 void call_put_mark(struct call *call, uint64_t mark);
 
 #endif

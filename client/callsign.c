@@ -73,8 +73,8 @@ static enum callsign_result fail(char *ret_why, enum callsign_result result, con
     return result;
 }
 
-/* Copies the struct of the caller, which may be an older and shorter one; other members are zero.
- * Programs without `insecure_token` send the token as before. */
+/* Copies the caller's struct, which may be an older and shorter version; missing members become
+ * zero. A missing `insecure_token` becomes true, which keeps the behaviour of release 0.1. */
 static bool read_config(const struct callsign_config *config, struct callsign_config *ret_config)
 {
     *ret_config = (struct callsign_config){.size = 0};
@@ -90,23 +90,27 @@ static bool read_config(const struct callsign_config *config, struct callsign_co
 /* False if there is no memory. */
 static bool copy(const char *from, char **ret_copy)
 {
-    *ret_copy = from != NULL ? strdup(from) : NULL;
-    return from == NULL || *ret_copy != NULL;
+    *ret_copy = NULL;
+    if (from == NULL) {
+        return true;
+    }
+    *ret_copy = strdup(from);
+    return *ret_copy != NULL;
 }
 
-/* Checks this early for a clear message: later the endpoint would seem to be unreachable. The files
- * are read again for each connection. */
+/* Files are checked when the handle is created, because an unreadable file would later look like an
+ * unreachable endpoint. Each connection reads them again. */
 static bool is_readable(const char *path, char *ret_why)
 {
     if (path == NULL || access(path, R_OK) == 0) {
         return true;
     }
     (void)snprintf(ret_why, CHANNEL_WHY_MAX, "%.900s: %s", path, strerror(errno));
-    redact_tokens(ret_why); /* one may be given for a file by mistake */
+    redact_tokens(ret_why); /* the user may have given a token instead of a path */
     return false;
 }
 
-/* Returns the token to begin with; NULL: none. False: it cannot be used. */
+/* Sets *ret_token to the initial token, or NULL. False: the token is unreadable or invalid. */
 static bool find_token(const struct callsign_config *config, char from_file[TOKEN_FILE_MAX],
                        const char **ret_token, char *ret_why)
 {
@@ -119,13 +123,16 @@ static bool find_token(const struct callsign_config *config, char from_file[TOKE
     } else if (config->token != NULL && !text_is_line(config->token)) {
         why = "a token must not contain control characters";
     }
-    if (why != NULL) {
-        (void)snprintf(ret_why, CHANNEL_WHY_MAX, "%.900s%s%s",
-                       config->token_file != NULL ? config->token_file : "",
-                       config->token_file != NULL ? ": " : "", why);
-        redact_tokens(ret_why);
+    if (why == NULL) {
+        return true;
     }
-    return why == NULL;
+    if (config->token_file != NULL) {
+        (void)snprintf(ret_why, CHANNEL_WHY_MAX, "%.900s: %s", config->token_file, why);
+    } else {
+        (void)snprintf(ret_why, CHANNEL_WHY_MAX, "%s", why);
+    }
+    redact_tokens(ret_why);
+    return false;
 }
 
 static enum callsign_result open_transport(struct callsign *c, const struct callsign_config *config,
@@ -167,7 +174,10 @@ static enum callsign_result open_transport(struct callsign *c, const struct call
 static enum callsign_result open_local(struct callsign *c, char *ret_why)
 {
     c->local = local_new();
-    return c->local != NULL ? CALLSIGN_DONE : fail(ret_why, CALLSIGN_FAILED, "out of memory");
+    if (c->local == NULL) {
+        return fail(ret_why, CALLSIGN_FAILED, "out of memory");
+    }
+    return CALLSIGN_DONE;
 }
 
 /* A handle and its cancellation, in one allocation. */
@@ -177,7 +187,7 @@ struct handle {
     _Atomic(uint64_t) leftovers[CALL_LEFTOVERS_MAX]; /* not used in a branch */
 };
 
-/* NULL without memory. */
+/* NULL if out of memory. */
 static struct callsign *new_handle(const struct callsign *like)
 {
     struct handle *h = calloc(1, sizeof(*h));
@@ -202,7 +212,8 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
     enum callsign_result result;
 
     if (!read_config(config, &cfg)) {
-        return fail(ret_why, CALLSIGN_INVALID, "config.size is not that of a known struct");
+        return fail(ret_why, CALLSIGN_INVALID,
+                    "config.size must be that of a struct callsign_config that this library knows");
     }
     if (cfg.timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
         return fail(ret_why, CALLSIGN_INVALID, "the timeout must be 1 ms to 3600000 ms");
@@ -212,7 +223,11 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
         return fail(ret_why, CALLSIGN_FAILED, "out of memory");
     }
     c->timeout_ms = cfg.timeout_ms != 0 ? cfg.timeout_ms : CALLSIGN_TIMEOUT_DEFAULT_MS;
-    result = cfg.endpoints_count == 0 ? open_local(c, ret_why) : open_transport(c, &cfg, ret_why);
+    if (cfg.endpoints_count == 0) {
+        result = open_local(c, ret_why);
+    } else {
+        result = open_transport(c, &cfg, ret_why);
+    }
     if (result != CALLSIGN_DONE) {
         callsign_free(c);
         return result;
@@ -325,9 +340,16 @@ static bool take_get(struct call *call, const void *data)
     const struct look_up *l = data;
     const struct json_doc *doc = &call->from->doc;
 
-    return call_take_entry(call, l->get->env_id, l->get->name) &&
-           (l->node == NULL || (node_doc_read(doc, json_doc_member(doc, 0, "node"), l->node) &&
-                                l->node->node_id == call->answer->entry.node_id));
+    if (!call_take_entry(call, l->get->env_id, l->get->name)) {
+        return false;
+    }
+    if (l->node == NULL) {
+        return true;
+    }
+    if (!node_doc_read(doc, json_doc_member(doc, 0, "node"), l->node)) {
+        return false;
+    }
+    return l->node->node_id == call->answer->entry.node_id;
 }
 
 static bool check_get(const struct callsign *c, const struct callsign_get *get,
@@ -370,7 +392,9 @@ static enum callsign_result look_up(struct callsign *c, const struct look_up *l,
     if (get->has_after || (get->until_registered && get->wait_ms != 0)) {
         call_wait(&call, get->wait_ms);
     }
-    text_put_string(call.target, l->node != NULL ? "&node=true" : "");
+    if (l->node != NULL) {
+        text_put_string(call.target, "&node=true");
+    }
     call_put_mark(&call, get->mark);
     call.may_wait = get->has_after;
     (void)call_send(&call, "GET", TRANSPORT_READ, take_get, l);

@@ -40,9 +40,11 @@
  * Memory: arguments are borrowed for the call; results belong to the caller.
  * A handle takes about 100 KiB for each thread that calls at the same time, and
  * more while it holds a large response.
- * ABI: `size` and `reserved` let the structs grow. Set `size` to sizeof and
- * `reserved` to zero, as initialisers do. The library refuses a struct that is
- * larger than its own, or has a value in `reserved`, with INVALID.
+ * ABI: structs with a member `size` or `reserved` can get new members. Set `size`
+ * to sizeof and `reserved` to zero, as initialisers do. The library refuses a struct
+ * that is larger than its own, or has a value in `reserved`, with INVALID. Other
+ * structs that the caller allocates, such as callsign_entry and callsign_op_result,
+ * cannot grow.
  */
 #ifndef CALLSIGN_H
 #define CALLSIGN_H
@@ -281,12 +283,13 @@ struct callsign_batch {
     const struct callsign_op *ops;
     size_t ops_count; /* 1 to CALLSIGN_BATCH_MAX */
     uint32_t timeout_ms;
-    uint64_t incarnation; /* only if it is the current one of the nodes of all operations, which
-                           * then need has_if_owner, unless they put; 0: any */
+    /* Applies the batch only if this is the current incarnation of the node of every operation; 0:
+     * no such condition. Each remove and get then needs has_if_owner. */
+    uint64_t incarnation;
     uint64_t reserved[3];
 };
 
-/* DONE, or NOT_FOUND of a remove or get without a condition. */
+/* The result is DONE, or NOT_FOUND for an unconditional remove or get of a free name. */
 struct callsign_op_result {
     enum callsign_result result;
     bool created;
@@ -541,7 +544,7 @@ enum callsign_node_event {
                                    * has the name. The keeper has forgotten it */
 };
 
-/* Called by the thread of the keeper. It may use the handle, but must not stop the keeper. While it
+/* Called by the keeper's thread. It may use the handle, but must not stop the keeper. While it
  * runs, no heartbeat is sent. */
 typedef void (*callsign_node_cb)(void *data, enum callsign_node_event event);
 
@@ -655,8 +658,8 @@ struct callsign_locking {
 
 /*
  * Waits for the lock. An outage prolongs the wait. If the lease is lost meanwhile, the call queues
- * again with the next one. With DONE *ret_lock is set, before on_lost is called; the answer has the
- * entry, and at least half of the lease is left.
+ * again with the next one. With DONE *ret_lock is set, before on_lost is called; the response has
+ * the entry, and at least half of the lease is left.
  *
  * REFUSED: "name_taken" or "name_claimed" after wait_ms; "too_many_locks"; "incarnation_ended".
  * UNAVAILABLE, UNKNOWN: wait_ms has passed during an outage, or the call was cancelled. INVALID
@@ -778,7 +781,7 @@ struct callsign_event {
     uint64_t removed;                   /* NODE_DOWN: how many names */
     uint64_t mark;                      /* history mark for `revision`; 0: none */
     char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the current one; "": none */
-    /* Of a change; "" if the cluster does not tell. */
+    /* When, why and by which client the change was made; "" if the cluster does not report it. */
     char time[32];  /* as in 2026-12-17T20:00:00.000Z */
     char cause[32]; /* request, lease_expired, new_incarnation or environment_removed */
     char by[72];    /* the name of the token */

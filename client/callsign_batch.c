@@ -5,7 +5,7 @@
 #include "client/callsign.h"
 #include "client/local/local.h"
 
-enum { RESERVED_N = 4 }; /* of an operation; a batch has one less */
+enum { RESERVED_N = 4 }; /* reserved words of an operation; a batch has one less */
 
 static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
 {
@@ -89,10 +89,11 @@ static bool parse_result(const struct json_doc *doc, unsigned node, const struct
     }
     r->created = status == 201;
     r->has_entry = status != 404;
-    r->result = status == 404 ? CALLSIGN_NOT_FOUND : CALLSIGN_DONE;
     if (status == 404) {
+        r->result = CALLSIGN_NOT_FOUND;
         return op->kind != CALLSIGN_OP_PUT;
     }
+    r->result = CALLSIGN_DONE;
     return (status == 200 || status == 201) &&
            call_parse_named(doc, json_doc_member(doc, node, "entry"), op->env_id, op->name,
                             &r->entry);
@@ -108,8 +109,15 @@ static bool parse_results(const struct json_doc *doc, const struct callsign_batc
 
     for (unsigned i = json_doc_first(doc, results); i != JSON_DOC_NONE;
          i = json_doc_after(doc, results, i)) {
-        if (n == batch->ops_count ||
-            !parse_result(doc, i, &batch->ops[n], ret_results != NULL ? &ret_results[n] : &seen)) {
+        struct callsign_op_result *result = &seen;
+
+        if (n == batch->ops_count) {
+            return false;
+        }
+        if (ret_results != NULL) {
+            result = &ret_results[n];
+        }
+        if (!parse_result(doc, i, &batch->ops[n], result)) {
             return false;
         }
         n++;
@@ -122,7 +130,7 @@ static bool take(struct call *call, const void *data)
     return parse_results(&call->from->doc, data, NULL);
 }
 
-/* Reads which operation was refused. Without it, the answer is not one of callsign. */
+/* Reads the index of the refused operation. A refusal without one is not from callsign. */
 static void take_refusal(const struct call *call, size_t count, size_t *ret_index)
 {
     const struct json_doc *doc = &call->from->doc;
@@ -139,7 +147,7 @@ static void take_refusal(const struct call *call, size_t count, size_t *ret_inde
     } else {
         a->has_entry = false;
         (void)call_finish(a, CALLSIGN_FAILED, "bad_answer",
-                          "the batch was refused without saying why");
+                          "the batch was refused, but the response names no operation");
     }
 }
 
@@ -162,7 +170,9 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
     call_put_incarnation(call.target, batch->incarnation);
     text_put_string(call.body, "{\"ops\":[");
     for (size_t i = 0; i < batch->ops_count; i++) {
-        text_put_string(call.body, i > 0 ? "," : "");
+        if (i > 0) {
+            text_put_string(call.body, ",");
+        }
         put_op(call.body, &batch->ops[i]);
     }
     text_put_string(call.body, "]}");

@@ -1,5 +1,6 @@
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/call.h"
@@ -13,7 +14,7 @@ static bool parse_claimed(const struct json_doc *doc, struct callsign_claimed *r
     struct callsign_claimed claimed = {.expires_in_ms = 0};
     uint64_t number;
 
-    /* A number or a string. */
+    /* The claim id may be a number or a string. */
     if (json_doc_u64(doc, 0, "claim_id", &number)) {
         (void)snprintf(claimed.id, sizeof(claimed.id), "%llu", (unsigned long long)number);
     } else if (!json_doc_string(doc, 0, "claim_id", claimed.id, sizeof(claimed.id)) ||
@@ -37,19 +38,20 @@ static bool take_claim(struct call *call, const void *data)
 {
     const struct claiming *wanted = data;
 
-    return call->from->status == 201
-               ? parse_claimed(&call->from->doc, wanted->ret_claimed)
-               : call_take_entry(call, wanted->claim->env_id, wanted->claim->name);
+    if (call->from->status == 201) {
+        return parse_claimed(&call->from->doc, wanted->ret_claimed);
+    }
+    return call_take_entry(call, wanted->claim->env_id, wanted->claim->name);
 }
 
 /* Subtracts the duration of the call, because the claim may have begun when the call did: a request
- * that is sent again after a lost answer gets the first answer. After a wait this does not apply:
- * the time in the answer counts from the moment when the claim was given. */
+ * that is sent again after a lost response gets the first response. After a wait this does not
+ * apply: the time in the response counts from the moment when the claim was given. */
 static void count_from(uint64_t begun_ms, struct callsign_claimed *claimed)
 {
     uint64_t spent_ms = clock_now_ms() - begun_ms;
 
-    claimed->expires_in_ms -= spent_ms < claimed->expires_in_ms ? spent_ms : claimed->expires_in_ms;
+    claimed->expires_in_ms -= MIN(spent_ms, claimed->expires_in_ms);
 }
 
 enum callsign_result callsign_claim(struct callsign *c, const struct callsign_claim *claim,

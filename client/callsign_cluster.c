@@ -9,7 +9,7 @@ enum callsign_result callsign_status(struct callsign *c, struct callsign_cluster
     return call_status(c, ret_cluster, &levels, ret_answer);
 }
 
-/* To find a replica that accepts the backup. */
+/* Time limit for finding a replica that accepts the backup. */
 enum { RESTORE_BEGIN_MS = 10000 };
 
 /* The path is sent unchanged, so a blank or a line feed could begin another request. */

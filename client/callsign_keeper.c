@@ -16,7 +16,7 @@
  * for them.
  *
  * A restored backup does not end a lease that it contains, but removes the names that were
- * registered later. The keeper notices it from the revision in the answers to its heartbeats, and
+ * registered later. The keeper notices it from the revision in the responses to its heartbeats, and
  * then checks all its names (notice_restore).
  */
 #include "client/keeper.h"
@@ -24,20 +24,21 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/locker.h"
 
 enum {
-    HEARTBEATS_N = 3, /* in the time of a lease */
+    HEARTBEATS_N = 3, /* per lease TTL */
     RETRY_MS = 500,
-    /* The clock of conditions stops while the machine is suspended, and the lease does not. So the
-     * other clock is read this often. */
-    LOOK_MS = 500,
+    /* Condition variables do not count the time in which the machine is suspended, but leases do.
+     * So the lease clock is read at this interval. */
+    CLOCK_POLL_INTERVAL_MS = 500,
 };
 
-/* Events that came later than `last_event` only follow what older programs do not use. */
+/* REPLACED and later events need no `last_event`: they follow only features of newer programs. */
 static bool is_known(const struct callsign_keeper *k, enum callsign_node_event event)
 {
     uint64_t last = k->node.last_event != 0 ? k->node.last_event : CALLSIGN_NODE_HEARD;
@@ -64,14 +65,14 @@ static void report_health(struct callsign_keeper *k, const struct callsign_answe
     }
 }
 
-/* No request has failed if the machine was suspended, or a callback took long. */
+/* Reports why the lease was not renewed. After a suspension or slow callback, no request failed. */
 static void report_failure(struct callsign_keeper *k)
 {
     struct callsign_answer failure = k->answer;
 
     if (failure.result == CALLSIGN_DONE) {
         (void)call_finish(&failure, CALLSIGN_UNAVAILABLE, "unreachable",
-                          "the lease was not renewed for half of its time");
+                          "the lease was not renewed for half of its TTL");
     }
     report_health(k, &failure);
 }
@@ -83,8 +84,7 @@ void callsign_keeper_answer(const struct callsign_keeper *k, struct callsign_ans
 
 /* --- Time ------------------------------------------------------------------------- */
 
-/* While the names return, other ones may already be registered again. So the events are the same as
- * later. */
+/* RETURNING counts too: some names are already registered again, so the program needs events. */
 static bool has_lease(const struct callsign_keeper *k)
 {
     return k->phase == KEEPER_HELD || k->phase == KEEPER_RETURNING;
@@ -116,9 +116,9 @@ static void tell_time(struct callsign_keeper *k)
 static uint64_t next_ms(const struct callsign_keeper *k)
 {
     const uint64_t event_ms = next_event_ms(k);
-    const uint64_t work_ms = k->send_ms < k->tend_ms ? k->send_ms : k->tend_ms;
+    const uint64_t work_ms = MIN(k->send_ms, k->tend_ms);
 
-    return event_ms < work_ms ? event_ms : work_ms;
+    return MIN(event_ms, work_ms);
 }
 
 /* Waits until something is due. False if the keeper has to stop. */
@@ -128,15 +128,14 @@ static bool pause_keeper(struct callsign_keeper *k)
     bool stopping;
 
     (void)pthread_mutex_lock(&k->lock);
-    for (uint64_t now = clock_now_ms(); !k->stopping && !k->doubted && now < until_ms;
+    for (uint64_t now = clock_now_ms(); !k->stopping && !k->beat_now && now < until_ms;
          now = clock_now_ms()) {
-        (void)transport_wait(&k->wake, &k->lock,
-                             until_ms - now < LOOK_MS ? until_ms : now + LOOK_MS);
+        (void)transport_wait(&k->wake, &k->lock, MIN(until_ms, now + CLOCK_POLL_INTERVAL_MS));
     }
-    if (k->doubted && has_lease(k)) {
+    if (k->beat_now && has_lease(k)) {
         k->send_ms = 0;
     }
-    k->doubted = false;
+    k->beat_now = false;
     stopping = k->stopping;
     (void)pthread_mutex_unlock(&k->lock);
     return !stopping;
@@ -148,7 +147,10 @@ static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
 {
     k->renewed_ms = beat.sent_ms;
     atomic_store(&k->end_ms, beat.sent_ms + k->node.ttl_ms);
-    beat.revision = k->answer.has_revision ? k->answer.revision : 0;
+    beat.revision = 0;
+    if (k->answer.has_revision) {
+        beat.revision = k->answer.revision;
+    }
     beat.incarnation = callsign_keeper_incarnation(k);
     locker_renew(k->locker, &beat);
 }
@@ -166,7 +168,7 @@ uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k)
     return atomic_load(&k->incarnation);
 }
 
-/* Compares the revision of the registry with that of the last answer about the lease. After a
+/* Compares the revision of the registry with that of the last response about the lease. After a
  * restore, all names may be lost. A name that is still registered is not changed. */
 static void notice_restore(struct callsign_keeper *k)
 {
@@ -176,13 +178,13 @@ static void notice_restore(struct callsign_keeper *k)
     }
 }
 
-/* Returns the time until the next heartbeat, as the functions below do. That is 0 if the lease was
- * taken by a request that had to be repeated for long, as it may have ended since. */
+/* Records a renewal. Like the functions below, returns the time until the next heartbeat. That is 0
+ * if the request was retried for so long that the lease may have expired. */
 static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
 {
     const uint64_t due_ms = beat.sent_ms + k->node.ttl_ms / k->owner.heartbeats;
     const uint64_t now_ms = clock_now_ms();
-    bool is_news = has_lease(k) && (k->silent || k->refused);
+    bool must_report = has_lease(k) && (k->silent || k->refused);
 
     begin_lease(k, beat);
     k->silent = k->expired = k->refused = false;
@@ -194,7 +196,7 @@ static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
     if (k->tend_ms == UINT64_MAX) {
         k->tend_ms = 0;
     }
-    if (is_news) {
+    if (must_report) {
         tell(k, CALLSIGN_NODE_HEARD);
     }
     return now_ms < due_ms ? due_ms - now_ms : 0;
@@ -202,14 +204,14 @@ static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
 
 static uint64_t lose(struct callsign_keeper *k)
 {
-    bool is_news = has_lease(k);
+    bool must_report = has_lease(k);
 
     k->phase = KEEPER_LOST;
     k->tend_ms = UINT64_MAX;
     atomic_store(&k->end_ms, 0);
     holdings_lose(&k->holdings);
     locker_lose(k->locker, NULL);
-    if (is_news) {
+    if (must_report) {
         tell(k, CALLSIGN_NODE_LOST);
     }
     return 0;
@@ -219,7 +221,7 @@ static uint64_t lose(struct callsign_keeper *k)
 static uint64_t fail(struct callsign_keeper *k)
 {
     const uint32_t period_ms = k->node.ttl_ms / k->owner.heartbeats;
-    const uint64_t pause_ms = transport_jitter_ms(RETRY_MS < period_ms ? RETRY_MS : period_ms);
+    const uint64_t pause_ms = transport_jitter_ms(MIN(RETRY_MS, period_ms));
     const uint64_t spent_ms = clock_now_ms() - k->asked_ms;
 
     k->tend_ms = UINT64_MAX; /* the next heartbeat must not wait for names */
@@ -243,7 +245,7 @@ static uint64_t give_up(struct callsign_keeper *k)
     return UINT64_MAX;
 }
 
-/* How long a request may take that is sent now. */
+/* Returns the timeout for a request that is sent now. */
 static uint32_t patience_ms(const struct callsign_keeper *k, uint64_t now_ms)
 {
     uint64_t end_ms = k->renewed_ms + k->node.ttl_ms;
@@ -252,7 +254,7 @@ static uint32_t patience_ms(const struct callsign_keeper *k, uint64_t now_ms)
     if (now_ms < end_ms && end_ms - now_ms < most_ms) {
         most_ms = end_ms - now_ms;
     }
-    return k->steady.timeout_ms < most_ms ? k->steady.timeout_ms : (uint32_t)most_ms;
+    return (uint32_t)MIN(k->steady.timeout_ms, most_ms);
 }
 
 static bool owner_agrees(struct callsign_keeper *k)
@@ -269,18 +271,24 @@ static uint64_t heartbeat(struct callsign_keeper *k)
     k->hurried.timeout_ms = patience_ms(k, beat.sent_ms);
     switch (lease_prove(&k->hurried, k->node.node_id, incarnation, &beat.tally, &k->answer)) {
     case CALLSIGN_DONE:
-        return owner_agrees(k) ? renew(k, beat) : fail(k);
+        if (!owner_agrees(k)) {
+            return fail(k);
+        }
+        return renew(k, beat);
     case CALLSIGN_NOT_FOUND:
         return lose(k);
     case CALLSIGN_REFUSED:
-        return k->node.incarnation != 0 ? give_up(k) : fail(k);
+        if (k->node.incarnation != 0) {
+            return give_up(k);
+        }
+        return fail(k);
     default:
         return fail(k);
     }
 }
 
-/* Takes the lease. A request with a key is repeated, as it has begun an incarnation (may_begin).
- * The lease counts from the first request. */
+/* Takes the lease. If k->key is set, an earlier request has begun an incarnation (may_begin), and
+ * is retried with that key. The lease counts from the first request. */
 static enum callsign_result take_lease(struct callsign_keeper *k, struct callsign *c)
 {
     const bool repeats = k->key[0] != '\0';
@@ -301,7 +309,7 @@ static enum callsign_result take_lease(struct callsign_keeper *k, struct callsig
     return result;
 }
 
-/* Finds out whether a request whose answer was lost has begun an incarnation. Sends its key with
+/* Finds out whether a request whose response was lost has begun an incarnation. Sends its key with
  * another request, which has no effect because the lease has ended. If the cluster does not know
  * the key, it is used up: so the lost request cannot take effect later, and end the incarnation of
  * another program. */
@@ -329,7 +337,7 @@ static bool may_begin(struct callsign_keeper *k)
     if (k->key[0] != '\0' && now_ms - k->begun_ms < TRANSPORT_REPEAT_MS) {
         result = settle_key(k);
         if (strcmp(k->answer.code, "idempotency_mismatch") == 0) {
-            return true; /* it has begun one, and its answer has the number */
+            return true; /* the lost request began one; a retry returns its number */
         }
         if (result != CALLSIGN_DONE && result != CALLSIGN_REFUSED) {
             return false;
@@ -343,7 +351,10 @@ static bool may_begin(struct callsign_keeper *k)
 static uint64_t take_again(struct callsign_keeper *k)
 {
     if (!may_begin(k)) {
-        return k->answer.result == CALLSIGN_REFUSED ? give_up(k) : fail(k);
+        if (k->answer.result == CALLSIGN_REFUSED) {
+            return give_up(k);
+        }
+        return fail(k);
     }
     if (take_lease(k, &k->steady) != CALLSIGN_DONE) {
         return fail(k);
@@ -353,14 +364,17 @@ static uint64_t take_again(struct callsign_keeper *k)
 
 /* --- The thread --------------------------------------------------------------------- */
 
-/* Continues with the names, and reports when none is lost any more. */
+/* Sends the next request about lost or ended names. Reports RESTORED when none is lost. */
 static void tend_names(struct callsign_keeper *k)
 {
     enum keeper_progress progress;
 
     k->hurried.timeout_ms = patience_ms(k, clock_now_ms());
     progress = keeper_register_lost(k);
-    k->tend_ms = progress == KEEPER_FAILED ? clock_now_ms() + transport_jitter_ms(RETRY_MS) : 0;
+    k->tend_ms = 0;
+    if (progress == KEEPER_FAILED) {
+        k->tend_ms = clock_now_ms() + transport_jitter_ms(RETRY_MS);
+    }
     if (progress == KEEPER_TAKEN) {
         tell(k, CALLSIGN_NODE_NAME_TAKEN);
     }
@@ -388,8 +402,15 @@ static void *run(void *data)
             uint64_t wait_ms;
 
             k->asked_ms = clock_now_ms();
-            wait_ms = k->phase == KEEPER_LOST ? take_again(k) : heartbeat(k);
-            k->send_ms = wait_ms != UINT64_MAX ? clock_now_ms() + wait_ms : UINT64_MAX;
+            if (k->phase == KEEPER_LOST) {
+                wait_ms = take_again(k);
+            } else {
+                wait_ms = heartbeat(k);
+            }
+            k->send_ms = UINT64_MAX;
+            if (wait_ms != UINT64_MAX) {
+                k->send_ms = clock_now_ms() + wait_ms;
+            }
         } else if (clock_now_ms() >= k->tend_ms) {
             tend_names(k);
         }
@@ -420,14 +441,17 @@ static const char *copy_text(char **to, const char *from)
     return copy;
 }
 
-/* Copies the address and the attributes. False without memory. */
+/* Copies the address and the attributes. False if out of memory. */
 static bool copy_texts(struct callsign_keeper *k, const struct callsign_node *from)
 {
-    size_t bytes = from->address != NULL ? strlen(from->address) + 1 : 0;
+    size_t bytes = 0;
     size_t count = 0;
     const char **attributes;
     char *at;
 
+    if (from->address != NULL) {
+        bytes = strlen(from->address) + 1;
+    }
     for (; from->attributes != NULL && from->attributes[count] != NULL; count++) {
         bytes += strlen(from->attributes[count]) + 1;
     }
@@ -473,7 +497,7 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     return k;
 }
 
-/* The lease was taken. False: there is no thread. */
+/* Starts the thread after the lease was taken. False: the thread cannot be created. */
 static bool start(struct callsign_keeper *k, struct callsign_keeper **ret_keeper)
 {
     bool started;
@@ -525,7 +549,7 @@ enum callsign_result callsign_keeper_start(struct callsign *c, const struct call
     return keeper_start(c, node, &owner, ret_keeper, &a);
 }
 
-/* The locker is closed. */
+/* Stops all threads. The locker must be closed. */
 static void join(struct callsign_keeper *k)
 {
     locker_stop(k->locker);

@@ -14,7 +14,7 @@ static void on_hurry(void *data)
     keeper_hurry(data);
 }
 
-/* keeper_add_origin() follows the heartbeat. */
+/* Requests a heartbeat, after which the keeper calls keeper_add_origin(). */
 static void on_used(void *data)
 {
     struct callsign_keeper *k = data;
@@ -42,8 +42,8 @@ struct locker *keeper_new_locker(struct callsign_keeper *k)
     return locker_new(&k->steady, &k->node, &owner);
 }
 
-/* Only with an incarnation: otherwise the request could take a lease that has just ended, and the
- * keeper would not notice that its names are gone. */
+/* This is done only for a node with an incarnation. Otherwise the request could renew a lease that
+ * has just expired, and the keeper would not notice that its names are gone. */
 void keeper_add_origin(struct callsign_keeper *k)
 {
     struct callsign_node node = k->node;
@@ -58,7 +58,7 @@ void keeper_add_origin(struct callsign_keeper *k)
     if (lease_take(&k->hurried, &node, NULL, &a) == CALLSIGN_DONE) {
         k->node.attributes = node.attributes;
     }
-    if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_INVALID) { /* INVALID: there is no room */
+    if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_INVALID) { /* INVALID: they do not fit */
         atomic_store(&k->needs_origin, false);
     }
 }
@@ -80,26 +80,29 @@ static bool check_locking(const struct callsign *c, const struct callsign_lockin
     return true;
 }
 
-/* Completes the wish, and takes the lock. */
-static enum callsign_result take_for_program(struct callsign_keeper *k, struct locker_wish *wish,
+/* Sets the deadlines and the cancellation in `options`, and takes the lock. */
+static enum callsign_result take_for_program(struct callsign_keeper *k,
+                                             struct locker_options *options,
                                              struct callsign_lock **ret_lock,
                                              struct callsign_answer *a)
 {
-    const struct callsign_locking *locking = wish->locking;
+    const struct callsign_locking *locking = options->locking;
     const struct callsign *c = locking->branch != NULL ? locking->branch : k->c;
     const uint64_t now_ms = clock_now_ms();
 
     if (!call_check(k->c, a, NULL, 0) || !check_locking(c, locking, a)) {
         return a->result;
     }
-    wish->cancel = c->cancel;
-    wish->first_ms = now_ms + c->timeout_ms;
-    if (wish->is_try) {
-        wish->until_ms = wish->first_ms;
+    options->cancel = c->cancel;
+    options->first_ms = now_ms + c->timeout_ms;
+    if (options->is_try) {
+        options->until_ms = options->first_ms;
+    } else if (locking->wait_ms != 0) {
+        options->until_ms = now_ms + locking->wait_ms;
     } else {
-        wish->until_ms = locking->wait_ms != 0 ? now_ms + locking->wait_ms : UINT64_MAX;
+        options->until_ms = UINT64_MAX;
     }
-    return locker_take(k->locker, wish, ret_lock, a);
+    return locker_take(k->locker, options, ret_lock, a);
 }
 
 enum callsign_result callsign_keeper_lock(struct callsign_keeper *k,
@@ -107,9 +110,9 @@ enum callsign_result callsign_keeper_lock(struct callsign_keeper *k,
                                           struct callsign_lock **ret_lock,
                                           struct callsign_answer *ret_answer)
 {
-    struct locker_wish wish = {.locking = locking};
+    struct locker_options options = {.locking = locking};
 
-    return take_for_program(k, &wish, ret_lock, ret_answer);
+    return take_for_program(k, &options, ret_lock, ret_answer);
 }
 
 enum callsign_result callsign_keeper_try_lock(struct callsign_keeper *k,
@@ -117,9 +120,9 @@ enum callsign_result callsign_keeper_try_lock(struct callsign_keeper *k,
                                               struct callsign_lock **ret_lock,
                                               struct callsign_answer *ret_answer)
 {
-    struct locker_wish wish = {.locking = locking, .is_try = true};
+    struct locker_options options = {.locking = locking, .is_try = true};
 
-    return take_for_program(k, &wish, ret_lock, ret_answer);
+    return take_for_program(k, &options, ret_lock, ret_answer);
 }
 
 enum callsign_result callsign_keeper_request_lock(struct callsign_keeper *k,
@@ -128,14 +131,14 @@ enum callsign_result callsign_keeper_request_lock(struct callsign_keeper *k,
                                                   struct callsign_lock **ret_lock,
                                                   struct callsign_answer *ret_answer)
 {
-    struct locker_wish wish = {.locking = locking, .on_grant = on_grant};
+    struct locker_options options = {.locking = locking, .on_grant = on_grant};
 
     if (on_grant == NULL || locking->wait_ms != 0 || locking->branch != NULL) {
         *ret_answer = (struct callsign_answer){.has_entry = false};
         return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
                            "a request for a lock needs on_grant, and takes no wait_ms or branch");
     }
-    return take_for_program(k, &wish, ret_lock, ret_answer);
+    return take_for_program(k, &options, ret_lock, ret_answer);
 }
 
 uint64_t callsign_lock_left_ms(const struct callsign_lock *lock)

@@ -2,15 +2,17 @@
  * The names of a keeper.
  *
  * Lost names are registered in batches. A batch is refused as a whole if one of its names is not
- * free. Then those before it are registered without it, and it alone, so that the answer says who
- * has it. If all are free, or all are taken, this takes few requests for each name.
+ * free. The keeper then registers the names before that one in a batch, and that name alone, to
+ * learn its holder. If all names are free, or all are taken, this needs few requests per name.
  *
  * After a restore, most names that count as lost are still registered. So the keeper first reads
- * them in batches, up to one that is missing, and does so again after one that is not.
+ * them in batches, until it finds a missing one. It returns to reading when a name that it tries
+ * to register turns out to be registered already.
  */
 #include "client/keeper.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 static uint64_t incarnation_of(const struct callsign_keeper *k)
 {
@@ -20,7 +22,7 @@ static uint64_t incarnation_of(const struct callsign_keeper *k)
 void keeper_hurry(struct callsign_keeper *k)
 {
     (void)pthread_mutex_lock(&k->lock);
-    k->doubted = true;
+    k->beat_now = true;
     (void)pthread_cond_signal(&k->wake);
     (void)pthread_mutex_unlock(&k->lock);
 }
@@ -33,14 +35,14 @@ void keeper_note(struct callsign_keeper *k, const struct callsign_answer *a)
     }
 }
 
-/* Whether the answer shows that the process has the name, which a refusal can do as well. */
+/* Whether the response shows that the process has the name, which a refusal can do as well. */
 static bool has_name(const struct callsign_keeper *k, uint64_t process_id,
                      const struct callsign_answer *a)
 {
     return a->has_entry && a->entry.node_id == k->node.node_id && a->entry.process_id == process_id;
 }
 
-/* Whether a replica has decided, and the same request would get the same answer. */
+/* Whether a replica has decided, and the same request would get the same response. */
 static bool is_decided(const struct callsign_answer *a)
 {
     return a->result != CALLSIGN_INVALID && callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED;
@@ -61,7 +63,7 @@ enum callsign_result callsign_keeper_put(struct callsign_keeper *k, const struct
     if (i == NULL) {
         return call_finish(ret_answer, CALLSIGN_FAILED, "no_memory", "out of memory");
     }
-    /* Before the request, so that the end of the process also ends this name. */
+    /* Record the process first, so that the name is removed if the process exits meanwhile. */
     holdings_offer(&k->holdings, i, put->process_id);
     own.node_id = k->node.node_id;
     own.incarnation = incarnation_of(k);
@@ -93,7 +95,10 @@ enum callsign_result callsign_keeper_remove(struct callsign_keeper *k,
         return call_finish(ret_answer, CALLSIGN_FAILED, "no_memory", "out of memory");
     }
     own.if_node_id = k->node.node_id;
-    own.incarnation = remove->has_if_owner ? incarnation_of(k) : 0;
+    own.incarnation = 0;
+    if (remove->has_if_owner) {
+        own.incarnation = incarnation_of(k);
+    }
     (void)callsign_remove(k->c, &own, ret_answer);
     state = i->state;
     if (ret_answer->result == CALLSIGN_DONE || ret_answer->result == CALLSIGN_NOT_FOUND) {
@@ -107,7 +112,7 @@ enum callsign_result callsign_keeper_remove(struct callsign_keeper *k,
     return ret_answer->result;
 }
 
-/* Removes a taken name if its process still has it. False: the answer says why it may be there. */
+/* Removes the name if its process still has it. False: the removal failed, and `a` says why. */
 static bool remove_ended(struct callsign_keeper *k, struct callsign *c, struct holding *i,
                          struct callsign_answer *a)
 {
@@ -129,26 +134,32 @@ enum callsign_result callsign_keeper_end_process(struct callsign_keeper *k, uint
                                                  uint64_t *ret_removed,
                                                  struct callsign_answer *ret_answer)
 {
-    struct holding *i;
     uint64_t removed = 0;
 
     if (!call_check(k->c, ret_answer, NULL, 0)) {
         return ret_answer->result;
     }
     holdings_end(&k->holdings, process_id);
-    while ((i = holdings_take_ended(&k->holdings, process_id)) != NULL) {
+    for (;;) {
+        struct holding *i = holdings_take_ended(&k->holdings, process_id);
+
+        if (i == NULL) {
+            break;
+        }
         if (!remove_ended(k, k->c, i, ret_answer)) {
             holdings_finish_end(&k->holdings);
             return ret_answer->result;
         }
-        removed += ret_answer->result == CALLSIGN_DONE;
+        if (ret_answer->result == CALLSIGN_DONE) {
+            removed++;
+        }
     }
     holdings_finish_end(&k->holdings);
     *ret_removed = removed;
     return call_finish(ret_answer, CALLSIGN_DONE, "", "");
 }
 
-/* --- For the thread of the keeper ------------------------------------------------ */
+/* --- For the keeper's thread ------------------------------------------------ */
 
 enum keeper_progress keeper_remove_ended(struct callsign_keeper *k)
 {
@@ -157,7 +168,10 @@ enum keeper_progress keeper_remove_ended(struct callsign_keeper *k)
     if (i == NULL) {
         return KEEPER_NOTHING;
     }
-    return remove_ended(k, &k->hurried, i, &k->answer) ? KEEPER_MORE : KEEPER_FAILED;
+    if (!remove_ended(k, &k->hurried, i, &k->answer)) {
+        return KEEPER_FAILED;
+    }
+    return KEEPER_MORE;
 }
 
 /* Whether the refusal is not about the name, so that it can be registered later. A token may be
@@ -253,7 +267,7 @@ static enum keeper_progress register_together(struct callsign_keeper *k, struct 
         return KEEPER_FAILED;
     }
     if (result != CALLSIGN_DONE) {
-        k->together = free_names > 0 ? free_names : 1;
+        k->together = MAX(free_names, 1);
     } else if (k->together < CALLSIGN_BATCH_MAX) {
         k->together = 1; /* the next name is the one that was refused */
     }
@@ -281,8 +295,11 @@ enum keeper_progress keeper_register_lost(struct callsign_keeper *k)
     struct holding *lost[CALLSIGN_BATCH_MAX];
     size_t count = 0;
 
-    while (count < k->together &&
-           (lost[count] = holdings_take_next(&k->holdings, HOLDING_LOST)) != NULL) {
+    while (count < k->together) {
+        lost[count] = holdings_take_next(&k->holdings, HOLDING_LOST);
+        if (lost[count] == NULL) {
+            break;
+        }
         count++;
     }
     if (count == 0) {
@@ -291,5 +308,8 @@ enum keeper_progress keeper_register_lost(struct callsign_keeper *k)
     if (count == 1) {
         return register_one(k, lost[0]);
     }
-    return k->expects_names ? find_together(k, lost, count) : register_together(k, lost, count);
+    if (k->expects_names) {
+        return find_together(k, lost, count);
+    }
+    return register_together(k, lost, count);
 }

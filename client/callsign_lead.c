@@ -14,10 +14,17 @@ enum { RESERVED_N = 4 };
 
 uint64_t callsign_lead_left_ms(const struct callsign_leadership *l)
 {
-    const uint64_t left_ms =
-        l->lock != NULL ? locker_left_ms(l->lock) : callsign_keeper_left_ms(l->keeper);
+    uint64_t left_ms;
 
-    return atomic_load(&l->stage) == CANDIDATE_LOST ? 0 : left_ms;
+    if (l->lock != NULL) {
+        left_ms = locker_left_ms(l->lock);
+    } else {
+        left_ms = callsign_keeper_left_ms(l->keeper);
+    }
+    if (atomic_load(&l->stage) == CANDIDATE_LOST) {
+        return 0;
+    }
+    return left_ms;
 }
 
 uint64_t callsign_lead_token(const struct callsign_leadership *l)
@@ -42,24 +49,27 @@ static void on_lock_answer(void *data, const struct callsign_answer *a)
     }
 }
 
-/* False: this node cannot lead, and the answer says why. */
+/* False: this node cannot lead, and the response says why. */
 static bool take_lock(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct candidate *k = l->candidate;
     const struct callsign_locking locking = {
         .env_id = k->lead.env_id, .name = k->lead.name, .on_lost = on_lock_lost, .data = l};
-    struct locker_wish wish = {.locking = &locking, .is_single = true, .cancel = k->c.cancel};
+    struct locker_options options = {.locking = &locking, .is_single = true, .cancel = k->c.cancel};
 
     locker_keep_quiet(l->keeper->locker, k->past.quiet_ms);
     for (size_t failures = 0;; failures++) {
         const uint64_t now_ms = clock_now_ms();
         const bool is_first = k->c.until_ms == 0;
 
-        wish.first_ms = is_first ? now_ms + k->c.timeout_ms : 0;
-        wish.is_try = is_first && (k->lead.wait_ms == 1 || now_ms >= k->until_ms);
-        wish.until_ms = wish.is_try ? wish.first_ms : k->until_ms;
+        options.first_ms = 0;
+        if (is_first) {
+            options.first_ms = now_ms + k->c.timeout_ms;
+        }
+        options.is_try = is_first && (k->lead.wait_ms == 1 || now_ms >= k->until_ms);
+        options.until_ms = options.is_try ? options.first_ms : k->until_ms;
         memset(a, 0, sizeof(*a));
-        if (locker_take(l->keeper->locker, &wish, &l->lock, a) == CALLSIGN_DONE) {
+        if (locker_take(l->keeper->locker, &options, &l->lock, a) == CALLSIGN_DONE) {
             l->process_id = a->entry.process_id;
             atomic_store(&l->token, locker_token(l->lock));
             return true;
@@ -119,15 +129,20 @@ enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lea
         .lead = *lead,
         .work = work,
         .data = data,
-        .until_ms = lead->wait_ms != 0 ? clock_now_ms() + lead->wait_ms : UINT64_MAX,
+        .until_ms = UINT64_MAX,
     };
 
+    if (lead->wait_ms != 0) {
+        k.until_ms = clock_now_ms() + lead->wait_ms;
+    }
     if (!call_check(c, ret_answer, lead->reserved, RESERVED_N) ||
         !call_check_name(ret_answer, lead->name) ||
         !call_check_timeout(ret_answer, lead->timeout_ms)) {
         return ret_answer->result;
     }
-    k.c.timeout_ms = lead->timeout_ms != 0 ? lead->timeout_ms : c->timeout_ms;
+    if (lead->timeout_ms != 0) {
+        k.c.timeout_ms = lead->timeout_ms;
+    }
     trouble_init(&k.trouble, c->troubles, CALLSIGN_TROUBLE_LEAD, "the candidate for '%.80s'",
                  lead->name);
     if (c->local == NULL) {

@@ -6,7 +6,7 @@
 #include "client/local/local.h"
 
 enum {
-    /* Base64 of a name and some numbers. */
+    /* A cursor is the base64 encoding of a name and some numbers. */
     CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8,
     RESERVED_N = 4,
 };
@@ -33,7 +33,7 @@ struct place {
     const struct callsign_list *list;
     char cursor[CURSOR_MAX];          /* of the next page; "": the first page, or no more */
     char last[CALLSIGN_NAME_MAX + 1]; /* the last name that was visited; "": none */
-    bool brought;                     /* the last page had names */
+    bool has_items;                   /* the last page had names */
 };
 
 /* Whether `e` matches the request, and its name is after `last`. */
@@ -81,18 +81,18 @@ static bool visit_page(const struct json_doc *doc, callsign_entry_cb visit, void
     unsigned entries = json_doc_member(doc, 0, "entries");
     struct callsign_entry e = {.name = ""};
 
-    place->brought = false;
+    place->has_items = false;
     place->cursor[0] = '\0';
     (void)json_doc_string(doc, 0, "next", place->cursor, CURSOR_MAX);
     for (unsigned i = json_doc_first(doc, entries); i != JSON_DOC_NONE;
          i = json_doc_after(doc, entries, i)) {
         (void)call_parse_entry(doc, i, &e);
-        place->brought = true;
+        place->has_items = true;
         if (!visit(data, &e)) {
             return false;
         }
     }
-    if (place->brought) {
+    if (place->has_items) {
         memcpy(place->last, e.name, sizeof(e.name));
     }
     return place->cursor[0] != '\0';
@@ -117,21 +117,23 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
         return local_list(c->local, list, visit, data, ret_answer);
     }
     while (more) {
-        /* Pages may be empty, but not until the deadline. */
-        if (deadline_ms != 0 && !place.brought && clock_now_ms() >= deadline_ms) {
+        /* An empty page does not restart the timeout, so endless empty pages fail the call. */
+        if (deadline_ms != 0 && !place.has_items && clock_now_ms() >= deadline_ms) {
             return call_finish(ret_answer, CALLSIGN_UNAVAILABLE, "unreachable",
                                "the replicas sent only empty pages until the deadline");
         }
         if (!call_begin(&call, c, list->timeout_ms, ret_answer)) {
             return ret_answer->result;
         }
-        if (deadline_ms != 0 && !place.brought) {
+        if (deadline_ms != 0 && !place.has_items) {
             call.request.deadline_ms = deadline_ms;
         }
         deadline_ms = call.request.deadline_ms;
         put_target(call.target, list, place.cursor);
-        more = call_send(&call, "GET", TRANSPORT_READ, take_page, &place) == CALLSIGN_DONE &&
-               visit_page(&call.from->doc, visit, data, &place);
+        more = false;
+        if (call_send(&call, "GET", TRANSPORT_READ, take_page, &place) == CALLSIGN_DONE) {
+            more = visit_page(&call.from->doc, visit, data, &place);
+        }
         (void)call_end(&call);
     }
     return ret_answer->result;

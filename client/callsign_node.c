@@ -95,19 +95,23 @@ static bool take_nodes(struct call *call, const void *data)
     const unsigned nodes = json_doc_member(doc, 0, "nodes");
     struct node_place place = *(const struct node_place *)data;
     struct callsign_node_info info;
-    bool brought = false;
+    bool has_items = false;
 
     for (unsigned i = json_doc_first(doc, nodes); i != JSON_DOC_NONE;
          i = json_doc_after(doc, nodes, i)) {
         if (!node_doc_read(doc, i, &info) || (place.begun && info.node_id <= place.last)) {
             return false;
         }
-        brought = place.begun = true;
+        has_items = place.begun = true;
         place.last = info.node_id;
     }
-    return nodes != JSON_DOC_NONE && doc->nodes[nodes].type == JSON_TYPE_ARRAY &&
-           (json_doc_member(doc, 0, "next") == JSON_DOC_NONE ||
-            (brought && json_doc_string(doc, 0, "next", place.cursor, CURSOR_MAX)));
+    if (nodes == JSON_DOC_NONE || doc->nodes[nodes].type != JSON_TYPE_ARRAY) {
+        return false;
+    }
+    if (json_doc_member(doc, 0, "next") == JSON_DOC_NONE) {
+        return true;
+    }
+    return has_items && json_doc_string(doc, 0, "next", place.cursor, CURSOR_MAX);
 }
 
 /* Visits the nodes of a page. False if it was the last page. */
@@ -152,8 +156,10 @@ enum callsign_result callsign_node_list(struct callsign *c, callsign_node_info_c
         if (place.cursor[0] != '\0') {
             call_put_text(call.target, "&cursor=", place.cursor);
         }
-        more = call_send(&call, "GET", TRANSPORT_READ, take_nodes, &place) == CALLSIGN_DONE &&
-               visit_nodes(&call.from->doc, visit, data, &place);
+        more = false;
+        if (call_send(&call, "GET", TRANSPORT_READ, take_nodes, &place) == CALLSIGN_DONE) {
+            more = visit_nodes(&call.from->doc, visit, data, &place);
+        }
         (void)call_end(&call);
     }
     return ret_answer->result;

@@ -63,19 +63,21 @@ static void free_watcher(struct callsign_watcher *w)
     free(w);
 }
 
-/* Copies the request and its text. */
+/* Copies the request with its name or prefix. False if out of memory. */
 static bool keep(struct callsign_watcher *w, const struct callsign_watch *watch)
 {
-    const char *text = watch->name != NULL ? watch->name : watch->prefix;
-
     w->wanted = *watch;
-    w->text = text != NULL ? strdup(text) : NULL;
     if (watch->name != NULL) {
+        w->text = strdup(watch->name);
         w->wanted.name = w->text;
-    } else {
-        w->wanted.prefix = w->text;
+        return w->text != NULL;
     }
-    return text == NULL || w->text != NULL;
+    if (watch->prefix != NULL) {
+        w->text = strdup(watch->prefix);
+        w->wanted.prefix = w->text;
+        return w->text != NULL;
+    }
+    return true;
 }
 
 enum callsign_result watch_start(struct callsign *c, const struct callsign_watch *watch,

@@ -20,8 +20,8 @@ struct cancel {
     struct cancel *parent; /* NULL: this is a root */
     struct cancel *root;
     atomic_bool is_set;
-    pthread_mutex_t lock; /* of a root: for `waiters` */
-    struct list waiters;  /* of a root: those of the whole tree */
+    pthread_mutex_t lock; /* used only in a root: protects `waiters` */
+    struct list waiters;  /* used only in a root: the waiters of the whole tree */
 };
 
 struct cancel_waiter {
@@ -35,7 +35,7 @@ struct cancel_waiter {
 void cancel_init(struct cancel *c, struct cancel *parent);
 void cancel_fini(struct cancel *c);
 
-/* Sets it for good, and wakes the waiters that it concerns. */
+/* Cancels `c` and its descendants permanently, and wakes their waiters. */
 void cancel_set(struct cancel *c);
 bool cancel_is_set(const struct cancel *c);
 
@@ -44,7 +44,7 @@ bool cancel_is_set(const struct cancel *c);
 void cancel_enter(struct cancel *c, struct cancel_waiter *w, void (*wake)(void *data), void *data);
 void cancel_leave(struct cancel_waiter *w);
 
-/* Waits for that long. False: it was cancelled. */
+/* Sleeps for `ms`. False: `c` was cancelled. */
 bool cancel_sleep(struct cancel *c, uint64_t ms);
 
 #endif

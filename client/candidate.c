@@ -2,18 +2,19 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/lease.h"
 #include "client/locker.h"
 
-/* In the time of a lease. Twice those of other keepers, because a leader has to begin to stop long
- * before the end, and that should not happen during an election. */
+/* Heartbeats per lease TTL, twice as many as other keepers send. A leader must begin to stop long
+ * before its lease expires, and an election in the cluster should not cause that. */
 enum { HEARTBEATS_N = 6 };
 
 /* --- The wait -------------------------------------------------------------------------- */
 
-/* The file of a token may get another one. */
+/* A refused token is retried if it comes from a file, because the file may get a new token. */
 bool candidate_may_retry(const struct candidate *k, const struct callsign_answer *a)
 {
     if (strcmp(a->code, "unauthorized") == 0) {
@@ -22,7 +23,7 @@ bool candidate_may_retry(const struct candidate *k, const struct callsign_answer
     return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
 }
 
-/* A request that the end of the wait has cut short says nothing about the cause. */
+/* A request that failed only because the wait ended is not recorded as the cause. */
 void candidate_note(struct candidate *k, const struct callsign_answer *a)
 {
     const bool is_decided = callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED;
@@ -38,7 +39,7 @@ void candidate_note(struct candidate *k, const struct callsign_answer *a)
     }
 }
 
-bool candidate_saw_break(struct candidate *k, const struct callsign_answer *a)
+bool candidate_history_changed(struct candidate *k, const struct callsign_answer *a)
 {
     const uint64_t before = k->past.revision;
 
@@ -67,7 +68,7 @@ bool candidate_pause(struct candidate *k, uint64_t ms)
     if (!candidate_may_wait(k)) {
         return false;
     }
-    (void)cancel_sleep(k->c.cancel, ms < left_ms ? ms : left_ms);
+    (void)cancel_sleep(k->c.cancel, MIN(ms, left_ms));
     return candidate_may_wait(k);
 }
 
@@ -92,7 +93,7 @@ void candidate_repeat(struct candidate *k, candidate_try_cb try_node, void *data
 
 /* --- Nodes that were left during an outage ----------------------------------------------- */
 
-/* If all places are taken, the lease of the node expires. */
+/* Records a node for later removal. If all slots are in use, its lease is left to expire. */
 static void remember_node(const struct callsign *c, uint64_t node_id)
 {
     for (size_t i = 0; i < CALL_LEFTOVERS_MAX; i++) {
@@ -116,7 +117,8 @@ static bool remove_node(struct callsign *c, uint64_t node_id, uint64_t *ret_remo
     return true;
 }
 
-/* A new leader of the cluster renews their leases, so all candidates would wait once more. */
+/* Removes the recorded nodes. A new leader of the cluster renews their leases, which would make all
+ * candidates wait for another TTL. */
 static void remove_leftovers(struct callsign *c)
 {
     for (size_t i = 0; i < CALL_LEFTOVERS_MAX; i++) {
@@ -193,7 +195,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
         cancel_fini(&l->ending);
         return false;
     }
-    (void)candidate_saw_break(k, a);
+    (void)candidate_history_changed(k, a);
     remove_leftovers(&k->c);
     return true;
 }

@@ -26,7 +26,7 @@
 /* The attribute of a node whose lease ends with its leadership. */
 #define CANDIDATE_ATTRIBUTE "callsign.lead"
 
-enum { CANDIDATE_WITHDRAW_MS = 1000 }; /* for a request after the wait has ended */
+enum { CANDIDATE_WITHDRAW_MS = 1000 }; /* timeout of requests after the wait has ended */
 
 enum candidate_stage {
     CANDIDATE_WAITS, /* `work` does not run */
@@ -54,10 +54,10 @@ struct callsign_leadership {
     uint64_t process_id;
     struct callsign_keeper *keeper;
     struct callsign_lock *lock; /* NULL: there is none; then the keeper has the deadline */
-    struct cancel ending;       /* of the requests of the keeper */
+    struct cancel ending;       /* cancels the keeper's requests */
     _Atomic(uint64_t) token;    /* 0: the name is not won yet */
     _Atomic(enum candidate_stage) stage;
-    struct trouble trouble; /* for the thread of the keeper, while `work` runs */
+    struct trouble trouble; /* for the keeper's thread, while `work` runs */
 };
 
 /* Tries to lead with a new node. Returns whether the name was won; DONE: `work` has run. */
@@ -71,23 +71,24 @@ void candidate_repeat(struct candidate *k, candidate_try_cb try_node, void *data
 bool candidate_may_retry(const struct candidate *k, const struct callsign_answer *a);
 /* Reports the first failure of a wait that continues, and the recovery. */
 void candidate_note(struct candidate *k, const struct callsign_answer *a);
-/* Whether the answer to a write is of another history than the one before. */
-bool candidate_saw_break(struct candidate *k, const struct callsign_answer *a);
+/* Records the revision of `a`. Returns whether the cluster was restored or rebuilt since the
+ * previous write. */
+bool candidate_history_changed(struct candidate *k, const struct callsign_answer *a);
 
 /* Whether the candidate may continue to wait. From now on, its requests end with its wait. */
 bool candidate_may_wait(struct candidate *k);
 /* False: the wait is over. */
 bool candidate_pause(struct candidate *k, uint64_t ms);
 
-/* Takes a node. The callbacks in `owner` get `l`. False: the answer says why. Otherwise call
+/* Takes a node. The callbacks in `owner` get `l`. False: the response says why. Otherwise call
  * candidate_release(). */
 bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
                          struct callsign_leadership *l, struct callsign_answer *a);
-/* Calls `work`, unless the leadership is already lost; then the answer says so. */
+/* Calls `work`, unless the leadership is already lost; then the response says so. */
 void candidate_work(struct callsign_leadership *l, struct callsign_answer *a);
 /* Ends the leadership, and calls on_lost if `work` runs. Any thread. */
 void candidate_lose(struct callsign_leadership *l);
-/* Finishes the answer for a node that cannot lead. Returns false. */
+/* Fills in the response for a node that cannot lead. Returns false. */
 bool candidate_give_up(struct callsign_answer *a, const char *why);
 /* Stops the keeper and removes the node, and the name with it. */
 void candidate_release(struct callsign_leadership *l, struct callsign_answer *a);

@@ -47,10 +47,13 @@ static enum callsign_trap read_name(const uint8_t *memory, uint64_t memory_bytes
     if (!utf8_valid(ret_name, name_len)) {
         return CALLSIGN_TRAP_UTF8;
     }
-    return strlen(ret_name) == name_len ? CALLSIGN_TRAP_NONE : CALLSIGN_TRAP_NAME;
+    if (strlen(ret_name) != name_len) {
+        return CALLSIGN_TRAP_NAME;
+    }
+    return CALLSIGN_TRAP_NONE;
 }
 
-/* The caller handles NOT_FOUND. An answer that is not of callsign is a trap, because it says
+/* The caller handles NOT_FOUND. A response that is not from callsign is a trap, because it says
  * nothing about the name. */
 static enum callsign_trap trap_of(enum callsign_result result)
 {
@@ -97,7 +100,7 @@ static void store_u64(uint8_t *at, uint64_t value)
     }
 }
 
-/* Where a guest wants the result of a look-up. */
+/* Where a guest wants the result of a lookup. */
 struct target {
     uint8_t *node_id;
     uint8_t *process_id;
@@ -229,10 +232,12 @@ enum callsign_trap callsign_guest_spawn_begin(struct callsign_guest *g, uint8_t 
     if (callsign_claim(g->registry, &claim, &s->claimed, &g->answer) != CALLSIGN_DONE) {
         return trap_of(g->answer.result);
     }
-    *ret_result = g->answer.has_entry ? 2 : 0;
-    return !g->answer.has_entry ? CALLSIGN_TRAP_NONE
-                                : write_ids(memory, memory_bytes, s, g->answer.entry.node_id,
-                                            g->answer.entry.process_id);
+    if (!g->answer.has_entry) {
+        *ret_result = 0;
+        return CALLSIGN_TRAP_NONE;
+    }
+    *ret_result = 2;
+    return write_ids(memory, memory_bytes, s, g->answer.entry.node_id, g->answer.entry.process_id);
 }
 
 enum callsign_trap callsign_guest_spawn_confirm(struct callsign_guest *g, uint8_t *memory,
@@ -252,8 +257,10 @@ enum callsign_trap callsign_guest_spawn_confirm(struct callsign_guest *g, uint8_
         trap = callsign_guest_get(g, memory, memory_bytes, s->name_ptr, s->name_len, s->node_id_ptr,
                                   s->process_id_ptr, ret_result);
         if (trap == CALLSIGN_TRAP_NONE) {
-            trap = *ret_result == 0 ? CALLSIGN_TRAP_NONE : CALLSIGN_TRAP_REFUSED;
-            /* It may be this process, if the answer to the first confirm was lost. */
+            if (*ret_result != 0) {
+                trap = CALLSIGN_TRAP_REFUSED;
+            }
+            /* It may be this process, if the response to the first confirm was lost. */
             *ret_result = found->node_id == s->node_id && found->process_id == process_id ? 0 : 2;
         }
         return trap;

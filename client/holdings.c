@@ -19,8 +19,11 @@ void holdings_init(struct holdings *h)
 void holdings_fini(struct holdings *h)
 {
     for (unsigned i = 0; i < HOLDING_STATES_N; i++) {
-        for (struct list *at; (at = list_pop_front(&h->states[i])) != NULL;) {
+        struct list *at = list_pop_front(&h->states[i]);
+
+        while (at != NULL) {
             free(LIST_ENTRY(at, struct holding, by_state));
+            at = list_pop_front(&h->states[i]);
         }
     }
     free(h->names);
@@ -52,7 +55,7 @@ static struct list *bucket_of_name(const struct holdings *h, uint64_t env_id, co
     return &h->names[(hash ^ hash >> 32) % BUCKETS_N];
 }
 
-/* Ids may be pointers or counters. */
+/* Process ids may be pointers or counters, so they are hashed. */
 static struct list *bucket_of_process(const struct holdings *h, uint64_t process_id)
 {
     return &h->names[BUCKETS_N + (process_id * UINT64_C(0x9e3779b97f4a7c15) >> 32) % BUCKETS_N];
@@ -105,11 +108,14 @@ struct holding *holdings_take(struct holdings *h, uint64_t env_id, const char *n
 
     (void)pthread_mutex_lock(&h->lock);
     if (make_buckets(h)) {
-        /* After a wait it may be forgotten. */
-        while ((i = find(h, env_id, name)) != NULL && i->taken) {
+        i = find(h, env_id, name);
+        while (i != NULL && i->taken) {
             (void)pthread_cond_wait(&h->given, &h->lock);
+            i = find(h, env_id, name); /* the other thread may have freed it */
         }
-        i = i != NULL ? i : add(h, env_id, name);
+        if (i == NULL) {
+            i = add(h, env_id, name);
+        }
     }
     if (i != NULL) {
         take(h, i);
@@ -162,8 +168,11 @@ static void set_state(struct holdings *h, struct holding *i, enum holding_state 
 void holdings_give(struct holdings *h, struct holding *i, uint64_t process_id,
                    enum holding_state state)
 {
+    bool has_ended;
+
     (void)pthread_mutex_lock(&h->lock);
-    if (state != HOLDING_FORGOTTEN && (process_id == i->next_id ? i->next_ended : i->ended)) {
+    has_ended = process_id == i->next_id ? i->next_ended : i->ended;
+    if (state != HOLDING_FORGOTTEN && has_ended) {
         state = HOLDING_ENDED;
     } else if (state == HOLDING_KEPT && i->losses != h->losses) {
         state = HOLDING_LOST;
@@ -237,7 +246,7 @@ static bool may_return(const struct holdings *h, uint64_t process_id)
     return false;
 }
 
-/* NULL: there is none. With the lock held. */
+/* Returns an ENDED name of the process that no thread has taken, or NULL. Needs the lock. */
 static struct holding *find_ended(const struct holdings *h, uint64_t process_id)
 {
     const struct list *bucket = bucket_of_process(h, process_id);
@@ -258,8 +267,10 @@ struct holding *holdings_take_ended(struct holdings *h, uint64_t process_id)
 
     (void)pthread_mutex_lock(&h->lock);
     if (h->names != NULL) {
-        while ((found = find_ended(h, process_id)) == NULL && may_return(h, process_id)) {
+        found = find_ended(h, process_id);
+        while (found == NULL && may_return(h, process_id)) {
             (void)pthread_cond_wait(&h->given, &h->lock);
+            found = find_ended(h, process_id);
         }
     }
     if (found != NULL) {

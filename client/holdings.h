@@ -46,14 +46,14 @@ struct holding {
     /* Since it was taken: */
     uint64_t next_id;       /* the process that may get it; otherwise process_id */
     bool ended, next_ended; /* process_id has ended, next_id has ended */
-    uint64_t losses;        /* of the holdings when it was taken */
+    uint64_t losses;        /* holdings.losses when the name was taken */
     char name[];
 };
 
 struct holdings {
     pthread_mutex_t lock;
     pthread_cond_t given; /* a name was given back */
-    struct list *names;   /* by hash, then the processes by hash; NULL: nothing was taken yet */
+    struct list *names;   /* hash buckets by name, then by process; NULL until first use */
     struct list states[HOLDING_STATES_N];
     struct list taken;
     uint64_t losses; /* how many leases have ended */
@@ -72,7 +72,7 @@ struct holding *holdings_take(struct holdings *h, uint64_t env_id, const char *n
  * process that is being ended. */
 struct holding *holdings_take_next(struct holdings *h, enum holding_state state);
 
-/* A request is sent that may give a taken name to this process. */
+/* Records that a request in progress may register the taken name for this process. */
 void holdings_offer(struct holdings *h, struct holding *i, uint64_t process_id);
 
 /* Gives a name back in a new state (invariant 2), with the process that has it now: process_id or
@@ -80,7 +80,7 @@ void holdings_offer(struct holdings *h, struct holding *i, uint64_t process_id);
 void holdings_give(struct holdings *h, struct holding *i, uint64_t process_id,
                    enum holding_state state);
 
-/* The lease has ended. */
+/* Marks all KEPT names as LOST, because the lease has ended. */
 void holdings_lose(struct holdings *h);
 
 /* The process has ended. Until holdings_finish_end(), ENDED names are taken only by

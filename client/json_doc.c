@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/decimal.h"
 #include "client/text.h"
@@ -12,10 +13,13 @@ enum { NODES_MIN = 64 };
 static bool add(struct json_doc *doc, enum json_type type, const struct json_text *text)
 {
     if (doc->count == doc->cap) {
-        unsigned cap = doc->cap > 0 ? 2 * doc->cap : NODES_MIN;
-        struct json_doc_node *nodes =
-            cap <= JSON_DOC_NODES_MAX ? realloc(doc->nodes, cap * sizeof(*nodes)) : NULL;
+        unsigned cap = MAX(2 * doc->cap, NODES_MIN);
+        struct json_doc_node *nodes;
 
+        if (cap > JSON_DOC_NODES_MAX) {
+            return false;
+        }
+        nodes = realloc(doc->nodes, cap * sizeof(*nodes));
         if (nodes == NULL) {
             return false;
         }
@@ -90,9 +94,10 @@ unsigned json_doc_member(const struct json_doc *doc, unsigned object, const char
 
 unsigned json_doc_first(const struct json_doc *doc, unsigned array)
 {
-    return is_type(doc, array, JSON_TYPE_ARRAY) && doc->nodes[array].next > array + 1
-               ? array + 1
-               : JSON_DOC_NONE;
+    if (!is_type(doc, array, JSON_TYPE_ARRAY) || doc->nodes[array].next <= array + 1) {
+        return JSON_DOC_NONE;
+    }
+    return array + 1;
 }
 
 unsigned json_doc_after(const struct json_doc *doc, unsigned array, unsigned element)
@@ -108,7 +113,10 @@ static const struct json_text *find_text(const struct json_doc *doc, unsigned ob
 {
     unsigned node = json_doc_member(doc, object, name);
 
-    return node != JSON_DOC_NONE && is_type(doc, node, type) ? &doc->nodes[node].text : NULL;
+    if (node == JSON_DOC_NONE || !is_type(doc, node, type)) {
+        return NULL;
+    }
+    return &doc->nodes[node].text;
 }
 
 bool json_doc_u64(const struct json_doc *doc, unsigned object, const char *name,
@@ -136,7 +144,6 @@ bool json_doc_string(const struct json_doc *doc, unsigned object, const char *na
     const struct json_text *text = find_text(doc, object, name, JSON_TYPE_STRING);
     struct json_text_bytes bytes;
     size_t n = 0;
-    int byte;
 
     if (text == NULL) {
         return false;
@@ -146,10 +153,12 @@ bool json_doc_string(const struct json_doc *doc, unsigned object, const char *na
                text_copy(ret_string, size, text->raw, text->raw_len);
     }
     /* Checked first, because the result is unchanged on failure. */
-    for (bytes = json_text_bytes(text); (byte = json_text_next(&bytes)) >= 0; n++) {
+    bytes = json_text_bytes(text);
+    for (int byte = json_text_next(&bytes); byte >= 0; byte = json_text_next(&bytes)) {
         if (byte == 0 || n + 1 >= size) {
             return false;
         }
+        n++;
     }
     (void)json_text_copy(text, ret_string, n, &n);
     ret_string[n] = '\0';

@@ -1,5 +1,5 @@
 /*
- * json_doc.h - the JSON answer of a replica, whose members can be read in any order.
+ * json_doc.h - the JSON response of a replica, whose members can be read in any order.
  *
  * A document is an array of nodes in the order of the text: an object or array is followed by its
  * contents, the name of a member by its value.

@@ -2,7 +2,7 @@
  * keeper.h - a keeper, shared by its thread (callsign_keeper.c) and the requests about its names
  * (callsign_keeper_names.c) and locks (callsign_keeper_locks.c).
  *
- * Threads: members are used by the thread of the keeper, except `holdings`, `locker`, those that
+ * Threads: members are used by the keeper's thread, except `holdings`, `locker`, those that
  * are atomic, and those after `lock`, which it protects.
  */
 #ifndef CALLSIGN_CLIENT_KEEPER_H
@@ -28,14 +28,14 @@ enum keeper_phase {
     KEEPER_REPLACED,
 };
 
-/* What a keeper does for the code that has started it. */
+/* Callbacks and settings from the code that starts a keeper. */
 struct keeper_owner {
     callsign_node_cb on_event;
     /* Called after each heartbeat that was answered, with a handle for short requests. The
      * heartbeat counts only if it returns true. NULL: each one counts. */
     bool (*on_heartbeat)(void *data, struct callsign *c);
     void *data;
-    unsigned heartbeats;   /* in the time of a lease */
+    unsigned heartbeats;   /* per lease TTL */
     struct cancel *cancel; /* ends the requests of the thread; may be NULL */
     /* Gets the cause when heartbeats fail, and NULL when one has succeeded. NULL: the keeper
      * reports that itself. */
@@ -56,12 +56,12 @@ struct callsign_keeper {
 
     enum keeper_phase phase;
     bool silent, expired, refused; /* these events were reported */
-    uint64_t renewed_ms;           /* when the last heartbeat was sent that was answered */
-    uint64_t asked_ms;             /* when the last one was sent */
+    uint64_t renewed_ms;           /* send time of the last successful heartbeat */
+    uint64_t asked_ms;             /* send time of the last heartbeat */
     uint64_t send_ms;              /* when the next heartbeat is due; UINT64_MAX: never */
     uint64_t tend_ms;              /* when to continue with names; UINT64_MAX: after a heartbeat */
     size_t together;               /* how many lost names the next request registers */
-    uint64_t revision;             /* of the registry, in the last answer about the lease */
+    uint64_t revision;             /* of the registry, in the last response about the lease */
     bool rolled_back;              /* a backup was restored, and RESTORED was not reported yet */
     bool expects_names;            /* the next lost names are probably still registered */
 
@@ -75,13 +75,13 @@ struct callsign_keeper {
     struct holdings holdings;
     struct locker *locker;
     atomic_uint_fast64_t end_ms;      /* the lease lasts at least until then; 0: it was lost */
-    atomic_uint_fast64_t incarnation; /* the present one; 0: none */
+    atomic_uint_fast64_t incarnation; /* the current one; 0: none */
 
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t wake;
     bool stopping;
-    bool doubted; /* the next heartbeat is due now */
+    bool beat_now; /* the next heartbeat is due now */
 };
 
 /* As callsign_keeper_start(); *ret_answer is that of the request for the lease. */
@@ -95,7 +95,7 @@ void keeper_abandon(struct callsign_keeper *k);
 
 /* The next heartbeat is sent immediately. Any thread. */
 void keeper_hurry(struct callsign_keeper *k);
-/* The same if the answer says that there is no lease. Any thread. */
+/* The same if the response says that there is no lease. Any thread. */
 void keeper_note(struct callsign_keeper *k, const struct callsign_answer *a);
 
 enum keeper_progress {
@@ -111,7 +111,7 @@ enum keeper_progress keeper_register_lost(struct callsign_keeper *k);
 /* Removes a name whose process has ended. */
 enum keeper_progress keeper_remove_ended(struct callsign_keeper *k);
 
-/* Makes the locker of a new keeper. NULL without memory. */
+/* Makes the locker of a new keeper. NULL if out of memory. */
 struct locker *keeper_new_locker(struct callsign_keeper *k);
 
 /* Adds the host and the process to the attributes of the node, once it uses locks. */

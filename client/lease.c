@@ -95,7 +95,9 @@ static void put_body(struct text_buf *body, const struct callsign_node *node)
     if (node->attributes != NULL) {
         text_put_string(body, ",\"attributes\":{");
         for (const char *const *at = node->attributes; at[0] != NULL; at += 2) {
-            text_put_string(body, at != node->attributes ? "," : "");
+            if (at != node->attributes) {
+                text_put_string(body, ",");
+            }
             text_put_json(body, at[0]);
             text_put_string(body, ":");
             text_put_json(body, at[1]);
@@ -105,16 +107,20 @@ static void put_body(struct text_buf *body, const struct callsign_node *node)
     text_put_string(body, "}");
 }
 
-/* An answer about a lease has its duration, and the incarnation if the request named one. */
+/* A response about a lease has its duration, and the incarnation if the request named one. */
 static bool take_lease(struct call *call, const void *data)
 {
     const struct json_doc *doc = &call->from->doc;
     const uint64_t *incarnation = data;
     uint64_t ttl_ms;
 
-    return json_doc_u64(doc, 0, "ttl_ms", &ttl_ms) &&
-           (incarnation == NULL || *incarnation == 0 ||
-            json_doc_u64(doc, 0, "incarnation", &call->answer->incarnation));
+    if (!json_doc_u64(doc, 0, "ttl_ms", &ttl_ms)) {
+        return false;
+    }
+    if (incarnation == NULL || *incarnation == 0) {
+        return true;
+    }
+    return json_doc_u64(doc, 0, "incarnation", &call->answer->incarnation);
 }
 
 bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision)

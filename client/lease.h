@@ -13,10 +13,10 @@
 
 enum { LEASE_ATTRIBUTES_MAX = 16, LEASE_HOST_MAX = 256 };
 
-/* The tickets of a node, in the answer to a heartbeat. */
+/* The tickets of a node, in the response to a heartbeat. */
 struct lease_tally {
     uint64_t held, waiting, lost;
-    uint64_t tokens; /* the sum of those that are held */
+    uint64_t tokens; /* sum of the fencing tokens of the held tickets */
 };
 
 /* A request about the lease that has succeeded. */
@@ -34,8 +34,8 @@ struct lease_origin {
     char pid[24];
 };
 
-/* Returns the attributes (NULL: none) with callsign.host and callsign.pid, as far as they are
- * missing and there is room. The result borrows from both arguments. */
+/* Returns `attributes`, which may be NULL, with callsign.host and callsign.pid added if they are
+ * missing and fit. The result borrows from both arguments. */
 const char *const *lease_add_origin(struct lease_origin *o, const char *const *attributes);
 
 /* An id for a node or process that is not 0, and that JavaScript reads exactly. */
@@ -44,10 +44,10 @@ uint64_t lease_random_id(void);
 /* Whether the cluster was restored or rebuilt between two revisions. `before` 0: not known. */
 bool lease_is_break(uint64_t before, uint64_t revision);
 
-/* Whether a backup was restored since the answer with *revision, which becomes that of `a`. A
- * restore raises the revision by a billion (RESTORE_REVISIONS in raft_fsm/restore.h). No writes
- * raise it by half of that between two heartbeats, and a restore is not so slow that they do
- * meanwhile. */
+/* Whether a backup was restored between *revision and the revision of `a`, which is then stored in
+ * *revision. A restore raises the revision by a billion (RESTORE_REVISIONS in raft_fsm/restore.h).
+ * Ordinary writes cannot raise it by half as much, either between two heartbeats or during a
+ * restore. */
 bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision);
 
 /* As callsign_node_register(). `key` is the Idempotency-Key (transport_make_key()): requests with

@@ -73,11 +73,17 @@ void lock_call_fini(struct lock_call_batch *b)
 
 static void put_item(struct text_buf *items, const struct lock_call_item *item)
 {
-    text_put_string(items, items->len > 0 ? ",{\"name\":" : "{\"name\":");
+    if (items->len > 0) {
+        text_put_string(items, ",");
+    }
+    text_put_string(items, "{\"name\":");
     text_put_json(items, item->name);
     call_put_number(items, ",\"env_id\":", item->env_id);
     call_put_number(items, ",\"process_id\":", item->process_id);
-    text_put_string(items, item->is_try ? ",\"try\":true}" : "}");
+    if (item->is_try) {
+        text_put_string(items, ",\"try\":true");
+    }
+    text_put_string(items, "}");
 }
 
 void lock_call_add_release(struct lock_call_batch *b, const struct lock_call_item *item)
@@ -125,7 +131,7 @@ static bool take_results(struct call *call, const void *data)
     return releases_count == b->releases_count && acquires_count == b->acquires_count;
 }
 
-/* `a` begins as a copy of the answer to the request. */
+/* `a` begins as a copy of the response to the request. */
 static void read_refusal(const struct json_doc *doc, unsigned node, struct callsign_answer *a)
 {
     char code[CALLSIGN_CODE_MAX] = "refused";
@@ -180,8 +186,8 @@ enum callsign_result lock_call_send(struct callsign *c, const struct lock_call_b
     put_items(call.body, ",\"acquire\":[", &b->acquires);
     text_put_string(call.body, "}");
     call.request.http.is_optional = true;
-    /* The key is ignored. This kind also goes to the next replica if one is silent; the ticket of a
-     * late copy is released when it is listed. */
+    /* The replica ignores the key, but TRANSPORT_KEYED also tries the next replica if one is
+     * silent. If a late copy creates a ticket, that ticket is released when a list shows it. */
     if (call_send(&call, "POST", TRANSPORT_KEYED, take_results, b) == CALLSIGN_DONE) {
         report_results(&call, b, report, data);
     }

@@ -72,7 +72,7 @@ enum callsign_result lock_call_send(struct callsign *c, const struct lock_call_b
 struct lock_call_page {
     uint64_t node_id;
     uint64_t incarnation; /* 0: any */
-    uint32_t wait_ms;     /* for news; 0: no wait */
+    uint32_t wait_ms;     /* how long to wait for a change; 0: no wait */
     bool has_after;
     uint64_t after;
     bool more; /* after the call: there is another page */
@@ -84,10 +84,10 @@ enum callsign_result lock_call_list(struct callsign *c, struct lock_call_page *p
                                     lock_call_report_cb report, void *data,
                                     struct callsign_answer *ret_answer);
 
-/* Whether the answer says that the cluster has no locks. */
+/* Whether the response says that the cluster has no locks. */
 bool lock_call_is_unsupported(const struct callsign_answer *a);
 
-/* Whether the answer says that the node has no lease, or not in this incarnation. */
+/* Whether the response says that the node has no lease, or not in this incarnation. */
 bool lock_call_lacks_lease(const struct callsign_answer *a);
 
 #endif

@@ -3,14 +3,15 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/mirror/mirror.h"
 
-/* The clock of conditions stops while the machine is suspended, and deadlines do not. So the other
- * clock is read this often. */
-enum { LOOK_MS = 500 };
+/* Condition variables do not count the time in which the machine is suspended, but deadlines do. So
+ * the lease clock is read at this interval. */
+enum { CLOCK_POLL_INTERVAL_MS = 500 };
 
 struct callsign_lock {
     struct ticket ticket;
@@ -19,8 +20,8 @@ struct callsign_lock {
     callsign_lock_cb on_lost;   /* NULL: it was called, or there is none */
     void *data;
     _Atomic(uint64_t) token; /* 0: the work has not begun */
-    pthread_cond_t *waiter;  /* of that call; NULL: it has returned */
-    struct list news;        /* in that of the locker */
+    pthread_cond_t *waiter;  /* wakes the call that takes the lock; NULL: it has returned */
+    struct list news;        /* link in locker.news */
     char name[];
 };
 
@@ -112,7 +113,7 @@ static void on_ticket_news(void *data, struct ticket *t)
     }
 }
 
-/* Calls the program without the mutex. It may release the lock. */
+/* Runs the pending callback of the lock without the mutex. The callback may release the lock. */
 static void notify_program(struct locker *l, struct callsign_lock *lock)
 {
     const callsign_grant_cb on_grant = lock->on_grant;
@@ -151,9 +152,10 @@ static void *run_notifier(void *data)
         } else if (!list_empty(&l->news)) {
             notify_program(l, LIST_ENTRY(list_pop_front(&l->news), struct callsign_lock, news));
         } else {
-            const bool is_far = due_ms != UINT64_MAX && due_ms - now_ms > LOOK_MS;
-
-            l->notifier_ms = is_far ? now_ms + LOOK_MS : due_ms;
+            l->notifier_ms = UINT64_MAX;
+            if (due_ms != UINT64_MAX) {
+                l->notifier_ms = MIN(due_ms, now_ms + CLOCK_POLL_INTERVAL_MS);
+            }
             (void)transport_wait(&l->wakes[LOCKER_NOTIFIER], &l->mutex, l->notifier_ms);
         }
     }
@@ -326,10 +328,10 @@ static bool start_threads(struct locker *l)
 }
 
 /* NULL: `a` has the reason. */
-static struct callsign_lock *add_lock(struct locker *l, const struct locker_wish *wish,
+static struct callsign_lock *add_lock(struct locker *l, const struct locker_options *options,
                                       struct callsign_answer *a)
 {
-    const struct callsign_locking *locking = wish->locking;
+    const struct callsign_locking *locking = options->locking;
     const size_t bytes = strlen(locking->name) + 1;
     struct callsign_lock *lock;
 
@@ -348,10 +350,10 @@ static struct callsign_lock *add_lock(struct locker *l, const struct locker_wish
     }
     memcpy(lock->name, locking->name, bytes);
     lock->ticket.item = (struct lock_call_item){
-        .env_id = locking->env_id, .name = lock->name, .is_try = wish->is_try};
-    lock->ticket.is_single = wish->is_single;
+        .env_id = locking->env_id, .name = lock->name, .is_try = options->is_try};
+    lock->ticket.is_single = options->is_single;
     lock->locker = l;
-    lock->on_grant = wish->on_grant;
+    lock->on_grant = options->on_grant;
     lock->on_lost = locking->on_lost;
     lock->data = locking->data;
     list_init(&lock->news);
@@ -364,7 +366,7 @@ static struct callsign_lock *add_lock(struct locker *l, const struct locker_wish
     return lock;
 }
 
-/* The caller counts it out of `users`. */
+/* Frees the lock, and returns its queued release. The caller must decrement `users`. */
 static struct tickets_release *remove_lock(struct locker *l, struct callsign_lock *lock)
 {
     struct tickets_release *release = tickets_remove(&l->tickets, &lock->ticket);
@@ -417,28 +419,29 @@ static void wake_lock_wait(void *data)
     leave_locker(w->locker);
 }
 
-static void await_decision(struct callsign_lock *lock, const struct locker_wish *wish,
+static void await_decision(struct callsign_lock *lock, const struct locker_options *options,
                            struct callsign_answer *a)
 {
     struct locker *l = lock->locker;
 
-    while (!cancel_is_set(wish->cancel)) {
+    while (!cancel_is_set(options->cancel)) {
         const uint64_t now_ms = clock_now_ms();
-        const bool is_late = now_ms >= wish->until_ms;
+        const bool is_late = now_ms >= options->until_ms;
 
         if (decide_lock(lock, a)) {
             return;
         }
-        if (is_late && (lock->ticket.was_answered || now_ms >= wish->first_ms)) {
+        if (is_late && (lock->ticket.was_answered || now_ms >= options->first_ms)) {
             break;
         }
         locker_wake(l);
-        (void)transport_wait(lock->waiter, &l->mutex, is_late ? wish->first_ms : wish->until_ms);
+        (void)transport_wait(lock->waiter, &l->mutex,
+                             is_late ? options->first_ms : options->until_ms);
     }
-    explain_wait(lock, cancel_is_set(wish->cancel), a);
+    explain_wait(lock, cancel_is_set(options->cancel), a);
 }
 
-enum callsign_result locker_take(struct locker *l, const struct locker_wish *wish,
+enum callsign_result locker_take(struct locker *l, const struct locker_options *options,
                                  struct callsign_lock **ret_lock, struct callsign_answer *a)
 {
     struct lock_wait wait = {.locker = l};
@@ -446,13 +449,13 @@ enum callsign_result locker_take(struct locker *l, const struct locker_wish *wis
     struct callsign_lock *lock;
 
     thread_cond_init(&wait.wake);
-    cancel_enter(wish->cancel, &waiter, wake_lock_wait, &wait);
+    cancel_enter(options->cancel, &waiter, wake_lock_wait, &wait);
     enter_locker(l);
     l->users++;
-    lock = add_lock(l, wish, a);
-    if (lock != NULL && wish->on_grant == NULL) {
+    lock = add_lock(l, options, a);
+    if (lock != NULL && options->on_grant == NULL) {
         lock->waiter = &wait.wake;
-        await_decision(lock, wish, a);
+        await_decision(lock, options, a);
         lock->waiter = NULL;
     }
     if (lock != NULL && a->result == CALLSIGN_DONE) {

@@ -27,7 +27,7 @@
 struct locker_owner {
     void (*hurry)(void *data);   /* asks for a heartbeat now */
     void (*on_used)(void *data); /* the cluster has the first ticket */
-    /* Gets the answer to each request of the locker. May be NULL. */
+    /* Gets the response to each request of the locker. May be NULL. */
     void (*on_answer)(void *data, const struct callsign_answer *a);
     void *data;
 };
@@ -53,8 +53,8 @@ struct locker {
     uint64_t notifier_ms;           /* when it wakes up */
     struct list releasing;          /* releases that are being sent */
     struct callsign_answer failure; /* of the sender's last request; DONE: it has not failed */
-    struct callsign_answer end;     /* why there are no more locks; DONE: there are */
-    bool is_used;                   /* the cluster has or had one, so the listener is needed */
+    struct callsign_answer end;     /* why new locks are refused; DONE: they are accepted */
+    bool is_used;                   /* a ticket was created, so the listener is needed */
     bool is_closed;                 /* the notifier ends */
     bool is_stopped;                /* the other threads end */
 };
@@ -67,25 +67,26 @@ struct locker_waiter {
 };
 
 /* How a lock is taken. */
-struct locker_wish {
+struct locker_options {
     const struct callsign_locking *locking;
     bool is_try;
     bool is_single;             /* as in struct ticket */
     callsign_grant_cb on_grant; /* NULL: the call waits */
     struct cancel *cancel;      /* ends the wait; may be NULL */
     uint64_t until_ms;          /* ends the wait; UINT64_MAX: never */
-    uint64_t first_ms;          /* the first acquire may be answered until then, even if later */
+    uint64_t first_ms;          /* deadline of the first acquire, even if after until_ms */
 };
 
 /* --- For the keeper ---------------------------------------------------------------------- */
 
-/* NULL without memory. */
+/* NULL if out of memory. */
 struct locker *locker_new(const struct callsign *c, const struct callsign_node *node,
                           const struct locker_owner *owner);
 
 /* A request about the lease has succeeded. */
 void locker_renew(struct locker *l, const struct lease_beat *beat);
-/* The lease has ended. `end`: why the keeper takes no other one; NULL: it does. */
+/* Reports that the lease has ended. `end` is NULL if the keeper will take a new lease, and
+ * otherwise the reason why it will not. */
 void locker_lose(struct locker *l, const struct callsign_answer *end);
 
 struct tickets_past locker_past(struct locker *l);
@@ -105,7 +106,7 @@ void locker_free(struct locker *l);
 /* --- For the program --------------------------------------------------------------------- */
 
 /* As callsign_keeper_lock() or, with `on_grant`, callsign_keeper_request_lock(). */
-enum callsign_result locker_take(struct locker *l, const struct locker_wish *wish,
+enum callsign_result locker_take(struct locker *l, const struct locker_options *options,
                                  struct callsign_lock **ret_lock, struct callsign_answer *a);
 
 /* As callsign_lock_release(), callsign_lock_left_ms() and callsign_lock_token(). */
@@ -119,7 +120,7 @@ uint64_t locker_token(const struct callsign_lock *lock);
 void *locker_run_sender(void *data);
 void *locker_run_listener(void *data);
 
-/* Wakes what has to act after the tickets have changed. The mutex must be held. */
+/* Wakes the threads that have work after a change of the tickets. The mutex must be held. */
 void locker_wake(struct locker *l);
 
 #endif

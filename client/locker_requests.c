@@ -6,21 +6,22 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/locker.h"
 
-enum { POLLS_N = 3 }; /* in the time of a lease */
+enum { POLLS_N = 3 }; /* per lease TTL */
 
-/* What the reports of one request need. */
+/* The context of on_report() for one request. */
 struct lock_request {
     struct locker *locker;
-    uint64_t leases;      /* of the tickets when it was sent */
-    uint64_t deadline_ms; /* that a list proves; 0: it is not a proof */
+    uint64_t leases;      /* tickets.leases when the request was sent */
+    uint64_t deadline_ms; /* the deadline that a list proves; 0: it proves none */
     size_t reports;
 };
 
-/* Repeats a kind of request after a pause that grows. */
+/* The backoff state of one kind of request. */
 struct lock_retry {
     size_t failures;
     uint64_t at_ms;
@@ -29,7 +30,7 @@ struct lock_retry {
 struct lock_sender {
     struct locker *locker;
     struct lock_retry list, send;
-    size_t singles; /* the next requests have one item: a replica has refused them together */
+    size_t singles; /* items to send one by one, after their batch was refused */
 };
 
 static void note_attempt(struct lock_retry *r, bool has_succeeded)
@@ -42,7 +43,7 @@ static void note_attempt(struct lock_retry *r, bool has_succeeded)
 }
 
 /* Whether the same request may succeed later. */
-static bool may_pass(const struct locker *l, const struct callsign_answer *a)
+static bool is_retryable(const struct locker *l, const struct callsign_answer *a)
 {
     if (strcmp(a->code, "unauthorized") == 0) {
         return l->c.waits_for_tokens && transport_follows_token(l->c.transport);
@@ -50,7 +51,7 @@ static bool may_pass(const struct locker *l, const struct callsign_answer *a)
     return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
 }
 
-/* Does not wait for the keeper to notice it. */
+/* Marks the lease as ended without waiting for the keeper's next heartbeat. */
 static void note_lease_end(const struct lock_request *r)
 {
     struct tickets *s = &r->locker->tickets;
@@ -73,7 +74,7 @@ static void note_lock_answer(const struct lock_request *r, const struct callsign
     }
 }
 
-/* The first ticket starts the long poll. The keeper then describes the node. */
+/* The first ticket starts the long poll, and makes the keeper add host and pid to the node. */
 static void note_first_ticket(struct locker *l)
 {
     if (!l->is_used) {
@@ -108,7 +109,7 @@ static void on_report(void *data, const struct lock_call_report *report)
     (void)pthread_mutex_unlock(&l->mutex);
 }
 
-/* A handle whose requests leave time for a proof. */
+/* Returns a handle whose timeout is at most a third of the TTL, which leaves time for a proof. */
 static struct callsign hurried_handle(const struct locker *l)
 {
     struct callsign c = l->c;
@@ -235,7 +236,7 @@ static bool settle_batch(struct lock_sender *sender, const struct lock_call_batc
         finish_releases(&l->releasing, a);
         return true;
     }
-    if (may_pass(l, a) && !lock_call_is_unsupported(a)) {
+    if (is_retryable(l, a) && !lock_call_is_unsupported(a)) {
         repeat_batch(l, b, a);
         return false;
     }
@@ -258,9 +259,17 @@ static void send_batch(struct lock_sender *sender)
     struct callsign c;
     bool is_settled;
 
-    fill_batch(l, &b, sender->singles > 0 ? 1 : LOCK_CALL_ITEMS_MAX);
-    sender->singles -= sender->singles > 0;
-    c = l->tickets.count > b.acquires_count ? hurried_handle(l) : l->c;
+    if (sender->singles > 0) {
+        fill_batch(l, &b, 1);
+        sender->singles--;
+    } else {
+        fill_batch(l, &b, LOCK_CALL_ITEMS_MAX);
+    }
+    if (l->tickets.count > b.acquires_count) {
+        c = hurried_handle(l);
+    } else {
+        c = l->c;
+    }
     (void)pthread_mutex_unlock(&l->mutex);
     (void)lock_call_send(&c, &b, on_report, &r, &a);
     (void)pthread_mutex_lock(&l->mutex);
@@ -279,7 +288,10 @@ static void send_batch(struct lock_sender *sender)
 /* When the next request of each kind is due; UINT64_MAX: none is. */
 static uint64_t list_due_ms(const struct lock_sender *sender)
 {
-    return sender->locker->tickets.needs_list ? sender->list.at_ms : UINT64_MAX;
+    if (!sender->locker->tickets.needs_list) {
+        return UINT64_MAX;
+    }
+    return sender->list.at_ms;
 }
 
 static uint64_t send_due_ms(const struct lock_sender *sender)
@@ -287,7 +299,10 @@ static uint64_t send_due_ms(const struct lock_sender *sender)
     const struct tickets *s = &sender->locker->tickets;
     const bool has_acquires = s->lease_end_ms != 0 && !list_empty(&s->acquires);
 
-    return has_acquires || !list_empty(&s->releases) ? sender->send.at_ms : UINT64_MAX;
+    if (!has_acquires && list_empty(&s->releases)) {
+        return UINT64_MAX;
+    }
+    return sender->send.at_ms;
 }
 
 void *locker_run_sender(void *data)
@@ -311,8 +326,7 @@ void *locker_run_sender(void *data)
         list_ms = list_due_ms(&sender);
         send_ms = send_due_ms(&sender);
         if (!l->is_stopped && list_ms != 0 && send_ms != 0) {
-            (void)transport_wait(&l->wakes[LOCKER_SENDER], &l->mutex,
-                                 list_ms < send_ms ? list_ms : send_ms);
+            (void)transport_wait(&l->wakes[LOCKER_SENDER], &l->mutex, MIN(list_ms, send_ms));
         }
     }
     (void)call_finish(&stopped, CALLSIGN_UNKNOWN, "outcome_unknown",
@@ -327,13 +341,14 @@ void *locker_run_sender(void *data)
 struct lock_listener {
     struct locker *locker;
     struct lock_call_page page;
-    uint64_t leases, quiet_ms; /* of the tickets; `page` is void when they change */
+    uint64_t leases, quiet_ms; /* copies from the tickets; a change resets `page` */
     struct lock_retry retry;
     bool has_failed;
 };
 
 /* Behind a load balancer, a replica that never answers is not noticed by a probe. So polls are
- * short. After a failure the first one does not wait, so that the recovery is reported at once. */
+ * short. After a failure the first one does not wait, so that the recovery is reported
+ * immediately. */
 static uint32_t poll_wait_ms(const struct lock_listener *listener)
 {
     const uint32_t wait_ms = listener->locker->tickets.ttl_ms / POLLS_N;
@@ -341,7 +356,7 @@ static uint32_t poll_wait_ms(const struct lock_listener *listener)
     if (listener->has_failed || listener->page.more) {
         return 0;
     }
-    return wait_ms < CALLSIGN_WAIT_MAX_MS ? wait_ms : CALLSIGN_WAIT_MAX_MS;
+    return MIN(wait_ms, CALLSIGN_WAIT_MAX_MS);
 }
 
 static void poll_tickets(struct lock_listener *listener)
@@ -365,7 +380,7 @@ static void poll_tickets(struct lock_listener *listener)
     (void)lock_call_list(&c, page, on_report, &r, &a);
     (void)pthread_mutex_lock(&l->mutex);
     note_lock_answer(&r, &a);
-    if (!may_pass(l, &a)) {
+    if (!is_retryable(l, &a)) {
         tickets_refuse_all(&l->tickets, &a);
     }
     listener->has_failed = a.result != CALLSIGN_DONE;

@@ -23,20 +23,21 @@
 #include "client/lockless.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/candidate.h"
 #include "client/lease.h"
 
 enum {
-    LOOK_MS = 50,    /* whether the leadership can begin */
-    POLLS_N = 3,     /* in the time of a lease */
-    RIVALS_MAX = 16, /* only the last ones are remembered */
+    BEGIN_POLL_INTERVAL_MS = 50, /* between checks whether the work can begin */
+    POLLS_N = 3,                 /* per lease TTL */
+    RIVALS_MAX = 16,             /* only the last ones are remembered */
 };
 
 struct rival {
     uint64_t node_id;
-    uint32_t ttl_ms; /* of its lease; 0: none is known */
+    uint32_t ttl_ms; /* TTL of its lease; 0: none is known */
 };
 
 struct rivals {
@@ -48,7 +49,7 @@ struct rivals {
 struct lockless_node {
     struct callsign_leadership leadership;
     struct rivals *rivals;
-    uint64_t mark; /* of the token */
+    uint64_t mark; /* history mark of the fencing token */
     bool seen;     /* for the watch: the name is ours in the state that is being sent */
 };
 
@@ -83,7 +84,7 @@ static void forget_rival(struct rivals *r, size_t i)
     memmove(&r->at[i], &r->at[i + 1], (r->count - i) * sizeof(r->at[0]));
 }
 
-/* `won_ms`: none has had the name since then. False also if the cluster does not answer. */
+/* `won_ms` is when this candidate won the name. Also false if the cluster does not respond. */
 static bool rivals_have_ended(struct rivals *r, struct callsign *c, uint64_t won_ms)
 {
     const uint64_t gone_ms = clock_now_ms() - won_ms;
@@ -121,7 +122,7 @@ static uint64_t rivals_note(struct rivals *r, struct callsign *c, uint64_t node_
     return mark;
 }
 
-/* --- The thread of the keeper -------------------------------------------------------- */
+/* --- The keeper's thread -------------------------------------------------------- */
 
 static bool is_ours(const struct callsign_leadership *l, const struct callsign_entry *e)
 {
@@ -191,17 +192,19 @@ static bool await_free(struct candidate *k, struct rivals *rivals, struct callsi
             get.mark = rivals_note(rivals, &k->c, holder->node_id);
         }
         now_ms = clock_now_ms();
-        if (now_ms + wait_ms > k->until_ms) {
-            wait_ms = now_ms < k->until_ms ? k->until_ms - now_ms : 0;
+        if (now_ms >= k->until_ms) {
+            wait_ms = 0;
+        } else {
+            wait_ms = MIN(wait_ms, k->until_ms - now_ms);
         }
-        get.wait_ms = wait_ms < CALLSIGN_WAIT_MAX_MS ? (uint32_t)wait_ms : CALLSIGN_WAIT_MAX_MS;
+        get.wait_ms = (uint32_t)MIN(wait_ms, CALLSIGN_WAIT_MAX_MS);
         (void)callsign_get(&k->c, &get, &a);
         candidate_note(k, &a);
     }
     return a.result == CALLSIGN_NOT_FOUND && candidate_may_wait(k);
 }
 
-/* Registers the name. False: this node cannot lead, and the answer says why. */
+/* Registers the name. False: this node cannot lead, and the response says why. */
 static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct candidate *k = l->candidate;
@@ -214,7 +217,8 @@ static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
     for (size_t failures = 0;; failures++) {
         (void)callsign_put(&k->c, &put, a);
         candidate_note(k, a);
-        if (callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED && candidate_saw_break(k, a)) {
+        if (callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED &&
+            candidate_history_changed(k, a)) {
             return candidate_give_up(a, "the cluster was restored or rebuilt");
         }
         if (a->result == CALLSIGN_DONE || a->result == CALLSIGN_UNKNOWN ||
@@ -256,7 +260,8 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
             node_of(l)->mark = read.mark;
             return true;
         }
-    } while ((confirmed || candidate_may_retry(k, &read)) && candidate_pause(k, LOOK_MS));
+    } while ((confirmed || candidate_may_retry(k, &read)) &&
+             candidate_pause(k, BEGIN_POLL_INTERVAL_MS));
     if (!confirmed) {
         *a = read;
         return false;
@@ -299,7 +304,7 @@ static bool on_event(void *data, const struct callsign_event *event)
     return !gone;
 }
 
-/* NULL: without a watch, the next heartbeat notices the loss. */
+/* Starts a watch of the name. If that fails (NULL), the next heartbeat still notices a loss. */
 static struct callsign_watcher *guard(struct callsign_leadership *l)
 {
     struct candidate *k = l->candidate;

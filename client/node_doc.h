@@ -1,5 +1,5 @@
 /*
- * node_doc.h - reads a node from the JSON answer of a replica.
+ * node_doc.h - reads a node from the JSON response of a replica.
  *
  * Threads: pure functions. Memory: none of its own.
  */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/decimal.h"
 #include "base/utf8.h"
@@ -31,13 +32,16 @@ void text_clear(struct text_buf *t)
 
 const char *text_string(const struct text_buf *t)
 {
-    return t->data != NULL ? t->data : "";
+    if (t->data == NULL) {
+        return "";
+    }
+    return t->data;
 }
 
 /* Makes room for n more bytes and the NUL. */
 static bool reserve(struct text_buf *t, size_t n)
 {
-    size_t cap = t->cap > 0 ? t->cap : TEXT_CAP_MIN;
+    size_t cap = MAX(t->cap, TEXT_CAP_MIN);
     char *data;
 
     if (n > t->max - t->len) {

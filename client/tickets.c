@@ -2,13 +2,14 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/call.h"
 
 enum {
     BUCKETS_MIN = 16,
     CLAIM_PAUSE_MS = 250, /* before a name that is claimed is acquired again */
-    TOKENS_BITS = 53,     /* of the sum in a heartbeat */
+    TOKENS_BITS = 53,     /* width of the sum of tokens in a heartbeat */
 };
 
 static struct ticket *ticket_at(struct list *link)
@@ -54,7 +55,10 @@ static struct ticket **slot_of(const struct tickets *s, uint64_t process_id)
 
 static struct ticket *find_ticket(const struct tickets *s, uint64_t process_id)
 {
-    return s->buckets != NULL ? *slot_of(s, process_id) : NULL;
+    if (s->buckets == NULL) {
+        return NULL;
+    }
+    return *slot_of(s, process_id);
 }
 
 static void index_ticket(struct tickets *s, struct ticket *t)
@@ -71,7 +75,7 @@ static void unindex_ticket(struct tickets *s, struct ticket *t)
 
 static bool grow_index(struct tickets *s)
 {
-    const size_t count = s->buckets_count > 0 ? 2 * s->buckets_count : BUCKETS_MIN;
+    const size_t count = MAX(2 * s->buckets_count, BUCKETS_MIN);
     struct ticket **buckets = calloc(count, sizeof(struct ticket *));
 
     if (buckets == NULL) {
@@ -107,11 +111,14 @@ static struct tickets_release *queue_release(struct tickets *s, const struct loc
     return r;
 }
 
-/* Ends the present process id of the ticket. */
+/* Retires the ticket's process id, and queues a release if the cluster may know that id. */
 static struct tickets_release *withdraw(struct tickets *s, struct ticket *t)
 {
     unindex_ticket(s, t);
-    return tickets_may_exist(t) ? queue_release(s, &t->item) : NULL;
+    if (!tickets_may_exist(t)) {
+        return NULL;
+    }
+    return queue_release(s, &t->item);
 }
 
 static void queue_acquire(struct tickets *s, struct ticket *t, struct list *queue)
@@ -197,7 +204,7 @@ static void extend_deadline(struct tickets *s, struct ticket *t, uint64_t deadli
 
 void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, void *data)
 {
-    /* Half of the range, so that the ids stay in it. */
+    /* Ids start in the lower half of their range, so that counting up cannot leave it. */
     *s = (struct tickets){.ttl_ms = ttl_ms,
                           .on_news = on_news,
                           .data = data,

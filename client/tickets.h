@@ -13,9 +13,9 @@
  * A ticket that the cluster loses before it is HELD becomes UNSENT, with another process id.
  *
  * Invariants
- *   1. A deadline moves only with proof, and that of a HELD ticket not after it has passed.
- *   2. A ticket that may exist in the cluster is released once it is not wanted. That of a HELD or
- *      LOST one is wanted until tickets_remove(), because the next grant waits for its work.
+ *   1. Only a proof extends a deadline. The deadline of a HELD ticket is final once it has passed.
+ *   2. A ticket that may exist in the cluster is released when it is no longer needed. A HELD or
+ *      LOST ticket is needed until tickets_remove(), because the next grant waits for its work.
  *   3. A process id is used once. So a late response finds no ticket.
  *
  * Threads: one at a time. Memory: tickets belong to the caller; 16 bytes for each, and a copy of
@@ -46,12 +46,12 @@ enum ticket_state {
 struct ticket {
     /* Set by the caller. `name` is borrowed; `process_id` is chosen here. */
     struct lock_call_item item;
-    bool is_single; /* it is refused instead of being acquired again */
+    bool is_single; /* if lost before its work, the ticket is refused and not acquired again */
 
     enum ticket_state state;
-    enum ticket_state listed; /* when the current list began; UNSENT: the list need not have it */
-    bool was_answered;        /* an acquire of it */
-    bool may_have_arrived;    /* an earlier attempt of the present acquire */
+    enum ticket_state listed; /* state when the list began; UNSENT: not expected in the list */
+    bool was_answered;        /* the cluster has responded to an acquire */
+    bool may_have_arrived;    /* an earlier attempt of this acquire may have arrived */
     uint64_t token;
     uint64_t deadline_ms;
     uint64_t revision;               /* of the cluster, before the acquire */
@@ -71,7 +71,7 @@ struct tickets_release {
 
 /* What a client has seen of the history of the cluster. */
 struct tickets_past {
-    uint64_t revision; /* in the last answer about the lease; 0: there was none */
+    uint64_t revision; /* in the last response about the lease; 0: there was none */
     uint64_t quiet_ms; /* no work begins earlier: the cluster may not know running holders */
 };
 
@@ -96,7 +96,7 @@ struct tickets {
 
     uint64_t lease_end_ms; /* after the last successful heartbeat; 0: there is no lease */
     uint64_t incarnation;  /* of the lease; 0: none */
-    uint64_t leases;       /* how many have ended */
+    uint64_t leases;       /* number of leases that have ended */
     struct tickets_past past;
     uint64_t due_ms;      /* tickets_tick() has nothing to do earlier */
     bool needs_list;      /* the last heartbeat did not prove the tickets */
@@ -107,7 +107,7 @@ void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, v
 /* No ticket may be left. */
 void tickets_fini(struct tickets *s);
 
-/* Queues the acquire. False without memory. */
+/* Queues the acquire. False if out of memory. */
 bool tickets_add(struct tickets *s, struct ticket *t);
 /* Forgets the ticket. Returns its queued release. NULL: it needs none, or there is no memory; then
  * the next list releases it. */
@@ -132,8 +132,9 @@ void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t no
 /* The lease has ended, and all tickets with it. */
 void tickets_lose_lease(struct tickets *s);
 
-/* A list of all tickets, during which no acquire is answered. tickets_begin_list() returns the
- * deadline that it proves. Only a complete list is ended. */
+/* These functions process a list of all tickets. No acquire may be answered meanwhile.
+ * tickets_begin_list() returns the deadline that the list proves. Call tickets_end_list() only if
+ * the list was complete. */
 uint64_t tickets_begin_list(struct tickets *s);
 void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t deadline_ms,
                    uint64_t now_ms);

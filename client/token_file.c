@@ -13,7 +13,10 @@ static char *skip_word(char *text, const char *word)
 {
     size_t len = strlen(word);
 
-    return strncasecmp(text, word, len) == 0 ? text + len + strspn(text + len, " \t") : text;
+    if (strncasecmp(text, word, len) != 0) {
+        return text;
+    }
+    return text + len + strspn(text + len, " \t");
 }
 
 /* Finds the token in the text and moves it to the beginning. Returns NULL, or what is wrong. */
@@ -28,8 +31,11 @@ static const char *find_token(char *text)
     }
     line = skip_word(skip_word(line, "authorization:"), "bearer "); /* a file for curl */
     wrong = plaintext_unquote(line, true);
-    if (wrong != NULL || line[0] == '\0' || !text_is_line(line)) {
-        return wrong != NULL ? wrong : "has no token";
+    if (wrong != NULL) {
+        return wrong;
+    }
+    if (line[0] == '\0' || !text_is_line(line)) {
+        return "has no token";
     }
     if (strpbrk(line, " \t") != NULL) {
         return "has more than a token; is this the list for callsignd --tokens?";
@@ -53,6 +59,12 @@ const char *token_file_read(const char *path, char ret_token[TOKEN_FILE_MAX])
         wrong = strerror(errno);
     }
     (void)fclose(file);
-    wrong = wrong == NULL ? plaintext_clean(ret_token, &len) : wrong;
-    return wrong == NULL ? find_token(ret_token) : wrong;
+    if (wrong != NULL) {
+        return wrong;
+    }
+    wrong = plaintext_clean(ret_token, &len);
+    if (wrong != NULL) {
+        return wrong;
+    }
+    return find_token(ret_token);
 }

@@ -26,7 +26,7 @@ struct trouble_report {
 struct trouble_queue {
     callsign_trouble_cb on_trouble;
     void *data;
-    pthread_mutex_t lock; /* of all members below; not held during the callback */
+    pthread_mutex_t lock; /* protects all members below; not held during the callback */
     pthread_cond_t wake;
     struct trouble_report *first;
     struct trouble_report **end; /* where the next report is linked */
@@ -48,7 +48,10 @@ void trouble_print(void *data, const struct callsign_trouble *report)
 
     (void)data;
     text_init(&line, (size_t)ESCAPE_BYTES_MAX * REPORT_BYTES_MAX);
-    text_put_string(&line, is_warning ? "callsign: warning: " : "callsign: ");
+    text_put_string(&line, "callsign: ");
+    if (is_warning) {
+        text_put_string(&line, "warning: ");
+    }
     text_put_visible(&line, report->message);
     text_put_string(&line, "\n");
     if (!line.failed && poll(&out, 1, 0) == 1) {
@@ -83,9 +86,8 @@ static struct trouble_report *take_report(struct trouble_queue *q)
 static void *deliver_reports(void *data)
 {
     struct trouble_queue *q = data;
-    struct trouble_report *r;
 
-    while ((r = take_report(q)) != NULL) {
+    for (struct trouble_report *r = take_report(q); r != NULL; r = take_report(q)) {
         const struct callsign_trouble report = {
             .source = r->source, .state = r->state, .code = r->code, .message = r->text};
 
@@ -169,8 +171,12 @@ static void report_state(const struct trouble *t, enum callsign_trouble_state st
         [CALLSIGN_TROUBLE_RECOVERED] = "works again",
         [CALLSIGN_TROUBLE_ENDED] = "has ended: ",
     };
-    struct trouble_report *r = t->queue != NULL ? calloc(1, sizeof(*r)) : NULL;
+    struct trouble_report *r;
 
+    if (t->queue == NULL) {
+        return;
+    }
+    r = calloc(1, sizeof(*r));
     if (r == NULL) {
         return;
     }

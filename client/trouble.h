@@ -21,7 +21,7 @@ enum { TROUBLE_WAITING_MAX = 1024, TROUBLE_SUBJECT_MAX = 160 };
 
 struct trouble_queue;
 
-/* on_trouble NULL: trouble_print(). Returns NULL without memory. */
+/* on_trouble NULL: trouble_print(). Returns NULL if out of memory. */
 struct trouble_queue *trouble_queue_new(callsign_trouble_cb on_trouble, void *data);
 /* Delivers the waiting reports first. NULL-safe. */
 void trouble_queue_free(struct trouble_queue *q);

@@ -31,7 +31,6 @@
 #include "base/thread.h"
 #include "client/call.h"
 #include "client/local/local.h"
-#include "client/local/local_mirror.h"
 #include "client/mark.h"
 #include "client/mirror/mirror.h"
 #include "client/net/sse.h"
@@ -48,10 +47,10 @@ struct event_stream {
     struct json_doc doc;
     bool has_place;
     uint64_t place;    /* revision to continue after */
-    uint64_t mark;     /* of `place`; 0: not known */
+    uint64_t mark;     /* history mark of `place`; 0: not known */
     uint64_t part;     /* the revision of the last event */
-    size_t part_sent;  /* events of it on this connection; 0 after the last one */
-    size_t part_told;  /* events of it that were reported; 0 after the last one */
+    size_t part_sent;  /* events of revision `part` received on this connection */
+    size_t part_told;  /* events of `part` reported; both are 0 after its last event */
     uint64_t event_ms; /* when the last event arrived, or connecting began */
     bool listing;      /* current names are sent, until SYNCED */
     bool told;         /* events were reported on this connection */
@@ -61,7 +60,7 @@ struct event_stream {
     bool loss_told;
     bool was_admitted; /* a replica has accepted a token of this watch */
     size_t failures;   /* successive attempts without an event */
-    size_t denials; /* of them, since a replica has accepted the token: those after a 401 or 403 */
+    size_t denials;    /* failures since a 401 or 403; 0 once the token is accepted */
     struct callsign_answer denial;
     size_t lost;    /* successive addresses without an event */
     size_t strange; /* successive endpoints that are not replicas */
@@ -108,18 +107,17 @@ bool watch_tell(const struct watch *w, const struct callsign_event *event)
     /* Mirrors of the handle must not show less. RESET and DISCONNECTED repeat an old revision. */
     if (!c->is_inner && event->kind != CALLSIGN_EVENT_RESET &&
         event->kind != CALLSIGN_EVENT_DISCONNECTED) {
-        mirror_raise(c->local != NULL ? local_seen(c->local) : transport_seen(c->transport),
-                     event->revision);
+        mirror_raise(call_seen(c), event->revision);
     }
     return w->on_event(w->data, event);
 }
 
 static bool tell(struct event_stream *s)
 {
-    bool go_on = watch_tell(s->watch, &s->event);
+    bool continues = watch_tell(s->watch, &s->event);
 
-    s->ended = !go_on;
-    return go_on;
+    s->ended = !continues;
+    return continues;
 }
 
 /* Reports an event that has no details. */
@@ -225,8 +223,13 @@ static bool belongs(const struct event_stream *s, const char *id)
     if (id != NULL && (!decimal_parse(id, strlen(id), &revision) || revision != e->revision)) {
         return false;
     }
-    return s->listing || e->kind == CALLSIGN_EVENT_RESET ||
-           (e->kind == CALLSIGN_EVENT_BOOKMARK ? e->revision >= s->place : e->revision > s->place);
+    if (s->listing || e->kind == CALLSIGN_EVENT_RESET) {
+        return true;
+    }
+    if (e->kind == CALLSIGN_EVENT_BOOKMARK) {
+        return e->revision >= s->place;
+    }
+    return e->revision > s->place;
 }
 
 /* Whether the event was reported already, over a connection that ended before the last event of the
@@ -240,8 +243,11 @@ static bool is_repeated(struct event_stream *s, bool is_last)
         s->part_sent = 0;
         s->part_told = 0;
     }
-    repeated = ++s->part_sent <= s->part_told;
-    s->part_told += !repeated;
+    s->part_sent++;
+    repeated = s->part_sent <= s->part_told;
+    if (!repeated) {
+        s->part_told++;
+    }
     if (is_last) {
         s->part_sent = 0;
         s->part_told = 0;
@@ -252,7 +258,7 @@ static bool is_repeated(struct event_stream *s, bool is_last)
 static bool on_sse(void *data, const struct sse_event *event)
 {
     struct event_stream *s = data;
-    bool goes_on;
+    bool continues = true;
 
     s->event.kind = kind_of(event->type);
     if (s->event.kind == 0) {
@@ -280,10 +286,11 @@ static bool on_sse(void *data, const struct sse_event *event)
         s->mark = s->event.mark;
         s->has_place = true;
     }
-    goes_on = is_repeated(s, event->id != NULL) || !watch_knows(s->watch->wanted, s->event.kind) ||
-              tell(s);
+    if (!is_repeated(s, event->id != NULL) && watch_knows(s->watch->wanted, s->event.kind)) {
+        continues = tell(s);
+    }
     s->event_ms = clock_now_ms(); /* the callback may have taken long */
-    return goes_on;
+    return continues;
 }
 
 /* --- Connections -------------------------------------------------------------- */
@@ -408,8 +415,8 @@ static enum channel_attempt follow_one(struct event_stream *s, struct channel *c
     return attempt;
 }
 
-/* Whether no endpoint can serve the watch; then the answer is finished. */
-static bool is_hopeless(struct event_stream *s, const struct channel *ch, const char *why)
+/* Whether no endpoint can serve the watch; then the response is filled in. */
+static bool no_endpoint_can_serve(struct event_stream *s, const struct channel *ch, const char *why)
 {
     size_t endpoints = transport_endpoints(s->watch->c->transport);
 
@@ -438,8 +445,8 @@ static bool awaits_token(const struct event_stream *s, const struct channel *ch)
            strcmp(s->denial.code, "unauthorized") == 0;
 }
 
-/* Whether the watch is refused; then the answer is finished. Replicas may have different tokens, so
- * a 401 or 403 counts when all addresses were tried, and none has accepted the token. */
+/* Whether the watch is refused; then the response is filled in. Replicas may have different tokens,
+ * so a 401 or 403 counts when all addresses were tried, and none has accepted the token. */
 static bool is_refused(struct event_stream *s, const struct channel *ch,
                        enum channel_attempt attempt, size_t addresses)
 {
@@ -463,7 +470,7 @@ static bool is_refused(struct event_stream *s, const struct channel *ch,
     return true;
 }
 
-/* A refused token says more than an endpoint that is down. `why` is that of the last attempt. */
+/* Reports the cause: a refused token if there was one, otherwise `why` of the last attempt. */
 static void report_loss(const struct event_stream *s, const struct channel *ch, const char *why)
 {
     const char *code = channel_answer(ch)->code;
@@ -476,12 +483,17 @@ static void report_loss(const struct event_stream *s, const struct channel *ch, 
                  why[0] != '\0' ? why : "the stream ended without an event");
 }
 
-/* Counts an attempt that has ended, and reports once that all addresses have failed. `failed`: how
- * many this attempt has shown to be of no use. False: the callback has ended the watch. */
+/* Counts a finished attempt, which found `failed` addresses unusable. Reports DISCONNECTED once all
+ * addresses have failed. False: the callback has ended the watch. */
 static bool note_end(struct event_stream *s, size_t failed, size_t addresses)
 {
-    s->failures = s->connected && !s->malformed ? 0 : s->failures + 1;
-    s->lost = s->failures == 0 ? 0 : s->lost + failed;
+    if (s->connected && !s->malformed) {
+        s->failures = 0;
+        s->lost = 0;
+    } else {
+        s->failures++;
+        s->lost += failed;
+    }
     if (s->lost < addresses || s->loss_told) {
         return true;
     }
@@ -489,16 +501,16 @@ static bool note_end(struct event_stream *s, size_t failed, size_t addresses)
     return tell_kind(s, CALLSIGN_EVENT_DISCONNECTED);
 }
 
-/* Before the next attempt. It grows with each pass over all addresses. */
+/* Returns the pause before the next attempt. It grows with each pass over all addresses. */
 static uint64_t plan_pause(const struct event_stream *s, const struct channel *ch, size_t addresses)
 {
     const uint64_t ms = transport_pause_ms(s->failures / addresses);
-    const uint64_t wanted_ms = addresses == 1 ? channel_answer(ch)->retry_after_ms : 0;
+    const uint64_t wanted_ms = channel_answer(ch)->retry_after_ms;
 
     if (s->failures == 0) {
         return 0;
     }
-    return wanted_ms > ms ? wanted_ms : ms / addresses;
+    return addresses == 1 && wanted_ms > ms ? wanted_ms : ms / addresses;
 }
 
 /* Reads one stream after the other until the watch ends. */
@@ -514,8 +526,8 @@ static void follow(struct event_stream *s, struct channel *ch)
         const uint64_t begun_ms = clock_now_ms();
         const uint64_t begin_ms = plan_begin(s, count_addresses(t, ch));
         enum channel_attempt attempt;
-        size_t addresses, failed;
-        bool goes_on;
+        size_t addresses, failed = 1;
+        bool continues;
 
         if (!s->has_place && s->told && !tell_kind(s, CALLSIGN_EVENT_RESET)) {
             return;
@@ -524,19 +536,21 @@ static void follow(struct event_stream *s, struct channel *ch)
         attempt = follow_one(s, ch, &index, begin_ms, why);
         addresses = count_addresses(t, ch);
         if (s->ended || atomic_load(&w->stopping) || is_refused(s, ch, attempt, addresses) ||
-            is_hopeless(s, ch, why)) {
+            no_endpoint_can_serve(s, ch, why)) {
             return;
         }
-        failed = attempt == CHANNEL_UNREACHABLE ? transport_addresses(t, ch, tried) : 1;
+        if (attempt == CHANNEL_UNREACHABLE) {
+            failed = transport_addresses(t, ch, tried);
+        }
         if (s->failures < addresses && begin_ms < BEGIN_MAX_MS &&
             clock_now_ms() - begun_ms >= begin_ms) {
             failed = 0; /* it may only be slow */
         }
-        goes_on = note_end(s, failed, addresses);
-        if (goes_on && s->loss_told) {
+        continues = note_end(s, failed, addresses);
+        if (continues && s->loss_told) {
             report_loss(s, ch, why);
         }
-        if (!goes_on || !pause_ms(w, plan_pause(s, ch, addresses))) {
+        if (!continues || !pause_ms(w, plan_pause(s, ch, addresses))) {
             return;
         }
     }

@@ -27,7 +27,7 @@ struct watch {
     struct trouble own_trouble;
     uint64_t idle_ms; /* after this time without an event the connection is closed */
     atomic_bool stopping;
-    pthread_mutex_t lock;    /* of `channel` */
+    pthread_mutex_t lock;    /* protects `channel` */
     struct channel *channel; /* for watch_stop(); NULL: none */
     pthread_cond_t wake;     /* ends the pause between two connections */
 };
@@ -36,7 +36,7 @@ void watch_init(struct watch *w, struct callsign *c, const struct callsign_watch
                 struct callsign_answer *answer);
 void watch_fini(struct watch *w);
 
-/* False, with the answer finished, if the request is not valid. */
+/* False, with the response filled in, if the request is not valid. */
 bool watch_check(const struct callsign *c, const struct callsign_watch *wanted,
                  struct callsign_answer *answer);
 
@@ -49,7 +49,7 @@ bool watch_knows(const struct callsign_watch *wanted, enum callsign_event_kind k
 /* Calls the callback, and returns its result. */
 bool watch_tell(const struct watch *w, const struct callsign_event *event);
 
-/* Runs the watch until it ends, and returns the result of the answer. */
+/* Runs the watch until it ends, and returns the result of the response. */
 enum callsign_result watch_run(struct watch *w);
 
 struct watch_owner {

@@ -1,8 +1,8 @@
 /*
- * Keeps a copy of who holds one name, and prints it whenever it changes:
+ * Follows the holder of one name, and prints it whenever it changes:
  * follow NAME CHANGES [URL]...
  *
- * Ends after so many changes.
+ * Exits after CHANGES changes.
  */
 #include <callsign.h>
 #include <inttypes.h>

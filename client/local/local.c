@@ -1,12 +1,13 @@
 /*
  * Local mode uses the registry of a replica (raft_fsm/registry.h), and so its rules. Each call
- * becomes a command, and the verdict of the registry becomes the answer.
+ * becomes a command, and the verdict of the registry becomes the response.
  */
 #include "client/local/local.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <time.h>
 
@@ -35,7 +36,7 @@ static bool make_registry(struct local *l)
     uint8_t hash_key[16] = {0};
 
     if (getrandom(hash_key, sizeof(hash_key), GRND_NONBLOCK) < 0) {
-        hash_key[0] = 1; /* it affects only the speed */
+        hash_key[0] = 1; /* a predictable key affects only speed */
     }
     if (!local_heap_reserve(ONCE_BYTES)) {
         return false;
@@ -96,7 +97,11 @@ static void enter(struct local *l)
     uint64_t now;
 
     local_heap_enter(&l->heap);
-    if (l->expires_ms != UINT64_MAX && (now = clock_now_ms()) >= l->expires_ms) {
+    if (l->expires_ms == UINT64_MAX) {
+        return;
+    }
+    now = clock_now_ms();
+    if (now >= l->expires_ms) {
         l->expires_ms = UINT64_MAX;
         local_node_expire(l, now);
         local_claim_expire(l, now);
@@ -116,7 +121,7 @@ void local_unlock(struct local *l)
 
 void local_wait(struct local *l, uint64_t until_ms)
 {
-    (void)transport_wait(&l->wake, &l->lock, until_ms < l->expires_ms ? until_ms : l->expires_ms);
+    (void)transport_wait(&l->wake, &l->lock, MIN(until_ms, l->expires_ms));
     enter(l);
 }
 
@@ -133,7 +138,7 @@ void local_wake(void *data)
 
 /* The maximum that a command allocates. A full hash table doubles; it takes less than a quarter of
  * the memory of its objects. */
-static size_t room_for(const struct local *l, const struct command *c)
+static size_t bytes_needed(const struct local *l, const struct command *c)
 {
     return ONCE_BYTES + (1 + c->ops.count) * CHANGE_BYTES + l->heap.taken / 2;
 }
@@ -142,7 +147,7 @@ struct verdict local_apply(struct local *l, const struct command *c)
 {
     struct verdict v = {.err = ERR_SYSTEM};
 
-    if (local_heap_reserve(room_for(l, c))) {
+    if (local_heap_reserve(bytes_needed(l, c))) {
         registry_apply(l->registry, c, 0, &v);
         history_commit(l->history, registry_revision(l->registry));
         if (v.changed || command_claims(c->op)) {
@@ -194,17 +199,24 @@ static struct command command_of(const struct callsign_op *op)
                                           [CALLSIGN_OP_REMOVE] = COMMAND_REMOVE,
                                           [CALLSIGN_OP_GET] = COMMAND_GET};
     const bool has_owner = op->kind == CALLSIGN_OP_PUT || op->has_if_owner;
+    struct command c = {
+        .op = ops[op->kind], .env_id = op->env_id, .name = op->name, .name_len = strlen(op->name)};
 
-    return (struct command){.op = ops[op->kind],
-                            .flags = (op->if_absent ? COMMAND_IF_ABSENT : 0U) |
-                                     (op->has_if_revision ? COMMAND_IF_REVISION : 0U) |
-                                     (op->has_if_owner ? COMMAND_IF_OWNER : 0U),
-                            .env_id = op->env_id,
-                            .name = op->name,
-                            .name_len = strlen(op->name),
-                            .node_id = has_owner ? op->node_id : 0,
-                            .process_id = has_owner ? op->process_id : 0,
-                            .if_revision = op->has_if_revision ? op->if_revision : 0};
+    if (op->if_absent) {
+        c.flags |= COMMAND_IF_ABSENT;
+    }
+    if (op->has_if_revision) {
+        c.flags |= COMMAND_IF_REVISION;
+        c.if_revision = op->if_revision;
+    }
+    if (op->has_if_owner) {
+        c.flags |= COMMAND_IF_OWNER;
+    }
+    if (has_owner) {
+        c.node_id = op->node_id;
+        c.process_id = op->process_id;
+    }
+    return c;
 }
 
 void local_name_incarnation(struct command *c, uint64_t incarnation)

@@ -11,7 +11,7 @@
  * Threads: any number. Memory: that of the names. Without memory a call ends with
  * FAILED, and nothing was changed.
  *
- * Callers have checked the request, and cleared the answer with call_check().
+ * Callers have checked the request, and cleared the response with call_check().
  */
 #ifndef CALLSIGN_CLIENT_LOCAL_LOCAL_H
 #define CALLSIGN_CLIENT_LOCAL_LOCAL_H
@@ -22,7 +22,7 @@ struct cancel;
 struct local;
 struct watch;
 
-/* NULL without memory. */
+/* NULL if out of memory. */
 struct local *local_new(void);
 void local_free(struct local *l);
 

@@ -26,7 +26,9 @@ static void on_clock(void *data, const struct claim_info *i, struct claim_clock 
     const struct command abort = {.op = COMMAND_CLAIM_ABORT, .claim = {.id = i->id}};
     const struct expiry *e = data;
 
-    clock->end_ms = clock->end_ms != 0 ? clock->end_ms : e->now_ms + i->ttl_ms;
+    if (clock->end_ms == 0) {
+        clock->end_ms = e->now_ms + i->ttl_ms;
+    }
     if (!local_lasts(e->local, clock->end_ms, e->now_ms)) {
         (void)local_apply(e->local, &abort);
     }
@@ -92,9 +94,10 @@ enum callsign_result local_claim(struct local *l, struct cancel *cancel,
     cancel_enter(cancel, &waiter, local_wake, l);
     local_lock(l);
     list_push_back(&l->waiters, &self.link);
-    while ((v = try_claim(l, &self)).err == ERR_CLAIM_HELD && clock_now_ms() < until &&
-           !cancel_is_set(cancel)) {
+    v = try_claim(l, &self);
+    while (v.err == ERR_CLAIM_HELD && clock_now_ms() < until && !cancel_is_set(cancel)) {
         local_wait(l, until);
+        v = try_claim(l, &self);
     }
     list_remove(&self.link);
     (void)pthread_cond_broadcast(&l->wake); /* the next call is now the first */
@@ -107,7 +110,10 @@ enum callsign_result local_claim(struct local *l, struct cancel *cancel,
     }
     (void)local_end(l, a, v.err);
     cancel_leave(&waiter);
-    return v.err == ERR_CLAIM_HELD && cancel_is_set(cancel) ? call_finish_cancelled(a) : a->result;
+    if (v.err == ERR_CLAIM_HELD && cancel_is_set(cancel)) {
+        return call_finish_cancelled(a);
+    }
+    return a->result;
 }
 
 /* Confirms or aborts the claim. */

@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -18,11 +19,11 @@ enum { HEAD_BYTES = sizeof(uint64_t) };
 
 struct local_segment {
     struct local_segment *next;
-    size_t size; /* of bytes */
+    size_t size; /* length of `bytes` */
     _Alignas(uint64_t) char bytes[];
 };
 
-static _Thread_local struct local_heap *heap; /* entered last */
+static _Thread_local struct local_heap *heap; /* the heap that this thread entered last */
 
 void local_heap_enter(struct local_heap *h)
 {
@@ -55,7 +56,9 @@ static bool has_spare(size_t bytes)
     if (heap->spare == NULL || heap->spare->size < bytes) {
         free(heap->spare);
         heap->spare = make_segment(2 * bytes);
-        heap->spare = heap->spare != NULL ? heap->spare : make_segment(bytes);
+        if (heap->spare == NULL) {
+            heap->spare = make_segment(bytes);
+        }
     }
     return heap->spare != NULL;
 }
@@ -88,8 +91,10 @@ static unsigned class_of(size_t bytes)
 
 static size_t bytes_of(uint64_t class)
 {
-    return class < LOCAL_HEAP_SMALL_CLASSES ? class * LOCAL_HEAP_STEP
-                                            : (size_t)1 << (class - LOCAL_HEAP_SMALL_CLASSES);
+    if (class < LOCAL_HEAP_SMALL_CLASSES) {
+        return class * LOCAL_HEAP_STEP;
+    }
+    return (size_t)1 << (class - LOCAL_HEAP_SMALL_CLASSES);
 }
 
 static uint64_t *head_of(void *block)
@@ -97,7 +102,7 @@ static uint64_t *head_of(void *block)
     return (uint64_t *)block - 1;
 }
 
-/* A new block. */
+/* Allocates a new block from the current segment. */
 static void *cut(unsigned class)
 {
     const size_t bytes = HEAD_BYTES + bytes_of(class);
@@ -105,7 +110,9 @@ static void *cut(unsigned class)
 
     heap->taken += bytes;
     if (heap->left < bytes) {
-        CHECK(has_spare(bytes)); /* reserved before */
+        const bool is_reserved = has_spare(bytes);
+
+        CHECK(is_reserved);
         use_spare();
     }
     block = heap->at + HEAD_BYTES;
@@ -117,7 +124,7 @@ static void *cut(unsigned class)
 
 void *mem_alloc(size_t size)
 {
-    const unsigned class = class_of(size > 0 ? size : 1);
+    const unsigned class = class_of(MAX(size, 1));
     void *block = heap->freed[class];
 
     if (block == NULL) {
@@ -140,8 +147,9 @@ void local_heap_free(void *block)
 static size_t product(size_t count, size_t size)
 {
     size_t bytes;
+    const bool overflows = __builtin_mul_overflow(count, size, &bytes);
 
-    CHECK(!__builtin_mul_overflow(count, size, &bytes));
+    CHECK(!overflows);
     return bytes;
 }
 
@@ -155,17 +163,19 @@ void *mem_zalloc(size_t count, size_t size)
 void *mem_resize(void *old, size_t count, size_t size)
 {
     const size_t bytes = product(count, size);
-    const size_t held = old != NULL ? bytes_of(*head_of(old)) : 0;
+    size_t held;
     void *block;
 
-    if (old != NULL && held >= bytes) {
+    if (old == NULL) {
+        return mem_alloc(bytes);
+    }
+    held = bytes_of(*head_of(old));
+    if (held >= bytes) {
         return old;
     }
     block = mem_alloc(bytes);
-    if (old != NULL) {
-        memcpy(block, old, held);
-        local_heap_free(old);
-    }
+    memcpy(block, old, held);
+    local_heap_free(old);
     return block;
 }
 

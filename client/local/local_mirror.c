@@ -16,12 +16,17 @@ struct comparison {
 
 static bool is_prefixed(const struct entry *e, const char *prefix)
 {
-    const size_t len = prefix != NULL ? strlen(prefix) : 0;
+    size_t len;
 
+    if (prefix == NULL) {
+        return true;
+    }
+    len = strlen(prefix);
     return e->name_len >= len && (len == 0 || memcmp(e->name, prefix, len) == 0);
 }
 
-/* Exactly the changes that a watch reports: a mirror waits for the event. */
+/* Whether the watch reports this change. This must be exact, because a mirror waits for the
+ * event. */
 static bool concerns(const struct callsign_watch *w, const struct history_change *c)
 {
     switch (c->kind) {

@@ -16,7 +16,7 @@ struct local;
 /* The last revision that a call has returned. */
 atomic_uint_fast64_t *local_seen(struct local *l);
 
-/* Whether no name of the watch has changed after that revision, up to *ret_revision, the present
+/* Whether no name of the watch has changed after that revision, up to *ret_revision, the current
  * one. False also if that is not known any more. */
 bool local_is_unchanged(struct local *l, const struct callsign_watch *watch, uint64_t after,
                         uint64_t *ret_revision);

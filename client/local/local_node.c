@@ -92,24 +92,31 @@ static struct verdict take_up(struct local *l, const struct callsign_node *node)
 {
     const bool begins = node->incarnation == CALLSIGN_INCARNATION_NEW;
     struct command c = {.op = COMMAND_NODE_UP,
-                        .flags = begins ? COMMAND_INCARNATION : 0,
                         .node_id = node->node_id,
                         .node = {.ttl_ms = node->ttl_ms, .address = node->address}};
     struct verdict v = {.err = ERR_SYSTEM};
     struct buf attributes;
+    bool is_encoded;
 
     if (!local_heap_reserve(4 * ATTRIBUTES_BYTES_MAX)) {
         return v;
     }
     buf_init(&attributes, ATTRIBUTES_BYTES_MAX);
-    local_name_incarnation(&c, begins ? 0 : node->incarnation);
-    c.node.address_len = node->address != NULL ? strlen(node->address) : 0;
-    v.err = put_attributes(node->attributes, &attributes) ? ERR_OK : ERR_BAD_JSON;
+    if (begins) {
+        c.flags = COMMAND_INCARNATION;
+    } else {
+        local_name_incarnation(&c, node->incarnation);
+    }
+    if (node->address != NULL) {
+        c.node.address_len = strlen(node->address);
+    }
+    is_encoded = put_attributes(node->attributes, &attributes);
     c.node.attributes = attributes.data;
     c.node.attributes_len = attributes.len;
-    if (v.err == ERR_OK) {
-        v = command_node_valid(&c.node) ? local_apply(l, &c)
-                                        : (struct verdict){.err = ERR_BAD_JSON};
+    if (is_encoded && command_node_valid(&c.node)) {
+        v = local_apply(l, &c);
+    } else {
+        v.err = ERR_BAD_JSON;
     }
     buf_fini(&attributes);
     return v;
@@ -125,7 +132,9 @@ enum callsign_result local_node_register(struct local *l, const struct callsign_
     v = take_up(l, node);
     if (v.err == ERR_OK) {
         at = find(l, node->node_id);
-        *at = *at != NULL ? *at : mem_zalloc(1, sizeof(**at)); /* local_apply() has reserved more */
+        if (*at == NULL) {
+            *at = mem_zalloc(1, sizeof(**at)); /* local_apply() has reserved enough for this */
+        }
         (*at)->node_id = node->node_id;
         (*at)->ttl_ms = node->ttl_ms;
         renew(l, *at);
@@ -144,8 +153,8 @@ enum callsign_result local_node_heartbeat(struct local *l, uint64_t node_id, uin
     local_lock(l);
     lease = *find(l, node_id);
     err = registry_nodes_judge(l->registry, node_id, incarnation);
-    if (err != ERR_INCARNATION_ENDED) {
-        err = err == ERR_OK && lease != NULL ? ERR_OK : ERR_NODE_NOT_FOUND;
+    if (err != ERR_INCARNATION_ENDED && (err != ERR_OK || lease == NULL)) {
+        err = ERR_NODE_NOT_FOUND;
     }
     if (err == ERR_OK) {
         renew(l, lease);
@@ -173,7 +182,8 @@ static void copy_attributes(const struct node_info *from, char *to)
     struct command_attribute a;
     size_t at = 0;
 
-    /* As encoded they are longer, and have at most COMMAND_ATTRIBUTES_MAX bytes. */
+    /* The attributes fit: their encoded form is longer, and has at most COMMAND_ATTRIBUTES_MAX
+     * bytes. */
     while (command_node_next_attribute(from->attributes, from->attributes_len, &at, &a)) {
         memcpy(to, a.key, a.key_len);
         to += a.key_len + 1;
@@ -221,11 +231,11 @@ bool local_find_node(struct local *l, uint64_t node_id, struct callsign_node_inf
 enum callsign_result local_node_get(struct local *l, uint64_t node_id,
                                     struct callsign_node_info *ret_info, struct callsign_answer *a)
 {
-    bool found;
-
     local_lock(l);
-    found = local_find_node(l, node_id, ret_info);
-    return local_end(l, a, found ? ERR_OK : ERR_NODE_NOT_FOUND);
+    if (!local_find_node(l, node_id, ret_info)) {
+        return local_end(l, a, ERR_NODE_NOT_FOUND);
+    }
+    return local_end(l, a, ERR_OK);
 }
 
 struct next_node {

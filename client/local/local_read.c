@@ -31,7 +31,7 @@ bool local_walk_changes(struct local *l, struct local_place *place, local_change
 {
     struct history_cursor cursor;
     struct history_change c;
-    bool goes_on = true;
+    bool continues = true;
 
     if (!history_seek(l->history, place->after, &cursor)) {
         return false;
@@ -39,10 +39,14 @@ bool local_walk_changes(struct local *l, struct local_place *place, local_change
     for (unsigned i = 0; i < place->seen; i++) {
         (void)history_next(&cursor, &c);
     }
-    while (goes_on && history_next(&cursor, &c) == HISTORY_CHANGE) {
-        place->after = c.last ? c.revision : place->after;
-        place->seen = c.last ? 0 : place->seen + 1;
-        goes_on = visit(data, &c);
+    while (continues && history_next(&cursor, &c) == HISTORY_CHANGE) {
+        if (c.last) {
+            place->after = c.revision;
+            place->seen = 0;
+        } else {
+            place->seen++;
+        }
+        continues = visit(data, &c);
     }
     history_close(&cursor);
     return true;
@@ -84,8 +88,13 @@ static bool look(struct local *l, struct awaited *w)
     if (!get->has_after) {
         return w->held;
     }
-    return get->mark != 0 || (w->held && w->owner.revision > get->after) ||
-           !local_walk_changes(l, &w->place, on_change, w) || w->changed;
+    if (get->mark != 0 || (w->held && w->owner.revision > get->after)) {
+        return true;
+    }
+    if (!local_walk_changes(l, &w->place, on_change, w)) {
+        return true;
+    }
+    return w->changed;
 }
 
 static enum callsign_result await_name(struct local *l, const struct cancel *cancel,
@@ -94,17 +103,22 @@ static enum callsign_result await_name(struct local *l, const struct cancel *can
                                        struct callsign_answer *a)
 {
     const bool waits = get->wait_ms != 0 && (get->has_after || get->until_registered);
-    const uint64_t until = waits ? clock_now_ms() + get->wait_ms : 0;
+    uint64_t until = 0;
     struct awaited w = {.get = get, .place = {.after = get->after}};
     bool over;
 
+    if (waits) {
+        until = clock_now_ms() + get->wait_ms;
+    }
     local_lock(l);
-    while (!(over = look(l, &w)) && waits && clock_now_ms() < until) {
+    over = look(l, &w);
+    while (!over && waits && clock_now_ms() < until) {
         if (cancel_is_set(cancel)) {
             (void)call_finish_cancelled(a);
             return local_end(l, a, ERR_OK);
         }
         local_wait(l, until);
+        over = look(l, &w);
     }
     if (!over && get->has_after) {
         (void)call_finish(a, CALLSIGN_UNCHANGED, "unchanged", "nothing changed in that time");
@@ -113,13 +127,14 @@ static enum callsign_result await_name(struct local *l, const struct cancel *can
     if (!is_reached(l, get->consistency, get->at_least, a)) {
         return local_end(l, a, ERR_OK);
     }
-    if (w.held) {
-        local_show(a, get->env_id, get->name, &w.owner);
-        if (ret_node != NULL) {
-            (void)local_find_node(l, w.owner.node_id, ret_node);
-        }
+    if (!w.held) {
+        return local_end(l, a, ERR_PROCESS_NOT_FOUND);
     }
-    return local_end(l, a, w.held ? ERR_OK : ERR_PROCESS_NOT_FOUND);
+    local_show(a, get->env_id, get->name, &w.owner);
+    if (ret_node != NULL) {
+        (void)local_find_node(l, w.owner.node_id, ret_node);
+    }
+    return local_end(l, a, ERR_OK);
 }
 
 enum callsign_result local_get(struct local *l, struct cancel *cancel,
@@ -159,11 +174,12 @@ enum callsign_result local_list(struct local *l, const struct callsign_list *lis
                                 callsign_entry_cb visit, void *data, struct callsign_answer *a)
 {
     struct local_listing s = {.list = list};
-    struct registry_range range = {.env_id = list->env_id,
-                                   .prefix = list->prefix,
-                                   .prefix_len = list->prefix != NULL ? strlen(list->prefix) : 0,
-                                   .after = s.entry.name};
+    struct registry_range range = {
+        .env_id = list->env_id, .prefix = list->prefix, .after = s.entry.name};
 
+    if (list->prefix != NULL) {
+        range.prefix_len = strlen(list->prefix);
+    }
     do {
         range.after_len = strlen(s.entry.name);
         s.found = false;

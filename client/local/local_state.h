@@ -30,7 +30,7 @@ struct local {
     struct registry *registry;
     struct history *history;
     struct local_lease *leases; /* not expired */
-    struct list waiters;        /* for claims */
+    struct list waiters;        /* calls that wait for a claim */
     pthread_mutex_t lock;
     pthread_cond_t wake;       /* something changed; for transport_wait() */
     atomic_uint_fast64_t seen; /* the last revision that was returned; any thread may read it */
@@ -42,7 +42,7 @@ void local_unlock(struct local *l);
 
 /* --- With the lock held --------------------------------------------------------- */
 
-/* Finishes the answer, with an error or, if `err` is ERR_OK, with its result. Unlocks. */
+/* Fills in the response, with an error or, if `err` is ERR_OK, with its result. Unlocks. */
 enum callsign_result local_end(struct local *l, struct callsign_answer *a, enum err err);
 
 /* Waits for `wake`, until until_ms at most, or until a lease or claim expires. */
@@ -55,7 +55,7 @@ bool local_find(const struct local *l, uint64_t env_id, const char *name, struct
 /* False: the node never had a lease, and has no names. */
 bool local_find_node(struct local *l, uint64_t node_id, struct callsign_node_info *ret_info);
 void local_copy_entry(const struct entry *from, struct callsign_entry *ret_entry);
-/* Sets the entry of the answer. */
+/* Sets the entry of the response. */
 void local_show(struct callsign_answer *a, uint64_t env_id, const char *name,
                 const struct owner *owner);
 

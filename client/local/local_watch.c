@@ -10,8 +10,8 @@
 /* Memory for a view of the registry (registry.h), in addition to that for each node. */
 enum { VIEW_BYTES = 64 * 1024 };
 
-/* One watch. The names at its beginning are read from a view, so that they are one state of the
- * registry, even if it changes while they are reported. Until then it keeps what is replaced. */
+/* The state of one watch. Its initial names are read from a view, so they are consistent even if
+ * the registry changes while they are reported. The view keeps replaced entries until then. */
 struct following {
     struct watch *watch;
     struct callsign_event event; /* the current one */
@@ -35,7 +35,7 @@ static bool tell_kind(struct following *f, enum callsign_event_kind kind)
     return tell(f);
 }
 
-/* NULL without memory. */
+/* NULL if out of memory. */
 static struct registry_view *take_view(struct local *l)
 {
     struct registry_view *view = NULL;
@@ -81,13 +81,15 @@ static bool begin(struct local *l, struct following *f, bool is_reset)
 {
     const struct callsign_watch *w = f->watch->wanted;
     const char *prefix = w->name != NULL ? w->name : w->prefix;
-    const struct registry_range range = {
-        .env_id = w->env_id, .prefix = prefix, .prefix_len = prefix != NULL ? strlen(prefix) : 0};
+    struct registry_range range = {.env_id = w->env_id, .prefix = prefix};
     struct registry_view *view = take_view(l);
 
     if (view == NULL) {
         (void)call_finish(f->watch->answer, CALLSIGN_FAILED, "no_memory", "out of memory");
         return false;
+    }
+    if (prefix != NULL) {
+        range.prefix_len = strlen(prefix);
     }
     f->place = (struct local_place){.after = registry_view_revision(view)};
     f->event.is_last = false;
@@ -106,14 +108,19 @@ static void copy_change(const struct history_change *c, struct callsign_event *e
     const bool is_put = c->kind == HISTORY_PUT;
 
     local_copy_entry(&c->entry, &e->entry);
-    e->kind = is_put ? CALLSIGN_EVENT_PUT : CALLSIGN_EVENT_REMOVE;
+    if (is_put) {
+        e->kind = CALLSIGN_EVENT_PUT;
+        e->node_id = c->entry.owner.node_id;
+    } else {
+        e->kind = CALLSIGN_EVENT_REMOVE;
+        e->node_id = 0;
+    }
     e->has_previous = c->has_previous;
     e->revision = c->revision;
     e->entry.revision = c->revision;
     e->previous_node_id = c->previous.node_id;
     e->previous_process_id = c->previous.process_id;
     e->previous_revision = c->previous.revision;
-    e->node_id = is_put ? c->entry.owner.node_id : 0;
     e->removed = 0;
 }
 
@@ -162,8 +169,13 @@ static bool is_last(struct local *l, const struct following *f)
     struct following next = *f;
 
     next.found = false;
-    return f->place.seen == 0 || !local_walk_changes(l, &next.place, on_change, &next) ||
-           !next.found || next.event.revision != f->event.revision;
+    if (f->place.seen == 0) {
+        return true;
+    }
+    if (!local_walk_changes(l, &next.place, on_change, &next)) {
+        return true;
+    }
+    return !next.found || next.event.revision != f->event.revision;
 }
 
 /* Waits for the next change of a watched name, and copies it. False: the watch has to end or, with
@@ -189,14 +201,19 @@ static void follow(struct local *l, struct following *f)
 {
     const struct callsign_watch *w = f->watch->wanted;
     bool lost = false;
+    bool continues = true;
 
-    /* Only clusters have marks. */
+    /* A history mark comes from a cluster, so its revision is not valid in local mode. */
     if ((!w->has_after || w->mark != 0) && !begin(l, f, w->has_after)) {
         return;
     }
-    for (;;) {
-        if (next_change(l, f, &lost) ? !tell(f) : !lost || !begin(l, f, true)) {
-            return;
+    while (continues) {
+        if (next_change(l, f, &lost)) {
+            continues = tell(f);
+        } else if (lost) {
+            continues = begin(l, f, true);
+        } else {
+            continues = false;
         }
     }
 }

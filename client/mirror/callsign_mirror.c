@@ -3,19 +3,19 @@
  * fresh.
  *
  *     watch    its events change the copy -> on_event
- *     prober   asks the cluster every refresh_ms if the mirror is used, and sooner if a look-up
+ *     prober   asks the cluster every refresh_ms if the mirror is used, and sooner if a lookup
  *              waits for it -> run
  *
- * A look-up uses the copy if that is fresh enough, and not older than what the handle has returned
+ * A lookup uses the copy if that is fresh enough, and not older than what the handle has returned
  * before. Otherwise it asks the cluster. If only the second condition fails, the missing event is
- * usually on its way, so the look-up waits for it for a moment. Without that, each answer of the
- * cluster would be newer than the copy, and would make the next look-ups ask the cluster, too.
+ * usually on its way, so the lookup waits for it for a moment. Without that, each response of the
+ * cluster would be newer than the copy, and would make the next lookups ask the cluster, too.
  *
  * If the cluster answers but the stream brings nothing, its replica may be separated from the
  * others. Then another watch begins.
  *
  * There are two locks, because a change of the copy may take long: its table is copied when it is
- * full. Look-ups do not take the lock `changing`. A thread that needs both takes `changing` first.
+ * full. Lookups do not take the lock `changing`. A thread that needs both takes `changing` first.
  */
 #include <inttypes.h>
 #include <pthread.h>
@@ -27,24 +27,23 @@
 #include "base/thread.h"
 #include "client/call.h"
 #include "client/cancel.h"
-#include "client/local/local_mirror.h"
 #include "client/mirror/mirror.h"
 #include "client/mirror/mirror_probe.h"
 #include "client/watch.h"
 
 enum {
     RESERVED_N = 4,
-    CATCH_UP_MS = 5, /* a look-up waits for an event this long */
+    CATCH_UP_MS = 5, /* a lookup waits for an event this long */
     PAUSE_MIN_MS = 2,
-    LATE_MS = 100,      /* look-ups do not wait for a stream that has been late for so long, */
-    LATE_MAX_MS = 3000, /* and after this time another one begins */
+    LATE_MS = 100,      /* lookups do not wait for a stream that is this late */
+    LATE_MAX_MS = 3000, /* a stream that is this late is replaced */
     PLAIN_N = 5,        /* probes without after= when one with it was not answered */
 };
 
 struct callsign_mirror {
     struct callsign inner;       /* for the threads of the mirror */
     struct callsign for_callers; /* the same, but callsign_cancel() ends its calls */
-    struct cancel ending;        /* of `inner` */
+    struct cancel ending;        /* cancels the requests of `inner` */
     struct mirror mirror;        /* changed with `changing` held */
     atomic_bool is_used;         /* since the last probe */
 
@@ -55,11 +54,11 @@ struct callsign_mirror {
     void *data;
 
     pthread_t prober;
-    struct callsign_watcher *watcher; /* of the prober; NULL: it could not be started */
-    struct trouble trouble;           /* of one watcher after the other */
+    struct callsign_watcher *watcher; /* owned by the prober; NULL: it could not be started */
+    struct trouble trouble;           /* shared by successive watchers */
 
-    pthread_mutex_t changing; /* of `mirror`; may be held for long */
-    pthread_mutex_t lock;     /* of all members below; never held for long */
+    pthread_mutex_t changing; /* protects `mirror`; may be held for long */
+    pthread_mutex_t lock;     /* protects all members below; never held for long */
     pthread_cond_t wake;      /* the prober has something to do */
     pthread_cond_t moved;     /* the copy has reached another revision, or is fresh */
     unsigned waiting;         /* threads that wait for `moved` */
@@ -92,11 +91,11 @@ static void hurry(struct callsign_mirror *m)
 static bool on_event(void *data, const struct callsign_event *event)
 {
     struct callsign_mirror *m = data;
-    bool was_filling, goes_on;
+    bool was_filling, continues;
 
     (void)pthread_mutex_lock(&m->changing);
     was_filling = mirror_is_filling(&m->mirror);
-    goes_on = mirror_on_event(&m->mirror, event);
+    continues = mirror_on_event(&m->mirror, event);
     (void)pthread_mutex_lock(&m->lock);
     if (was_filling) {
         m->late_ms = 0;
@@ -110,7 +109,7 @@ static bool on_event(void *data, const struct callsign_event *event)
     if (m->on_change != NULL) {
         m->on_change(m->data, event);
     }
-    return goes_on;
+    return continues;
 }
 
 /* Whether a new watch can continue after the revision that is shown. Otherwise it begins with all
@@ -158,7 +157,7 @@ static void restart_watch(struct callsign_mirror *m)
 /* --- The prober ------------------------------------------------------------------------- */
 
 /* Waits until a probe is needed. False if the mirror has to stop. */
-static bool await_turn(struct callsign_mirror *m)
+static bool await_probe_due(struct callsign_mirror *m)
 {
     while (!m->stopping) {
         const uint64_t now_ms = clock_now_ms();
@@ -196,7 +195,10 @@ static uint64_t delay_ms(const struct callsign_mirror *m)
 {
     const uint64_t fresh_ms = mirror_store_fresh_ms(&m->mirror.store);
 
-    return m->late_ms == 0 || fresh_ms >= m->late_ms ? 0 : clock_now_ms() - m->late_ms;
+    if (m->late_ms == 0 || fresh_ms >= m->late_ms) {
+        return 0;
+    }
+    return clock_now_ms() - m->late_ms;
 }
 
 /* The next event often shows that the copy is fresh, so the pause grows only if that did not happen
@@ -266,7 +268,7 @@ static void *run(void *data)
     struct callsign_mirror *m = data;
 
     (void)pthread_mutex_lock(&m->lock);
-    while (await_turn(m)) {
+    while (await_probe_due(m)) {
         const bool is_plain = m->plain_left > 0;
 
         (void)pthread_mutex_unlock(&m->lock);
@@ -291,7 +293,7 @@ static void free_mirror(struct callsign_mirror *m)
     free(m);
 }
 
-/* NULL without memory. */
+/* NULL if out of memory. */
 static struct callsign_mirror *new_mirror(struct callsign *c,
                                           const struct callsign_mirroring *mirroring)
 {
@@ -303,14 +305,18 @@ static struct callsign_mirror *new_mirror(struct callsign *c,
     cancel_init(&m->ending, NULL);
     m->inner = call_detach(c, &m->ending);
     m->inner.is_inner = true;
-    m->inner.timeout_ms = mirroring->timeout_ms != 0 ? mirroring->timeout_ms : c->timeout_ms;
+    if (mirroring->timeout_ms != 0) {
+        m->inner.timeout_ms = mirroring->timeout_ms;
+    }
     m->for_callers = call_detach(&m->inner, c->cancel);
-    mirror_init(&m->mirror, c->local != NULL ? local_seen(c->local) : transport_seen(c->transport));
+    mirror_init(&m->mirror, call_seen(c));
     m->mirror.has_node = mirroring->has_node;
     m->mirror.node_id = mirroring->node_id;
     m->refresh_ms =
         mirroring->refresh_ms != 0 ? mirroring->refresh_ms : CALLSIGN_REFRESH_DEFAULT_MS;
-    m->prefix = mirroring->prefix != NULL ? strdup(mirroring->prefix) : NULL;
+    if (mirroring->prefix != NULL) {
+        m->prefix = strdup(mirroring->prefix);
+    }
     m->watch = (struct callsign_watch){.env_id = mirroring->env_id,
                                        .prefix = m->prefix,
                                        .node_id = mirroring->node_id,
@@ -452,7 +458,7 @@ static void catch_up(struct callsign_mirror *m, uint64_t revision)
     (void)pthread_mutex_unlock(&m->lock);
 }
 
-/* --- Look-ups ----------------------------------------------------------------------------- */
+/* --- Lookups ----------------------------------------------------------------------------- */
 
 /* The age in milliseconds, rounded up. `now_ms` may have been read before the last probe began. */
 static uint64_t age_of(uint64_t fresh_ms, uint64_t now_ms)
@@ -460,7 +466,10 @@ static uint64_t age_of(uint64_t fresh_ms, uint64_t now_ms)
     if (fresh_ms == 0) {
         return UINT64_MAX;
     }
-    return now_ms > fresh_ms ? now_ms - fresh_ms + 1 : 1;
+    if (now_ms <= fresh_ms) {
+        return 1;
+    }
+    return now_ms - fresh_ms + 1;
 }
 
 enum use {
@@ -494,7 +503,7 @@ static enum use find(const struct callsign_mirror *m, const char *name, uint32_t
     return USE_COPY;
 }
 
-/* Nothing was sent while the mirror was not used. So the first look-up after that wakes the prober,
+/* Nothing was sent while the mirror was not used. So the first lookup after that wakes the prober,
  * which would otherwise notice it up to refresh_ms later. */
 static void refresh(struct callsign_mirror *m)
 {
@@ -514,7 +523,7 @@ static enum callsign_result ask(struct callsign_mirror *m, const char *name,
     refresh(m);
     (void)callsign_get(&m->for_callers, &get, a);
     if (a->result == CALLSIGN_DONE || a->result == CALLSIGN_NOT_FOUND) {
-        /* In this order, so that other look-ups do not wait for it. */
+        /* Catch up before raising `seen`, so that other lookups need not wait for this revision. */
         catch_up(m, a->revision);
         mirror_raise(m->mirror.seen, a->revision);
     }
@@ -532,14 +541,18 @@ enum callsign_result callsign_mirror_get(struct callsign_mirror *m, const char *
                                          struct callsign_answer *ret_answer)
 {
     struct callsign_answer a;
-    enum use use;
+    enum use use = USE_CLUSTER;
 
-    ret_answer = ret_answer != NULL ? ret_answer : &a;
+    if (ret_answer == NULL) {
+        ret_answer = &a;
+    }
     if (call_is_inherited(&m->inner)) {
         (void)call_check(&m->inner, ret_answer, NULL, 0);
         return ret_answer->result;
     }
-    use = name != NULL ? find(m, name, age_max_ms, ret_found) : USE_CLUSTER;
+    if (name != NULL) {
+        use = find(m, name, age_max_ms, ret_found);
+    }
     if (!atomic_load_explicit(&m->is_used, memory_order_relaxed)) {
         atomic_store(&m->is_used, true);
     }

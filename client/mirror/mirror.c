@@ -40,7 +40,7 @@ static void drop(struct mirror *m)
 
 /* --- Freshness ------------------------------------------------------------------- */
 
-/* Whether one history has both marks. Old replicas and local mode have none. */
+/* Whether two marks may belong to the same history. Old replicas and local mode send none. */
 static bool may_match(uint64_t a, uint64_t b)
 {
     return a == 0 || b == 0 || a == b;
@@ -80,7 +80,8 @@ void mirror_begin_probe(const struct mirror *m, uint64_t now_ms, struct mirror_p
                                        .generation = m->generation};
 }
 
-/* Whether the answer is of another history than the copy, or than what the handle has returned. */
+/* Whether the response is of another history than the copy, or than what the handle has
+ * returned. */
 static bool is_foreign(const struct mirror_probe *p)
 {
     return p->revision < p->seen || (p->has_copy && p->revision < p->after);
@@ -91,8 +92,8 @@ bool mirror_end_probe(struct mirror *m, const struct mirror_probe *p)
     uint_fast64_t seen = p->seen;
 
     if (is_foreign(p)) {
-        /* What the handle has returned of the new history may be hidden behind the old revision. So
-         * a copy is needed that begins after this. */
+        /* `seen` still had a higher revision of the old history, so it missed what the handle has
+         * returned from the new one. Only a copy that is made after this point is safe. */
         if (p->revision < p->seen) {
             (void)atomic_compare_exchange_strong(m->seen, &seen, p->revision);
         }
@@ -103,8 +104,8 @@ bool mirror_end_probe(struct mirror *m, const struct mirror_probe *p)
         p->after == mirror_store_revision(&m->store)) {
         reach(m, p->revision, p->mark);
     }
-    /* An older probe is answered first, otherwise a copy that is always a little late would never
-     * be fresh. Only in another history is the revision of the new one lower. */
+    /* Keep waiting for an older probe, or a copy that always lags a little would never be fresh.
+     * Replace that probe only if the new revision is lower, which means another history. */
     if (m->awaited.sent_ms == 0 || p->revision < m->awaited.revision) {
         m->awaited = *p;
         compare(m);

@@ -15,8 +15,8 @@
  *
  * All revisions can start again, when a cluster is rebuilt with empty disks, or when an address
  * leads to another cluster. So a revision of the copy counts only if its mark (mark.h) is that of
- * the answer. If the answer is older than the copy was when the probe began, or older than what the
- * handle had returned, the copy is dropped.
+ * the response. If the response is older than the copy was when the probe began, or older than what
+ * the handle had returned, the copy is dropped.
  *
  * Invariants
  *   1. Readers see one complete revision of one history.
@@ -42,10 +42,10 @@ struct mirror_probe {
     bool has_copy;    /* names were shown, as of `after` and its mark */
     uint64_t after;
     uint64_t after_mark; /* 0: not known */
-    uint64_t seen;       /* a linearizable answer of the same history is not older */
+    uint64_t seen;       /* a linearizable response of the same history is not older */
     uint64_t generation;
 
-    /* The answer: */
+    /* The response: */
     uint64_t revision;
     uint64_t mark;
     bool unchanged; /* no name of the copy has changed since `after` */
@@ -62,7 +62,7 @@ struct mirror {
 };
 
 void mirror_init(struct mirror *m, atomic_uint_fast64_t *seen);
-/* No reader is left. */
+/* Call it only when no reader is left. */
 void mirror_fini(struct mirror *m);
 
 /* A new copy begins: all names follow, and then SYNCED. Until then readers see the old one. False:
@@ -70,7 +70,7 @@ void mirror_fini(struct mirror *m);
 bool mirror_begin(struct mirror *m);
 /* Whether SYNCED is still to come. Any thread may call it. */
 bool mirror_is_filling(const struct mirror *m);
-/* False without memory, or for a revision of 2^63 or more: readers find nothing until
+/* False if out of memory, or for a revision of 2^63 or more: readers find nothing until
  * mirror_begin() and SYNCED. */
 bool mirror_on_event(struct mirror *m, const struct callsign_event *event);
 

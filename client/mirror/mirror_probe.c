@@ -35,7 +35,9 @@ bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch, bo
         return false;
     }
     put_target(call.target, watch, p, compares);
-    call_put_mark(&call, compares ? p->after_mark : 0);
+    if (compares) {
+        call_put_mark(&call, p->after_mark);
+    }
     call.may_wait = compares;
     (void)call_send(&call, "GET", TRANSPORT_READ, NULL, NULL);
     p->unchanged = a.result == CALLSIGN_UNCHANGED;

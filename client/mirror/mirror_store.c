@@ -78,7 +78,7 @@ static void make_step(struct mirror_store *s)
     (void)atomic_fetch_add(&s->steps, 1);
 }
 
-/* NULL without memory. */
+/* NULL if out of memory. */
 static struct mirror_table *take_table(struct mirror_store *s, size_t slots_count)
 {
     struct mirror_table *t = s->tables;
@@ -119,12 +119,16 @@ static void show(struct mirror_store *s, struct mirror_table *t)
 
 /* Makes room for one more change. *ret_table is the table for it; NULL: there is none. False
  * without memory. */
-static bool make_room(struct mirror_store *s, struct mirror_table **ret_table)
+static bool reserve_slot(struct mirror_store *s, struct mirror_table **ret_table)
 {
-    struct mirror_table *t = s->hidden != NULL ? s->hidden : shown_table(s);
-    const uint64_t at = s->hidden != NULL ? UINT64_MAX : mirror_store_revision(s);
+    struct mirror_table *t = s->hidden;
+    uint64_t at = UINT64_MAX;
     struct mirror_table *larger;
 
+    if (t == NULL) {
+        t = shown_table(s);
+        at = mirror_store_revision(s);
+    }
     *ret_table = t;
     if (t == NULL || !mirror_table_is_full(t)) {
         return true;
@@ -163,7 +167,7 @@ bool mirror_store_put(struct mirror_store *s, const char *name, const struct mir
     const struct mirror_key key = key_of(s, name);
     struct mirror_table *t;
 
-    if (!make_room(s, &t)) {
+    if (!reserve_slot(s, &t)) {
         return false;
     }
     if (t != NULL) {
@@ -177,7 +181,7 @@ bool mirror_store_remove(struct mirror_store *s, const char *name, uint64_t revi
     const struct mirror_key key = key_of(s, name);
     struct mirror_table *t;
 
-    if (!make_room(s, &t)) {
+    if (!reserve_slot(s, &t)) {
         return false;
     }
     if (t != NULL) {
@@ -190,7 +194,7 @@ bool mirror_store_end_node(struct mirror_store *s, uint64_t node_id, uint64_t re
 {
     struct mirror_table *t;
 
-    if (!make_room(s, &t)) {
+    if (!reserve_slot(s, &t)) {
         return false;
     }
     if (t != NULL) {
@@ -232,14 +236,20 @@ uint64_t mirror_store_revision(const struct mirror_store *s)
 {
     const struct mirror_table *t = shown_table(s);
 
-    return t != NULL ? atomic_load(&t->revision) : 0;
+    if (t == NULL) {
+        return 0;
+    }
+    return atomic_load(&t->revision);
 }
 
 uint64_t mirror_store_fresh_ms(const struct mirror_store *s)
 {
     const struct mirror_table *t = shown_table(s);
 
-    return t != NULL ? atomic_load(&t->fresh_ms) : 0;
+    if (t == NULL) {
+        return 0;
+    }
+    return atomic_load(&t->fresh_ms);
 }
 
 void mirror_store_set_fresh_ms(struct mirror_store *s, uint64_t fresh_ms)

@@ -30,13 +30,13 @@
 struct mirror_store {
     _Atomic(struct mirror_table *) shown; /* NULL: there is none */
     _Atomic(uint64_t) steps;
-    uint8_t secret[16]; /* of the keys */
+    uint8_t secret[16]; /* SipHash key for the names */
     _Atomic(struct mirror_table *) hidden;
-    struct mirror_table *tables; /* all */
+    struct mirror_table *tables; /* list of all tables, including spare ones */
 };
 
 void mirror_store_init(struct mirror_store *s);
-/* No reader is left. */
+/* Call it only when no reader is left. */
 void mirror_store_fini(struct mirror_store *s);
 
 enum mirror_look {
@@ -57,7 +57,7 @@ enum mirror_look mirror_store_find(const struct mirror_store *s, const char *nam
 
 /* --- The thread that writes ------------------------------------------------------ */
 
-/* False without memory; then nothing was changed. */
+/* False if out of memory; then nothing was changed. */
 bool mirror_store_begin(struct mirror_store *s);
 bool mirror_store_put(struct mirror_store *s, const char *name, const struct mirror_owner *owner);
 bool mirror_store_remove(struct mirror_store *s, const char *name, uint64_t revision);
@@ -67,7 +67,7 @@ void mirror_store_complete(struct mirror_store *s, uint64_t revision);
 void mirror_store_commit(struct mirror_store *s, uint64_t revision);
 void mirror_store_drop(struct mirror_store *s);
 
-/* Call after the commit of the revision that is that fresh. */
+/* Sets the time at which the shown revision was fresh. Commit that revision first. */
 void mirror_store_set_fresh_ms(struct mirror_store *s, uint64_t fresh_ms);
 
 /* --- What readers see: any thread ------------------------------------------------- */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 enum {
     UNIT_MIN = 16, /* slots; a table has 4 to 8 units, and the unit is a power of two */
@@ -12,7 +13,7 @@ enum {
     GONE = 1, /* flag in a stamp */
 };
 
-/* An owner, or the end of one. */
+/* One version of a name: its owner, or its removal. */
 struct version {
     _Atomic(uint64_t) stamp; /* twice the revision, plus GONE; 0: unused */
     _Atomic(uint64_t) node_id;
@@ -24,7 +25,7 @@ struct mirror_slot {
     struct version versions[2];
 };
 
-/* The last two ends of a node. */
+/* The last two revisions at which a node went down. */
 struct mirror_down {
     _Atomic(uint64_t) node_id;
     _Atomic(uint64_t) revisions[2]; /* the first is 0: unused */
@@ -56,7 +57,7 @@ size_t mirror_table_size(size_t names)
         unit *= 2;
     }
     units = (wanted + unit - 1) / unit;
-    return unit * (units > UNITS_MIN ? units : UNITS_MIN);
+    return unit * MAX(units, UNITS_MIN);
 }
 
 static size_t bytes_of(const struct mirror_table *t)
@@ -78,7 +79,7 @@ struct mirror_table *mirror_table_new(size_t slots_count)
         free(t);
         return NULL;
     }
-    /* A look-up reads one random cache line: with small pages, a large table also needs an entry of
+    /* A lookup reads one random cache line: with small pages, a large table also needs an entry of
      * the page table for each. */
     (void)madvise(memory, bytes_of(t), MADV_HUGEPAGE);
     t->slots = memory;
@@ -143,14 +144,16 @@ void mirror_table_end_node(struct mirror_table *t, uint64_t node_id, uint64_t re
 {
     struct mirror_down *d = seek_down(t, node_id);
     const uint64_t revisions[2] = {load(&d->revisions[0]), load(&d->revisions[1])};
-    const unsigned newest = revisions[1] > revisions[0];
+    const unsigned newest = revisions[1] > revisions[0] ? 1 : 0;
 
     if (revisions[0] == 0) {
         store(&d->node_id, node_id);
         store(&d->revisions[0], revision);
         (void)atomic_fetch_add(&t->downs_used, 1);
+    } else if (revisions[newest] > load(&t->revision)) {
+        store(&d->revisions[newest], revision);
     } else {
-        store(&d->revisions[revisions[newest] > load(&t->revision) ? newest : !newest], revision);
+        store(&d->revisions[1 - newest], revision);
     }
 }
 
@@ -231,7 +234,10 @@ bool mirror_table_is_full(const struct mirror_table *t)
 
 static struct version *newest_version(struct mirror_slot *s)
 {
-    return &s->versions[load(&s->versions[1].stamp) > load(&s->versions[0].stamp)];
+    if (load(&s->versions[1].stamp) > load(&s->versions[0].stamp)) {
+        return &s->versions[1];
+    }
+    return &s->versions[0];
 }
 
 /* Whether the name was removed at a complete revision. */
@@ -255,7 +261,9 @@ static struct mirror_slot *claim_slot(struct mirror_table *t, const struct mirro
         i = next_slot(t, i);
     }
     s = &t->slots[i];
-    t->used += load(&s->key[0]) == 0;
+    if (load(&s->key[0]) == 0) {
+        t->used++;
+    }
     /* A reader that reads the slot now does not find a name, and asks the cluster. */
     store(&s->key[1], key->words[1]);
     store(&s->key[0], key->words[0]);
@@ -269,7 +277,7 @@ static void change(struct mirror_table *t, struct mirror_slot *s, const struct m
     struct version *v = newest_version(s);
 
     if (load(&v->stamp) / 2 <= load(&t->revision)) {
-        v = &s->versions[v == &s->versions[0]];
+        v = v == &s->versions[0] ? &s->versions[1] : &s->versions[0];
     }
     store(&v->stamp, owner->revision * 2 + flag);
     store(&v->node_id, owner->node_id);
@@ -301,8 +309,12 @@ size_t mirror_table_count(const struct mirror_table *t, uint64_t at)
     for (size_t i = 0; i < t->slots_count; i++) {
         struct mirror_slot *s = &t->slots[i];
 
-        count += load(&s->key[0]) != 0 &&
-                 (read_slot(t, s, at, &owner) || load(&newest_version(s)->stamp) / 2 > at);
+        if (load(&s->key[0]) == 0) {
+            continue;
+        }
+        if (read_slot(t, s, at, &owner) || load(&newest_version(s)->stamp) / 2 > at) {
+            count++;
+        }
     }
     return count;
 }

@@ -48,7 +48,7 @@ struct mirror_table {
     struct mirror_down *downs;
     size_t used; /* slots with a key */
     atomic_size_t downs_used;
-    _Atomic(uint64_t) revision; /* complete */
+    _Atomic(uint64_t) revision; /* the last complete revision */
     _Atomic(uint64_t) fresh_ms; /* see mirror.h */
 
     struct mirror_table *next; /* for mirror_store.c */
@@ -59,7 +59,7 @@ struct mirror_table {
  */
 size_t mirror_table_size(size_t names);
 
-/* NULL without memory. */
+/* NULL if out of memory. */
 struct mirror_table *mirror_table_new(size_t slots_count);
 /* NULL-safe. No reader is left. */
 void mirror_table_free(struct mirror_table *t);

@@ -16,7 +16,7 @@
 
 enum {
     CHANNEL_BODY_MAX = 4 << 20,  /* a batch of 128 names that all need escapes */
-    CHANNEL_KEEP_MAX = 64 << 10, /* of a body, after the request */
+    CHANNEL_KEEP_MAX = 64 << 10, /* larger buffers are freed after use */
     CHANNEL_WHY_MAX = 1024,
     CHANNEL_CODE_MAX = 64,
     CHANNEL_KEY_MAX = 40,
@@ -33,7 +33,7 @@ struct credentials;
 /* Shared by all channels of a client. Strings may be NULL. */
 struct channel_config {
     char *token; /* bearer token */
-    /* Has the token, which may be replaced: read for each connection. `token` has the first one. */
+    /* File with the current token, read for each connection. `token` is the initial token. */
     char *token_file;
     char *ca_file;   /* PEM; NULL: those of the system */
     char *cert_file; /* PEM, of the client */
@@ -52,8 +52,8 @@ enum channel_attempt {
     CHANNEL_LOST,        /* sent, and the outcome is not known */
 };
 
-/* Rings, in the thread of the attempt, when no byte of an answer has arrived at at_ms. `ring` may
- * set another time, and returns false to end the attempt. */
+/* A timer: the thread of the attempt calls `ring` if no byte has arrived by at_ms. `ring` may set a
+ * new time, and returns false to abort the attempt. */
 struct channel_alarm {
     uint64_t at_ms;
     bool (*ring)(void *data);
@@ -69,7 +69,7 @@ struct channel_request {
     bool fresh;            /* sent once, on a new connection; otherwise it is sent again
                             * if a kept connection turns out to be closed */
     bool is_optional;      /* the cluster may lack the route: 503 upgrade_in_progress is final */
-    /* Takes the body of an answer with status 200, in pieces; NULL: it is stored in the answer.
+    /* Takes the body of a response with status 200, in pieces; NULL: it is stored in the response.
      * Each attempt begins with a call with NULL, 0. False ends the transfer. */
     bool (*sink)(void *data, const char *bytes, size_t n);
     void *data; /* for `sink` or `source` */
@@ -78,8 +78,8 @@ struct channel_request {
      * call with NULL, 0. */
     size_t (*source)(void *data, char *bytes, size_t n);
     uint64_t source_bytes;
-    /* Not 0: a stream. The time limit is for its first byte. Then it ends after this long without
-     * one, or after 3 s if the replica has promised pings. */
+    /* Nonzero for a stream, whose timeout applies only to the first byte. The stream then ends
+     * after idle_ms without a byte, or after 3 s if the replica has promised pings. */
     uint64_t idle_ms;
     uint64_t connect_ms;         /* limit for connecting; 0: that of the attempt */
     struct channel_alarm *alarm; /* NULL: none */

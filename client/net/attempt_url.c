@@ -21,9 +21,10 @@ static bool lacks(CURLU *url, CURLUPart part, const char *empty)
 
 static const char *default_scheme(const struct channel_config *config)
 {
-    return config->ca_file != NULL || config->cert_file != NULL || config->key_file != NULL
-               ? "https"
-               : "http";
+    if (config->ca_file != NULL || config->cert_file != NULL || config->key_file != NULL) {
+        return "https";
+    }
+    return "http";
 }
 
 char *attempt_normalize_url(const char *endpoint, const struct channel_config *config)

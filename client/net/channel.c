@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/net/connection.h"
@@ -103,7 +104,7 @@ void channel_steer(struct channel *ch, const struct channel *other, enum channel
 {
     if (other->connection.host != NULL) {
         ch->connection.hint = other->connection.to;
-        ch->connection.shuns_hint = course == CHANNEL_ELSEWHERE;
+        ch->connection.skips_hint = course == CHANNEL_ELSEWHERE;
     }
 }
 
@@ -132,7 +133,7 @@ int64_t channel_date(const struct channel *ch)
 {
     const time_t date = curl_getdate(ch->answer.date, NULL);
 
-    return date > 0 ? (int64_t)date : 0;
+    return (int64_t)MAX(date, 0);
 }
 
 struct text_buf *channel_target(struct channel *ch)
@@ -184,7 +185,7 @@ static void put_token(struct channel *ch)
     put_header(&ch->common, "Authorization: Bearer ", token);
 }
 
-/* The host of "http://host:port", without the zone of "[fe80::1%25eth0]:port". */
+/* Builds the headers that all requests share. Host omits the zone of "[fe80::1%25eth0]:port". */
 static void set_common(struct channel *ch, const char *endpoint)
 {
     struct text_buf *t = &ch->common;
@@ -199,7 +200,7 @@ static void set_common(struct channel *ch, const char *endpoint)
     put_token(ch);
 }
 
-/* False without memory, or if a value is not valid in a header. */
+/* False if out of memory, or if a value is not valid in a header. */
 static bool set_out(struct channel *ch, const struct channel_request *request)
 {
     struct text_buf *t = &ch->out;
@@ -211,7 +212,9 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
     text_put(t, ch->common.data, ch->common.len);
     put_header(t, "", request->condition);
     put_header(t, "Idempotency-Key: ", request->key);
-    put_header(t, "Callsign-Ping: ", request->idle_ms != 0 ? "1" : NULL);
+    if (request->idle_ms != 0) {
+        put_header(t, "Callsign-Ping: ", "1");
+    }
     if (request->body != NULL) {
         size_t n = strlen(request->body);
 
@@ -231,9 +234,9 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
            strchr(request->target, ' ') == NULL;
 }
 
-/* --- The answer ------------------------------------------------------------------- */
+/* --- The response ------------------------------------------------------------------- */
 
-/* Keeps only the memory. */
+/* Clears the response, but keeps its buffers unless they are large. */
 static void reset_answer(struct channel_answer *a)
 {
     if (a->body.cap > CHANNEL_KEEP_MAX) {
@@ -259,7 +262,7 @@ static void read_answer(struct channel_answer *a)
     }
 }
 
-/* Whether the answer comes from a replica, and not from a load balancer. */
+/* Whether the response comes from a replica, and not from a load balancer. */
 static bool is_own(const struct channel_answer *a)
 {
     static const char *const codes[] = {"no_leader",     "overloaded", "shutting_down",
@@ -292,14 +295,18 @@ static enum channel_attempt judge_status(const struct channel_request *request,
     if (a->status == STATUS_GATEWAY_TIMEOUT || (a->status >= 500 && !is_own(a))) {
         return CHANNEL_LOST;
     }
-    return is_temporary(a->status) ? CHANNEL_REFUSED : CHANNEL_ANSWERED;
+    if (is_temporary(a->status)) {
+        return CHANNEL_REFUSED;
+    }
+    return CHANNEL_ANSWERED;
 }
 
 void channel_explain(char *why, const char *endpoint, const char *reason, long status)
 {
     size_t len = strlen(why);
+    const char *separator = len > 0 ? "; " : "";
 
-    (void)snprintf(why + len, CHANNEL_WHY_MAX - len, "%s%s: ", len > 0 ? "; " : "", endpoint);
+    (void)snprintf(why + len, CHANNEL_WHY_MAX - len, "%s%s: ", separator, endpoint);
     len = strlen(why);
     if (status != 0) {
         (void)snprintf(why + len, CHANNEL_WHY_MAX - len, "%ld %s", status, reason);
@@ -314,21 +321,28 @@ void channel_explain(char *why, const char *endpoint, const char *reason, long s
 static bool begin_bytes(const struct channel_request *request, struct channel_answer *a)
 {
     a->unwanted = request->sink != NULL && !request->sink(request->data, NULL, 0);
-    return !a->unwanted && (request->source == NULL ||
-                            request->source(request->data, NULL, 0) != CHANNEL_SOURCE_FAILED);
+    if (a->unwanted) {
+        return false;
+    }
+    if (request->source == NULL) {
+        return true;
+    }
+    return request->source(request->data, NULL, 0) != CHANNEL_SOURCE_FAILED;
 }
 
 static bool open_connection(struct channel *ch, struct roundtrip *x, const char *endpoint)
 {
     uint64_t now_ms = clock_now_ms();
     uint64_t left_ms = now_ms < x->until_ms ? x->until_ms - now_ms : 1;
-    uint64_t most_ms = x->request->connect_ms != 0 ? x->request->connect_ms : left_ms;
 
+    if (x->request->connect_ms != 0) {
+        left_ms = MIN(left_ms, x->request->connect_ms);
+    }
     if (ch->config->update_ca != NULL && ch->config->ca_file != NULL) {
         ch->config->update_ca(ch->config->ca_file);
     }
     set_common(ch, endpoint);
-    if (connection_open(x->connection, endpoint, most_ms < left_ms ? most_ms : left_ms)) {
+    if (connection_open(x->connection, endpoint, left_ms)) {
         return true;
     }
     ch->answer.stalled = x->connection->stalled;
@@ -423,8 +437,9 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
         channel_explain(ret_why, endpoint, x.why, 0);
         if (sent) {
             connection_avoid(&ch->connection);
+            return CHANNEL_LOST;
         }
-        return sent ? CHANNEL_LOST : CHANNEL_UNREACHABLE;
+        return CHANNEL_UNREACHABLE;
     }
     read_answer(&ch->answer);
     attempt = judge(request, &ch->answer, endpoint, ret_why);
@@ -442,7 +457,11 @@ unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t ti
 unsigned channel_known_addresses(struct channel *ch, const char *endpoint)
 {
     struct resolver *host = host_find(&ch->connection.hosts, endpoint);
-    const unsigned count = host != NULL ? resolver_count(host) : 0;
+    unsigned count;
 
-    return count > 0 ? count : 1;
+    if (host == NULL) {
+        return 1;
+    }
+    count = resolver_count(host);
+    return MAX(count, 1);
 }

@@ -11,7 +11,7 @@
  *   5. A token is sent only over TLS or to a loopback address, unless the configuration allows
  *      more.
  *
- * Threads: one at a time for each channel. Memory: the body of an answer has at
+ * Threads: one at a time for each channel. Memory: the body of a response has at
  * most CHANNEL_BODY_MAX bytes, its headers 64 KiB.
  */
 #ifndef CALLSIGN_CLIENT_NET_CHANNEL_H
@@ -25,13 +25,13 @@
 
 struct channel;
 
-/* `config` is borrowed until channel_free(). NULL without memory. */
+/* `config` is borrowed until channel_free(). NULL if out of memory. */
 struct channel *channel_new(const struct channel_config *config);
 /* The same, with the configuration of another one. */
 struct channel *channel_new_like(const struct channel *ch);
 void channel_free(struct channel *ch);
 
-/* Sends a request. If there is no valid answer, "endpoint: reason" is
+/* Sends a request. If there is no valid response, "endpoint: reason" is
  * appended to `ret_why` (CHANNEL_WHY_MAX bytes). */
 enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
                                  const struct channel_request *request, uint64_t timeout_ms,
@@ -41,7 +41,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
  * Looks up a name that is not known yet, for at most timeout_ms. */
 unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t timeout_ms);
 
-/* The same without a look-up. */
+/* The same without a lookup. */
 unsigned channel_known_addresses(struct channel *ch, const char *endpoint);
 
 enum channel_course { CHANNEL_SAME_ADDRESS, CHANNEL_ELSEWHERE };
@@ -53,10 +53,10 @@ void channel_steer(struct channel *ch, const struct channel *other, enum channel
 const struct channel_answer *channel_answer(const struct channel *ch);
 void channel_swap_answers(struct channel *a, struct channel *b);
 
-/* Whether the last answer has that media type; parameters are ignored. */
+/* Whether the last response has that media type; parameters are ignored. */
 bool channel_is_type(const struct channel *ch, const char *type);
 
-/* The time of the server in the last answer, in seconds since 1970; 0: not known. */
+/* The time of the server in the last response, in seconds since 1970; 0: not known. */
 int64_t channel_date(const struct channel *ch);
 
 /* Appends "endpoint: status reason" to `why` (CHANNEL_WHY_MAX bytes), cut if it does not fit. */

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
@@ -22,11 +23,11 @@
 enum {
     CONNECT_TIMEOUT_MS = 1300,     /* for one address; a lost SYN is repeated after 1 s */
     TLS_CONNECT_TIMEOUT_MS = 3000, /* a busy server may need seconds for the handshake */
-    PATIENCE_MS = 300,             /* for a name server, if addresses are known from earlier */
+    PATIENCE_MS = 300,             /* wait for a name server if older addresses are known */
     STEP_MS = 100,                 /* until an interrupt is noticed while a name is looked up */
     /* Firewalls and load balancers may silently drop a connection that is idle for longer. */
     REST_MAX_MS = 118000,
-    RECORD_MAX = 16 << 10, /* of TLS; a call sends one, so a call that fails has sent nothing */
+    RECORD_MAX = 16 << 10, /* one TLS record per call, so a failed call has sent nothing */
     BLOCK_MIN_MS = 32,     /* the kernel counts in steps of up to 10 ms */
 };
 
@@ -100,10 +101,10 @@ bool connection_ring(struct connection *c, uint64_t now_ms, uint64_t *wait_ms)
     }
     if (now_ms >= alarm->at_ms) {
         alarm->at_ms = UINT64_MAX;
-        *wait_ms = 0; /* ringing takes time */
+        *wait_ms = 0; /* the callback takes time, so now_ms is outdated */
         return alarm->ring(alarm->data);
     }
-    *wait_ms = alarm->at_ms - now_ms < *wait_ms ? alarm->at_ms - now_ms : *wait_ms;
+    *wait_ms = MIN(*wait_ms, alarm->at_ms - now_ms);
     return true;
 }
 
@@ -252,8 +253,7 @@ static bool set_options(struct connection *c, const char *endpoint, uint64_t tim
     uint64_t most_ms = c->is_tls ? TLS_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
 
     (void)curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
-    (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS,
-                           (long)(timeout_ms < most_ms ? timeout_ms : most_ms));
+    (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)MIN(timeout_ms, most_ms));
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     (void)curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     (void)curl_easy_setopt(curl, CURLOPT_CERTINFO, c->keeps_certificate ? 1L : 0L);
@@ -263,7 +263,7 @@ static bool set_options(struct connection *c, const char *endpoint, uint64_t tim
     (void)curl_easy_setopt(curl, CURLOPT_CLOSESOCKETFUNCTION, on_close);
     (void)curl_easy_setopt(curl, CURLOPT_CLOSESOCKETDATA, c);
     if (c->config->ca_file != NULL) {
-        /* Otherwise the authorities of the system are trusted as well, and some TLS libraries read
+        /* Otherwise the system's CAs are trusted as well, and some TLS libraries read
          * all of them for each connection. */
         (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }
@@ -334,15 +334,21 @@ static CURLcode perform(struct connection *c)
         (void)curl_multi_poll(c->multi, NULL, 0, (int)wait_ms, NULL);
     }
     done = curl_multi_info_read(c->multi, &running);
-    return done != NULL ? done->data.result : CURLE_OUT_OF_MEMORY;
+    if (done == NULL) {
+        return CURLE_OUT_OF_MEMORY;
+    }
+    return done->data.result;
 }
 
 /* Connects to one address. */
 static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
-    struct curl_slist *address = c->host != NULL ? redirect(c) : NULL;
+    struct curl_slist *address = NULL;
     CURLcode code = CURLE_OUT_OF_MEMORY;
 
+    if (c->host != NULL) {
+        address = redirect(c);
+    }
     connection_close(c);
     c->error[0] = '\0';
     c->endpoint = strdup(endpoint);
@@ -373,12 +379,13 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
 static unsigned resolve(struct connection *c, struct resolver *host, uint64_t timeout_ms)
 {
     uint64_t now_ms = clock_now_ms();
-    uint64_t until_ms =
-        now_ms + (resolver_count(host) > 0 && timeout_ms > PATIENCE_MS ? PATIENCE_MS : timeout_ms);
+    uint64_t until_ms = now_ms + timeout_ms;
 
+    if (resolver_count(host) > 0) {
+        until_ms = now_ms + MIN(timeout_ms, PATIENCE_MS);
+    }
     resolver_ask(host);
-    while (!resolver_wait(host, until_ms - now_ms < STEP_MS ? until_ms - now_ms : STEP_MS) &&
-           !is_interrupted(c)) {
+    while (!resolver_wait(host, MIN(until_ms - now_ms, STEP_MS)) && !is_interrupted(c)) {
         now_ms = clock_now_ms();
         if (now_ms >= until_ms) {
             break;
@@ -409,7 +416,7 @@ static CURLcode connect_any(struct connection *c, const char *endpoint, uint64_t
     }
     if (c->hint.ss_family != 0) {
         resolver_prefer(c->host, &c->hint);
-        if (c->shuns_hint) {
+        if (c->skips_hint) {
             resolver_avoid(c->host, &c->hint);
         }
         c->hint.ss_family = 0;
@@ -441,8 +448,11 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
     c->block_ms = 0;
     c->is_tls = strncmp(endpoint, "https:", 6) == 0;
     c->host = host_find(&c->hosts, endpoint);
-    code = c->host != NULL ? connect_any(c, endpoint, timeout_ms)
-                           : connect_once(c, endpoint, timeout_ms);
+    if (c->host != NULL) {
+        code = connect_any(c, endpoint, timeout_ms);
+    } else {
+        code = connect_once(c, endpoint, timeout_ms);
+    }
     c->untrusted = is_trouble_with_tls(code);
     c->guarded = c->guarded && !c->tried;
     if (code != CURLE_OK) {
@@ -468,12 +478,16 @@ void connection_avoid(struct connection *c)
 unsigned connection_addresses(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
     struct resolver *host = host_find(&c->hosts, endpoint);
-    unsigned count = host != NULL ? resolver_count(host) : 1;
+    unsigned count;
 
+    if (host == NULL) {
+        return 1;
+    }
+    count = resolver_count(host);
     if (count == 0) {
         count = resolve(c, host, timeout_ms);
     }
-    return count > 0 ? count : 1;
+    return MAX(count, 1);
 }
 
 /* --- Bytes ------------------------------------------------------------------------------ */
@@ -491,7 +505,10 @@ static ssize_t judge_plain(ssize_t n)
     if (n >= 0) {
         return n;
     }
-    return errno == EAGAIN || errno == EINTR ? CONNECTION_LATER : CONNECTION_BROKEN;
+    if (errno == EAGAIN || errno == EINTR) {
+        return CONNECTION_LATER;
+    }
+    return CONNECTION_BROKEN;
 }
 
 ssize_t connection_send(struct connection *c, const char *bytes, size_t n)
@@ -502,7 +519,7 @@ ssize_t connection_send(struct connection *c, const char *bytes, size_t n)
     if (!c->is_tls) {
         return judge_plain(send(c->fd, bytes, n, MSG_DONTWAIT | MSG_NOSIGNAL));
     }
-    code = curl_easy_send(c->curl, bytes, n < RECORD_MAX ? n : RECORD_MAX, &sent);
+    code = curl_easy_send(c->curl, bytes, MIN(n, RECORD_MAX), &sent);
     return judge(code, sent);
 }
 
@@ -548,7 +565,7 @@ static void wait_for(const struct connection *c, short events, uint64_t timeout_
 {
     struct pollfd wanted = {.fd = c->fd, .events = events};
 
-    (void)poll(&wanted, 1, timeout_ms < INT_MAX ? (int)timeout_ms : INT_MAX);
+    (void)poll(&wanted, 1, (int)MIN(timeout_ms, INT_MAX));
 }
 
 ssize_t connection_receive(struct connection *c, char *ret_bytes, size_t size, uint64_t timeout_ms)

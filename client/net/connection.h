@@ -39,13 +39,13 @@ struct connection {
     const struct channel_config *config;
     CURL *curl;                   /* owns the connection; NULL: there is none */
     CURLM *multi;                 /* runs `curl` */
-    struct channel_alarm *alarm;  /* of the present attempt, until a byte arrives; or NULL */
-    char *endpoint;               /* its other end */
-    struct host *hosts;           /* of all endpoints so far */
+    struct channel_alarm *alarm;  /* of the current attempt, until a byte arrives; or NULL */
+    char *endpoint;               /* URL of the connected endpoint */
+    struct host *hosts;           /* resolvers of all endpoints used so far */
     struct resolver *host;        /* of the last endpoint; NULL: its host is an IP address */
     struct sockaddr_storage to;   /* the last address that was tried, if `host` is set */
     struct sockaddr_storage hint; /* for the next connection; family 0: none */
-    bool shuns_hint;              /* it begins with the address after `hint`, not with `hint` */
+    bool skips_hint;              /* it begins with the address after `hint`, not with `hint` */
     uint64_t used_ms;             /* when the last request began */
     bool is_tls;                  /* libcurl has to read and write */
     uint64_t block_ms;            /* receive timeout of the socket; 0: none */
@@ -57,7 +57,7 @@ struct connection {
     bool keeps_certificate;  /* sets certificate_end of later connections */
     int64_t certificate_end; /* earliest in the chain, in seconds since 1970; 0: not known */
     char *last_certificate;  /* of that chain, PEM; NULL: not known */
-    pthread_mutex_t lock;    /* for the next two members */
+    pthread_mutex_t lock;    /* protects the next two members */
     int fd;                  /* -1: there is none */
     bool interrupted;
     char error[CURL_ERROR_SIZE]; /* why the last attempt failed */
@@ -78,7 +78,7 @@ void connection_avoid(struct connection *c);
 unsigned connection_addresses(struct connection *c, const char *endpoint, uint64_t timeout_ms);
 
 /* Whether there is an open connection to `endpoint` that can take a request: it has received
- * nothing since the last answer. */
+ * nothing since the last response. */
 bool connection_is_idle(struct connection *c, const char *endpoint, uint64_t now_ms);
 
 /* Return the number of bytes, or one of the three values above. Sending never blocks; receiving

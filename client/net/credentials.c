@@ -15,7 +15,7 @@ struct credentials {
     const struct channel_config *config;
     /* When each file was last changed, as of credentials_new(); in the order of list_files(). */
     int64_t first_ns[FILES_N];
-    pthread_mutex_t lock; /* of `token` */
+    pthread_mutex_t lock; /* protects `token` */
     char token[TOKEN_FILE_MAX];
 };
 

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/thread.h"
@@ -10,13 +11,13 @@
 /* A replica is probed after this long without a byte, and has as long to answer. */
 enum { PROBE_MS = 1500 };
 
-/* An attempt that is going on: that of the caller, or that of a helper. */
+/* An attempt in progress, made by the caller or by a helper thread. */
 struct hedge_flight {
     struct list link; /* of a helper: in hedge.helpers */
     struct hedge *hedge;
     struct channel *channel;
     struct hedge_result result;
-    unsigned address; /* how many attempts at the same endpoint are going on before it */
+    unsigned address; /* number of earlier attempts in progress at the same endpoint */
     bool has_successor;
     struct channel_alarm alarm;
 };
@@ -100,20 +101,28 @@ static bool choose_target(struct hedge *h, const struct hedge_flight *before,
 static void start_successor(struct hedge_flight *before)
 {
     struct hedge *h = before->hedge;
-    struct helper *next = before->has_successor ? NULL : calloc(1, sizeof(*next));
-    bool started;
+    struct helper *next;
+    bool may_start, started = false;
 
+    if (before->has_successor) {
+        return;
+    }
     before->has_successor = true;
+    next = calloc(1, sizeof(*next));
     if (next == NULL) {
         return;
     }
     next->flight = (struct hedge_flight){.hedge = h, .channel = channel_new_like(before->channel)};
     (void)pthread_mutex_lock(&h->lock);
-    started = next->flight.channel != NULL && !h->over && h->helped < HEDGE_HELPERS_MAX &&
-              clock_now_ms() < h->deadline_ms && choose_target(h, before, &next->flight) &&
-              thread_create(&next->thread, NULL, run_helper, next) == 0;
+    may_start = next->flight.channel != NULL && !h->over && h->helped < HEDGE_HELPERS_MAX &&
+                clock_now_ms() < h->deadline_ms;
+    if (may_start && choose_target(h, before, &next->flight)) {
+        started = thread_create(&next->thread, NULL, run_helper, next) == 0;
+    }
     if (started) {
-        h->tried += next->flight.address == 0;
+        if (next->flight.address == 0) {
+            h->tried++;
+        }
         h->helped++;
         list_push_back(&h->helpers, &next->flight.link);
     }
@@ -132,7 +141,8 @@ static bool on_late(void *data)
 
 /* --- Probes -------------------------------------------------------------------------- */
 
-/* Any answer shows that the replica runs. It ends the request itself if it loses the others. */
+/* Probes a silent replica. Any response is enough, because a running replica ends the request
+ * itself if it loses contact with the others. */
 static bool on_silence(void *data)
 {
     static const struct channel_request livez = {.method = "GET", .target = "/livez"};
@@ -159,19 +169,27 @@ static bool on_silence(void *data)
 
 /* --- Attempts ------------------------------------------------------------------------ */
 
-static void fly(struct hedge_flight *f, uint64_t timeout_ms, char *ret_why)
+static void run_attempt(struct hedge_flight *f, uint64_t timeout_ms, char *ret_why)
 {
     const struct hedge *h = f->hedge;
     struct channel_request request = *h->request;
-    const bool probes = h->kind == HEDGE_PROBE;
 
     f->result.begun_ms = clock_now_ms();
-    f->alarm = (struct channel_alarm){
-        .at_ms = f->result.begun_ms + (probes ? PROBE_MS : h->patience_ms),
-        .ring = probes ? on_silence : on_late,
-        .data = f,
-    };
-    request.alarm = h->kind != HEDGE_NONE ? &f->alarm : NULL;
+    f->alarm = (struct channel_alarm){.data = f};
+    request.alarm = &f->alarm;
+    switch (h->kind) {
+    case HEDGE_NONE:
+        request.alarm = NULL;
+        break;
+    case HEDGE_OTHERS:
+        f->alarm.at_ms = f->result.begun_ms + h->patience_ms;
+        f->alarm.ring = on_late;
+        break;
+    case HEDGE_PROBE:
+        f->alarm.at_ms = f->result.begun_ms + PROBE_MS;
+        f->alarm.ring = on_silence;
+        break;
+    }
     f->result.attempt =
         channel_try(f->channel, h->urls[f->result.index], &request, timeout_ms, ret_why);
     f->result.took_ms = clock_now_ms() - f->result.begun_ms;
@@ -186,7 +204,7 @@ static void *run_helper(void *data)
     const uint64_t now_ms = clock_now_ms();
     const uint64_t left_ms = now_ms < h->deadline_ms ? h->deadline_ms - now_ms : 1;
 
-    fly(f, left_ms < h->attempt_ms ? left_ms : h->attempt_ms, helper->why);
+    run_attempt(f, MIN(left_ms, h->attempt_ms), helper->why);
     if (f->result.attempt == CHANNEL_ANSWERED && a->served_by != 0 && !a->denied) {
         hedge_interrupt(h);
     } else {
@@ -199,7 +217,9 @@ static void set_trying(struct hedge *h, bool trying)
 {
     (void)pthread_mutex_lock(&h->lock);
     h->trying = trying;
-    h->tried += trying;
+    if (trying) {
+        h->tried++;
+    }
     if (trying && h->over) {
         channel_interrupt(h->channel);
     }
@@ -214,7 +234,7 @@ void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge
     f.result.index = hedge_next(h, &left);
     h->attempt_ms = timeout_ms;
     set_trying(h, true);
-    fly(&f, timeout_ms, ret_why);
+    run_attempt(&f, timeout_ms, ret_why);
     set_trying(h, false);
     channel_resume(h->channel);
     *ret = f.result;
@@ -269,10 +289,9 @@ bool hedge_collect(struct hedge *h, char *ret_why, struct hedge_result *ret)
 uint64_t hedge_end_round(struct hedge *h)
 {
     uint64_t lost_ms = 0;
-    struct helper *helper;
 
     hedge_interrupt(h);
-    while ((helper = join_helper(h)) != NULL) {
+    for (struct helper *helper = join_helper(h); helper != NULL; helper = join_helper(h)) {
         if (lost_ms == 0 && helper->flight.result.attempt != CHANNEL_UNREACHABLE) {
             lost_ms = helper->flight.result.begun_ms;
         }

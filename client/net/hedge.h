@@ -42,7 +42,7 @@ struct hedge {
     uint64_t deadline_ms;
 
     uint64_t attempt_ms;  /* time limit of each helper */
-    pthread_mutex_t lock; /* of the members below */
+    pthread_mutex_t lock; /* protects the members below */
     size_t first, tried;  /* the endpoint with which the round began, and how many have begun */
     unsigned helped;      /* helpers in this round */
     bool trying;          /* the caller makes an attempt */
@@ -60,17 +60,17 @@ struct hedge_result {
 void hedge_init(struct hedge *h);
 void hedge_fini(struct hedge *h);
 
-/* Begins a round over all endpoints. No helper is left. */
+/* Begins a round over all endpoints. No helper may run. */
 void hedge_begin_round(struct hedge *h, size_t first);
-/* The endpoint of the next hedge_try(), and how many are left in the round. No helper is left. */
+/* The endpoint of the next hedge_try(), and how many are left in the round. No helper may run. */
 size_t hedge_next(const struct hedge *h, size_t *ret_left);
 
 /* Makes an attempt at the next endpoint. For ret_why see channel_try(). */
 void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge_result *ret);
-/* Waits for the oldest helper, and moves its answer to the channel. False: there is none. */
+/* Waits for the oldest helper, and moves its response to the channel. False: there is none. */
 bool hedge_collect(struct hedge *h, char *ret_why, struct hedge_result *ret);
 
-/* Ends the helpers. Returns when the first one began whose request may have arrived; 0: none. */
+/* Stops the helpers. Returns the start time of the first whose request may have arrived, or 0. */
 uint64_t hedge_end_round(struct hedge *h);
 
 /* Ends all attempts of the round. Any thread may call it; `data` is the hedge. */

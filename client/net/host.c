@@ -13,7 +13,7 @@ static struct resolver *make_resolver(const char *endpoint)
 {
     const char *start = strstr(endpoint, "://") + 3;
     size_t len = strcspn(start, ":");
-    unsigned long port = strncmp(endpoint, "https:", 6) == 0 ? HTTPS_PORT : HTTP_PORT;
+    unsigned long port = HTTP_PORT;
     char host[RESOLVER_HOST_MAX];
     struct in_addr v4;
 
@@ -23,8 +23,13 @@ static struct resolver *make_resolver(const char *endpoint)
     (void)snprintf(host, sizeof(host), "%.*s", (int)len, start);
     if (start[len] == ':') {
         port = strtoul(start + len + 1, NULL, 10);
+    } else if (strncmp(endpoint, "https:", 6) == 0) {
+        port = HTTPS_PORT;
     }
-    return inet_pton(AF_INET, host, &v4) == 1 ? NULL : resolver_new(host, (uint16_t)port);
+    if (inet_pton(AF_INET, host, &v4) == 1) {
+        return NULL;
+    }
+    return resolver_new(host, (uint16_t)port);
 }
 
 struct resolver *host_find(struct host **hosts, const char *endpoint)

@@ -36,10 +36,13 @@ bool loopback_has_address(const struct sockaddr *address)
 static void get_host(const char *url, char ret_host[HOST_MAX])
 {
     const char *host = strstr(url, "://") + 3;
-    bool is_ipv6 = host[0] == '[';
+    const char *delimiters = ":/";
 
-    host += is_ipv6;
-    (void)snprintf(ret_host, HOST_MAX, "%.*s", (int)strcspn(host, is_ipv6 ? "]%" : ":/"), host);
+    if (host[0] == '[') {
+        host++;
+        delimiters = "]%";
+    }
+    (void)snprintf(ret_host, HOST_MAX, "%.*s", (int)strcspn(host, delimiters), host);
 }
 
 enum loopback loopback_judge_url(const char *url)

@@ -4,6 +4,7 @@
 #include <http_parser.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -13,8 +14,8 @@
 enum {
     RECEIVE_BYTES = 16 << 10,
     SOURCE_BYTES = 16 << 10,
-    HEADERS_MAX = 64 << 10, /* of an answer; a replica sends about 300 bytes */
-    CONTINUE_MS = 1000,     /* then the body is sent to a server without "100 Continue" */
+    HEADERS_MAX = 64 << 10, /* of a response; a replica sends about 300 bytes */
+    CONTINUE_MS = 1000,     /* wait for "100 Continue" before the body is sent anyway */
     PINGS_MISSED_MS = 3000, /* a replica that promises pings sends one every second */
     /* Longer names and values are cut, because no header that is used is longer. */
     NAME_BYTES = 24,
@@ -25,10 +26,10 @@ enum {
 /* The state of a round trip. */
 struct talk {
     struct roundtrip *x;
-    size_t out_sent; /* of `out` */
+    size_t out_sent; /* bytes of `out` that were sent */
     uint64_t source_left;
     uint64_t source_ms; /* when the body is sent, if no 100 arrives before */
-    bool deaf;          /* the server does not read any more */
+    bool send_failed;   /* the server does not read any more */
     bool moved;         /* bytes were sent or received since the last check of the time */
     http_parser parser;
     /* The current header, which may arrive in pieces. */
@@ -38,13 +39,13 @@ struct talk {
     size_t value_len;
     bool has_value;
     size_t header_bytes;
-    bool has_headers; /* of the answer itself, not of a 100 before it */
+    bool has_headers; /* of the response itself, not of a 100 before it */
     bool done;
 };
 
-/* --- The answer ----------------------------------------------------------------------- */
+/* --- The response ----------------------------------------------------------------------- */
 
-/* Clears the headers of an incomplete answer, or of a 100 before the answer. */
+/* Clears the headers of an incomplete response, or of a 100 before the response. */
 static void forget(struct channel_answer *a)
 {
     a->has_revision = false;
@@ -82,9 +83,13 @@ static uint64_t read_delay_ms(const char *value, size_t len)
     }
     if (!decimal_parse(value, len, &seconds)) {
         then = curl_getdate(text, NULL);
-        seconds = then > now ? (uint64_t)(then - now) : 0;
+        if (then > now) {
+            seconds = (uint64_t)(then - now);
+        } else {
+            seconds = 0;
+        }
     }
-    return (seconds < DELAY_MAX_S ? seconds : DELAY_MAX_S) * 1000;
+    return MIN(seconds, DELAY_MAX_S) * 1000;
 }
 
 /* Stores the headers that the client uses. */
@@ -139,7 +144,7 @@ static int on_value(http_parser *parser, const char *bytes, size_t n)
     return 0;
 }
 
-/* 1: no body follows, despite the headers; -1: this is not an answer. */
+/* 1: no body follows, despite the headers; -1: this is not a response. */
 static int on_headers(http_parser *parser)
 {
     struct talk *t = parser->data;
@@ -166,15 +171,22 @@ static int on_body(http_parser *parser, const char *bytes, size_t n)
 
     if (request->sink != NULL && parser->status_code == 200) {
         x->answer->unwanted = !request->sink(request->data, bytes, n);
-        x->why = x->answer->unwanted ? "the rest was not read" : NULL;
+        if (x->answer->unwanted) {
+            x->why = "the client stopped reading the response";
+            return -1;
+        }
     } else {
         text_put(&x->answer->body, bytes, n);
-        x->why = x->answer->body.failed ? "a body that is too long" : NULL;
+        if (x->answer->body.failed) {
+            x->why = "the response body is too long";
+            return -1;
+        }
     }
-    return x->why == NULL ? 0 : -1;
+    x->why = NULL;
+    return 0;
 }
 
-/* The parser stops after the answer, because later bytes do not belong to a request. */
+/* The parser stops after the response, because later bytes do not belong to a request. */
 static int on_end(http_parser *parser)
 {
     struct talk *t = parser->data;
@@ -195,7 +207,7 @@ static const http_parser_settings callbacks = {
     .on_message_complete = on_end,
 };
 
-/* Parses n bytes; 0: the connection was closed. False: there is no valid answer. */
+/* Parses n bytes; 0: the connection was closed. False: there is no valid response. */
 static bool read_bytes(struct talk *t, const char *bytes, size_t n)
 {
     struct roundtrip *x = t->x;
@@ -207,7 +219,9 @@ static bool read_bytes(struct talk *t, const char *bytes, size_t n)
         x->reusable = x->reusable && n > 0 && read == n;
         return true;
     }
-    t->header_bytes += had_headers ? 0 : n;
+    if (!had_headers) {
+        t->header_bytes += n;
+    }
     if (x->why != NULL) {
         return false; /* set by a callback */
     }
@@ -225,7 +239,7 @@ static bool read_bytes(struct talk *t, const char *bytes, size_t n)
 
 static bool has_more(const struct talk *t, uint64_t now_ms)
 {
-    return !t->deaf &&
+    return !t->send_failed &&
            (t->out_sent < t->x->out->len || (t->source_left > 0 && now_ms >= t->source_ms));
 }
 
@@ -234,7 +248,7 @@ static bool refill(struct talk *t)
 {
     struct roundtrip *x = t->x;
     char bytes[SOURCE_BYTES];
-    size_t wanted = t->source_left < sizeof(bytes) ? t->source_left : sizeof(bytes);
+    size_t wanted = MIN(t->source_left, sizeof(bytes));
     size_t n = x->request->source(x->request->data, bytes, wanted);
 
     text_clear(x->out);
@@ -244,12 +258,12 @@ static bool refill(struct talk *t)
         t->source_left -= n;
     }
     if (x->out->len == 0) {
-        x->why = "the bytes to send cannot be read";
+        x->why = "the request body cannot be read";
     }
     return x->out->len > 0;
 }
 
-/* Sends one piece. If the server stops reading, its answer is still read. */
+/* Sends one piece. If the server stops reading, its response is still read. */
 static bool send_some(struct talk *t)
 {
     struct roundtrip *x = t->x;
@@ -260,10 +274,14 @@ static bool send_some(struct talk *t)
     }
     n = connection_send(x->connection, x->out->data + t->out_sent, x->out->len - t->out_sent);
     if (n == CONNECTION_BROKEN) {
-        t->deaf = true;
+        t->send_failed = true;
         x->ended = true;
-        x->why = x->sent ? NULL : "the connection broke";
-        return x->sent;
+        if (!x->sent) {
+            x->why = "the connection broke";
+            return false;
+        }
+        x->why = NULL;
+        return true;
     }
     x->sent = true; /* CONNECTION_LATER: TLS may have sent half a record */
     if (n > 0) {
@@ -286,7 +304,7 @@ static bool receive_some(struct talk *t, uint64_t now_ms)
         left_ms = t->source_ms - now_ms;
     }
     if (!connection_ring(x->connection, now_ms, &left_ms)) {
-        x->why = "no response, and none to a probe";
+        x->why = "no response to the request or to a liveness probe";
         return false;
     }
     n = connection_receive(x->connection, bytes, sizeof(bytes), sending ? 0 : left_ms);
@@ -327,7 +345,10 @@ static bool run(struct talk *t)
             x->why = "no complete response in time";
             return false;
         }
-        if ((has_more(t, now_ms) && !send_some(t)) || !receive_some(t, now_ms)) {
+        if (has_more(t, now_ms) && !send_some(t)) {
+            return false;
+        }
+        if (!receive_some(t, now_ms)) {
             return false;
         }
     }

@@ -1,12 +1,12 @@
 /*
- * roundtrip.h - sends one HTTP/1.1 request over a connection and receives the answer, which
+ * roundtrip.h - sends one HTTP/1.1 request over a connection and receives the response, which
  * libhttp-parser parses.
  *
  * Invariants
  *   1. It ends at `until_ms`, even if the server reads or writes slowly.
- *   2. An answer is accepted even if the request was not sent completely.
+ *   2. A response is accepted even if the request was not sent completely.
  *
- * Threads: one at a time. Memory: 16 KiB of stack. The headers of an answer have at most
+ * Threads: one at a time. Memory: 16 KiB of stack. The headers of a response have at most
  * 64 KiB and are not stored.
  */
 #ifndef CALLSIGN_CLIENT_NET_ROUNDTRIP_H
@@ -22,17 +22,17 @@ struct roundtrip {
     struct connection *connection;
     const struct channel_request *request;
     struct text_buf *out;          /* headers and body; reused for the bytes of a source */
-    struct channel_answer *answer; /* set while the answer arrives; its status at the end */
+    struct channel_answer *answer; /* set while the response arrives; its status at the end */
     uint64_t until_ms;             /* deadline; extended for a stream that sends */
     /* Results */
     bool sent;       /* a part of the request may have been sent */
-    bool heard;      /* a part of an answer was received */
+    bool heard;      /* a part of a response was received */
     bool ended;      /* the connection was closed, or failed */
     bool reusable;   /* the next request may use the connection */
-    const char *why; /* why there is no answer */
+    const char *why; /* why there is no response */
 };
 
-/* Whether a complete answer was received. */
+/* Whether a complete response was received. */
 bool roundtrip_run(struct roundtrip *x);
 
 #endif

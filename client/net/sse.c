@@ -36,13 +36,13 @@ static bool dispatch(struct sse *s)
                               .data = text_string(&s->body),
                               .id = s->has_id ? s->id : NULL};
     /* By the standard, an event without data is ignored. */
-    bool go_on = !s->has_body || s->on_event(s->data, &event);
+    bool continues = !s->has_body || s->on_event(s->data, &event);
 
     begin_event(s);
-    return go_on;
+    return continues;
 }
 
-/* No type or id that is known is too long. */
+/* Copies an event type or id. A value that does not fit cannot be a known one, and becomes "?". */
 static void take_word(char *to, size_t size, const char *value)
 {
     if (!text_copy(to, size, value, strlen(value))) {
@@ -72,22 +72,25 @@ static bool take_line(struct sse *s)
     const char *line = text_string(&s->line);
     const char *colon = strchr(line, ':');
     const char *value = "";
-    bool go_on = true;
+    bool continues = true;
 
     if (s->line.failed) {
         return false;
     }
     if (line[0] == '\0') {
-        go_on = dispatch(s);
+        continues = dispatch(s);
     } else {
         if (colon != NULL) {
-            value = colon[1] == ' ' ? colon + 2 : colon + 1;
+            value = colon + 1;
         }
-        take_field(s, line, colon != NULL ? (size_t)(colon - line) : strlen(line), value);
-        go_on = !s->body.failed;
+        if (value[0] == ' ') {
+            value++;
+        }
+        take_field(s, line, strcspn(line, ":"), value);
+        continues = !s->body.failed;
     }
     text_clear(&s->line);
-    return go_on;
+    return continues;
 }
 
 bool sse_feed(struct sse *s, const char *bytes, size_t n)
@@ -96,11 +99,11 @@ bool sse_feed(struct sse *s, const char *bytes, size_t n)
         size_t len = 0;
 
         if (s->after_cr) {
-            size_t skip = bytes[0] == '\n' ? 1 : 0;
-
             s->after_cr = false;
-            bytes += skip;
-            n -= skip;
+            if (bytes[0] == '\n') {
+                bytes++;
+                n--;
+            }
             continue;
         }
         while (len < n && bytes[len] != '\n' && bytes[len] != '\r') {

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <time.h>
 
@@ -17,17 +18,16 @@
 #include "client/net/loopback.h"
 
 enum {
-    LOOK_UP_MS = 300,    /* later, the number of addresses of a name counts as 1 */
+    RESOLVE_MS = 300,    /* a name that takes longer to resolve counts as one address */
     ATTEMPT_MIN_MS = 50, /* shorter attempts are not worth it, unless no more time is left */
-    /* A refused write had no effect. Another attempt that ends at the deadline would make its
-     * outcome unknown. */
+    /* With less time left, a retry could time out and turn a refused write into an unknown one. */
     WRITE_AGAIN_MIN_MS = 100,
     PAUSE_MIN_MS = 50,
-    PAUSES_N = 5,        /* before the longest one */
+    PAUSES_N = 5,        /* number of pauses before PAUSE_MAX_MS applies */
     PAUSE_MAX_MS = 1000, /* as in Retry-After */
     PATIENCE_MIN_MS = 200,
     PATIENCE_ROUND_TRIPS = 3,
-    SMOOTHING = 8, /* the last answer is this part of the usual round trip, as in TCP */
+    SMOOTHING = 8, /* a new sample has weight 1/8 in the average round trip, as in TCP */
     KEY_BYTES = 16,
     TARGET_BYTES_MAX = 16 << 10, /* a name takes 3 KiB */
 };
@@ -37,10 +37,10 @@ struct transport {
     char *urls[TRANSPORT_ENDPOINTS_MAX];
     /* The last replica that answered at each endpoint; 0: not known. */
     _Atomic(uint64_t) replicas[TRANSPORT_ENDPOINTS_MAX];
-    _Atomic(uint64_t) round_trips_ms; /* SMOOTHING times the usual one; 0: not known */
+    _Atomic(uint64_t) round_trips_ms; /* SMOOTHING times the average; 0: not known */
     size_t count;
     atomic_size_t current; /* the endpoint to begin with */
-    pthread_mutex_t lock;  /* of the idle channels */
+    pthread_mutex_t lock;  /* protects the idle channels */
     struct channel *idle[TRANSPORT_IDLE_MAX];
     size_t idle_count;
     atomic_uint_fast64_t seen;
@@ -60,8 +60,7 @@ bool transport_wait(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t u
     return pthread_cond_timedwait(condition, lock, &until) == 0;
 }
 
-/* Uses the kernel, so that parent and child differ after a fork. This can fail only while the
- * machine starts; then the clock is used. */
+/* Parent and child get different bytes after a fork. Early in boot, the clock is the fallback. */
 static void fill_random(void *bytes, size_t n)
 {
     struct timespec ts;
@@ -69,7 +68,7 @@ static void fill_random(void *bytes, size_t n)
     if (getrandom(bytes, n, 0) != (ssize_t)n) {
         (void)clock_gettime(CLOCK_MONOTONIC, &ts);
         memset(bytes, 0, n);
-        memcpy(bytes, &ts, sizeof(ts) < n ? sizeof(ts) : n);
+        memcpy(bytes, &ts, MIN(sizeof(ts), n));
     }
 }
 
@@ -83,9 +82,10 @@ uint64_t transport_jitter_ms(uint64_t ms)
 
 uint64_t transport_pause_ms(size_t failures)
 {
-    uint64_t ms = failures < PAUSES_N ? (uint64_t)PAUSE_MIN_MS << failures : PAUSE_MAX_MS;
-
-    return transport_jitter_ms(ms);
+    if (failures >= PAUSES_N) {
+        return transport_jitter_ms(PAUSE_MAX_MS);
+    }
+    return transport_jitter_ms((uint64_t)PAUSE_MIN_MS << failures);
 }
 
 void transport_make_key(char *ret_key)
@@ -120,7 +120,7 @@ static bool add_endpoints(struct transport *t, const char *const *endpoints, siz
                           char *ret_why)
 {
     if (count == 0 || count > TRANSPORT_ENDPOINTS_MAX) {
-        (void)snprintf(ret_why, CHANNEL_WHY_MAX, "%zu endpoints; 1 to %d are possible", count,
+        (void)snprintf(ret_why, CHANNEL_WHY_MAX, "%zu endpoints; there must be 1 to %d", count,
                        TRANSPORT_ENDPOINTS_MAX);
         return false;
     }
@@ -212,7 +212,10 @@ struct channel *transport_take(struct transport *t)
         ch = t->idle[--t->idle_count];
     }
     (void)pthread_mutex_unlock(&t->lock);
-    return ch != NULL ? ch : channel_new(&t->config);
+    if (ch == NULL) {
+        ch = channel_new(&t->config);
+    }
+    return ch;
 }
 
 struct channel *transport_new_channel(struct transport *t)
@@ -271,7 +274,7 @@ uint64_t transport_patience_ms(const struct transport *t)
     const uint64_t ms = atomic_load_explicit(&t->round_trips_ms, memory_order_relaxed) *
                         PATIENCE_ROUND_TRIPS / SMOOTHING;
 
-    return ms > PATIENCE_MIN_MS ? ms : PATIENCE_MIN_MS;
+    return MAX(ms, PATIENCE_MIN_MS);
 }
 
 /* Threads may overwrite each other's samples. Only the average counts. */
@@ -294,7 +297,7 @@ struct attempts {
     struct text_buf target; /* with the wait of the next attempt */
     uint64_t lost_since_ms; /* time of the first lost attempt; 0: none */
     size_t guarded;         /* endpoints of this round that may not receive the token */
-    uint64_t limited_ms;    /* after this time one of them may take requests again */
+    uint64_t limited_ms;    /* shortest Retry-After of this round */
     struct hedge hedge;
     struct channel *denial; /* has the last 401 or 403; NULL: there was none */
     size_t denied_by;       /* its endpoint */
@@ -309,8 +312,7 @@ static uint64_t time_left_ms(const struct attempts *j)
     return now < j->wanted->deadline_ms ? j->wanted->deadline_ms - now : 0;
 }
 
-/* Adds "wait=" to the target of the next attempt. One after the first gets only the rest of the
- * wait, or its response would come after the deadline. */
+/* Adds "wait=" to the target. A retry gets only the rest of the wait, to meet the deadline. */
 static void add_wait(struct attempts *j)
 {
     const struct transport_request *wanted = j->wanted;
@@ -334,17 +336,16 @@ static void add_wait(struct attempts *j)
 static uint64_t plan_attempt(struct attempts *j, const char *url, size_t endpoints_left)
 {
     uint64_t left_ms = time_left_ms(j);
-    size_t parts = endpoints_left - 1 +
-                   channel_addresses(j->channel, url, left_ms < LOOK_UP_MS ? left_ms : LOOK_UP_MS);
+    size_t parts =
+        endpoints_left - 1 + channel_addresses(j->channel, url, MIN(left_ms, RESOLVE_MS));
     uint64_t hold, share;
 
     left_ms = time_left_ms(j);
-    hold = j->hold_ms < left_ms ? j->hold_ms : left_ms;
+    hold = MIN(j->hold_ms, left_ms);
     share = hold + (left_ms - hold) / parts;
-    if (share < ATTEMPT_MIN_MS) {
-        share = left_ms < ATTEMPT_MIN_MS ? left_ms : ATTEMPT_MIN_MS;
-    }
-    share = share > 0 ? share : 1;
+    share = MAX(share, ATTEMPT_MIN_MS);
+    share = MIN(share, left_ms);
+    share = MAX(share, 1);
     j->request.connect_ms = share;
     return j->wanted->kind == TRANSPORT_ONCE && left_ms > share ? left_ms : share;
 }
@@ -353,7 +354,7 @@ static uint64_t plan_attempt(struct attempts *j, const char *url, size_t endpoin
 enum round {
     ROUND_OVER,    /* result->outcome is set */
     ROUND_REFUSED, /* a replica was reached: another round may succeed */
-    ROUND_NOBODY,
+    ROUND_NO_REPLICA,
 };
 
 /* Whether a lost write may be sent again. */
@@ -363,16 +364,17 @@ static bool may_repeat(const struct attempts *j, uint64_t now)
            now - j->lost_since_ms < TRANSPORT_REPEAT_MS;
 }
 
-/* If the answer is not one of callsign, the request may still have reached a replica: this is
- * CHANNEL_LOST, or CHANNEL_UNREACHABLE for a read or a status of at least 400, which had no
- * effect. */
+/* Classifies a response. One that is not from callsign is CHANNEL_LOST, because a replica may have
+ * got the request. For a read, or a status from 400, it is CHANNEL_UNREACHABLE: no effect. */
 static enum channel_attempt accept_answer(struct attempts *j, const struct hedge_result *r,
                                           char *why)
 {
     const struct transport_request *wanted = j->wanted;
     const struct channel_answer *a = channel_answer(j->channel);
 
-    j->guarded += a->guarded;
+    if (a->guarded) {
+        j->guarded++;
+    }
     j->result->endpoint = j->transport->urls[r->index];
     j->result->strange = r->attempt == CHANNEL_ANSWERED && !a->denied && wanted->accept != NULL &&
                          !wanted->accept(wanted->accept_data);
@@ -383,21 +385,19 @@ static enum channel_attempt accept_answer(struct attempts *j, const struct hedge
     return wanted->kind == TRANSPORT_READ || a->status >= 400 ? CHANNEL_UNREACHABLE : CHANNEL_LOST;
 }
 
-/* Remembers what the answer of the endpoint says about it. */
+/* Remembers what the response of the endpoint says about it. */
 static void note_answer(struct attempts *j, size_t index)
 {
     const struct channel_answer *a = channel_answer(j->channel);
 
-    if (a->retry_after_ms < j->limited_ms) {
-        j->limited_ms = a->retry_after_ms;
-    }
+    j->limited_ms = MIN(j->limited_ms, a->retry_after_ms);
     if (a->served_by != 0) {
         atomic_store_explicit(&j->transport->replicas[index], a->served_by, memory_order_relaxed);
         j->admitted |= !a->denied;
     }
 }
 
-/* Keeps the answer, in case no other replica accepts the token. Returns whether the endpoint has
+/* Keeps the response, in case no other replica accepts the token. Returns whether the endpoint has
  * other addresses to try. */
 static bool keep_denial(struct attempts *j, size_t index, char *why)
 {
@@ -427,7 +427,7 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
     if (attempt == CHANNEL_ANSWERED && a->denied) {
         const bool has_others = keep_denial(j, r->index, why);
 
-        return has_others || is_changing ? ROUND_REFUSED : ROUND_NOBODY;
+        return has_others || is_changing ? ROUND_REFUSED : ROUND_NO_REPLICA;
     }
     if (attempt == CHANNEL_ANSWERED) {
         if (j->hedge.kind == HEDGE_OTHERS) {
@@ -444,7 +444,7 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
         return ROUND_OVER;
     }
     transport_note_leader(t, a->leader);
-    return attempt != CHANNEL_UNREACHABLE || is_changing ? ROUND_REFUSED : ROUND_NOBODY;
+    return attempt != CHANNEL_UNREACHABLE || is_changing ? ROUND_REFUSED : ROUND_NO_REPLICA;
 }
 
 /* Gets the result of the next attempt of the round. False: there is none. */
@@ -475,7 +475,7 @@ static bool next_attempt(struct attempts *j, char *why, struct hedge_result *ret
 
 static enum round try_round(struct attempts *j)
 {
-    enum round round = ROUND_NOBODY;
+    enum round round = ROUND_NO_REPLICA;
     struct hedge_result r;
     char why[CHANNEL_WHY_MAX];
     uint64_t lost_ms;
@@ -487,7 +487,7 @@ static enum round try_round(struct attempts *j)
     while (round != ROUND_OVER && next_attempt(j, why, &r)) {
         const enum round of_attempt = judge_attempt(j, &r, why);
 
-        round = of_attempt != ROUND_NOBODY ? of_attempt : round;
+        round = of_attempt != ROUND_NO_REPLICA ? of_attempt : round;
     }
     lost_ms = hedge_end_round(&j->hedge);
     j->lost_since_ms = j->lost_since_ms != 0 ? j->lost_since_ms : lost_ms;
@@ -510,7 +510,7 @@ static void try_rounds(struct attempts *j)
         uint64_t wait_ms, now_ms;
 
         j->result->guarded = j->guarded >= j->transport->count;
-        if (round == ROUND_OVER || (round == ROUND_NOBODY && j->lost_since_ms == 0)) {
+        if (round == ROUND_OVER || (round == ROUND_NO_REPLICA && j->lost_since_ms == 0)) {
             return;
         }
         wait_ms = transport_pause_ms(rounds);

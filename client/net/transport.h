@@ -9,11 +9,11 @@
  *     no connection, or nothing was sent   next      next        next
  *     503 of a replica, or with its codes  next      next        next
  *     a 4xx that is not of callsign        next      next        next
- *     sent, but no complete answer         next      next, lost  UNKNOWN
+ *     sent, but no complete response       next      next, lost  UNKNOWN
  *     504, or a 5xx not of callsign        next      next, lost  UNKNOWN
- *     another answer not of callsign       next      next, lost  UNKNOWN
+ *     another response not of callsign     next      next, lost  UNKNOWN
  *     401 or 403 of a replica              next      next        next
- *     any other answer                     ANSWERED  ANSWERED    ANSWERED
+ *     any other response                   ANSWERED  ANSWERED    ANSWERED
  *
  * "lost": the request may have taken effect, or may still. So the outcome is UNKNOWN unless
  * a later attempt is answered. After the last endpoint, the next round begins with the first
@@ -21,9 +21,9 @@
  * second. If no endpoint could be reached and no request was lost, there is no other round.
  * Attempts at an endpoint whose host name has several addresses go to one after the other.
  *
- * Replicas may have different tokens, so 401 or 403 is the answer only if no other replica accepts
- * the token. If an endpoint is silent, reads and writes with a key are sent to the next one as well
- * (hedge.h). If TLS fails or the token is refused while its file is being replaced
+ * Replicas may have different tokens, so 401 or 403 is the response only if no other replica
+ * accepts the token. If an endpoint is silent, reads and writes with a key are sent to the next one
+ * as well (hedge.h). If TLS fails or the token is refused while its file is being replaced
  * (credentials.h), there is another round.
  *
  * Invariants
@@ -75,8 +75,8 @@ struct transport_request {
     uint64_t deadline_ms;        /* in the time of clock_now_ms() */
     uint64_t hold_ms; /* how long the replica may hold the request; part of deadline_ms */
     uint32_t wait_s;  /* not 0: each attempt has "wait=" with the rest of it; part of hold_ms */
-    /* Whether the answer is a valid one of callsign to this request: another HTTP server must not
-     * be taken for a replica. NULL: every answer is accepted. */
+    /* Whether the response is a valid callsign response to this request: another HTTP server must
+     * not be taken for a replica. NULL: every response is accepted. */
     bool (*accept)(void *data);
     void *accept_data;
 };
@@ -84,7 +84,7 @@ struct transport_request {
 struct transport_result {
     enum transport_outcome outcome;
     const char *endpoint;      /* the last one that was tried; owned by the transport */
-    bool strange;              /* the last answer was not one of callsign */
+    bool strange;              /* the last response was not from callsign */
     bool guarded;              /* the token may not be sent to any endpoint (channel.h) */
     char why[CHANNEL_WHY_MAX]; /* ANSWERED: "" */
 };
@@ -110,7 +110,7 @@ bool transport_follows_token(const struct transport *t);
 /* As credentials_are_changing(), for the last attempt of `ch`. */
 bool transport_awaits_files(const struct transport *t, const struct channel *ch);
 
-/* Takes a channel, to be returned with transport_give(). NULL without memory. */
+/* Takes a channel, to be returned with transport_give(). NULL if out of memory. */
 struct channel *transport_take(struct transport *t);
 void transport_give(struct transport *t, struct channel *ch);
 
