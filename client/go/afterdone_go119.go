@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// afterDone calls f when ctx ends, unless stop is called before. stop reports whether it was.
+// afterDone calls f when ctx ends, unless stop is called first. stop reports whether it prevented f.
 func afterDone(ctx context.Context, f func()) (stop func() bool) {
 	var decided atomic.Bool
 	stopped := make(chan struct{})

@@ -64,7 +64,10 @@ func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time
 		limited, cancel = context.WithCancel(limited)
 		defer cancel()
 		r = r.withWait(hold)
-		probe := spawn(limited, func(ctx context.Context) { t.probe(ctx, endpoint); cancel() })
+		probe := spawn(limited, func(ctx context.Context) {
+			t.probe(ctx, endpoint)
+			cancel()
+		})
 		defer probe.stop()
 	}
 	a := t.authorized(limited, func(with access) attempt { return t.exchange(limited, endpoint, r, with) })
@@ -87,8 +90,8 @@ func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with
 	return a
 }
 
-// probe returns when ctx ends or the endpoint stops responding. Silence on a held request does not
-// show that.
+// probe returns when ctx ends or the endpoint stops responding. It is needed because a healthy
+// replica is also silent while it holds a request.
 func (t *transport) probe(ctx context.Context, endpoint int) {
 	for sleep(ctx, time.Second) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
@@ -116,7 +119,8 @@ func unsent(endpoint int, err error) attempt {
 func judge(endpoint int, resp *http.Response) attempt {
 	defer resp.Body.Close()
 	a := attempt{endpoint: endpoint, verdict: lost, status: resp.StatusCode, header: resp.Header}
-	if a.body, a.err = io.ReadAll(io.LimitReader(resp.Body, bodyBytesMax)); a.err != nil {
+	a.body, a.err = io.ReadAll(io.LimitReader(resp.Body, bodyBytesMax))
+	if a.err != nil {
 		return a
 	}
 	if a.status < 400 {
@@ -127,8 +131,9 @@ func judge(endpoint int, resp *http.Response) attempt {
 		RefusedError
 		Type string `json:"type"`
 	}
-	own := json.Unmarshal(a.body, &problem) == nil && problem.Code != "" &&
-		(a.fromReplica() || strings.HasPrefix(problem.Type, "urn:callsign:problem:") || ownCodes[problem.Code])
+	err := json.Unmarshal(a.body, &problem)
+	isCallsign := a.fromReplica() || strings.HasPrefix(problem.Type, "urn:callsign:problem:") || ownCodes[problem.Code]
+	own := err == nil && problem.Code != "" && isCallsign
 	problem.Status = a.status
 	a.err = fmt.Errorf("status %d, not from callsign", a.status)
 	if own {

@@ -18,7 +18,7 @@ type Config struct {
 	Token, TokenFile string
 	// InsecureToken permits sending the token over http to addresses other than loopback.
 	InsecureToken bool
-	// CAFile has the authorities to trust, as PEM. The default is those of the system.
+	// CAFile has the CA certificates to trust, as PEM. The default is the system's CAs.
 	CAFile string
 	// CertFile and KeyFile have the client's certificate and key, as PEM. KeyFile defaults to
 	// CertFile.

@@ -41,7 +41,8 @@ func (d *dialer) dial(ctx context.Context) (*connection, error) {
 	}
 	c := &connection{tcp: tcp, stream: tcp}
 	if d.tls != nil {
-		if c.stream, err = d.handshake(ctx, tcp); err != nil {
+		c.stream, err = d.handshake(ctx, tcp)
+		if err != nil {
 			c.abort()
 			return nil, err
 		}

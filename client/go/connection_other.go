@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// isSilent reports whether a connection has neither input nor an end. It may consume a byte.
+// isSilent reports whether a connection is open and has no input. It may consume a byte.
 func isSilent(tcp net.Conn) bool {
 	// With a deadline that has passed, Read would not look at the socket.
 	if tcp.SetReadDeadline(time.Now().Add(100*time.Microsecond)) != nil {

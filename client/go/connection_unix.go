@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// isSilent reports whether a connection has neither input nor an end. It may consume a byte.
+// isSilent reports whether a connection is open and has no input. It may consume a byte.
 func isSilent(tcp net.Conn) bool {
 	raw, err := tcp.(*net.TCPConn).SyscallConn()
 	if err != nil {

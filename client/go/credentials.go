@@ -11,25 +11,25 @@ import (
 )
 
 const (
-	// lookEvery is the time for which requests use the credentials without a look at their files.
-	lookEvery = 100 * time.Millisecond
-	// lookWaitMax is the time after which requests no longer wait for a look: the file system hangs.
-	lookWaitMax = 250 * time.Millisecond
+	// reloadInterval is how long requests use the credentials before their files are checked again.
+	reloadInterval = 100 * time.Millisecond
+	// reloadWaitMax limits how long requests wait for a reload, in case the file system hangs.
+	reloadWaitMax = 250 * time.Millisecond
 )
 
 // credentials follows the files of the token, the CA and the client certificate. A file that is
 // missing or incomplete, as while it is rewritten, leaves its last valid content in use.
 //
-// One goroutine at a time looks at the files, without the mutex. So a file system that hangs costs
+// One goroutine at a time reloads the files, without the mutex. So a file system that hangs costs
 // one thread and one descriptor, and stops no request.
 type credentials struct {
-	files credentialFiles // belongs to the running look
+	files credentialFiles // belongs to the running reload
 
-	mu      sync.Mutex
-	current access
-	fault   error         // why a file could not be used at the last look
-	began   time.Time     // of the running or last look
-	looking chan struct{} // closed when the running look ends; nil without one
+	mu        sync.Mutex
+	current   access
+	fault     error         // why a file could not be used at the last reload
+	began     time.Time     // start of the running or last reload
+	reloading chan struct{} // closed when the running reload ends; nil without one
 }
 
 // credentialFiles has the last valid content of the files.
@@ -76,13 +76,13 @@ func absolute(path string) string {
 	return dir + string(filepath.Separator) + path
 }
 
-// get returns the credentials for a request. The first request after lookEvery waits for a look.
+// get returns the credentials for a request. The first request after reloadInterval waits for a reload.
 func (c *credentials) get(ctx context.Context) access {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.looking == nil && time.Since(c.began) >= lookEvery {
-		c.startLook()
-		c.awaitLook(ctx)
+	if c.reloading == nil && time.Since(c.began) >= reloadInterval {
+		c.startReload()
+		c.awaitReload(ctx)
 	}
 	return c.current
 }
@@ -91,20 +91,20 @@ func (c *credentials) get(ctx context.Context) access {
 func (c *credentials) refresh(ctx context.Context) access {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.looking != nil && !c.awaitLook(ctx) { // that look may have read the files before the change
+	if c.reloading != nil && !c.awaitReload(ctx) { // that reload may have read the files before the change
 		return c.current
 	}
-	if c.looking == nil {
-		c.startLook()
+	if c.reloading == nil {
+		c.startReload()
 	}
-	c.awaitLook(ctx)
+	c.awaitReload(ctx)
 	return c.current
 }
 
-// startLook reads the files in the background. The caller holds the mutex.
-func (c *credentials) startLook() {
+// startReload reads the files in the background. The caller holds the mutex.
+func (c *credentials) startReload() {
 	done := make(chan struct{})
-	c.looking, c.began = done, time.Now()
+	c.reloading, c.began = done, time.Now()
 	go func() {
 		defer close(done)
 		fault := c.files.loadToken()
@@ -113,15 +113,15 @@ func (c *credentials) startLook() {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.current, c.fault, c.looking = c.files.current, fault, nil
+		c.current, c.fault, c.reloading = c.files.current, fault, nil
 	}()
 }
 
-// awaitLook reports whether the running look has ended in time. The caller holds the mutex, which
+// awaitReload reports whether the running reload has ended in time. The caller holds the mutex, which
 // is released meanwhile.
-func (c *credentials) awaitLook(ctx context.Context) bool {
-	done := c.looking
-	timer := time.NewTimer(lookWaitMax - time.Since(c.began))
+func (c *credentials) awaitReload(ctx context.Context) bool {
+	done := c.reloading
+	timer := time.NewTimer(reloadWaitMax - time.Since(c.began))
 	defer timer.Stop()
 	c.mu.Unlock()
 	defer c.mu.Lock()
@@ -138,7 +138,7 @@ func (c *credentials) awaitLook(ctx context.Context) bool {
 func (c *credentials) explain() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.looking != nil && time.Since(c.began) >= lookWaitMax {
+	if c.reloading != nil && time.Since(c.began) >= reloadWaitMax {
 		return " (earlier credentials are in use: reading their files does not end)"
 	}
 	if c.fault == nil {

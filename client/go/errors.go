@@ -53,7 +53,7 @@ func (e *undecidedError) Error() string        { return e.kind.Error() + ": " + 
 func (e *undecidedError) Is(target error) bool { return target == e.kind }
 func (e *undecidedError) Unwrap() error        { return e.cause }
 
-// withCause returns the error of ctx. That of a deadline also names the problem, if there is one.
+// withCause returns the error of ctx. If the deadline has passed, it adds problem as the last cause.
 func withCause(ctx context.Context, problem error) error {
 	if problem == nil || ctx.Err() != context.DeadlineExceeded {
 		return ctx.Err()

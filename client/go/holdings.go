@@ -20,7 +20,7 @@ func (h holding) equal(other holding) bool {
 	return true
 }
 
-// holdings has the entries of a watch. Those of one node are found without a look at the others.
+// holdings has the entries of a watch, indexed by name and by node.
 type holdings struct {
 	byName map[string]holding
 	byNode map[uint64]map[string]struct{}

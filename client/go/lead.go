@@ -74,7 +74,7 @@ type candidate struct {
 	name, address string
 	ttl           time.Duration
 	health        *health
-	breaks        breaks
+	history       historyTracker
 }
 
 func (k *candidate) takeLease(ctx context.Context, id uint64) (attempt, error) {
@@ -91,7 +91,7 @@ func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint
 	if err != nil {
 		return false, err
 	}
-	locker := k.c.newLocker(id, k.ttl, k.health, &k.breaks)
+	locker := k.c.newLocker(id, k.ttl, k.health, &k.history)
 	locker.leaseRenewed(0, sent, a, lockTally{})
 
 	// Heartbeats continue until work has returned, even after ctx has ended or the lock was lost:
@@ -146,7 +146,7 @@ func (k *candidate) awaitLock(ctx context.Context, locker *locker) (*Lock, error
 // keepLease sends the heartbeats of a node whose lease was requested at the given time.
 func (k *candidate) keepLease(ctx context.Context, locker *locker, sent time.Duration) {
 	period := k.ttl / lockHeartbeats
-	for pause := period; sleepOrWake(ctx, sent+pause-leaseClock(), locker.doubt); {
+	for pause := period; sleepOrWake(ctx, sent+pause-leaseClock(), locker.beatNow); {
 		sent = leaseClock()
 		tally, a, err := k.c.heartbeat(ctx, locker.nodeID, 0, 2*period)
 		k.health.note(ctx, dutyLease, err)
@@ -164,7 +164,7 @@ func (k *candidate) keepLease(ctx context.Context, locker *locker, sent time.Dur
 	}
 }
 
-// leadResult returns the result of Lead for that of its work.
+// leadResult maps the error of the work to the error that Lead returns.
 func leadResult(err error, isLost bool) error {
 	hasOnlyStopped := err == nil || (errors.Is(err, context.Canceled) && !errors.Is(err, ErrUnknown))
 	if isLost && hasOnlyStopped {

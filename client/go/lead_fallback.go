@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	beginLook = 50 * time.Millisecond // between checks whether the work can begin
+	beginPollInterval = 50 * time.Millisecond // between checks whether the work can begin
 	// rivalsPruneAt is the number of rivals from which ended ones are forgotten during the wait.
 	rivalsPruneAt = 16
 )
@@ -38,7 +38,7 @@ func (k *fallback) tryNode(ctx context.Context, work func(context.Context, uint6
 	if err != nil {
 		return false, err
 	}
-	k.breaks.note(a, k.ttl)
+	k.history.note(a, k.ttl)
 
 	// Heartbeats continue until work has returned, even after ctx has ended: successors wait for
 	// the end of the lease.
@@ -68,7 +68,8 @@ func (k *fallback) tryNode(ctx context.Context, work func(context.Context, uint6
 // compete registers the name as soon as it is free.
 func (k *fallback) compete(ctx context.Context, id uint64) (Entry, error) {
 	op := PutOp(k.name, id, randomID(), IfAbsent())
-	for failures := 0; ; failures++ {
+	failures := 0
+	for {
 		entry, a, err := k.c.apply(ctx, op)
 		holder := refusal(err).Current
 		if holder != nil || refusal(err).Code == "name_claimed" {
@@ -76,16 +77,22 @@ func (k *fallback) compete(ctx context.Context, id uint64) (Entry, error) {
 		} else {
 			k.health.note(ctx, dutyNames, err)
 		}
-		switch {
-		case k.breaks.note(a, k.ttl), holder != nil && holder.NodeID == id:
+		historyChanged := k.history.note(a, k.ttl)
+		isOwnEntry := holder != nil && holder.NodeID == id
+		if historyChanged || isOwnEntry {
 			return Entry{}, errNodeSpent
-		case err == nil, errors.Is(err, ErrUnknown), permanent(err), leaseEnded(err):
+		}
+		if err == nil || errors.Is(err, ErrUnknown) || permanent(err) || leaseEnded(err) {
 			return entry, err
-		case holder != nil && k.awaitFree(ctx, *holder):
-			failures = -1
-		case !sleep(ctx, backoff(failures)):
+		}
+		if holder != nil && k.awaitFree(ctx, *holder) {
+			failures = 0
+			continue
+		}
+		if !sleep(ctx, backoff(failures)) {
 			return Entry{}, ctx.Err()
 		}
+		failures++
 	}
 }
 
@@ -94,10 +101,11 @@ func (k *fallback) awaitFree(ctx context.Context, holder Entry) bool {
 	for {
 		var next Entry
 		changed := intoEntry(&next, k.name)
+		mark := k.rivals.note(ctx, k.c, holder.NodeID)
 		r := &request{
 			method: http.MethodGet, path: "/api/registry", hold: shorter(k.ttl/3, holdMax), lane: laneStream,
 			query:  k.c.query("name", k.name, "after", decimal(holder.Revision)),
-			header: map[string]string{"Callsign-Mark": k.rivals.note(ctx, k.c, holder.NodeID)},
+			header: map[string]string{"Callsign-Mark": mark},
 			accept: func(a *attempt) bool { return (a.status == http.StatusNotModified && a.fromReplica()) || changed(a) },
 		}
 		a, err := k.c.t.do(ctx, r)
@@ -116,7 +124,8 @@ func (k *fallback) awaitFree(ctx context.Context, holder Entry) bool {
 func (k *fallback) awaitBegin(l *leadership, entry Entry) (mark string, err error) {
 	ctx, won := hiddenDeadline{l.Context}, leaseClock()
 	l.setEntry(entry) // heartbeats that miss the entry were sent before the confirmation below
-	for confirmed := false; ; {
+	confirmed := false
+	for {
 		if !confirmed {
 			mark, err = l.confirm(ctx, entry)
 			confirmed = err == nil
@@ -132,11 +141,11 @@ func (k *fallback) awaitBegin(l *leadership, entry Entry) (mark string, err erro
 			err = k.rivals.forgetEnded(ctx, k.c, leaseClock()-won)
 		}
 		k.health.note(ctx, dutyNames, err)
-		othersHaveEnded := len(k.rivals) == 0 && leaseClock() >= k.breaks.quietUntil
+		othersHaveEnded := len(k.rivals) == 0 && leaseClock() >= k.history.quietUntil
 		if confirmed && othersHaveEnded && l.left() >= k.ttl/2 {
 			return mark, nil
 		}
-		if !sleep(l.Context, beginLook) {
+		if !sleep(l.Context, beginPollInterval) {
 			return "", errNodeSpent
 		}
 	}
@@ -275,11 +284,17 @@ func (l *leadership) run(entry Entry, mark string, work func(context.Context, ui
 	})
 	w.names.put(holding{Entry: entry})
 	w.resumable, w.revision, w.mark = true, entry.Revision, mark
-	defer spawn(l.Context, func(ctx context.Context) { _ = w.run(ctx) }).stop()
-	defer spawn(l.Context, func(ctx context.Context) {
-		for sleep(ctx, shorter(l.workLeft(), clockLook)) {
+	watch := spawn(l.Context, func(ctx context.Context) { _ = w.run(ctx) })
+	defer watch.stop()
+	clock := spawn(l.Context, func(ctx context.Context) {
+		for {
+			left := l.workLeft() // cancels the work when its time is over
+			if !sleep(ctx, shorter(left, clockPollInterval)) {
+				return
+			}
 		}
-	}).stop()
+	})
+	defer clock.stop()
 
 	if l.Err() != nil {
 		return false, errNodeSpent
@@ -307,8 +322,8 @@ func (r rivals) note(ctx context.Context, c *Client, id uint64) string {
 	return mark
 }
 
-// forgetEnded removes the rivals that work no more. None has had the name for the time gone. It
-// returns an error if a rival could not be read.
+// forgetEnded removes the rivals that have stopped working. gone is how long all of them have been
+// without the name. It returns an error if a rival could not be read.
 func (r rivals) forgetEnded(ctx context.Context, c *Client, gone time.Duration) (failure error) {
 	for id := range r {
 		if _, err := r.check(ctx, c, id, gone); err != nil {

@@ -63,14 +63,14 @@ type ticket struct {
 // locker sends acquires and releases (locker_send.go), and follows the tickets in the cluster
 // (locker_proof.go). Its goroutines and timers do not depend on the number of tickets.
 type locker struct {
-	c      *Client
-	nodeID uint64
-	ttl    time.Duration
-	health *health
-	doubt  chan struct{} // asks the owner for a heartbeat now
-	audits chan struct{} // asks for a list of the tickets
+	c       *Client
+	nodeID  uint64
+	ttl     time.Duration
+	health  *health
+	beatNow chan struct{} // asks the owner for a heartbeat now
+	audits  chan struct{} // asks for a list of the tickets
 
-	// following ends with close, and sending with the node.
+	// close cancels following. removeNode cancels sending.
 	following, sending         context.Context
 	stopFollowing, stopSending context.CancelFunc
 	followers                  sync.WaitGroup
@@ -84,8 +84,8 @@ type locker struct {
 
 	incarnation uint64
 	leaseEnd    time.Duration // on leaseClock; 0 without a lease
-	breaks      *breaks
-	nextLook    time.Duration      // no lock has to be stopped or handed out before this time
+	history     *historyTracker
+	nextCheck   time.Duration      // no lock has to be stopped or handed out before this time
 	stopPoll    context.CancelFunc // nil without a poll
 
 	acquires, releases []*ticket
@@ -94,10 +94,10 @@ type locker struct {
 	drained            chan struct{} // closed when the last sender ends; nil without one
 }
 
-func (c *Client) newLocker(nodeID uint64, ttl time.Duration, h *health, b *breaks) *locker {
+func (c *Client) newLocker(nodeID uint64, ttl time.Duration, h *health, b *historyTracker) *locker {
 	k := &locker{
-		c: c, nodeID: nodeID, ttl: ttl, health: h, breaks: b, tickets: map[uint64]*ticket{},
-		doubt: make(chan struct{}, 1), audits: make(chan struct{}, 1),
+		c: c, nodeID: nodeID, ttl: ttl, health: h, history: b, tickets: map[uint64]*ticket{},
+		beatNow: make(chan struct{}, 1), audits: make(chan struct{}, 1),
 		// These ids are far above pids and counters, and below 2^53 for JavaScript.
 		nextProcess: 1<<52 + random()%(1<<51),
 	}
@@ -241,7 +241,7 @@ func (k *locker) learn(t *ticket, state ticketState, token uint64) {
 	switch state {
 	case ticketHeld:
 		if !k.handOut(t, leaseClock()) {
-			notify(k.doubt)
+			notify(k.beatNow)
 		}
 	case ticketLost, ticketGone:
 		k.interrupt(t, errTicketGone)
@@ -254,17 +254,17 @@ func (k *locker) handOut(t *ticket, now time.Duration) bool {
 	if t.state != ticketHeld || t.use != useAwaited {
 		return true
 	}
-	if now < k.breaks.quietUntil {
-		k.nextLook = shorter(k.nextLook, k.breaks.quietUntil)
+	if now < k.history.quietUntil {
+		k.nextCheck = shorter(k.nextCheck, k.history.quietUntil)
 		return false
 	}
-	if t.deadline-now < k.ttl/2 || k.breaks.isLeap(t.token) {
+	if t.deadline-now < k.ttl/2 || k.history.isLeap(t.token) {
 		return false
 	}
 	l := &Lock{locker: k, ticket: t, token: t.token}
 	l.ctx.Context, l.ctx.cancel = context.WithCancel(t.parent)
 	l.ctx.stopAt.Store(int64(k.stopAt(t)))
-	k.nextLook = shorter(k.nextLook, k.stopAt(t))
+	k.nextCheck = shorter(k.nextCheck, k.stopAt(t))
 	k.working++
 	t.use, t.lock = useWorking, l
 	close(t.decided)

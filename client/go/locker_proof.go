@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// clockLook is the longest time between two readings of leaseClock. Timers stop while the machine
+	// clockPollInterval is the longest time between two readings of leaseClock. Timers stop while the machine
 	// is suspended, and the lease does not.
-	clockLook = 100 * time.Millisecond
-	holdMax   = 30 * time.Second // the longest wait that replicas accept
+	clockPollInterval = 100 * time.Millisecond
+	holdMax           = 30 * time.Second // the longest wait that replicas accept
 	// lockHeartbeats is the number of heartbeats in the time of a lease with locks. With fewer, an
 	// election among the replicas could end the work.
 	lockHeartbeats = 6
@@ -38,28 +38,28 @@ type ticketPage struct {
 	More  bool           `json:"more"`
 }
 
-// breaks notices that a cluster was restored or rebuilt. It may then not know a holder that is cut
-// off and still works, so no work begins for one TTL.
-type breaks struct {
+// historyTracker notices that a cluster was restored or rebuilt. The cluster may then have forgotten
+// a holder that is cut off and still works, so no work begins for one TTL.
+type historyTracker struct {
 	revision   uint64        // of the registry, in the last response
 	quietUntil time.Duration // on leaseClock
 }
 
-// note reports whether a response shows a break since the previous one.
-func (b *breaks) note(a attempt, ttl time.Duration) bool {
+// note records the revision of a response, and reports whether the history has changed.
+func (b *historyTracker) note(a attempt, ttl time.Duration) bool {
 	revision, ok := a.revision()
 	if !ok {
 		return false
 	}
-	isBreak := revision < b.revision || b.isLeap(revision)
+	changed := revision < b.revision || b.isLeap(revision)
 	b.revision = revision
-	if isBreak {
+	if changed {
 		b.quietUntil = leaseClock() + ttl
 	}
-	return isBreak
+	return changed
 }
 
-func (b *breaks) isLeap(revision uint64) bool {
+func (b *historyTracker) isLeap(revision uint64) bool {
 	return b.revision != 0 && revision >= b.revision+restoreRevisions
 }
 
@@ -75,7 +75,8 @@ func (k *locker) leaseRenewed(incarnation uint64, sent time.Duration, a attempt,
 		}
 	}
 	k.incarnation, k.leaseEnd = incarnation, sent+k.ttl
-	if k.breaks.note(a, k.ttl) && k.stopPoll != nil {
+	historyChanged := k.history.note(a, k.ttl)
+	if historyChanged && k.stopPoll != nil {
 		k.endPoll() // its position may be one of the former cluster
 		k.startPoll()
 	}
@@ -153,27 +154,31 @@ func (k *locker) follow(ctx context.Context, run func(context.Context)) {
 
 // watchClock is the one timer for all locks.
 func (k *locker) watchClock(ctx context.Context) {
-	for sleep(ctx, shorter(k.look(), clockLook)) {
+	for {
+		pause := k.checkDeadlines()
+		if !sleep(ctx, shorter(pause, clockPollInterval)) {
+			return
+		}
 	}
 }
 
-// look cancels the work whose time is over, and hands out the locks that a break has delayed. It
-// returns the time until that is necessary again.
-func (k *locker) look() time.Duration {
+// checkDeadlines cancels the work whose time is over, and hands out the locks that a change of
+// history has delayed. It returns the time until the next check.
+func (k *locker) checkDeadlines() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := leaseClock()
-	if now < k.nextLook {
-		return k.nextLook - now
+	if now < k.nextCheck {
+		return k.nextCheck - now
 	}
-	k.nextLook = now + k.ttl
+	k.nextCheck = now + k.ttl
 	for _, t := range k.tickets {
 		k.handOut(t, now)
 		if t.use == useWorking && !t.lock.ctx.isLost(now) {
-			k.nextLook = shorter(k.nextLook, k.stopAt(t))
+			k.nextCheck = shorter(k.nextCheck, k.stopAt(t))
 		}
 	}
-	return k.nextLook - now
+	return k.nextCheck - now
 }
 
 // startPoll starts the long poll of this lease, unless it runs. The caller holds the mutex.
@@ -237,7 +242,7 @@ func (k *locker) list(ctx context.Context, incarnation, after uint64, hold time.
 		k.leaseLost(incarnation, err)
 	}
 	if leaseEnded(err) || permanent(err) {
-		notify(k.doubt)
+		notify(k.beatNow)
 	}
 	return page, err
 }

@@ -258,7 +258,7 @@ func (k *locker) applyRefusal(b *lockBatch, t *ticket, err error) {
 	k.refuse(t, err)
 	if leaseEnded(err) {
 		k.endLease(b.incarnation, err)
-		notify(k.doubt)
+		notify(k.beatNow)
 	}
 }
 

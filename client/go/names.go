@@ -139,7 +139,8 @@ func (c *Client) List(ctx context.Context, prefix string, opts ...ReadOption) ([
 	if refusal(err).Code == "bad_query" && q.Has("node") { // an older replica
 		q.Del("node")
 		q.Del("cursor")
-		if entries, err = c.list(ctx, q); err == nil {
+		entries, err = c.list(ctx, q)
+		if err == nil {
 			err = c.addAddresses(ctx, entries, q.Get("consistency"))
 		}
 	}

@@ -20,7 +20,7 @@ type lane int
 
 const (
 	laneRequest lane = iota // lookups and changes
-	laneLease               // what keeps or ends a lease
+	laneLease               // requests that renew or revoke a lease
 	laneClaim               // claims that wait
 	laneLock                // acquires and releases
 	laneProbe               // checks of a replica that holds a request

@@ -68,7 +68,13 @@ func (r *request) withWait(hold time.Duration) *request {
 func into[T any](v *T, valid func() bool) func(*attempt) bool {
 	return func(a *attempt) bool {
 		*v = *new(T)
-		return a.status/100 == 2 && json.Unmarshal(a.body, v) == nil && valid()
+		if a.status/100 != 2 {
+			return false
+		}
+		if err := json.Unmarshal(a.body, v); err != nil {
+			return false
+		}
+		return valid()
 	}
 }
 
@@ -185,7 +191,8 @@ func (c *call) run(ctx context.Context, first int) {
 			c.collect(ctx, time.Until(deadline), func() bool { return c.pending == 0 })
 			return
 		}
-		if c.collect(ctx, pause, c.hopeless); c.hopeless() {
+		c.collect(ctx, pause, c.isExhausted)
+		if c.isExhausted() {
 			return
 		}
 	}
@@ -265,8 +272,8 @@ func (c *call) mustNotRepeat() bool {
 	return c.r.key != "" && (c.lost || c.pending > 0) && leaseClock()-c.began > repeatMax
 }
 
-// hopeless reports whether all endpoints were tried, and none gives a reason for another round.
-func (c *call) hopeless() bool {
+// isExhausted reports whether all endpoints were tried, and none gives a reason for another round.
+func (c *call) isExhausted() bool {
 	for _, a := range c.last {
 		if a.verdict > denied {
 			return false

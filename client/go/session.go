@@ -77,8 +77,9 @@ func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session,
 		tend: make(chan struct{}, 1),
 	}
 	s.health = c.t.newHealth(fmt.Sprint("the session of node ", s.id), opts.OnError)
-	s.locker = c.newLocker(s.id, opts.TTL, s.health, &breaks{})
-	if err := s.newIncarnation()(ctx); err != nil {
+	s.locker = c.newLocker(s.id, opts.TTL, s.health, &historyTracker{})
+	takeLease := s.newIncarnation()
+	if err := takeLease(ctx); err != nil {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -127,7 +128,8 @@ func (s *Session) Close() error {
 		for _, t := range s.tasks {
 			t.stop()
 		}
-		defer spawn(context.Background(), func(context.Context) { s.health.close() }).stop()
+		reports := spawn(context.Background(), func(context.Context) { s.health.close() })
+		defer reports.stop()
 		ctx, cancel := context.WithTimeout(context.Background(), s.c.t.timeout)
 		defer cancel()
 		if isIdle {
@@ -196,7 +198,8 @@ func (s *Session) untilHeartbeat() time.Duration {
 // whether the lease has ended.
 func (s *Session) keepLease(ctx context.Context) {
 	period := s.opts.TTL / 3
-	for pause, failures := s.untilHeartbeat(), 0; sleepOrWake(ctx, pause, s.locker.doubt); {
+	pause, failures := s.untilHeartbeat(), 0
+	for sleepOrWake(ctx, pause, s.locker.beatNow) {
 		l, sent := s.currentLease(), leaseClock()
 		tally, a, err := s.c.heartbeat(ctx, s.id, l.incarnation, period)
 		switch {

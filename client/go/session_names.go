@@ -83,7 +83,7 @@ func (s *Session) identify() {
 	notify(s.tend)
 }
 
-// published returns what the node gets for the attributes of the program.
+// published returns the program's attributes, with host name and pid once the session uses locks.
 func (s *Session) published(attributes map[string]string) map[string]string {
 	if s.identified.Load() {
 		return withIdentity(attributes)
@@ -187,8 +187,11 @@ func (s *Session) begin(ctx context.Context, t *turn, ch change) (_ Entry, err e
 		ch.identified = s.identified.Load()
 		ch.r = newLease(s.id, s.opts.TTL, s.opts.Address, s.published(ch.attributes), &nodeInfo{})
 		ch.r.query = incarnationQuery(l.incarnation)
-	} else if ch.r, err = s.c.newChange(ch.op, l.incarnation, &ch.entry); err != nil {
-		return Entry{}, err
+	} else {
+		ch.r, err = s.c.newChange(ch.op, l.incarnation, &ch.entry)
+		if err != nil {
+			return Entry{}, err
+		}
 	}
 	if err := s.send(ctx, t, &ch); err != nil {
 		return Entry{}, err
@@ -214,7 +217,7 @@ func (s *Session) send(ctx context.Context, t *turn, ch *change) error {
 		s.record(ch, err)
 	}
 	if leaseEnded(err) {
-		notify(s.locker.doubt)
+		notify(s.locker.beatNow)
 	}
 	return err
 }

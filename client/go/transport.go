@@ -54,7 +54,8 @@ func newTransport(cfg Config) (*transport, error) {
 		t.targets = append(t.targets, newTarget(u))
 	}
 	var err error
-	if t.credentials, err = newCredentials(cfg, t.targets); err != nil {
+	t.credentials, err = newCredentials(cfg, t.targets)
+	if err != nil {
 		return nil, fmt.Errorf("callsign: %w", err)
 	}
 	guarded := t.credentials.current.token != "" && !cfg.InsecureToken
@@ -109,8 +110,13 @@ func parseEndpoint(endpoint string, hasTLS bool) (*url.URL, bool) {
 		endpoint = "http://" + endpoint
 	}
 	u, err := url.Parse(endpoint)
-	return u, err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != "" &&
-		u.User == nil && (u.Path == "" || u.Path == "/") && u.RawQuery == "" && u.Fragment == ""
+	if err != nil {
+		return nil, false
+	}
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	hasPath := u.Path != "" && u.Path != "/"
+	hasExtras := u.User != nil || hasPath || u.RawQuery != "" || u.Fragment != ""
+	return u, isHTTP && u.Hostname() != "" && !hasExtras
 }
 
 // enter waits until the lane has room for another request. Call leave after a success.

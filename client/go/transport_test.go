@@ -45,11 +45,11 @@ func TestCredentialsWhileALookHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	write("second")
-	c.looking, c.began = make(chan struct{}), time.Now()
+	c.reloading, c.began = make(chan struct{}), time.Now()
 	if c.get(ctx).token != "first" || c.refresh(ctx).token != "first" || !strings.Contains(c.explain(), "does not end") {
 		t.Fatal(c.current.token, c.explain())
 	}
-	c.looking = nil
+	c.reloading = nil
 	for end := time.Now().Add(time.Minute); c.get(ctx).token != "second"; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the new token is not used")

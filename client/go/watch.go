@@ -168,7 +168,9 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 		return nil
 	}
 	e := streamEvent{kind: kind}
-	if json.Unmarshal([]byte(data), &e) != nil || ((kind == "put" || kind == "remove") && e.Name == "") {
+	err := json.Unmarshal([]byte(data), &e)
+	lacksName := (kind == "put" || kind == "remove") && e.Name == ""
+	if err != nil || lacksName {
 		return fmt.Errorf("malformed %s event", kind)
 	}
 	switch {
@@ -184,7 +186,8 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 	case e.Revision < w.revision || (e.Revision == w.revision && kind != "bookmark"):
 		return fmt.Errorf("%s event out of order", kind)
 	default:
-		if w.partial = append(w.partial, e); hasID {
+		w.partial = append(w.partial, e)
+		if hasID {
 			w.commit(ctx, e)
 		}
 	}

@@ -40,7 +40,8 @@ func (w *watcher) run(ctx context.Context) error {
 			denial, denials = nil, 0
 		}
 		if denial != nil {
-			if denials++; denials >= n {
+			denials++
+			if denials >= n {
 				w.setProblem(denial)
 				return denial
 			}
@@ -170,7 +171,8 @@ func (w *watcher) readEvents(ctx context.Context, body io.Reader) error {
 	lines := bufio.NewScanner(body)
 	for lines.Scan() {
 		field, value, _ := strings.Cut(lines.Text(), ":")
-		switch value = strings.TrimPrefix(value, " "); {
+		value = strings.TrimPrefix(value, " ")
+		switch {
 		case field == "event":
 			kind = value
 		case field == "data" && len(data) < bodyBytesMax:
