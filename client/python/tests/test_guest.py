@@ -397,7 +397,7 @@ def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
                         files.append(os.dup(0))
                 except OSError:
                     renewed = session._renewed
-                session._doubted.set()  # asks for a heartbeat
+                session._heartbeat_due.set()  # asks for a heartbeat
                 while session._renewed == renewed:
                     await asyncio.sleep(0.02)
                 for file in files:

@@ -15,12 +15,13 @@ from ._transport import Cleanup, Request, Transport, cancel_all
 
 T = TypeVar("T")
 
-LOOK = 0.5  # timers stop while the machine is suspended, so the lease clock is read this often
+# Timers stop while the machine is suspended, so the lease clock is read at this interval.
+CLOCK_POLL_INTERVAL = 0.5
 
 
 @dataclass(eq=False)
 class Scope:
-    """What a client has in one process."""
+    """The state of a client that belongs to one process."""
 
     transport: Transport
     env_id: int
@@ -41,7 +42,8 @@ class Scope:
 
         async def call() -> None:
             try:
-                if inspect.isawaitable(result := function(*arguments)):
+                result = function(*arguments)
+                if inspect.isawaitable(result):
                     await result
             except Exception:
                 log.exception("a callback has failed")
@@ -51,7 +53,9 @@ class Scope:
         task.add_done_callback(self._callbacks.discard)
 
     async def send(self, request: Request[T], timeout: float | None = None) -> T:
-        return await self.transport.send(request, self.timeout if timeout is None else timeout)
+        if timeout is None:
+            timeout = self.timeout
+        return await self.transport.send(request, timeout)
 
 
 class Activity:
@@ -81,7 +85,8 @@ class Activity:
 
     async def _supervise(self, work: asyncio.Task[None]) -> None:
         await asyncio.wait([work])
-        self._error = None if work.cancelled() else work.exception()
+        if not work.cancelled():
+            self._error = work.exception()
         if self._error and self._started.done():
             self._on_failure(self._error)
         await self._release()
@@ -108,8 +113,10 @@ class Activity:
             raise self._error or Closed("closed", "the client was closed")
 
     def _request_stop(self) -> None:
-        first, self._stopping = not self._stopping, True
-        if first and self._work is not None and self._cleanup is not None:
+        if self._stopping:
+            return
+        self._stopping = True
+        if self._work is not None and self._cleanup is not None:
             self._work.cancel()
             if self._cleanup.done():
                 self._begin_cleanup(self._release())
@@ -169,5 +176,8 @@ async def race(*coroutines: Coroutine[Any, Any, object]) -> None:
 
 async def sleep_until(moment: float) -> None:
     """Sleeps until a time of the lease clock."""
-    while (left := moment - _system.now()) > 0:
-        await asyncio.sleep(min(left, LOOK))
+    while True:
+        left = moment - _system.now()
+        if left <= 0:
+            return
+        await asyncio.sleep(min(left, CLOCK_POLL_INTERVAL))

@@ -24,12 +24,12 @@ _tasks: set[asyncio.Task[None]] = set()  # an event loop has only weak reference
 
 
 class _Election:
-    """What any thread may do with an election."""
+    """The methods of an election that any thread may call."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self._process = _system.process()
-        self._leadership: AsyncLeadership | None = None  # that campaigns or leads, or did last
+        self._leadership: AsyncLeadership | None = None  # the current or most recent one
         self._resigned = False
 
     @property
@@ -55,12 +55,14 @@ class _Election:
         when the callbacks have returned.
         """
         self._resigned = True
-        if leadership := self._leadership:
+        leadership = self._leadership
+        if leadership:
             leadership._interrupt()
 
     def step_down(self) -> None:
         """As `resign`, but only ends a present leadership. The candidate then queues again."""
-        if leadership := self._elected():
+        leadership = self._elected()
+        if leadership:
             leadership._interrupt()
 
     def _elected(self) -> AsyncLeadership | None:
@@ -219,8 +221,11 @@ def _call(callback: Callable[..., object] | None, argument: object) -> bool:
 
 
 async def _call_async(callback: Callable[..., object] | None, argument: object) -> bool:
+    if callback is None:
+        return True
     try:
-        if callback is not None and inspect.isawaitable(result := callback(argument)):
+        result = callback(argument)
+        if inspect.isawaitable(result):
             await result
     except Exception:
         log.exception("a callback has failed")

@@ -230,14 +230,16 @@ class Watch(_Handle[AsyncWatch]):
         return self
 
     def __next__(self) -> Event:
-        if event := self.next():
+        event = self.next()
+        if event:
             return event
         raise StopIteration
 
     def next(self, timeout: float | None = None) -> Event | None:
         """Returns the next event, or None if the watch has ended. May raise TimeoutError."""
         while not self._core._is_over():
-            if event := self._core._take():
+            event = self._core._take()
+            if event:
                 return event
             self._runner().call(lambda: self._core._await_event(timeout))
         return None
@@ -270,7 +272,8 @@ class Client(_Facade[AsyncClient]):
         A leadership or lock that is still in use is lost, and is freed when its work has ended.
         """
         self._core._closed = True
-        if runner := self._runners.get(_system.process()):
+        runner = self._runners.get(_system.process())
+        if runner:
             runner.close(self._core.close)
             runner.join()
 
@@ -408,5 +411,6 @@ def _in_background(*callbacks: Callable[..., object] | None) -> list[Callable[..
 
 
 def _close_forgotten(core: AsyncClient, runners: Mapping[tuple[int, int], Runner]) -> None:
-    if runner := runners.get(_system.process()):
+    runner = runners.get(_system.process())
+    if runner:
         runner.close(core.close)

@@ -60,7 +60,7 @@ class Candidate:
         )
         await self.send("lease", request)
         self.leased = True
-        self.history.saw_break(request)
+        self.history.history_changed(request)
         return sent, request
 
     async def heartbeat(self) -> tuple[Summary, Request[Summary]]:

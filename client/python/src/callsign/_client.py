@@ -36,7 +36,10 @@ class AsyncClient:
     ) -> None:
         if not timeout > 0:
             raise ConfigError("the timeout must be positive")
-        settings = endpoints if isinstance(endpoints, Settings) else Settings.load(endpoints)
+        if isinstance(endpoints, Settings):
+            settings = endpoints
+        else:
+            settings = Settings.load(endpoints)
         self._target = Target(settings)
         self._env_id, self._timeout = env_id, timeout
         self._scope: Scope | None = None
@@ -55,7 +58,8 @@ class AsyncClient:
         A leadership or lock that is still in use is lost, and is freed when its work has ended.
         """
         self._closed = True
-        if (scope := self._scope) is None or scope.transport.inherited:
+        scope = self._scope
+        if scope is None or scope.transport.inherited:
             return
         if scope.transport.loop is not asyncio._get_running_loop():
             return  # that loop has ended, or the garbage collector calls from another thread
@@ -110,7 +114,9 @@ class AsyncClient:
         """
         addresses = addresses or address
         entry = await self._open().send(_requests.get(self._env_id, name, wait, stale, addresses))
-        return with_node(entry) if addresses else entry
+        if addresses:
+            return with_node(entry)
+        return entry
 
     async def remove(
         self, name: str, *, if_revision: int | None = None, if_owner: tuple[int, int] | None = None

@@ -22,7 +22,7 @@ from ._tickets import Ticket, Tickets
 from ._transport import Request
 
 _WITHDRAW = 1.0  # to remove a node that has not led; otherwise that continues in the background
-_PASSING = (Conflict, Unavailable, OutcomeUnknown)
+_RETRYABLE = (Conflict, Unavailable, OutcomeUnknown)
 
 
 class _NoLocks(Exception):
@@ -30,7 +30,7 @@ class _NoLocks(Exception):
 
 
 def check_options(name: str, ttl: float, margin: float | None) -> float:
-    """Returns the margin."""
+    """Validates the options of an election, and returns the margin."""
     _requests.check_name(name)
     _requests.check_ttl(ttl)
     return check_margin(margin, ttl)
@@ -54,7 +54,7 @@ class AsyncLeadership(Activity):
             scope, Health(scope, str(self), on_error), self._started, name, ttl, margin, address,
             once=wait == 0,
         )
-        self._doubted = asyncio.Event()  # a heartbeat is due
+        self._heartbeat_due = asyncio.Event()
         self._abandoned = False
         self._interrupted = False
 
@@ -117,8 +117,9 @@ class AsyncLeadership(Activity):
         self._abandoned = self._started.done()
 
     async def _start(self) -> None:
+        timeout = self._scope.timeout if self._candidate.once else self._wait
         try:
-            async with asyncio.timeout(self._scope.timeout if self._candidate.once else self._wait):
+            async with asyncio.timeout(timeout):
                 await super()._start()
         except TimeoutError:
             failure = self.error or self._scope.transport.last_failure
@@ -135,7 +136,7 @@ class AsyncLeadership(Activity):
                 try_node = OldElection(candidate).try_node
                 await self._release()
                 continue
-            except _PASSING as error:
+            except _RETRYABLE as error:
                 candidate.obstacle = error
             except Refused as error:
                 if not candidate.persistent:
@@ -155,7 +156,7 @@ class AsyncLeadership(Activity):
         candidate = self._candidate
         sent, request = await candidate.take_lease()
         tickets = Tickets(self._scope, candidate.node_id, candidate.ttl, candidate.history,
-                          candidate.health, self._doubted.set)
+                          candidate.health, self._heartbeat_due.set)
         tickets.renew(None, sent, request)
         await race(self._lead(tickets), tickets.run(), self._keep_lease(tickets, sent))
 
@@ -184,8 +185,8 @@ class AsyncLeadership(Activity):
         period = candidate.ttl / HEARTBEATS
         due = renewed + period
         while True:
-            await race(sleep_until(due), self._doubted.wait())
-            self._doubted.clear()
+            await race(sleep_until(due), self._heartbeat_due.wait())
+            self._heartbeat_due.clear()
             sent = now()
             try:
                 summary, request = await candidate.heartbeat()
@@ -209,7 +210,9 @@ class AsyncLeadership(Activity):
         # The work may continue unless the program itself has ended the leadership.
         may_work = has_led and (self._abandoned or not self._stopping)
         if candidate.leased and not may_work:
-            timeout = self._scope.timeout if has_led else min(self._scope.timeout, _WITHDRAW)
+            timeout = self._scope.timeout
+            if not has_led:
+                timeout = min(timeout, _WITHDRAW)
             await send_last(self._scope, requests, timeout)
             candidate.leased = False
 

@@ -31,7 +31,7 @@ class Health:
         self.error = next(iter(self._causes.values()), None)
         if self.error is None:
             self._told.clear()
-            # A warning, because a program that has not configured logging shows nothing less.
+            # This is a warning because Python hides lower levels unless logging is configured.
             self._scope.log(logging.WARNING, f"{self._subject} works again")
 
     def end(self, error: Error) -> None:

@@ -41,7 +41,9 @@ class AsyncLock:
     @property
     def time_left(self) -> float:
         """How long the lock lasts unless the name is taken away. 0 is final."""
-        return 0.0 if self._scope.transport.inherited else self._ticket.time_left()
+        if self._scope.transport.inherited:
+            return 0.0
+        return self._ticket.time_left()
 
     @property
     def held(self) -> bool:

@@ -54,7 +54,9 @@ def change(
 
     def parse(response: Response) -> list[State | Error]:
         member(response.body, "revision", int)
-        results = member(response.body, "acquire", list) if acquires else []
+        results = []
+        if acquires:
+            results = member(response.body, "acquire", list)
         pairs = zip(acquires, results, strict=True)
         return [_parse_outcome(key.name, result) for (key, _), result in pairs]
 
@@ -93,7 +95,9 @@ def _parse_key(ticket: Any) -> Key:
 
 def _parse_state(ticket: Any) -> State:
     state = member(ticket, "state", str)
-    return State(state, member(ticket, "token", int) if state == "held" else 0)
+    if state != "held":
+        return State(state, 0)
+    return State(state, member(ticket, "token", int))
 
 
 def _parse_outcome(name: str, result: Any) -> State | Error:

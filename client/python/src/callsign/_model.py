@@ -122,18 +122,19 @@ def parse_entry(document: Any, name: str | None = None) -> Entry:
     if member(document, "name", str) != name and name is not None:
         raise ValueError("the entry of another name")
     node = document.get("node")
-    return Entry(
-        document["name"],
-        member(document, "node_id", int),
-        member(document, "process_id", int),
-        member(document, "revision", int),
-        member(node, "address", str) if node else None,
-        member(node, "attributes", dict) if node and "attributes" in node else None,
-    )
+    node_id = member(document, "node_id", int)
+    process_id = member(document, "process_id", int)
+    revision = member(document, "revision", int)
+    address = attributes = None
+    if node:
+        address = member(node, "address", str)
+        if "attributes" in node:
+            attributes = member(node, "attributes", dict)
+    return Entry(document["name"], node_id, process_id, revision, address, attributes)
 
 
 def with_node(entry: Entry) -> Entry:
-    """For an entry that was requested with its node: one without a lease has empty values."""
+    """Sets an empty address and empty attributes if the entry's node has no lease."""
     return replace(entry, address=entry.address or "", attributes=entry.attributes or {})
 
 

@@ -23,7 +23,7 @@ import itertools
 from collections.abc import Awaitable, Callable
 
 from . import _requests
-from ._activity import LOOK, race, sleep_until
+from ._activity import CLOCK_POLL_INTERVAL, race, sleep_until
 from ._candidate import ATTRIBUTE, Candidate
 from ._errors import Conflict, Error, NotFound, Refused, Unavailable
 from ._model import Entry, Event, Node, Put
@@ -32,8 +32,8 @@ from ._system import backoff, now, random_id
 from ._tenure import HEARTBEATS, Tenure
 from ._transport import Request
 
-_POLLS = 3  # in the time of a lease
-_BEGIN_LOOK = 0.05
+_POLLS = 3  # per lease TTL
+_BEGIN_POLL_INTERVAL = 0.05
 _RIVALS_MAX = 16
 
 
@@ -54,7 +54,7 @@ class _Rivals:
         await self._check(node_id, 0)
 
     async def have_ended(self, won: float) -> bool:
-        """`won`: none of them has had the name since then."""
+        """Whether all rivals have ended. `won` is when this candidate won the name."""
         gone = now() - won
         for node_id in list(self._ttls):
             await self._check(node_id, gone)
@@ -72,7 +72,9 @@ class _Rivals:
                 self._ttls[node_id] = node.ttl
             is_leader = node.state == "up" and ATTRIBUTE in node.attributes
             ended = node.state == "down" or (not is_leader and gone >= self._ttls[node_id])
-        self.mark = request.response.headers.get("Callsign-Mark") if request.response else None
+        self.mark = None
+        if request.response:
+            self.mark = request.response.headers.get("Callsign-Mark")
         if ended:
             del self._ttls[node_id]
 
@@ -103,12 +105,15 @@ class OldElection:
         return entry is not None and (entry.node_id, entry.process_id) == ids
 
     async def _lead(self, term: Tenure) -> None:
-        if await self._compete(term) and await self._await_begin(term):
-            term.begun = True
-            self._candidate.begin()
-            await race(self._guard(term), self._await_expiry(term), self._await_loss(term))
-            term.lose()
-            await asyncio.Event().wait()
+        if not await self._compete(term):
+            return
+        if not await self._await_begin(term):
+            return
+        term.begun = True
+        self._candidate.begin()
+        await race(self._guard(term), self._await_expiry(term), self._await_loss(term))
+        term.lose()
+        await asyncio.Event().wait()
 
     async def _keep_lease(self, term: Tenure, renewed: float) -> None:
         """Returns when the lease has ended."""
@@ -151,12 +156,12 @@ class OldElection:
                 self._candidate.obstacle = error
             except Conflict as error:
                 self._candidate.obstacle, holder = error, error.current
-                broke = self._history.saw_break(request)
-                if broke or self._owns(holder) or error.code == "node_down":
+                changed = self._history.history_changed(request)
+                if changed or self._owns(holder) or error.code == "node_down":
                     return False
             else:
                 term.token = entry.revision
-                return not self._history.saw_break(request)
+                return not self._history.history_changed(request)
             if self._candidate.once:
                 return False
             if holder and await self._await_free(holder):
@@ -195,12 +200,15 @@ class OldElection:
             if confirmed and await self._rivals.have_ended(won) and not term.lost:
                 if self._history.others_end <= now() <= term.deadline - self._ttl / 2:
                     return True
-            await asyncio.sleep(_BEGIN_LOOK)
+            await asyncio.sleep(_BEGIN_POLL_INTERVAL)
         return False
 
     async def _await_expiry(self, term: Tenure) -> None:
-        while (left := term.time_left()) > 0:
-            await asyncio.sleep(min(left, LOOK))
+        while True:
+            left = term.time_left()
+            if left <= 0:
+                return
+            await asyncio.sleep(min(left, CLOCK_POLL_INTERVAL))
 
     async def _await_loss(self, term: Tenure) -> None:
         await asyncio.wait([term.ended])

@@ -39,7 +39,7 @@ def check_name(name: str) -> str:
 
 
 def check_ttl(ttl: float) -> int:
-    """Returns it in milliseconds, rounded up so that the local clock ends a lease first."""
+    """Returns the TTL in milliseconds, rounded up so that the local clock ends a lease first."""
     if not 1 <= ttl <= 600:
         raise Refused("bad_request", "a lease or claim lasts 1 to 600 seconds")
     return math.ceil(ttl * 1000)
@@ -60,12 +60,14 @@ def _read_options(stale: bool, address: bool) -> dict[str, object]:
 
 
 def _encode(op: Put | Remove | Get) -> dict[str, object]:
-    return without_none({
-        "name": check_name(op.name),
-        "if_revision": op.if_revision,
-        "if_absent": True if not isinstance(op, Remove) and op.if_absent else None,
-        **_owner((op.node_id, op.process_id) if isinstance(op, Put) else op.if_owner),
-    })
+    fields: dict[str, object] = {"name": check_name(op.name), "if_revision": op.if_revision}
+    if not isinstance(op, Remove) and op.if_absent:
+        fields["if_absent"] = True
+    if isinstance(op, Put):
+        fields.update(_owner((op.node_id, op.process_id)))
+    else:
+        fields.update(_owner(op.if_owner))
+    return without_none(fields)
 
 
 def put(env_id: int, op: Put, incarnation: int | None = None) -> Request[Entry]:
@@ -84,9 +86,14 @@ def get(
 
 def poll(env_id: int, holder: Entry, mark: str | None, wait: float) -> Request[Entry | None]:
     """Waits until the entry changes. The result is None if it has not."""
+
+    def parse(response: Response) -> Entry | None:
+        if response.status == 304:
+            return None
+        return parse_entry(response.body, holder.name)
+
     query = {"env_id": env_id, "name": holder.name, "after": holder.revision}
-    return Request("GET", "/api/registry",
-                   lambda r: None if r.status == 304 else parse_entry(r.body, holder.name), query,
+    return Request("GET", "/api/registry", parse, query,
                    headers={"Callsign-Mark": mark} if mark else {}, wait=_check_wait(wait))
 
 
@@ -104,10 +111,11 @@ def page(
 
     def parse(response: Response) -> tuple[list[Entry], str | None]:
         entries = [parse_entry(entry) for entry in member(response.body, "entries", list)]
-        more = response.body.get("next") is not None
-        if more and response.body["next"] == cursor:
+        if response.body.get("next") is None:
+            return entries, None
+        if response.body["next"] == cursor:
             raise ValueError("the cursor does not advance")
-        return entries, member(response.body, "next", str) if more else None
+        return entries, member(response.body, "next", str)
 
     query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,
              "limit": _PAGE_NAMES, "cursor": cursor, **_read_options(stale, addresses)}
@@ -117,7 +125,9 @@ def page(
 def batch(env_id: int, ops: Sequence[Put | Remove | Get]) -> Request[BatchResult]:
     def parse_result(op: Put | Remove | Get, result: Any) -> Entry | None:
         absent = member(result, "status", int) == 404
-        return None if absent else parse_entry(result.get("entry"), op.name)
+        if absent:
+            return None
+        return parse_entry(result.get("entry"), op.name)
 
     def parse(response: Response) -> BatchResult:
         results = zip(ops, member(response.body, "results", list), strict=True)
@@ -206,4 +216,6 @@ def drop_lease(node_id: int, incarnation: int | None = None) -> Request[int]:
 
 def revision_of(request: Request[Any]) -> int | None:
     """The revision of the registry in the response that decided the request."""
-    return request.response.number("Callsign-Revision") if request.response else None
+    if request.response:
+        return request.response.number("Callsign-Revision")
+    return None

@@ -28,7 +28,7 @@ from ._transport import Cleanup, Request
 T = TypeVar("T")
 OnLost = Callable[[str, Error], object]
 
-_HEARTBEATS = 3  # in the time of a lease, before the first lock
+_HEARTBEATS = 3  # per lease TTL, before the first lock
 _RETRY = 0.5
 _NAMES_AT_ONCE = 32
 _NODE = ""  # not a valid name; the changes of the attributes are ordered under it
@@ -66,13 +66,13 @@ class AsyncSession(Activity):
         self._revision = 0
         self._generation = 0
         self._kept: dict[str, tuple[int, int]] = {}  # name: process id, generation
-        self._doubted = asyncio.Event()  # a request was refused because there is no lease
+        self._heartbeat_due = asyncio.Event()  # a request was refused because there is no lease
         self._repair_due = asyncio.Event()
         self._changes = Changes(scope, self._repair_due.set)
         self._dropped = False  # the removal of the node has begun
         self._uses_locks = asyncio.Event()
         self._tickets = Tickets(scope, self.node_id, ttl, History(ttl), self._health,
-                                self._doubted.set)
+                                self._heartbeat_due.set)
 
     def __str__(self) -> str:
         return f"the session of node {self.node_id}"
@@ -239,8 +239,9 @@ class AsyncSession(Activity):
                 except Conflict as error:
                     if error.code not in NO_LEASE:
                         raise
-                self._doubted.set()
-                await asyncio.sleep(backoff(failures := failures + 1))
+                self._heartbeat_due.set()
+                failures += 1
+                await asyncio.sleep(backoff(failures))
                 self._check_open()
                 if now() >= deadline:
                     why = self.error or "it has ended"
@@ -294,7 +295,9 @@ class AsyncSession(Activity):
                                  deadline)
 
     def _published(self, attributes: dict[str, str]) -> dict[str, str]:
-        return with_identity(attributes) if self._uses_locks.is_set() else attributes
+        if self._uses_locks.is_set():
+            return with_identity(attributes)
+        return attributes
 
     def _holds(self, entry: Entry, process_id: int) -> bool:
         return (entry.node_id, entry.process_id) == (self.node_id, process_id)
@@ -376,8 +379,8 @@ class AsyncSession(Activity):
         period = self._ttl / _HEARTBEATS
         due = self._renewed + period
         while True:
-            await race(sleep_until(due), self._doubted.wait())
-            self._doubted.clear()
+            await race(sleep_until(due), self._heartbeat_due.wait())
+            self._heartbeat_due.clear()
             sent = now()
             due = sent + min(_RETRY, period)
             request = _requests.heartbeat(self.node_id, self.incarnation)
@@ -445,7 +448,7 @@ class AsyncSession(Activity):
                 errors.append(error)
                 self._health.fail("names", error)
                 if error.code in NO_LEASE:
-                    self._doubted.set()
+                    self._heartbeat_due.set()
 
     async def _repair(self, name: str) -> None:
         deadline = now() + self._scope.timeout
@@ -465,4 +468,6 @@ class AsyncSession(Activity):
 
 
 def _process_id(given: int | None) -> int:
-    return os.getpid() if given is None else given
+    if given is None:
+        return os.getpid()
+    return given

@@ -61,8 +61,9 @@ class Settings:
     ) -> "Settings":
         """Reads the CALLSIGN_* variables or a profile, by the rules of the `callsign` command."""
         values = {key: os.environ[name] for key, name in _VARIABLES.items() if os.environ.get(name)}
-        if profile is None and (profile := os.environ.get("CALLSIGN_PROFILE") or None):
-            if endpoints is None and "endpoint" in values:
+        if profile is None:
+            profile = os.environ.get("CALLSIGN_PROFILE") or None
+            if profile and endpoints is None and "endpoint" in values:
                 raise ConfigError("CALLSIGN_PROFILE and CALLSIGN_ENDPOINTS are both set")
         if profile is not None or (endpoints is None and not values):
             values = _read_profile(profile)
@@ -81,7 +82,9 @@ class Settings:
 
 
 def _split(endpoints: str | Sequence[str]) -> list[str]:
-    return endpoints.replace(",", " ").split() if isinstance(endpoints, str) else list(endpoints)
+    if isinstance(endpoints, str):
+        return endpoints.replace(",", " ").split()
+    return list(endpoints)
 
 
 def _parse_switch(value: str) -> bool:
@@ -194,7 +197,9 @@ def _parse_endpoint(endpoint: str, default_scheme: str) -> URL:
         raise ValueError
     if parts["ipv6"]:
         ipaddress.IPv6Address(parts["ipv6"])
-    return URL(endpoint if "://" in endpoint else f"{default_scheme}://{endpoint}").origin()
+    if "://" not in endpoint:
+        endpoint = f"{default_scheme}://{endpoint}"
+    return URL(endpoint).origin()
 
 
 def make_urls(settings: Settings) -> list[str]:
@@ -252,7 +257,10 @@ def make_tls(settings: Settings) -> ssl.SSLContext | None:
     has_https = any(url.startswith("https:") for url in make_urls(settings))
     if not (has_https or settings.ca or settings.cert):
         return None
-    context = _trust(settings.ca) if settings.ca else ssl.create_default_context()
+    if settings.ca:
+        context = _trust(settings.ca)
+    else:
+        context = ssl.create_default_context()
     if settings.cert:
         try:
             context.load_cert_chain(settings.cert, settings.key)

@@ -52,8 +52,16 @@ class _Names:
             return [Event("put", change.revision, change)]
         if isinstance(change, _NodeChange):
             return self._describe(change, revision)
-        names = [change] if isinstance(change, str) else sorted(self._of_node.get(change, ()))
-        return [Event("remove", revision, old) for name in names if (old := self._remove(name))]
+        if isinstance(change, str):
+            names = [change]
+        else:
+            names = sorted(self._of_node.get(change, ()))
+        events = []
+        for name in names:
+            old = self._remove(name)
+            if old:
+                events.append(Event("remove", revision, old))
+        return events
 
     def _describe(self, node: _NodeChange, revision: int) -> list[Event]:
         events = []
@@ -66,7 +74,8 @@ class _Names:
         return events
 
     def _remove(self, name: str) -> Entry | None:
-        if old := self.entries.pop(name, None):
+        old = self.entries.pop(name, None)
+        if old:
             self._of_node[old.node_id].remove(name)
             if not self._of_node[old.node_id]:
                 del self._of_node[old.node_id]
@@ -112,7 +121,9 @@ class Stream:
         verdicts: list[Error | None] = []  # of the last attempts
         while not transport.closed:
             passes = failures // count
-            begin = 2 * transport.patience * (1 << min(passes, 4)) if count > 1 else _BEGIN_MAX
+            begin = _BEGIN_MAX
+            if count > 1:
+                begin = 2 * transport.patience * (1 << min(passes, 4))
             self._advanced, token = False, transport.target.token
             try:
                 response = await self._connect(index, min(begin, _BEGIN_MAX))
@@ -125,17 +136,26 @@ class Stream:
             finally:
                 self.connected = False
             failures = 0 if self._advanced else failures + 1
-            verdict = self._judge(response) if response else None
-            if not response and failures and verdicts and _is_denial(verdicts[-1]):
+            verdict = None
+            if response:
+                verdict = self._judge(response)
+            elif failures and verdicts and _is_denial(verdicts[-1]):
                 verdict = verdicts[-1]  # an unreachable replica has not accepted the token either
-            verdicts = [*verdicts, verdict][-count:] if token == transport.target.token else []
+            if token == transport.target.token:
+                verdicts = [*verdicts, verdict][-count:]
+            else:
+                verdicts = []
             if verdict and len(verdicts) == count and all(verdicts):
                 raise verdict
             if not self._advanced and token == transport.target.token:
                 self._note_failure(index, cause)
             index = (index + 1) % count
-            limited = response and count == 1 and response.number("Retry-After")
-            await asyncio.sleep(limited or backoff(passes if failures else 0) / count)
+            pause: float | None = None
+            if response and count == 1:
+                pause = response.number("Retry-After")
+            if not pause:
+                pause = backoff(passes if failures else 0) / count
+            await asyncio.sleep(pause)
         raise Closed("closed", "the client was closed")
 
     def _note_failure(self, index: int, cause: Error) -> None:
@@ -180,7 +200,7 @@ class Stream:
                 if response.status != 200 or response.content_type != "text/event-stream":
                     return await Response.read(response)
             self.connected = True
-            # A server whose last stream brought nothing has to prove more than a status.
+            # If this server's last stream broke without progress, only an event ends the outage.
             if index not in self._causes or self._causes[index].code != "broken_stream":
                 self._note_success()
             await self._read(response)
@@ -197,7 +217,8 @@ class Stream:
                 return
             *lines, rest = (rest + chunk).split(b"\n")
             for line in lines:
-                if text := line.decode().removesuffix("\r"):
+                text = line.decode().removesuffix("\r")
+                if text:
                     key, _, value = text.partition(":")
                     if key in ("event", "id", "data"):
                         before = fields.get(key, "") + "\n" if key == "data" else ""
@@ -217,8 +238,10 @@ class Stream:
         if kind == "reset":
             self._place, self._listing, self._step = None, _Names(), []
             return []
-        if self._place is not None and revision < self._place + (kind != "bookmark"):
-            raise ValueError("the revision does not advance")
+        if self._place is not None:
+            is_repeated = revision == self._place and kind != "bookmark"
+            if revision < self._place or is_repeated:
+                raise ValueError("the revision does not advance")
         if kind == "put":
             entry = parse_entry(data)
             self._step.append(with_node(entry) if self._with_nodes else entry)
@@ -230,12 +253,18 @@ class Stream:
             self._step.append(_NodeChange(member(data, "node_id", int),
                                           member(data, "address", str),
                                           member(data, "attributes", dict)))
-        if not (kind == "synced" if self._place is None else is_last):
+        if self._place is None:
+            is_complete = kind == "synced"
+        else:
+            is_complete = is_last
+        if not is_complete:
             return []
         self._note_success()
         step, self._step = self._step, []
         names = self._listing if self._place is None else self._names
-        events = [event for change in step for event in names.apply(change, revision)]
+        events = []
+        for change in step:
+            events += names.apply(change, revision)
         if self._place is None:
             events = self._adopt_listing(revision)
         self._place, self._advanced = revision, True

@@ -63,4 +63,6 @@ class Target:
 
 
 def _absolute(path: str | os.PathLike[str] | None) -> Path | None:
-    return Path(path).absolute() if path else None
+    if path:
+        return Path(path).absolute()
+    return None

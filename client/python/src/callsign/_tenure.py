@@ -15,7 +15,7 @@ from ._errors import Error, OutcomeUnknown, Unavailable
 from ._system import backoff, now
 from ._transport import Request, Transport
 
-HEARTBEATS = 6  # in the time of a lease, so that a tenure outlasts an election of replicas
+HEARTBEATS = 6  # per lease TTL, so that a tenure outlasts an election of replicas
 _ATTRIBUTES_MAX = 16
 _ATTRIBUTES_BYTES_MAX = 1024
 _ATTRIBUTE_OVERHEAD = 3  # bytes that each one counts in addition to its key and value
@@ -37,7 +37,9 @@ class Tenure:
         left = self.deadline - self._margin - now()
         if left <= 0 and self.begun:
             self.lost = True
-        return 0.0 if self.lost else max(left, 0.0)
+        if self.lost:
+            return 0.0
+        return max(left, 0.0)
 
     def extend(self, deadline: float) -> None:
         if self.begun and self.time_left() == 0:
@@ -84,13 +86,15 @@ class History:
         self._ttl = ttl
         self._revision = 0
 
-    def saw_break(self, request: Request[Any]) -> bool:
+    def history_changed(self, request: Request[Any]) -> bool:
         """Whether the response belongs to another history than the one before."""
-        before, self._revision = self._revision, _requests.revision_of(request) or self._revision
-        broke = before != 0 and not 0 <= self._revision - before < _requests.RESTORE_REVISIONS_MIN
-        if broke:
+        before = self._revision
+        self._revision = _requests.revision_of(request) or before
+        advance = self._revision - before
+        changed = before != 0 and (advance < 0 or advance >= _requests.RESTORE_REVISIONS_MIN)
+        if changed:
             self.others_end = now() + self._ttl
-        return broke
+        return changed
 
 
 def check_margin(margin: float | None, ttl: float) -> float:
@@ -120,7 +124,7 @@ async def send_last(scope: Scope, requests: list[Request[Any]], timeout: float) 
 
 
 async def send_last_late(scope: Scope, requests: list[Request[Any]]) -> None:
-    """For a client that may be closed: has a connection of its own, and runs in any event loop."""
+    """Like `send_last`, but with its own connection, so it works after the client is closed."""
     own = dataclasses.replace(scope, transport=Transport(scope.transport.target))
     try:
         await send_last(own, requests, scope.timeout)

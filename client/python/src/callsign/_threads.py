@@ -31,7 +31,8 @@ def _gevent() -> Any:
 
 def original(module: str, name: str) -> Any:
     """Returns a part of the standard library as it is without gevent."""
-    if gevent := _gevent():
+    gevent = _gevent()
+    if gevent:
         return gevent.monkey.get_original(module, name)
     return getattr(importlib.import_module(module), name)
 
@@ -48,7 +49,8 @@ def may_wait() -> bool:
 
 def start_for_program(function: Callable[[], None]) -> None:
     """Starts a thread or greenlet for code of the program. Call it in a thread of the program."""
-    if gevent := _gevent():
+    gevent = _gevent()
+    if gevent:
         gevent.spawn(function)
     else:
         _start_thread(function)
@@ -64,7 +66,8 @@ def start_own(function: Callable[[], None]) -> None:
         try:
             function()
         finally:
-            if gevent := _gevent():
+            gevent = _gevent()
+            if gevent:
                 gevent.get_hub().destroy()  # patched sockets have created it for this thread
             _own.discard(threading.get_native_id())
 

@@ -83,7 +83,7 @@ class Tickets:
     def renew(self, incarnation: int | None, sent: float, request: Request[Any]) -> None:
         """Takes note of a successful heartbeat or lease request."""
         self._incarnation, self._renewed = incarnation, sent
-        self._history.saw_break(request)
+        self._history.history_changed(request)
         self._leased.set()
         self._changes_due.set()
 
@@ -155,21 +155,24 @@ class Tickets:
         return self._releases[key].done
 
     def _next_releases(self) -> tuple[int | None, list[Key]]:
-        """Returns those for one request, which has one incarnation."""
+        """Returns the releases for the next request, and the incarnation that they share."""
         first = list(itertools.islice(self._releases.items(), ITEMS_MAX))
         incarnation = first[0][1].incarnation if first else self._incarnation
         return incarnation, [key for key, release in first if release.incarnation == incarnation]
 
     def _finish_releases(self, keys: Sequence[Key]) -> None:
         for key in keys:
-            if release := self._releases.pop(key, None):
+            release = self._releases.pop(key, None)
+            if release:
                 release.done.set_result(None)
 
     def _withdraw(self, ticket: Ticket) -> asyncio.Future[None] | None:
         self._tickets.pop(ticket.key, None)
         self._acquires.pop(ticket.key, None)
-        sent, ticket.sent = ticket.sent, False
-        return self._queue_release(ticket.key, ticket.incarnation) if sent else None
+        if not ticket.sent:
+            return None
+        ticket.sent = False
+        return self._queue_release(ticket.key, ticket.incarnation)
 
     def _refuse(self, ticket: Ticket, error: Error) -> None:
         if not ticket.begun:
@@ -365,7 +368,8 @@ class Tickets:
             # A lock begins with half of the ttl, less a margin of up to a third.
             begun, pause = now(), self._ttl / 6
             for ticket in self.working:
-                if left := ticket.time_left():
+                left = ticket.time_left()
+                if left:
                     pause = min(pause, left)
                 else:
                     ticket.lose()

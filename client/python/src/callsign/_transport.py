@@ -57,7 +57,10 @@ class Response:
     @classmethod
     async def read(cls, response: aiohttp.ClientResponse) -> "Response":
         data = bytearray()
-        while len(data) <= _BODY_BYTES_MAX and (chunk := await response.content.readany()):
+        while len(data) <= _BODY_BYTES_MAX:
+            chunk = await response.content.readany()
+            if not chunk:
+                break
             data += chunk
         try:
             body = json.loads(data)
@@ -95,7 +98,9 @@ class Response:
 
     def number(self, header: str) -> int | None:
         text = self.headers.get(header, "")
-        return int(text) if text.isdecimal() and len(text) <= 20 else None
+        if text.isdecimal() and len(text) <= 20:
+            return int(text)
+        return None
 
     def to_error(self) -> Error:
         message = str(self.body.get("message") or f"status {self.status}")
@@ -261,7 +266,8 @@ class Transport:
             headers["Idempotency-Key"] = request.key
         tls = self.target.load_tls()
         options: dict[str, Any] = {"ssl": tls} if tls else {}
-        return await (self._vital_http if request.vital else self._http).request(
+        http = self._vital_http if request.vital else self._http
+        return await http.request(
             request.method,
             URL(f"{self.target.urls[index]}{request.path}?{query}".rstrip("?"), encoded=True),
             json=None if request.body is None else without_none(request.body),
@@ -361,9 +367,10 @@ class _Call(Generic[T]):
     async def _wait(self, timeout: float | None, *attempts: asyncio.Task[None]) -> bool:
         """Waits for the result or the end of an attempt. Returns whether the call is over."""
         left = self._deadline - _system.now()
-        timeout = left if timeout is None else min(timeout, left)
+        if timeout is not None:
+            left = min(timeout, left)
         awaited: list[asyncio.Future[Any]] = [self._result, self._transport.closing, *attempts]
-        done, _ = await asyncio.wait(awaited, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        done, _ = await asyncio.wait(awaited, timeout=left, return_when=asyncio.FIRST_COMPLETED)
         for future in done:
             if future.cancelled():  # by a program that cancels all tasks
                 self._worth_a_round = True
@@ -388,7 +395,9 @@ class _Call(Generic[T]):
             request.query = {**request.query, "wait": rest}
         try:
             async with asyncio.timeout(None) as limit:
-                probes = [asyncio.create_task(self._probe(index, limit))] if request.wait else []
+                probes = []
+                if request.wait:
+                    probes.append(asyncio.create_task(self._probe(index, limit)))
                 try:
                     opened = await self._transport.open(index, request, on_send)
                     async with opened:
@@ -403,9 +412,11 @@ class _Call(Generic[T]):
             self._note(index, self._transport.describe(error))
             self._worth_a_round |= sent or isinstance(error, TimeoutError) or _is_shortage(error)
         finally:
-            if request.key and sent and harmless:
-                request.copies -= 1
-            self._lost |= bool(request.key and sent and not harmless)
+            if request.key and sent:
+                if harmless:
+                    request.copies -= 1
+                else:
+                    self._lost = True
 
     def _note(self, index: int, reason: str) -> None:
         self._reasons[index] = reason
@@ -436,7 +447,10 @@ class _Call(Generic[T]):
             self._code = response.code or self._code
             # The Retry-After of a replica is longer than most elections.
             own = response.from_replica or response.code in _BUSY_CODES
-            self._retry_after.append(0 if own else response.number("Retry-After") or 0)
+            if own:
+                self._retry_after.append(0)
+            else:
+                self._retry_after.append(response.number("Retry-After") or 0)
             return response.is_busy
         with contextlib.suppress(ValueError, TypeError):
             if response.status in (200, 201, 304):
@@ -472,5 +486,6 @@ class Cleanup(asyncio.Task[None]):
 
 async def cancel_all(*tasks: asyncio.Task[Any]) -> None:
     """Cancels tasks, and waits until they have ended."""
-    if running := [task for task in tasks if task.cancel()]:
+    running = [task for task in tasks if task.cancel()]
+    if running:
         await asyncio.wait(running)

@@ -70,14 +70,16 @@ class AsyncWatch(Activity):
         return self
 
     async def __anext__(self) -> Event:
-        if event := await self.next():
+        event = await self.next()
+        if event:
             return event
         raise StopAsyncIteration
 
     async def next(self, timeout: float | None = None) -> Event | None:
         """Returns the next event, or None if the watch has ended. May raise TimeoutError."""
         while not self._is_over():
-            if event := self._take():
+            event = self._take()
+            if event:
                 return event
             await self._await_event(timeout)
         return None

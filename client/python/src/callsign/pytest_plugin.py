@@ -23,7 +23,11 @@ def callsign_sandbox(
     from .testing import Sandbox  # only now, because it imports aiohttp and ssl
 
     marker = request.node.get_closest_marker("callsign_sandbox")
-    with Sandbox(*marker.args, **marker.kwargs) if marker else Sandbox() as sandbox:
+    if marker:
+        sandbox = Sandbox(*marker.args, **marker.kwargs)
+    else:
+        sandbox = Sandbox()
+    with sandbox:
         for name, value in sandbox.environ.items():
             monkeypatch.setenv(name, value)
         yield sandbox

@@ -33,16 +33,21 @@ class Sandbox:
         self._program = program or os.environ.get("CALLSIGN_BIN") or "callsign"
         self._pid = os.getpid()
         command = [self._program, "sandbox", "start", "--json", "--until-eof",
-                   "--replicas", str(replicas), *(["--secure"] if secure else []),
-                   *(["--daemon", daemon] if daemon else []),
-                   *(["--", *daemon_options] if daemon_options else [])]
+                   "--replicas", str(replicas)]
+        if secure:
+            command.append("--secure")
+        if daemon:
+            command += ["--daemon", daemon]
+        if daemon_options:
+            command += ["--", *daemon_options]
         try:
             self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         except OSError as error:
             raise SandboxError(f"install callsign, or set CALLSIGN_BIN: {error}") from error
         try:
             assert self._process.stdout is not None
-            if not (line := self._process.stdout.readline()):
+            line = self._process.stdout.readline()
+            if not line:
                 raise SandboxError("the sandbox did not start; see its standard error")
             started = json.loads(line)
         except BaseException:
