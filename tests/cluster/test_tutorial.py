@@ -1,7 +1,8 @@
 """The commands of docs/tutorial.md work on three real replicas, and print what the page shows.
 
 `sh` blocks must succeed. `console` blocks show commands with their output on a terminal. `text`
-blocks show what the watcher in the second terminal prints next.
+blocks show what the watcher in the second terminal prints next. The output of a command that starts
+or kills a candidate is what the candidates print next.
 """
 
 import os
@@ -12,6 +13,7 @@ import subprocess
 
 import pytest
 
+import api
 import cluster as clusters
 from test_library import is_sanitized
 
@@ -19,6 +21,7 @@ PAGE = (clusters.TOP / "docs/tutorial.md").read_text(encoding="utf-8")
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 COMMAND = re.compile(r"^\$ ([^\n]*)\n(.*?)(?=^\$ |\Z)", re.M | re.S)
 CONTROL = re.compile(r"\x1b\[[0-9;]*m|\r")
+CANDIDATE = re.compile(r"(.*) & (\w)=\$!")
 # The real ./quickstart compiles, and uses fixed ports. This one leaves the same revision.
 QUICKSTART = """#!/bin/sh -e
 [ "$1" != stop ] || exec deploy/local-cluster stop
@@ -73,6 +76,8 @@ class Reader:
         self.exports = ""
         self.watcher = None
         self.watched = ""  # what the page has shown of the watcher's output
+        self.candidates = []
+        self.announced = ""  # what the page has shown of the candidates' output
         (directory / "build").mkdir()
         (directory / "build/quickstart").symlink_to(clusters.BUILD.resolve())
         for name in ("client", "deploy"):
@@ -85,6 +90,8 @@ class Reader:
         block = re.sub(r":810([123])\b", lambda m: f":{self.http + int(m[1]) - 1}", block)
         if language == "c":
             (self.directory / "lookup.c").write_text(block)
+        elif language == "python":
+            (self.directory / "candidate.py").write_text(block)
         elif language == "text":
             self.expect_events(block)
         elif language == "sh":
@@ -105,6 +112,10 @@ class Reader:
     def type(self, line):
         if line.startswith("export "):
             self.exports += line + "\n"
+        elif line.startswith("sudo apt install "):  # tests do not change the system
+            assert line.split()[-1] in (clusters.TOP / "tools/install-deps").read_text().split()
+        elif line.startswith("python3 -m venv "):
+            self.link_python_environment(line.split()[3])
         elif line.startswith("make "):  # tests do not build the project
             assert (clusters.BUILD / line.split()[-1]).exists()
         else:
@@ -113,12 +124,47 @@ class Reader:
             status, printed = self.run(line)
             assert status == 0, f"{line}: {printed}"
 
+    def link_python_environment(self, path):
+        """Uses the cached installation of the client, so that not every run needs PyPI."""
+        python = subprocess.check_output([clusters.TOP / "client/python/check", "--python"],
+                                         text=True)
+        (self.directory / path).symlink_to(python.strip().removesuffix("/bin/python"))
+
     def compare(self, line, shown):
+        candidate = CANDIDATE.fullmatch(line)
         if line.startswith("callsign watch "):
             self.watcher = Terminal(f"{self.exports}exec {line}", self.directory)
             self.expect_events(shown)
+        elif candidate:
+            self.start_candidate(*candidate.groups())
+            self.expect_announcements(shown)
+        elif line.startswith(("export ", "kill ")):
+            self.type(line)
+            self.expect_announcements(shown)
         else:
             assert self.run(line)[1] == shown, line
+
+    def start_candidate(self, line, variable):
+        """Returns when the candidate holds the name or waits for it."""
+        before = self.count_tickets()
+        self.candidates.append(Terminal(f"{self.exports}exec {line}", self.directory))
+        self.exports += f"{variable}={self.candidates[-1].process.pid}\n"
+        clusters.eventually("the candidate has a ticket", lambda: self.count_tickets() > before,
+                            clusters.LONG_WAIT_S)
+
+    def count_tickets(self):
+        with api.Api(self.http) as replica:
+            return len(replica.request("GET", "/api/locks?name=scheduler").json()["locks"])
+
+    def announcements(self):
+        return "".join(candidate.text() for candidate in self.candidates)
+
+    def expect_announcements(self, shown):
+        self.announced += shown
+        clusters.eventually(f"a candidate prints {shown}",
+                            lambda: self.announcements().count("\n") >= self.announced.count("\n"),
+                            clusters.LONG_WAIT_S)
+        assert self.announcements() == self.announced
 
     def events(self):
         return re.sub(r"^bookmark.*\n?", "", self.watcher.text(), flags=re.M)
@@ -131,6 +177,8 @@ class Reader:
         assert self.events() == self.watched
 
     def close(self):
+        for candidate in self.candidates:
+            candidate.close()
         if self.watcher is not None:
             self.watcher.close()
         self.run("./quickstart stop")
@@ -140,7 +188,7 @@ def test_the_commands_of_the_page(folder):
     if shutil.which("curl") is None:
         pytest.skip("curl is not installed")
     blocks = BLOCK.findall(PAGE)
-    assert {language for language, _ in blocks} == {"sh", "console", "text", "c"}
+    assert {language for language, _ in blocks} == {"sh", "console", "text", "c", "python"}
     reader = Reader(folder)
     try:
         for language, block in blocks:
