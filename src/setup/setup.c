@@ -29,10 +29,10 @@ enum { CLOCK_TOLERANCE_S = 60 };
 static const char usage[] =
     "Usage: callsignd init --address HOST [OPTION]...\n"
     "       callsignd join INVITATION --address HOST [OPTION]...\n"
-    "Prepares a replica with TLS and tokens: init the first one of a new cluster,\n"
-    "join a further one. `callsign member invite` prints the invitation; instead of\n"
-    "it, give a file that has it, or - for standard input. An interrupted command\n"
-    "can be repeated.\n\n"
+    "Prepares a replica with TLS and tokens. Use init for the first replica of a new\n"
+    "cluster, and join for each further one. INVITATION is the word that\n"
+    "`callsign member invite` prints, a file that contains it, or - for standard\n"
+    "input. An interrupted command can be repeated.\n\n"
     "  --address HOST      name or IP address at which the other replicas and the\n"
     "                      clients reach this machine\n"
     "  --peer-port N       port for the other replicas (7101)\n"
@@ -67,18 +67,20 @@ bool setup_fail(struct setup *s, const char *format, ...)
 
 void setup_derive(const struct setup *s, const char *purpose, uint8_t ret[SETUP_SEED_BYTES])
 {
-    CHECK(gnutls_hmac_fast(GNUTLS_MAC_SHA256, s->seed, sizeof s->seed, purpose, strlen(purpose),
-                           ret) == 0);
+    const int rv =
+        gnutls_hmac_fast(GNUTLS_MAC_SHA256, s->seed, sizeof s->seed, purpose, strlen(purpose), ret);
+
+    CHECK(rv == 0);
 }
 
 /* --- The command line ---------------------------------------------------------------- */
 
-/* As given on the command line. */
+/* A host and its ports, as given on the command line. */
 struct setup_place {
     const char *host, *peer_port, *http_port;
 };
 
-/* False: it is not an address with a port. */
+/* Writes HOST:PORT. Returns false if that is not a valid address with a port. */
 static bool make_address(const char *host, const char *port, char ret_address[ADDRESS_TEXT_MAX])
 {
     const bool needs_brackets = host[0] != '[' && strchr(host, ':') != NULL;
@@ -114,7 +116,8 @@ static bool make_listening(struct setup *s, const char *host, const char *port,
                       host, port);
 }
 
-/* What `inner` lacks is taken from `outer`. */
+/* Sets the advertised addresses from `outer`, and the listening addresses from `inner`. Missing
+ * fields of `inner` default to those of `outer`. */
 static bool make_addresses(struct setup *s, const struct setup_place *outer,
                            struct setup_place inner)
 {
@@ -128,8 +131,10 @@ static bool make_addresses(struct setup *s, const struct setup_place *outer,
     if (inner.http_port == NULL) {
         inner.http_port = outer->http_port;
     }
-    if (!make_advertised(s, outer->host, outer->peer_port, s->peer) ||
-        !make_advertised(s, outer->host, outer->http_port, s->http)) {
+    if (!make_advertised(s, outer->host, outer->peer_port, s->peer)) {
+        return false;
+    }
+    if (!make_advertised(s, outer->host, outer->http_port, s->http)) {
         return false;
     }
     if (strcmp(s->peer, s->http) == 0) {
@@ -141,18 +146,22 @@ static bool make_addresses(struct setup *s, const struct setup_place *outer,
     return make_listening(s, inner.host, inner.http_port, s->listen_http);
 }
 
-/* Takes the word that is an invitation, so the file may have the whole line of `member invite`. */
+/* Searches `text` for the invitation, so a file may contain the whole output of `member invite`. */
 static bool find_invitation(struct setup *s, const char *text)
 {
     static const char blanks[] = " \t\n'\"";
     const char *word = strstr(text, INVITATION_PREFIX);
 
-    return (word != NULL &&
-            (size_t)snprintf(s->text, sizeof s->text, "%.*s", (int)strcspn(word, blanks), word) <
-                sizeof s->text &&
-            invitation_parse(s->text, &s->invitation)) ||
-           setup_fail(s, "the invitation is incomplete or damaged: copy all of the word that "
-                         "`callsign member invite` has printed");
+    if (word != NULL) {
+        const int len = snprintf(s->text, sizeof s->text, "%.*s", (int)strcspn(word, blanks), word);
+        const bool fits = (size_t)len < sizeof s->text;
+
+        if (fits && invitation_parse(s->text, &s->invitation)) {
+            return true;
+        }
+    }
+    return setup_fail(s, "the invitation is incomplete or damaged: copy the whole word that "
+                         "`callsign member invite` printed");
 }
 
 static bool read_invitation(struct setup *s, const char *word)
@@ -168,7 +177,11 @@ static bool read_invitation(struct setup *s, const char *word)
         access(word, F_OK) != 0) {
         return find_invitation(s, word);
     }
-    fd = is_stdin ? dup(STDIN_FILENO) : open(word, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    if (is_stdin) {
+        fd = dup(STDIN_FILENO);
+    } else {
+        fd = open(word, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    }
     if (fd >= 0) {
         got = file_read_up_to(fd, text, sizeof text - 1);
         (void)close(fd);
@@ -180,7 +193,10 @@ static bool read_invitation(struct setup *s, const char *word)
     len = (size_t)got;
     text[len] = '\0';
     fault = plaintext_clean(text, &len);
-    return fault == NULL ? find_invitation(s, text) : setup_fail(s, "%s: %s", word, fault);
+    if (fault != NULL) {
+        return setup_fail(s, "%s: %s", word, fault);
+    }
+    return find_invitation(s, text);
 }
 
 /* Sets *ret_helps for --help. */
@@ -202,52 +218,67 @@ static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps
                                             {"listen-http-port", required_argument, NULL, 10},
                                             {"help", no_argument, NULL, 'h'},
                                             {NULL, 0, NULL, 0}};
-    int code;
+    const int operands = s->joins ? 1 : 0;
 
     opterr = 0;
     optind = 0;
-    while ((code = getopt_long(argc, argv, ":h", options, NULL)) != -1) {
+    for (;;) {
+        const int code = getopt_long(argc, argv, ":h", options, NULL);
+
+        if (code == -1) {
+            break;
+        }
         if (code == 'h') {
             *ret_helps = true;
             return true;
         }
-        if (code == '?' || code == ':') {
-            return setup_fail(s, "%.100s %s: --help lists the options", argv[optind - 1],
-                              code == '?' ? "is not an option" : "needs a value");
+        if (code == '?') {
+            return setup_fail(s, "%.100s is not an option: --help lists the options",
+                              argv[optind - 1]);
+        }
+        if (code == ':') {
+            return setup_fail(s, "%.100s needs a value: --help lists the options",
+                              argv[optind - 1]);
         }
         if (values[code - 1] == &s->names && s->names != NULL) {
             return setup_fail(s, "give --http-name once, with commas between the names");
         }
         *values[code - 1] = optarg;
     }
-    if (outer.host == NULL || argc - optind != s->joins) {
-        return setup_fail(s, "it takes %s--address HOST: --help explains it",
+    if (outer.host == NULL || argc - optind != operands) {
+        return setup_fail(s, "this command takes %s--address HOST: see --help",
                           s->joins ? "an invitation and " : "");
     }
     if (s->joins && s->backup != NULL) {
-        return setup_fail(s,
-                          "--from-backup is for init: a host that joins gets all from the cluster");
+        return setup_fail(
+            s, "--from-backup is for init: a joining host gets its data from the cluster");
     }
     s->invitation.id = 1;
     if (!make_addresses(s, &outer, inner)) {
         return false;
     }
-    return !s->joins || read_invitation(s, argv[optind]);
+    if (!s->joins) {
+        return true;
+    }
+    return read_invitation(s, argv[optind]);
 }
 
 /* --- Checking the addresses --------------------------------------------------------- */
 
 static bool is_loopback(const struct sockaddr_storage *at)
 {
-    char host[NI_MAXHOST];
+    struct address a = {.v6 = at->ss_family == AF_INET6};
 
-    return getnameinfo((const struct sockaddr *)at, sizeof *at, host, sizeof host, NULL, 0,
-                       NI_NUMERICHOST) == 0 &&
-           (strncmp(host, "127.", strlen("127.")) == 0 || strcmp(host, "::1") == 0);
+    if (getnameinfo((const struct sockaddr *)at, sizeof *at, a.host, sizeof a.host, NULL, 0,
+                    NI_NUMERICHOST) != 0) {
+        return false;
+    }
+    return address_is_loopback(&a);
 }
 
-/* A mistake is found before it uses up an invitation. Debian's /etc/hosts gives the name of a
- * machine a loopback address. With --listen that may be meant, for a proxy or tunnel. */
+/* Tries the address now, so that a mistake does not use up an invitation. A name that resolves
+ * only to loopback addresses is refused, because Debian's /etc/hosts maps the machine's name to
+ * one. With --listen it is accepted, because a proxy or tunnel may forward to it. */
 static bool can_listen(struct setup *s, const char *address)
 {
     bool is_reachable = s->has_listen_host || config_is_loopback(address);
@@ -263,7 +294,7 @@ static bool can_listen(struct setup *s, const char *address)
     if (l.absent) {
         return setup_fail(s,
                           "%s is not an address of this machine; behind NAT or in a container, "
-                          "give --listen one that is, or 0.0.0.0",
+                          "give --listen a local address or 0.0.0.0",
                           address);
     }
     if (!is_reachable) {
@@ -279,10 +310,12 @@ static bool can_listen(struct setup *s, const char *address)
 
 void setup_add_record(struct vault *v, struct vault_record change)
 {
-    CHECK(vault_set(v, &change) == ERR_OK);
+    const enum err err = vault_set(v, &change);
+
+    CHECK(err == ERR_OK);
 }
 
-static bool prepare_further(struct setup *s)
+static bool join_cluster(struct setup *s)
 {
     struct vault vault = {.version = 0};
     struct buf value;
@@ -296,13 +329,16 @@ static bool prepare_further(struct setup *s)
     }
     buf_init(&value, VAULT_VALUE_MAX);
     setup_add_record(&vault, ca_change(&s->welcome.ca, &value));
-    is_done = setup_check_settings(s) && setup_write_keys(s, &vault);
+    is_done = setup_check_settings(s);
+    if (is_done) {
+        is_done = setup_write_keys(s, &vault);
+    }
     buf_fini(&value);
     vault_fini(&vault);
     return is_done;
 }
 
-/* All that can fail without the cluster is tried before a join adds a member. */
+/* Runs all local checks. They come first, because a join adds a member to the cluster. */
 static bool check_machine(struct setup *s)
 {
     if (!setup_check_settings(s)) {
@@ -322,13 +358,26 @@ static bool prepare(struct setup *s)
         return false;
     }
     if (s->is_prepared) {
-        return s->backup == NULL || setup_backup_check_prepared(s);
+        if (s->backup != NULL) {
+            return setup_backup_check_prepared(s);
+        }
+        return true;
     }
-    if (!check_machine(s) || !setup_take_seed(s)) {
+    if (!check_machine(s)) {
         return false;
     }
-    has_keys = s->joins ? prepare_further(s) : setup_first(s);
-    if (!has_keys || !setup_write_config(s)) {
+    if (!setup_take_seed(s)) {
+        return false;
+    }
+    if (s->joins) {
+        has_keys = join_cluster(s);
+    } else {
+        has_keys = setup_first(s);
+    }
+    if (!has_keys) {
+        return false;
+    }
+    if (!setup_write_config(s)) {
         return false;
     }
     return setup_remove_seed(s);
@@ -372,8 +421,8 @@ static void warn_of_clock(const struct setup *s)
     (void)fprintf(stderr,
                   "callsignd join: warning: the clock of this machine is %" PRId64
                   " s %s that of the member that responded. "
-                  "Set the wrong one before you start the replica: invitations, tokens and "
-                  "certificates expire by these clocks.\n",
+                  "Correct the wrong clock before you start the replica: invitations, tokens "
+                  "and certificates expire by these clocks.\n",
                   apart_s, s->clock_ahead_s > 0 ? "ahead of" : "behind");
 }
 
@@ -391,10 +440,12 @@ static void report(const struct setup *s)
     } else if (!s->is_prepared && s->backup != NULL) {
         (void)printf("%s has a profile with a new admin token.\n", s->profile);
     } else if (!s->is_prepared) {
-        (void)printf("%s has a profile with the admin token. To add a host:\n    callsign%s%s "
-                     "member invite\n",
-                     s->profile, s->is_default_profile ? "" : " --profile ",
-                     s->is_default_profile ? "" : s->cluster);
+        (void)printf("%s has a profile with the admin token. To add a host:\n", s->profile);
+        if (s->is_default_profile) {
+            (void)printf("    callsign member invite\n");
+        } else {
+            (void)printf("    callsign --profile %s member invite\n", s->cluster);
+        }
     }
     if (s->advice[0] != '\0') {
         (void)printf("%s\n", s->advice);
@@ -405,13 +456,17 @@ int setup_main(int argc, char **argv)
 {
     struct setup *s = mem_zalloc(1, sizeof *s);
     int status = REPLICA_EXIT_OK;
-    bool helps = false;
+    bool helps = false, is_done;
 
     (void)signal(SIGPIPE, SIG_IGN);
     s->joins = strcmp(argv[0], "join") == 0;
     s->data_fd = -1;
     s->status = REPLICA_EXIT_CONFIG;
-    if (!read_options(s, argc, argv, &helps) || (!helps && !prepare(s))) {
+    is_done = read_options(s, argc, argv, &helps);
+    if (is_done && !helps) {
+        is_done = prepare(s);
+    }
+    if (!is_done) {
         redact_tokens(s->why);
         (void)fprintf(stderr, "callsignd %s: %s\n", argv[0], s->why);
         explain_membership(s);

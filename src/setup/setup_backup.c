@@ -25,7 +25,7 @@ static bool on_read(void *data, void *bytes, size_t n)
     return got == (ssize_t)n;
 }
 
-/* The names come later, with `callsign snapshot restore`. */
+/* Ignores the names in the backup: `callsign snapshot restore` loads them later. */
 static bool on_items(void *data, unsigned kind, const uint8_t *items, size_t n)
 {
     (void)data;

@@ -11,12 +11,13 @@
 struct setup;
 struct vault;
 
-/* Checks all of the file, and reads its tokens and its CA into an empty vault. Sets s->cluster and
- * s->welcome.ca. False: see s->why. The caller frees the vault, also then. */
+/* Verifies the whole file, and reads its tokens and its CA into an empty vault. Sets s->cluster
+ * and s->welcome.ca. On failure, returns false and sets s->why. The caller always frees the
+ * vault. */
 bool setup_backup_read(struct setup *s, struct vault *ret_vault);
 
-/* For a directory that was already prepared, for the cluster s->cluster. False: the backup is that
- * of another cluster, or cannot be read. */
+/* Checks that the backup belongs to s->cluster, for which the directory is already prepared.
+ * Returns false if it belongs to another cluster or cannot be read. */
 bool setup_backup_check_prepared(struct setup *s);
 
 #endif

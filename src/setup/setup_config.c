@@ -34,25 +34,28 @@ static const char *advertised(const char *address, const char *listen)
 static void list_settings(const struct setup *s, struct setup_settings *ret)
 {
     const struct setup_welcome *w = &s->welcome;
+    const char *lifetime = s->lifetime;
 
+    if (lifetime == NULL && w->lifetime_s != 0) {
+        lifetime = ret->lifetime;
+    }
     *ret = (struct setup_settings){
-        {
-            {"id", ret->id},
-            {"data-dir", s->data_dir},
-            {"peer", s->listen_peer},
-            {"http", s->listen_http},
-            {"advertise-peer", advertised(s->peer, s->listen_peer)},
-            {"advertise-http", advertised(s->http, s->listen_http)},
-            {"managed", "yes"},
-            {"cluster-name", s->cluster},
-            {"cluster-id", w->cluster_id},
-            {"join", w->join},
-            {"http-name", s->names},
-            {"certificate-lifetime-s",
-             s->lifetime != NULL || w->lifetime_s == 0 ? s->lifetime : ret->lifetime},
-        },
-        "",
-        ""};
+        .at =
+            {
+                {"id", ret->id},
+                {"data-dir", s->data_dir},
+                {"peer", s->listen_peer},
+                {"http", s->listen_http},
+                {"advertise-peer", advertised(s->peer, s->listen_peer)},
+                {"advertise-http", advertised(s->http, s->listen_http)},
+                {"managed", "yes"},
+                {"cluster-name", s->cluster},
+                {"cluster-id", w->cluster_id},
+                {"join", w->join},
+                {"http-name", s->names},
+                {"certificate-lifetime-s", lifetime},
+            },
+    };
     decimal_format(s->invitation.id, ret->id);
     decimal_format(w->lifetime_s, ret->lifetime);
 }
@@ -114,14 +117,16 @@ bool setup_read_config(struct setup *s, bool *ret_is_same)
                c.http_cert[0] != '\0' || c.http_key[0] != '\0' ||
                c.sources[CONFIG_OPTION_members] == CONFIG_FILE;
     config_fini(&c);
-    return !is_other ||
-           setup_fail(s,
-                      "%s has certificates or initial-cluster, and nothing was changed: "
-                      "remove these lines, or use --dir",
-                      s->config_path);
+    if (is_other) {
+        return setup_fail(s,
+                          "%s has certificates or initial-cluster, and nothing was changed: "
+                          "remove these lines, or use --dir",
+                          s->config_path);
+    }
+    return true;
 }
 
-/* False: errno says why no file can be written in the directory. */
+/* Returns false and sets errno if no file can be written in the directory. */
 static bool is_writable(int dir_fd)
 {
     struct statvfs fs;
@@ -186,37 +191,60 @@ static void put_line(struct buf *out, const char *line, size_t len, struct setup
     buf_put_char(out, '\n');
 }
 
+static void put_lines(struct buf *out, const char *text, struct setup_settings *settings)
+{
+    while (*text != '\0') {
+        const size_t len = strcspn(text, "\n");
+
+        put_line(out, text, len, settings);
+        text += len;
+        if (*text == '\n') {
+            text++;
+        }
+    }
+}
+
+static bool replace_config(struct setup *s, const struct buf *text)
+{
+    const char *name = NULL;
+    const int fd = file_open_parent(s->config_path, &name);
+    bool is_done;
+
+    if (fd < 0) {
+        return fail_path(s, s->config_path);
+    }
+    is_done = file_replace(fd, name, text->data, text->len, 0644);
+    if (!is_done) {
+        (void)fail_path(s, s->config_path);
+    }
+    (void)close(fd);
+    return is_done;
+}
+
 bool setup_write_config(struct setup *s)
 {
     struct setup_settings settings;
-    const char *name = NULL;
     char *old = NULL;
     struct buf out;
     bool is_done;
-    int fd;
 
-    if (access(s->config_path, F_OK) == 0 &&
-        (old = config_file_read(s->config_path, s->why, sizeof s->why)) == NULL) {
-        return false;
+    if (access(s->config_path, F_OK) == 0) {
+        old = config_file_read(s->config_path, s->why, sizeof s->why);
+        if (old == NULL) {
+            return false;
+        }
     }
     list_settings(s, &settings);
     buf_init(&out, (size_t)2 * CONFIG_FILE_BYTES_MAX);
-    for (const char *at = old != NULL ? old : ""; *at != '\0';) {
-        const size_t len = strcspn(at, "\n");
-
-        put_line(&out, at, len, &settings);
-        at += len + (at[len] == '\n');
+    if (old != NULL) {
+        put_lines(&out, old, &settings);
+    } else {
+        buf_put_string(&out, "# One replica of callsign: see callsignd --help.\n");
     }
-    buf_put_string(&out, old != NULL ? "" : "# One replica of callsign: see callsignd --help.\n");
     for (unsigned i = 0; i < SETTINGS_N; i++) {
         put_setting(&out, settings.at[i].name, settings.at[i].value);
     }
-    fd = file_open_parent(s->config_path, &name);
-    is_done = (fd >= 0 && file_replace(fd, name, out.data, out.len, 0644)) ||
-              fail_path(s, s->config_path);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    is_done = replace_config(s, &out);
     buf_fini(&out);
     free(old);
     return is_done;
@@ -224,19 +252,45 @@ bool setup_write_config(struct setup *s)
 
 /* --- The client ---------------------------------------------------------------------- */
 
-/* Other profiles stay as they are. The first one is the default. */
+static bool append_profile(struct setup *s, int dir_fd, const struct buf *text)
+{
+    const int fd = openat(dir_fd, "config", O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+
+    if (fd < 0) {
+        return fail_path(s, s->profile);
+    }
+    if (!file_write_all(fd, text->data, text->len)) {
+        goto close_file;
+    }
+    if (!file_sync(fd)) {
+        goto close_file;
+    }
+    if (!file_sync(dir_fd)) {
+        goto close_file;
+    }
+    (void)close(fd);
+    return true;
+
+close_file:
+    (void)fail_path(s, s->profile);
+    (void)close(fd);
+    return false;
+}
+
+/* Adds this cluster's profile and keeps all others. The first profile becomes the default. */
 static bool add_section(struct setup *s, int dir_fd, const char *token_file)
 {
-    char *old =
-        access(s->profile, F_OK) == 0 ? config_file_read(s->profile, s->why, sizeof s->why) : NULL;
     char section[CERTIFY_CLUSTER_MAX + 2];
-    const bool is_there = old != NULL && strstr(old, token_file) != NULL;
+    bool is_there = false, is_done;
+    char *old = NULL;
     struct buf text;
-    bool is_done;
-    int fd;
 
-    if (old == NULL && access(s->profile, F_OK) == 0) {
-        return false;
+    if (access(s->profile, F_OK) == 0) {
+        old = config_file_read(s->profile, s->why, sizeof s->why);
+        if (old == NULL) {
+            return false;
+        }
+        is_there = strstr(old, token_file) != NULL;
     }
     (void)snprintf(section, sizeof section, "[%s]", s->cluster);
     s->is_default_profile =
@@ -246,21 +300,20 @@ static bool add_section(struct setup *s, int dir_fd, const char *token_file)
         return true;
     }
     buf_init(&text, CONFIG_FILE_BYTES_MAX);
-    buf_printf(&text, "%s%s\nendpoint = https://%s\ntoken-file = %s\nca = %s.crt\n",
-               s->is_default_profile ? "" : "\n", s->is_default_profile ? "[default]" : section,
-               s->http, token_file, s->cluster);
-    fd = openat(dir_fd, "config", O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-    is_done = (fd >= 0 && file_write_all(fd, text.data, text.len) && file_sync(fd) &&
-               file_sync(dir_fd)) ||
-              fail_path(s, s->profile);
-    if (fd >= 0) {
-        (void)close(fd);
+    if (s->is_default_profile) {
+        buf_put_string(&text, "[default]\n");
+    } else {
+        buf_printf(&text, "\n%s\n", section);
     }
+    buf_printf(&text, "endpoint = https://%s\ntoken-file = %s\nca = %s.crt\n", s->http, token_file,
+               s->cluster);
+    is_done = append_profile(s, dir_fd, &text);
     buf_fini(&text);
     return is_done;
 }
 
-/* The first line lets the command follow rotations (ca_file.h). False with errno. */
+/* Writes the client's CA file. Its first line tells `callsign` where to find a new CA after a
+ * rotation (ca_file.h). On failure, returns false and sets errno. */
 static bool write_ca_file(const struct setup *s, int dir_fd, const char *name)
 {
     struct buf text;
@@ -290,10 +343,15 @@ bool setup_write_profile(struct setup *s, const struct buf *token)
     if (fd < 0) {
         return fail_path(s, dir);
     }
-    is_done = ((file_replace(fd, token_file, token->data, token->len, 0600) &&
-                write_ca_file(s, fd, ca_file)) ||
-               fail_path(s, dir)) &&
-              add_section(s, fd, token_file);
+    is_done = file_replace(fd, token_file, token->data, token->len, 0600);
+    if (is_done) {
+        is_done = write_ca_file(s, fd, ca_file);
+    }
+    if (is_done) {
+        is_done = add_section(s, fd, token_file);
+    } else {
+        (void)fail_path(s, dir);
+    }
     (void)close(fd);
     return is_done;
 }

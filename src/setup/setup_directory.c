@@ -66,36 +66,74 @@ bool setup_user_directory(struct setup *s, const char *variable, const char *fal
     return make_directories(s, ret_path, 0700);
 }
 
+static bool choose_system_paths(struct setup *s)
+{
+    bool is_new;
+
+    (void)snprintf(s->config_path, sizeof s->config_path, "/etc/callsignd/callsignd.conf");
+    (void)snprintf(s->data_dir, sizeof s->data_dir, "/var/lib/callsignd");
+    s->is_service = getpwnam(SERVICE_USER) != NULL;
+    is_new = mkdir("/etc/callsignd", 0755) == 0;
+    /* The service must be able to read the directory, regardless of the umask. */
+    if (is_new && chmod("/etc/callsignd", 0755) != 0) {
+        return setup_fail(s, "/etc/callsignd: %s", strerror(errno));
+    }
+    return true;
+}
+
+static bool choose_paths_in(struct setup *s, const char *dir)
+{
+    char real[PATH_MAX];
+    int data_len, config_len;
+
+    if (realpath(dir, real) == NULL) {
+        return setup_fail(s, "%s: %s", dir, strerror(errno));
+    }
+    data_len = snprintf(s->data_dir, sizeof s->data_dir, "%s/data", real);
+    config_len = snprintf(s->config_path, sizeof s->config_path, "%s/callsignd.conf", real);
+    if ((size_t)data_len >= sizeof s->data_dir || config_len >= PATH_MAX) {
+        return setup_fail(s, "the path of the directory is too long");
+    }
+    return true;
+}
+
 static bool choose_paths(struct setup *s)
 {
-    char dir[PATH_MAX], real[PATH_MAX];
+    char dir[PATH_MAX];
 
-    if (s->dir == NULL && geteuid() == 0) {
-        (void)snprintf(s->config_path, sizeof s->config_path, "/etc/callsignd/callsignd.conf");
-        (void)snprintf(s->data_dir, sizeof s->data_dir, "/var/lib/callsignd");
-        s->is_service = getpwnam(SERVICE_USER) != NULL;
-        /* The service has to read it, whatever the umask is. */
-        return mkdir("/etc/callsignd", 0755) != 0 || chmod("/etc/callsignd", 0755) == 0 ||
-               setup_fail(s, "/etc/callsignd: %s", strerror(errno));
+    if (s->dir != NULL) {
+        if (!make_directories(s, s->dir, 0700)) {
+            return false;
+        }
+        return choose_paths_in(s, s->dir);
     }
-    if (s->dir != NULL
-            ? !make_directories(s, s->dir, 0700)
-            : !setup_user_directory(s, "XDG_STATE_HOME", ".local/state", "callsignd", dir)) {
+    if (geteuid() == 0) {
+        return choose_system_paths(s);
+    }
+    if (!setup_user_directory(s, "XDG_STATE_HOME", ".local/state", "callsignd", dir)) {
         return false;
     }
-    if (realpath(s->dir != NULL ? s->dir : dir, real) == NULL) {
-        return setup_fail(s, "%s: %s", s->dir != NULL ? s->dir : dir, strerror(errno));
+    return choose_paths_in(s, dir);
+}
+
+static bool give_to_service_user(struct setup *s)
+{
+    const struct passwd *user = getpwnam(SERVICE_USER);
+
+    if (user == NULL) {
+        return true;
     }
-    return ((size_t)snprintf(s->data_dir, sizeof s->data_dir, "%s/data", real) <
-                sizeof s->data_dir &&
-            snprintf(s->config_path, sizeof s->config_path, "%s/callsignd.conf", real) <
-                PATH_MAX) ||
-           setup_fail(s, "the path of the directory is too long");
+    if (fchown(s->data_fd, user->pw_uid, user->pw_gid) != 0) {
+        return fail_file(s, "change the owner of", "");
+    }
+    if (fchmod(s->data_fd, 0700) != 0) {
+        return fail_file(s, "change the owner of", "");
+    }
+    return true;
 }
 
 static bool lock_directory(struct setup *s)
 {
-    const struct passwd *user;
     struct stat st;
 
     if (mkdir(s->data_dir, 0700) != 0 && errno != EEXIST) {
@@ -108,23 +146,27 @@ static bool lock_directory(struct setup *s)
     if (flock(s->data_fd, LOCK_EX | LOCK_NB) != 0) {
         return setup_fail(s, "another init or join is using %s", s->data_dir);
     }
-    user =
-        s->is_service && st.st_uid == 0 && !has_file(s, "identity") ? getpwnam(SERVICE_USER) : NULL;
-    return user == NULL ||
-           (fchown(s->data_fd, user->pw_uid, user->pw_gid) == 0 && fchmod(s->data_fd, 0700) == 0) ||
-           fail_file(s, "change the owner of", "");
+    if (s->is_service && st.st_uid == 0 && !has_file(s, "identity")) {
+        return give_to_service_user(s);
+    }
+    return true;
 }
 
 /* --- What is there already ----------------------------------------------------------- */
 
-/* Whether the directory has a CA. */
+/* Reads the CA and its cluster name from the data directory. Returns false if there is none. */
 static bool read_ca(const struct setup *s, struct ca *ret_ca, char ret_cluster[CERTIFY_CLUSTER_MAX])
 {
     char why[KEYSTORE_WHY_MAX];
     struct vault vault = {.version = 0};
-    const bool has_ca = keystore_read(s->data_dir, &vault, why) == ERR_OK &&
-                        ca_find(&vault, ret_ca) && ca_get_cluster(ret_ca, ret_cluster);
+    bool has_ca = false;
 
+    if (keystore_read(s->data_dir, &vault, why) == ERR_OK) {
+        has_ca = ca_find(&vault, ret_ca);
+    }
+    if (has_ca) {
+        has_ca = ca_get_cluster(ret_ca, ret_cluster);
+    }
     vault_fini(&vault);
     return has_ca;
 }
@@ -138,34 +180,53 @@ static bool refuse_data(struct setup *s)
         s->data_dir);
 }
 
-/* Whether the CA in the directory is the one that this command is about. */
+/* Whether the directory has a CA. For a join, it must be the CA that the invitation pins. */
 static bool has_own_ca(struct setup *s)
 {
     uint8_t pin[CA_PIN_BYTES];
 
-    return read_ca(s, &s->welcome.ca, s->cluster) &&
-           (!s->joins ||
-            (ca_get_pin(&s->welcome.ca, pin) && memcmp(pin, s->invitation.pin, sizeof pin) == 0));
+    if (!read_ca(s, &s->welcome.ca, s->cluster)) {
+        return false;
+    }
+    if (!s->joins) {
+        return true;
+    }
+    if (!ca_get_pin(&s->welcome.ca, pin)) {
+        return false;
+    }
+    return memcmp(pin, s->invitation.pin, sizeof pin) == 0;
 }
 
 bool setup_open_directory(struct setup *s)
 {
     bool is_same = false, has_run;
 
-    if (!choose_paths(s) || !setup_read_config(s, &is_same) || !lock_directory(s)) {
+    if (!choose_paths(s)) {
+        return false;
+    }
+    if (!setup_read_config(s, &is_same)) {
+        return false;
+    }
+    if (!lock_directory(s)) {
         return false;
     }
     has_run = has_file(s, "identity") || has_file(s, "raft");
     if (!has_run && !has_file(s, KEYSTORE_VAULT)) {
         return true;
     }
-    /* The configuration is written last. */
+    /* The configuration is written last, so a matching one shows that the keys are complete. */
     s->is_prepared = is_same && has_own_ca(s) && (has_run || !has_file(s, SEED_FILE));
     if (s->is_prepared) {
         return setup_remove_seed(s);
     }
-    /* A join must not take the place of a member for a directory that it will not write to. */
-    return (!has_run && has_file(s, SEED_FILE) && (!s->joins || has_own_ca(s))) || refuse_data(s);
+    if (has_run || !has_file(s, SEED_FILE)) {
+        return refuse_data(s);
+    }
+    /* Refuse the keys of another cluster now, before the join adds a member. */
+    if (s->joins && !has_own_ca(s)) {
+        return refuse_data(s);
+    }
+    return true;
 }
 
 /* --- Writing ------------------------------------------------------------------------- */
@@ -176,9 +237,13 @@ bool setup_take_seed(struct setup *s)
     bool is_read;
 
     if (fd < 0 && errno == ENOENT) {
-        CHECK(getrandom(s->seed, sizeof s->seed, 0) == sizeof s->seed);
-        return file_replace(s->data_fd, SEED_FILE, s->seed, sizeof s->seed, 0600) ||
-               fail_file(s, "write", SEED_FILE);
+        const ssize_t got = getrandom(s->seed, sizeof s->seed, 0);
+
+        CHECK(got == (ssize_t)sizeof s->seed);
+        if (!file_replace(s->data_fd, SEED_FILE, s->seed, sizeof s->seed, 0600)) {
+            return fail_file(s, "write", SEED_FILE);
+        }
+        return true;
     }
     if (fd < 0) {
         return fail_file(s, "read", SEED_FILE);
@@ -188,31 +253,48 @@ bool setup_take_seed(struct setup *s)
     }
     is_read = file_read_up_to(fd, s->seed, sizeof s->seed) == (ssize_t)sizeof s->seed;
     (void)close(fd);
-    return is_read ||
-           setup_fail(s, "%s/" SEED_FILE " is damaged: empty the directory", s->data_dir);
+    if (!is_read) {
+        return setup_fail(s, "%s/" SEED_FILE " is damaged: empty the directory", s->data_dir);
+    }
+    return true;
 }
 
 bool setup_remove_seed(struct setup *s)
 {
-    return ((unlinkat(s->data_fd, SEED_FILE, 0) == 0 || errno == ENOENT) &&
-            file_sync(s->data_fd)) ||
-           fail_file(s, "remove", SEED_FILE);
+    if (unlinkat(s->data_fd, SEED_FILE, 0) != 0 && errno != ENOENT) {
+        return fail_file(s, "remove", SEED_FILE);
+    }
+    if (!file_sync(s->data_fd)) {
+        return fail_file(s, "remove", SEED_FILE);
+    }
+    return true;
 }
 
-/* A join has the present state of the CA, which replaces that of an earlier attempt. */
+/* `init` keeps the vault of an earlier attempt. `join` replaces it, because it has just
+ * received the current CA. */
 bool setup_write_keys(struct setup *s, const struct vault *vault)
 {
     char cluster[CERTIFY_CLUSTER_MAX], why[KEYSTORE_WHY_MAX];
-    const bool keeps = !s->joins && has_file(s, KEYSTORE_VAULT);
+    const bool keeps_vault = !s->joins && has_file(s, KEYSTORE_VAULT);
+    enum err err = ERR_OK;
 
-    if (keeps && !(read_ca(s, &s->welcome.ca, cluster) && strcmp(cluster, s->cluster) == 0)) {
+    if (!keeps_vault) {
+        err = keystore_write(s->data_dir, vault, why);
+    } else if (!read_ca(s, &s->welcome.ca, cluster) || strcmp(cluster, s->cluster) != 0) {
         return refuse_data(s);
     }
-    if ((!keeps && keystore_write(s->data_dir, vault, why) != ERR_OK) ||
-        keystore_install(&s->config, &s->welcome.ca, time(NULL), why) != ERR_OK) {
+    if (err == ERR_OK) {
+        err = keystore_install(&s->config, &s->welcome.ca, time(NULL), why);
+    }
+    if (err != ERR_OK) {
         s->status = REPLICA_EXIT_BROKEN;
         return setup_fail(s, "%s", why);
     }
-    return has_file(s, KEYSTORE_TOKENS) || file_replace(s->data_fd, KEYSTORE_TOKENS, "", 0, 0600) ||
-           fail_file(s, "write", KEYSTORE_TOKENS);
+    if (has_file(s, KEYSTORE_TOKENS)) {
+        return true;
+    }
+    if (!file_replace(s->data_fd, KEYSTORE_TOKENS, "", 0, 0600)) {
+        return fail_file(s, "write", KEYSTORE_TOKENS);
+    }
+    return true;
 }

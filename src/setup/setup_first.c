@@ -14,8 +14,8 @@
 #include "setup/setup_internal.h"
 
 enum {
-    NAME_BYTES = 6,   /* random ones in the name of a cluster */
-    SUFFIX_BYTES = 2, /* random ones that make the name of a token or a profile new */
+    NAME_BYTES = 6,   /* random bytes in the name of a cluster */
+    SUFFIX_BYTES = 2, /* random bytes that make the name of a token or profile unique */
 };
 
 static void derive_digits(const struct setup *s, size_t bytes, char *ret_digits)
@@ -26,7 +26,7 @@ static void derive_digits(const struct setup *s, size_t bytes, char *ret_digits)
     hex_format(secret, bytes, ret_digits);
 }
 
-/* Appends the text of the token, as a line. */
+/* Adds an admin token to the vault, and appends its secret to `text` as one line. */
 static bool add_admin(struct setup *s, const char *name, struct vault *vault, struct buf *text)
 {
     struct token admin = {.role = ROLE_ADMIN, .created_s = (uint64_t)time(NULL)};
@@ -44,12 +44,18 @@ static bool add_admin(struct setup *s, const char *name, struct vault *vault, st
     change = token_vault_change(&admin, &value);
     err = vault_set(vault, &change);
     buf_fini(&value);
-    return err == ERR_OK || setup_fail(s, "cannot add an admin token: %s", err_text(err));
+    if (err != ERR_OK) {
+        return setup_fail(s, "cannot add an admin token: %s", err_text(err));
+    }
+    return true;
 }
 
 static bool write_keys(struct setup *s, const struct vault *vault)
 {
-    return setup_check_settings(s) && setup_write_keys(s, vault);
+    if (!setup_check_settings(s)) {
+        return false;
+    }
+    return setup_write_keys(s, vault);
 }
 
 /* --- New credentials ---------------------------------------------------------------- */
@@ -68,10 +74,13 @@ static bool begin_cluster(struct setup *s, struct vault *vault, struct buf *toke
     buf_init(&value, VAULT_VALUE_MAX);
     setup_add_record(vault, ca_change(&s->welcome.ca, &value));
     buf_fini(&value);
-    return write_keys(s, vault) && setup_write_profile(s, token);
+    if (!write_keys(s, vault)) {
+        return false;
+    }
+    return setup_write_profile(s, token);
 }
 
-/* --- Those of a backup -------------------------------------------------------------- */
+/* --- Credentials from a backup ------------------------------------------------------ */
 
 /* Whether this user has a profile with another token under the name of the cluster. */
 static bool has_earlier_profile(struct setup *s, const struct buf *token)
@@ -93,10 +102,10 @@ static bool has_earlier_profile(struct setup *s, const struct buf *token)
     return is_other;
 }
 
-/* An earlier profile stays as it is: in a rehearsal, its cluster still runs. */
+/* Keeps an existing profile of the cluster: if this restore is a test, that cluster still runs. */
 static bool write_further_profile(struct setup *s, const struct buf *token, const char *suffix)
 {
-    char cluster[CERTIFY_CLUSTER_MAX];
+    char cluster[CERTIFY_CLUSTER_MAX], option[sizeof " --profile " + CERTIFY_CLUSTER_MAX] = "";
     bool is_done;
 
     memcpy(cluster, s->cluster, sizeof cluster);
@@ -104,18 +113,20 @@ static bool write_further_profile(struct setup *s, const struct buf *token, cons
         (void)snprintf(s->cluster, sizeof s->cluster, "%.50s-%s", cluster, suffix);
     }
     is_done = setup_write_profile(s, token);
+    if (!s->is_default_profile) {
+        (void)snprintf(option, sizeof option, " --profile %s", s->cluster);
+    }
     (void)snprintf(s->advice, sizeof s->advice,
                    "Clients get 503 until the names are restored, from this backup or a later "
-                   "one:\n    callsign%s%s snapshot restore FILE\n"
+                   "one:\n    callsign%s snapshot restore FILE\n"
                    "Tokens that were revoked after the backup are valid again, and the lost disks "
                    "have\nthe key of the CA: check `callsign token list`, and rotate the CA.",
-                   s->is_default_profile ? "" : " --profile ",
-                   s->is_default_profile ? "" : s->cluster);
+                   option);
     memcpy(s->cluster, cluster, sizeof cluster);
     return is_done;
 }
 
-/* A rotation of the CA continues from its step, which the new members report again. */
+/* If the backup was saved during a CA rotation, the rotation resumes at the same step. */
 static bool continue_cluster(struct setup *s, struct vault *vault, struct buf *token)
 {
     static const uint8_t present = 1;
@@ -132,7 +143,10 @@ static bool continue_cluster(struct setup *s, struct vault *vault, struct buf *t
     setup_add_record(vault, (struct vault_record){.kind = VAULT_RESTORE_DUE,
                                                   .value = &present,
                                                   .value_len = sizeof present});
-    return write_keys(s, vault) && write_further_profile(s, token, suffix);
+    if (!write_keys(s, vault)) {
+        return false;
+    }
+    return write_further_profile(s, token, suffix);
 }
 
 bool setup_first(struct setup *s)

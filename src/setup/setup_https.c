@@ -16,16 +16,39 @@
 
 enum { CONNECT_S = 5, RESPONSE_MS = 20000, CHAIN_MAX = 4 };
 
+/* Returns a connected socket, or -1 with errno set. */
+static int open_connection(const struct addrinfo *at)
+{
+    const struct timeval limit = {.tv_sec = CONNECT_S};
+    const int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int rv, failure;
+
+    if (fd < 0) {
+        return -1;
+    }
+    rv = setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+    if (rv == 0) {
+        rv = connect(fd, at->ai_addr, at->ai_addrlen);
+    }
+    if (rv == 0) {
+        return fd;
+    }
+    failure = errno == EINPROGRESS ? ETIMEDOUT : errno;
+    (void)close(fd);
+    errno = failure;
+    return -1;
+}
+
 static int connect_to(struct setup *s, const char *address)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    const struct timeval limit = {.tv_sec = CONNECT_S};
     struct addrinfo *found;
     char port[DECIMAL_MAX];
     struct address a;
+    const bool is_valid = address_parse(address, &a);
     int fd = -1, rv;
 
-    CHECK(address_parse(address, &a));
+    CHECK(is_valid);
     decimal_format(a.port, port);
     rv = getaddrinfo(a.host, port, &hints, &found);
     if (rv != 0) {
@@ -33,25 +56,18 @@ static int connect_to(struct setup *s, const char *address)
         return -1;
     }
     for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
-        fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) == 0 &&
-            connect(fd, at->ai_addr, at->ai_addrlen) == 0) {
-            break;
+        fd = open_connection(at);
+        if (fd < 0) {
+            (void)setup_fail(s, "cannot connect to %s: %s", address, strerror(errno));
         }
-        (void)setup_fail(s, "cannot connect to %s: %s", address,
-                         strerror(errno == EINPROGRESS ? ETIMEDOUT : errno));
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        fd = -1;
     }
     freeaddrinfo(found);
     return fd;
 }
 
-/* Whether the first certificate is one of the CA with that pin. That CA signs only for members, so
- * the host name does not matter. Nor does the time: the clock of a new host may be wrong, and the
- * pin is as recent as the invitation. */
+/* Whether the CA with that pin signed the first certificate. The host name is not checked,
+ * because that CA signs only for members. Dates are not checked either: the clock of a new host
+ * may be wrong, and the pin is as recent as the invitation. */
 static bool is_signed_by_pin(const gnutls_x509_crt_t *chain, unsigned count, const uint8_t *pin)
 {
     const unsigned flags =
@@ -79,7 +95,9 @@ static bool is_member(gnutls_session_t session, const uint8_t *pin)
     bool is_signed;
 
     for (; raw != NULL && imported < count && imported < CHAIN_MAX; imported++) {
-        CHECK(gnutls_x509_crt_init(&chain[imported]) == 0);
+        const int rv = gnutls_x509_crt_init(&chain[imported]);
+
+        CHECK(rv == 0);
         if (gnutls_x509_crt_import(chain[imported], &raw[imported], GNUTLS_X509_FMT_DER) != 0) {
             gnutls_x509_crt_deinit(chain[imported]);
             break;
@@ -92,8 +110,9 @@ static bool is_member(gnutls_session_t session, const uint8_t *pin)
     return is_signed;
 }
 
-static enum setup_outcome talk(struct setup *s, gnutls_session_t session, const char *address,
-                               const struct buf *request, struct buf *response)
+static enum setup_outcome send_and_receive(struct setup *s, gnutls_session_t session,
+                                           const char *address, const struct buf *request,
+                                           struct buf *response)
 {
     const uint64_t end_ms = clock_now_ms() + RESPONSE_MS;
     char piece[4096];
@@ -111,7 +130,7 @@ static enum setup_outcome talk(struct setup *s, gnutls_session_t session, const 
         (void)setup_fail(
             s,
             "the invitation was not sent to %s: it does not have the CA of the invitation, which "
-            "is of another cluster, or older than a rotation of the CA",
+            "belongs to another cluster or was made before a CA rotation",
             address);
         return SETUP_OTHER_CA;
     }
@@ -119,10 +138,15 @@ static enum setup_outcome talk(struct setup *s, gnutls_session_t session, const 
     while ((n > 0 || n == GNUTLS_E_AGAIN || n == GNUTLS_E_INTERRUPTED) && !response->overflow &&
            clock_now_ms() < end_ms) {
         n = gnutls_record_recv(session, piece, sizeof piece);
-        buf_put(response, piece, n > 0 ? (size_t)n : 0);
+        if (n > 0) {
+            buf_put(response, piece, (size_t)n);
+        }
     }
-    (void)setup_fail(s, "%s did not respond", address);
-    return response->len > 0 ? SETUP_RESPONDED : SETUP_LOST;
+    if (response->len == 0) {
+        (void)setup_fail(s, "%s did not respond", address);
+        return SETUP_LOST;
+    }
+    return SETUP_RESPONDED;
 }
 
 enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
@@ -132,18 +156,22 @@ enum setup_outcome setup_request(struct setup *s, const char *address, const str
     gnutls_certificate_credentials_t credentials;
     enum setup_outcome outcome = SETUP_NO_TLS;
     gnutls_session_t session;
+    int rv;
 
     if (fd < 0) {
         return SETUP_UNREACHABLE;
     }
-    CHECK(gnutls_certificate_allocate_credentials(&credentials) == 0 &&
-          gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NO_SIGNAL) == 0 &&
-          gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials) == 0);
+    rv = gnutls_certificate_allocate_credentials(&credentials);
+    CHECK(rv == 0);
+    rv = gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NO_SIGNAL);
+    CHECK(rv == 0);
+    rv = gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, credentials);
+    CHECK(rv == 0);
     gnutls_transport_set_int(session, fd);
     gnutls_handshake_set_timeout(session, CONNECT_S * 1000);
     gnutls_record_set_timeout(session, RESPONSE_MS);
     if (gnutls_priority_set_direct(session, "NORMAL:-VERS-ALL:+VERS-TLS1.3", NULL) == 0) {
-        outcome = talk(s, session, address, request, response);
+        outcome = send_and_receive(s, session, address, request, response);
     } else {
         (void)setup_fail(s, "the system's policy for GnuTLS does not permit TLS 1.3");
     }

@@ -56,12 +56,12 @@ struct setup {
     char cluster[CERTIFY_CLUSTER_MAX];
     struct setup_welcome welcome; /* with `init` only the CA is set */
     struct config config;         /* the settings of this command */
-    char profile[PATH_MAX];       /* the file of the client; with `init` */
+    char profile[PATH_MAX];       /* path of the client's configuration; `init` only */
     bool is_default_profile;
-    char advice[SETUP_ADVICE_MAX]; /* ends the report, unless empty; no newline at its end */
+    char advice[SETUP_ADVICE_MAX]; /* optional last lines of the report, without final newline */
 
     enum setup_membership membership;
-    int64_t clock_ahead_s; /* of this machine, against the member that responded last */
+    int64_t clock_ahead_s; /* how far the local clock is ahead of the last member that responded */
 
     int status; /* the exit status after a failure */
     char why[SETUP_WHY_MAX];
@@ -71,7 +71,7 @@ struct setup {
 
 /* Sets `why`, and returns false. */
 bool setup_fail(struct setup *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* A secret for one purpose, from the seed. */
+/* Derives a secret for one purpose from the seed. */
 void setup_derive(const struct setup *s, const char *purpose, uint8_t ret[SETUP_SEED_BYTES]);
 /* Applies a change that cannot fail. */
 void setup_add_record(struct vault *v, struct vault_record change);
@@ -90,8 +90,8 @@ bool setup_take_seed(struct setup *s);
 /* Writes the vault unless an earlier attempt did, the certificate, and an empty file of tokens. */
 bool setup_write_keys(struct setup *s, const struct vault *vault);
 bool setup_remove_seed(struct setup *s);
-/* The directory `variable`, or else `fallback` in the home directory, with /`name` behind it. It is
- * created. */
+/* Creates the directory $`variable`/`name`, or $HOME/`fallback`/`name` if the variable is not
+ * set, and stores its path in `ret_path`. */
 bool setup_user_directory(struct setup *s, const char *variable, const char *fallback,
                           const char *name, char ret_path[PATH_MAX]);
 
@@ -119,17 +119,17 @@ bool setup_join(struct setup *s);
 int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_welcome,
                         char *ret_why);
 
-/* The time in the header Date of a response, since 1970. False: it has none. */
+/* Reads the Date header of a response as seconds since 1970. Returns false if there is none. */
 bool setup_read_date(const char *bytes, size_t n, int64_t *ret_time_s);
 
 /* setup_https.c */
 
-/* In rising order of how much it tells the operator. */
+/* Outcomes of a request, ordered from the least to the most informative for the operator. */
 enum setup_outcome {
     SETUP_UNREACHABLE, /* no connection */
     SETUP_NO_TLS,      /* the handshake failed */
     SETUP_OTHER_CA,    /* the server does not have the CA of the invitation */
-    SETUP_LOST,        /* from here on, the request may have arrived */
+    SETUP_LOST,        /* no response, but the request may have arrived */
     SETUP_RESPONDED,
 };
 

@@ -12,7 +12,7 @@
 #include "setup/setup_internal.h"
 
 enum {
-    PATIENCE_MS = 60000, /* while the cluster has no leader, or changes its members */
+    RETRY_FOR_MS = 60000, /* how long to retry while the cluster has no leader or changes members */
     PAUSE_MS = 250,
     REQUEST_BYTES_MAX = 8 << 10,
     DATE_BYTES = 29, /* Sun, 06 Nov 1994 08:49:37 GMT */
@@ -31,9 +31,17 @@ static const struct json_member body_members[] = {
     {"message", JSON_TEXT, offsetof(struct setup_body, message)},
 };
 
-enum { HAS_WELCOME = 15, HAS_MESSAGE = 16 };
+/* Bits of json_result.seen, in the order of body_members. */
+enum {
+    HAS_CA = 1 << 0,
+    HAS_CLUSTER_ID = 1 << 1,
+    HAS_JOIN = 1 << 2,
+    HAS_LIFETIME = 1 << 3,
+    HAS_MESSAGE = 1 << 4,
+    HAS_WELCOME = HAS_CA | HAS_CLUSTER_ID | HAS_JOIN | HAS_LIFETIME,
+};
 
-/* False: it is too long, or not printable ASCII. */
+/* Returns false and leaves `to` empty if the string is too long or not printable ASCII. */
 static bool copy_text(const struct json_text *text, char *to, size_t size)
 {
     size_t len = 0;
@@ -42,7 +50,10 @@ static bool copy_text(const struct json_text *text, char *to, size_t size)
     for (size_t i = 0; is_valid && i < len; i++) {
         is_valid = to[i] >= ' ' && to[i] <= '~';
     }
-    to[is_valid ? len : 0] = '\0';
+    if (!is_valid) {
+        len = 0;
+    }
+    to[len] = '\0';
     return is_valid;
 }
 
@@ -50,16 +61,29 @@ static bool read_welcome(const struct setup_body *body, struct setup_welcome *w)
 {
     char digits[2 * VAULT_VALUE_MAX + 1];
     uint8_t bytes[VAULT_VALUE_MAX];
+    size_t len;
 
     w->lifetime_s = body->lifetime_s;
-    return copy_text(&body->ca, digits, sizeof digits) && strlen(digits) % 2 == 0 &&
-           hex_parse(digits, strlen(digits) / 2, bytes) &&
-           ca_decode(bytes, strlen(digits) / 2, &w->ca) &&
-           copy_text(&body->cluster_id, w->cluster_id, sizeof w->cluster_id) &&
-           copy_text(&body->join, w->join, sizeof w->join) && w->join[0] != '\0';
+    if (!copy_text(&body->ca, digits, sizeof digits)) {
+        return false;
+    }
+    len = strlen(digits);
+    if (len % 2 != 0 || !hex_parse(digits, len / 2, bytes)) {
+        return false;
+    }
+    if (!ca_decode(bytes, len / 2, &w->ca)) {
+        return false;
+    }
+    if (!copy_text(&body->cluster_id, w->cluster_id, sizeof w->cluster_id)) {
+        return false;
+    }
+    if (!copy_text(&body->join, w->join, sizeof w->join)) {
+        return false;
+    }
+    return w->join[0] != '\0';
 }
 
-/* The request is of HTTP/1.0, so the body has no chunks. If it is cut, it is not JSON. */
+/* The request uses HTTP/1.0, so the body is not chunked. A truncated body is invalid JSON. */
 int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_welcome,
                         char *ret_why)
 {
@@ -72,9 +96,13 @@ int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_w
     uint64_t status = 0;
 
     if (end == NULL || (size_t)(end - bytes) < strlen(start) ||
-        memcmp(bytes, start, strlen("HTTP/1.")) != 0 ||
-        !decimal_parse(bytes + strlen("HTTP/1.x "), 3, &status) ||
-        json_read(end + 4, n - (size_t)(end + 4 - bytes), &schema, &body, &result) != ERR_OK) {
+        memcmp(bytes, start, strlen("HTTP/1.")) != 0) {
+        return 0;
+    }
+    if (!decimal_parse(bytes + strlen("HTTP/1.x "), 3, &status)) {
+        return 0;
+    }
+    if (json_read(end + 4, n - (size_t)(end + 4 - bytes), &schema, &body, &result) != ERR_OK) {
         return 0;
     }
     if (status == 200) {
@@ -85,9 +113,13 @@ int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_w
                        "the response lacks the CA or the address of a member: upgrade the cluster");
         return SETUP_UNUSABLE;
     }
-    return (result.seen & HAS_MESSAGE) != 0 && copy_text(&body.message, ret_why, SETUP_WHY_MAX)
-               ? (int)status
-               : 0;
+    if ((result.seen & HAS_MESSAGE) == 0) {
+        return 0;
+    }
+    if (!copy_text(&body.message, ret_why, SETUP_WHY_MAX)) {
+        return 0;
+    }
+    return (int)status;
 }
 
 bool setup_read_date(const char *bytes, size_t n, int64_t *ret_time_s)
@@ -128,7 +160,8 @@ static void put_request(const struct setup *s, const char *address, struct buf *
     buf_fini(&body);
 }
 
-/* With SETUP_RESPONDED, sets *ret_status. Sets `why` unless that is 200. */
+/* Sends the join request to one member. Sets *ret_status if the member responds, and `why`
+ * unless the status is 200. */
 static enum setup_outcome ask_member(struct setup *s, const char *address, int *ret_status)
 {
     struct buf request, response;
@@ -156,7 +189,7 @@ static enum setup_outcome ask_member(struct setup *s, const char *address, int *
     return outcome;
 }
 
-/* The most telling failure so far. */
+/* The most informative failure so far. */
 struct setup_failure {
     enum setup_outcome outcome;
     char why[SETUP_WHY_MAX];
@@ -180,7 +213,7 @@ static enum setup_round ask_members(struct setup *s, struct setup_failure *best)
         if (outcome == SETUP_RESPONDED && status < 500) {
             return ROUND_REFUSED;
         }
-        /* A join has several steps, so even a 503 may follow the one that adds the member. */
+        /* A join has several steps, so the member may have been added even after a 503. */
         if (outcome >= SETUP_LOST) {
             s->membership = SETUP_PERHAPS_ADDED;
             round = ROUND_BUSY;
@@ -195,7 +228,7 @@ static enum setup_round ask_members(struct setup *s, struct setup_failure *best)
 
 bool setup_join(struct setup *s)
 {
-    const uint64_t end_ms = clock_now_ms() + PATIENCE_MS;
+    const uint64_t end_ms = clock_now_ms() + RETRY_FOR_MS;
     struct setup_failure best = {.outcome = SETUP_UNREACHABLE};
     enum setup_round round = ask_members(s, &best);
 
