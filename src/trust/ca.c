@@ -25,19 +25,22 @@ _Static_assert(1 + 8 + 8 + 4 * (2 + CA_PEM_MAX) <= VAULT_VALUE_MAX, "a CA fits a
 
 static bool export_pair(const struct certify_identity *i, struct buf *key, struct buf *certificate)
 {
-    gnutls_datum_t a = {NULL, 0}, b = {NULL, 0};
-    const bool is_done = gnutls_x509_privkey_export2_pkcs8(i->key, GNUTLS_X509_FMT_PEM, NULL,
-                                                           GNUTLS_PKCS_PLAIN, &a) == 0 &&
-                         gnutls_x509_crt_export2(i->certificate, GNUTLS_X509_FMT_PEM, &b) == 0;
+    gnutls_datum_t key_pem = {NULL, 0}, certificate_pem = {NULL, 0};
+    int rv;
 
-    if (is_done) {
-        buf_put(key, a.data, a.size);
-        buf_put(certificate, b.data, b.size);
-        gnutls_memset(a.data, 0, a.size);
+    rv = gnutls_x509_privkey_export2_pkcs8(i->key, GNUTLS_X509_FMT_PEM, NULL, GNUTLS_PKCS_PLAIN,
+                                           &key_pem);
+    if (rv == 0) {
+        rv = gnutls_x509_crt_export2(i->certificate, GNUTLS_X509_FMT_PEM, &certificate_pem);
     }
-    gnutls_free(a.data);
-    gnutls_free(b.data);
-    return is_done && !key->overflow && !certificate->overflow;
+    if (rv == 0) {
+        buf_put(key, key_pem.data, key_pem.size);
+        buf_put(certificate, certificate_pem.data, certificate_pem.size);
+        gnutls_memset(key_pem.data, 0, key_pem.size);
+    }
+    gnutls_free(key_pem.data);
+    gnutls_free(certificate_pem.data);
+    return rv == 0 && !key->overflow && !certificate->overflow;
 }
 
 static gnutls_datum_t datum_of(const char *text)
@@ -51,10 +54,16 @@ static bool import_pair(const struct ca_pair *pair, struct certify_identity *ret
     const gnutls_datum_t key = datum_of(pair->key), certificate = datum_of(pair->certificate);
 
     *ret = (struct certify_identity){0};
-    return gnutls_x509_privkey_init(&ret->key) == 0 &&
-           gnutls_x509_crt_init(&ret->certificate) == 0 &&
-           gnutls_x509_privkey_import2(ret->key, &key, GNUTLS_X509_FMT_PEM, NULL, 0) == 0 &&
-           gnutls_x509_crt_import(ret->certificate, &certificate, GNUTLS_X509_FMT_PEM) == 0;
+    if (gnutls_x509_privkey_init(&ret->key) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_init(&ret->certificate) != 0) {
+        return false;
+    }
+    if (gnutls_x509_privkey_import2(ret->key, &key, GNUTLS_X509_FMT_PEM, NULL, 0) != 0) {
+        return false;
+    }
+    return gnutls_x509_crt_import(ret->certificate, &certificate, GNUTLS_X509_FMT_PEM) == 0;
 }
 
 uint64_t ca_generation(uint64_t step)
@@ -70,12 +79,17 @@ static void make_pair(const char *cluster, uint64_t step, struct ca_pair *ret_pa
     const struct certify_subject subject = {cluster, name, CERTIFY_NEVER_S};
     struct certify_identity made;
     struct buf key, certificate;
+    bool is_done;
 
     (void)snprintf(name, sizeof name, CERTIFY_CA_PREFIX "%" PRIu64, ca_generation(step));
     buf_init(&key, CA_PEM_MAX - 1);
     buf_init(&certificate, CA_PEM_MAX - 1);
-    CHECK(certify_init(&made, &subject) && certify_as_ca(&made) &&
-          export_pair(&made, &key, &certificate));
+    is_done = certify_init(&made, &subject);
+    CHECK(is_done);
+    is_done = certify_as_ca(&made);
+    CHECK(is_done);
+    is_done = export_pair(&made, &key, &certificate);
+    CHECK(is_done);
     *ret_pair = (struct ca_pair){.key = ""};
     memcpy(ret_pair->key, key.data, key.len);
     memcpy(ret_pair->certificate, certificate.data, certificate.len);
@@ -109,7 +123,7 @@ void ca_encode(const struct ca *ca, struct buf *out)
     buf_put_text(out, ca->other.certificate);
 }
 
-/* Whether there is a text, and it is ASCII. */
+/* Reads a PEM string. Returns false if it is empty, too long or not ASCII. */
 static bool take_pem(struct cursor *in, char ret_pem[CA_PEM_MAX])
 {
     const size_t len = cursor_u16(in);
@@ -127,17 +141,31 @@ bool ca_decode(const void *bytes, size_t n, struct ca *ret_ca)
 {
     struct cursor in;
     unsigned phase;
+    bool is_rotating;
 
     cursor_init(&in, bytes, n);
     phase = cursor_u8(&in);
     *ret_ca = (struct ca){.phase = (enum ca_phase)phase};
     ret_ca->step = cursor_u64(&in);
     ret_ca->switch_s = cursor_u64(&in);
-    return phase <= CA_SWITCHING && take_pem(&in, ret_ca->signer.key) &&
-           take_pem(&in, ret_ca->signer.certificate) &&
-           take_pem(&in, ret_ca->other.key) == (phase != CA_STEADY) &&
-           take_pem(&in, ret_ca->other.certificate) == (phase != CA_STEADY) && !in.bad &&
-           cursor_left(&in) == 0;
+    if (phase > CA_SWITCHING) {
+        return false;
+    }
+    if (!take_pem(&in, ret_ca->signer.key)) {
+        return false;
+    }
+    if (!take_pem(&in, ret_ca->signer.certificate)) {
+        return false;
+    }
+    /* The other CA must be present during a rotation, and absent otherwise. */
+    is_rotating = phase != CA_STEADY;
+    if (take_pem(&in, ret_ca->other.key) != is_rotating) {
+        return false;
+    }
+    if (take_pem(&in, ret_ca->other.certificate) != is_rotating) {
+        return false;
+    }
+    return !in.bad && cursor_left(&in) == 0;
 }
 
 bool ca_find(const struct vault *v, struct ca *ret_ca)
@@ -241,11 +269,13 @@ bool ca_get_cluster(const struct ca *ca, char ret_cluster[CERTIFY_CLUSTER_MAX])
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyz0123456789-";
     struct certify_identity signer;
-    const bool is_done =
-        import_pair(&ca->signer, &signer) && certify_get_cluster(signer.certificate, ret_cluster);
+    bool is_done = import_pair(&ca->signer, &signer);
 
+    if (is_done) {
+        is_done = certify_get_cluster(signer.certificate, ret_cluster);
+    }
     certify_fini(&signer);
-    /* It becomes a part of URIs and of a configuration. */
+    /* The name is used without escapes in URIs and in the configuration. */
     return is_done && ret_cluster[0] != '\0' && ret_cluster[strspn(ret_cluster, plain)] == '\0';
 }
 
@@ -259,9 +289,11 @@ bool ca_pin_of(gnutls_x509_crt_t certificate, uint8_t ret_pin[CA_PIN_BYTES])
 bool ca_get_pin(const struct ca *ca, uint8_t ret_pin[CA_PIN_BYTES])
 {
     struct certify_identity signer;
-    const bool is_done =
-        import_pair(&ca->signer, &signer) && ca_pin_of(signer.certificate, ret_pin);
+    bool is_done = import_pair(&ca->signer, &signer);
 
+    if (is_done) {
+        is_done = ca_pin_of(signer.certificate, ret_pin);
+    }
     certify_fini(&signer);
     return is_done;
 }
@@ -279,19 +311,43 @@ static bool add_hosts(gnutls_x509_crt_t certificate, const char *hosts)
     return is_done;
 }
 
-bool ca_issue(const struct ca *ca, const struct ca_replica *replica, struct buf *out)
+/* Makes a replica's key and signed certificate. The caller always frees both identities. */
+static bool issue_identity(const struct ca *ca, const struct ca_replica *replica,
+                           struct certify_identity *signer, struct certify_identity *made)
 {
     char cluster[CERTIFY_CLUSTER_MAX], name[NAME_BYTES_MAX];
     const struct certify_subject subject = {cluster, name, replica->now_s + replica->valid_s};
-    struct certify_identity signer = {0}, made = {0};
-    bool is_done;
 
     (void)snprintf(name, sizeof name, "replica %" PRIu64, replica->id);
-    is_done = ca_get_cluster(ca, cluster) && import_pair(&ca->signer, &signer) &&
-              certify_init(&made, &subject) && certify_as_server(made.certificate) &&
-              certify_add_replica(made.certificate, cluster, replica->id) &&
-              add_hosts(made.certificate, replica->hosts) &&
-              certify_sign(made.certificate, &signer) && export_pair(&made, out, out);
+    if (!ca_get_cluster(ca, cluster)) {
+        return false;
+    }
+    if (!import_pair(&ca->signer, signer)) {
+        return false;
+    }
+    if (!certify_init(made, &subject)) {
+        return false;
+    }
+    if (!certify_as_server(made->certificate)) {
+        return false;
+    }
+    if (!certify_add_replica(made->certificate, cluster, replica->id)) {
+        return false;
+    }
+    if (!add_hosts(made->certificate, replica->hosts)) {
+        return false;
+    }
+    return certify_sign(made->certificate, signer);
+}
+
+bool ca_issue(const struct ca *ca, const struct ca_replica *replica, struct buf *out)
+{
+    struct certify_identity signer = {0}, made = {0};
+    bool is_done = issue_identity(ca, replica, &signer, &made);
+
+    if (is_done) {
+        is_done = export_pair(&made, out, out);
+    }
     buf_put_string(out, ca->signer.certificate); /* a host that joins knows only its hash */
     certify_fini(&made);
     certify_fini(&signer);

@@ -2,8 +2,8 @@
  * ca.h - the certificate authority (CA) of a managed cluster, as the value of a record in the
  * vault.
  *
- * Every replica has its key, and signs its own certificate. A rotation has three steps; the next
- * one begins when every member has installed the last one (daemon/replica_duties.c):
+ * Every replica has the CA's key, and signs its own certificate. A rotation has three steps; each
+ * begins when every member has installed the previous one (daemon/replica_duties.c):
  *
  *     CA_STEADY     trusted: A       signs: A
  *     CA_TRUSTING   trusted: A, B    signs: A    lasts until `switch_s`, for the clients
@@ -39,7 +39,7 @@ struct ca_pair {
 struct ca {
     enum ca_phase phase;
     uint64_t step;     /* counts the changes of `phase`, from 1 */
-    uint64_t switch_s; /* CA_TRUSTING: the earliest end of it, since 1970; 0: no wait */
+    uint64_t switch_s; /* earliest end of CA_TRUSTING, in seconds since 1970; 0: no wait */
     struct ca_pair signer;
     struct ca_pair other; /* empty with CA_STEADY */
     uint64_t version;     /* of the record; not encoded */
@@ -55,12 +55,12 @@ void ca_encode(const struct ca *ca, struct buf *out);
 bool ca_decode(const void *bytes, size_t n, struct ca *ret_ca);
 /* False: the vault has no CA. */
 bool ca_find(const struct vault *v, struct ca *ret_ca);
-/* The command that stores `ca` instead of the version that it was read from. `value` is
- * overwritten, and the result points to it. */
+/* Returns the vault change that replaces version ca->version of the record with `ca`. The
+ * result points into `value`, which is overwritten. */
 struct vault_record ca_change(const struct ca *ca, struct buf *value);
 
-/* Begins a rotation, or replaces the new CA of one; not with CA_SWITCHING. False: the CA is
- * damaged. */
+/* Begins a rotation, or replaces the new CA of a running rotation. The phase must not be
+ * CA_SWITCHING. Returns false if the CA is damaged. */
 bool ca_rotate(struct ca *ca);
 /* Takes the next step of a rotation. */
 void ca_advance(struct ca *ca);
@@ -81,7 +81,7 @@ void ca_put_trusted(const struct ca *ca, struct buf *out);
 bool ca_get_cluster(const struct ca *ca, char ret_cluster[CERTIFY_CLUSTER_MAX]);
 /* The SHA-256 of the public key that signs. */
 bool ca_get_pin(const struct ca *ca, uint8_t ret_pin[CA_PIN_BYTES]);
-/* The same for any certificate. */
+/* The SHA-256 of the public key of any certificate. */
 bool ca_pin_of(gnutls_x509_crt_t certificate, uint8_t ret_pin[CA_PIN_BYTES]);
 
 struct ca_replica {

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 enum { BEGIN_S = 86400, SERIAL_BYTES = 16, KEY_ID_MAX = 32, URI_MAX = 128 };
 
@@ -17,17 +18,23 @@ bool certify_make_key(gnutls_x509_privkey_t key)
 bool certify_set_period(gnutls_x509_crt_t certificate, int64_t expires_s)
 {
     const int64_t latest_s = sizeof(time_t) < sizeof(int64_t) ? INT32_MAX : CERTIFY_NEVER_S;
-    const time_t end = (time_t)(expires_s < latest_s ? expires_s : latest_s);
+    const time_t end = (time_t)MIN(expires_s, latest_s);
     uint8_t serial[SERIAL_BYTES];
 
     if (gnutls_rnd(GNUTLS_RND_NONCE, serial, sizeof(serial)) != 0) {
         return false;
     }
     serial[0] = (serial[0] & 0x3f) | 0x40; /* a positive number of the full length */
-    return gnutls_x509_crt_set_version(certificate, 3) == 0 &&
-           gnutls_x509_crt_set_serial(certificate, serial, sizeof(serial)) == 0 &&
-           gnutls_x509_crt_set_activation_time(certificate, BEGIN_S) == 0 &&
-           gnutls_x509_crt_set_expiration_time(certificate, end) == 0;
+    if (gnutls_x509_crt_set_version(certificate, 3) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_serial(certificate, serial, sizeof(serial)) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_activation_time(certificate, BEGIN_S) != 0) {
+        return false;
+    }
+    return gnutls_x509_crt_set_expiration_time(certificate, end) == 0;
 }
 
 static bool set_name(gnutls_x509_crt_t certificate, const char *oid, const char *text)
@@ -38,11 +45,25 @@ static bool set_name(gnutls_x509_crt_t certificate, const char *oid, const char 
 bool certify_init(struct certify_identity *i, const struct certify_subject *subject)
 {
     *i = (struct certify_identity){0};
-    return gnutls_x509_privkey_init(&i->key) == 0 && gnutls_x509_crt_init(&i->certificate) == 0 &&
-           certify_make_key(i->key) && gnutls_x509_crt_set_key(i->certificate, i->key) == 0 &&
-           certify_set_period(i->certificate, subject->expires_s) &&
-           set_name(i->certificate, GNUTLS_OID_X520_ORGANIZATION_NAME, subject->cluster) &&
-           set_name(i->certificate, GNUTLS_OID_X520_COMMON_NAME, subject->name);
+    if (gnutls_x509_privkey_init(&i->key) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_init(&i->certificate) != 0) {
+        return false;
+    }
+    if (!certify_make_key(i->key)) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_key(i->certificate, i->key) != 0) {
+        return false;
+    }
+    if (!certify_set_period(i->certificate, subject->expires_s)) {
+        return false;
+    }
+    if (!set_name(i->certificate, GNUTLS_OID_X520_ORGANIZATION_NAME, subject->cluster)) {
+        return false;
+    }
+    return set_name(i->certificate, GNUTLS_OID_X520_COMMON_NAME, subject->name);
 }
 
 void certify_fini(struct certify_identity *i)
@@ -54,16 +75,24 @@ void certify_fini(struct certify_identity *i)
 
 bool certify_as_ca(const struct certify_identity *ca)
 {
-    return gnutls_x509_crt_set_basic_constraints(ca->certificate, 1, 0) == 0 &&
-           gnutls_x509_crt_set_key_usage(ca->certificate, GNUTLS_KEY_KEY_CERT_SIGN) == 0 &&
-           certify_sign(ca->certificate, ca);
+    if (gnutls_x509_crt_set_basic_constraints(ca->certificate, 1, 0) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_key_usage(ca->certificate, GNUTLS_KEY_KEY_CERT_SIGN) != 0) {
+        return false;
+    }
+    return certify_sign(ca->certificate, ca);
 }
 
 bool certify_as_server(gnutls_x509_crt_t certificate)
 {
-    return gnutls_x509_crt_set_basic_constraints(certificate, 0, -1) == 0 &&
-           gnutls_x509_crt_set_key_usage(certificate, GNUTLS_KEY_DIGITAL_SIGNATURE) == 0 &&
-           gnutls_x509_crt_set_key_purpose_oid(certificate, GNUTLS_KP_TLS_WWW_SERVER, 0) == 0;
+    if (gnutls_x509_crt_set_basic_constraints(certificate, 0, -1) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_key_usage(certificate, GNUTLS_KEY_DIGITAL_SIGNATURE) != 0) {
+        return false;
+    }
+    return gnutls_x509_crt_set_key_purpose_oid(certificate, GNUTLS_KP_TLS_WWW_SERVER, 0) == 0;
 }
 
 static bool add_name(gnutls_x509_crt_t certificate, gnutls_x509_subject_alt_name_t type,
@@ -93,9 +122,13 @@ bool certify_add_replica(gnutls_x509_crt_t certificate, const char *cluster, uin
     const int len =
         snprintf(uri, sizeof(uri), "spiffe://callsign/%s/replica/%" PRIu64, cluster, id);
 
-    return (size_t)len < sizeof(uri) &&
-           gnutls_x509_crt_set_key_purpose_oid(certificate, GNUTLS_KP_TLS_WWW_CLIENT, 0) == 0 &&
-           add_name(certificate, GNUTLS_SAN_URI, uri, (size_t)len);
+    if ((size_t)len >= sizeof(uri)) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_key_purpose_oid(certificate, GNUTLS_KP_TLS_WWW_CLIENT, 0) != 0) {
+        return false;
+    }
+    return add_name(certificate, GNUTLS_SAN_URI, uri, (size_t)len);
 }
 
 /* Strict clients, such as those of Python 3.13, require the key identifiers. */
@@ -104,11 +137,19 @@ bool certify_sign(gnutls_x509_crt_t certificate, const struct certify_identity *
     uint8_t own[KEY_ID_MAX], issuer[KEY_ID_MAX];
     size_t own_size = sizeof(own), issuer_size = sizeof(issuer);
 
-    return gnutls_x509_crt_get_key_id(certificate, 0, own, &own_size) == 0 &&
-           gnutls_x509_crt_get_key_id(ca->certificate, 0, issuer, &issuer_size) == 0 &&
-           gnutls_x509_crt_set_subject_key_id(certificate, own, own_size) == 0 &&
-           gnutls_x509_crt_set_authority_key_id(certificate, issuer, issuer_size) == 0 &&
-           gnutls_x509_crt_sign2(certificate, ca->certificate, ca->key, GNUTLS_DIG_SHA256, 0) == 0;
+    if (gnutls_x509_crt_get_key_id(certificate, 0, own, &own_size) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_get_key_id(ca->certificate, 0, issuer, &issuer_size) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_subject_key_id(certificate, own, own_size) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_authority_key_id(certificate, issuer, issuer_size) != 0) {
+        return false;
+    }
+    return gnutls_x509_crt_sign2(certificate, ca->certificate, ca->key, GNUTLS_DIG_SHA256, 0) == 0;
 }
 
 bool certify_get_cluster(gnutls_x509_crt_t certificate, char ret_cluster[CERTIFY_CLUSTER_MAX])

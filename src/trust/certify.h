@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* All zero, or what certify_init() has left. */
+/* A key and its certificate. Either all zero or initialised by certify_init(). */
 struct certify_identity {
     gnutls_x509_privkey_t key;
     gnutls_x509_crt_t certificate;
@@ -49,11 +49,11 @@ bool certify_add_host(gnutls_x509_crt_t certificate, const char *host);
 bool certify_add_replica(gnutls_x509_crt_t certificate, const char *cluster, uint64_t id);
 bool certify_sign(gnutls_x509_crt_t certificate, const struct certify_identity *ca);
 
-/* The common name of a managed cluster's CA is this, and a number that rises with each new one. */
+/* The common name of a managed cluster's CA is this prefix followed by the CA's generation. */
 #define CERTIFY_CA_PREFIX "callsign CA "
 
-/* Begins the first line of a client's file of CAs, if that names the file of a replica on the same
- * host. Programs that read PEM skip the line. */
+/* A client's CA file may start with this prefix and the path of a local replica's CA file.
+ * Programs that read PEM skip that line. */
 #define CERTIFY_SOURCE_PREFIX "# callsign copies new CAs from "
 
 enum { CERTIFY_CLUSTER_MAX = 65 }; /* bytes with NUL */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 
@@ -9,7 +10,10 @@ static int compare_bases(const void *a, const void *b)
 {
     const int64_t first = *(const int64_t *)a, second = *(const int64_t *)b;
 
-    return (first > second) - (first < second);
+    if (first == second) {
+        return 0;
+    }
+    return first < second ? -1 : 1;
 }
 
 static int64_t find_median(const struct clocks_readings *readings)
@@ -61,7 +65,7 @@ uint64_t clocks_time_s(const struct clocks *c, uint64_t now_ms)
 {
     const int64_t time_ms = (int64_t)now_ms + c->base_ms;
 
-    return time_ms > 0 ? (uint64_t)time_ms / 1000 : 0;
+    return (uint64_t)MAX(time_ms, 0) / 1000;
 }
 
 bool clocks_is_settled(const struct clocks *c, uint64_t now_ms)

@@ -24,7 +24,7 @@
 enum {
     CLOCKS_MAX = 16,
     CLOCKS_AGREE_MS = 5 * 60 * 1000, /* a larger step of the time is a jump */
-    CLOCKS_SETTLE_S = 86400,         /* a time that has run this long since a jump is believed */
+    CLOCKS_SETTLE_S = 86400,         /* the time is trusted again this long after a jump */
 };
 
 /* All zero at first. */
@@ -40,11 +40,11 @@ struct clocks_readings {
     int64_t own_ms; /* of this replica; it is also in `bases_ms` if this replica votes */
     int64_t bases_ms[CLOCKS_MAX];
     unsigned count;  /* of `bases_ms` */
-    unsigned voters; /* also those whose clock is not known */
+    unsigned voters; /* all voters, including those whose clock is unknown */
 };
 
-/* Sets the time to the median. Of two clocks in the middle it takes the one that is nearer to this
- * replica's, and without any clock this replica's. */
+/* Sets the time to the median of the readings. With an even count, it takes the middle reading
+ * that is closer to the local clock. Without readings, it takes the local clock. */
 void clocks_update(struct clocks *c, const struct clocks_readings *readings, uint64_t now_ms);
 
 /* The time in seconds since 1970. */

@@ -18,10 +18,35 @@ enum { VERSION = 1, CRC_BYTES = 4 };
 
 /* --- The text ---------------------------------------------------------------------- */
 
+static char to_url_digit(char c)
+{
+    switch (c) {
+    case '+':
+        return '-';
+    case '/':
+        return '_';
+    default:
+        return c;
+    }
+}
+
+static char from_url_digit(char c)
+{
+    switch (c) {
+    case '-':
+        return '+';
+    case '_':
+        return '/';
+    default:
+        return c;
+    }
+}
+
 void invitation_format(const struct invitation *i, struct buf *out)
 {
     gnutls_datum_t text;
     struct buf bytes;
+    int rv;
 
     buf_init(&bytes, INVITATION_TEXT_MAX);
     buf_put_u8(&bytes, VERSION);
@@ -32,12 +57,11 @@ void invitation_format(const struct invitation *i, struct buf *out)
         buf_put_text(&bytes, i->addresses[n]);
     }
     buf_put_u32(&bytes, crc32c(0, bytes.data, bytes.len));
-    CHECK(gnutls_base64_encode2(&(gnutls_datum_t){bytes.data, (unsigned)bytes.len}, &text) == 0);
+    rv = gnutls_base64_encode2(&(gnutls_datum_t){bytes.data, (unsigned)bytes.len}, &text);
+    CHECK(rv == 0);
     buf_put_string(out, INVITATION_PREFIX);
     for (unsigned n = 0; n < text.size && text.data[n] != '='; n++) {
-        const char c = (char)text.data[n];
-
-        buf_put_char(out, (char)(c == '+' ? '-' : c == '/' ? '_' : c));
+        buf_put_char(out, to_url_digit((char)text.data[n]));
     }
     gnutls_free(text.data);
     buf_fini(&bytes);
@@ -60,22 +84,30 @@ static bool take_address(struct cursor *in, char ret_address[ADDRESS_TEXT_MAX])
 static bool read_bytes(const uint8_t *bytes, size_t n, struct invitation *i)
 {
     struct cursor in;
-    bool is_valid;
 
     if (n <= CRC_BYTES) {
         return false;
     }
     cursor_init(&in, bytes + n - CRC_BYTES, CRC_BYTES);
-    is_valid = cursor_u32(&in) == crc32c(0, bytes, n - CRC_BYTES);
+    if (cursor_u32(&in) != crc32c(0, bytes, n - CRC_BYTES)) {
+        return false;
+    }
     cursor_init(&in, bytes, n - CRC_BYTES);
-    is_valid = is_valid && cursor_u8(&in) == VERSION;
+    if (cursor_u8(&in) != VERSION) {
+        return false;
+    }
     i->id = cursor_u64(&in);
     codec_array(codec_reader(&in), i->secret, sizeof i->secret);
     codec_array(codec_reader(&in), i->pin, sizeof i->pin);
-    for (i->count = 0; is_valid && cursor_left(&in) > 0; i->count++) {
-        is_valid = i->count < INVITATION_ADDRESSES_MAX && take_address(&in, i->addresses[i->count]);
+    for (i->count = 0; cursor_left(&in) > 0; i->count++) {
+        if (i->count >= INVITATION_ADDRESSES_MAX) {
+            return false;
+        }
+        if (!take_address(&in, i->addresses[i->count])) {
+            return false;
+        }
     }
-    return is_valid && !in.bad && i->count > 0 && i->id > 0 && i->id <= INT64_MAX;
+    return !in.bad && i->count > 0 && i->id > 0 && i->id <= INT64_MAX;
 }
 
 bool invitation_parse(const char *text, struct invitation *ret_invitation)
@@ -92,7 +124,7 @@ bool invitation_parse(const char *text, struct invitation *ret_invitation)
         return false;
     }
     for (const char *at = text + strlen(INVITATION_PREFIX); *at != '\0'; at++) {
-        padded[len++] = (unsigned char)(*at == '-' ? '+' : *at == '_' ? '/' : *at);
+        padded[len++] = (unsigned char)from_url_digit(*at);
     }
     while (len % 4 != 0) {
         padded[len++] = '=';

@@ -6,8 +6,8 @@
  *
  * The first host that shows the secret takes the invitation, and is recognised by a random number
  * of its own if it has to ask again. It is admitted when it is a member, and gets the CA only then.
- * An invitation ends when it expires or is revoked, with the token that made it, and when the CA
- * changes (http/api/invitations.h).
+ * An invitation becomes invalid when it expires or is revoked, when the token that made it is
+ * no longer valid, and when the CA changes (http/api/invitations.h).
  *
  * Threads: pure functions. Memory: that of the caller.
  */
@@ -57,10 +57,10 @@ struct invitation_record {
     enum invitation_state state;
     uint64_t replaces;                       /* the member to remove first; 0: none */
     uint8_t secret[INVITATION_SECRET_BYTES]; /* its SHA-256 */
-    uint8_t host[INVITATION_SECRET_BYTES];   /* SHA-256 of the number of the host that took it */
+    uint8_t host[INVITATION_SECRET_BYTES];   /* SHA-256 of the joining host's random number */
     enum invitation_author author;
     uint8_t token[INVITATION_SECRET_BYTES]; /* with an author: the hash of its token */
-    uint64_t ca_step;                       /* with an author: of the CA when it was made */
+    uint64_t ca_step;                       /* with an author: the CA's step at creation */
 };
 
 void invitation_encode(const struct invitation_record *record, struct buf *out);

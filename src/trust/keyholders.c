@@ -18,7 +18,7 @@ static bool is_member(const struct keyholders *k, uint64_t id)
     return false;
 }
 
-/* 0: the record has none. */
+/* Returns the CA step at which the replica left the cluster, or 0 if the record has none. */
 static uint64_t left_step(const struct vault_record *record)
 {
     struct cursor in;
@@ -37,7 +37,7 @@ static bool has_newest_key(const struct keyholders *k, const struct vault_record
     return left == 0 || ca_generation(left) >= ca_generation(k->ca->step);
 }
 
-/* By invariant 2, each record that exists during a rotation is of a holder of the old key. */
+/* During a rotation, every replica with a record holds the old key (invariant 2). */
 static bool has_trusted_key(const struct keyholders *k, const struct vault_record *record)
 {
     return k->ca->phase != CA_STEADY || has_newest_key(k, record);
