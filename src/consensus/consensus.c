@@ -72,8 +72,12 @@ enum err consensus_init(struct consensus *c, const struct consensus_config *conf
     raftio_address(config->id, address);
     rv = raft_init(&c->raft, &c->raftio.io, &c->timed_fsm, config->id, address);
     if (rv != 0) {
-        snprintf(errmsg, errmsg_len, "%s",
-                 c->raft.errmsg[0] != '\0' ? c->raft.errmsg : raft_strerror(rv));
+        const char *why = c->raft.errmsg;
+
+        if (why[0] == '\0') {
+            why = raft_strerror(rv);
+        }
+        snprintf(errmsg, errmsg_len, "%s", why);
         consensus_fini(c);
         return ERR_STORAGE;
     }
@@ -111,13 +115,13 @@ static void on_closed(struct raft *raft)
 void consensus_close(struct consensus *c, void (*closed)(void *data))
 {
     struct list queue;
-    struct list *link;
 
     c->closing = true;
     c->closed = closed;
     list_init(&queue);
     consensus_take_queue(c, &queue);
-    while ((link = list_pop_front(&queue)) != NULL) {
+    while (!list_empty(&queue)) {
+        struct list *link = list_pop_front(&queue);
         struct proposal *p = LIST_ENTRY(link, struct proposal, link);
 
         p->done(p, ERR_SHUTTING_DOWN, NULL);
@@ -184,15 +188,16 @@ void consensus_take_queue(struct consensus *c, struct list *ret_queue)
 void consensus_bound_log(struct consensus *c)
 {
     const struct consensus_config *k = &c->config;
+    unsigned threshold = k->snapshot_threshold;
 
-    /* A snapshot under way ends with the trailing that it began with. */
+    /* The number of trailing entries must not change while a snapshot is being taken. */
     if (c->raft.snapshot.pending.term != 0) {
         return;
     }
-    raft_set_snapshot_threshold(
-        &c->raft, logbound_is_due(&c->log_bound, c->raftio.snapshot_index, c->fsm.snapshot_bytes)
-                      ? 1
-                      : k->snapshot_threshold);
+    if (logbound_is_due(&c->log_bound, c->raftio.snapshot_index, c->fsm.snapshot_bytes)) {
+        threshold = 1;
+    }
+    raft_set_snapshot_threshold(&c->raft, threshold);
     raft_set_snapshot_trailing(&c->raft, logbound_trailing(&c->log_bound, k->snapshot_trailing));
 }
 
@@ -359,5 +364,8 @@ bool consensus_is_voter(const struct consensus *c, uint64_t id)
 
 uint64_t consensus_match_index(const struct consensus *c, uint64_t id)
 {
-    return c->started ? guard_match_index(&c->raft, id) : 0;
+    if (!c->started) {
+        return 0;
+    }
+    return guard_match_index(&c->raft, id);
 }

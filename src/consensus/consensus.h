@@ -2,14 +2,14 @@
  * consensus.h - the only user of libraft: proposes batches of writes, applies
  * log entries, and tells which replica leads.
  *
- * Proposals are collected, and once per loop turn they become one log entry.
+ * Proposals are collected, and once per loop iteration they become one log entry.
  * While an entry is in flight the next batch fills: batches grow with the load,
  * and an idle system does not wait. If commits are slow, several entries are in flight.
  *
  * Invariants
  *   1. The entries in flight are bounded as window.h says, and end in their order.
  *   2. A proposal is refused with an error of class DEFINITE only if none of its
- *      bytes were given to raft_apply. After that its outcome is a verdict or
+ *      bytes were given to raft_apply. After that its outcome is a command result or
  *      ERR_OUTCOME_UNKNOWN.
  *   3. Functions of libraft that add to the log, or transfer leadership, are called
  *      only from consensus_flush, consensus_transfer, the changes of the
@@ -44,7 +44,7 @@ struct net;
 enum {
     CONSENSUS_QUEUE_MAX = 65536, /* proposals that wait for a batch */
     CONSENSUS_MEMBERS_MAX = 15,
-    CONSENSUS_ADDRESS_MAX = 520, /* bytes with NUL of what the configuration says of one */
+    CONSENSUS_ADDRESS_MAX = 520, /* bytes of a member's address in the configuration, with NUL */
 };
 
 struct consensus_config {
@@ -53,8 +53,8 @@ struct consensus_config {
     unsigned heartbeat_ms;        /* also libraft's tick */
     unsigned snapshot_threshold;  /* log entries between snapshots */
     unsigned snapshot_trailing;   /* log entries kept before a snapshot */
-    uint64_t log_bytes_max;       /* fewer if their size exceeds this (logbound.h) */
-    uint64_t names_bytes_max;     /* at most REGISTRY_ENTRIES_BYTES_MAX; 0: the same as that */
+    uint64_t log_bytes_max;       /* limits both numbers by the size of the entries (logbound.h) */
+    uint64_t names_bytes_max;     /* at most REGISTRY_ENTRIES_BYTES_MAX; 0 means that maximum */
     bool require_leases;          /* names are registered only for nodes with a lease */
     uint8_t hash_key[16];
 };
@@ -145,7 +145,7 @@ struct consensus_env {
     void *data;
 };
 
-/* ERR_STORAGE with a reason in errmsg; consensus_close must not be called then. */
+/* On failure, returns ERR_STORAGE with a reason in errmsg. Do not call consensus_close then. */
 enum err consensus_init(struct consensus *c, const struct consensus_config *config,
                         const struct consensus_env *env, char *errmsg, size_t errmsg_len);
 
@@ -174,12 +174,12 @@ enum err consensus_propose(struct consensus *c, struct proposal *p);
  * submitted. False: its outcome is unknown. */
 bool consensus_take_back(struct consensus *c, struct proposal *p);
 
-/* Completes sends and checks the state of libraft. Called first in each loop turn. */
+/* Completes sends and checks the state of libraft. Called first in each loop iteration. */
 void consensus_observe(struct consensus *c);
 /* Sets when libraft takes its next snapshot and how many entries before it are kept: libraft counts
- * entries, callsign also counts their bytes (logbound.h). Once per loop turn. */
+ * entries, callsign also counts their bytes (logbound.h). Once per loop iteration. */
 void consensus_bound_log(struct consensus *c);
-/* Submits the next batch if possible. Called last in each loop turn. True: call it again in a
+/* Submits the next batch if possible. Called last in each loop iteration. True: call it again in a
  * millisecond, even if nothing happens. */
 bool consensus_flush(struct consensus *c);
 /* When this replica no longer leads: moves the proposals that were never
@@ -190,8 +190,8 @@ void consensus_take_queue(struct consensus *c, struct list *ret_queue);
  * lead, or no replica can take over. */
 enum err consensus_transfer(struct consensus *c, uint64_t to);
 
-/* The connection from `id` was lost; the cluster is new. Both may bring an election forward
- * (raftio_election.h). */
+/* These report that the connection from `id` was lost, and that the cluster was just
+ * bootstrapped. Both may start an election early (raftio_election.h). */
 void consensus_on_link_lost(struct consensus *c, uint64_t id);
 void consensus_on_founded(struct consensus *c);
 
@@ -222,7 +222,7 @@ uint64_t consensus_applied_index(const struct consensus *c);
 uint64_t consensus_last_term(const struct consensus *c);
 uint64_t consensus_last_index(const struct consensus *c);
 uint64_t consensus_stored_index(const struct consensus *c);
-/* Its term; 0: there is no such entry, or its term is unknown during a truncation. */
+/* Term of the last stored entry; 0: there is none, or its term is unknown during a truncation. */
 uint64_t consensus_stored_term(const struct consensus *c);
 /* Index of the last entry in the newest snapshot on disk; 0: there is none. */
 uint64_t consensus_snapshot_index(const struct consensus *c);
@@ -237,8 +237,8 @@ uint64_t consensus_committed_configuration_index(const struct consensus *c);
 void consensus_get_members(const struct consensus *c, struct member_set *ret_set);
 void consensus_get_committed_members(const struct consensus *c, struct member_set *ret_set);
 
-/* Encodes one of the two for another replica, and decodes one that another replica sent.
- * ERR_MALFORMED, also if there are too many members. */
+/* These encode the newest or the committed configuration for another replica, and decode a
+ * received one. Decoding returns ERR_MALFORMED if it is invalid or has too many members. */
 void consensus_put_configuration(const struct consensus *c, bool committed, struct buf *out);
 enum err consensus_take_configuration(struct cursor *from, struct member_set *ret_set);
 

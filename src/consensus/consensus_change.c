@@ -1,5 +1,5 @@
 /* Changes of the configuration, and reading it. libraft reports the end of a change from inside its
- * own code, so the callback only stores the result. members.c reads it in the next turn. */
+ * own code, so the callback only stores the result. members.c reads it in the next iteration. */
 #include <stdio.h>
 #include <string.h>
 
@@ -27,8 +27,10 @@ uint64_t consensus_configuration_index(const struct consensus *c)
 {
     const struct raft *r = &c->raft;
 
-    return r->configuration_uncommitted_index != 0 ? r->configuration_uncommitted_index
-                                                   : r->configuration_index;
+    if (r->configuration_uncommitted_index != 0) {
+        return r->configuration_uncommitted_index;
+    }
+    return r->configuration_index;
 }
 
 uint64_t consensus_stored_term(const struct consensus *c)
@@ -53,12 +55,18 @@ void consensus_get_committed_members(const struct consensus *c, struct member_se
 
 void consensus_put_configuration(const struct consensus *c, bool committed, struct buf *out)
 {
+    const struct raft_configuration *conf = &c->raft.configuration;
+    uint64_t index = consensus_configuration_index(c);
     struct raft_buffer encoded;
+    int rv;
 
-    CHECK(raft_configuration_encode(committed ? &c->raftio.guard.committed : &c->raft.configuration,
-                                    &encoded) == 0);
-    buf_put_u64(out, committed ? consensus_committed_configuration_index(c)
-                               : consensus_configuration_index(c));
+    if (committed) {
+        conf = &c->raftio.guard.committed;
+        index = consensus_committed_configuration_index(c);
+    }
+    rv = raft_configuration_encode(conf, &encoded);
+    CHECK(rv == 0);
+    buf_put_u64(out, index);
     buf_put_u32(out, (uint32_t)encoded.len);
     buf_put(out, encoded.base, encoded.len);
     raft_free(encoded.base);
@@ -129,14 +137,16 @@ static void on_changed(struct raft_change *req, int status)
     c->changing = false;
     if (status == 0) {
         c->change_end = ERR_OK;
-    } else {
+    } else if (status == RAFT_NOCONNECTION) {
         /* The promotion was abandoned before it was logged. */
-        c->change_end = status == RAFT_NOCONNECTION ? ERR_AGAIN : ERR_OUTCOME_UNKNOWN;
+        c->change_end = ERR_AGAIN;
+    } else {
+        c->change_end = ERR_OUTCOME_UNKNOWN;
     }
 }
 
-/* R10 was checked before. What remains are errors of libraft itself. */
-static enum err begin(struct consensus *c, int rv)
+/* Translates libraft's result of starting a change. reserve_change() has already checked R10. */
+static enum err note_change_result(struct consensus *c, int rv)
 {
     if (rv == 0) {
         c->stats.changes++;
@@ -151,12 +161,14 @@ static enum err begin(struct consensus *c, int rv)
     return ERR_STORAGE;
 }
 
-static bool take(struct consensus *c)
+static bool reserve_change(struct consensus *c)
 {
     struct guard *g = &c->raftio.guard;
 
     if (!consensus_may_change(c)) {
-        g->hits[10] += consensus_leads(c) && !guard_may_change_configuration(g);
+        if (consensus_leads(c) && !guard_may_change_configuration(g)) {
+            g->hits[10]++;
+        }
         return false;
     }
     c->change.data = c;
@@ -166,33 +178,40 @@ static bool take(struct consensus *c)
 
 enum err consensus_add(struct consensus *c, uint64_t id, const char *address)
 {
-    if (!take(c)) {
+    int rv;
+
+    if (!reserve_change(c)) {
         return ERR_AGAIN;
     }
-    return begin(c, raft_add(&c->raft, &c->change, id, address, on_changed));
+    rv = raft_add(&c->raft, &c->change, id, address, on_changed);
+    return note_change_result(c, rv);
 }
 
 enum err consensus_promote(struct consensus *c, uint64_t id)
 {
     unsigned at = guard_server_at(&c->raft, id);
-    int role;
+    int role, next_role, rv;
 
-    if (!take(c)) {
+    if (!reserve_change(c)) {
         return ERR_AGAIN;
     }
     CHECK(at < consensus_members(c));
     (void)consensus_member(c, at, &role);
-    return begin(c, raft_assign(&c->raft, &c->change, id,
-                                role == RAFT_SPARE ? RAFT_STANDBY : RAFT_VOTER, on_changed));
+    next_role = role == RAFT_SPARE ? RAFT_STANDBY : RAFT_VOTER;
+    rv = raft_assign(&c->raft, &c->change, id, next_role, on_changed);
+    return note_change_result(c, rv);
 }
 
 enum err consensus_remove(struct consensus *c, uint64_t id)
 {
+    int rv;
+
     CHECK(id != c->config.id); /* a leader transfers leadership before it is removed */
-    if (!take(c)) {
+    if (!reserve_change(c)) {
         return ERR_AGAIN;
     }
-    return begin(c, raft_remove(&c->raft, &c->change, id, on_changed));
+    rv = raft_remove(&c->raft, &c->change, id, on_changed);
+    return note_change_result(c, rv);
 }
 
 /* --- Bootstrap and recovery ------------------------------------------------------------- */
@@ -203,7 +222,7 @@ typedef int (*write_configuration_fn)(struct raft *r, const struct raft_configur
 static const char *write_voters(struct consensus *c, const uint64_t *ids, unsigned count,
                                 write_configuration_fn write)
 {
-    const char *why = c->raftio.io.errmsg; /* libraft does not pass it on */
+    const char *why = c->raftio.io.errmsg; /* libraft does not copy the disk's message */
     struct raft_configuration conf;
     char address[RAFTIO_ADDRESS_MAX];
     int rv = 0;
@@ -220,7 +239,10 @@ static const char *write_voters(struct consensus *c, const uint64_t *ids, unsign
     if (rv == 0) {
         return NULL;
     }
-    return why[0] != '\0' ? why : raft_strerror(rv);
+    if (why[0] != '\0') {
+        return why;
+    }
+    return raft_strerror(rv);
 }
 
 static enum err report(const char *why, char *errmsg, size_t errmsg_len)

@@ -66,9 +66,11 @@ static bool add_command(struct consensus *c, struct consensus_flight *f,
 {
     buf_reset(&c->encoded);
     command_encode(command, &c->encoded);
-    if (!command_batch_fits(batch, c->encoded.len) ||
-        (c->window.count > 0 &&
-         !window_fits(&c->window, f->count + 1, batch->out->len + c->encoded.len))) {
+    if (!command_batch_fits(batch, c->encoded.len)) {
+        return false;
+    }
+    if (c->window.count > 0 &&
+        !window_fits(&c->window, f->count + 1, batch->out->len + c->encoded.len)) {
         return false;
     }
     command_batch_add(batch, c->encoded.data, c->encoded.len);
@@ -76,20 +78,21 @@ static bool add_command(struct consensus *c, struct consensus_flight *f,
     return true;
 }
 
-/* The first command of an entry has the time for the history. `room` has space for a copy. */
+/* Adds the wall-clock time, which the history takes from the first command of each entry.
+ * Returns `copy`, or `command` unchanged if the cluster lacks that feature. */
 static const struct command *add_time(const struct consensus *c, const struct command *command,
-                                      struct command *room)
+                                      struct command *copy)
 {
     if (!registry_has(c->fsm.registry, FEATURE_AUTHORS)) {
         return command;
     }
-    *room = *command;
-    if ((room->flags & COMMAND_AUTHORED) == 0) {
-        room->flags |= COMMAND_AUTHORED;
-        room->author = (struct command_author){.name_len = 0};
+    *copy = *command;
+    if ((copy->flags & COMMAND_AUTHORED) == 0) {
+        copy->flags |= COMMAND_AUTHORED;
+        copy->author = (struct command_author){.name_len = 0};
     }
-    room->author.time_ms = c->wall_ms(c->data);
-    return room;
+    copy->author.time_ms = c->wall_ms(c->data);
+    return copy;
 }
 
 /* Encodes as many waiting proposals as one entry takes and binds them to `f`. */
@@ -104,15 +107,21 @@ static void fill(struct consensus *c, struct consensus_flight *f, struct raft_bu
     f->count = 0;
     while (!list_empty(&c->queue)) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
-        struct command mark, room, timed;
-        const struct command *command =
-            p->forwarded ? p->command : registry_writable(c->fsm.registry, p->command, &room);
+        struct command mark, writable, timed;
+        const struct command *command = p->command;
 
+        if (!p->forwarded) {
+            command = registry_writable(c->fsm.registry, command, &writable);
+        }
         if (f->count == 0) {
             command = add_time(c, command, &timed);
         }
-        /* A mark precedes the first write of the entry, so it always fits. */
-        CHECK(!consensus_mark_due(c, p->command, &mark) || add_command(c, f, &batch, &mark));
+        if (consensus_mark_due(c, p->command, &mark)) {
+            const bool is_added = add_command(c, f, &batch, &mark);
+
+            /* A history mark precedes the first write of the entry, so it always fits. */
+            CHECK(is_added);
+        }
         if (!add_command(c, f, &batch, command)) {
             break;
         }
@@ -132,7 +141,7 @@ static void fill(struct consensus *c, struct consensus_flight *f, struct raft_bu
 
 /* libraft refused the entry, so nothing happened. Puts the proposals back at the head of the queue,
  * in their order. */
-static void unfill(struct consensus *c, struct consensus_flight *f)
+static void requeue_proposals(struct consensus *c, struct consensus_flight *f)
 {
     struct list back;
 
@@ -171,7 +180,7 @@ static bool submit(struct consensus *c)
     rv = raft_apply(&c->raft, &f->apply, &entry, 1, on_applied);
     if (rv != 0) {
         raft_free(entry.base);
-        unfill(c, f);
+        requeue_proposals(c, f);
         if (rv != RAFT_NOTLEADER) {
             /* libraft keeps a pointer to the request that failed. */
             c->fatal(c->data, ERR_STORAGE, raft_strerror(rv));
@@ -184,10 +193,10 @@ static bool submit(struct consensus *c)
     return true;
 }
 
-/* Whether an entry may be submitted before the earlier ones are applied. What goes into it is
- * decided from the applied state. So that state must have everything from earlier terms, and it
- * must have marks, which do not depend on a LEVEL command in flight then. Later levels only permit
- * more, and the entry does not use them yet. */
+/* Whether an entry may be submitted before the earlier ones are applied. Its contents depend on
+ * the applied state, so that state must include all entries of earlier terms. It must also have
+ * FEATURE_MARKS, so that history marks do not depend on a LEVEL command in flight. A higher
+ * level in flight is harmless: it only permits features that the entry does not use yet. */
 static bool may_follow(const struct consensus *c)
 {
     return !c->draining_window && consensus_leads_for_sure(c) &&
@@ -202,15 +211,21 @@ bool consensus_flush(struct consensus *c)
             c->draining_window = false;
             consensus_quota_refuse(c);
         } else {
-            const enum window_state state =
-                may_follow(c) ? window_state(&c->window, now(c)) : WINDOW_CLOSED;
+            enum window_state state;
 
+            if (!may_follow(c)) {
+                return false;
+            }
+            state = window_state(&c->window, now(c));
             if (state != WINDOW_OPEN) {
                 return state == WINDOW_SOON;
             }
             c->draining_window = consensus_quota_would_refuse(c);
         }
-        if (list_empty(&c->queue) || c->draining_window || !submit(c)) {
+        if (list_empty(&c->queue) || c->draining_window) {
+            break;
+        }
+        if (!submit(c)) {
             break;
         }
     }

@@ -8,7 +8,7 @@
 #ifndef CALLSIGN_CONSENSUS_HEAP_H
 #define CALLSIGN_CONSENSUS_HEAP_H
 
-/* For the whole process; before the first raft_init(). */
+/* Installs the allocator for the whole process. Call it before the first raft_init(). */
 void consensus_heap_set(void);
 
 #endif

@@ -1,5 +1,7 @@
 #include "consensus/consensus_mark.h"
 
+#include <sys/param.h>
+
 #include "command.h"
 #include "consensus/consensus.h"
 #include "feature.h"
@@ -16,13 +18,13 @@ bool consensus_mark_settled(const struct consensus *c)
 }
 
 /* A different mark for each replica, process start and term. */
-static uint64_t draw(const struct consensus *c)
+static uint64_t derive_mark(const struct consensus *c)
 {
     const uint64_t words[] = {c->config.id, c->life, c->raft.current_term};
     static const uint8_t key[16] = "callsign marks";
     uint64_t mark = siphash_1_3(key, words, sizeof words / sizeof words[0], "", 0);
 
-    return mark != 0 ? mark : 1;
+    return MAX(mark, 1);
 }
 
 bool consensus_mark_due(struct consensus *c, const struct command *next, struct command *ret_mark)
@@ -41,6 +43,6 @@ bool consensus_mark_due(struct consensus *c, const struct command *next, struct 
         return false;
     }
     c->marked_term = term;
-    *ret_mark = (struct command){.op = COMMAND_MARK, .origin.mark = draw(c)};
+    *ret_mark = (struct command){.op = COMMAND_MARK, .origin.mark = derive_mark(c)};
     return true;
 }

@@ -17,8 +17,8 @@
 struct command;
 struct consensus;
 
-/* Whether this leader knows if its log has marks. It does after applying the barrier of its term at
- * the latest. */
+/* Whether this leader knows if history marks are enabled. It knows once it has applied either
+ * the LEVEL command that enables them or the barrier of its term. */
 bool consensus_mark_settled(const struct consensus *c);
 
 /* Called before `next` is added to an entry. True: a mark must precede it; *ret_mark is that mark,

@@ -6,8 +6,8 @@
 #include "registry.h"
 #include "registry_quota.h"
 
-/* The last entry before the registry was full may have exceeded the limit. A backup of it can be
- * restored. */
+/* A restore may exceed the quota by one log entry. The entry that filled the registry may have
+ * done the same, and a backup of that registry must be restorable. */
 static bool restore_exceeds(const struct consensus *c, const struct command *part)
 {
     return part->op == COMMAND_RESTORE_PART &&
@@ -15,7 +15,7 @@ static bool restore_exceeds(const struct consensus *c, const struct command *par
                c->config.names_bytes_max + COMMAND_BATCH_BYTES_MAX;
 }
 
-static bool has_room(const struct consensus *c)
+static bool is_below_quota(const struct consensus *c)
 {
     return c->config.names_bytes_max == 0 ||
            (registry_entries_bytes(c->fsm.registry) < c->config.names_bytes_max &&
@@ -27,7 +27,7 @@ static bool refuses(const struct consensus *c, const struct command *command, st
     if (c->config.require_leases && registry_quota_lacks_lease(c->fsm.registry, command, v)) {
         return true;
     }
-    if (has_room(c)) {
+    if (is_below_quota(c)) {
         return false;
     }
     if (restore_exceeds(c, command)) {
@@ -45,7 +45,7 @@ bool consensus_quota_settled(const struct consensus *c)
 
 static bool has_conditions(const struct consensus *c)
 {
-    return (!has_room(c) || c->config.require_leases) && consensus_leads_for_sure(c);
+    return (!is_below_quota(c) || c->config.require_leases) && consensus_leads_for_sure(c);
 }
 
 bool consensus_quota_would_refuse(const struct consensus *c)
@@ -68,9 +68,8 @@ bool consensus_quota_would_refuse(const struct consensus *c)
 
 void consensus_quota_refuse(struct consensus *c)
 {
-    unsigned count = 0; /* the next entry has at most COMMAND_BATCH_COUNT_MAX of them */
+    unsigned count = 0; /* accepted proposals; one entry holds at most COMMAND_BATCH_COUNT_MAX */
     struct list accepted;
-    struct list *link;
     struct verdict v;
 
     CHECK(c->window.count == 0);
@@ -79,7 +78,8 @@ void consensus_quota_refuse(struct consensus *c)
     }
     /* `done` may change the queue, so each proposal is taken out of it before it is judged. */
     list_init(&accepted);
-    while (count < COMMAND_BATCH_COUNT_MAX && (link = list_pop_front(&c->queue)) != NULL) {
+    while (count < COMMAND_BATCH_COUNT_MAX && !list_empty(&c->queue)) {
+        struct list *link = list_pop_front(&c->queue);
         struct proposal *p = LIST_ENTRY(link, struct proposal, link);
 
         if (refuses(c, p->command, &v)) {

@@ -13,13 +13,13 @@ struct consensus;
 /* Whether this replica can judge leases: a new leader first applies what was committed before. */
 bool consensus_quota_settled(const struct consensus *c);
 
-/* Called before the next entry is filled, while none is in flight. Ends the proposals that the
- * options exclude, with a verdict as the state machine has it. */
+/* Refuses the queued proposals that the options exclude, with a command result like that of the
+ * state machine. Call it before the next entry is filled, while none is in flight. */
 void consensus_quota_refuse(struct consensus *c);
 
-/* Called instead while entries are in flight: whether the next entry must wait for their end,
- * because the options exclude one of its proposals at present. It cannot be refused yet, since an
- * earlier attempt with the same key may be in flight, and succeed. */
+/* Whether the options currently exclude a proposal of the next entry. If so, that entry must
+ * wait until no entry is in flight. The proposal cannot be refused earlier, because an attempt
+ * with the same idempotency key may be in flight and succeed. */
 bool consensus_quota_would_refuse(const struct consensus *c);
 
 #endif

@@ -31,8 +31,8 @@ void consensus_stats_init(struct consensus *c)
     logbound_init(&c->log_bound, c->config.log_bytes_max);
 }
 
-/* libraft does not report its snapshots. One takes many turns, because the thread pool serialises
- * and writes it. */
+/* libraft does not report its snapshots, so this function polls. A snapshot lasts many loop
+ * iterations, because the thread pool serialises and writes it. */
 void consensus_stats_observe(struct consensus *c)
 {
     bool busy = c->raft.snapshot.pending.term != 0;

@@ -18,7 +18,7 @@ uint64_t consensus_stats_now_ns(void);
 /* After fsm_init(), before libraft is given the state machine. */
 void consensus_stats_init(struct consensus *c);
 
-/* Once per loop turn: detects the start and end of snapshots. */
+/* Once per loop iteration: detects the start and end of snapshots. */
 void consensus_stats_observe(struct consensus *c);
 
 #endif

@@ -1,6 +1,8 @@
 #include "consensus/logbound.h"
 
-/* Marks per `bytes_max`. */
+#include <sys/param.h>
+
+/* Size samples per `bytes_max`. */
 enum { PARTS = 32 };
 
 void logbound_init(struct logbound *l, uint64_t bytes_max)
@@ -29,14 +31,17 @@ void logbound_add(struct logbound *l, uint64_t index, uint64_t bytes)
 /* The bytes up to that entry, or slightly fewer. */
 static uint64_t bytes_up_to(const struct logbound *l, uint64_t index)
 {
-    uint64_t oldest = l->marks_made > LOGBOUND_MARKS ? l->marks_made - LOGBOUND_MARKS : 0;
+    const uint64_t oldest = l->marks_made - MIN(l->marks_made, LOGBOUND_MARKS);
 
     for (uint64_t at = l->marks_made; at > oldest; at--) {
         if (mark(l, at - 1)->index <= index) {
             return mark(l, at - 1)->bytes;
         }
     }
-    return l->marks_made > 0 ? mark(l, oldest)->bytes : 0;
+    if (l->marks_made == 0) {
+        return 0;
+    }
+    return mark(l, oldest)->bytes;
 }
 
 bool logbound_is_due(struct logbound *l, uint64_t index, uint64_t bytes)
@@ -44,7 +49,7 @@ bool logbound_is_due(struct logbound *l, uint64_t index, uint64_t bytes)
     if (index != l->snapshot.index) {
         l->snapshot = (struct logbound_mark){index, bytes_up_to(l, index)};
     }
-    return l->bytes - l->snapshot.bytes >= (bytes > l->bytes_max ? bytes : l->bytes_max);
+    return l->bytes - l->snapshot.bytes >= MAX(bytes, l->bytes_max);
 }
 
 unsigned logbound_trailing(const struct logbound *l, unsigned most)
@@ -52,8 +57,8 @@ unsigned logbound_trailing(const struct logbound *l, unsigned most)
     uint64_t entries;
 
     if (l->kept == 0) {
-        return most; /* all entries together take less */
+        return most; /* the whole log is within the size limit */
     }
     entries = l->index - mark(l, l->kept)->index;
-    return entries < most ? (unsigned)entries : most;
+    return (unsigned)MIN(entries, most);
 }

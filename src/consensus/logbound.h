@@ -34,10 +34,10 @@ struct logbound_mark {
 struct logbound {
     uint64_t bytes_max;
     uint64_t index;                             /* of the last entry that was counted */
-    uint64_t bytes;                             /* of all of them */
+    uint64_t bytes;                             /* total of all counted entries */
     struct logbound_mark marks[LOGBOUND_MARKS]; /* a ring */
     uint64_t marks_made;
-    uint64_t kept;                 /* number of the mark that is followed by half of bytes_max */
+    uint64_t kept;                 /* oldest size sample within the last bytes_max / 2 bytes */
     struct logbound_mark snapshot; /* the newest one given to logbound_is_due() */
 };
 

@@ -15,8 +15,8 @@ struct proposal;
 struct verdict;
 
 /*
- * err ERR_OK               `v` is the state machine's verdict (which may be a refusal)
- *     class DEFINITE       surely never applied; v is NULL
+ * err ERR_OK               `v` is the state machine's command result (which may be a refusal)
+ *     class DEFINITE       definitely never applied; v is NULL
  *     ERR_OUTCOME_UNKNOWN  it may have been applied or may yet be; v is NULL
  */
 typedef void (*proposal_done_cb)(struct proposal *p, enum err err, const struct verdict *v);

@@ -13,7 +13,7 @@
 /* Room for the largest frame, a single entry larger than WIRE_ENTRIES_BYTES. */
 enum { FRAME_BUFFER_BYTES = FRAME_PAYLOAD_MAX };
 
-/* If no tick came for this many of their intervals, this replica did not run. */
+/* A gap of this many tick intervals means that the process was paused. */
 enum { PAUSE_TICKS = 5 };
 
 /* A write that is still in progress, with the entries that this replica may acknowledge after it.
@@ -67,9 +67,9 @@ static bool log_is_too_short(const struct raftio *x)
            (x->last_term == gate->log_floor_term && x->next_index - 1 < gate->log_floor_index);
 }
 
-/* Time in which this replica did not run counts neither as silence of the leader nor, for a leader,
- * as silence of the others: what they sent meanwhile is read after this tick. Otherwise a pause of
- * the machine could cause an election. */
+/* Excludes a pause of this process from the timeouts. Messages that other replicas sent during
+ * the pause are read only after this tick, so the pause would otherwise look like their silence
+ * and could cause an election. */
 static void leave_out_pause(struct raftio *x, raft_time now_ms)
 {
     const uint64_t gap_ms = clock_note_pause(&x->pause, now_ms, (uint64_t)PAUSE_TICKS * x->tick_ms);
@@ -291,7 +291,10 @@ static int on_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
         } else if (*snapshot != NULL) {
             x->last_term = (*snapshot)->term;
         }
-        x->snapshot_index = *snapshot != NULL ? (*snapshot)->index : 0;
+        x->snapshot_index = 0;
+        if (*snapshot != NULL) {
+            x->snapshot_index = (*snapshot)->index;
+        }
         guard_note_loaded(&x->boot, *snapshot, *start_index, *entries, *n_entries);
         if (x->gate.no_votes) {
             guard_hide_vote(&x->guard, &x->boot, *snapshot, *start_index, *entries);

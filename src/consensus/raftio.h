@@ -66,7 +66,7 @@ struct raftio_gate {
     raft_term floor;      /* below this term only votes pass */
     raft_term vote_floor; /* no vote is given in this term or below */
     /* No vote is given to a candidate whose log ends before this entry, and none is requested while
-     * the own log does. */
+     * the local log does. */
     raft_term log_floor_term;
     raft_index log_floor_index;
 };
@@ -80,7 +80,7 @@ struct raftio {
     struct guard_boot boot;
     struct raftio_gate gate;
     raft_io_tick_cb tick;
-    unsigned tick_ms; /* their interval */
+    unsigned tick_ms; /* interval between ticks */
     struct clock_pause pause;
     raft_io_recv_cb recv;
     raft_io_close_cb close_cb;
@@ -109,7 +109,7 @@ struct raftio_env {
 void raftio_init(struct raftio *x, struct raft *raft, const struct raftio_env *env);
 void raftio_fini(struct raftio *x);
 
-/* Right after raft_start. */
+/* Call this immediately after raft_start. */
 void raftio_started(struct raftio *x);
 
 /* Takes a frame with a Raft message. ERR_MALFORMED: it is invalid and was ignored. */
@@ -120,7 +120,7 @@ void raftio_link_down(struct raftio *x, uint64_t id);
 void raftio_forget(struct raftio *x, unsigned slot);
 void raftio_drained(struct raftio *x, uint64_t id);
 
-/* Reports completed sends and runs the guard's periodic checks. Once per loop turn. */
+/* Reports completed sends and runs the guard's periodic checks. Once per loop iteration. */
 void raftio_turn(struct raftio *x);
 
 /* Sends the commit index to a follower immediately instead of with the next heartbeat, as an

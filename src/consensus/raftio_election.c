@@ -1,5 +1,7 @@
 #include "consensus/raftio_election.h"
 
+#include <sys/param.h>
+
 #include "consensus/raftio.h"
 
 enum {
@@ -20,14 +22,16 @@ static unsigned voters_before(const struct raft *r, uint64_t id)
     for (unsigned i = 0; i < r->configuration.n; i++) {
         uint64_t other = r->configuration.servers[i].id;
 
-        n += r->configuration.servers[i].role == RAFT_VOTER && other != id &&
-             other - id < r->id - id;
+        if (r->configuration.servers[i].role == RAFT_VOTER && other != id &&
+            other - id < r->id - id) {
+            n++;
+        }
     }
     return n;
 }
 
 /* Forgets the leader. The first voter starts its pre-vote after `wait_ms`. */
-static void give_up(struct raft *r, raft_time now_ms, raft_time wait_ms)
+static void give_up_leader(struct raft *r, raft_time now_ms, raft_time wait_ms)
 {
     const raft_time timeout_ms = r->follower_state.randomized_election_timeout;
 
@@ -42,15 +46,15 @@ static void give_up(struct raft *r, raft_time now_ms, raft_time wait_ms)
 void raftio_election_link_lost(struct raftio *x, uint64_t id)
 {
     if (x->raft->state == RAFT_FOLLOWER && x->raft->follower_state.current_leader.id == id) {
-        give_up(x->raft, x->disk->time(x->disk), 0);
+        give_up_leader(x->raft, x->disk->time(x->disk), 0);
     }
 }
 
-static void distrust(struct raftio *x, raft_time now_ms, unsigned election_timeouts)
+static void suspend_early_elections(struct raftio *x, raft_time now_ms, unsigned election_timeouts)
 {
     const raft_time until_ms = now_ms + (raft_time)election_timeouts * x->raft->election_timeout;
 
-    x->regular_from_ms = until_ms > x->regular_from_ms ? until_ms : x->regular_from_ms;
+    x->regular_from_ms = MAX(until_ms, x->regular_from_ms);
 }
 
 void raftio_election_heard(struct raftio *x, raft_time now_ms)
@@ -61,16 +65,16 @@ void raftio_election_heard(struct raftio *x, raft_time now_ms)
 
     if (x->heard_term != r->current_term) {
         x->heard_term = r->current_term;
-        distrust(x, now_ms, REGULAR_WHEN_NEW);
+        suspend_early_elections(x, now_ms, REGULAR_WHEN_NEW);
     } else if (now_ms - x->guard.leader_heard_ms > regular_ms) {
-        distrust(x, now_ms, REGULAR_AFTER_DELAY);
+        suspend_early_elections(x, now_ms, REGULAR_AFTER_DELAY);
     }
     x->guard.leader_heard_ms = now_ms;
 }
 
 void raftio_election_paused(struct raftio *x, raft_time now_ms)
 {
-    distrust(x, now_ms, REGULAR_AFTER_DELAY);
+    suspend_early_elections(x, now_ms, REGULAR_AFTER_DELAY);
 }
 
 void raftio_election_tick(struct raftio *x, raft_time now_ms)
@@ -81,7 +85,7 @@ void raftio_election_tick(struct raftio *x, raft_time now_ms)
     if (r->state == RAFT_FOLLOWER && r->follower_state.current_leader.id != 0 &&
         heard_ms >= x->regular_from_ms && now_ms - heard_ms >= r->election_timeout) {
         /* The others notice the silence with their next tick. */
-        give_up(r, now_ms, r->heartbeat_timeout);
+        give_up_leader(r, now_ms, r->heartbeat_timeout);
     }
 }
 

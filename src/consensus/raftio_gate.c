@@ -26,7 +26,7 @@ static bool is_vote(const struct raft_message *m)
            m->type == RAFT_IO_TIMEOUT_NOW;
 }
 
-/* Whether it requests votes for a log that ends before the required entry. */
+/* Whether the message requests votes for a log that ends before the required entry. */
 static bool ends_early(const struct raftio_gate *gate, const struct raft_message *m)
 {
     const struct raft_request_vote *v = &m->request_vote;
@@ -41,7 +41,10 @@ bool raftio_gate_takes(const struct raftio_gate *gate, const struct raft_message
     if (gate->closed || ends_early(gate, m)) {
         return false;
     }
-    if (is_vote(m) ? gate->no_votes : message_term(m) < gate->floor) {
+    if (is_vote(m) && gate->no_votes) {
+        return false;
+    }
+    if (!is_vote(m) && message_term(m) < gate->floor) {
         return false;
     }
     return m->type != RAFT_IO_REQUEST_VOTE || m->request_vote.pre_vote ||

@@ -1,6 +1,7 @@
 #include "consensus/raftio_guard.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "consensus/raftio_wire.h"
@@ -40,7 +41,9 @@ unsigned guard_voters(const struct raft *r)
     unsigned n = 0;
 
     for (unsigned i = 0; i < r->configuration.n; i++) {
-        n += r->configuration.servers[i].role == RAFT_VOTER;
+        if (r->configuration.servers[i].role == RAFT_VOTER) {
+            n++;
+        }
     }
     return n;
 }
@@ -49,16 +52,22 @@ raft_index guard_match_index(const struct raft *r, raft_id id)
 {
     unsigned i = guard_server_at(r, id);
 
-    return r->state == RAFT_LEADER && i < r->configuration.n
-               ? r->leader_state.progress[i].match_index
-               : 0;
+    if (r->state != RAFT_LEADER || i >= r->configuration.n) {
+        return 0;
+    }
+    return r->leader_state.progress[i].match_index;
 }
 
 const struct raft_entry *guard_entry_of(const struct raft *r, raft_index index)
 {
     const struct raft_log *l = &r->log;
-    size_t n = l->front <= l->back ? l->back - l->front : l->size - l->front + l->back;
+    size_t n;
 
+    if (l->front <= l->back) {
+        n = l->back - l->front;
+    } else {
+        n = l->size - l->front + l->back;
+    }
     if (index <= l->offset || index > l->offset + n) {
         return NULL;
     }
@@ -73,7 +82,10 @@ raft_term guard_term_of(const struct raft *r, raft_index index)
         return r->log.snapshot.last_term;
     }
     e = guard_entry_of(r, index);
-    return e == NULL ? 0 : e->term;
+    if (e == NULL) {
+        return 0;
+    }
+    return e->term;
 }
 
 /* --- R1: the own-term barrier ------------------------------------------ */
@@ -100,7 +112,7 @@ void guard_start_own_term(struct guard *g)
     if (!guard_on(g, 16) || guard_voters(r) != 1) {
         return;
     }
-    /* If one of these fails, the process ends (R4). */
+    /* If one of these fails, the process exits (R4). */
     if (r->io->set_term(r->io, r->current_term + 1) != 0) {
         return;
     }
@@ -159,7 +171,9 @@ bool guard_park_result(struct guard *g, const struct raft_message *m)
         g->parked[at].id = m->server_id;
         g->parked[at].result = m->append_entries_result;
     }
-    return true; /* without a free place it is dropped; the next heartbeat causes another */
+    /* If all slots are taken, the result is dropped. The follower sends a new result in response
+     * to the next heartbeat. */
+    return true;
 }
 
 bool guard_next_parked(struct guard *g, struct raft_message *ret_message)
@@ -204,7 +218,7 @@ void guard_forget_follower(struct guard *g, const struct raft_message *m)
 
 /* --- R18: commits while further entries are in flight ---------------------- */
 
-/* Raft, figure 2, last rule for leaders. As in libraft, the own disk must have the entry too:
+/* Raft, figure 2, last rule for leaders. As in libraft, the local disk must have the entry too:
  * probation.h and consent.h rely on that. */
 void guard_advance_commit(struct guard *g, const struct raft_message *m)
 {
@@ -222,8 +236,12 @@ void guard_advance_commit(struct guard *g, const struct raft_message *m)
     for (unsigned i = 0; i < r->configuration.n; i++) {
         const struct raft_server *s = &r->configuration.servers[i];
 
-        holders += s->role == RAFT_VOTER &&
-                   (s->id == m->server_id || r->leader_state.progress[i].match_index >= index);
+        if (s->role != RAFT_VOTER) {
+            continue;
+        }
+        if (s->id == m->server_id || r->leader_state.progress[i].match_index >= index) {
+            holders++;
+        }
     }
     if (holders > guard_voters(r) / 2) {
         r->commit_index = index;
@@ -263,7 +281,7 @@ void guard_watch_snapshot(struct guard *g, raft_time now_ms)
 
 static raft_time later(raft_time at_ms, raft_time gap_ms, raft_time now_ms)
 {
-    return at_ms + gap_ms < now_ms ? at_ms + gap_ms : now_ms;
+    return MIN(at_ms + gap_ms, now_ms);
 }
 
 void guard_leave_out_pause(struct guard *g, raft_time gap_ms, raft_time now_ms)
@@ -313,7 +331,11 @@ bool guard_refuse_disruption(struct guard *g, const struct raft_message *m)
     if (!guard_on(g, 6)) {
         return false;
     }
-    refuse = m->type == RAFT_IO_TIMEOUT_NOW ? unpersisted(g) : g->installing;
+    if (m->type == RAFT_IO_TIMEOUT_NOW) {
+        refuse = unpersisted(g);
+    } else {
+        refuse = g->installing;
+    }
     if (refuse) {
         guard_hit(g, 6);
     }
@@ -346,7 +368,10 @@ static struct raft_server *self(struct raft *r)
 {
     unsigned i = guard_server_at(r, r->id);
 
-    return i < r->configuration.n ? &r->configuration.servers[i] : NULL;
+    if (i >= r->configuration.n) {
+        return NULL;
+    }
+    return &r->configuration.servers[i];
 }
 
 /* A voter forgets its leader when its election timer expires. Other members have no such timer in
@@ -370,7 +395,7 @@ void guard_raise_term(struct guard *g, raft_term term)
     struct raft *r = g->raft;
 
     CHECK(r->state == RAFT_FOLLOWER);
-    /* If this fails, the process ends (R4). */
+    /* If this fails, the process exits (R4). */
     if (r->current_term < term && r->io->set_term(r->io, term) == 0) {
         r->current_term = term;
         r->voted_for = 0;
@@ -379,13 +404,15 @@ void guard_raise_term(struct guard *g, raft_term term)
 
 /* The candidate counts this vote only if its own, newer configuration has this replica as a voter
  * (Raft, section 4.2.2: servers answer requests without consulting their configuration). */
-void guard_make_voter(struct guard *g, bool stranger, struct guard_role *ret_role)
+void guard_make_voter(struct guard *g, bool even_if_absent, struct guard_role *ret_role)
 {
     struct raft *r = g->raft;
     struct raft_server *s = self(r);
+    const bool is_voter = s != NULL && s->role == RAFT_VOTER;
+    const bool is_eligible = s != NULL || even_if_absent;
 
     *ret_role = (struct guard_role){.role = NO_ROLE};
-    if (!guard_on(g, 15) || (s == NULL ? !stranger : s->role == RAFT_VOTER)) {
+    if (!guard_on(g, 15) || is_voter || !is_eligible) {
         return;
     }
     guard_hit(g, 15);

@@ -80,11 +80,11 @@ struct guard {
 
     enum guard_context context;
     raft_term context_term; /* of the request or of the write */
-    raft_index context_max; /* what a success may acknowledge */
+    raft_index context_max; /* highest index that a successful result may acknowledge */
 
     unsigned appends;  /* writes in progress */
     bool installing;   /* a snapshot from the leader is being written */
-    bool snapshotting; /* an own snapshot is being written */
+    bool snapshotting; /* a local snapshot is being written */
     raft_time snapshot_started_ms;
 
     raft_term barrier_term;   /* the barrier of this term was submitted */
@@ -97,7 +97,7 @@ struct guard {
         struct raft_append_entries_result result;
     } parked[GUARD_PARKED_MAX];
 
-    raft_id held_id; /* R6: sender of a TimeoutNow that waits for the own disk; 0: none */
+    raft_id held_id; /* R6: sender of a TimeoutNow that waits for the local disk; 0: none */
     struct raft_timeout_now held;
     raft_time leader_heard_ms; /* R15: when the last message of the leader arrived */
 
@@ -127,7 +127,7 @@ void guard_fini(struct guard *g);
  * raft_start loads the log, guard_after_start when it is done. */
 struct guard_boot {
     raft_index newest;   /* index of the newest configuration entry in the log, or 0 */
-    raft_index previous; /* of the one before, 0: the snapshot's */
+    raft_index previous; /* index of the one before it; 0: the snapshot's configuration */
     raft_index snapshot_index;
     struct raft_configuration configuration; /* the previous one */
     bool known;                              /* `configuration` is set */
@@ -143,17 +143,16 @@ void guard_after_start(struct guard *g, struct guard_boot *boot);
 void guard_hide_vote(const struct guard *g, struct guard_boot *boot, struct raft_snapshot *snapshot,
                      raft_index start, struct raft_entry *entries);
 
-/* R4. */
+/* R4: exits the process if `status` reports a failure. */
 void guard_stop_on_error(struct guard *g, const char *what, int status);
-/* R7. */
+/* R7: exits the process if the log is truncated while a snapshot is being written. */
 void guard_stop_on_truncate(struct guard *g);
-/* R7: ends the process if an own snapshot takes too long. */
+/* R7: ends the process if a local snapshot takes too long. */
 void guard_watch_snapshot(struct guard *g, raft_time now_ms);
 
 /* --- Before and after libraft handles an event ------------------------- */
 
-/* This replica did not run in the last `gap_ms`: moves the times since which it waits for others or
- * for its disk. */
+/* Postpones the election and snapshot timeouts by `gap_ms`, the length of a process pause. */
 void guard_leave_out_pause(struct guard *g, raft_time gap_ms, raft_time now_ms);
 /* R6. Before each tick. */
 void guard_hold_elections(struct guard *g, raft_time now_ms);
@@ -173,7 +172,7 @@ void guard_advance_commit(struct guard *g, const struct raft_message *m);
 /* R5: whether this RequestVote must be dropped. */
 bool guard_refuse_second_vote(struct guard *g, const struct raft_message *m);
 /* R6: true if this RequestVote must be dropped, or this TimeoutNow was kept for later: a leader
- * sends it directly after its last entries, which are not on the own disk yet. */
+ * sends it directly after its last entries, which are not on the local disk yet. */
 bool guard_refuse_disruption(struct guard *g, const struct raft_message *m);
 /* R6: takes out the TimeoutNow that was kept; false if there is none, or it must still wait. */
 bool guard_next_held(struct guard *g, struct raft_message *ret_message);
@@ -182,15 +181,15 @@ void guard_forget_leader(struct guard *g, raft_time now_ms, bool waits);
 /* As a follower: raises the current term to `term`. This replica may have voted in lower terms and
  * lost the record. */
 void guard_raise_term(struct guard *g, raft_term term);
-/* R15. Makes this replica a voter while libraft handles a RequestVote. `stranger`: also if its own
- * configuration does not contain it. */
+/* R15. Makes this replica a voter while libraft handles a RequestVote. With `even_if_absent`,
+ * that also happens if the replica is missing from its own configuration. */
 struct guard_role {
     int role; /* the real role; negative: nothing was changed */
     struct raft_configuration kept;
     struct raft_server voter;
     char address[1];
 };
-void guard_make_voter(struct guard *g, bool stranger, struct guard_role *ret_role);
+void guard_make_voter(struct guard *g, bool even_if_absent, struct guard_role *ret_role);
 void guard_restore_role(struct guard *g, const struct guard_role *real_role);
 /* R8: whether a snapshot is being taken or installed; libraft would drop another one. */
 bool guard_busy_with_snapshot(const struct guard *g);
@@ -202,9 +201,9 @@ void guard_track_configuration(struct guard *g);
 bool guard_may_snapshot(const struct guard *g);
 /* R10: whether a configuration change may begin now. */
 bool guard_may_change_configuration(const struct guard *g);
-/* R12. */
+/* R12: limits leader_commit to the last entry that the request covers. */
 void guard_clamp_commit(struct guard *g, struct raft_append_entries *a);
-/* R13. */
+/* R13: removes the entries that the local snapshot already covers. */
 void guard_trim_entries(struct guard *g, struct raft_append_entries *a);
 
 /* --- Messages from libraft --------------------------------------------- */

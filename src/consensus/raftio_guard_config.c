@@ -29,8 +29,9 @@ static void copy_configuration(const struct raft_configuration *from, struct raf
     raft_configuration_init(to);
     for (unsigned i = 0; i < from->n; i++) {
         const struct raft_server *s = &from->servers[i];
+        const int rv = raft_configuration_add(to, s->id, s->address, s->role);
 
-        CHECK(raft_configuration_add(to, s->id, s->address, s->role) == 0); /* memory */
+        CHECK(rv == 0); /* fails only if memory is exhausted */
     }
 }
 
@@ -146,7 +147,9 @@ void guard_note_loaded(struct guard_boot *boot, const struct raft_snapshot *snap
     unsigned found = 0;
 
     memset(boot, 0, sizeof *boot);
-    boot->snapshot_index = snapshot != NULL ? snapshot->index : 0;
+    if (snapshot != NULL) {
+        boot->snapshot_index = snapshot->index;
+    }
     for (size_t i = 0; i < n; i++) {
         if (entries[i].type == RAFT_CHANGE) {
             previous = newest;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -127,7 +128,7 @@ static void pump_snapshot(struct raftio *x, struct raftio_peer *p)
             .conf = o->conf.base,
             .conf_len = o->offset == 0 ? (uint32_t)o->conf.len : 0,
             .data = (const uint8_t *)o->data.base + o->offset,
-            .data_len = left < WIRE_CHUNK_BYTES ? (uint32_t)left : WIRE_CHUNK_BYTES,
+            .data_len = (uint32_t)MIN(left, WIRE_CHUNK_BYTES),
         };
 
         buf_reset(&x->frame);
@@ -188,7 +189,7 @@ static enum err send_append_entries(struct raftio *x, const struct raft_message 
     if (e == ERR_OK && p != NULL) {
         raft_index compared = a->prev_log_index + a->n_entries;
 
-        p->commit_sent = a->leader_commit < compared ? a->leader_commit : compared;
+        p->commit_sent = MIN(a->leader_commit, compared);
     }
     return e;
 }
@@ -237,7 +238,7 @@ static void acknowledge_snapshot(struct raftio *x, const struct raft_message *re
 
 /* libraft 0.15 frees the entries of a request before it sends the result, and frees them again if
  * send fails. So for results the failure is reported later. */
-static int refuse(struct raftio *x, struct raft_io_send *req, const struct raft_message *m)
+static int refuse_send(struct raftio *x, struct raft_io_send *req, const struct raft_message *m)
 {
     if (m->type != RAFT_IO_APPEND_ENTRIES_RESULT) {
         return RAFT_NOCONNECTION;
@@ -255,7 +256,7 @@ int raftio_net_send(struct raft_io *io, struct raft_io_send *req,
 
     req->cb = cb;
     if (!raftio_gate_sends(&x->gate, &m) || !guard_adjust_outgoing(&x->guard, &m)) {
-        return refuse(x, req, &m);
+        return refuse_send(x, req, &m);
     }
     if (m.type == RAFT_IO_INSTALL_SNAPSHOT) {
         return send_snapshot(x, req, &m);
@@ -263,9 +264,13 @@ int raftio_net_send(struct raft_io *io, struct raft_io_send *req,
     if (m.type == RAFT_IO_APPEND_ENTRIES_RESULT) {
         note_verified(x, &m.append_entries_result);
     }
-    e = m.type == RAFT_IO_APPEND_ENTRIES ? send_append_entries(x, &m) : send_small(x, &m);
+    if (m.type == RAFT_IO_APPEND_ENTRIES) {
+        e = send_append_entries(x, &m);
+    } else {
+        e = send_small(x, &m);
+    }
     if (e != ERR_OK) {
-        return refuse(x, req, &m);
+        return refuse_send(x, req, &m);
     }
     if (m.type == RAFT_IO_APPEND_ENTRIES_RESULT && m.append_entries_result.rejected != 0) {
         acknowledge_snapshot(x, &m);
@@ -300,7 +305,7 @@ void raftio_push_commit(struct raftio *x, uint64_t to)
     }
 }
 
-/* Completes a push to a follower that was not in the majority of that commit. */
+/* Sends the commit index that was held back until this follower acknowledged the entries. */
 static void push_owed_commit(struct raftio *x, uint64_t to)
 {
     struct raftio_peer *p = peer_of(x, to);
@@ -328,7 +333,7 @@ static void free_message(struct raft_message *m)
     }
 }
 
-/* Whether the guard keeps this message from libraft, now or for good. */
+/* Whether the guard delays or drops this message. */
 static bool guard_keeps(struct raftio *x, struct raft_message *m)
 {
     struct guard *g = &x->guard;
@@ -451,8 +456,12 @@ static void deliver_whole(struct raftio *x, struct raftio_incoming *in)
     if (in->received != in->message.install_snapshot.data.len) {
         return;
     }
-    if (in->held ? guard_busy_with_snapshot(&x->guard) : guard_refuse_install(&x->guard)) {
-        in->held = true;
+    if (in->held) {
+        in->held = guard_busy_with_snapshot(&x->guard);
+    } else {
+        in->held = guard_refuse_install(&x->guard);
+    }
+    if (in->held) {
         return;
     }
     whole = in->message;
@@ -558,11 +567,11 @@ void raftio_drained(struct raftio *x, uint64_t id)
 void raftio_net_complete(struct raftio *x, bool closing)
 {
     struct list done;
-    struct list *link;
 
     list_init(&done);
     list_splice_back(&done, &x->sent);
-    while ((link = list_pop_front(&done)) != NULL) {
+    while (!list_empty(&done)) {
+        struct list *link = list_pop_front(&done);
         struct completion *c = LIST_ENTRY(link, struct completion, link);
 
         /* libraft passes no callback with a TimeoutNow message. */

@@ -17,7 +17,7 @@ int raftio_net_send(struct raft_io *io, struct raft_io_send *req,
 /* Gives libraft a message that passed gate and guard. */
 void raftio_net_hand_over(struct raftio *x, struct raft_message *m);
 
-/* Once per loop turn: continues snapshot transfers in both directions and reports completed
+/* Once per loop iteration: continues snapshot transfers in both directions and reports completed
  * sends. */
 void raftio_net_turn(struct raftio *x);
 

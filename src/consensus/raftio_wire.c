@@ -159,7 +159,8 @@ static bool entry_valid(unsigned type, const uint8_t *data, size_t len)
     }
 }
 
-/* Validates the entries, or with `entries`: fills them and copies their data to `batch`. */
+/* Validates the entries if `entries` is NULL. Otherwise fills `entries` and copies their data
+ * to `batch`. */
 static bool walk_entries(struct cursor c, uint32_t count, struct raft_entry *entries,
                          uint8_t *batch, size_t *ret_bytes)
 {
@@ -206,8 +207,10 @@ static enum err get_append_entries(struct cursor *c, struct raft_append_entries 
     a.leader_commit = cursor_u64(c);
     count = cursor_u32(c);
     if (cursor_u32(c) != 0 || c->bad || count > WIRE_ENTRIES_MAX ||
-        a.prev_log_index > UINT64_MAX - WIRE_ENTRIES_MAX || a.prev_log_term > a.term ||
-        !walk_entries(*c, count, NULL, NULL, &bytes)) {
+        a.prev_log_index > UINT64_MAX - WIRE_ENTRIES_MAX || a.prev_log_term > a.term) {
+        return ERR_MALFORMED;
+    }
+    if (!walk_entries(*c, count, NULL, NULL, &bytes)) {
         return ERR_MALFORMED;
     }
     a.n_entries = count;
@@ -312,6 +315,7 @@ enum err wire_get_chunk(const struct frame *f, struct wire_chunk *ret_chunk)
 {
     struct wire_chunk k;
     struct cursor c;
+    bool has_valid_position, has_valid_range, has_conf_only_first;
 
     cursor_init(&c, f->payload, f->payload_len);
     k.term = cursor_u64(&c);
@@ -324,10 +328,15 @@ enum err wire_get_chunk(const struct frame *f, struct wire_chunk *ret_chunk)
     k.data_len = cursor_u32(&c);
     k.conf = cursor_bytes(&c, k.conf_len);
     k.data = cursor_bytes(&c, k.data_len);
-    if (c.bad || cursor_left(&c) != 0 || k.term > WIRE_TERM_MAX || k.last_term > k.term ||
-        k.total == 0 || k.total > WIRE_SNAPSHOT_BYTES_MAX || k.data_len == 0 ||
-        k.offset > k.total || k.data_len > k.total - k.offset ||
-        (k.conf_len == 0) != (k.offset != 0) || k.conf_index > k.last_index) {
+    if (c.bad || cursor_left(&c) != 0) {
+        return ERR_MALFORMED;
+    }
+    has_valid_position =
+        k.term <= WIRE_TERM_MAX && k.last_term <= k.term && k.conf_index <= k.last_index;
+    has_valid_range = k.total != 0 && k.total <= WIRE_SNAPSHOT_BYTES_MAX && k.data_len != 0 &&
+                      k.offset <= k.total && k.data_len <= k.total - k.offset;
+    has_conf_only_first = (k.conf_len != 0) == (k.offset == 0);
+    if (!has_valid_position || !has_valid_range || !has_conf_only_first) {
         return ERR_MALFORMED;
     }
     *ret_chunk = k;

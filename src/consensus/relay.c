@@ -8,14 +8,14 @@
 #include "peer/net.h"
 
 enum {
-    /* A repeated request is sent again after this many retry_ms without an answer. */
+    /* An idempotent request is sent again after this many retry_ms without a response. */
     ANSWER_RETRIES = 8,
 };
 
-/* A frame of this replica that has no answer yet. */
+/* A frame of this replica that has no response yet. */
 struct flight {
     struct list link;
-    struct list items; /* by their places; those that were taken back are missing */
+    struct list items; /* ordered by `place`; withdrawn requests are missing */
     uint64_t id;
     uint64_t to;
     uint64_t sent_ms;
@@ -57,13 +57,19 @@ static void put_count(struct relay *r, unsigned count)
     }
 }
 
-/* 0: malformed. */
+/* Reads the number of requests in a frame. Returns 0 if it is malformed. */
 static unsigned take_count(const struct relay *r, struct cursor *in)
 {
-    uint32_t count = r->kind->single ? 1 : cursor_u32(in);
-    uint32_t reserved = r->kind->single ? 0 : cursor_u32(in);
+    uint32_t count = 1, reserved = 0;
 
-    return in->bad || reserved != 0 || count > RELAY_COUNT_MAX ? 0 : count;
+    if (!r->kind->single) {
+        count = cursor_u32(in);
+        reserved = cursor_u32(in);
+    }
+    if (in->bad || reserved != 0 || count > RELAY_COUNT_MAX) {
+        return 0;
+    }
+    return count;
 }
 
 static enum err send_frame(struct relay *r, uint64_t to, enum frame_type type, uint64_t id)
@@ -88,12 +94,14 @@ static void free_batch(struct relay_batch *b)
     free(b);
 }
 
-/* A request has its outcome, or all have begun. The last of these answers the frame. */
+/* Drops one reference to the batch. Each request holds one, and on_request() holds another. The
+ * last release sends the response and frees the batch. */
 static void release(struct relay_batch *b)
 {
     struct relay *r = b->relay;
 
-    if (--b->left > 0) {
+    b->left--;
+    if (b->left > 0) {
         return;
     }
     buf_reset(&r->frame);
@@ -115,18 +123,20 @@ void relay_finish(struct relay_job *j, enum err err)
     release(j->batch);
 }
 
-/* NULL: malformed. */
+/* Decodes a frame of requests into a new batch. Returns NULL if the frame is malformed. */
 static struct relay_batch *decode(struct relay *r, uint64_t from, const struct frame *f)
 {
     const struct relay_kind *k = r->kind;
     struct relay_batch *b;
     struct cursor in;
-    uint64_t life;
+    uint64_t life = 0;
     unsigned count;
     bool valid = true;
 
     cursor_init(&in, f->payload, f->payload_len);
-    life = k->has_life ? cursor_u64(&in) : 0;
+    if (k->has_life) {
+        life = cursor_u64(&in);
+    }
     count = take_count(r, &in);
     if (count == 0) {
         return NULL;
@@ -154,15 +164,20 @@ static struct relay_batch *decode(struct relay *r, uint64_t from, const struct f
 
 static enum err admit(struct relay *r, const struct relay_batch *b)
 {
-    enum err e = r->kind->admit != NULL ? r->kind->admit(r->owner, b) : ERR_OK;
+    if (r->kind->admit != NULL) {
+        const enum err e = r->kind->admit(r->owner, b);
 
-    if (e != ERR_OK) {
-        return e;
+        if (e != ERR_OK) {
+            return e;
+        }
     }
     if (r->inbound_bytes + b->memory > RELAY_INBOUND_BYTES_MAX) {
         return ERR_OVERLOADED;
     }
-    return consensus_leads(r->consensus) ? ERR_OK : ERR_NO_LEADER;
+    if (!consensus_leads(r->consensus)) {
+        return ERR_NO_LEADER;
+    }
+    return ERR_OK;
 }
 
 static enum err on_request(struct relay *r, uint64_t from, const struct frame *f)
@@ -206,7 +221,7 @@ bool relay_take_back(struct relay_item *i)
     return i->place == 0;
 }
 
-/* Writes the first requests of the queue into r->frame; how many. */
+/* Writes the first requests of the queue into r->frame, and returns their number. */
 static unsigned gather(struct relay *r)
 {
     const struct relay_kind *k = r->kind;
@@ -245,7 +260,8 @@ static bool send_requests(struct relay *r, uint64_t leader)
         return false;
     }
     t = mem_alloc(sizeof *t);
-    *t = (struct flight){.id = ++r->last_id, .to = leader, .sent_ms = r->turn_ms, .count = count};
+    r->last_id++;
+    *t = (struct flight){.id = r->last_id, .to = leader, .sent_ms = r->turn_ms, .count = count};
     list_init(&t->items);
     for (unsigned place = 1; place <= count; place++) {
         struct list *link = list_pop_front(&r->queue);
@@ -258,13 +274,12 @@ static bool send_requests(struct relay *r, uint64_t leader)
     return true;
 }
 
-/* Ends the flight; there is no answer to the requests that are left in it. */
+/* Frees the flight. Its remaining requests are reported as lost, or queued again if idempotent. */
 static void end_flight(struct relay *r, struct flight *t)
 {
-    struct list *link;
-
     list_remove(&t->link);
-    while ((link = list_pop_front(&t->items)) != NULL) {
+    while (!list_empty(&t->items)) {
+        struct list *link = list_pop_front(&t->items);
         struct relay_item *i = LIST_ENTRY(link, struct relay_item, link);
 
         if (r->kind->lost != NULL) {
@@ -276,8 +291,9 @@ static void end_flight(struct relay *r, struct flight *t)
     free(t);
 }
 
-/* Invariant 3; repeated requests also do not wait for a former leader, or for long. */
-static bool is_hopeless(const struct relay *r, const struct flight *t, uint64_t leader)
+/* A flight is abandoned when no caller waits for it (invariant 3). A flight of idempotent requests
+ * is also abandoned when the leader has changed or the response is late. */
+static bool should_abandon(const struct relay *r, const struct flight *t, uint64_t leader)
 {
     bool late = r->turn_ms - t->sent_ms >= (uint64_t)ANSWER_RETRIES * r->retry_ms;
 
@@ -294,16 +310,19 @@ void relay_flush(struct relay *r, uint64_t leader, uint64_t now_ms)
         struct flight *t = LIST_ENTRY(link, struct flight, link);
 
         link = link->next;
-        if (is_hopeless(r, t, leader)) {
+        if (should_abandon(r, t, leader)) {
             end_flight(r, t);
-        } else {
-            unanswered += t->to == leader;
+        } else if (t->to == leader) {
+            unanswered++;
         }
     }
     if (leader == 0 || (leader == r->refused_by && now_ms - r->refused_ms < r->retry_ms)) {
         return;
     }
-    while (!list_empty(&r->queue) && unanswered < RELAY_WINDOW && send_requests(r, leader)) {
+    while (!list_empty(&r->queue) && unanswered < RELAY_WINDOW) {
+        if (!send_requests(r, leader)) {
+            break;
+        }
         unanswered++;
     }
 }
@@ -324,7 +343,8 @@ static struct relay_item *take_item(struct flight *t, unsigned place)
     return i;
 }
 
-/* False: the bytes are malformed, and the request is still in the flight. */
+/* Reads the response to one request. If it is malformed, returns false and leaves the request
+ * in the flight. */
 static bool take_answer(struct relay *r, struct flight *t, unsigned place, struct cursor *in)
 {
     enum err e = outcome_from_wire(r->kind, cursor_u8(in));
@@ -347,7 +367,7 @@ static bool take_answer(struct relay *r, struct flight *t, unsigned place, struc
 
 static enum err on_result(struct relay *r, uint64_t from, const struct frame *f)
 {
-    struct flight *t = NULL; /* NULL: it is forgotten */
+    struct flight *t = NULL; /* stays NULL if the flight was abandoned */
     struct cursor in;
     unsigned count;
     bool valid = true;
@@ -370,7 +390,10 @@ static enum err on_result(struct relay *r, uint64_t from, const struct frame *f)
     if (t != NULL) {
         end_flight(r, t);
     }
-    return valid && cursor_left(&in) == 0 ? ERR_OK : ERR_MALFORMED;
+    if (!valid || cursor_left(&in) != 0) {
+        return ERR_MALFORMED;
+    }
+    return ERR_OK;
 }
 
 void relay_link_down(struct relay *r, uint64_t id)
@@ -389,10 +412,13 @@ void relay_link_down(struct relay *r, uint64_t id)
 
 enum err relay_on_frame(struct relay *r, uint64_t from, const struct frame *f)
 {
-    return f->type == r->kind->request ? on_request(r, from, f) : on_result(r, from, f);
+    if (f->type == r->kind->request) {
+        return on_request(r, from, f);
+    }
+    return on_result(r, from, f);
 }
 
-/* --- Life ------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------- */
 
 void relay_init(struct relay *r, const struct relay_kind *kind, void *owner,
                 const struct consensus *consensus, const struct net *net)
@@ -412,12 +438,14 @@ void relay_init(struct relay *r, const struct relay_kind *kind, void *owner,
 
 void relay_fini(struct relay *r)
 {
-    struct list *link;
+    while (!list_empty(&r->flights)) {
+        struct list *link = list_pop_front(&r->flights);
 
-    while ((link = list_pop_front(&r->flights)) != NULL) {
         free(LIST_ENTRY(link, struct flight, link));
     }
-    while ((link = list_pop_front(&r->inbound)) != NULL) {
+    while (!list_empty(&r->inbound)) {
+        struct list *link = list_pop_front(&r->inbound);
+
         free_batch(LIST_ENTRY(link, struct relay_batch, link));
     }
     buf_fini(&r->frame);

@@ -11,8 +11,8 @@ enum {
     WEIGHT = 4,
     /* An entry is overdue after this many average commits. */
     OVERDUE_COMMITS = 2,
-    /* More than the header of an entry and a mark need, and more than the length and the padding of
-     * a command. */
+    /* Upper bound for an entry's header with a history mark, and also for the length field and
+     * padding of a command. */
     OVERHEAD_BYTES = 256,
 };
 
@@ -23,7 +23,10 @@ static const struct window_entry *newest(const struct window *w)
 
 static uint64_t age_us(const struct window_entry *e, uint64_t now_ms)
 {
-    return now_ms > e->submitted_ms ? (now_ms - e->submitted_ms) * US_PER_MS : 0;
+    if (now_ms <= e->submitted_ms) {
+        return 0;
+    }
+    return (now_ms - e->submitted_ms) * US_PER_MS;
 }
 
 enum window_state window_state(const struct window *w, uint64_t now_ms)
@@ -38,8 +41,10 @@ enum window_state window_state(const struct window *w, uint64_t now_ms)
         return WINDOW_CLOSED;
     }
     /* The entries are spread over the time of a commit. */
-    return age_us(newest(w), now_ms) * WINDOW_ENTRIES_MAX >= w->commit_us ? WINDOW_OPEN
-                                                                          : WINDOW_SOON;
+    if (age_us(newest(w), now_ms) * WINDOW_ENTRIES_MAX < w->commit_us) {
+        return WINDOW_SOON;
+    }
+    return WINDOW_OPEN;
 }
 
 bool window_fits(const struct window *w, unsigned commands, size_t bytes)
@@ -74,5 +79,9 @@ void window_remove(struct window *w, bool applied, uint64_t now_ms)
     w->bytes -= e->bytes;
     w->count--;
     /* With one entry at a time, the same place is used again, and its memory stays in the cache. */
-    w->first = w->count == 0 ? 0 : (w->first + 1) % WINDOW_ENTRIES_MAX;
+    if (w->count == 0) {
+        w->first = 0;
+    } else {
+        w->first = (w->first + 1) % WINDOW_ENTRIES_MAX;
+    }
 }
