@@ -12,13 +12,14 @@
 #include "registry_nodes.h"
 #include "registry_quota.h"
 
-/* Deadlines are looked at this often. */
+/* Interval between two scans of the deadlines. */
 enum { SCAN_MS = 20 };
-/* Requests whose deadlines are checked in one turn: about 0.2 ms. */
+/* Requests whose deadlines are checked in one iteration: about 0.2 ms. */
 enum { SCAN_REQUESTS = 4096 };
-/* Entries of dead nodes that are freed in one turn: about a millisecond. */
+/* Entries of dead nodes that are freed in one iteration: about a millisecond. */
 enum { RECLAIM_RECORDS = 400 };
-/* A gap of this many heartbeats between two turns is a pause, in which no message was received. */
+/* A gap of this many heartbeats between two iterations is a pause, in which no message was
+ * received. */
 enum { PAUSE_HEARTBEATS = 5 };
 
 static void on_written(struct proposal *p, enum err err, const struct verdict *v);
@@ -35,18 +36,21 @@ static struct registry *registry(const struct core *c)
 
 /* --- Answering --------------------------------------------------------------- */
 
-static void answer(struct core *c, struct service_request *r, enum err e)
+void core_answer(struct core *c, struct service_request *r, enum err e)
 {
     r->err = e;
-    /* Only verdicts and reads can have revision 0. */
+    /* Only command results and reads can have revision 0. */
     if (r->revision == 0 && err_class(e) != ERR_CLASS_OK && err_class(e) != ERR_CLASS_CALLER) {
         r->revision = registry_revision(registry(c));
     }
     r->leader_id = consensus_leader(&c->consensus);
     list_remove(&r->link);
     c->live_count--;
-    c->stats.refused_no_leader += e == ERR_NO_LEADER;
-    c->stats.refused_overloaded += e == ERR_OVERLOADED;
+    if (e == ERR_NO_LEADER) {
+        c->stats.refused_no_leader++;
+    } else if (e == ERR_OVERLOADED) {
+        c->stats.refused_overloaded++;
+    }
     c->env.answer(c->env.data, r);
 }
 
@@ -104,7 +108,7 @@ static void on_verdict(struct core *c, struct service_request *r, const struct v
     } else if (r->claim_state == CORE_CLAIM_TAKING) {
         core_claims_taken(c, r);
     } else if (!core_claims_wait(c, r)) {
-        answer(c, r, v->err);
+        core_answer(c, r, v->err);
     }
 }
 
@@ -118,7 +122,7 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
     }
     if (err == ERR_NO_LEADER && !c->draining && !core_leader_wait_expired(c) &&
         now(c) < r->deadline_ms) {
-        /* Not applied for certain, and there is time for another attempt. */
+        /* The write was definitely not applied, and there is time for another attempt. */
         park(c, p);
     } else if (r->lock_state == CORE_LOCK_TELLING) {
         core_locks_told(c, r, err);
@@ -126,9 +130,11 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
         on_verdict(c, r, v);
     } else if (r->claim_state == CORE_CLAIM_TAKING) {
         core_claims_retry(c, r);
-    } else {
+    } else if (r->claim_state != CORE_CLAIM_NONE) {
         /* The ticket may still get the claim, whether its withdrawal was applied or not. */
-        answer(c, r, r->claim_state != CORE_CLAIM_NONE ? ERR_OUTCOME_UNKNOWN : err);
+        core_answer(c, r, ERR_OUTCOME_UNKNOWN);
+    } else {
+        core_answer(c, r, err);
     }
 }
 
@@ -143,20 +149,23 @@ void core_propose(struct core *c, struct service_request *r)
 
 /* --- The limits of a token ------------------------------------------------------ */
 
-static bool exceeds(struct core *c, const struct service_request *r, struct verdict *v)
+static bool exceeds_quota(struct core *c, const struct service_request *r, struct verdict *v)
 {
     return r->names_max != 0 && registry_quota_exceeds(registry(c), &r->command, r->names_max, v);
 }
 
-/* The limits of a COMMAND_LOCKS go with it, so that its releases are carried out in any case. True:
- * the limit of the token concerns an operation. */
+/* Stores the quotas in a COMMAND_LOCKS instead of refusing it, so that its releases are always
+ * applied. Returns true if the token's quota affects one of its operations. */
 static bool add_limits(struct core *c, struct service_request *r)
 {
     if (r->command.op != COMMAND_LOCKS) {
         return false;
     }
     r->command.limits.bytes_max = c->consensus.config.names_bytes_max;
-    return r->names_max != 0 && registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
+    if (r->names_max == 0) {
+        return false;
+    }
+    return registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
 }
 
 /* After a start this replica does not know yet how many names there are, and whether the cluster
@@ -164,19 +173,19 @@ static bool add_limits(struct core *c, struct service_request *r)
 static bool must_catch_up(const struct core *c, const struct service_request *r)
 {
     if (r->command.op == COMMAND_LOCKS && !registry_has(registry(c), FEATURE_LOCKS)) {
-        return true; /* a client that is told so falls back to a weaker protocol */
+        return true; /* a wrong refusal would make the client use a weaker protocol */
     }
     return !c->was_caught_up && (r->names_max != 0 || (r->command.flags & COMMAND_BOUND) != 0);
 }
 
-/* Names may have been removed, or the command carried out before, and this replica does not know it
- * yet. So a write is refused only after the gate. */
+/* A write is refused only after it has passed the read gate. Until then, this replica may not
+ * know that names were removed or that the command was already applied. */
 static void submit_write(struct core *c, struct service_request *r)
 {
     const bool is_crowded = add_limits(c, r);
     struct verdict v;
 
-    if (!is_crowded && !must_catch_up(c, r) && !exceeds(c, r, &v)) {
+    if (!is_crowded && !must_catch_up(c, r) && !exceeds_quota(c, r, &v)) {
         core_propose(c, r);
         return;
     }
@@ -192,8 +201,8 @@ static void submit_write_confirmed(struct core *c, struct service_request *r)
 
     (void)add_limits(c, r);
     if (!registry_permits(registry(c), &r->command)) {
-        answer(c, r, ERR_UPGRADE_IN_PROGRESS);
-    } else if (exceeds(c, r, &v)) {
+        core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
+    } else if (exceeds_quota(c, r, &v)) {
         on_verdict(c, r, &v);
     } else {
         core_propose(c, r);
@@ -207,7 +216,6 @@ static void reroute(struct core *c)
 {
     uint64_t leader = consensus_leader(&c->consensus);
     struct list queue;
-    struct list *link;
 
     list_init(&queue);
     if (!consensus_leads(&c->consensus)) {
@@ -219,12 +227,14 @@ static void reroute(struct core *c)
     if (leader != 0 || core_leader_wait_expired(c)) {
         list_splice_back(&queue, &c->parked);
     }
-    while ((link = list_pop_front(&queue)) != NULL) {
+    while (!list_empty(&queue)) {
+        struct list *link = list_pop_front(&queue);
+
         route(c, LIST_ENTRY(link, struct proposal, link));
     }
 }
 
-/* True: no replica has given the write to libraft, or will. */
+/* Withdraws a write. Returns true if it never reached libraft on any replica, and never will. */
 static bool take_back(struct core *c, struct proposal *p)
 {
     switch (p->place) {
@@ -270,9 +280,10 @@ static void begin(struct core *c, struct service_request *r)
     if (service_op_reports(r->op)) {
         core_fill(c, r);
     } else if (c->draining) {
-        answer(c, r, ERR_SHUTTING_DOWN);
+        core_answer(c, r, ERR_SHUTTING_DOWN);
     } else if (r->command.op != COMMAND_LOCKS && !registry_permits(registry(c), &r->command)) {
-        answer(c, r, ERR_UPGRADE_IN_PROGRESS); /* for locks: after the gate, see must_catch_up() */
+        /* Locks are checked after the read gate: see must_catch_up(). */
+        core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
     } else if (r->op == SERVICE_HEARTBEAT) {
         core_nodes_beat(c, r);
     } else if (r->op == SERVICE_MEMBERS) {
@@ -287,6 +298,7 @@ static void begin(struct core *c, struct service_request *r)
 void core_submit(struct core *c, struct service_request *r)
 {
     uint64_t now_ms = now(c);
+    const uint64_t since_ms = r->since_ms != 0 ? r->since_ms : now_ms;
 
     r->core = c;
     r->revision = 0;
@@ -294,12 +306,12 @@ void core_submit(struct core *c, struct service_request *r)
     r->claim_state = CORE_CLAIM_NONE;
     r->lock_state = CORE_LOCK_NONE;
     r->lane = CORE_LANE_NONE;
-    r->deadline_ms = (r->since_ms != 0 ? r->since_ms : now_ms) + r->timeout_ms;
+    r->deadline_ms = since_ms + r->timeout_ms;
     r->wait_end_ms = now_ms + r->wait_ms;
     list_push_back(&c->live, &r->link);
     c->live_count++;
     if (c->live_count > CORE_REQUESTS_MAX) {
-        answer(c, r, ERR_OVERLOADED);
+        core_answer(c, r, ERR_OVERLOADED);
     } else {
         core_lanes_add(c, r, CORE_LANE_NEW);
     }
@@ -310,54 +322,60 @@ static void expire(struct core *c, struct service_request *r, enum err why)
 {
     if (r->lane != CORE_LANE_NONE) {
         core_lanes_remove(r);
-        answer(c, r, why == ERR_SHUTTING_DOWN ? why : ERR_OVERLOADED);
+        core_answer(c, r, why == ERR_SHUTTING_DOWN ? why : ERR_OVERLOADED);
         return;
     }
     if (r->claim_state != CORE_CLAIM_NONE) {
-        /* Its ticket stays. */
+        /* The request's ticket stays in the queue of the claim. */
         if (r->claim_state == CORE_CLAIM_WITHDRAWING || r->claim_state == CORE_CLAIM_TAKING) {
             (void)take_back(c, &r->proposal);
         }
         list_remove(&r->waiter.link);
-        answer(c, r, ERR_OUTCOME_UNKNOWN);
+        core_answer(c, r, ERR_OUTCOME_UNKNOWN);
         return;
     }
     if (r->lock_state == CORE_LOCK_TELLING) {
         (void)take_back(c, &r->proposal);
-        answer(c, r, why);
+        core_answer(c, r, why);
         return;
     }
     if (r->op == SERVICE_WRITE) {
         list_remove(&r->waiter.link);
-        answer(c, r, take_back(c, &r->proposal) ? why : ERR_OUTCOME_UNKNOWN);
+        if (!take_back(c, &r->proposal)) {
+            why = ERR_OUTCOME_UNKNOWN;
+        }
+        core_answer(c, r, why);
         return;
     }
     if ((r->op == SERVICE_HEARTBEAT || r->op == SERVICE_NODES) && core_nodes_take_back(r)) {
-        answer(c, r, r->op == SERVICE_NODES ? ERR_OK : why);
+        core_answer(c, r, r->op == SERVICE_NODES ? ERR_OK : why);
         return;
     }
     if (r->op == SERVICE_MEMBERS) {
-        answer(c, r, members_take_back(&c->members, r) ? why : ERR_OUTCOME_UNKNOWN);
+        if (!members_take_back(&c->members, r)) {
+            why = ERR_OUTCOME_UNKNOWN;
+        }
+        core_answer(c, r, why);
         return;
     }
     list_remove(&r->waiter.link);
-    answer(c, r, r->consistency == SERVICE_AT_LEAST ? ERR_NOT_CAUGHT_UP : why);
+    core_answer(c, r, r->consistency == SERVICE_AT_LEAST ? ERR_NOT_CAUGHT_UP : why);
 }
 
-static bool is_over(const struct service_request *r, uint64_t now_ms)
+static bool is_past_deadline(const struct service_request *r, uint64_t now_ms)
 {
     return now_ms >= r->deadline_ms && !service_op_reports(r->op);
 }
 
-static bool waits_for_nothing(const struct core *c, const struct service_request *r)
+static bool waits_for_missing_leader(const struct core *c, const struct service_request *r)
 {
     return r->lane == CORE_LANE_NONE && r->op != SERVICE_WRITE && r->op != SERVICE_MEMBERS &&
            r->consistency == SERVICE_LINEARIZABLE && c->seen_leader == 0 &&
            core_leader_wait_expired(c);
 }
 
-/* Checks all requests every SCAN_MS, over several turns if there are many. Checked ones move to the
- * end of the list. */
+/* Checks all requests every SCAN_MS, over several iterations if there are many. Checked ones move
+ * to the end of the list. */
 static void scan_deadlines(struct core *c)
 {
     uint64_t now_ms = now(c);
@@ -378,7 +396,8 @@ static void scan_deadlines(struct core *c)
         c->unscanned--;
         list_push_back(&c->live, link);
         r = LIST_ENTRY(link, struct service_request, link);
-        if (is_over(r, now_ms) || waits_for_nothing(c, r) || core_claims_must_leave(c, r)) {
+        if (is_past_deadline(r, now_ms) || waits_for_missing_leader(c, r) ||
+            core_claims_must_leave(c, r)) {
             expire(c, r, ERR_NO_LEADER);
         } else if (r->lock_state == CORE_LOCK_WAITING) {
             core_locks_check_wait(c, r);
@@ -390,7 +409,7 @@ static void scan_deadlines(struct core *c)
 
 static void on_members_answer(void *data, struct service_request *r)
 {
-    answer(data, r, r->err);
+    core_answer(data, r, r->err);
 }
 
 static void flush(struct core *c)
@@ -418,7 +437,7 @@ void core_turn(struct core *c)
         e = doubt_turn(&c->doubt);
     }
     if (e != ERR_OK) {
-        c->env.fatal(c->env.data, e, "writing to the data directory that this replica votes");
+        c->env.fatal(c->env.data, e, "cannot store the voter marker in the data directory");
     }
     consent_turn(&c->consent);
     c->readgate.no_answers = !probation_over(&c->probation);
@@ -453,7 +472,7 @@ void core_turn(struct core *c)
     }
 }
 
-/* --- Life ---------------------------------------------------------------------------------- */
+/* --- Lifecycle ----------------------------------------------------------------------------- */
 
 enum err core_init(struct core *c, const struct core_config *config, const struct core_env *env,
                    char *errmsg, size_t errmsg_len)
@@ -526,15 +545,18 @@ enum err core_start(struct core *c, const struct core_config *config, char *errm
     c->leader_seen_ms = now(c);
     c->pause.seen_ms = now(c);
     e = consensus_start(&c->consensus, errmsg, errmsg_len);
-    return e == ERR_OK ? probation_resume(&c->probation, config->doubt.in_doubt) : e;
+    if (e != ERR_OK) {
+        return e;
+    }
+    return probation_resume(&c->probation, config->doubt.in_doubt);
 }
 
 void core_drain(struct core *c)
 {
     c->draining = true;
     if (consensus_leads(&c->consensus) && consensus_voters(&c->consensus) > 1) {
-        (void)consensus_transfer(&c->consensus,
-                                 0); /* if no voter can take over, there is an election */
+        /* If no voter can take over, an election follows. */
+        (void)consensus_transfer(&c->consensus, 0);
     }
 }
 
@@ -567,11 +589,4 @@ void core_fini(struct core *c)
     forward_fini(&c->forward);
     leases_fini(&c->leases);
     consensus_fini(&c->consensus);
-}
-
-/* --- Looking ---------------------------------------------------------------------------------- */
-
-void core_answer(struct core *c, struct service_request *r, enum err e)
-{
-    answer(c, r, e);
 }

@@ -5,16 +5,16 @@
  * (tests/sim) gives its own.
  *
  * The way of a request
- *   core_submit queues it, and a later turn takes it up (core_lanes.h). Then
- *   a write   this replica leads     consensus_propose -> verdict
- *             another one leads      forward_submit -> verdict of the leader
+ *   core_submit queues it, and a later iteration takes it up (core_lanes.h). Then
+ *   a write   this replica leads     consensus_propose -> command result
+ *             another one leads      forward_submit -> command result of the leader
  *             no leader is known     waits for one, then as above
  *   a read    linearizable           readgate -> state of this replica
  *             stale, at_least        state of this replica
  *
  * Invariants
  *   1. Every submitted request is answered exactly once, at the latest
- *      timeout_ms (plus some turns) after it was submitted.
+ *      timeout_ms (plus some iterations) after it was submitted.
  *   2. A write is answered with a class DEFINITE error only if it was never
  *      handed to libraft, here or elsewhere.
  *   3. ERR_PROCESS_NOT_FOUND answers a read only from a state that satisfies
@@ -56,16 +56,15 @@ enum { CORE_REQUESTS_MAX = 65536 };
 
 struct core_config {
     struct consensus_config consensus;
-    const uint64_t *members; /* as the operator says, own id included or not */
+    const uint64_t *members; /* ids from the options; may include this replica */
     unsigned members_count;
-    bool joining;        /* they are an existing cluster, and this log is empty at first */
-    bool voter;          /* whether it votes, according to the data directory ... */
-    uint64_t vote_floor; /* ... in terms above this */
+    bool joining;        /* this replica joins an existing cluster with an empty log */
+    bool voter;          /* the data directory permits this replica to vote */
+    uint64_t vote_floor; /* it may vote only in terms above this one */
     struct doubt_config doubt;
     struct consent_note note;
     uint64_t life;                            /* random number of this start */
-    uint8_t identity[COMMAND_IDENTITY_BYTES]; /* random; becomes the identity of the cluster if this
-                                               * replica founds it */
+    uint8_t identity[COMMAND_IDENTITY_BYTES]; /* random; used if this replica is the first leader */
 };
 
 struct core_env {
@@ -73,7 +72,7 @@ struct core_env {
     const struct net *net;
     uint64_t (*now_ms)(void *data);   /* monotonic, also runs while the machine is suspended */
     uint64_t (*wall_ms)(void *data);  /* since 1970 */
-    uint64_t (*clock_us)(void *data); /* monotonic, also within a turn */
+    uint64_t (*clock_us)(void *data); /* monotonic, also within an iteration */
     guard_fatal_cb fatal;             /* does not return */
     enum err (*write_voter)(void *data, uint64_t vote_floor);
     enum err (*write_note)(void *data, const struct consent_note *n); /* of consent.h */
@@ -85,10 +84,10 @@ struct core_env {
 
 struct core_stats {
     uint64_t reads_linearizable, reads_local, refused_no_leader, refused_overloaded;
-    uint64_t offers_for_disk; /* of the leadership, because the disk was slow or did not answer */
+    uint64_t offers_for_disk; /* leadership transfers tried because the disk was slow or stalled */
 };
 
-/* When a voter answered this replica last, while it leads. */
+/* The leader's record of the last response from a voter. */
 struct core_heard {
     uint64_t id; /* 0: the record is free */
     uint64_t ms;
@@ -99,7 +98,7 @@ struct core_heard {
 struct core_confirm {
     struct readgate_waiter waiter;
     uint64_t asked_ms;
-    uint64_t confirmed_ms;   /* the state has everything that was committed before; 0: unknown */
+    uint64_t confirmed_ms;   /* all commits before this time are applied; 0: unknown */
     uint64_t level_until_ms; /* after this time it is ready at any feature level */
     bool has_level;          /* it does not wait for the feature level any more */
 };
@@ -133,11 +132,11 @@ struct core {
     uint64_t leader_seen_ms;    /* when this replica last knew a leader */
     uint64_t leader_contact_ms; /* when it last received something from a leader; 0: never */
     struct clock_pause pause;
-    uint64_t before_pause_ms; /* after a pause: the last turn before it; otherwise 0 */
+    uint64_t before_pause_ms; /* after a pause: the last iteration before it; otherwise 0 */
     struct core_view view;
     struct core_lanes lanes;
-    bool busy;    /* work is left: another turn is needed soon */
-    bool hurried; /* requests are queued: the next turn should begin immediately */
+    bool busy;    /* work is left: another iteration is needed soon */
+    bool hurried; /* requests are queued: the next iteration should begin immediately */
     struct core_claims claims;
     struct core_locks locks;
     struct core_runtimes runtimes;
@@ -146,24 +145,24 @@ struct core {
     uint64_t hand_over_ms; /* time of the next offer to hand leadership over */
     uint64_t hand_over_wait_ms;
     uint64_t stall_stored; /* the last index on the disk */
-    uint64_t stall_ms;     /* when it changed, or nothing else had to be stored */
+    uint64_t stall_ms;     /* when stall_stored last changed, or the disk was last idle */
     struct disklag disklag;
     struct core_stats stats;
 };
 
-/* As consensus_init. */
+/* Errors are those of consensus_init and consensus_start. */
 enum err core_init(struct core *c, const struct core_config *config, const struct core_env *env,
                    char *errmsg, size_t errmsg_len);
 enum err core_start(struct core *c, const struct core_config *config, char *errmsg,
                     size_t errmsg_len);
 
-/* Queues the request for the next turn. env.answer, which must only queue, is called for it once,
- * possibly within this call. */
+/* Queues the request for the next iteration. env.answer, which must only queue, is called for it
+ * once, possibly within this call. */
 void core_submit(struct core *c, struct service_request *r);
 
 /* ERR_MALFORMED: the frame is invalid; close the link. */
 enum err core_on_frame(struct core *c, uint64_t from, const struct frame *f);
-/* Replica `id` has sent a greeting. Also called for the own greeting, at the start and after each
+/* Replica `id` has sent a greeting. Also called for the local greeting, at the start and after each
  * change. */
 void core_on_greeting(struct core *c, uint64_t id, const struct greeting *g);
 /* Whether this replica has more data than a new one. Part of its greeting. */
@@ -172,9 +171,9 @@ bool core_has_data(const struct core *c);
 void core_on_link_down(struct core *c, uint64_t id, bool outgoing);
 /* A replica refuses links: this one is not in the committed configuration of entry `index`. */
 void core_on_refused(struct core *c, uint64_t index);
-/* Another replica has a committed configuration, of entry `index`, that includes this replica.
- * True: it is newer than any that this replica knows, although this one is the only voter and makes
- * all changes itself. So its data directory was lost, and it has founded a second cluster. */
+/* Whether this replica has lost its data directory and bootstrapped a second cluster. `index`
+ * is that of another replica's committed configuration that includes this one. A sole voter
+ * makes all changes itself, so a newer configuration than its own proves the loss. */
 bool core_is_second(const struct core *c, uint64_t index);
 /* Whether to accept a link from replica `id` of this cluster (members.h). */
 bool core_admit(struct core *c, uint64_t id, const char *address);
@@ -197,8 +196,8 @@ bool core_idle(const struct core *c);
 void core_close(struct core *c, void (*closed)(void *data));
 void core_fini(struct core *c);
 
-/* Until when the last confirmation counts. After that this replica cannot know whether its state is
- * up to date. 0: there was none. */
+/* Returns when the last confirmation expires, or 0 if there was none. After that time, this
+ * replica cannot know whether its state is up to date. */
 uint64_t core_confirmed_until_ms(const struct core *c);
 
 /* Whether this replica knows a leader, is up to date, and has the features of its cluster. */

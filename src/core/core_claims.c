@@ -5,18 +5,18 @@
  *                its ticket.
  *     -> WAITING      when it has                                        core_claims_caught_up
  *   WAITING      The ticket is in the log.                               core_claims_wait
- *     -> answered     when this replica sees that the ticket has the claim, or is gone  look
+ *     -> answered     when the ticket has the claim here, or is gone     check_ticket
  *     -> TAKING       instead, from FEATURE_CLAIM_OFFERS on, when the ticket may get the claim: the
  *                     client is told only of a claim that was taken      take
  *   TAKING       The leader is asked for the claim.
- *     -> answered with the verdict, or WAITING again                     core_claims_taken
+ *     -> answered with the result, or WAITING again                      core_claims_taken
  *   WITHDRAWING  The waiting time is over.                               withdraw
- *     -> answered with the verdict                                       core_claims_withdrawn
+ *     -> answered with the result                                        core_claims_withdrawn
  *   SETTLING     The leader has no such ticket any more. The request waits until this replica has
  *                applied the end of the ticket, even if the ticket still has the claim here.
- *     -> answered     when the ticket is gone                            look
+ *     -> answered     when the ticket is gone                            check_ticket
  *
- * The verdict on a claim may arrive from the leader before this replica has applied it. So a
+ * The result of a claim may arrive from the leader before this replica has applied it. So a
  * missing ticket is gone only if this replica has already applied the creation of its number.
  */
 #include "core/core_claims.h"
@@ -40,7 +40,7 @@ enum {
     /* The replica that is offered a claim has this long to take it; it needs a few milliseconds.
      * After that any waiting ticket may take the claim. */
     OFFER_MS = 500,
-    /* Before a replica that was refused a claim tries again: its state may be behind. */
+    /* Delay before a replica retries a refused claim, because its state may be behind. */
     TAKE_AGAIN_MS = 100,
 };
 
@@ -101,7 +101,7 @@ static bool is_gone(const struct service_request *r)
     return atomic_load_explicit(&r->gone, memory_order_relaxed);
 }
 
-/* Turns the command of the request into one about its ticket. The name stays, for the answer. */
+/* Replaces the request's command by an operation on its ticket. Keeps the name for the response. */
 static void propose(struct core *c, struct service_request *r, enum command_op op)
 {
     struct command *k = &r->command;
@@ -139,7 +139,7 @@ static void take_if_due(struct core *c, struct service_request *r)
 }
 
 /* Answers the request if its ticket has the claim, or is gone. */
-static void look(struct core *c, struct service_request *r)
+static void check_ticket(struct core *c, struct service_request *r)
 {
     const struct verdict_claim *claim = &r->verdict.claim;
     struct claim_info info;
@@ -155,7 +155,7 @@ static void look(struct core *c, struct service_request *r)
         take_if_due(c, r);
     } else {
         r->verdict.created = true;
-        r->proposed_ms = 0; /* this replica does not know since when */
+        r->proposed_ms = 0; /* the time of the grant is unknown here */
         end_wait(c, r, ERR_OK);
     }
 }
@@ -164,7 +164,7 @@ static void wait_in(struct core *c, struct service_request *r, enum core_claim_s
 {
     r->claim_state = state;
     list_push_back(&c->claims.waiting, &r->waiter.link);
-    c->claims.seen_changes = UINT64_MAX; /* look() has not seen this request yet */
+    c->claims.seen_changes = UINT64_MAX; /* check_ticket() has not seen this request yet */
 }
 
 bool core_claims_wait(struct core *c, struct service_request *r)
@@ -190,7 +190,7 @@ bool core_claims_wait(struct core *c, struct service_request *r)
 void core_claims_caught_up(struct core *c, struct service_request *r)
 {
     wait_in(c, r, CORE_CLAIM_WAITING);
-    look(c, r);
+    check_ticket(c, r);
 }
 
 static void withdraw(struct core *c, struct service_request *r)
@@ -216,11 +216,16 @@ void core_claims_withdrawn(struct core *c, struct service_request *r)
     } else if (r->verdict.err == ERR_OK && has_offers(c) && !is_gone(r)) {
         take(c, r); /* the same client took it before, through another replica */
     } else {
-        /* "Claimed" would say that the client has waited its whole time, and 503 that its
-         * request never reached the log (core.h, invariant 2). */
+        /* A wait that a shutdown cuts short has an unknown outcome. ERR_CLAIM_HELD would imply
+         * that the client waited its full time, and 503 that the request never reached the log
+         * (core.h, invariant 2). */
         const bool is_early = r->verdict.err == ERR_CLAIM_HELD && now(c) < r->wait_end_ms;
 
-        core_answer(c, r, is_early && c->draining ? ERR_OUTCOME_UNKNOWN : r->verdict.err);
+        if (is_early && c->draining) {
+            core_answer(c, r, ERR_OUTCOME_UNKNOWN);
+        } else {
+            core_answer(c, r, r->verdict.err);
+        }
     }
 }
 
@@ -244,7 +249,7 @@ void core_claims_retry(struct core *c, struct service_request *r)
     wait_in(c, r, CORE_CLAIM_WAITING);
 }
 
-static void look_at_all(struct core *c)
+static void check_all_tickets(struct core *c)
 {
     struct core_claims *k = &c->claims;
     uint64_t changes = registry_claims_changes(registry(c));
@@ -256,7 +261,7 @@ static void look_at_all(struct core *c)
     k->seen_changes = changes;
     for (struct list *at = k->waiting.next; at != &k->waiting; at = next) {
         next = at->next;
-        look(c, LIST_ENTRY(at, struct service_request, waiter.link));
+        check_ticket(c, LIST_ENTRY(at, struct service_request, waiter.link));
     }
 }
 
@@ -293,7 +298,7 @@ static void withdraw_late(struct core *c)
 /* --- The leader's clock ---------------------------------------------------------- */
 
 /* Proposes a command about the ticket. False: this is not possible now. */
-static bool tell(struct core *c, const struct claim_info *i, enum command_op op)
+static bool propose_for_ticket(struct core *c, const struct claim_info *i, enum command_op op)
 {
     const struct command command = {.op = op, .claim = {.id = i->id, .nonce = i->nonce}};
 
@@ -302,9 +307,12 @@ static bool tell(struct core *c, const struct claim_info *i, enum command_op op)
 
 static void end_claim(struct core *c, const struct claim_info *i)
 {
-    bool holds = i->stage == CLAIM_HOLDS;
+    const enum command_op op =
+        i->stage == CLAIM_HOLDS ? COMMAND_CLAIM_ABORT : COMMAND_CLAIM_WITHDRAW;
 
-    c->claims.expired += tell(c, i, holds ? COMMAND_CLAIM_ABORT : COMMAND_CLAIM_WITHDRAW);
+    if (propose_for_ticket(c, i, op)) {
+        c->claims.expired++;
+    }
 }
 
 struct claim_scan {
@@ -325,7 +333,7 @@ static void watch_offer(struct claim_scan *s, const struct claim_info *i, struct
         clock->offer_end_ms = s->now_ms + OFFER_MS;
     } else if (s->now_ms >= clock->offer_end_ms) {
         clock->offer_end_ms = s->now_ms + RETRY_MS;
-        tell(s->core, i, COMMAND_CLAIM_OPEN);
+        propose_for_ticket(s->core, i, COMMAND_CLAIM_OPEN);
     }
 }
 
@@ -333,9 +341,11 @@ static void on_clock(void *data, const struct claim_info *i, struct claim_clock 
 {
     struct claim_scan *s = data;
     bool holds = i->stage == CLAIM_HOLDS;
-    uint64_t full_ms = holds ? (uint64_t)i->ttl_ms + SERVICE_CLAIM_GRACE_MS
-                             : (uint64_t)CORE_CLAIM_WAIT_MAX_MS + WAIT_SLACK_MS;
+    uint64_t full_ms = (uint64_t)CORE_CLAIM_WAIT_MAX_MS + WAIT_SLACK_MS;
 
+    if (holds) {
+        full_ms = (uint64_t)i->ttl_ms + SERVICE_CLAIM_GRACE_MS;
+    }
     if (s->paused || clock->term != s->term || clock->holds != holds ||
         clock->taken_by != i->taken_by) {
         *clock = (struct claim_clock){.term = s->term,
@@ -374,7 +384,7 @@ void core_claims_turn(struct core *c)
     struct core_claims *k = &c->claims;
     struct claim_scan s = {.core = c, .now_ms = now(c), .term = consensus_term(&c->consensus)};
 
-    look_at_all(c);
+    check_all_tickets(c);
     if (s.now_ms < k->next_scan_ms) {
         return;
     }

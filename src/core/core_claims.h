@@ -5,8 +5,8 @@
  * state (raft_fsm/claims.h), and every replica sees there when the ticket is offered the claim. So
  * a request keeps its place when the leader changes, and needs no messages between replicas. If the
  * client is still connected, its replica takes the claim by a command and then answers. When the
- * waiting time is over, the replica withdraws the ticket by a command. The verdict says whether the
- * ticket had got the claim before.
+ * waiting time is over, the replica withdraws the ticket by a command. The command result says
+ * whether the ticket had got the claim before.
  *
  * The leader opens an offer to all waiting tickets if no replica takes it. It ends expired claims,
  * and tickets that were not withdrawn in time, by commands that name the ticket. It measures the
@@ -38,35 +38,36 @@ struct core_claims {
     uint64_t seen_nodes; /* as leader: no ticket's node was down at this version; or UINT64_MAX */
     uint64_t next_scan_ms;
     struct clock_pause pause;
-    uint64_t expired; /* ends proposed */
-    uint64_t last_by; /* with which a claim was taken; begins at random */
+    uint64_t expired; /* number of ticket expiries proposed */
+    uint64_t last_by; /* last number used to take a claim; starts at a random value */
     bool look_again;  /* some request may not have seen what changed */
 };
 
-/* life: a random number, other than any before. */
+/* `life` is a random number that differs for each process start. */
 void core_claims_init(struct core_claims *k, uint64_t life);
 
 /* The request was refused a claim. True: it has a ticket and waits; it is answered later. */
 bool core_claims_wait(struct core *c, struct service_request *r);
 
-/* The read gate let it through, in state CORE_CLAIM_CATCHING_UP. */
+/* Continues a request in state CORE_CLAIM_CATCHING_UP after it has passed the read gate. */
 void core_claims_caught_up(struct core *c, struct service_request *r);
 
-/* The verdict on the withdrawal of a ticket is in r->verdict. */
+/* The result of the withdrawal of a ticket is in r->verdict. */
 void core_claims_withdrawn(struct core *c, struct service_request *r);
 
-/* The verdict on taking a claim is in r->verdict. */
+/* The result of taking a claim is in r->verdict. */
 void core_claims_taken(struct core *c, struct service_request *r);
 
-/* Whether the claim was taken is not known: finds out by taking it again. */
+/* Schedules another attempt to take the claim, after a refusal or an unknown outcome. */
 void core_claims_retry(struct core *c, struct service_request *r);
 
-/* Whether the request has to end with an unknown outcome, so that its client repeats it on another
- * replica, where it has the same place: this one stops, or would not see the ticket change. */
+/* Whether the wait must end because this replica is stopping or out of date. The client then
+ * gets an unknown outcome and retries on another replica, where it keeps its place in the
+ * queue. */
 bool core_claims_must_leave(const struct core *c, const struct service_request *r);
 
 /* Answers requests whose tickets changed, withdraws tickets of requests that waited long enough,
- * and as leader ends expired claims. Once per turn. */
+ * and as leader ends expired claims. Once per iteration. */
 void core_claims_turn(struct core *c);
 
 #endif

@@ -6,6 +6,8 @@
  * Afterwards its state has everything that was committed before it asked. All streams and waits of
  * the replica share this confirmation.
  */
+#include <sys/param.h>
+
 #include "core/core.h"
 #include "core/core_internal.h"
 
@@ -73,7 +75,7 @@ uint64_t core_confirmed_until_ms(const struct core *c)
     if (!c->was_caught_up) {
         return 0;
     }
-    return c->confirm.confirmed_ms + (elections_ms > VALID_MIN_MS ? elections_ms : VALID_MIN_MS);
+    return c->confirm.confirmed_ms + MAX(elections_ms, VALID_MIN_MS);
 }
 
 bool core_confirm_expired(const struct core *c)
@@ -90,7 +92,10 @@ uint64_t core_confirm_late_ms(const struct core *c)
 {
     const uint64_t age_ms = now(c) - c->confirm.confirmed_ms;
 
-    return c->was_caught_up && age_ms > 2 * CONFIRM_MS ? age_ms : 0;
+    if (!c->was_caught_up || age_ms <= 2 * CONFIRM_MS) {
+        return 0;
+    }
+    return age_ms;
 }
 
 bool core_ready(struct core *c)

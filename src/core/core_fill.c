@@ -18,10 +18,14 @@
 
 static enum service_role role_of(int role)
 {
-    if (role == RAFT_VOTER) {
+    switch (role) {
+    case RAFT_VOTER:
         return SERVICE_ROLE_VOTER;
+    case RAFT_STANDBY:
+        return SERVICE_ROLE_STANDBY;
+    default:
+        return SERVICE_ROLE_SPARE;
     }
-    return role == RAFT_STANDBY ? SERVICE_ROLE_STANDBY : SERVICE_ROLE_SPARE;
 }
 
 /* A replica that has just started knows its cluster from its disk, before it has applied that part
@@ -87,7 +91,11 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
     fill_identity(c, ret_cluster);
     ret_cluster->replica_id = c->id;
     ret_cluster->leader_id = consensus_leader(&c->consensus);
-    ret_cluster->state = probation_over(&c->probation) ? consensus_state(k) : "without_a_past";
+    if (probation_over(&c->probation)) {
+        ret_cluster->state = consensus_state(k);
+    } else {
+        ret_cluster->state = "without_a_past";
+    }
     ret_cluster->term = consensus_term(k);
     ret_cluster->commit_index = consensus_commit_index(k);
     ret_cluster->applied_index = consensus_applied_index(k);

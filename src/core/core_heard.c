@@ -1,6 +1,8 @@
 /*
  * When this replica last received something from the others, and so how old its state may be.
  */
+#include <sys/param.h>
+
 #include "core/core.h"
 #include "core/core_internal.h"
 
@@ -18,7 +20,7 @@ static uint64_t majority_heard_ms(const struct core *c)
     if (needed == 0) {
         return now(c);
     }
-    /* Insertion sort, latest first, of at most 15. */
+    /* Sort the response times of the voters, latest first. There are at most 15. */
     for (unsigned i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
         unsigned at = n;
 
@@ -31,13 +33,17 @@ static uint64_t majority_heard_ms(const struct core *c)
         times[at] = c->heard[i].ms;
         n++;
     }
-    return n < needed ? 0 : times[needed - 1];
+    if (n < needed) {
+        return 0;
+    }
+    return times[needed - 1];
 }
 
 uint64_t core_staleness_ms(const struct core *c)
 {
     const uint64_t late_ms = core_confirm_late_ms(c);
     uint64_t contact_ms = c->leader_contact_ms;
+    uint64_t silence_ms;
 
     if (consensus_leads_for_sure(&c->consensus)) {
         contact_ms = majority_heard_ms(c);
@@ -45,7 +51,8 @@ uint64_t core_staleness_ms(const struct core *c)
     if (contact_ms == 0) {
         return UINT64_MAX;
     }
-    return now(c) - contact_ms > late_ms ? now(c) - contact_ms : late_ms;
+    silence_ms = now(c) - contact_ms;
+    return MAX(silence_ms, late_ms);
 }
 
 void core_note_leading(struct core *c)
@@ -55,8 +62,8 @@ void core_note_leading(struct core *c)
     }
 }
 
-/* Messages that are read now arrived after the last turn. After a pause they may be old, and from a
- * replica that no longer leads, so they count as received before the pause. */
+/* Messages that are read now arrived after the last iteration. After a pause they may be old, and
+ * from a replica that no longer leads, so they count as received before the pause. */
 static uint64_t heard_ms(const struct core *c)
 {
     return c->before_pause_ms != 0 ? c->before_pause_ms : c->pause.seen_ms;
@@ -66,7 +73,7 @@ bool core_note_turn(struct core *c)
 {
     const uint64_t gap_ms = clock_note_pause(&c->pause, now(c), c->election_timeout_ms);
 
-    c->leader_seen_ms += gap_ms; /* it could not look for a leader */
+    c->leader_seen_ms += gap_ms; /* a pause does not count as time without a leader */
     if (gap_ms != 0 && c->before_pause_ms == 0) {
         c->before_pause_ms = c->pause.seen_ms - gap_ms;
     }

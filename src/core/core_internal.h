@@ -7,7 +7,7 @@
  *                     stale, at_least                             -> lane
  *   lane -> core_reads_turn -> answered, or waits for the revision it asks for -> lane
  *
- * A read may stay in its lane for some turns (core_lanes.h). The state that answers it is then
+ * A read may stay in its lane for some iterations (core_lanes.h). The state that answers it is then
  * newer than the one that it waited for; is_foreign and at_least are checked against that state.
  *
  * core_nodes.c handles requests about nodes. Heartbeats go to the leader (leases.h). Pages of nodes
@@ -52,7 +52,7 @@ void core_confirm_turn(struct core *c);
 void core_confirm_passed(struct core *c);
 /* Whether the last confirmation is too old. False if there was none yet. */
 bool core_confirm_expired(const struct core *c);
-/* The same, unless this process was paused and had no time to get the next one. */
+/* Like core_confirm_expired(), but false while the process is recovering from a pause. */
 bool core_confirm_has_failed(const struct core *c);
 /* The age of the last confirmation if the next one is overdue, otherwise 0. */
 uint64_t core_confirm_late_ms(const struct core *c);
@@ -73,16 +73,17 @@ void core_fill(struct core *c, struct service_request *r);
 /* Time since a leader was heard; on a leader, since a majority was heard. If confirmations are
  * overdue, at least the age of the last one. */
 uint64_t core_staleness_ms(const struct core *c);
-/* Called regularly, so that a leader that is replaced knows until when its state was the newest. */
+/* Records the leader's last contact with a majority, so that it knows the age of its state
+ * after it is replaced. Call it regularly. */
 void core_note_leading(struct core *c);
-/* NULL: that voter has never answered. */
+/* Returns the record of voter `id`, or NULL if that voter has never responded. */
 struct core_heard *core_find_heard(struct core *c, uint64_t id);
 /* The voter `from` has answered. */
 void core_note_heard(struct core *c, uint64_t from);
 /* The leader has sent something. */
 void core_note_leader(struct core *c);
-/* Another turn begins. True: this replica did not run for longer than others would wait for it.
- * What it receives may be old until a question that it asked after the pause is answered. */
+/* Call it at the start of each iteration. Returns true if the process was paused for an
+ * election timeout. Received messages may then be old, until the next confirmation arrives. */
 bool core_note_turn(struct core *c);
 
 /* --- core_links.c: frames, links and members --- */
@@ -95,12 +96,12 @@ void core_links_turn(struct core *c);
 
 /* --- core_nodes.c --- */
 
-/* SERVICE_HEARTBEAT. */
+/* Handles SERVICE_HEARTBEAT. */
 void core_nodes_beat(struct core *c, struct service_request *r);
 /* SERVICE_NODES, when this replica's state is new enough. Answers now, or after the leader did. */
 void core_nodes_read(struct core *c, struct service_request *r);
-/* Stops waiting for the leader. False: the request did not wait for it. After true, a page can be
- * answered as it is; a heartbeat has no answer. */
+/* Stops waiting for the leader. Returns false if the request was not waiting for it. Otherwise
+ * a page of nodes can be sent without the missing lease times, and a heartbeat has failed. */
 bool core_nodes_take_back(struct service_request *r);
 
 /* --- core_reads.c --- */
@@ -108,7 +109,7 @@ bool core_nodes_take_back(struct service_request *r);
 void core_reads_begin(struct core *c, struct service_request *r);
 /* The read may be answered from the state applied now, or from a later one. */
 void core_reads_open(struct core *c, struct service_request *r);
-/* Answers queued reads within the time of this turn. Call it after readgate_turn(). */
+/* Answers queued reads within the time of this iteration. Call it after readgate_turn(). */
 void core_reads_turn(struct core *c);
 
 #endif

@@ -36,9 +36,9 @@ bool core_lanes_wait(const struct core_lanes *l)
     return false;
 }
 
-/* Whether no client waits for the result of its step. A wait for locks goes on without its client,
- * to report that it has gone. */
-static bool is_pointless(const struct core *c, const struct service_request *r)
+/* Whether the request has timed out or its client has disconnected. A wait for locks continues
+ * without its client, because it must report the disconnection. */
+static bool is_abandoned(const struct core *c, const struct service_request *r)
 {
     if (!service_op_reports(r->op) && c->env.now_ms(c->env.data) >= r->deadline_ms) {
         return true;
@@ -74,7 +74,7 @@ void core_lanes_run(struct core *c, enum core_lane lane, core_step_cb step)
         struct service_request *r = LIST_ENTRY(waiting->next, struct service_request, waiter.link);
 
         core_lanes_remove(r);
-        if (is_pointless(c, r)) {
+        if (is_abandoned(c, r)) {
             core_answer(c, r, ERR_OVERLOADED);
         } else {
             step(c, r);

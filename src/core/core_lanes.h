@@ -1,16 +1,16 @@
 /*
- * core_lanes.h - limits the work for clients in one turn of the core thread.
+ * core_lanes.h - limits the work for clients in one iteration of the core thread.
  *
  * The work of a request is divided into steps: accepting it, looking up a name, copying a
  * page. A step is not interrupted, so that it reads one state. Steps that are due are queued
- * in lanes. In each turn every lane gets CORE_LANE_US and at least one step; the others stay
- * queued until the next turn, which begins as soon as the loop has polled its sockets. So the
+ * in lanes. In each iteration every lane gets CORE_LANE_US and at least one step; the others stay
+ * queued until the next iteration, which begins as soon as the loop has polled its sockets. So the
  * time until Raft runs again does not depend on the number of requests, and expensive steps
  * delay only those of their own lane.
  *
  * Invariants
  *   1. Steps of one lane are done in the order in which they became due.
- *   2. A turn spends at most CORE_LANE_US in a lane, plus CORE_LANE_UNSEEN short steps or
+ *   2. An iteration spends at most CORE_LANE_US in a lane, plus CORE_LANE_UNSEEN short steps or
  *      one long one: a page out of SERVICE_PAGE_SCAN_MAX names takes about 0.6 ms.
  *   3. A queued request has changed nothing yet, so it may be refused.
  *
@@ -34,7 +34,7 @@ enum {
 
 struct core_lanes {
     struct list waiting[CORE_LANES]; /* requests, by waiter.link */
-    unsigned steps;                  /* short ones since the clock was read */
+    unsigned steps;                  /* short steps since the clock was read */
 };
 
 void core_lanes_init(struct core_lanes *l);
@@ -47,11 +47,11 @@ void core_lanes_remove(struct service_request *r);
 
 typedef void (*core_step_cb)(struct core *c, struct service_request *r);
 
-/* Runs the steps of one lane until its time in this turn is used up. Requests past their deadline,
- * and reads whose client has gone, are refused instead. */
+/* Runs the steps of one lane until its time in this iteration is used up. Requests past their
+ * deadline, and reads whose client has gone, are refused instead. */
 void core_lanes_run(struct core *c, enum core_lane lane, core_step_cb step);
 
-/* Whether any step is queued: the next turn should begin immediately. */
+/* Whether any step is queued: the next iteration should begin immediately. */
 bool core_lanes_wait(const struct core_lanes *l);
 
 #endif

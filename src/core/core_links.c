@@ -2,7 +2,7 @@
 #include "core/core_internal.h"
 #include "peer/frame.h"
 
-/* --- What the links bring ------------------------------------------------------- */
+/* --- Events of the links -------------------------------------------------------- */
 
 enum err core_on_frame(struct core *c, uint64_t from, const struct frame *f)
 {
@@ -140,7 +140,10 @@ static uint64_t heard_ms(void *data, uint64_t id)
 {
     const struct core_heard *heard = core_find_heard(data, id);
 
-    return heard != NULL && !heard->broken ? heard->ms : 0;
+    if (heard == NULL || heard->broken) {
+        return 0;
+    }
+    return heard->ms;
 }
 
 void core_links_init(struct core *c, const struct core_config *config,

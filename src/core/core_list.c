@@ -50,7 +50,7 @@ static const char *keep_text(struct name_paging *g, const char *text, size_t len
     return copy;
 }
 
-/* False: the page is full. */
+/* Appends the entry to the page. Returns false if the page is full. */
 static bool add(struct name_paging *g, const struct entry *e)
 {
     struct service_page *page = g->page;
@@ -106,7 +106,10 @@ struct service_page *core_list(const struct registry *r, uint64_t env_id,
     g.page->count = 0;
     g.page->more = false;
     g.page->next_len = 0;
-    g.page->addresses = list->with_addresses ? (void *)&g.page->entries[list->limit] : NULL;
+    g.page->addresses = NULL;
+    if (list->with_addresses) {
+        g.page->addresses = (void *)&g.page->entries[list->limit];
+    }
     g.texts_left = service_page_texts_bytes(list);
     g.texts = (char *)g.page + bytes - g.texts_left;
     registry_walk(r, &range, on_entry, &g);

@@ -25,7 +25,7 @@ enum {
     BUCKETS = 1 << CORE_LOCKS_BUCKET_BITS,
     SCAN_MS = 25,
     RETRY_MS = 1000, /* a lost command is proposed again after this time */
-    ENDS_MAX = 16,   /* sessions whose end one scan proposes */
+    ENDS_MAX = 16,   /* maximum number of sessions that one scan proposes to end */
 };
 
 static uint64_t now(const struct core *c)
@@ -100,8 +100,9 @@ static bool has_news(const struct core *c, const struct service_request *r,
     return !registry_locks_find(registry(c), &ticket, &info) || info.state != LOCK_STATE_WAITING;
 }
 
-/* The command encodes only the node, so the rest of the request stays in it. */
-static void tell(struct core *c, struct service_request *r, enum command_op op)
+/* Proposes AWAY or BACK. These commands encode only the node, so the other fields of r->command
+ * can keep their values. */
+static void propose_presence(struct core *c, struct service_request *r, enum command_op op)
 {
     list_remove(&r->waiter.link);
     r->lock_state = CORE_LOCK_TELLING;
@@ -110,19 +111,19 @@ static void tell(struct core *c, struct service_request *r, enum command_op op)
     core_propose(c, r);
 }
 
-/* Answers a request that waits, if there is a reason. */
-static void look(struct core *c, struct service_request *r)
+/* Completes a waiting request if its lease has ended or its tickets have changed. */
+static void check_waiter(struct core *c, struct service_request *r)
 {
     const struct lock_standing standing = registry_locks_standing(registry(c), r->command.node_id);
     const enum err err = judge_lease(c, &r->command);
 
     if (err == ERR_OK && is_gone(r)) {
-        return; /* core_locks_check_wait() passes its other tickets over */
+        return; /* core_locks_check_wait() will report the node as away */
     }
     if (err != ERR_OK || has_news(c, r, &standing)) {
         finish(c, r, err);
     } else if (standing.is_away) {
-        tell(c, r, COMMAND_LOCKS_BACK);
+        propose_presence(c, r, COMMAND_LOCKS_BACK);
     }
 }
 
@@ -145,7 +146,7 @@ void core_locks_read(struct core *c, struct service_request *r)
         finish(c, r, ERR_UPGRADE_IN_PROGRESS);
     } else if (r->op == SERVICE_LOCKS_WAIT) {
         begin_wait(c, r);
-        look(c, r);
+        check_waiter(c, r);
     } else {
         finish(c, r, judge_lease(c, &r->command));
     }
@@ -171,7 +172,7 @@ static void lose_client(struct core *c, struct service_request *r)
     const uint64_t node_id = r->command.node_id;
 
     if (registry_locks_standing(registry(c), node_id).has_waiters && !is_connected(c, node_id)) {
-        tell(c, r, COMMAND_LOCKS_AWAY);
+        propose_presence(c, r, COMMAND_LOCKS_AWAY);
     } else {
         finish(c, r, ERR_OK);
     }
@@ -207,8 +208,8 @@ void core_locks_told(struct core *c, struct service_request *r, enum err err)
 
 /* --- News ------------------------------------------------------------------------ */
 
-/* node_id NULL: at the requests of all nodes. */
-static void look_at_bucket(struct core *c, struct list *bucket, const uint64_t *node_id)
+/* Checks the waiting requests of one node, or of all nodes if node_id is NULL. */
+static void check_bucket(struct core *c, struct list *bucket, const uint64_t *node_id)
 {
     struct list *next;
 
@@ -217,12 +218,12 @@ static void look_at_bucket(struct core *c, struct list *bucket, const uint64_t *
 
         next = at->next;
         if (node_id == NULL || r->command.node_id == *node_id) {
-            look(c, r);
+            check_waiter(c, r);
         }
     }
 }
 
-/* Otherwise a follower learns of a commit only with the next entry or heartbeat. */
+/* Sends the commit index to all followers now, instead of with the next entry or heartbeat. */
 static void push_commit(struct core *c)
 {
     for (unsigned i = 0; i < consensus_members(&c->consensus); i++) {
@@ -248,14 +249,14 @@ static void spread_news(struct core *c)
     }
     if (news - k->seen_news > REGISTRY_LOCKS_NEWS_MAX) {
         for (unsigned i = 0; i < BUCKETS; i++) {
-            look_at_bucket(c, &k->waiting[i], NULL);
+            check_bucket(c, &k->waiting[i], NULL);
         }
         k->seen_news = news;
     }
     for (; k->seen_news < news; k->seen_news++) {
         const uint64_t node_id = registry_locks_news_node(registry(c), k->seen_news);
 
-        look_at_bucket(c, find_bucket(c, node_id), &node_id);
+        check_bucket(c, find_bucket(c, node_id), &node_id);
     }
 }
 
@@ -265,7 +266,7 @@ struct session_scan {
     struct core *core;
     uint64_t now_ms;
     uint64_t term;
-    unsigned ends; /* proposed */
+    unsigned ends; /* COMMAND_LOCKS_END proposed in this scan */
 };
 
 static void on_closing(void *data, struct lock_session *session)
@@ -289,8 +290,8 @@ static void on_closing(void *data, struct lock_session *session)
     }
 }
 
-/* Each end removes some tickets and clears the clock of its session, so the next one follows at
- * once. */
+/* Proposes COMMAND_LOCKS_END for sessions that are due. One command removes a limited number of
+ * tickets and resets the session's timer, so the next command follows immediately. */
 static void end_sessions(struct core *c)
 {
     struct core_locks *k = &c->locks;
@@ -302,7 +303,10 @@ static void end_sessions(struct core *c)
     }
     k->seen_sweeps = sweeps;
     registry_locks_walk_closing(registry(c), on_closing, &s);
-    k->next_scan_ms = s.ends == ENDS_MAX ? s.now_ms : s.now_ms + SCAN_MS;
+    k->next_scan_ms = s.now_ms;
+    if (s.ends != ENDS_MAX) {
+        k->next_scan_ms += SCAN_MS;
+    }
 }
 
 void core_locks_turn(struct core *c)

@@ -39,7 +39,7 @@ void core_locks_init(struct core_locks *k);
 void core_locks_read(struct core *c, struct service_request *r);
 
 /* Ends the wait of a request in CORE_LOCK_WAITING if its time is over, its client has gone, or this
- * replica cannot go on. Call it regularly. */
+ * replica cannot continue. Call it regularly. */
 void core_locks_check_wait(struct core *c, struct service_request *r);
 
 /* The proposal of a request in CORE_LOCK_TELLING is done. */

@@ -67,6 +67,10 @@ struct service_locks *core_locks_page(const struct registry *registry,
     walk(registry, r, &f);
     page->count = f.count;
     page->more = f.more;
-    page->after = f.more ? page->at[f.count - 1].version : registry_locks_version(registry);
+    if (f.more) {
+        page->after = page->at[f.count - 1].version;
+    } else {
+        page->after = registry_locks_version(registry);
+    }
     return page;
 }

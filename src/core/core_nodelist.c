@@ -1,13 +1,14 @@
 #include "core/core_nodelist.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "registry.h"
 #include "registry_nodes.h"
 
-/* Nodes in another state that one page passes over: about a millisecond of the core thread. */
+/* One page skips at most this many nodes that fail the filter, which takes about 1 ms. */
 enum { SKIPPED_MAX = 8192 };
 
 struct node_paging {
@@ -63,7 +64,7 @@ struct service_nodes *core_nodelist(const struct registry *r, const struct servi
     struct node_info info;
 
     CHECK(list->limit > 0 && list->limit <= SERVICE_PAGE_MAX);
-    texts = texts < SERVICE_PAGE_NAMES_MAX ? texts : SERVICE_PAGE_NAMES_MAX;
+    texts = MIN(texts, SERVICE_PAGE_NAMES_MAX);
     g.page = mem_zalloc(1, sizeof *g.page + list->limit * sizeof g.page->at[0] + texts);
     g.texts = (char *)(g.page->at + list->limit);
     g.texts_left = texts;

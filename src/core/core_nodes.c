@@ -32,7 +32,9 @@ void core_nodes_beat(struct core *c, struct service_request *r)
 
 static void finish(struct core *c, struct service_request *r)
 {
-    core_answer(c, r, r->list.by_node && r->nodes->count == 0 ? ERR_NODE_NOT_FOUND : ERR_OK);
+    const bool is_missing = r->list.by_node && r->nodes->count == 0;
+
+    core_answer(c, r, is_missing ? ERR_NODE_NOT_FOUND : ERR_OK);
 }
 
 static void on_left(struct lease_ask *a, enum err err)
@@ -40,10 +42,11 @@ static void on_left(struct lease_ask *a, enum err err)
     struct service_node *node = LIST_ENTRY(a, struct service_node, ask);
     struct service_nodes *page = node->page;
 
-    /* Unknown if the lease has ended, or no leader answered. */
+    /* The remaining time is unknown if the lease has ended or no leader responded. */
     node->left_known = err == ERR_OK;
     node->left_ms = a->left_ms;
-    if (--page->open == 0) {
+    page->open--;
+    if (page->open == 0) {
         finish(page->request->core, page->request);
     }
 }

@@ -85,7 +85,7 @@ static void look_up_confirmed(struct core *c, struct service_request *r)
     }
 }
 
-/* The step of a read. */
+/* Executes a read when its lane runs. */
 static void serve(struct core *c, struct service_request *r)
 {
     switch (r->consistency) {
@@ -107,10 +107,10 @@ void core_reads_open(struct core *c, struct service_request *r)
 {
     enum core_lane lane = CORE_LANE_LOOKUP;
 
-    if (r->op == SERVICE_LIST) {
-        lane = r->list.by_node || r->list.unleased ? CORE_LANE_SCAN : CORE_LANE_PAGE;
-    } else if (r->op == SERVICE_WATCH || r->op == SERVICE_ENVS || r->op == SERVICE_LOCKS ||
-               (r->op == SERVICE_NODES && !r->list.by_node)) {
+    if (r->op == SERVICE_LIST && (r->list.by_node || r->list.unleased)) {
+        lane = CORE_LANE_SCAN;
+    } else if (r->op == SERVICE_LIST || r->op == SERVICE_WATCH || r->op == SERVICE_ENVS ||
+               r->op == SERVICE_LOCKS || (r->op == SERVICE_NODES && !r->list.by_node)) {
         lane = CORE_LANE_PAGE;
     }
     core_lanes_add(c, r, lane);
@@ -136,7 +136,7 @@ void core_reads_begin(struct core *c, struct service_request *r)
     }
 }
 
-/* Queues the reads whose revision was applied since the last turn. */
+/* Queues the reads whose revision was applied since the last iteration. */
 static void open_caught_up(struct core *c)
 {
     uint64_t revision = registry_revision(registry(c));

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "control.h"
@@ -17,7 +18,7 @@ static const struct registry *registry(const struct core *c)
 
 /* --- Unused modules ---------------------------------------------------------------- */
 
-/* If this failed, the next turn tries again. */
+/* If this failed, the next iteration tries again. */
 static void on_removed(struct proposal *p, enum err err, const struct verdict *v)
 {
     (void)err;
@@ -54,8 +55,10 @@ static void remove_modules(struct core *c, uint64_t now_ms)
         return;
     }
     oldest = registry_control_oldest(registry(c));
-    oldest = oldest == UINT64_MAX ? 0 : oldest;
-    limit = oldest < k->oldest ? oldest : k->oldest;
+    if (oldest == UINT64_MAX) {
+        oldest = 0;
+    }
+    limit = MIN(oldest, k->oldest);
     for (unsigned i = 0; i < modules->count; i++) {
         if (modules->at[i].used < limit) {
             propose_removal(c, &modules->at[i]);
@@ -79,7 +82,13 @@ static int compare(const void *a, const void *b)
         return x->address_len < y->address_len ? -1 : 1;
     }
     order = memcmp(x->address, y->address, x->address_len);
-    return order != 0 ? order : (x->runtime.id > y->runtime.id) - (x->runtime.id < y->runtime.id);
+    if (order != 0) {
+        return order;
+    }
+    if (x->runtime.id == y->runtime.id) {
+        return 0;
+    }
+    return x->runtime.id < y->runtime.id ? -1 : 1;
 }
 
 static bool is_same_address(const struct roster_node *x, const struct roster_node *y)
@@ -87,7 +96,7 @@ static bool is_same_address(const struct roster_node *x, const struct roster_nod
     return x->address_len == y->address_len && memcmp(x->address, y->address, x->address_len) == 0;
 }
 
-/* Notes older nodes that have the address of one that has started since the last roster. */
+/* Finds nodes that started since the last roster, and reports older nodes with the same address. */
 static void note_rivals(struct core *c, const struct roster *made)
 {
     const struct roster_node **up = mem_zalloc(made->count + 1, sizeof *up);
@@ -97,7 +106,9 @@ static void note_rivals(struct core *c, const struct roster *made)
     for (unsigned i = 0; i < made->count; i++) {
         if (made->at[i].up && made->at[i].address_len > 0) {
             up[count++] = &made->at[i];
-            started += made->at[i].revision > since;
+            if (made->at[i].revision > since) {
+                started++;
+            }
         }
     }
     if (started > 0) {
@@ -114,8 +125,8 @@ static void note_rivals(struct core *c, const struct roster *made)
 
 /* --- Turns ------------------------------------------------------------------------------ */
 
-/* Nodes that started under another leader have no rivals: after a change of the leader, a heartbeat
- * may have been lost. */
+/* Nodes that started under an earlier leader are not checked for duplicate addresses, because a
+ * heartbeat may have been lost during the change of leader. */
 static void begin_term(struct core *c, uint64_t now_ms)
 {
     struct core_runtimes *k = &c->runtimes;

@@ -2,7 +2,7 @@
  * core_runtimes.h - what the core does for lunatic nodes without being asked.
  *
  * Each replica makes a new roster (src/roster.h) when a lunatic node, its lease, the authority or
- * the level of the cluster has changed: in the same turn, but not more often than every
+ * the level of the cluster has changed: in the same iteration, but not more often than every
  * CORE_ROSTER_MS.
  *
  * The leader ends the lease of a node that another node seems to have replaced, because it started
@@ -31,10 +31,10 @@ enum {
 struct core_runtimes {
     uint64_t seen_version; /* of the last roster */
     bool seen_enabled;
-    uint64_t made_ms; /* the last roster */
+    uint64_t made_ms; /* when the last roster was made */
 
     /* As leader. */
-    uint64_t term;           /* in which it began to lead; 0: it does not */
+    uint64_t term;           /* in which this replica leads; 0: it does not lead */
     uint64_t seen_revision;  /* nodes whose leases are newer have started since the last roster */
     uint64_t next_scan_ms;   /* of the modules */
     uint64_t oldest;         /* lowest id of a node that ran at the last scan; 0: none did */
@@ -45,7 +45,7 @@ struct core_runtimes {
 
 void core_runtimes_init(struct core_runtimes *k);
 
-/* Call it once per turn, after leases_turn(). True: a roster has to be made soon. */
+/* Call it once per iteration, after leases_turn(). True: a roster has to be made soon. */
 bool core_runtimes_turn(struct core *c);
 
 #endif

@@ -1,8 +1,10 @@
 #include "core/core_space.h"
 
+#include <sys/param.h>
+
 #include "core/core.h"
 
-/* How often a replica offers its leadership. */
+/* Bounds of the interval between two attempts to transfer leadership. */
 enum { HAND_OVER_MIN_MS = 1000, HAND_OVER_MAX_MS = 60000 };
 /* For how long the disk of a leader may store nothing although entries wait. */
 enum { STALL_MS = 2000, STALL_ELECTIONS = 2 };
@@ -28,7 +30,7 @@ static bool is_stalled(struct core *c)
         c->stall_stored = stored;
         c->stall_ms = now_ms;
     }
-    return now_ms - c->stall_ms >= (elections_ms > STALL_MS ? elections_ms : STALL_MS);
+    return now_ms - c->stall_ms >= MAX(elections_ms, STALL_MS);
 }
 
 /* A voter, and the newest entry that it has acknowledged. */
@@ -63,7 +65,9 @@ static uint64_t held_by_others(const struct core *c)
         unsigned holders = 0;
 
         for (unsigned j = 0; j < count; j++) {
-            holders += voters[j].match >= voters[i].match;
+            if (voters[j].match >= voters[i].match) {
+                holders++;
+            }
         }
         if (holders > (count + 1) / 2 && voters[i].match > newest) {
             newest = voters[i].match;
@@ -77,15 +81,17 @@ static bool is_slow(struct core *c, uint64_t now_ms)
     if (!consensus_leads_for_sure(&c->consensus) || c->before_pause_ms != 0) {
         c->disklag = (struct disklag){.index = 0};
     }
-    return c->disklag.index != 0 &&
-           disklag_turn(&c->disklag,
+    if (c->disklag.index == 0) {
+        return false;
+    }
+    return disklag_turn(&c->disklag,
                         &(struct disklag_sight){.now_ms = now_ms,
                                                 .stored = consensus_stored_index(&c->consensus),
                                                 .others = held_by_others(c)});
 }
 
-/* The other voter that has acknowledged most. libraft would choose by what it has sent, also to a
- * replica that is gone. */
+/* Returns the other voter with the most acknowledged entries. libraft would choose by sent
+ * entries, and so might choose an unreachable replica. */
 static uint64_t most_advanced(const struct core *c)
 {
     struct voter voters[CONSENSUS_MEMBERS_MAX], best = {.id = 0};
@@ -105,6 +111,7 @@ void core_space_turn(struct core *c)
 {
     const uint64_t now_ms = c->env.now_ms(c->env.data);
     const bool stalled = is_stalled(c), slow = is_slow(c, now_ms);
+    uint64_t successor = 0; /* 0: libraft chooses */
 
     if ((!stalled && !slow && !c->short_of_space) || !consensus_leads_for_sure(&c->consensus) ||
         now_ms < c->hand_over_ms || consensus_voters(&c->consensus) < 2) {
@@ -117,7 +124,10 @@ void core_space_turn(struct core *c)
     if (c->hand_over_wait_ms < HAND_OVER_MAX_MS) {
         c->hand_over_wait_ms *= 2;
     }
-    c->stats.offers_for_disk += stalled || slow;
-    /* If this fails, it is offered again. */
-    (void)consensus_transfer(&c->consensus, stalled || slow ? most_advanced(c) : 0);
+    if (stalled || slow) {
+        c->stats.offers_for_disk++;
+        successor = most_advanced(c);
+    }
+    /* A failed transfer is retried later. */
+    (void)consensus_transfer(&c->consensus, successor);
 }

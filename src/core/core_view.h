@@ -1,8 +1,8 @@
 /*
  * core_view.h - the views that watches begin with.
  *
- * Watches that begin within a short time share one view: it is a little older
- * than the youngest of them, and the history has what came since. A backup needs the
+ * Watches that begin within a short time share one view: it may be slightly older
+ * than a watch, which reads the later changes from the history. A backup needs the
  * present state, and gets a view that is not shared.
  *
  * Threads: the core thread; a view may be walked and freed in any. Memory: a
@@ -27,8 +27,8 @@ struct core_view {
     uint64_t taken_ms;
 };
 
-/* Serves SERVICE_WATCH: a view for those that begin or can no longer resume,
- * none for the others. False: too many views are held. */
+/* Handles SERVICE_WATCH. Sets r->view, or leaves it NULL if the watch can resume from the
+ * history. Returns false if too many views are held. */
 bool core_view_serve(struct core_view *c, struct registry *registry, struct history *history,
                      uint64_t now_ms, struct service_request *r);
 

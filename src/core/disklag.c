@@ -1,10 +1,11 @@
 #include "core/disklag.h"
 
 enum {
-    /* Much slower: this many times as long as the others took, and at least this long. */
+    /* A write is slow if it takes SLOW_FACTOR times as long as on the other voters, and at
+     * least SLOW_MS. */
     SLOW_FACTOR = 4,
     SLOW_MS = 20,
-    /* Consistently: for this many entries in a row, and for at least this long. */
+    /* The disk is slow after SLOW_ENTRIES slow writes in a row that span at least SLOW_FOR_MS. */
     SLOW_ENTRIES = 5,
     SLOW_FOR_MS = 3000,
 };
@@ -37,7 +38,11 @@ bool disklag_turn(struct disklag *d, const struct disklag_sight *s)
     if (d->slow == 0) {
         d->slow_since_ms = d->began_ms;
     }
-    d->slow = is_slow ? d->slow + 1 : 0;
+    if (is_slow) {
+        d->slow++;
+    } else {
+        d->slow = 0;
+    }
     d->index = 0;
     return d->slow >= SLOW_ENTRIES && s->now_ms - d->slow_since_ms >= SLOW_FOR_MS;
 }

@@ -23,18 +23,18 @@ struct disklag_sight {
 
 /* A new disklag is all zeros. */
 struct disklag {
-    uint64_t index; /* of the entry that is followed; 0: none */
+    uint64_t index; /* of the entry that is being timed; 0: none */
     uint64_t began_ms;
     bool others_have;
-    uint64_t others_ms; /* how long they took */
+    uint64_t others_ms; /* how long the other voters took to store it */
     unsigned slow;      /* entries in a row for which this disk was much slower */
     uint64_t slow_since_ms;
 };
 
-/* The entry has just been submitted. It is followed unless another one is. */
+/* Starts timing an entry that was just submitted, unless another entry is being timed. */
 void disklag_follow(struct disklag *d, uint64_t index, uint64_t now_ms);
 
-/* Once per loop turn. True: another replica should lead. */
+/* Once per loop iteration. True: another replica should lead. */
 bool disklag_turn(struct disklag *d, const struct disklag_sight *s);
 
 #endif

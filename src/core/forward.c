@@ -1,7 +1,7 @@
 /*
  * FORWARD          u64 life, u32 count, u32 0, count times { u32 length, command }
  * FORWARD_RESULT   u32 count, u32 0, count times one outcome:
- *                  u8 0 and a verdict (verdict.h), or a number below alone
+ *                  u8 0 and a command result (verdict.h), or a number below alone
  */
 #include "core/forward.h"
 
@@ -30,7 +30,9 @@ static bool result_fits(struct forward *f, unsigned pos, const struct command *c
     if (pos == 0) {
         f->confirms = 0;
     }
-    f->confirms += c->op == COMMAND_CLAIM_CONFIRM;
+    if (c->op == COMMAND_CLAIM_CONFIRM) {
+        f->confirms++;
+    }
     return f->confirms <= CONFIRMS_MAX;
 }
 
@@ -100,7 +102,7 @@ static struct forward_sender *make_place(struct forward *f)
     return s;
 }
 
-/* Invariant 2. */
+/* Accepts each frame of a sender only once (invariant 2). */
 static enum err admit(void *owner, const struct relay_batch *b)
 {
     struct forward *f = owner;
@@ -110,7 +112,10 @@ static enum err admit(void *owner, const struct relay_batch *b)
         f->stats.duplicates++;
         return ERR_AGAIN;
     }
-    if (s == NULL && (s = make_place(f)) == NULL) {
+    if (s == NULL) {
+        s = make_place(f);
+    }
+    if (s == NULL) {
         return ERR_OVERLOADED;
     }
     *s = (struct forward_sender){.from = b->from, .life = b->life, .last_id = b->id};
@@ -154,15 +159,17 @@ bool forward_take_back(struct forward *f, struct proposal *p)
 {
     bool not_sent = relay_take_back(&p->forward);
 
-    f->stats.outcomes_unknown += !not_sent;
+    if (!not_sent) {
+        f->stats.outcomes_unknown++;
+    }
     return not_sent;
 }
 
 void forward_take_queue(struct forward *f, struct list *ret_queue)
 {
-    struct list *link;
+    while (!list_empty(&f->relay.queue)) {
+        struct list *link = list_pop_front(&f->relay.queue);
 
-    while ((link = list_pop_front(&f->relay.queue)) != NULL) {
         list_push_back(ret_queue, &proposal_of(LIST_ENTRY(link, struct relay_item, link))->link);
     }
 }
@@ -170,9 +177,9 @@ void forward_take_queue(struct forward *f, struct list *ret_queue)
 static bool put(void *owner, const struct relay_item *i, unsigned pos, struct buf *out)
 {
     const struct forward *f = owner;
-    struct command room;
+    struct command copy;
     const struct command *c =
-        registry_writable(f->consensus->fsm.registry, proposal_of(i)->command, &room);
+        registry_writable(f->consensus->fsm.registry, proposal_of(i)->command, &copy);
     size_t at = out->len;
 
     buf_put_u32(out, 0);
@@ -183,15 +190,18 @@ static bool put(void *owner, const struct relay_item *i, unsigned pos, struct bu
 
 static bool answered(void *owner, struct relay_item *i, enum err e, struct cursor *in)
 {
-    struct proposal *p = i != NULL ? proposal_of(i) : NULL;
     struct verdict v = {0};
 
     (void)owner;
     if (e == ERR_OK && !verdict_decode(in, &v)) {
         return false;
     }
-    if (p != NULL) {
-        e = v.err == ERR_OUTCOME_UNKNOWN ? v.err : e;
+    if (i != NULL) {
+        struct proposal *p = proposal_of(i);
+
+        if (v.err == ERR_OUTCOME_UNKNOWN) {
+            e = ERR_OUTCOME_UNKNOWN;
+        }
         p->done(p, e, e == ERR_OK ? &v : NULL);
     }
     verdict_clear(&v);
@@ -207,7 +217,7 @@ static void lost(void *owner, struct relay_item *i)
     p->done(p, ERR_OUTCOME_UNKNOWN, NULL);
 }
 
-/* --- Life ------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------- */
 
 static const struct relay_kind kind = {
     .request = FRAME_FORWARD,

@@ -2,14 +2,15 @@
  * forward.h - sends the writes that clients give to a follower to the leader (relay.h).
  *
  * The leader proposes each command of a frame, and answers the frame when all have an outcome. A
- * replica that does not lead refuses all of them, surely not applied: no write is forwarded twice.
+ * replica that does not lead refuses all of them without applying any, so a write is never
+ * forwarded twice.
  *
  * Invariants
- *   1. A command that was sent and has no answer when its link is lost is
+ *   1. A command that was sent and has no response when its link is lost is
  *      ERR_OUTCOME_UNKNOWN; one that was never sent goes back to the caller's queue.
  *   2. The leader takes each frame of a sender's life once: ids rise, and a frame whose id is not
  *      above the last one is dropped. If there is no room to note the sender, its frames are
- *      refused with ERR_OVERLOADED, surely not applied.
+ *      refused with ERR_OVERLOADED and not applied.
  *
  * Threads: the core thread. Memory: as relay.h.
  */

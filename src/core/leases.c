@@ -21,7 +21,7 @@
  *   2. L itself, later in term T. It proposes the end only after granted_ms + ttl, and granted_ms
  *      is not before t: L subtracts the time that the heartbeat waited at the other replica, but
  *      not the time on the network.
- *   3. A leader of a later term T'. A majority has answered "my term is T" to a question that was
+ *   3. A leader of a later term T'. A majority has answered "my term is T" to a request that was
  *      asked after t (readgate.c), so no election in T' was complete at t. The new leader starts
  *      the clock of each lease when it first sees the lease in T', after it has applied the barrier
  *      of T' (`begin_clock`). So the lease does not end before t + ttl.
@@ -53,6 +53,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -65,7 +66,7 @@
 #include "registry_nodes.h"
 
 enum {
-    /* Limit for the ends of leases that one scan proposes. */
+    /* Maximum number of lease expiries that one scan proposes. */
     ENDS_MAX = 1024,
 };
 
@@ -113,7 +114,10 @@ static uint64_t end_of(const struct node_clock *clock, const struct node_info *l
     const uint64_t end_ms = clock->granted_ms + lease->ttl_ms;
     const uint64_t rival_end_ms = clock->rival_ms + LEASES_RIVAL_MS;
 
-    return clock->rival_ms != 0 && rival_end_ms < end_ms ? rival_end_ms : end_ms;
+    if (clock->rival_ms == 0) {
+        return end_ms;
+    }
+    return MIN(rival_end_ms, end_ms);
 }
 
 static uint64_t left_ms(const struct leases *l, const struct node_clock *clock,
@@ -121,12 +125,15 @@ static uint64_t left_ms(const struct leases *l, const struct node_clock *clock,
 {
     uint64_t now_ms = now(l), end_ms = end_of(clock, lease);
 
-    return end_ms > now_ms ? end_ms - now_ms : 0;
+    if (end_ms <= now_ms) {
+        return 0;
+    }
+    return end_ms - now_ms;
 }
 
 /* --- Answering ------------------------------------------------------------ */
 
-/* Answers a question that is in one of the leader's lists. */
+/* Answers a request that is in one of the leader's lists. */
 static void answer(struct lease_ask *a, enum err err)
 {
     list_remove(&a->item.link);
@@ -138,7 +145,7 @@ static struct lease_ask *first_of(const struct list *queue)
     return LIST_ENTRY(queue->next, struct lease_ask, item.link);
 }
 
-/* Answers a question after this replica was confirmed as leader (invariant 1). */
+/* Answers a request after this replica was confirmed as leader (invariant 1). */
 static void settle(struct leases *l, struct lease_ask *a)
 {
     const enum err err = registry_nodes_judge(registry(l), a->node_id, a->incarnation);
@@ -147,7 +154,9 @@ static void settle(struct leases *l, struct lease_ask *a)
 
     a->revision = registry_revision(registry(l));
     if (clock == NULL || err != ERR_OK) {
-        l->stats.not_found += a->renew;
+        if (a->renew) {
+            l->stats.not_found++;
+        }
         answer(a, err == ERR_INCARNATION_ENDED ? err : ERR_NODE_NOT_FOUND);
         return;
     }
@@ -194,7 +203,9 @@ static void on_ended(struct proposal *p, enum err err, const struct verdict *v)
     struct node_info lease;
     struct node_clock *clock = registry_nodes_clock(registry(l), e->command.node_id, &lease);
 
-    l->stats.expired += err == ERR_OK && v->err == ERR_OK;
+    if (err == ERR_OK && v->err == ERR_OK) {
+        l->stats.expired++;
+    }
     /* If the outcome is unknown, heartbeats for this lease are not answered until the term
      * changes. */
     if (clock != NULL && lease.revision == e->command.if_revision && err != ERR_OUTCOME_UNKNOWN) {
@@ -231,7 +242,7 @@ static void propose_end(struct leases *l, const struct node_info *lease, struct 
     clock->ending = true;
 }
 
-/* Takes back proposed ends that libraft does not have yet (invariant 2). */
+/* Withdraws proposed expiries that have not reached libraft yet (invariant 2). */
 static void withdraw(struct leases *l)
 {
     struct list *link = l->ending.next;
@@ -250,7 +261,7 @@ static void withdraw(struct leases *l)
 struct lease_scan {
     struct leases *leases;
     uint64_t now_ms;
-    unsigned ends; /* proposed */
+    unsigned ends; /* expiries proposed in this scan */
 };
 
 static void on_lease(void *data, const struct node_info *lease, struct node_clock *clock)
@@ -302,7 +313,9 @@ static void on_pause(void *data, const struct node_info *lease, struct node_cloc
 
     (void)lease;
     clock->granted_ms += gap_ms;
-    clock->rival_ms += clock->rival_ms != 0 ? gap_ms : 0;
+    if (clock->rival_ms != 0) {
+        clock->rival_ms += gap_ms;
+    }
 }
 
 /* Time in which this replica did not run, gap_ms, is added to every lease (invariant 3). */
@@ -322,7 +335,7 @@ static void turn_as_leader(struct leases *l, uint64_t now_ms, uint64_t gap_ms)
     }
 }
 
-/* Refuses questions of other replicas. Questions of this replica are sent to the new leader. */
+/* Refuses requests of other replicas. Requests of this replica are sent to the new leader. */
 static void stop_leading(struct leases *l)
 {
     struct list open;
@@ -353,13 +366,13 @@ void leases_turn(struct leases *l, uint64_t leader)
     uint64_t now_ms = now(l);
     const uint64_t gap_ms = clock_note_pause(&l->pause, now_ms, l->pause_ms);
 
-    /* The term has changed. This replica may lead again, but has not applied its barrier yet. */
+    /* Discard the expiries of an earlier term, even if this replica was elected again. */
     if (l->term != 0 && l->term != consensus_term(l->consensus)) {
         withdraw(l);
         l->term = 0;
     }
     if (consensus_leads_for_sure(l->consensus)) {
-        relay_flush(&l->relay, 0, now_ms); /* takes questions back from another leader */
+        relay_flush(&l->relay, 0, now_ms); /* requeues requests sent to the previous leader */
         list_splice_back(&l->waiting, &l->relay.queue);
         turn_as_leader(l, now_ms, gap_ms);
     } else if (!consensus_leads(l->consensus)) {
@@ -368,7 +381,7 @@ void leases_turn(struct leases *l, uint64_t leader)
     }
 }
 
-/* --- Questions of this replica ------------------------------------------------------------ */
+/* --- Requests of this replica ------------------------------------------------------------ */
 
 void leases_submit(struct leases *l, struct lease_ask *a)
 {
@@ -416,7 +429,7 @@ void leases_note_rival(struct leases *l, uint64_t node_id)
     }
 }
 
-/* --- Life ------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------- */
 
 void leases_init(struct leases *l, struct consensus *consensus, struct readgate *readgate,
                  const struct net *net)

@@ -17,7 +17,7 @@
  *
  * leases.c explains why no lease ends early.
  *
- * Threads: the core thread. Memory: questions as relay.h; clocks are part of the leases.
+ * Threads: the core thread. Memory: requests as relay.h; clocks are part of the leases.
  */
 #ifndef CALLSIGN_LEASES_H
 #define CALLSIGN_LEASES_H
@@ -47,10 +47,10 @@ struct leases_stats {
 struct leases {
     struct consensus *consensus;
     struct readgate *readgate;
-    struct relay relay; /* questions on their way to the leader */
+    struct relay relay; /* requests on their way to the leader */
     uint64_t (*now_ms)(void *data);
     void *clock;       /* now_ms' data */
-    unsigned pause_ms; /* a gap this long between two turns is a pause */
+    unsigned pause_ms; /* a gap this long between two iterations is a pause */
     struct clock_pause pause;
 
     /* As leader. */
@@ -59,9 +59,9 @@ struct leases {
     uint64_t next_end_ms;  /* earliest end of the leases seen at the last scan */
     uint64_t scanned_ms;
     struct list ending;     /* proposed ends */
-    struct list waiting;    /* questions that wait for the next confirmation */
-    struct list confirming; /* questions that wait for the current confirmation */
-    struct list held;       /* questions about a lease whose end is proposed */
+    struct list waiting;    /* requests that wait for the next confirmation */
+    struct list confirming; /* requests that wait for the current confirmation */
+    struct list held;       /* requests about a lease whose end is proposed */
     struct readgate_waiter waiter;
     uint64_t rivals; /* nodes that run although another one started with the same address */
     uint64_t rival;  /* the last of them */
@@ -70,18 +70,18 @@ struct leases {
 
 void leases_init(struct leases *l, struct consensus *consensus, struct readgate *readgate,
                  const struct net *net);
-/* Call it after all questions of this replica were answered or taken back. */
+/* Call it after all requests of this replica were answered or taken back. */
 void leases_fini(struct leases *l);
 
 /* Call it when the read gate reports l->waiter as ready: this replica is confirmed as leader. */
 void leases_confirmed(struct leases *l);
 
-/* Proposes ends, and sends and answers questions. Call it once per loop turn, before
+/* Proposes ends, and sends and answers requests. Call it once per loop iteration, before
  * consensus_flush. */
 void leases_turn(struct leases *l, uint64_t leader);
 
-/* Calls `a->done` later, in leases_turn or when a frame arrives, unless the question is taken back.
- * While there is no leader, the question waits. */
+/* Calls `a->done` later, in leases_turn or when a frame arrives, unless the request is taken back.
+ * While there is no leader, the request waits. */
 void leases_submit(struct leases *l, struct lease_ask *a);
 void leases_take_back(struct lease_ask *a);
 
@@ -92,14 +92,14 @@ bool leases_left(struct leases *l, uint64_t node_id, uint64_t *ret_left_ms);
 /* Whether this replica leads and measures the leases. */
 bool leases_leads(const struct leases *l);
 
-/* As leader: another lunatic node has started with the address of this one, whose lease therefore
- * ends after LEASES_RIVAL_MS without a heartbeat. */
+/* As leader: notes that another lunatic node has started with the address of `node_id`. The
+ * lease of `node_id` then expires unless a heartbeat arrives within LEASES_RIVAL_MS. */
 void leases_note_rival(struct leases *l, uint64_t node_id);
 
-/* Questions in the frames between a replica and the leader (leases_ask.c). */
+/* Requests in the frames between a replica and the leader (leases_ask.c). */
 extern const struct relay_kind leases_asks;
 
-/* Stops proposing, and refuses all open questions. */
+/* Stops proposing, and refuses all open requests. */
 void leases_close(struct leases *l);
 
 #endif

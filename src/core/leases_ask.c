@@ -1,5 +1,5 @@
 /*
- * Questions about leases in the frames between a replica and the leader. They are repeated until
+ * Requests about leases in the frames between a replica and the leader. They are repeated until
  * they are answered or taken back: to renew a lease twice is harmless, since each frame says how
  * long ago the heartbeat arrived.
  *
@@ -11,6 +11,8 @@
  *
  * A node has locks only with FEATURE_LOCKS, so every replica that gets them can read them.
  */
+#include <sys/param.h>
+
 #include "core/leases.h"
 
 #include "base/codec.h"
@@ -30,7 +32,7 @@ static void code_proof(struct codec x, struct lock_proof *p)
     p->tokens = codec_u64(x, p->tokens);
 }
 
-/* --- Questions of other replicas ------------------------------------------------------------ */
+/* --- Requests of other replicas ------------------------------------------------------------ */
 
 struct inbound_ask {
     struct relay_job job; /* must be the first member */
@@ -58,10 +60,13 @@ static bool take(void *owner, struct relay_job *job, unsigned pos, struct cursor
     a->remote = true;
     a->node_id = cursor_u64(in);
     age_ms = cursor_u32(in);
-    a->arrived_ms = age_ms < now_ms ? now_ms - age_ms : 0;
+    a->arrived_ms = now_ms - MIN(age_ms, now_ms);
     flags = cursor_u32(in);
     a->renew = (flags & FLAG_RENEW) != 0;
-    a->incarnation = (flags & FLAG_INCARNATION) != 0 ? cursor_u64(in) : 0;
+    a->incarnation = 0;
+    if ((flags & FLAG_INCARNATION) != 0) {
+        a->incarnation = cursor_u64(in);
+    }
     return true;
 }
 
@@ -88,17 +93,24 @@ static void put_answer(void *owner, struct relay_job *job, struct buf *out)
     }
 }
 
-/* --- Questions of this replica ------------------------------------------------------------ */
+/* --- Requests of this replica ------------------------------------------------------------ */
 
 static bool put(void *owner, const struct relay_item *i, unsigned pos, struct buf *out)
 {
     const struct lease_ask *a = LIST_ENTRY(i, struct lease_ask, item);
     uint64_t age_ms = now(owner) - a->arrived_ms;
+    uint32_t flags = 0;
 
     (void)pos;
+    if (a->renew) {
+        flags |= FLAG_RENEW;
+    }
+    if (a->incarnation != 0) {
+        flags |= FLAG_INCARNATION;
+    }
     buf_put_u64(out, a->node_id);
-    buf_put_u32(out, age_ms < UINT32_MAX ? (uint32_t)age_ms : UINT32_MAX);
-    buf_put_u32(out, (a->renew ? FLAG_RENEW : 0) | (a->incarnation != 0 ? FLAG_INCARNATION : 0));
+    buf_put_u32(out, (uint32_t)MIN(age_ms, UINT32_MAX));
+    buf_put_u32(out, flags);
     if (a->incarnation != 0) {
         buf_put_u64(out, a->incarnation);
     }

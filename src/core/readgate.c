@@ -6,7 +6,7 @@
  *
  *   1. The round. The leader L of term T has applied the barrier of its own term. It notes its
  *      commit index c. Then it asks every voter "is your current term still T?", and waits until a
- *      majority, including itself, has said yes to a question that was asked after t.
+ *      majority, including itself, has said yes to a request that was asked after t.
  *   2. No leader of a newer term had committed anything before t. To be elected in a term T' > T, a
  *      leader needs the votes of a majority, and each of these voters persists T' before it votes.
  *      This majority and the one of step 1 have a voter in common. That voter was still in term T
@@ -17,13 +17,13 @@
  *   4. The read is answered from a state that has applied c, and so also i.
  *
  * A follower asks the leader for c after t (READ_INDEX), and waits until its own state has applied
- * c. Steps 1 to 4 hold for this question.
+ * c. Steps 1 to 4 hold for this request.
  *
- * If answers are slow, further rounds begin before the first one has ended. The answer to a round
- * also counts for the reads of earlier ones, because its question was asked after their t as well.
+ * If answers are slow, further rounds begin before the first one has ended. The response to a round
+ * also counts for the reads of earlier ones, because its request was asked after their t as well.
  *
- * No clock is trusted. A replica without a past (probation.h) does not answer questions about its
- * term (`no_answers`), because it may have persisted T' before it lost its disk.
+ * No clock is trusted. A replica without persistent state (probation.h) does not confirm
+ * its term (`no_answers`), because it may have persisted T' before it lost its disk.
  *
  * Changes of the configuration
  *
@@ -91,8 +91,8 @@ void readgate_submit(struct readgate *g, struct readgate_waiter *w)
     list_push_back(&g->pending, &w->link);
 }
 
-static enum err tell(struct readgate *g, uint64_t to, enum frame_type type, uint64_t id,
-                     const struct buf *payload)
+static enum err send_to_peer(struct readgate *g, uint64_t to, enum frame_type type, uint64_t id,
+                             const struct buf *payload)
 {
     struct frame f = {
         .type = type, .id = id, .payload = payload->data, .payload_len = payload->len};
@@ -109,7 +109,7 @@ static void answer_remote(struct readgate *g, struct readgate_waiter *w, bool ok
     buf_put_u64(&b, consensus_term(g->consensus));
     buf_put_u64(&b, w->index);
     /* If it cannot be sent, the follower notices the lost link and asks again. */
-    (void)tell(g, w->from, FRAME_READ_INDEX_RESULT, w->id, &b);
+    (void)send_to_peer(g, w->from, FRAME_READ_INDEX_RESULT, w->id, &b);
     buf_fini(&b);
     if (ok) {
         g->stats.questions++;
@@ -142,7 +142,8 @@ static bool may_begin(const struct readgate *g)
     return wants_round(g) && (!is_busy(g) || g->now_ms(g->clock) - g->round_began_ms >= OVERLAP_MS);
 }
 
-/* The pending reads join a new round. As leader, `index` is what they have to see. */
+/* Moves the pending reads into a new round. On the leader, `index` is the commit index that
+ * they must see. */
 static void begin_round(struct readgate *g, uint64_t index)
 {
     g->round++;
@@ -161,10 +162,13 @@ static struct readgate_waiter *first_up_to(struct readgate *g, uint64_t round)
 {
     struct readgate_waiter *w = LIST_ENTRY(g->confirming.next, struct readgate_waiter, link);
 
-    return !list_empty(&g->confirming) && w->round <= round ? w : NULL;
+    if (list_empty(&g->confirming) || w->round > round) {
+        return NULL;
+    }
+    return w;
 }
 
-/* Answers to the open rounds are of no use any more. Their reads wait for a new one. */
+/* Abandons the open rounds. Their reads wait for a new round. */
 static void abandon_rounds(struct readgate *g)
 {
     g->ended = g->round;
@@ -187,7 +191,7 @@ static void ask_terms(struct readgate *g)
         uint64_t id = consensus_member(c, i, &role);
 
         if (id != g->id && consensus_is_voter(c, id)) {
-            (void)tell(g, id, FRAME_TERM_QUESTION, g->round, &b);
+            (void)send_to_peer(g, id, FRAME_TERM_QUESTION, g->round, &b);
         }
     }
     buf_fini(&b);
@@ -196,11 +200,17 @@ static void ask_terms(struct readgate *g)
 
 static bool majority_said_yes(const struct readgate *g, uint64_t round)
 {
-    unsigned n = consensus_is_voter(g->consensus, g->id);
+    unsigned n = 0;
 
+    if (consensus_is_voter(g->consensus, g->id)) {
+        n++;
+    }
     for (unsigned i = 0; i < READGATE_VOTERS_MAX; i++) {
-        n += g->yes[i].id != 0 && g->yes[i].round >= round &&
-             consensus_is_voter(g->consensus, g->yes[i].id);
+        const bool has_confirmed = g->yes[i].id != 0 && g->yes[i].round >= round;
+
+        if (has_confirmed && consensus_is_voter(g->consensus, g->yes[i].id)) {
+            n++;
+        }
     }
     return n > consensus_voters(g->consensus) / 2;
 }
@@ -213,7 +223,7 @@ static void end_confirmed_rounds(struct readgate *g)
         g->ended++;
         g->stats.confirmations++;
     }
-    while ((w = first_up_to(g, g->ended)) != NULL) {
+    for (w = first_up_to(g, g->ended); w != NULL; w = first_up_to(g, g->ended)) {
         if (w->from != 0) {
             answer_remote(g, w, true);
         } else {
@@ -230,13 +240,15 @@ static void on_answer(struct readgate *g, uint64_t from, uint64_t round, uint64_
     if (!yes || g->asked != 0 || !is_open(g, round) || term != g->round_term) {
         return;
     }
-    /* The place of this voter, or one that says nothing about an open round. */
+    /* Find this voter's slot, or else a slot whose round has ended. */
     for (unsigned i = 0; i < READGATE_VOTERS_MAX; i++) {
         if (g->yes[i].id == from) {
             at = i;
             break;
         }
-        at = g->yes[i].round <= g->ended ? i : at;
+        if (g->yes[i].round <= g->ended) {
+            at = i;
+        }
     }
     if (at < READGATE_VOTERS_MAX && g->yes[at].round < round) {
         g->yes[at].id = from;
@@ -261,7 +273,7 @@ static void turn_as_leader(struct readgate *g)
 
 /* --- As follower ----------------------------------------------------------------- */
 
-/* A repeated question keeps its id, so that an answer that takes longer than the retry time is
+/* A repeated request keeps its id, so that a response that takes longer than the retry time is
  * still accepted. */
 static void ask_leader(struct readgate *g)
 {
@@ -270,9 +282,13 @@ static void ask_leader(struct readgate *g)
 
     buf_init(&b, MESSAGE_BYTES_MAX);
     buf_put_u64(&b, consensus_term(g->consensus));
-    e = tell(g, g->asked, FRAME_READ_INDEX, g->round, &b);
+    e = send_to_peer(g, g->asked, FRAME_READ_INDEX, g->round, &b);
     buf_fini(&b);
-    g->round_asked_ms = e == ERR_OK ? g->now_ms(g->clock) : 0;
+    if (e == ERR_OK) {
+        g->round_asked_ms = g->now_ms(g->clock);
+    } else {
+        g->round_asked_ms = 0;
+    }
 }
 
 static void turn_as_follower(struct readgate *g)
@@ -309,8 +325,10 @@ static void on_read_index_result(struct readgate *g, uint64_t from, uint64_t id,
         return;
     }
     g->ended = id;
-    g->asked = is_busy(g) ? from : 0;
-    while ((w = first_up_to(g, id)) != NULL) {
+    if (!is_busy(g)) {
+        g->asked = 0;
+    }
+    for (w = first_up_to(g, id); w != NULL; w = first_up_to(g, id)) {
         w->index = index;
         list_remove(&w->link);
         list_push_back(&g->applying, &w->link);
@@ -329,11 +347,11 @@ static void on_question(struct readgate *g, uint64_t from, uint64_t round, uint6
     buf_init(&b, MESSAGE_BYTES_MAX);
     buf_put_u8(&b, consensus_term(g->consensus) == term);
     buf_put_u64(&b, term);
-    (void)tell(g, from, FRAME_TERM_ANSWER, round, &b);
+    (void)send_to_peer(g, from, FRAME_TERM_ANSWER, round, &b);
     buf_fini(&b);
 }
 
-/* Whether the same question of this follower is already in the queue. */
+/* Whether the same request of this follower is already in the queue. */
 static bool asked_already(const struct list *queue, uint64_t from, uint64_t id)
 {
     for (const struct list *link = queue->next; link != queue; link = link->next) {
@@ -366,7 +384,7 @@ static void on_read_index(struct readgate *g, uint64_t from, uint64_t id)
 enum err readgate_on_frame(struct readgate *g, uint64_t from, const struct frame *f)
 {
     struct cursor c;
-    uint64_t term, index;
+    uint64_t term, index = 0;
     bool ok;
 
     cursor_init(&c, f->payload, f->payload_len);
@@ -387,7 +405,9 @@ enum err readgate_on_frame(struct readgate *g, uint64_t from, const struct frame
     case FRAME_READ_INDEX_RESULT:
         ok = cursor_u8(&c) != 0;
         term = cursor_u64(&c);
-        index = f->type == FRAME_READ_INDEX_RESULT ? cursor_u64(&c) : 0;
+        if (f->type == FRAME_READ_INDEX_RESULT) {
+            index = cursor_u64(&c);
+        }
         if (c.bad || cursor_left(&c) != 0) {
             return ERR_MALFORMED;
         }
@@ -405,13 +425,13 @@ enum err readgate_on_frame(struct readgate *g, uint64_t from, const struct frame
 void readgate_link_down(struct readgate *g, uint64_t id)
 {
     if (g->asked == id) {
-        g->round_asked_ms = 0; /* ask again in the next turn */
+        g->round_asked_ms = 0; /* ask again in the next iteration */
     }
 }
 
 /* --- Turns --------------------------------------------------------------------------- */
 
-/* Refuses the questions of followers in this queue, because this replica no longer leads. */
+/* Refuses the requests of followers in this queue, because this replica no longer leads. */
 static void refuse_remote(struct readgate *g, struct list *queue)
 {
     struct list *link = queue->next;
@@ -430,11 +450,11 @@ static void open_applied(struct readgate *g)
 {
     uint64_t applied = consensus_applied_index(g->consensus);
     struct list waiting;
-    struct list *link;
 
     list_init(&waiting);
     list_splice_back(&waiting, &g->applying);
-    while ((link = list_pop_front(&waiting)) != NULL) {
+    while (!list_empty(&waiting)) {
+        struct list *link = list_pop_front(&waiting);
         struct readgate_waiter *w = LIST_ENTRY(link, struct readgate_waiter, link);
 
         if (w->index <= applied) {
@@ -448,10 +468,11 @@ static void open_applied(struct readgate *g)
 bool readgate_turn(struct readgate *g)
 {
     bool leads = consensus_leads(g->consensus);
+    const bool asked_as_leader = g->asked == 0;
+    const bool leads_new_term = leads && g->round_term != consensus_term(g->consensus);
 
-    /* A round belongs to one leadership, a question to one leader. */
-    if (is_busy(g) &&
-        ((g->asked == 0) != leads || (leads && g->round_term != consensus_term(g->consensus)))) {
+    /* Open rounds become invalid when this replica gains or loses leadership, or is re-elected. */
+    if (is_busy(g) && (asked_as_leader != leads || leads_new_term)) {
         abandon_rounds(g);
     }
     if (leads) {

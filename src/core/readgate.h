@@ -24,7 +24,7 @@ enum { READGATE_VOTERS_MAX = 16, READGATE_REMOTE_MAX = 1024 };
 
 struct readgate_stats {
     uint64_t confirmations; /* rounds in which a majority confirmed the leader */
-    uint64_t questions;     /* questions of followers that this replica answered */
+    uint64_t questions;     /* requests of followers that this replica answered */
 };
 
 struct readgate {
@@ -36,14 +36,14 @@ struct readgate {
     void (*ready)(void *data, struct readgate_waiter *w); /* must not submit */
     void *data;                                           /* ready's data */
     unsigned retry_ms;
-    bool no_answers; /* without a past (probation.h): answers no questions about its term */
+    bool no_answers; /* on probation (probation.h): does not confirm its term to a leader */
 
     struct list pending;    /* waiters for the next round */
     struct list confirming; /* waiters for the open rounds, oldest first */
     struct list applying;   /* confirmed; wait until `index` is applied */
     unsigned remote;        /* waiters of other replicas */
 
-    /* Rounds are questions to the voters or to the leader. Those after `ended` are open. */
+    /* Rounds are requests to the voters or to the leader. Those after `ended` are open. */
     uint64_t round; /* the newest; begins at random, to differ from those before a restart */
     uint64_t ended;
     uint64_t round_began_ms, round_asked_ms; /* of the newest */
@@ -71,11 +71,11 @@ enum err readgate_on_frame(struct readgate *g, uint64_t from, const struct frame
 /* The link to or from `id` was lost. */
 void readgate_link_down(struct readgate *g, uint64_t id);
 
-/* Begins rounds, and calls `ready` for reads that may be answered. Call it once per loop turn.
+/* Begins rounds, and calls `ready` for reads that may be answered. Call it once per loop iteration.
  * True: call it again in a millisecond, even if nothing happens. */
 bool readgate_turn(struct readgate *g);
 
-/* Refuses the questions of other replicas. The waiters of this replica still belong to their
+/* Refuses the requests of other replicas. The waiters of this replica still belong to their
  * callers. */
 void readgate_fini(struct readgate *g);
 
