@@ -8,9 +8,10 @@
  *   - All replicas that have to answer have answered, and census_suffices().
  *
  * The committed configurations. Let S be the newest configuration that any replica reports as
- * committed. Suppose that S+ was committed next, before this replica lost its past.
+ * committed. Suppose that S+ was committed next, before this replica lost its persistent state.
  *   1. A majority of the voters of S+ had S+ on the disk.
- *   2. The voters of S that still have a past are a majority of S, and all of them have answered.
+ *   2. The voters of S that still have persistent state are a majority of S, and all of them have
+ *      answered.
  *   3. S and S+ differ by one voter, so these two majorities have a replica in common. This replica
  *      has S+ in its log, and has answered.
  *   4. S+ is the newest configuration in that log. Otherwise the replica would have reported S+ as
@@ -23,9 +24,9 @@
  * since. If this replica used only that configuration, it would not ask voters that are missing
  * there. These may have elected a leader with the vote that this replica has forgotten.
  *
- * Two voters. If S has two voters, this replica and W, the voters with a past are not a majority.
- * But if W is a witness, every S+ that was committed is in the log of W: W has agreed to no change
- * that it may lack (consent.h). The rest follows as above.
+ * Two voters. If S has two voters, this replica and W, the voters with persistent state are not a
+ * majority. But if W is a witness, every S+ that was committed is in the log of W: W has agreed to
+ * no change that it may lack (consent.h). The rest follows as above.
  *
  * Why members without a vote have to answer. A member may be a voter only in its own log, become a
  * candidate, and have the vote that this replica has forgotten. It was a member before it became a
@@ -102,7 +103,7 @@ static bool count_in(struct census *c, const struct member_ids *m)
 }
 
 /* Whether the newest configuration in the log of `r` counts in addition to the committed one. */
-static bool adds(const struct census *c, const struct census_row *r)
+static bool adds_configuration(const struct census *c, const struct census_row *r)
 {
     return r->counts && r->answered && r->newest.index > c->committed.index;
 }
@@ -134,7 +135,12 @@ static void count(struct census *c)
         for (unsigned i = 0; i < c->count; i++) {
             struct member_ids newest = c->rows[i].newest;
 
-            more = (adds(c, &c->rows[i]) && count_in(c, &newest)) || more;
+            if (!adds_configuration(c, &c->rows[i])) {
+                continue;
+            }
+            if (count_in(c, &newest)) {
+                more = true;
+            }
         }
     }
     forget(c);
@@ -205,7 +211,7 @@ bool census_finds_no_cluster(const struct census *c)
     return !waits(c) && c->committed.index == 0;
 }
 
-static const struct census_row *with_past(const struct census *c, uint64_t id)
+static const struct census_row *find_intact(const struct census *c, uint64_t id)
 {
     for (unsigned i = 0; i < c->count; i++) {
         if (c->rows[i].id == id) {
@@ -215,7 +221,8 @@ static const struct census_row *with_past(const struct census *c, uint64_t id)
     return NULL; /* this replica */
 }
 
-/* Returns how many voters of `m` have a past; `ret_voters` is the number of all its voters. */
+/* Returns how many voters of `m` have persistent state; `ret_voters` is the number of all its
+ * voters. */
 static unsigned count_voters(const struct census *c, const struct member_ids *m,
                              unsigned *ret_voters)
 {
@@ -223,14 +230,19 @@ static unsigned count_voters(const struct census *c, const struct member_ids *m,
 
     *ret_voters = 0;
     for (unsigned i = 0; i < m->count; i++) {
-        *ret_voters += m->voters[i];
-        past += m->voters[i] && with_past(c, m->ids[i]) != NULL;
+        if (!m->voters[i]) {
+            continue;
+        }
+        (*ret_voters)++;
+        if (find_intact(c, m->ids[i]) != NULL) {
+            past++;
+        }
     }
     return past;
 }
 
 /* Whether this replica is one of two voters of `m`, and the other one is a witness. */
-static bool is_half(const struct census *c, const struct member_ids *m)
+static bool has_witness(const struct census *c, const struct member_ids *m)
 {
     const struct census_row *other = NULL;
     unsigned voters;
@@ -240,7 +252,7 @@ static bool is_half(const struct census *c, const struct member_ids *m)
     }
     for (unsigned i = 0; i < m->count; i++) {
         if (m->voters[i] && m->ids[i] != c->self && other == NULL) {
-            other = with_past(c, m->ids[i]);
+            other = find_intact(c, m->ids[i]);
         }
     }
     return consensus_ids_vote(m, c->self) && other != NULL && other->whole;
@@ -250,13 +262,13 @@ static bool suffices(const struct census *c, const struct member_ids *m)
 {
     unsigned voters, past = count_voters(c, m, &voters);
 
-    return past >= voters / 2 + 1 || is_half(c, m);
+    return past >= voters / 2 + 1 || has_witness(c, m);
 }
 
 bool census_suffices(const struct census *c)
 {
     for (unsigned i = 0; i < c->count; i++) {
-        if (adds(c, &c->rows[i]) && !suffices(c, &c->rows[i].newest)) {
+        if (adds_configuration(c, &c->rows[i]) && !suffices(c, &c->rows[i].newest)) {
             return false;
         }
     }
@@ -265,10 +277,11 @@ bool census_suffices(const struct census *c)
 
 bool census_is_needed(const struct census *c)
 {
-    bool needed = is_half(c, &c->committed);
+    bool needed = has_witness(c, &c->committed);
 
     for (unsigned i = 0; i < c->count; i++) {
-        needed = needed || (adds(c, &c->rows[i]) && is_half(c, &c->rows[i].newest));
+        needed =
+            needed || (adds_configuration(c, &c->rows[i]) && has_witness(c, &c->rows[i].newest));
     }
     return needed && census_suffices(c);
 }
@@ -293,8 +306,12 @@ void census_get_best(const struct census *c, uint64_t *ret_term, uint64_t *ret_i
 {
     const struct census_row *r = best(c);
 
-    *ret_term = r == NULL ? 0 : r->stored_term;
-    *ret_index = r == NULL ? 0 : r->stored_index;
+    *ret_term = 0;
+    *ret_index = 0;
+    if (r != NULL) {
+        *ret_term = r->stored_term;
+        *ret_index = r->stored_index;
+    }
 }
 
 uint64_t census_get_best_id(const struct census *c)

@@ -1,19 +1,20 @@
 /*
- * census.h - decides which replicas have to answer before a replica without a past continues
- * (probation.h). The logs of the replicas may end in different configurations.
+ * census.h - decides which replicas have to answer before a replica without persistent state
+ * continues (probation.h). The logs of the replicas may end in different configurations.
  *
- * Each answer contains two configurations: the newest one in the log of the sender, and the newest
- * one that the sender knows to be committed. These configurations count:
- *   - the newest one that any answer reports as committed;
+ * Each response contains two configurations: the newest one in the log of the sender, and the
+ * newest one that the sender knows to be committed. These configurations count:
+ *   - the newest one that any response reports as committed;
  *   - each newer one that is in the log of a member of a configuration that counts.
  * All voters of these configurations have to answer. If this replica is a voter in one of them, it
  * may have forgotten a vote or an acknowledgement, and all other members have to answer too.
  *
- * Usually a majority of the voters must still have a past. If there are two voters, the other one
- * is enough if it is a witness: it has noted on its disk that it holds everything (consent.h).
+ * Usually a majority of the voters must still have persistent state. If there are two voters, the
+ * other one is enough if it is a witness: it has noted on its disk that it holds everything
+ * (consent.h).
  *
  * Invariant: if census_complete() and census_suffices(), then the newest configuration that was
- * committed when this replica lost its past counts. census.c explains why.
+ * committed when this replica lost its persistent state counts. census.c explains why.
  *
  * Threads: the core thread. Memory: about 25 KiB.
  */
@@ -41,7 +42,7 @@ struct census_answer {
 struct census_row {
     uint64_t id;
     bool named; /* by the operator or this replica's own log: always asked */
-    char address[CONSENSUS_ADDRESS_MAX]; /* "": no answer has named an address */
+    char address[CONSENSUS_ADDRESS_MAX]; /* "": no response has named an address */
     bool counts;                         /* member of a configuration that counts */
     bool votes;                          /* voter of a configuration that counts */
     bool answered;                       /* the fields below are valid */
@@ -62,10 +63,10 @@ struct census {
 
 /* Begins a census in which no replica has to answer yet. */
 void census_init(struct census *c, uint64_t self, bool self_votes);
-/* Adds a voter that counts until an answer reports a committed configuration. */
+/* Adds a voter that counts until a response reports a committed configuration. */
 void census_name(struct census *c, uint64_t id);
 
-/* Stores the answer of `from` in place of its last one. */
+/* Stores the response of `from` in place of its last one. */
 void census_take(struct census *c, uint64_t from, const struct census_answer *a);
 
 /* Whether `r` has to answer and has not done so yet. */
@@ -74,18 +75,18 @@ bool census_waits_for(const struct census *c, const struct census_row *r);
 bool census_complete(const struct census *c);
 /* All asked replicas have answered, and none is or was in a cluster. */
 bool census_finds_no_cluster(const struct census *c);
-/* In each configuration that counts, the voters with a past hold everything that was ever
+/* In each configuration that counts, the voters with persistent state hold everything that was ever
  * committed. */
 bool census_suffices(const struct census *c);
-/* census_suffices, and in one of these configurations no leader can be elected without this
- * replica, because there are only two voters. */
+/* Whether the census suffices, and a configuration that counts has only two voters, so that no
+ * leader can be elected without this replica. */
 bool census_is_needed(const struct census *c);
-/* The last entry of the best log, in Raft's order, among the voters with a past. */
+/* The last entry of the best log, in Raft's order, among the voters with persistent state. */
 void census_get_best(const struct census *c, uint64_t *ret_term, uint64_t *ret_index);
-/* The voter with that log; 0: none has a past. */
+/* The voter with that log; 0: none has persistent state. */
 uint64_t census_get_best_id(const struct census *c);
 
-/* Returns the other members according to the answers, with their addresses. */
+/* Returns the other members according to the responses, with their addresses. */
 void census_get_members(const struct census *c, struct member_set *ret_set);
 
 #endif

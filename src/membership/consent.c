@@ -86,9 +86,11 @@ static void send(const struct consent *x, uint64_t to, enum frame_type type, uin
     struct buf b;
 
     buf_init(&b, FRAME_BYTES_MAX);
-    buf_put_u64(&b, type == FRAME_CONSENT ? x->term : x->note.term);
     if (type == FRAME_CONSENT) {
+        buf_put_u64(&b, x->term);
         buf_put_u8(&b, x->agrees);
+    } else {
+        buf_put_u64(&b, x->note.term);
     }
     f.payload = b.data;
     f.payload_len = b.len;
@@ -97,7 +99,7 @@ static void send(const struct consent *x, uint64_t to, enum frame_type type, uin
     buf_fini(&b);
 }
 
-/* Frames may arrive in a different order. A question that is older than the note is ignored. */
+/* Frames may arrive in a different order. A request that is older than the note is ignored. */
 static void on_question(struct consent *x, uint64_t from, const struct consent_note *asked)
 {
     struct consent_note *n = &x->note;
@@ -125,7 +127,9 @@ enum err consent_on_frame(struct consent *x, uint64_t from, const struct frame *
 
     cursor_init(&c, f->payload, f->payload_len);
     asked.term = cursor_u64(&c);
-    asked.agreed = f->type == FRAME_CONSENT && cursor_u8(&c) != 0;
+    if (f->type == FRAME_CONSENT) {
+        asked.agreed = cursor_u8(&c) != 0;
+    }
     if (c.bad || cursor_left(&c) != 0) {
         return ERR_MALFORMED;
     }
@@ -205,8 +209,12 @@ void consent_turn(struct consent *x)
 {
     note_configuration(x);
     if (x->changed && now(x) >= x->write_ms) {
-        x->changed = x->config.write_note(x->config.data, &x->note) != ERR_OK;
-        x->write_ms = x->changed ? now(x) + WRITE_AGAIN_MS : 0;
+        if (x->config.write_note(x->config.data, &x->note) == ERR_OK) {
+            x->changed = false;
+            x->write_ms = 0;
+        } else {
+            x->write_ms = now(x) + WRITE_AGAIN_MS;
+        }
     }
     if (x->asker != 0 && !x->changed) {
         send(x, x->asker, FRAME_CONSENT_RESULT, x->asker_round);

@@ -20,7 +20,7 @@
  * restart the log alone proves this only for the configuration before its newest one
  * (guard_after_start).
  *
- * If a note cannot be written, the question is not answered. The note in memory is then newer than
+ * If a note cannot be written, the request is not answered. The note in memory is then newer than
  * the one on the disk, and is used as long as the process runs.
  *
  * Before the cluster has FEATURE_TWO_VOTERS, nothing is asked or noted. Changes made without
@@ -47,14 +47,14 @@ struct consent_note {
     bool found;
     uint64_t configuration; /* index of the newest one known to be committed */
     bool agreed;            /* this replica agreed that it may lack entries */
-    uint64_t term, round;   /* of the leader's last question */
-    uint64_t since;         /* index of the newest configuration in the log at that question */
+    uint64_t term, round;   /* of the leader's last request */
+    uint64_t since;         /* index of the newest configuration in the log at that request */
 };
 
 enum { CONSENT_NOTE_BYTES = 33 };
 
 void consent_put_note(struct buf *out, const struct consent_note *n);
-/* ERR_STORAGE: these bytes are no note. */
+/* Decodes a note. Returns ERR_STORAGE if the bytes are malformed. */
 enum err consent_take_note(const void *bytes, size_t len, struct consent_note *ret);
 
 struct consent_config {
@@ -81,8 +81,8 @@ struct consent {
     uint64_t other; /* the replica that was asked; 0: none */
     uint64_t term, round;
     uint64_t configuration; /* index of the only configuration that the consent is valid for */
-    bool agrees;            /* the last question asks for consent; false: it ends the consent */
-    bool answered;          /* `other` has answered the last question */
+    bool agrees;            /* the last request asks for consent; false: it ends the consent */
+    bool answered;          /* `other` has answered the last request */
     uint64_t asked_ms, needed_ms;
 };
 
@@ -90,7 +90,7 @@ void consent_init(struct consent *x, const struct consent_config *config,
                   const struct consent_note *note);
 
 /* As the leader: whether entries may be committed without `other`, one of two voters. If not, asks
- * `other`; call this function again in the next turns. */
+ * `other`; call this function again in the next iterations. */
 bool consent_given(struct consent *x, uint64_t other);
 /* Whether the cluster has FEATURE_TWO_VOTERS, so that consent is necessary. */
 bool consent_applies(const struct consent *x);
@@ -99,7 +99,7 @@ bool consent_applies(const struct consent *x);
 bool consent_is_whole(const struct consent *x);
 
 enum err consent_on_frame(struct consent *x, uint64_t from, const struct frame *f);
-/* Writes the note, and sends questions and answers. Call it once per loop turn. */
+/* Writes the note, and sends requests and answers. Call it once per loop iteration. */
 void consent_turn(struct consent *x);
 
 #endif

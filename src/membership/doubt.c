@@ -3,7 +3,7 @@
  *
  * Terms
  *   A   the replicas in doubt that accept the loss
- *   V   the voters with a past (probation.h)
+ *   V   the voters with persistent state (probation.h)
  *   b   the best of all logs in Raft's order: the highest term of the last entry, then the highest
  *       index
  *
@@ -16,8 +16,8 @@
  * 1. Which replicas are asked
  *
  * A lost write may have contained a change of the members, so the logs may end in different
- * configurations. Each answer contains the newest configuration of the sender's log. All members of
- * all these configurations are asked, voters or not. There is one exception: if a member of a
+ * configurations. Each response contains the newest configuration of the sender's log. All members
+ * of all these configurations are asked, voters or not. There is one exception: if a member of a
  * configuration knows that it is committed, older configurations do not count. Everything committed
  * before is in the log of that member.
  *
@@ -45,8 +45,8 @@
  *   - Leaders of earlier terms may lack entries that others hold. They are ignored, because their
  *     terms are below the floor of the gate. A leader of the latest term is not ignored, but its
  *     log is the best one anyway.
- *   - Requests for votes in terms below the floor still pass. From the answers the replica with the
- *     best log learns the current term.
+ *   - Requests for votes in terms below the floor still pass. From the responses the replica with
+ *     the best log learns the current term.
  *   - A replica with the best log must be able to lead. If none is a voter in its own
  *     configuration, nothing is decided, because its entries would be lost.
  *
@@ -58,15 +58,16 @@
  *
  * 4. Which replicas cannot accept
  *
- * A voter without any past has also lost its term and vote. It cannot accept, because it might vote
- * twice in a term. The file "doubt" in the data directory distinguishes the two cases. A member
- * that is not a voter in any configuration has no vote to give, and only has to answer.
+ * A voter without persistent state has also lost its term and vote. It cannot accept, because it
+ * might vote twice in a term. The file "doubt" in the data directory distinguishes the two cases. A
+ * member that is not a voter in any configuration has no vote to give, and only has to answer.
  */
 #include "membership/doubt.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buf.h"
 #include "base/check.h"
@@ -110,19 +111,27 @@ static void ask(struct doubt *d)
     }
 }
 
-static void tell(struct doubt *d, uint64_t to, uint64_t round)
+static void send_doubt_result(struct doubt *d, uint64_t to, uint64_t round)
 {
     struct consensus *c = d->consensus;
     struct frame result = {.type = FRAME_DOUBT_RESULT, .id = round};
     struct buf b;
+    uint8_t flags = 0;
 
     if (consensus_last_term(c) == 0 && consensus_last_index(c) != 0) {
         return; /* during a truncation; the other replica asks again */
     }
+    if (probation_over(d->probation)) {
+        flags |= RESULT_VOTES;
+    }
+    if (d->accepts) {
+        flags |= RESULT_ACCEPTS;
+    }
+    if (is_settled(c)) {
+        flags |= RESULT_SETTLED;
+    }
     buf_init(&b, RESULT_BYTES_MAX);
-    buf_put_u8(&b,
-               (uint8_t)((probation_over(d->probation) ? RESULT_VOTES : 0) |
-                         (d->accepts ? RESULT_ACCEPTS : 0) | (is_settled(c) ? RESULT_SETTLED : 0)));
+    buf_put_u8(&b, flags);
     buf_put_u64(&b, consensus_term(c));
     buf_put_u64(&b, consensus_last_term(c));
     buf_put_u64(&b, consensus_last_index(c));
@@ -161,7 +170,7 @@ enum err doubt_on_frame(struct doubt *d, uint64_t from, const struct frame *f)
     enum err e;
 
     if (f->type == FRAME_DOUBT) {
-        tell(d, from, f->id);
+        send_doubt_result(d, from, f->id);
         return ERR_OK;
     }
     e = get_answer(f, &answer);
@@ -229,7 +238,7 @@ static void count_in(struct doubt *d, const struct member_ids *m)
     }
 }
 
-/* Marks the replicas that have to answer, according to the answers so far. */
+/* Marks the replicas that have to answer, according to the responses so far. */
 static void survey(struct doubt *d)
 {
     struct member_set own;
@@ -267,26 +276,30 @@ static bool is_better(const struct doubt_answer *a, uint64_t term, uint64_t inde
     return a->last_term > term || (a->last_term == term && a->last_index > index);
 }
 
-/* Whether the voters with a past could elect the candidate alone, by the configuration in its
- * log. */
-static bool past_elects(const struct doubt *d, const struct doubt_answer *candidate)
+/* Whether the voters with persistent state could elect the candidate alone, by the configuration in
+ * its log. */
+static bool intact_voters_elect(const struct doubt *d, const struct doubt_answer *candidate)
 {
     const struct member_ids *m = &candidate->members;
     unsigned voters = 0, votes = 0;
 
     for (unsigned i = 0; i < m->count; i++) {
-        voters += m->voters[i];
+        if (m->voters[i]) {
+            voters++;
+        }
     }
     for (unsigned i = 0; i < d->others_count; i++) {
         const struct doubt_answer *a = &d->others[i];
+        const bool can_vote = a->votes && consensus_ids_vote(m, a->id);
 
-        votes += a->votes && consensus_ids_vote(m, a->id) &&
-                 !is_better(a, candidate->last_term, candidate->last_index);
+        if (can_vote && !is_better(a, candidate->last_term, candidate->last_index)) {
+            votes++;
+        }
     }
     return votes >= voters / 2 + 1;
 }
 
-/* Whether this replica has the best log and is a voter in its own configuration. */
+/* Whether the sender of `a` has the best log and is a voter in its own configuration. */
 static bool may_lead(const struct doubt_answer *a, const struct raftio_gate *best)
 {
     return a->counts && a->last_term == best->log_floor_term &&
@@ -312,7 +325,7 @@ static bool find_best(const struct doubt *d, struct raftio_gate *ret)
         if (!a->counts) {
             continue;
         }
-        ret->floor = a->term > ret->floor ? a->term : ret->floor;
+        ret->floor = MAX(a->term, ret->floor);
         if (is_better(a, ret->log_floor_term, ret->log_floor_index)) {
             ret->log_floor_term = a->last_term;
             ret->log_floor_index = a->last_index;
@@ -333,7 +346,7 @@ static bool all_ready(const struct doubt *d)
     for (unsigned i = 0; i < d->others_count; i++) {
         const struct doubt_answer *a = &d->others[i];
 
-        if (!ready(a) || (a->counts && a->votes && past_elects(d, a))) {
+        if (!ready(a) || (a->counts && a->votes && intact_voters_elect(d, a))) {
             return false;
         }
     }
@@ -351,9 +364,10 @@ enum err doubt_turn(struct doubt *d)
         return ERR_OK;
     }
     if (d->accepted) {
-        /* If this replica follows, its probation ends as in probation.c. */
-        return consensus_leads_for_sure(d->consensus) ? probation_lead(d->probation, d->vote_floor)
-                                                      : ERR_OK;
+        if (consensus_leads_for_sure(d->consensus)) {
+            return probation_lead(d->probation, d->vote_floor);
+        }
+        return ERR_OK; /* the probation of a follower ends in probation_turn() */
     }
     if (p->state != PROBATION_FORMING) {
         return ERR_OK; /* it rejoins without any loss */
@@ -380,8 +394,8 @@ static void why_not_decided(const struct doubt *d, char *ret_why, unsigned n)
                  "one of the configurations");
     } else if (!find_best(d, &gate)) {
         snprintf(ret_why, n,
-                 "--accept-data-loss: a member without a vote holds more than all voters; "
-                 "callsignd recover there continues with it");
+                 "--accept-data-loss: a member without a vote holds more entries than any voter; "
+                 "run callsignd recover on that member to continue with its data");
     }
 }
 

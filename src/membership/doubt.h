@@ -7,9 +7,9 @@
  * the operator can accept the loss by starting every replica once with --accept-data-loss. Only
  * writes that no replica holds any more are lost; doubt.c explains why.
  *
- *   IDLE      not in doubt, or the loss is not accepted; answers the questions of others
- *   ASKING    asks all members of all configurations that the answers contain what they hold, until
- *             all have answered, and each voter has a past or is in doubt and accepts the loss too
+ *   IDLE      not in doubt, or the loss is not accepted; answers the requests of others
+ *   ASKING    asks the members of all reported configurations for the end of their logs, until all
+ *             have responded, and each voter has persistent state or also accepts the loss
  *     -> ACCEPTED   votes only for candidates whose log is at least as good as the best of all
  *   ACCEPTED
  *     -> IDLE       leads, or has caught up with the leader (probation.h)
@@ -33,7 +33,7 @@ struct doubt_answer {
     bool counts;   /* member of a configuration that counts */
     bool elects;   /* voter of a configuration that counts */
     bool answered; /* the fields below are valid */
-    bool votes;    /* it has a past */
+    bool votes;    /* it has persistent state */
     bool accepts;  /* it is in doubt, and its operator accepts the loss */
     uint64_t term;
     uint64_t last_term; /* of its last entry */
@@ -69,7 +69,7 @@ struct doubt_config {
 void doubt_init(struct doubt *d, struct probation *probation, const struct doubt_config *config);
 
 enum err doubt_on_frame(struct doubt *d, uint64_t from, const struct frame *f);
-/* Call it once per loop turn, after probation_turn. Returns only errors of write_voter
+/* Call it once per loop iteration, after probation_turn. Returns only errors of write_voter
  * (probation.h). */
 enum err doubt_turn(struct doubt *d);
 

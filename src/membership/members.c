@@ -29,11 +29,11 @@
 
 enum {
     /* A member that sends nothing for this many election timeouts counts as unreachable. A new
-     * leader waits for the same time before it says so. */
+     * leader waits equally long before it reports a member as unreachable. */
     SILENCE = 2,
-    /* A new leader changes no members before this time, or that of SILENCE if it is shorter: those
-     * of a new cluster first learn its identity. Without it, a removed member would be refused as a
-     * stranger, and not learn that it was removed. */
+    /* A new leader delays membership changes by this time, or by SILENCE if that is shorter, so
+     * that the members of a new cluster first learn its identity. A removed member without the
+     * identity would be refused as an unknown peer, and never learn of its removal. */
     SETTLE_MS = 800,
     PROMOTE_AGAIN_MS = 1000,
     /* A standby that lacks at most this many entries is promoted. libraft then waits until it has
@@ -43,7 +43,7 @@ enum {
 
 /* A request that another replica sent to this one as the leader. */
 struct inbound_change {
-    struct relay_job job; /* first */
+    struct relay_job job; /* must be the first member */
     struct service_members ask;
 };
 
@@ -89,8 +89,10 @@ bool members_take_back(struct members *m, struct service_request *r)
 
     list_remove(&ask->link);
     m->waiting_count--;
-    return ask->step == MEMBERS_WAITING ||
-           (ask->step == MEMBERS_ASKING && relay_take_back(&ask->item));
+    if (ask->step == MEMBERS_ASKING) {
+        return relay_take_back(&ask->item);
+    }
+    return ask->step == MEMBERS_WAITING;
 }
 
 /* --- Judging, as the leader --------------------------------------------------------- */
@@ -218,7 +220,13 @@ static bool other_voter_agrees(struct members *m)
     const struct consensus *c = m->config.consensus;
     uint64_t other = best_successor(m);
 
-    return consensus_voters(c) != 2 || (other != 0 && consent_given(m->config.consent, other));
+    if (consensus_voters(c) != 2) {
+        return true;
+    }
+    if (other == 0) {
+        return false;
+    }
+    return consent_given(m->config.consent, other);
 }
 
 static enum err judge_remove(struct members *m, struct service_members *ask)
@@ -278,7 +286,7 @@ static bool may_judge(const struct members *m)
 }
 
 /* Decides about a request as the leader. ERR_AGAIN: a change has begun, or the decision has to wait
- * for the next turn. */
+ * for the next iteration. */
 static enum err judge(struct members *m, struct service_members *ask)
 {
     enum err e;
@@ -315,7 +323,7 @@ static void promote(struct members *m)
 
         if (role == RAFT_SPARE ||
             (role == RAFT_STANDBY && may_vote(m, id) && other_voter_agrees(m))) {
-            (void)consensus_promote(c, id); /* after an error, a later turn tries again */
+            (void)consensus_promote(c, id); /* after an error, a later iteration tries again */
             return;
         }
     }
@@ -494,7 +502,8 @@ void members_turn(struct members *m)
     members_known_turn(m);
     note_leading(m);
     /* Requests that were not sent yet begin again, because the leader may have changed. */
-    while ((l = list_pop_front(&m->relay.queue)) != NULL) {
+    while (!list_empty(&m->relay.queue)) {
+        l = list_pop_front(&m->relay.queue);
         ask_of(LIST_ENTRY(l, struct relay_item, link))->step = MEMBERS_WAITING;
     }
     l = m->waiting.next;
@@ -502,12 +511,18 @@ void members_turn(struct members *m)
         struct service_members *ask = LIST_ENTRY(l, struct service_members, link);
 
         l = l->next;
-        if (ask->step == MEMBERS_WAITING) {
+        switch (ask->step) {
+        case MEMBERS_WAITING:
             turn_waiting(m, ask, leader);
-        } else if (ask->step == MEMBERS_CHANGING) {
+            break;
+        case MEMBERS_CHANGING:
             turn_changing(m, ask);
-        } else if (ask->step == MEMBERS_HANDING_OVER) {
+            break;
+        case MEMBERS_HANDING_OVER:
             turn_handing_over(m, ask, leader);
+            break;
+        case MEMBERS_ASKING:
+            break; /* the relay completes the request */
         }
     }
     relay_flush(&m->relay, leader != m->config.id ? leader : 0, now(m));
@@ -516,7 +531,7 @@ void members_turn(struct members *m)
     }
 }
 
-/* --- Life ------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------- */
 
 void members_init(struct members *m, const struct members_config *config)
 {

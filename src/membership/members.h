@@ -76,7 +76,8 @@ struct members_config {
     const struct probation *probation;
     members_places_cb places; /* NULL: only the addresses in the configuration are known */
     void *places_data;
-    /* Called when a request is answered; r->err is set. The callback may only queue the answer. */
+    /* Called when a request is answered; r->err is set. The callback may only queue the
+     * response. */
     void (*answer)(void *data, struct service_request *r);
     void *data; /* of heard and answer */
 };
@@ -128,11 +129,11 @@ bool members_take_back(struct members *m, struct service_request *r);
  * this replica. */
 void members_on_refused(struct members *m, uint64_t index);
 
-/* Call it when this replica did not run for an election timeout or longer. The silence of the
- * others begins again, because what they sent meanwhile is not read yet. */
+/* Restarts the timers that detect silent members. Call it after a process pause of an election
+ * timeout or longer, because the messages from that time have not been read yet. */
 void members_after_pause(struct members *m);
 
-/* Continues all requests and promotes members. Call it once per loop turn. */
+/* Continues all requests and promotes members. Call it once per loop iteration. */
 void members_turn(struct members *m);
 
 /* Replica `id` connects. `address` is its peer address, or "" if unknown. True: links with `id` are

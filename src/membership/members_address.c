@@ -92,5 +92,8 @@ const char *members_taken_address(const struct members_places *p, const char *pe
     if (address_is_wildcard(&new_http)) {
         new_http = with_port(&new_peer, new_http.port);
     }
-    return is_at(p, &new_http) ? http : NULL;
+    if (is_at(p, &new_http)) {
+        return http;
+    }
+    return NULL;
 }

@@ -29,8 +29,8 @@ struct members_places {
 void members_add_peer_place(struct members_places *p, const char *address);
 void members_add_http_place(struct members_places *p, const char *address);
 
-/* Returns the address of a new member, `peer` or `http`, that the member with the addresses `p`
- * already uses for its peer port or for HTTP. NULL: neither. */
+/* Checks the two addresses of a new member against the addresses `p` of an existing member.
+ * Returns the one that is already in use, or NULL. */
 const char *members_taken_address(const struct members_places *p, const char *peer,
                                   const char *http);
 

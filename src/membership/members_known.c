@@ -37,7 +37,7 @@ static void join(struct members_known *k, const struct member_set *set)
     }
 }
 
-static void look(struct members *m)
+static void rebuild_known(struct members *m)
 {
     const struct consensus *c = m->config.consensus;
     struct members_known known = {0};
@@ -76,7 +76,7 @@ static void watch_configuration(struct members *m)
     m->seen_learned = m->learned.index;
     m->seen_learning = m->learning;
     m->seen_alone = m->alone;
-    look(m);
+    rebuild_known(m);
 }
 
 void members_name(struct members *m, const uint64_t *ids, unsigned count)
@@ -111,7 +111,7 @@ bool members_admit(struct members *m, uint64_t id, const char *address)
     other = &m->admitted.at[m->admitted.count++];
     other->id = id;
     snprintf(other->address, sizeof other->address, "%s ", address);
-    look(m);
+    rebuild_known(m);
     return true;
 }
 

@@ -1,6 +1,7 @@
 #include "membership/preamble.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "feature.h"
@@ -94,7 +95,7 @@ static unsigned common_level(const struct preamble *p)
     for (unsigned i = 0; i < consensus_members(p->consensus); i++) {
         unsigned theirs = level_of(p, consensus_member(p->consensus, i, &role));
 
-        level = theirs < level ? theirs : level;
+        level = MIN(theirs, level);
     }
     return level;
 }
@@ -103,8 +104,10 @@ unsigned preamble_level(const struct preamble *p)
 {
     unsigned level = registry_origin(registry(p))->level;
 
-    return p->level.busy && p->level.command.origin.level > level ? p->level.command.origin.level
-                                                                  : level;
+    if (p->level.busy) {
+        return MAX(p->level.command.origin.level, level);
+    }
+    return level;
 }
 
 bool preamble_is_due(const struct preamble *p)
@@ -124,7 +127,7 @@ bool preamble_is_due(const struct preamble *p)
 
 /* --- Proposing ------------------------------------------------------------------------- */
 
-/* If the proposal failed, the next turn proposes it again if this replica still leads. */
+/* If the proposal failed, the next iteration proposes it again if this replica still leads. */
 static void on_done(struct proposal *proposal, enum err err, const struct verdict *v)
 {
     (void)err;
@@ -149,10 +152,13 @@ static void propose(struct preamble *p, struct preamble_entry *e)
 static void propose_identity(struct preamble *p)
 {
     const struct greeting *own = preamble_find(p, p->consensus->config.id);
+    const uint8_t *identity = p->identity;
 
+    if (own != NULL && own->founded) {
+        identity = own->identity;
+    }
     p->found.command = (struct command){.op = COMMAND_FOUND};
-    memcpy(p->found.command.origin.identity,
-           own != NULL && own->founded ? own->identity : p->identity, sizeof p->identity);
+    memcpy(p->found.command.origin.identity, identity, sizeof p->identity);
     propose(p, &p->found);
 }
 

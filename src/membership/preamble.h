@@ -47,8 +47,7 @@ struct preamble {
     struct preamble_entry level, found;
 };
 
-/* `identity` is random. It becomes the identity of the cluster if this replica is the first leader.
- * */
+/* `identity` is random. The cluster adopts it if this replica becomes the first leader. */
 void preamble_init(struct preamble *p, struct consensus *consensus,
                    const uint8_t identity[COMMAND_IDENTITY_BYTES]);
 /* Stores the last greeting of replica `id`, or that of this replica after a change. */
@@ -59,8 +58,8 @@ const struct greeting *preamble_find(const struct preamble *p, uint64_t id);
 unsigned preamble_level(const struct preamble *p);
 /* Whether all members understand a higher level than the one that is applied here. */
 bool preamble_is_due(const struct preamble *p);
-/* Proposes the commands that are missing. Call it in each turn of the core, before its queue is
- * flushed. */
+/* Proposes the commands that are missing. Call it in each iteration of the core, before its queue
+ * is flushed. */
 void preamble_turn(struct preamble *p);
 
 #endif

@@ -4,12 +4,13 @@
  * Terms
  *   N   the number of voters, Z included if it is one
  *   m   a majority of them: N/2 + 1
- *   Z   a replica without a past (probation.h): its former self is the replica of the same id that
- *       ran before the disk was lost
- *   W   all voters without a past, Z included
+ *   Z   a replica without persistent state (probation.h): its former self is the replica of the
+ *       same id that ran before the disk was lost
+ *   W   all voters without persistent state, Z included
  *
  * Assumptions
- *   - At any time at most f = N - m voters are without a past. census_suffices() checks it.
+ *   - At any time at most f = N - m voters are without persistent state. census_suffices() checks
+ *     it.
  *   - While Z waits for answers, no other voter loses its disk. This is not checked.
  *   - Rules R10 and R17 of consensus/raftio_guard.h hold.
  *
@@ -27,21 +28,22 @@
  * 2. Rejoining a cluster
  *
  * Z lets no message pass until all other voters have answered. `floor` is the highest term in these
- * answers.
+ * responses.
  *
  * Votes of the former self. Suppose that it voted for a candidate in term T.
  *   - The candidate won before Z asked. Then a majority knew T before. As |W| <= f < m, one replica
- *     of that majority still has its past and reported T. So T <= floor.
- *   - The candidate had not won by then, and still has its past. Then it reported T itself, and
- *     T <= floor.
- *   - The candidate lost its past before it won. Then it has also forgotten its candidacy.
+ *     of that majority still has its persistent state and reported T. So T <= floor.
+ *   - The candidate had not won by then, and still has its persistent state. Then it reported T
+ *     itself, and T <= floor.
+ *   - The candidate lost its persistent state before it won. Then it has also forgotten its
+ *     candidacy.
  * So the old votes matter only in terms up to floor. Z takes no entries from leaders of terms below
  * floor.
  *
  * Entries that the former self acknowledged. Such an entry, if it is committed, is held by at least
- * m - |W| replicas with a past. While Z is silent, a leader is elected by m replicas with a past,
- * out of N - |W|. The two groups have a replica in common, because (m - |W|) + m > N - |W|. So
- * every leader elected since then holds the entry.
+ * m - |W| replicas with persistent state. While Z is silent, a leader is elected by m replicas with
+ * persistent state, out of N - |W|. The two groups have a replica in common, because
+ * (m - |W|) + m > N - |W|. So every leader elected since then holds the entry.
  *
  * The end of the probation. After all have answered, a leader L of a term T >= floor, which has
  * applied the barrier of T, reports the last index of its log. When Z has acknowledged everything
@@ -66,8 +68,8 @@
  *
  * 4. Two voters, Z and S
  *
- * Here f is 0, so by section 2 neither replica could return. But if S has its past, S alone can be
- * enough, because it is in every majority.
+ * Here f is 0, so by section 2 neither replica could return. But if S has its persistent state, S
+ * alone can be enough, because it is in every majority.
  *
  * S holds every committed entry:
  *   - In the configuration of Z and S nothing is committed without S.
@@ -82,9 +84,9 @@
  * Z is needed, because S has no majority alone. So Z votes before it has caught up, but only
  *   - in terms above floor. Its former self gave no vote there, because every member has answered.
  *     Z first raises its own term to floor, as it may become a candidate later;
- *   - for a candidate whose log is not behind b, the best log of the voters with a past. b is not
- *     behind the log of S, so it has every committed entry (Raft, 5.4.3), and so has every log that
- *     is not behind b.
+ *   - for a candidate whose log is not behind b, the best log of the voters with persistent state.
+ *     b is not behind the log of S, so it has every committed entry (Raft, 5.4.3), and so has every
+ *     log that is not behind b.
  * From then on the votes and acknowledgements of Z are on its disk. Z does not become a candidate
  * until its own log has reached b: while it catches up, it passes through older configurations, and
  * may be the only voter in one of them.
@@ -141,7 +143,7 @@ static void vote_from(struct probation *p, uint64_t vote_floor)
     *gate(p) = (struct raftio_gate){.vote_floor = vote_floor};
 }
 
-static enum err end(struct probation *p, uint64_t vote_floor)
+static enum err end_probation(struct probation *p, uint64_t vote_floor)
 {
     enum err e = p->write_voter(p->data, vote_floor);
 
@@ -168,8 +170,8 @@ void probation_begin(struct probation *p, const struct probation_start *start)
         (struct raftio_gate){.closed = true, .no_votes = start->joining || p->census.count > 0};
 }
 
-/* The configuration in its own log replaces the one of the operator. It only says which replicas to
- * ask first: it may be outdated, or may never have been committed. */
+/* Uses the configuration in the local log instead of the members from the options. It only
+ * determines which replicas to ask first, because it may be outdated or uncommitted. */
 static void take_own_configuration(struct probation *p)
 {
     const struct consensus *c = p->consensus;
@@ -188,7 +190,7 @@ enum err probation_resume(struct probation *p, bool in_doubt)
         return ERR_OK;
     }
     if (!gate(p)->no_votes && !in_doubt) {
-        return end(p, 0); /* the only voter of a new cluster */
+        return end_probation(p, 0); /* the only voter of a new cluster */
     }
     if (consensus_configuration_index(p->consensus) != 0) {
         take_own_configuration(p);
@@ -242,18 +244,27 @@ bool probation_has_passed(const struct probation *p, uint64_t id)
     return false;
 }
 
-static void tell(struct probation *p, uint64_t to, const struct frame *probe)
+static void send_probe_result(struct probation *p, uint64_t to, const struct frame *probe)
 {
     struct consensus *c = p->consensus;
     struct frame result = {.type = FRAME_PROBE_RESULT, .id = probe->id};
-    bool sure = consensus_leads_for_sure(c);
+    uint8_t flags = 0;
     struct buf b;
 
+    if (consensus_pristine(c)) {
+        flags |= RESULT_PRISTINE;
+    }
+    if (p->state != PROBATION_VOTING) {
+        flags |= RESULT_PROBATION;
+    }
+    if (consensus_leads_for_sure(c)) {
+        flags |= RESULT_SURE_LEADER;
+    }
+    if (consent_is_whole(p->consent)) {
+        flags |= RESULT_WHOLE;
+    }
     buf_init(&b, RESULT_BYTES_MAX);
-    buf_put_u8(&b, (uint8_t)((consensus_pristine(c) ? RESULT_PRISTINE : 0) |
-                             (p->state != PROBATION_VOTING ? RESULT_PROBATION : 0) |
-                             (sure ? RESULT_SURE_LEADER : 0) |
-                             (consent_is_whole(p->consent) ? RESULT_WHOLE : 0)));
+    buf_put_u8(&b, flags);
     buf_put_u64(&b, consensus_term(c));
     buf_put_u64(&b, consensus_last_index(c));
     consensus_put_configuration(c, false, &b);
@@ -278,7 +289,7 @@ static bool same_members(const struct member_set *a, const struct member_set *b)
     return same;
 }
 
-/* Updates `learned` to the members that the answers name. */
+/* Updates `learned` to the members that the responses name. */
 static void learn_members(struct probation *p)
 {
     struct member_set set;
@@ -292,7 +303,8 @@ static void learn_members(struct probation *p)
 
 /* Sets how far this replica has to catch up: to the end of the log that a leader had after all
  * voters had answered. */
-static void aim(struct probation *p, const struct census_answer *a, uint64_t last_index)
+static void set_catch_up_target(struct probation *p, const struct census_answer *a,
+                                uint64_t last_index)
 {
     if (p->state == PROBATION_REJOINING && a->term >= p->floor &&
         (p->target_index == 0 || a->term > p->target_term)) {
@@ -314,8 +326,10 @@ static enum err on_result(struct probation *p, uint64_t from, const struct frame
     a.without_past = (flags & RESULT_PROBATION) != 0;
     a.term = cursor_u64(&c);
     last_index = cursor_u64(&c);
-    if (consensus_take_configuration(&c, &a.newest) != ERR_OK ||
-        consensus_take_configuration(&c, &a.committed) != ERR_OK) {
+    if (consensus_take_configuration(&c, &a.newest) != ERR_OK) {
+        return ERR_MALFORMED;
+    }
+    if (consensus_take_configuration(&c, &a.committed) != ERR_OK) {
         return ERR_MALFORMED;
     }
     if (cursor_left(&c) != 0) { /* the first release does not send these fields */
@@ -330,7 +344,7 @@ static enum err on_result(struct probation *p, uint64_t from, const struct frame
         census_take(&p->census, from, &a);
         learn_members(p);
         if ((flags & RESULT_SURE_LEADER) != 0) {
-            aim(p, &a, last_index);
+            set_catch_up_target(p, &a, last_index);
         }
     } else if (!a.without_past && p->passed_count < CONSENSUS_MEMBERS_MAX) {
         p->passed[p->passed_count++] = from;
@@ -341,7 +355,7 @@ static enum err on_result(struct probation *p, uint64_t from, const struct frame
 enum err probation_on_frame(struct probation *p, uint64_t from, const struct frame *f)
 {
     if (f->type == FRAME_PROBE) {
-        tell(p, from, f);
+        send_probe_result(p, from, f);
         return ERR_OK;
     }
     return on_result(p, from, f);
@@ -404,17 +418,17 @@ enum err probation_turn(struct probation *p)
     if (p->state == PROBATION_FORMING && census_complete(&p->census)) {
         if (all_pristine(p)) {
             consensus_on_founded(p->consensus);
-            return end(p, 0);
+            return end_probation(p, 0);
         }
         if (census_suffices(&p->census)) {
             rejoin(p);
         }
     }
     if (p->state == PROBATION_REJOINING && caught_up(p)) {
-        return end(p, p->target_term);
+        return end_probation(p, p->target_term);
     }
     if (p->state == PROBATION_REJOINING && p->needed && consensus_leads_for_sure(p->consensus)) {
-        return end(p, p->floor);
+        return end_probation(p, p->floor);
     }
     if (p->asked_ms == 0 || p->now_ms(p->data) - p->asked_ms >= p->retry_ms) {
         ask(p);
@@ -434,7 +448,7 @@ void probation_accept(struct probation *p, const struct raftio_gate *accepted)
 enum err probation_lead(struct probation *p, uint64_t vote_floor)
 {
     CHECK(p->state == PROBATION_REJOINING && consensus_leads_for_sure(p->consensus));
-    return end(p, vote_floor);
+    return end_probation(p, vote_floor);
 }
 
 bool probation_over(const struct probation *p)
@@ -475,7 +489,7 @@ enum service_trouble probation_why(const struct probation *p, char *ret_why, uns
     }
     if (census_finds_no_cluster(&p->census)) {
         snprintf(ret_why, n,
-                 "this replica has no persistent state, and neither have those in "
+                 "this replica has no persistent state, nor do the replicas in "
                  "--initial-cluster or --join: name a member of the cluster in --join");
         return SERVICE_CLUSTER_UNKNOWN;
     }

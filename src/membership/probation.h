@@ -1,25 +1,24 @@
 /*
- * probation.h - keeps a replica without a past from voting until this is safe.
+ * probation.h - keeps a replica without persistent state from voting until this is safe.
  *
- * A replica is "without a past" if its data directory is new: it has no persistent state. It may
- * belong to a new cluster, or its disk may have been lost or wiped. In the second case it may have
- * voted and acknowledged entries before, and does not know of them any more. If it voted again,
- * acknowledged writes could be lost. So at first such a replica does not vote, does not ask for
- * votes, does not answer questions about its term, and lets no Raft message pass. probation.c
- * explains why this is safe.
+ * A replica with a new data directory has no persistent state. It may belong to a new cluster, or
+ * its disk may have been lost or wiped. In the second case it may have forgotten earlier votes and
+ * acknowledgements. If it voted again, acknowledged writes could be lost. So at first such a
+ * replica does not vote, does not ask for votes, does not confirm its term, and lets no Raft
+ * message pass. probation.c explains why this is safe.
  *
  *   FORMING   lets no message pass; asks all other voters what they hold
  *     -> VOTING     all others are pristine too: the cluster is new. Not for a replica that joins,
  *                   because its cluster exists already
- *     -> REJOINING  all have answered, and enough of them have a past to hold everything that was
- *                   committed
+ *     -> REJOINING  all have answered, and enough of them have persistent state to hold everything
+ *                   that was committed
  *   REJOINING accepts entries from leaders that cannot be outdated. One of two voters, without
  *             which there is no majority, also votes for candidates that hold everything committed
  *     -> VOTING     has caught up with a leader that has applied the barrier of its term
  *   VOTING    a full member; this state is written to the data directory
  *
  * At first the other voters are those in the replica's own log. If the log has no configuration,
- * they are those that the operator names (--initial-cluster, --join). The answers then name the
+ * they are those that the operator names (--initial-cluster, --join). The responses then name the
  * current voters (census.h). A replica that joins an existing cluster goes through the same states,
  * although it has never voted, because it looks the same as one whose disk was wiped.
  *
@@ -61,7 +60,7 @@ struct probation {
     uint64_t asked_ms;
     bool joining; /* its cluster exists already */
     struct census census;
-    struct member_set learned; /* the members that the answers name */
+    struct member_set learned; /* the members that the responses name */
     bool needed;    /* the others cannot elect a leader alone: it votes before it has caught up */
     uint64_t floor; /* highest term that the others know */
     uint64_t target_term;  /* term of the leader to catch up with */
@@ -89,8 +88,8 @@ void probation_begin(struct probation *p, const struct probation_start *start);
 enum err probation_resume(struct probation *p, bool in_doubt);
 
 enum err probation_on_frame(struct probation *p, uint64_t from, const struct frame *f);
-/* Asks the other replicas, and changes the state when their answers allow it. Call it once per loop
- * turn. Returns only errors of write_voter. */
+/* Asks the other replicas, and changes the state when their responses allow it. Call it once per
+ * loop iteration. Returns only errors of write_voter. */
 enum err probation_turn(struct probation *p);
 
 /* In FORMING, when the operator accepts a loss of data (doubt.h): continues as REJOINING, with the
