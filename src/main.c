@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -25,9 +26,9 @@ enum { FILES_BESIDE_HTTP = 256, HTTP_CONNECTIONS_MIN = 16 };
  * against clients that use up the memory. */
 enum { HTTP_HELD_BYTES_MAX = 128 << 20 };
 /* How long open requests may take after SIGTERM. With the transfer of leadership and the closing of
- * files, the process ends within 10 s. */
+ * files, the process exits within 10 s. */
 enum { DRAIN_GRACE_MS = 6000, HEADER_TIMEOUT_MS = 10000, IDLE_TIMEOUT_MS = 120000 };
-/* With the time between two sweeps, an idle stream is silent for 5 s, as docs/api.md says. */
+/* This interval plus one sweep gives the documented 5 s between bookmarks on an idle stream. */
 enum { BOOKMARK_MS = 4500 };
 
 struct front {
@@ -104,26 +105,28 @@ static void raise_file_limit(struct front *f)
 {
     const struct config *config = f->config;
     struct rlimit limit;
-    rlim_t beside = FILES_BESIDE_HTTP + (rlim_t)HTTP_SURPLUS_MAX * config->http_threads;
+    rlim_t reserved = FILES_BESIDE_HTTP + (rlim_t)HTTP_SURPLUS_MAX * config->http_threads;
     rlim_t open = (rlim_t)config->http_connections + config->watch_streams;
-    rlim_t room;
+    rlim_t available;
 
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= open + beside) {
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= open + reserved) {
         return;
     }
-    limit.rlim_cur = open + beside < limit.rlim_max ? open + beside : limit.rlim_max;
-    if (setrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur >= open + beside) {
+    limit.rlim_cur = MIN(open + reserved, limit.rlim_max);
+    if (setrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur >= open + reserved) {
         return;
     }
     (void)getrlimit(RLIMIT_NOFILE, &limit);
-    room = limit.rlim_cur > beside + HTTP_CONNECTIONS_MIN ? limit.rlim_cur - beside
-                                                          : HTTP_CONNECTIONS_MIN;
-    /* Reduces both by the same factor. */
-    f->connections_max = (unsigned)(room * config->http_connections / open) + 1;
-    f->watch_streams_max = (unsigned)(room * config->watch_streams / open) + 1;
+    available = HTTP_CONNECTIONS_MIN;
+    if (limit.rlim_cur > reserved + HTTP_CONNECTIONS_MIN) {
+        available = limit.rlim_cur - reserved;
+    }
+    /* Reduce connections and streams by the same factor. */
+    f->connections_max = (unsigned)(available * config->http_connections / open) + 1;
+    f->watch_streams_max = (unsigned)(available * config->watch_streams / open) + 1;
     log_event(LOG_WARN, "file_limit_low",
               "files=%ju wanted=%ju http_connections=%u watch_streams=%u action=%s",
-              (uintmax_t)limit.rlim_cur, (uintmax_t)(open + beside), f->connections_max,
+              (uintmax_t)limit.rlim_cur, (uintmax_t)(open + reserved), f->connections_max,
               f->watch_streams_max,
               LOG_Q("raise the hard limit of open files or lower --http-connections and "
                     "--watch-streams"));
@@ -134,9 +137,11 @@ static int check_files(const struct front *f)
 {
     struct http_config http = front_config(f);
     char why[DATADIR_WHY_MAX] = "";
-    int rc =
-        http_server_check(&http, why, sizeof why) == ERR_OK ? EXIT_SUCCESS : REPLICA_EXIT_CONFIG;
+    int rc = EXIT_SUCCESS;
 
+    if (http_server_check(&http, why, sizeof why) != ERR_OK) {
+        rc = REPLICA_EXIT_CONFIG;
+    }
     if (why[0] != '\0') {
         fprintf(stderr, "callsignd: %s\n", why);
     }
@@ -163,7 +168,7 @@ static bool asks_for_help(const char *word)
     return word != NULL && (strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0);
 }
 
-/* Returns the exit code: a user who asked for the usage made no mistake. */
+/* Returns the exit status, which is success if the user asked for help. */
 static int print_usage(const char *usage, bool asked)
 {
     fprintf(asked ? stdout : stderr, "usage: callsignd %s\n", usage);
@@ -174,14 +179,19 @@ static int print_usage(const char *usage, bool asked)
 static int inspect(char **words)
 {
     char log[DATADIR_PATH_BYTES_MAX + sizeof "/raft"];
+    const char *dir = words[0];
 
     if (words[0] == NULL || words[0][0] == '-' || words[1] != NULL) {
         return print_usage("inspect DIR", asks_for_help(words[0]));
     }
     (void)snprintf(log, sizeof log, "%s/raft", words[0]);
-    return storage_inspect(access(log, F_OK) == 0 ? log : words[0], stdout) == ERR_OK
-               ? REPLICA_EXIT_OK
-               : REPLICA_EXIT_BROKEN;
+    if (access(log, F_OK) == 0) {
+        dir = log;
+    }
+    if (storage_inspect(dir, stdout) != ERR_OK) {
+        return REPLICA_EXIT_BROKEN;
+    }
+    return REPLICA_EXIT_OK;
 }
 
 /* callsignd token new FILE NAME ROLE [BINDING...] */
@@ -189,7 +199,7 @@ static int make_token(char **words)
 {
     char why[CONFIG_WHY_MAX] = "";
     bool is_new = words[0] != NULL && strcmp(words[0], "new") == 0;
-    bool asked = asks_for_help(words[is_new]);
+    bool asked = asks_for_help(is_new ? words[1] : words[0]);
 
     if (!is_new || words[1] == NULL || asked) {
         return print_usage("token new FILE NAME metrics|read|write|admin|join|backup "
@@ -222,7 +232,10 @@ int main(int argc, char **argv, char **envp)
     if (argc >= 2 && (strcmp(argv[1], "init") == 0 || strcmp(argv[1], "join") == 0)) {
         return setup_main(argc - 1, argv + 1);
     }
-    switch (config_parse(argv + recover, envp, &config, why, sizeof why)) {
+    if (recover) {
+        argv++;
+    }
+    switch (config_parse(argv, envp, &config, why, sizeof why)) {
     case CONFIG_EXIT_OK:
         return EXIT_SUCCESS;
     case CONFIG_EXIT_USAGE:
@@ -241,8 +254,8 @@ int main(int argc, char **argv, char **envp)
     signal(SIGPIPE, SIG_IGN);
     /* A write beyond the limit of the file size shall fail like other writes. */
     signal(SIGXFSZ, SIG_IGN);
-    /* Threads for blocking writes to the log and for snapshots. With libuv's default of 4, these
-     * could wait for each other. */
+    /* libuv's pool encodes snapshots and does blocking file operations. With the default of 4
+     * threads, these jobs could wait for each other. */
     setenv("UV_THREADPOOL_SIZE", "8", 0);
     log_set_level(config.log_level);
     log_start();
@@ -250,7 +263,11 @@ int main(int argc, char **argv, char **envp)
     front.connections_max = config.http_connections;
     front.watch_streams_max = config.watch_streams;
     raise_file_limit(&front);
-    rc = recover ? replica_recover(&config, stdout) : replica_run(&config, &port);
+    if (recover) {
+        rc = replica_recover(&config, stdout);
+    } else {
+        rc = replica_run(&config, &port);
+    }
     log_stop();
     config_fini(&config);
     return rc;

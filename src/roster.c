@@ -10,9 +10,8 @@
 #include "registry_control.h"
 #include "registry_nodes.h"
 
-/* Shows the node with its lease, or the last one that it had. The texts are still the registry's.
- */
-static struct roster_node show(const struct registry *r, const struct runtime *runtime)
+/* Describes the node with its current or last lease. The strings still point into the registry. */
+static struct roster_node describe_node(const struct registry *r, const struct runtime *runtime)
 {
     struct roster_node n = {.runtime = *runtime};
     struct node_info lease;
@@ -30,14 +29,14 @@ static struct roster_node show(const struct registry *r, const struct runtime *r
     return n;
 }
 
-/* Copies the text to `*room`, and moves `*room` behind it. */
-static const void *keep_text(char **room, const void *text, size_t len)
+/* Copies the string to `*next`, and advances `*next` past the copy. */
+static const void *keep_text(char **next, const void *text, size_t len)
 {
-    char *kept = *room;
+    char *kept = *next;
 
     if (len > 0) {
         memcpy(kept, text, len);
-        *room += len;
+        *next += len;
     }
     return kept;
 }
@@ -50,7 +49,7 @@ struct roster *roster_new(const struct registry *r, bool enabled)
     const struct authority_record *authority = registry_control_authority(r);
     size_t bytes = sizeof(struct roster) + runtimes->count * sizeof(struct roster_node);
     struct roster *made = mem_zalloc(1, bytes);
-    char *room;
+    char *next;
 
     made->revision = registry_revision(r);
     made->enabled = enabled;
@@ -59,18 +58,18 @@ struct roster *roster_new(const struct registry *r, bool enabled)
         made->authority = *authority;
     }
     for (unsigned i = 0; i < made->count; i++) {
-        made->at[i] = show(r, &runtimes->at[i]);
+        made->at[i] = describe_node(r, &runtimes->at[i]);
         bytes += made->at[i].address_len + made->at[i].attributes_len;
     }
     made = mem_resize(made, 1, bytes);
-    room = (char *)&made->at[made->count];
+    next = (char *)&made->at[made->count];
     for (unsigned i = 0; i < made->count; i++) {
         struct roster_node *n = &made->at[i];
 
-        n->address = keep_text(&room, n->address, n->address_len);
-        n->attributes = keep_text(&room, n->attributes, n->attributes_len);
+        n->address = keep_text(&next, n->address, n->address_len);
+        n->attributes = keep_text(&next, n->attributes, n->attributes_len);
     }
-    CHECK(room == (char *)made + bytes);
+    CHECK(next == (char *)made + bytes);
     atomic_init(&made->references, 1);
     return made;
 }
@@ -109,5 +108,8 @@ const struct roster_node *roster_find(const struct roster *r, uint64_t id)
             high = middle;
         }
     }
-    return low < r->count && r->at[low].runtime.id == id ? &r->at[low] : NULL;
+    if (low < r->count && r->at[low].runtime.id == id) {
+        return &r->at[low];
+    }
+    return NULL;
 }

@@ -36,7 +36,7 @@ struct roster_node {
 
 struct roster {
     atomic_uint references;
-    uint64_t revision; /* that it shows */
+    uint64_t revision; /* of the registry when the roster was made */
     bool enabled;      /* all members understand FEATURE_CONTROL */
     struct authority_record authority;
     unsigned count;
@@ -52,7 +52,7 @@ struct roster *roster_hold(struct roster *r);
 /* Frees the roster with the last reference. NULL-safe. */
 void roster_release(struct roster *r);
 
-/* NULL if there is none. */
+/* Returns the node with this id, or NULL. */
 const struct roster_node *roster_find(const struct roster *r, uint64_t id);
 
 #endif

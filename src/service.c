@@ -14,6 +14,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/address.h"
 #include "base/check.h"
@@ -58,14 +59,32 @@ struct service {
     atomic_uint_fast64_t vault_changes; /* changed under roster_mutex */
 };
 
+static void init_mutex(pthread_mutex_t *m)
+{
+    const int rv = pthread_mutex_init(m, NULL);
+
+    CHECK(rv == 0);
+}
+
+static void destroy_mutex(pthread_mutex_t *m)
+{
+    const int rv = pthread_mutex_destroy(m);
+
+    CHECK(rv == 0);
+}
+
 static void lock(pthread_mutex_t *m)
 {
-    CHECK(pthread_mutex_lock(m) == 0);
+    const int rv = pthread_mutex_lock(m);
+
+    CHECK(rv == 0);
 }
 
 static void unlock(pthread_mutex_t *m)
 {
-    CHECK(pthread_mutex_unlock(m) == 0);
+    const int rv = pthread_mutex_unlock(m);
+
+    CHECK(rv == 0);
 }
 
 struct service *service_new(uint64_t replica_id, service_wake_cb wake_core, void *data)
@@ -78,8 +97,8 @@ struct service *service_new(uint64_t replica_id, service_wake_cb wake_core, void
     list_init(&s->inbox);
     list_init(&s->answered);
     list_init(&s->ports);
-    CHECK(pthread_mutex_init(&s->mutex, NULL) == 0);
-    CHECK(pthread_mutex_init(&s->roster_mutex, NULL) == 0);
+    init_mutex(&s->mutex);
+    init_mutex(&s->roster_mutex);
     s->roster = roster_empty();
     return s;
 }
@@ -91,8 +110,8 @@ void service_free(struct service *s)
     }
     CHECK(list_empty(&s->ports));
     CHECK(list_empty(&s->inbox) && list_empty(&s->answered));
-    CHECK(pthread_mutex_destroy(&s->mutex) == 0);
-    CHECK(pthread_mutex_destroy(&s->roster_mutex) == 0);
+    destroy_mutex(&s->mutex);
+    destroy_mutex(&s->roster_mutex);
     roster_release(s->roster);
     vault_fini(&s->vault);
     free(s);
@@ -112,8 +131,8 @@ struct service_port *service_attach(struct service *s, service_wake_cb wake, voi
     list_init(&p->answered_link);
     list_init(&p->link);
     list_init(&p->outbox);
-    CHECK(pthread_mutex_init(&p->waking, NULL) == 0);
-    CHECK(pthread_mutex_init(&p->mutex, NULL) == 0);
+    init_mutex(&p->waking);
+    init_mutex(&p->mutex);
     lock(&s->mutex);
     list_push_back(&s->ports, &p->link);
     unlock(&s->mutex);
@@ -129,8 +148,8 @@ void service_detach(struct service_port *p)
     lock(&p->waking);
     CHECK(list_empty(&p->submitted) && list_empty(&p->answering) && list_empty(&p->outbox));
     unlock(&p->waking);
-    CHECK(pthread_mutex_destroy(&p->waking) == 0);
-    CHECK(pthread_mutex_destroy(&p->mutex) == 0);
+    destroy_mutex(&p->waking);
+    destroy_mutex(&p->mutex);
     free(p);
 }
 
@@ -217,7 +236,7 @@ uint64_t service_time_ms(const struct service *s)
         return clock_wall_ms();
     }
     time_ms = (int64_t)clock_now_ms() + atomic_load(&s->time_base_ms);
-    return time_ms > 0 ? (uint64_t)time_ms : 0;
+    return (uint64_t)MAX(time_ms, 0);
 }
 
 uint64_t service_time_s(const struct service *s)
@@ -308,9 +327,8 @@ void service_answer(struct service_request *r)
 
 void service_publish(struct service *s)
 {
-    struct list *link;
-
-    while ((link = list_pop_front(&s->answered)) != NULL) {
+    while (!list_empty(&s->answered)) {
+        struct list *link = list_pop_front(&s->answered);
         struct service_port *p = LIST_ENTRY(link, struct service_port, answered_link);
 
         hand_over(p, &p->answering);
@@ -404,17 +422,21 @@ bool service_members_valid(const struct service_members *m)
 
 size_t service_page_texts_bytes(const struct service_list *list)
 {
-    const size_t each = COMMAND_NAME_MAX + (list->with_addresses ? COMMAND_ADDRESS_MAX : 0);
-    const size_t all = list->limit * each;
+    size_t each = COMMAND_NAME_MAX;
 
-    return all < SERVICE_PAGE_NAMES_MAX ? all : SERVICE_PAGE_NAMES_MAX;
+    if (list->with_addresses) {
+        each += COMMAND_ADDRESS_MAX;
+    }
+    return MIN(list->limit * each, SERVICE_PAGE_NAMES_MAX);
 }
 
 size_t service_page_bytes(const struct service_list *list)
 {
-    const size_t each =
-        sizeof(struct entry) + (list->with_addresses ? sizeof(struct service_address) : 0);
+    size_t each = sizeof(struct entry);
 
+    if (list->with_addresses) {
+        each += sizeof(struct service_address);
+    }
     return sizeof(struct service_page) + list->limit * each + service_page_texts_bytes(list);
 }
 
@@ -433,7 +455,7 @@ uint64_t service_claim_left_ms(const struct service_request *r, uint64_t now_ms)
     if (r->proposed_ms == 0 || now_ms <= since_ms) {
         return ttl_ms;
     }
-    return now_ms - since_ms < ttl_ms ? ttl_ms - (now_ms - since_ms) : 0;
+    return ttl_ms - MIN(now_ms - since_ms, ttl_ms);
 }
 
 bool service_claim_return(struct service_request *r)
@@ -441,16 +463,18 @@ bool service_claim_return(struct service_request *r)
     bool keyed = r->claim_wait.keyed || (r->command.flags & COMMAND_KEYED) != 0;
 
     /* A request with an idempotency key may be repeated through any replica. If it had to wait for
-     * the claim it keeps its place; otherwise it gets the same answer again. */
+     * the claim it keeps its place; otherwise it gets the same response again. */
     if (!service_claim_granted(r) || (keyed && r->claim_wait.by == 0)) {
         return false;
     }
     r->command = (struct command){
-        .op = keyed ? COMMAND_CLAIM_OPEN : COMMAND_CLAIM_ABORT,
-        .claim = {.id = r->verdict.claim.id,
-                  .nonce = r->verdict.claim.nonce,
-                  .by = keyed ? r->claim_wait.by : 0},
+        .op = COMMAND_CLAIM_ABORT,
+        .claim = {.id = r->verdict.claim.id, .nonce = r->verdict.claim.nonce},
     };
+    if (keyed) {
+        r->command.op = COMMAND_CLAIM_OPEN;
+        r->command.claim.by = r->claim_wait.by;
+    }
     r->wait_ms = 0;
     r->since_ms = 0;
     return true;

@@ -2,7 +2,7 @@
  * service.h - the port between the HTTP threads and the core thread.
  *
  * An HTTP thread attaches once and owns the service_port it gets. It fills
- * requests, submits them, flushes once per loop turn (one wake-up of the core
+ * requests, submits them, flushes once per loop iteration (one wake-up of the core
  * for the whole batch) and, when its own wake callback was called, collects
  * the answered ones. The core answers every request exactly once.
  *
@@ -18,11 +18,11 @@
  *   2. Every submitted request is answered exactly once, also while stopping.
  *   3. err is ERR_OK, an outcome of class CALLER from the state machine, or
  *      one of NO_LEADER, OVERLOADED, SHUTTING_DOWN, NOT_CAUGHT_UP,
- *      UPGRADE_IN_PROGRESS, OUTCOME_UNKNOWN. For writes, a class DEFINITE error means: surely not
- *      applied, now or later.
+ *      UPGRADE_IN_PROGRESS, OUTCOME_UNKNOWN. For writes, a class DEFINITE error means: definitely
+ *      not applied, now or later.
  *
  * Memory: requests belong to the caller; queues are intrusive lists. The
- * number of requests in the core is bounded by service_limits.
+ * number of requests in the core is bounded by CORE_REQUESTS_MAX.
  */
 #ifndef CALLSIGN_SERVICE_H
 #define CALLSIGN_SERVICE_H
@@ -59,11 +59,12 @@ enum service_op {
     SERVICE_CATCH_UP,   /* reads nothing; afterwards service_vault() is as new as a read would be */
     SERVICE_LOCKS,      /* a page of tickets: those on command.name, or without a name those of
                         * command.node_id after locks_after */
-    SERVICE_LOCKS_WAIT, /* waits up to wait_ms: while the ticket of that name, node and process
-                         * waits, or without a name for news of the node after locks_after */
+    SERVICE_LOCKS_WAIT, /* waits up to wait_ms until the ticket of that name, node and process
+                         * stops waiting; without a name, until a ticket of the node changes
+                         * after version locks_after */
 };
 
-/* Whether the answer comes from the state that this replica has applied. */
+/* Whether the response comes from the state that this replica has applied. */
 static inline bool service_op_reads(enum service_op op)
 {
     return op == SERVICE_READ || op == SERVICE_LIST || op == SERVICE_WATCH || op == SERVICE_NODES ||
@@ -88,8 +89,8 @@ enum core_lane {
     CORE_LANES,
 };
 
-/* The leader lets a claim last this much longer than its time. So a client that gets the answer
- * within this time has the claim for its whole time. */
+/* The leader adds this grace period to the TTL of a claim. A client that receives the response
+ * within the grace period holds the claim for the full TTL. */
 enum { SERVICE_CLAIM_GRACE_MS = 500 };
 
 /* What a request for a claim waits for (core_claims.c). */
@@ -121,8 +122,8 @@ enum core_lock_state {
 struct readgate_waiter {
     struct list link;
     uint64_t from;  /* the replica that asks; 0: this replica */
-    uint64_t id;    /* of its question */
-    uint64_t round; /* of the gate: the first one that began after it was submitted */
+    uint64_t id;    /* of its request */
+    uint64_t round; /* the first round that began after the read was submitted */
     uint64_t index; /* the read may be answered when this index is applied */
 };
 
@@ -136,20 +137,20 @@ struct lease_ask;
  */
 typedef void (*lease_ask_cb)(struct lease_ask *a, enum err err);
 
-/* A question to the leader about the lease of a node (core/leases.h). */
+/* A request to the leader about the lease of a node (core/leases.h). */
 struct lease_ask {
     uint64_t node_id;
     uint64_t incarnation; /* that sends the heartbeat; 0: any */
     bool renew;           /* a heartbeat; otherwise only asks how much time is left */
     uint64_t arrived_ms;  /* on the clock of this replica */
     lease_ask_cb done;
-    uint64_t ttl_ms, left_ms; /* the answer */
+    uint64_t ttl_ms, left_ms; /* the response */
     struct lock_proof locks;  /* of a heartbeat */
-    uint64_t revision;        /* of the state of the leader that the answer reflects; 0: none */
+    uint64_t revision;        /* the leader's revision at the response; 0: none */
 
     /* For leases.c. */
     struct relay_item item; /* item.link: on its way to the leader, or in a queue there */
-    bool remote;            /* the question is from another replica */
+    bool remote;            /* the request is from another replica */
 };
 
 enum service_consistency {
@@ -206,10 +207,10 @@ struct service_page {
     struct entry entries[];
 };
 
-/* Bytes of all the names and addresses of a page, at most. */
+/* Maximum size of all names and addresses on a page, in bytes. */
 size_t service_page_texts_bytes(const struct service_list *list);
 
-/* Bytes of the allocation of a page, which ends with these texts. */
+/* Size of a page's allocation, including the names and addresses at its end. */
 size_t service_page_bytes(const struct service_list *list);
 
 /* One node of a page. */
@@ -227,7 +228,7 @@ struct service_nodes {
     unsigned count;
     bool more;
     uint64_t next; /* with `more`: the node that comes next */
-    unsigned open; /* for the core: questions to the leader without an answer */
+    unsigned open; /* for the core: requests to the leader without a response */
     struct service_request *request;
     struct service_node at[];
 };
@@ -281,12 +282,11 @@ struct service_member {
 
 struct service_cluster {
     char cluster_id[33]; /* 32 hex digits */
-    char identity[33];   /* 32 hex digits, chosen at random when the cluster was founded; "": it has
-                          * none */
+    char identity[33];   /* 32 random hex digits, chosen at bootstrap; "": none */
     unsigned level;      /* of features that the cluster uses, at `applied_index` */
     uint64_t replica_id;
     uint64_t leader_id; /* 0: unknown */
-    const char *state;  /* "leader", "follower", "candidate", "rejoining" ... static text */
+    const char *state;  /* static string, such as "leader", "follower" or "candidate" */
     uint64_t term;
     uint64_t commit_index;
     uint64_t applied_index;
@@ -312,7 +312,7 @@ struct service_members {
     uint64_t id;                            /* TRANSFER: the new leader */
     char peer_address[SERVICE_ADDRESS_MAX]; /* with ADD */
     char http_address[SERVICE_ADDRESS_MAX]; /* with ADD */
-    char why[SERVICE_MEMBERS_WHY_MAX];      /* set with the answer: why the change was refused, or
+    char why[SERVICE_MEMBERS_WHY_MAX];      /* set with the response: why the change was refused, or
                                              * "" */
 
     /* For members.c. */
@@ -345,8 +345,8 @@ struct service_metrics {
     uint64_t peer_cert_not_after; /* seconds since 1970; 0: links without TLS */
     uint64_t peer_reload_failed;
     uint64_t peers_connected, peer_bytes_in, peer_bytes_out, peer_frames_dropped;
-    uint64_t loop_stall_max_us; /* longest turn of the core loop */
-    uint64_t loop_cpu_max_us;   /* most CPU time of one turn */
+    uint64_t loop_stall_max_us; /* longest iteration of the core loop */
+    uint64_t loop_cpu_max_us;   /* most CPU time of one iteration */
     uint64_t requests_waiting;
     uint64_t storage_records, storage_bytes, storage_log_bytes, storage_segments, storage_space;
     struct histogram commit, apply, snapshots, storage_write;
@@ -372,36 +372,34 @@ struct service_request {
     enum service_op op;
     struct command command;               /* valid; READ uses env_id, name and name_len */
     struct service_list list;             /* LIST: which names of command.env_id; NODES; READ
-                                           * with by_node: the answer includes the node that has
+                                           * with by_node: the response includes the node that has
                                            * the name */
     enum service_consistency consistency; /* READ, LIST, WATCH, NODES */
     struct service_members *members;      /* MEMBERS; owned by the caller */
-    uint64_t at_least;    /* the answer reflects at least this revision; not with SERVICE_STALE */
+    uint64_t at_least;    /* the response reflects at least this revision; not with SERVICE_STALE */
     bool fresh;           /* WATCH: the view includes everything that is committed now, like a
                           * linearizable read */
     uint64_t mark;        /* identifies the history that `at_least` belongs to (marks.h); 0:
                           * unknown */
     bool resumes;         /* WATCH: continues after `at_least` if the history still has the
                           * changes */
-    uint32_t wait_ms;     /* WRITE of a claim: how long to wait if another client has the claim;
- * LOCKS_WAIT */
+    uint32_t wait_ms;     /* how long a claim's WRITE or a LOCKS_WAIT may wait */
     uint64_t locks_after; /* LOCKS, LOCKS_WAIT: a version (registry_locks_version()) */
-    uint32_t timeout_ms;  /* time limit for the answer, from submit on */
+    uint32_t timeout_ms;  /* time limit for the response, from submit on */
     uint64_t since_ms;    /* when the timeout began, in the time of clock.h; 0: when the core
                           * receives the request */
-    uint64_t names_max;   /* WRITE: how many names an environment may have for this client to
-                            register more, approximately; 0: any number */
+    uint64_t names_max;   /* WRITE: approximate quota of names per environment; 0: unlimited */
     void *owner;          /* the caller's own pointer */
     atomic_bool gone;     /* claims, reads: the client has gone; may be set after submit */
 
-    /* The answer. */
+    /* The response. */
     enum err err;
     struct verdict verdict; /* WRITE, if err comes from the state machine; the caller frees it with
                              * verdict_clear() */
     struct owner found;     /* READ, LAST, ERR_OK */
-    uint64_t revision;      /* that the answer reflects; 0: none */
+    uint64_t revision;      /* that the response reflects; 0: none */
     bool is_foreign;        /* READ, LIST, WATCH, NODES: at_least belongs to the history of another
-                             * cluster; the answer is then as recent as a linearizable one */
+                             * cluster; the response is then as recent as a linearizable one */
     uint64_t staleness_ms;  /* READ, LIST, WATCH, NODES: how old the state may be
                              * (core_staleness_ms()); UINT64_MAX: unknown */
     uint64_t proposed_ms;   /* WRITE: it was not applied before this time, of clock.h; 0: unknown */
@@ -410,7 +408,7 @@ struct service_request {
     struct service_page *page;       /* LIST, ERR_OK: heap, the caller frees with free() */
     struct service_nodes *nodes;     /* NODES, READ with by_node, ERR_OK: heap, the caller frees
                                         with free() */
-    struct registry_environments *environments; /* ENVS, ERR_OK: the same */
+    struct registry_environments *environments; /* ENVS, ERR_OK: freed like `page` */
     struct registry_view *view;  /* WATCH, ERR_OK: owned by the caller; NULL: the watch can
                                       * continue from the history */
     struct service_locks *locks; /* LOCKS, LOCKS_WAIT with a name, ERR_OK: the same as `page`. After
@@ -423,7 +421,7 @@ struct service_request {
     struct core *core;
     struct proposal proposal;      /* WRITE */
     struct readgate_waiter waiter; /* READ, LIST, WATCH, NODES */
-    struct lease_ask ask;          /* HEARTBEAT; its ttl_ms and left_ms are the answer */
+    struct lease_ask ask;          /* HEARTBEAT; its ttl_ms and left_ms are the response */
     enum core_lane lane;           /* the lane in which it waits, by waiter.link */
     uint64_t deadline_ms;          /* on the core's clock */
     uint64_t wait_end_ms;          /* of wait_ms, as deadline_ms */
@@ -462,7 +460,7 @@ void service_follow(struct service_port *p, bool on);
 
 /* May be called by any thread. */
 uint64_t service_replica_id(const struct service *s);
-/* When the core loop began its last turn, in ms of CLOCK_MONOTONIC. For /livez. */
+/* When the core loop began its last iteration, in ms of CLOCK_MONOTONIC. For /livez. */
 uint64_t service_core_beat_ms(const struct service *s);
 /* The history has every change that was committed before this time, of clock.h. 0: unknown. */
 uint64_t service_confirmed_ms(const struct service *s);
@@ -488,25 +486,26 @@ struct roster *service_roster(const struct service_port *p);
 
 /* Counts the calls of service_set_vault(). */
 uint64_t service_vault_changes(const struct service *s);
-/* Copies the newest vault that this replica knows, and returns service_vault_changes() of it. */
+/* Copies this replica's newest vault. Returns the value of service_vault_changes() for that
+ * copy. */
 uint64_t service_vault(struct service *s, struct vault *ret_vault);
 
 /* --- Claims, after the request was collected --------------------------- */
 
-/* Whether the answer tells the client to start its process. */
+/* Whether the response tells the client to start its process. */
 bool service_claim_granted(const struct service_request *r);
-/* How long the claim lasts at least from now_ms (of clock.h) on. This is less than its whole
- * time if the answer was delayed, for example because this replica was suspended. */
+/* Returns the minimum remaining time of the claim at now_ms (clock.h). This is less than the
+ * TTL if the response was delayed, for example because this replica was suspended. */
 uint64_t service_claim_left_ms(const struct service_request *r, uint64_t now_ms);
-/* The client will not receive the answer. True: r->command now gives the claim back, and has to be
- * submitted. */
+/* Call it if the client will not receive the response. If it returns true, r->command now
+ * releases the claim, and the caller must submit the request again. */
 bool service_claim_return(struct service_request *r);
 
 /* --- The core thread's side ------------------------------------------- */
 
 /* Moves all flushed requests to the end of `ret_requests`. */
 void service_take(struct service *s, struct list *ret_requests);
-/* Queues the answer. After service_publish() the request belongs to its caller again. */
+/* Queues the response. After service_publish() the request belongs to its caller again. */
 void service_answer(struct service_request *r);
 /* Delivers all answers since the last call, with one wake-up for each port. */
 void service_publish(struct service *s);
