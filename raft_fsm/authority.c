@@ -1,5 +1,5 @@
 /*
- * The terms, also the item of a snapshot, all numbers little-endian:
+ * The encoding in commands and snapshots, all numbers little-endian:
  *
  *   u8 kind, 32 bytes of secret, u16 key_len, key
  */
@@ -19,9 +19,10 @@ bool authority_terms_valid(const struct authority_terms *t)
     if (memcmp(t->secret, zero, sizeof zero) == 0) {
         return false;
     }
-    return t->kind == AUTHORITY_FINGERPRINT
-               ? t->key_len == AUTHORITY_FINGERPRINT_BYTES
-               : t->kind == AUTHORITY_KEY && t->key_len > 0 && t->key_len <= AUTHORITY_KEY_MAX;
+    if (t->kind == AUTHORITY_FINGERPRINT) {
+        return t->key_len == AUTHORITY_FINGERPRINT_BYTES;
+    }
+    return t->kind == AUTHORITY_KEY && t->key_len > 0 && t->key_len <= AUTHORITY_KEY_MAX;
 }
 
 void authority_code(struct codec x, struct authority_terms *t)

@@ -7,7 +7,8 @@
  * state has its fingerprint, by which a replica with another file is detected.
  *
  * Invariants
- *   1. It never changes once it is set. If two leaders propose one each, the first one counts.
+ *   1. The authority never changes once it is set. If two leaders propose one each, the first one
+ *      counts.
  *   2. No list, log message or response contains it, only the Raft log, snapshots and backups.
  *
  * Threads: the registry's. Memory: 300 bytes.
@@ -42,7 +43,7 @@ struct authority_record {
     uint8_t key[AUTHORITY_KEY_MAX];
 };
 
-/* What a command says. `key` is borrowed. */
+/* The authority as a command carries it. `key` is borrowed. */
 struct authority_terms {
     uint8_t kind;
     uint8_t secret[AUTHORITY_SECRET_BYTES];
@@ -50,14 +51,14 @@ struct authority_terms {
     size_t key_len;
 };
 
-/* Not valid: AUTHORITY_NONE, a key of a wrong length, a secret of zeros. */
+/* Returns false for AUTHORITY_NONE, a key of the wrong length, or a secret of all zeros. */
 bool authority_terms_valid(const struct authority_terms *t);
-/* Writes or reads the terms, without a check of what was read. */
+/* Writes or reads the terms, without validating the input. */
 void authority_code(struct codec x, struct authority_terms *t);
 
-/* Sets it. False: it was set before, and stays as it is. The terms are valid. */
+/* Sets the authority from valid terms. Returns false and changes nothing if it is already set. */
 bool authority_set(struct authority_record *a, const struct authority_terms *t);
-/* The terms of one that is set; they borrow from `a`. */
+/* Returns the terms of an authority that is set. They point into `a`. */
 struct authority_terms authority_terms_of(const struct authority_record *a);
 
 /* Part of the digest of the registry; 0 if it is not set. */

@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -25,7 +26,7 @@ enum {
 _Static_assert(sizeof(struct claim) + TICKET_KEY_BYTES_MAX <= SLAB_OBJECT_MAX,
                "a ticket fits the slab");
 
-/* Public and part of the format, as in registry.c. */
+/* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t digest_key[16] = "callsign claims";
 
 static struct record_key name_of(const struct claim *c)
@@ -52,7 +53,10 @@ static uint64_t mix_turn(const struct turn *t)
 
 uint64_t claims_mix_made(uint64_t made)
 {
-    return made == 0 ? 0 : siphash_1_3(digest_key, &made, 1, "", 0);
+    if (made == 0) {
+        return 0;
+    }
+    return siphash_1_3(digest_key, &made, 1, "", 0);
 }
 
 void claims_init(struct claims *k, struct registry_heap *heap, const uint8_t hash_key[16])
@@ -87,7 +91,7 @@ void claims_swap(struct claims *a, struct claims *b)
     list_splice_back(&b->all, &all);
 }
 
-/* --- Looking ---------------------------------------------------------------- */
+/* --- Lookups ---------------------------------------------------------------- */
 
 static bool on_ticket(void *data, const struct record *r)
 {
@@ -100,7 +104,9 @@ static bool on_ticket(void *data, const struct record *r)
         s->turn = r;
         return true;
     }
-    s->first = s->first == NULL ? r : s->first;
+    if (s->first == NULL) {
+        s->first = r;
+    }
     s->count++;
     return s->count < s->max;
 }
@@ -121,7 +127,10 @@ struct claims_search claims_search(const struct claims *k, const struct record_k
 
 static bool is_claimed(const struct claims_search *s)
 {
-    return s->turn != NULL ? s->turn->node_id != CLAIM_TURN_OPEN : s->first != NULL;
+    if (s->turn != NULL) {
+        return s->turn->node_id != CLAIM_TURN_OPEN;
+    }
+    return s->first != NULL;
 }
 
 bool claims_claimed(const struct claims *k, const struct record_key *name)
@@ -138,15 +147,22 @@ unsigned claims_on(const struct claims *k, const struct record_key *name)
 
 bool claims_fit(const struct claims *k, uint64_t env_id, bool fair)
 {
-    const uint64_t left = k->count < CLAIMS_MAX ? CLAIMS_MAX - k->count : 0;
+    const uint64_t left = CLAIMS_MAX - MIN(k->count, CLAIMS_MAX);
 
-    return fair ? shares_of(&k->shares, env_id).count < CLAIMS_SHARE * left : left > 0;
+    if (fair) {
+        return shares_of(&k->shares, env_id).count < CLAIMS_SHARE * left;
+    }
+    return left > 0;
 }
 
 struct claim *claims_find_number(const struct claims *k, uint64_t id)
 {
-    struct claim *c = k->buckets != NULL ? k->buckets[id % BUCKETS] : NULL;
+    struct claim *c;
 
+    if (k->buckets == NULL) {
+        return NULL;
+    }
+    c = k->buckets[id % BUCKETS];
     while (c != NULL && claims_number(c) != id) {
         c = c->next;
     }
@@ -157,7 +173,10 @@ struct claim *claims_find(const struct claims *k, uint64_t id, uint64_t nonce)
 {
     struct claim *c = claims_find_number(k, id);
 
-    return c != NULL && c->nonce == nonce ? c : NULL;
+    if (c == NULL || c->nonce != nonce) {
+        return NULL;
+    }
+    return c;
 }
 
 void claims_info(const struct claim *c, struct claim_info *ret_info)
@@ -337,13 +356,13 @@ bool claims_take(struct claims *k, struct claim *c, uint64_t by, uint64_t revisi
     if (c->stage == CLAIM_WAITS) {
         return false;
     }
-    /* It holds without claims_take(), so any replica may have told the client. */
+    /* The ticket got the claim without claims_take(), so any replica may have told the client. */
     if (c->stage == CLAIM_HOLDS && c->taken_by == 0) {
         return true;
     }
-    /* The other replica may have told its client, so no replica may give the claim back from now
-     * on. No replica uses the negated number for claims_take() or claims_open(). It is a new value,
-     * so the clock of the leader starts again. */
+    /* Another replica took the claim earlier and may have told its client, so the claim must not be
+     * given back any more. Negating `by` ensures this, because no replica passes the negated number
+     * to claims_take() or claims_open(). The new value also restarts the leader's timer. */
     if (c->stage == CLAIM_HOLDS && c->taken_by != by) {
         by = 0 - by;
     }
@@ -356,12 +375,20 @@ bool claims_take(struct claims *k, struct claim *c, uint64_t by, uint64_t revisi
     return true;
 }
 
+static bool may_open(const struct claim *c, uint64_t by)
+{
+    if (by == 0) {
+        return c->stage == CLAIM_OFFERED;
+    }
+    return c->stage == CLAIM_HOLDS && c->taken_by == by;
+}
+
 bool claims_open(struct claims *k, struct claim *c, uint64_t by, uint64_t revision)
 {
     const struct record_key name = name_of(c);
     const struct claims_search s = claims_search(k, &name, 1);
 
-    if (by == 0 ? c->stage != CLAIM_OFFERED : c->stage != CLAIM_HOLDS || c->taken_by != by) {
+    if (!may_open(c, by)) {
         return false;
     }
     set_turn(k, &s, (struct claim_turn){.holder = CLAIM_TURN_OPEN}, revision);
@@ -380,7 +407,8 @@ struct claim *claims_add(struct claims *k, const struct claim_info *i, uint64_t 
 
     CHECK(k->count < CLAIMS_MAX);
     k->digest -= claims_mix_made(k->made);
-    info.id = ++k->made;
+    k->made++;
+    info.id = k->made;
     k->digest += claims_mix_made(k->made);
     info.stage = is_claimed(&s) ? CLAIM_WAITS : CLAIM_HOLDS;
     if (info.stage == CLAIM_HOLDS && s.turn != NULL) {
@@ -402,7 +430,8 @@ static void remove_claim(struct claims *k, struct claim *c, uint64_t revision)
     registry_heap_retire(k->heap, c);
 }
 
-/* A ticket on that name was removed while it was at that stage: passes the claim on. */
+/* Passes the claim on after a ticket on `name` was removed. `stage` is the stage that the ticket
+ * had. */
 static void pass_on(struct claims *k, const struct record_key *name, enum claim_stage stage,
                     uint64_t revision)
 {

@@ -10,8 +10,8 @@
  *                                 If that takes too long, because the client or its replica has
  *                                 gone, the claim is offered to all tickets (claims_open).
  *
- * A name has a turn if its lowest ticket does not simply hold the claim: a record of which ticket
- * holds it or is offered it.
+ * Normally the lowest ticket holds the claim. In all other cases the name has a "turn": a record
+ * that says which ticket holds the claim or is offered it.
  *
  * Invariants
  *   1. A name that is registered has no tickets.
@@ -56,10 +56,10 @@ enum claim_stage {
 
 /* When the leader ends a ticket; all zero on other replicas. */
 struct claim_clock {
-    uint64_t term; /* in which it was set */
+    uint64_t term; /* the Raft term in which the clock was set */
     uint64_t end_ms;
     uint64_t offer_end_ms; /* end of CLAIM_OFFERED; 0: not offered */
-    uint64_t taken_by;     /* as in claim_info when it was set: after a change it is set again */
+    uint64_t taken_by;     /* copied from claim_info; the clock restarts when that changes */
     bool holds;
 };
 
@@ -116,7 +116,7 @@ void claims_init(struct claims *k, struct registry_heap *heap, const uint8_t has
 /* The tickets themselves are freed with the heap. */
 void claims_fini(struct claims *k);
 
-/* Exchanges their contents, including the heaps. */
+/* Exchanges the contents of `a` and `b`, including their heaps. */
 void claims_swap(struct claims *a, struct claims *b);
 
 /* Whether the name is claimed: a ticket holds, or is offered the claim. */
@@ -142,9 +142,10 @@ struct claim *claims_add(struct claims *k, const struct claim_info *i, uint64_t 
  * the number `by`, not 0, takes the ticket over. False: another ticket has the claim. */
 bool claims_take(struct claims *k, struct claim *c, uint64_t by, uint64_t revision);
 
-/* Offers the claim to all tickets on the name, because the client of this ticket did not get it.
- * by == 0: if the ticket is the only one with the offer. Otherwise: if it holds the claim by the
- * claims_take() with that number and no later one. False: that is no longer the case. */
+/* Offers the claim to all tickets on the name, because the client of this ticket did not get it. If
+ * `by` is 0, the claim must be offered to this ticket alone. Otherwise the ticket must hold the
+ * claim, and `by` must be the number of its last claims_take(). Returns false if this condition is
+ * not met. */
 bool claims_open(struct claims *k, struct claim *c, uint64_t by, uint64_t revision);
 
 /* Removes the ticket; if it held the claim, the next one in the queue gets it. */

@@ -9,7 +9,7 @@
 #include "ticket_key.h"
 
 struct claim {
-    uint64_t birth;     /* first: registry_heap.h */
+    uint64_t birth;     /* must be first (registry_heap.h) */
     struct list link;   /* in all */
     struct claim *next; /* in the bucket */
     enum claim_stage stage;
@@ -23,7 +23,7 @@ struct claim {
 };
 
 struct turn {
-    uint64_t birth; /* first: registry_heap.h */
+    uint64_t birth; /* must be first (registry_heap.h) */
     uint64_t taken_by;
     /* Last, because the name follows. node_id is `holder` of struct claim_turn; process_id is 0. */
     struct record record;
@@ -66,7 +66,7 @@ uint64_t claims_mix_made(uint64_t made);
 
 /* Creates a ticket that is in no index yet. */
 struct claim *claims_make(struct claims *k, const struct claim_info *i, uint64_t birth);
-/* Adds it to all indexes except the tree. */
+/* Adds the ticket to all indexes except the tree. */
 void claims_link(struct claims *k, struct claim *c);
 /* Creates a turn, which is in the digest but not yet in the tree. */
 struct turn *claims_make_turn(struct claims *k, const struct claim_turn *t, uint64_t birth);

@@ -74,6 +74,7 @@ enum err claims_load(struct claims *k, const struct claim_info *i)
     struct record_key key;
     char bytes[TICKET_KEY_BYTES_MAX];
     struct claim *c;
+    bool is_first;
 
     if (k->count == CLAIMS_MAX || !command_name_valid(i->name, i->name_len) || i->id == 0 ||
         i->ttl_ms < COMMAND_TTL_MIN_MS || i->ttl_ms > COMMAND_TTL_MAX_MS) {
@@ -83,7 +84,8 @@ enum err claims_load(struct claims *k, const struct claim_info *i)
     if (last != NULL && record_compare(&key, last) <= 0) {
         return ERR_MALFORMED;
     }
-    info.stage = last == NULL || !ticket_key_is_on(last, &name) ? CLAIM_HOLDS : CLAIM_WAITS;
+    is_first = last == NULL || !ticket_key_is_on(last, &name);
+    info.stage = is_first ? CLAIM_HOLDS : CLAIM_WAITS;
     c = claims_make(k, &info, 0);
     registry_tree_append(&k->tree, &c->record);
     claims_link(k, c);
@@ -117,30 +119,44 @@ struct turns_loaded {
     enum err err;
 };
 
-/* Sets the stages of the tickets on that name. So far the lowest one holds the claim. */
+/* Sets the stages of the tickets on the name of the turn; claims_load() has made the lowest one the
+ * holder. False: the turn does not match the tickets. */
+static bool apply_loaded_turn(struct claims *k, const struct claim_turn *t)
+{
+    const struct record_key name = {t->env_id, t->name, t->name_len};
+    const struct claims_search s = claims_search(k, &name, 1);
+    struct claim *holder;
+
+    if (s.first == NULL) {
+        return false;
+    }
+    if (t->holder == CLAIM_TURN_OPEN) {
+        claims_mark(k, &name, CLAIM_OPEN);
+        return true;
+    }
+    if (t->holder == 0) {
+        claims_of_record(s.first)->stage = CLAIM_OFFERED;
+        return true;
+    }
+    claims_of_record(s.first)->stage = CLAIM_WAITS;
+    holder = claims_find_number(k, t->holder);
+    if (holder == NULL || !ticket_key_is_on(&holder->record, &name)) {
+        return false;
+    }
+    holder->stage = CLAIM_HOLDS;
+    holder->taken_by = t->taken_by;
+    return true;
+}
+
 static bool on_loaded_turn(void *data, const struct claim_turn *t)
 {
     struct turns_loaded *l = data;
-    const struct record_key name = {t->env_id, t->name, t->name_len};
-    const struct claims_search s = claims_search(l->claims, &name, 1);
-    struct claim *c = s.first == NULL ? NULL : claims_of_record(s.first);
 
-    if (c != NULL && t->holder == CLAIM_TURN_OPEN) {
-        claims_mark(l->claims, &name, CLAIM_OPEN);
-    } else if (c != NULL && t->holder == 0) {
-        c->stage = CLAIM_OFFERED;
-    } else if (c != NULL) {
-        c->stage = CLAIM_WAITS;
-        c = claims_find_number(l->claims, t->holder);
-        if (c != NULL && ticket_key_is_on(&c->record, &name)) {
-            c->stage = CLAIM_HOLDS;
-            c->taken_by = t->taken_by;
-        } else {
-            c = NULL;
-        }
+    if (!apply_loaded_turn(l->claims, t)) {
+        l->err = ERR_MALFORMED;
+        return false;
     }
-    l->err = c == NULL ? ERR_MALFORMED : l->err;
-    return c != NULL;
+    return true;
 }
 
 static int by_number(const void *a, const void *b)
@@ -148,7 +164,10 @@ static int by_number(const void *a, const void *b)
     uint64_t x = claims_number(*(struct claim *const *)a),
              y = claims_number(*(struct claim *const *)b);
 
-    return x < y ? -1 : x > y;
+    if (x == y) {
+        return 0;
+    }
+    return x < y ? -1 : 1;
 }
 
 /* Sorts the tickets by number, because they were loaded in the order of their names. */
@@ -156,10 +175,11 @@ static enum err sort_all(struct claims *k)
 {
     struct claim **sorted = mem_zalloc(k->count + 1, sizeof sorted[0]);
     enum err err = ERR_OK;
-    struct list *link;
     size_t n = 0;
 
-    while ((link = list_pop_front(&k->all)) != NULL) {
+    while (!list_empty(&k->all)) {
+        struct list *link = list_pop_front(&k->all);
+
         sorted[n++] = LIST_ENTRY(link, struct claim, link);
     }
     qsort(sorted, n, sizeof sorted[0], by_number);
@@ -186,5 +206,8 @@ enum err claims_load_end(struct claims *k, uint64_t made)
     k->made = made;
     k->digest += claims_mix_made(made);
     claims_walk_turns(&view, on_loaded_turn, &turns);
-    return turns.err == ERR_OK ? sort_all(k) : turns.err;
+    if (turns.err != ERR_OK) {
+        return turns.err;
+    }
+    return sort_all(k);
 }

@@ -49,8 +49,8 @@ _Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 1 +
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
-/* Public and part of the format. Each key gives one half of a print of 128 bits. */
-static const uint8_t print_keys[2][16] = {"callsign print", "callsign PRINT"};
+/* Public and part of the format. Each key gives one half of a 128-bit fingerprint. */
+static const uint8_t fingerprint_keys[2][16] = {"callsign print", "callsign PRINT"};
 
 static bool is_printable(const char *text, size_t len)
 {
@@ -122,13 +122,44 @@ static unsigned flags_allowed(enum command_op op)
     return flags_of_op(op) | COMMAND_AUTHORED;
 }
 
-/* Whether it is an operation that can be outside a batch. */
+/* Whether the operation is known and allowed outside a batch. */
 static bool op_known(unsigned op)
 {
-    return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_BATCH ||
-           op == COMMAND_NODE_UP || op == COMMAND_NODE_DOWN || command_claims(op) ||
-           command_restores(op) || command_originates(op) || command_controls(op) ||
-           op == COMMAND_VAULT_SET || command_locks(op);
+    switch ((enum command_op)op) {
+    case COMMAND_PUT:
+    case COMMAND_REMOVE:
+    case COMMAND_BATCH:
+    case COMMAND_NODE_UP:
+    case COMMAND_NODE_DOWN:
+    case COMMAND_CLAIM:
+    case COMMAND_CLAIM_CONFIRM:
+    case COMMAND_CLAIM_ABORT:
+    case COMMAND_CLAIM_WITHDRAW:
+    case COMMAND_CLAIM_TAKE:
+    case COMMAND_CLAIM_OPEN:
+    case COMMAND_RESTORE_BEGIN:
+    case COMMAND_RESTORE_PART:
+    case COMMAND_RESTORE_COMMIT:
+    case COMMAND_RESTORE_ABORT:
+    case COMMAND_LEVEL:
+    case COMMAND_FOUND:
+    case COMMAND_MARK:
+    case COMMAND_RUNTIME_JOIN:
+    case COMMAND_RUNTIME_REMOVE:
+    case COMMAND_AUTHORITY_SET:
+    case COMMAND_MODULE_ADD:
+    case COMMAND_MODULE_USE:
+    case COMMAND_MODULE_REMOVE:
+    case COMMAND_VAULT_SET:
+    case COMMAND_LOCKS:
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+        return true;
+    case COMMAND_GET:
+        break;
+    }
+    return false;
 }
 
 static bool op_known_in_batch(unsigned op)
@@ -205,7 +236,7 @@ void command_ops_add(struct buf *out, const struct command *op)
     }
 }
 
-/* One operation of n bytes. ERR_MALFORMED, ERR_VERSION. */
+/* Decodes one operation of n bytes. Errors: ERR_MALFORMED, ERR_VERSION. */
 static enum err decode_op(const uint8_t *bytes, size_t n, struct command *ret_op)
 {
     struct cursor in;
@@ -237,31 +268,42 @@ static enum err check_ops(const struct command_ops *ops)
 {
     struct cursor in;
     struct command op;
-    enum err err = ops->count >= 1 && ops->count <= COMMAND_OPS_MAX ? ERR_OK : ERR_MALFORMED;
 
+    if (ops->count < 1 || ops->count > COMMAND_OPS_MAX) {
+        return ERR_MALFORMED;
+    }
     cursor_init(&in, ops->bytes, ops->len);
-    for (unsigned i = 0; i < ops->count && err == ERR_OK; i++) {
+    for (unsigned i = 0; i < ops->count; i++) {
         size_t n = cursor_u16(&in);
         const uint8_t *bytes = cursor_bytes(&in, n);
+        enum err err;
 
-        err = in.bad ? ERR_MALFORMED : decode_op(bytes, n, &op);
+        if (in.bad) {
+            return ERR_MALFORMED;
+        }
+        err = decode_op(bytes, n, &op);
+        if (err != ERR_OK) {
+            return err;
+        }
     }
-    return err == ERR_OK && cursor_left(&in) != 0 ? ERR_MALFORMED : err;
+    return cursor_left(&in) == 0 ? ERR_OK : ERR_MALFORMED;
 }
 
 void command_ops_next(const struct command_ops *ops, size_t *at, struct command *ret_op)
 {
     struct cursor in;
+    enum err err;
     size_t n;
 
     CHECK(*at < ops->len);
     cursor_init(&in, ops->bytes + *at, ops->len - *at);
     n = cursor_u16(&in);
-    CHECK(decode_op(cursor_bytes(&in, n), n, ret_op) == ERR_OK);
+    err = decode_op(cursor_bytes(&in, n), n, ret_op);
+    CHECK(err == ERR_OK);
     *at += 2 + n;
 }
 
-/* Each operation acquires or releases. */
+/* Checks that each operation is an acquire or a release. */
 static enum err check_lock_ops(const struct command_ops *ops)
 {
     const enum err err = check_ops(ops);
@@ -282,12 +324,12 @@ static enum err check_lock_ops(const struct command_ops *ops)
 
 /* --- Any command ----------------------------------------------------------------- */
 
-static enum err check_key(const struct command *c)
+static bool is_key_valid(const struct command *c)
 {
     if ((c->flags & COMMAND_KEYED) == 0) {
-        return c->key_len == 0 ? ERR_OK : ERR_MALFORMED;
+        return c->key_len == 0;
     }
-    return command_key_valid(c->key, c->key_len) ? ERR_OK : ERR_MALFORMED;
+    return command_key_valid(c->key, c->key_len);
 }
 
 static bool is_author_valid(const struct command *c)
@@ -312,19 +354,22 @@ static void code_author(struct codec x, struct command *c)
 }
 
 /* Only a node up may have incarnation 0. A remove has to name the node. */
-static enum err check_incarnation(const struct command *c)
+static bool is_incarnation_valid(const struct command *c)
 {
     if ((c->flags & COMMAND_INCARNATION) == 0 || c->op == COMMAND_NODE_UP) {
-        return ERR_OK;
+        return true;
     }
-    return c->incarnation != 0 && (c->op != COMMAND_REMOVE || (c->flags & COMMAND_IF_OWNER) != 0)
-               ? ERR_OK
-               : ERR_MALFORMED;
+    if (c->op == COMMAND_REMOVE && !has_owner(c)) {
+        return false;
+    }
+    return c->incarnation != 0;
 }
 
 /* Checks the members that the operation uses. */
 static enum err check_members(const struct command *c)
 {
+    bool valid = false;
+
     switch (c->op) {
     case COMMAND_PUT:
     case COMMAND_REMOVE:
@@ -338,26 +383,30 @@ static enum err check_members(const struct command *c)
     case COMMAND_LOCKS_BACK:
         return ERR_OK;
     case COMMAND_NODE_UP:
-        return c->env_id == 0 && command_node_valid(&c->node) ? ERR_OK : ERR_MALFORMED;
+        valid = c->env_id == 0 && command_node_valid(&c->node);
+        break;
     case COMMAND_NODE_DOWN:
-        return c->env_id == 0 && ((c->flags & COMMAND_IF_REVISION) != 0 || c->if_revision == 0)
-                   ? ERR_OK
-                   : ERR_MALFORMED;
+        valid = c->env_id == 0 && ((c->flags & COMMAND_IF_REVISION) != 0 || c->if_revision == 0);
+        break;
     case COMMAND_CLAIM:
         return command_claim_check(c);
     case COMMAND_CLAIM_CONFIRM:
     case COMMAND_CLAIM_ABORT:
-        return c->claim.id != 0 && command_binding_valid(c) ? ERR_OK : ERR_MALFORMED;
+        valid = c->claim.id != 0 && command_binding_valid(c);
+        break;
     case COMMAND_CLAIM_WITHDRAW:
     case COMMAND_CLAIM_OPEN:
-        return c->claim.id != 0 ? ERR_OK : ERR_MALFORMED;
+        valid = c->claim.id != 0;
+        break;
     case COMMAND_CLAIM_TAKE:
-        return c->claim.id != 0 && c->claim.by != 0 ? ERR_OK : ERR_MALFORMED;
+        valid = c->claim.id != 0 && c->claim.by != 0;
+        break;
     case COMMAND_RESTORE_BEGIN:
     case COMMAND_RESTORE_PART:
     case COMMAND_RESTORE_COMMIT:
     case COMMAND_RESTORE_ABORT:
-        return command_restore_valid(c) ? ERR_OK : ERR_MALFORMED;
+        valid = command_restore_valid(c);
+        break;
     case COMMAND_LEVEL:
     case COMMAND_FOUND:
     case COMMAND_MARK:
@@ -368,22 +417,36 @@ static enum err check_members(const struct command *c)
     case COMMAND_MODULE_ADD:
     case COMMAND_MODULE_USE:
     case COMMAND_MODULE_REMOVE:
-        return command_control_valid(c) ? ERR_OK : ERR_MALFORMED;
+        valid = command_control_valid(c);
+        break;
     case COMMAND_VAULT_SET:
-        return c->env_id == 0 && vault_record_valid(&c->record) ? ERR_OK : ERR_MALFORMED;
+        valid = c->env_id == 0 && vault_record_valid(&c->record);
+        break;
     case COMMAND_GET:
         break;
     }
-    return ERR_MALFORMED;
+    return valid ? ERR_OK : ERR_MALFORMED;
 }
 
 enum err command_check(const struct command *c)
 {
-    if (!op_known(c->op) || (c->flags & ~flags_allowed(c->op)) != 0 || check_key(c) != ERR_OK ||
-        !is_author_valid(c) || check_incarnation(c) != ERR_OK) {
+    if (!op_known(c->op) || (c->flags & ~flags_allowed(c->op)) != 0 || !is_key_valid(c) ||
+        !is_author_valid(c) || !is_incarnation_valid(c)) {
         return ERR_MALFORMED;
     }
     return check_members(c);
+}
+
+static void code_ops(struct codec x, struct command *c)
+{
+    if (c->op == COMMAND_LOCKS) {
+        c->limits.bytes_max = codec_u64(x, c->limits.bytes_max);
+        codec_array(x, c->limits.crowded, sizeof c->limits.crowded);
+    }
+    c->env_id = codec_u64(x, c->env_id);
+    c->ops.count = codec_u8(x, c->ops.count);
+    c->ops.len = codec_rest(x, c->ops.len);
+    c->ops.bytes = codec_bytes(x, c->ops.bytes, c->ops.len);
 }
 
 /* Writes or reads the members that the operation has. */
@@ -392,40 +455,64 @@ static void code_members(struct codec x, struct command *c)
     if ((c->flags & COMMAND_INCARNATION) != 0) {
         c->incarnation = codec_u64(x, c->incarnation);
     }
-    if (c->op == COMMAND_LOCKS) {
-        c->limits.bytes_max = codec_u64(x, c->limits.bytes_max);
-        codec_array(x, c->limits.crowded, sizeof c->limits.crowded);
-    }
-    if (command_has_ops(c->op)) {
-        c->env_id = codec_u64(x, c->env_id);
-        c->ops.count = codec_u8(x, c->ops.count);
-        c->ops.len = codec_rest(x, c->ops.len);
-        c->ops.bytes = codec_bytes(x, c->ops.bytes, c->ops.len);
-    } else if (c->op == COMMAND_NODE_UP) {
+    switch (c->op) {
+    case COMMAND_PUT:
+    case COMMAND_REMOVE:
+    case COMMAND_GET:
+        code_named(x, c);
+        break;
+    case COMMAND_BATCH:
+    case COMMAND_LOCKS:
+        code_ops(x, c);
+        break;
+    case COMMAND_NODE_UP:
         c->node_id = codec_u64(x, c->node_id);
         command_node_code(x, &c->node);
-    } else if (c->op == COMMAND_NODE_DOWN) {
+        break;
+    case COMMAND_NODE_DOWN:
         c->node_id = codec_u64(x, c->node_id);
         if ((c->flags & COMMAND_IF_REVISION) != 0) {
             c->if_revision = codec_u64(x, c->if_revision);
         }
-    } else if (command_locks(c->op)) {
+        break;
+    case COMMAND_LOCKS_END:
         c->node_id = codec_u64(x, c->node_id);
-        if (c->op == COMMAND_LOCKS_END) {
-            c->session = codec_u64(x, c->session);
-        }
-    } else if (command_claims(c->op)) {
+        c->session = codec_u64(x, c->session);
+        break;
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+        c->node_id = codec_u64(x, c->node_id);
+        break;
+    case COMMAND_CLAIM:
+    case COMMAND_CLAIM_CONFIRM:
+    case COMMAND_CLAIM_ABORT:
+    case COMMAND_CLAIM_WITHDRAW:
+    case COMMAND_CLAIM_TAKE:
+    case COMMAND_CLAIM_OPEN:
         command_claim_code(x, c);
-    } else if (command_restores(c->op)) {
+        break;
+    case COMMAND_RESTORE_BEGIN:
+    case COMMAND_RESTORE_PART:
+    case COMMAND_RESTORE_COMMIT:
+    case COMMAND_RESTORE_ABORT:
         command_restore_code(x, c);
-    } else if (command_originates(c->op)) {
+        break;
+    case COMMAND_LEVEL:
+    case COMMAND_FOUND:
+    case COMMAND_MARK:
         command_origin_code(x, c);
-    } else if (command_controls(c->op)) {
+        break;
+    case COMMAND_RUNTIME_JOIN:
+    case COMMAND_RUNTIME_REMOVE:
+    case COMMAND_AUTHORITY_SET:
+    case COMMAND_MODULE_ADD:
+    case COMMAND_MODULE_USE:
+    case COMMAND_MODULE_REMOVE:
         command_control_code(x, c);
-    } else if (c->op == COMMAND_VAULT_SET) {
+        break;
+    case COMMAND_VAULT_SET:
         vault_code_record(x, &c->record);
-    } else {
-        code_named(x, c);
+        break;
     }
 }
 
@@ -485,9 +572,9 @@ struct command_fingerprint command_fingerprint(const struct command *c)
     struct command asked = *c;
     struct buf bytes;
 
-    /* A client may repeat its request with another token. */
+    /* A client may retry its request with another token. */
     asked.flags &= ~(unsigned)(COMMAND_KEYED | COMMAND_BOUND | COMMAND_AUTHORED);
-    /* The replica that took the request has chosen these, not the client. */
+    /* Leaves out the fields that the replica chose, because they differ in a retry. */
     if (c->op == COMMAND_CLAIM) {
         asked.claim.nonce = 0;
     } else if (c->op == COMMAND_RESTORE_COMMIT) {
@@ -499,7 +586,7 @@ struct command_fingerprint command_fingerprint(const struct command *c)
     code_members(codec_writer(&bytes), &asked);
     CHECK(!bytes.overflow);
     for (unsigned i = 0; i < 2; i++) {
-        print.words[i] = siphash_1_3(print_keys[i], NULL, 0, bytes.data, bytes.len);
+        print.words[i] = siphash_1_3(fingerprint_keys[i], NULL, 0, bytes.data, bytes.len);
     }
     buf_fini(&bytes);
     return print;

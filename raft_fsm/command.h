@@ -1,5 +1,5 @@
 /*
- * command.h - the commands of the registry, and log entries, each of which has a batch of them.
+ * command.h - the commands of the registry, and the log entries that contain them.
  *
  * Commands are self-contained: time, ids and conditions are fields. So every replica that applies
  * the same bytes to the same state gets the same new state and the same verdicts.
@@ -57,7 +57,7 @@ enum command_op {
     COMMAND_CLAIM_ABORT = 10,    /* the claim ends */
     COMMAND_CLAIM_WITHDRAW = 11, /* the ticket ends, unless it holds the claim by now */
     COMMAND_CLAIM_TAKE = 12,     /* FEATURE_CLAIM_OFFERS: the ticket takes the offered claim */
-    COMMAND_CLAIM_OPEN = 13,     /* FEATURE_CLAIM_OFFERS: it does not: any ticket may */
+    COMMAND_CLAIM_OPEN = 13,     /* FEATURE_CLAIM_OFFERS: offers the claim to all tickets */
     COMMAND_NODE_UP = 16,        /* a node takes a lease or replaces its present one */
     COMMAND_NODE_DOWN = 17,      /* its lease ends, and its names are removed */
     /* Restoring a backup: restore.h. */
@@ -116,7 +116,7 @@ struct command_ops {
  * because the state machine does not know them. */
 struct command_limits {
     uint64_t bytes_max; /* of registry_entries_bytes(); 0: none */
-    /* A bit for each operation: its environment has as many names as the token may register. */
+    /* Bit i is set if the environment of operation i has reached the token's limit of names. */
     uint8_t crowded[COMMAND_OPS_MAX / 8];
 };
 
@@ -128,7 +128,7 @@ static inline bool command_limits_crowd(const struct command_limits *l, unsigned
 struct command_author {
     const char *name;         /* of the token: printable bytes, not NUL-terminated; borrowed */
     uint8_t name_len;         /* 0 to COMMAND_AUTHOR_MAX */
-    bool removes_environment; /* the command is a step of that */
+    bool removes_environment; /* the command is part of removing an environment */
     /* The wall clock of the leader, in ms since 1970, also for the rest of the log entry. The time
      * of the entry itself lags behind after an outage. 0: none. */
     uint64_t time_ms;
@@ -173,43 +173,37 @@ struct command {
     };
 };
 
-/* Whether it is about claims. */
+/* Whether the operation is about claims. */
 static inline bool command_claims(unsigned op)
 {
     return op >= COMMAND_CLAIM && op <= COMMAND_CLAIM_OPEN;
 }
 
-/* Whether it belongs to a restore: restore.h applies it, not registry.h. */
+/* Whether the operation belongs to a restore: restore.h applies it, not registry.h. */
 static inline bool command_restores(unsigned op)
 {
     return op >= COMMAND_RESTORE_BEGIN && op <= COMMAND_RESTORE_ABORT;
 }
 
-/* Whether it is about the cluster itself. */
+/* Whether the operation is about the cluster itself. */
 static inline bool command_originates(unsigned op)
 {
     return op >= COMMAND_LEVEL && op <= COMMAND_MARK;
 }
 
-/* Whether it is about lunatic nodes. */
-static inline bool command_controls(unsigned op)
-{
-    return op >= COMMAND_RUNTIME_JOIN && op <= COMMAND_MODULE_REMOVE;
-}
-
-/* Whether it is about locks. */
+/* Whether the operation is about locks. */
 static inline bool command_locks(unsigned op)
 {
     return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_BACK;
 }
 
-/* Whether it has `ops`. */
+/* Whether a command with this operation uses the member `ops`. */
 static inline bool command_has_ops(unsigned op)
 {
     return op == COMMAND_BATCH || op == COMMAND_LOCKS;
 }
 
-/* 1 to 64 bytes, each printable ASCII or a space. */
+/* Whether an idempotency key has 1 to 64 bytes, each printable ASCII or a space. */
 bool command_key_valid(const char *key, size_t len);
 
 /* Whether the command is valid (invariant 1): ERR_OK, ERR_BAD_NAME, ERR_VERSION (a level that only
@@ -219,7 +213,7 @@ enum err command_check(const struct command *c);
 /* Appends the bytes of `c`, which must be valid, to `out`. */
 void command_encode(const struct command *c, struct buf *out);
 
-/* ERR_MALFORMED, ERR_VERSION. ret_command->name points into `bytes`. */
+/* Decodes a command. Errors: ERR_MALFORMED, ERR_VERSION. ret_command->name points into `bytes`. */
 enum err command_decode(const void *bytes, size_t n, struct command *ret_command);
 
 /* Appends a valid PUT, REMOVE or GET without a key to the operations of a batch. */
@@ -236,11 +230,9 @@ struct command_fingerprint {
 };
 struct command_fingerprint command_fingerprint(const struct command *c);
 
-/*
- * A log entry under construction. begin, add..., end; the result is padded
- * with zeros to a multiple of 8 bytes (libraft 0.15 loses entries of any
- * other length).
- */
+/* A log entry under construction. Call command_batch_begin(), command_batch_add() for each command,
+ * and command_batch_end(). The entry is padded with zeros to a multiple of 8 bytes, because libraft
+ * 0.15 loses entries of any other length. */
 struct command_batch {
     struct buf *out;
     size_t start;   /* offset of the batch in out */

@@ -2,7 +2,7 @@
  * A log entry, all numbers little-endian:
  *
  *   0  u8 version = 2, u8 zero, u16 count of commands
- *   4  u32 CRC32C of all bytes of the entry but these four
+ *   4  u32 CRC32C of all bytes of the entry except these four
  *   8  u64 now_ms
  *  16  u32 bytes of the commands, without the padding
  *  20  the commands, each as u32 length and its bytes

@@ -19,7 +19,10 @@ enum err command_claim_check(const struct command *c)
     if (c->claim.ttl_ms < COMMAND_TTL_MIN_MS || c->claim.ttl_ms > COMMAND_TTL_MAX_MS) {
         return ERR_MALFORMED;
     }
-    return command_name_valid(c->name, c->name_len) ? ERR_OK : ERR_BAD_NAME;
+    if (!command_name_valid(c->name, c->name_len)) {
+        return ERR_BAD_NAME;
+    }
+    return ERR_OK;
 }
 
 /* --- Bindings ----------------------------------------------------------------- */
@@ -46,7 +49,9 @@ static bool decode_binding(const struct command_claim *claim, struct command_bin
     cursor_init(&in, claim->binding, claim->binding_len);
     to_node = cursor_u8(&in);
     b.to_node = to_node == 1;
-    b.node_id = b.to_node ? cursor_u64(&in) : 0;
+    if (b.to_node) {
+        b.node_id = cursor_u64(&in);
+    }
     while (!in.bad && cursor_left(&in) > 0 && b.envs_count < COMMAND_BINDING_ENVS_MAX) {
         b.envs[b.envs_count++] = cursor_u64(&in);
     }
@@ -67,12 +72,13 @@ bool command_binding_valid(const struct command *c)
 bool command_binding_permits(const struct command *c, uint64_t env_id, uint64_t node_id)
 {
     struct command_binding b;
-    bool has_env;
+    bool is_valid, has_env;
 
     if ((c->flags & COMMAND_BOUND) == 0) {
         return true;
     }
-    CHECK(decode_binding(&c->claim, &b));
+    is_valid = decode_binding(&c->claim, &b);
+    CHECK(is_valid);
     has_env = b.envs_count == 0;
     for (unsigned i = 0; i < b.envs_count; i++) {
         has_env = has_env || b.envs[i] == env_id;

@@ -47,10 +47,10 @@ bool command_binding_valid(const struct command *c);
 /* Whether the command may end a claim of that node in that environment. */
 bool command_binding_permits(const struct command *c, uint64_t env_id, uint64_t node_id);
 
-/* The members of a COMMAND_CLAIM: ERR_OK, ERR_BAD_NAME or ERR_MALFORMED. */
+/* Checks the members of a COMMAND_CLAIM: ERR_OK, ERR_BAD_NAME or ERR_MALFORMED. */
 enum err command_claim_check(const struct command *c);
 
-/* Writes or reads the members of any command about claims, without a check of what was read. */
+/* Writes or reads the members of any command about claims, without validating the input. */
 void command_claim_code(struct codec x, struct command *c);
 
 #endif

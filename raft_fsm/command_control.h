@@ -23,7 +23,7 @@ struct command_control {
         struct {                          /* MODULE_ADD */
             uint8_t hash[MODULE_HASH_BYTES];
             uint32_t size;      /* 1 to MODULE_SIZE_MAX */
-            uint64_t bytes_max; /* of all modules, with this one */
+            uint64_t bytes_max; /* limit on the total size of all modules, including this one */
         };
         uint64_t module_id; /* MODULE_USE, MODULE_REMOVE */
     };
@@ -31,7 +31,7 @@ struct command_control {
 
 /* Whether the members of `c`, a command about lunatic nodes, are valid. */
 bool command_control_valid(const struct command *c);
-/* Writes or reads them, without a check of what was read. */
+/* Writes or reads the members, without validating the input. */
 void command_control_code(struct codec x, struct command *c);
 
 #endif

@@ -28,9 +28,15 @@ void command_code_entry(struct codec x, struct entry *e)
 /* Sets state and incarnation. */
 static void code_node_state(struct codec x, struct node_info *i)
 {
-    const unsigned flags = codec_u8(x, (i->state == REGISTRY_NODE_UP ? NODE_UP : 0) |
-                                           (i->incarnation != 0 ? NODE_INCARNATION : 0));
+    unsigned flags = 0;
 
+    if (i->state == REGISTRY_NODE_UP) {
+        flags |= NODE_UP;
+    }
+    if (i->incarnation != 0) {
+        flags |= NODE_INCARNATION;
+    }
+    flags = codec_u8(x, flags);
     i->state = (flags & NODE_UP) != 0 ? REGISTRY_NODE_UP : REGISTRY_NODE_DOWN;
     if ((flags & NODE_INCARNATION) != 0) {
         i->incarnation = codec_u64(x, i->incarnation);

@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/codec.h"
@@ -31,9 +32,12 @@ static int compare_keys(const void *x, const void *y)
 {
     const struct command_attribute *a = x;
     const struct command_attribute *b = y;
-    int order = memcmp(a->key, b->key, a->key_len < b->key_len ? a->key_len : b->key_len);
+    int order = memcmp(a->key, b->key, MIN(a->key_len, b->key_len));
 
-    return order != 0 ? order : (a->key_len > b->key_len) - (a->key_len < b->key_len);
+    if (order != 0 || a->key_len == b->key_len) {
+        return order;
+    }
+    return a->key_len < b->key_len ? -1 : 1;
 }
 
 static void code_attribute(struct codec x, struct command_attribute *a)

@@ -1,7 +1,7 @@
 /*
  * command_node.h - the terms of a node's lease, and their bytes.
  *
- * Attributes are pairs of texts. They are encoded in rising order of their keys, so that equal
+ * Attributes are pairs of strings. They are encoded in rising order of their keys, so that equal
  * attributes have equal bytes (docs/internals/protocol.md).
  *
  * Threads: pure functions. Memory: none of its own.
@@ -43,7 +43,7 @@ struct command_attribute {
 
 bool command_node_valid(const struct command_node *n);
 
-/* Writes or reads the terms, without a check of what was read. */
+/* Writes or reads the terms, without validating the input. */
 void command_node_code(struct codec x, struct command_node *n);
 
 /* Sorts the attributes and appends their bytes to `out`. False: two have the same key, one is not

@@ -18,7 +18,10 @@ enum err command_origin_check(const struct command *c)
     static const uint8_t zero[COMMAND_IDENTITY_BYTES];
 
     if (c->op == COMMAND_FOUND) {
-        return memcmp(c->origin.identity, zero, sizeof zero) != 0 ? ERR_OK : ERR_MALFORMED;
+        if (memcmp(c->origin.identity, zero, sizeof zero) == 0) {
+            return ERR_MALFORMED;
+        }
+        return ERR_OK;
     }
     if (c->op == COMMAND_MARK) {
         return c->origin.mark != 0 ? ERR_OK : ERR_MALFORMED;
@@ -26,7 +29,10 @@ enum err command_origin_check(const struct command *c)
     if (c->origin.level > FEATURE_LEVEL_MAX) {
         return ERR_VERSION;
     }
-    return c->origin.level > FEATURE_LEVEL_RELEASED ? ERR_OK : ERR_MALFORMED;
+    if (c->origin.level <= FEATURE_LEVEL_RELEASED) {
+        return ERR_MALFORMED;
+    }
+    return ERR_OK;
 }
 
 void command_origin_code(struct codec x, struct command *c)

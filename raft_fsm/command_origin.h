@@ -24,7 +24,7 @@ struct command_origin {
 
 /* ERR_MALFORMED; ERR_VERSION: a level that only a newer program understands. */
 enum err command_origin_check(const struct command *c);
-/* Writes or reads the members, without a check of what was read. */
+/* Writes or reads the members, without validating the input. */
 void command_origin_code(struct codec x, struct command *c);
 
 #endif

@@ -20,9 +20,9 @@ struct command;
 enum { COMMAND_RESTORE_ITEMS_MAX = 64 * 1024 };
 
 enum {
-    /* Distance of the new revision from the highest one: enough for the writes until the commit,
-     * and large enough for people to notice the jump. Keepers of libcallsign notice a restore by
-     * it, so it must not become smaller. */
+    /* A restore raises the revision by at least this much. That leaves enough revisions for the
+     * writes until the commit, and people notice the jump. Keepers of libcallsign detect a restore
+     * by the jump, so the value must not become smaller. */
     RESTORE_REVISIONS = 1000000000,
 };
 
@@ -32,7 +32,7 @@ struct command_restore {
     uint8_t kind;    /* PART: enum snapshot_kind of the items */
     union {
         struct {               /* BEGIN: of the backup */
-            uint64_t revision; /* or a higher one: http/restore_floor.h */
+            uint64_t revision; /* the replica may choose a higher one (http/restore_floor.h) */
             uint64_t names;
             uint64_t claims_made; /* the highest number of a claim */
         };
@@ -50,7 +50,7 @@ uint64_t command_restore_id(const struct command *c);
 
 /* Whether the members of `c`, a command of a restore, are valid. */
 bool command_restore_valid(const struct command *c);
-/* Writes or reads them, without a check of what was read. */
+/* Writes or reads the members, without validating the input. */
 void command_restore_code(struct codec x, struct command *c);
 
 #endif

@@ -3,7 +3,7 @@
 #include "command.h"
 #include "table/siphash.h"
 
-/* Public and part of the format, as in registry.c. */
+/* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t scope_key[16] = "callsign scopes";
 
 /* The numbers are part of the format. */
@@ -31,12 +31,16 @@ uint64_t command_scope(const struct command *c)
         return first_env(&c->ops);
     }
     if (c->op == COMMAND_CLAIM_CONFIRM || c->op == COMMAND_CLAIM_ABORT) {
-        return (c->flags & COMMAND_BOUND) != 0
-                   ? hash(SCOPE_CLAIMS, 0, c->claim.binding, c->claim.binding_len)
-                   : hash(SCOPE_CLAIMS, 0, "", 0);
+        if ((c->flags & COMMAND_BOUND) != 0) {
+            return hash(SCOPE_CLAIMS, 0, c->claim.binding, c->claim.binding_len);
+        }
+        return hash(SCOPE_CLAIMS, 0, "", 0);
     }
     if (c->op == COMMAND_NODE_UP || c->op == COMMAND_NODE_DOWN || c->op == COMMAND_RUNTIME_REMOVE) {
         return hash(SCOPE_NODE, c->node_id, "", 0);
     }
-    return command_restores(c->op) ? hash(SCOPE_CLUSTER, 0, "", 0) : c->env_id;
+    if (command_restores(c->op)) {
+        return hash(SCOPE_CLUSTER, 0, "", 0);
+    }
+    return c->env_id;
 }

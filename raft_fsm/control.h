@@ -20,7 +20,7 @@ struct control {
     struct modules modules;
 };
 
-/* What a view keeps. */
+/* The copy of this state in a view of the registry. */
 struct control_view {
     struct authority_record authority;
     const struct runtime *runtimes;

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -42,7 +43,7 @@ struct fsm_snapshot {
     unsigned capacity;
     size_t bytes;
     int status; /* of the serialisation */
-    bool done;  /* it succeeded */
+    bool done;  /* the serialisation succeeded */
 };
 
 /* --- Applying ----------------------------------------------------------- */
@@ -53,7 +54,7 @@ static void fail(struct fsm *f, enum err err, const char *what)
     CHECK(!"fatal returned");
 }
 
-/* Frees the verdicts on the previous entry. */
+/* Frees the results of the previous entry. */
 static void clear_verdicts(struct fsm *f)
 {
     for (unsigned i = 0; i < f->result.count; i++) {
@@ -84,11 +85,16 @@ static enum history_cause cause_of(const struct command *c)
     return c->author.removes_environment ? HISTORY_BY_ENVIRONMENT : HISTORY_BY_REQUEST;
 }
 
-/* `stamp` is that of the previous command in the entry. */
+/* Sets the time, cause and author for the changes of `c`. On entry, `stamp` is that of the previous
+ * command; its time stays unless `c` has one. */
 static void stamp_history(struct fsm *f, const struct command *c, struct history_stamp *stamp)
 {
-    *stamp = (struct history_stamp){c->author.time_ms != 0 ? c->author.time_ms : stamp->time_ms,
-                                    cause_of(c), c->author.name, c->author.name_len};
+    if (c->author.time_ms != 0) {
+        stamp->time_ms = c->author.time_ms;
+    }
+    stamp->cause = cause_of(c);
+    stamp->author = c->author.name;
+    stamp->author_len = c->author.name_len;
     history_set_stamp(f->history, stamp);
 }
 
@@ -151,8 +157,10 @@ static void free_some_buffers(struct fsm_snapshot *s, unsigned most)
 {
     for (; s->count > 0 && most > 0; most--) {
         const struct raft_buffer *last = &s->buffers[--s->count];
+        int rv;
 
-        CHECK(munmap(last->base, last->len) == 0);
+        rv = munmap(last->base, last->len);
+        CHECK(rv == 0);
     }
 }
 
@@ -174,7 +182,7 @@ static void discard(struct fsm_snapshot *s)
 
 static bool reserve_buffer(struct fsm_snapshot *s)
 {
-    unsigned capacity = s->capacity > 0 ? 2 * s->capacity : BUFFERS_MIN;
+    unsigned capacity = MAX(2 * s->capacity, BUFFERS_MIN);
     struct raft_buffer *buffers;
 
     if (s->count < s->capacity) {
@@ -196,7 +204,10 @@ static int keep_piece(struct fsm_snapshot *s, const void *bytes, size_t n)
     if (n > SNAPSHOT_BYTES_MAX - s->bytes) {
         return RAFT_TOOBIG;
     }
-    base = reserve_buffer(s) ? map_piece(n) : NULL;
+    if (!reserve_buffer(s)) {
+        return RAFT_NOMEM;
+    }
+    base = map_piece(n);
     if (base == NULL) {
         return RAFT_NOMEM;
     }
@@ -229,8 +240,8 @@ static int snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *ret_buffers[]
     return 0;
 }
 
-/* In the worker pool. Uses only f->snapshot, which the core thread does not touch until finalize.
- */
+/* Runs in the worker pool. Uses only f->snapshot, which the core thread does not touch until
+ * finalize. */
 static int serialise(struct raft_fsm *raft_fsm, struct raft_buffer *ret_buffers[],
                      unsigned *ret_count)
 {
@@ -286,12 +297,14 @@ static bool reclaim_buffers(struct fsm *f)
 
 bool fsm_reclaim(struct fsm *f)
 {
-    bool more = reclaim_buffers(f);
+    const bool has_buffers = reclaim_buffers(f);
+    const bool has_registries = restore_reclaim(&f->restore);
 
-    return restore_reclaim(&f->restore) || more;
+    return has_buffers || has_registries;
 }
 
-/* Frees the buffer if it returns 0; otherwise it remains that of libraft. */
+/* Replaces the registry by a snapshot. Frees the buffer on success; otherwise libraft still owns
+ * it. */
 static int restore(struct raft_fsm *raft_fsm, struct raft_buffer *buffer)
 {
     struct fsm *f = raft_fsm->data;

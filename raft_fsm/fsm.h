@@ -30,7 +30,7 @@
 #include "registry.h"
 #include "restore.h"
 
-/* The verdicts on the last entry; valid until the next apply. */
+/* The results of the last entry; valid until the next apply. */
 struct fsm_result {
     const struct verdict *verdicts;
     unsigned count;
@@ -60,8 +60,8 @@ struct fsm {
     uint64_t commands_applied;
     uint64_t snapshots_taken;
     uint64_t snapshot_bytes; /* of the last one written */
-    uint64_t restores;       /* of snapshots */
-    uint64_t backups;        /* restored */
+    uint64_t restores;       /* snapshots that were loaded */
+    uint64_t backups;        /* backups that were restored */
 };
 
 void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,
@@ -69,8 +69,8 @@ void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,
 void fsm_fini(struct fsm *f);
 
 /* Frees some buffers of the last snapshot, in about 0.1 ms, and a part of the registries that a
- * backup replaced, in 0.3 ms. True: there is more to free. To be called in each turn of the event
- * loop. */
+ * backup replaced, in 0.3 ms. True: there is more to free. To be called in each iteration of the
+ * event loop. */
 bool fsm_reclaim(struct fsm *f);
 
 #endif

@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -21,8 +22,8 @@
 
 /* A lease, shared by all changes that refer to it. */
 struct history_copy {
-    atomic_size_t holders; /* chunks */
-    struct node_info node; /* its texts point into `text` */
+    atomic_size_t holders; /* number of chunks that refer to the copy */
+    struct node_info node; /* its strings point into `text` */
     char text[];
 };
 
@@ -44,7 +45,7 @@ struct item {
     uint8_t author_len;
     bool is_quiet;
     bool node_has_names;
-    char name[]; /* and then the author */
+    char name[]; /* the name, followed by the author */
 };
 
 /* Added to `published`, a multiple of 8: this chunk is complete, and the next one is published. */
@@ -53,15 +54,15 @@ enum { CHUNK_SEALED = 1 };
 struct history_chunk {
     atomic_size_t holders;
     atomic_size_t published;
-    _Atomic(struct history_chunk *) next; /* held */
+    _Atomic(struct history_chunk *) next; /* holds a reference */
     atomic_bool ended;                    /* nothing will follow it */
     uint64_t first_revision;
-    uint64_t last_revision;       /* the writer's */
-    uint64_t last_ms;             /* the writer's */
-    uint64_t count;               /* the writer's */
-    size_t used;                  /* the writer's: bytes filled, published or not */
+    uint64_t last_revision;       /* used only by the writer */
+    uint64_t last_ms;             /* used only by the writer */
+    uint64_t count;               /* used only by the writer */
+    size_t used;                  /* writer only: bytes filled, published or not */
     uint64_t number;              /* counts the chunks of a history, from 1 */
-    struct history_copy **copies; /* the writer's; each is held */
+    struct history_copy **copies; /* writer only; holds a reference to each */
     size_t copies_count;
     size_t copies_capacity;
     _Alignas(8) uint8_t bytes[];
@@ -78,7 +79,7 @@ struct history {
     struct history_chunk *unpublished; /* the oldest one with bytes to publish */
     struct history_chunk *newest;
     pthread_mutex_t mutex;
-    struct history_chunk *oldest; /* under mutex; held, and with it all the others */
+    struct history_chunk *oldest; /* under mutex; this reference keeps all chunks alive */
     struct history_start start;   /* under mutex: all changes after it are kept */
     struct history_stamp stamp;
     struct history *departed; /* owned, or NULL */
@@ -87,7 +88,7 @@ struct history {
 _Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX + COMMAND_AUTHOR_MAX <=
                        HISTORY_ITEM_MAX &&
                    (int)COMMAND_AUTHOR_MAX == (int)HISTORY_AUTHOR_MAX,
-               "an item");
+               "the longest change fits HISTORY_ITEM_MAX");
 
 static size_t item_bytes(size_t texts_len)
 {
@@ -131,7 +132,7 @@ static void release_copies(struct history_chunk *c)
     free(c->copies);
 }
 
-/* Frees a chunk with its last reference, and so its reference to the next one. */
+/* Drops a reference. The last one frees the chunk and drops its reference to the next chunk. */
 static void release_chunk(struct history_chunk *c)
 {
     while (c != NULL && atomic_fetch_sub_explicit(&c->holders, 1, memory_order_acq_rel) == 1) {
@@ -145,12 +146,16 @@ static void release_chunk(struct history_chunk *c)
 
 static void lock(struct history *h)
 {
-    CHECK(pthread_mutex_lock(&h->mutex) == 0);
+    const int rv = pthread_mutex_lock(&h->mutex);
+
+    CHECK(rv == 0);
 }
 
 static void unlock(struct history *h)
 {
-    CHECK(pthread_mutex_unlock(&h->mutex) == 0);
+    const int rv = pthread_mutex_unlock(&h->mutex);
+
+    CHECK(rv == 0);
 }
 
 static void begin_at(struct history *h, uint64_t revision)
@@ -171,23 +176,28 @@ static void begin_at(struct history *h, uint64_t revision)
 struct history *history_new(uint64_t changes_min, size_t chunk_bytes)
 {
     struct history *h = mem_zalloc(1, sizeof *h);
+    int rv;
 
     CHECK(chunk_bytes >= HISTORY_ITEM_MAX);
     h->changes_min = changes_min;
     h->chunk_bytes = chunk_bytes;
-    CHECK(pthread_mutex_init(&h->mutex, NULL) == 0);
+    rv = pthread_mutex_init(&h->mutex, NULL);
+    CHECK(rv == 0);
     begin_at(h, 0);
     return h;
 }
 
 void history_free(struct history *h)
 {
+    int rv;
+
     if (h == NULL) {
         return;
     }
     history_free(h->departed);
     release_chunk(h->oldest);
-    CHECK(pthread_mutex_destroy(&h->mutex) == 0);
+    rv = pthread_mutex_destroy(&h->mutex);
+    CHECK(rv == 0);
     free(h);
 }
 
@@ -245,10 +255,11 @@ static void append(struct history *h, const struct item *item, const char *name)
     }
     to->author_len = (uint8_t)h->stamp.author_len;
     to->time_ms = h->stamp.time_ms;
-    /* A new incarnation is the cause only for the end of the last one. */
-    to->cause = (uint8_t)(item->kind == HISTORY_NODE_UP || item->kind == HISTORY_NODE_CHANGED
-                              ? HISTORY_BY_REQUEST
-                              : h->stamp.cause);
+    to->cause = (uint8_t)h->stamp.cause;
+    /* A new incarnation is reported as the cause only for the end of the previous one. */
+    if (item->kind == HISTORY_NODE_UP || item->kind == HISTORY_NODE_CHANGED) {
+        to->cause = HISTORY_BY_REQUEST;
+    }
     h->open = to;
     c->last_ms = to->time_ms;
     c->used += bytes;
@@ -350,7 +361,7 @@ static struct history_copy *make_copy(const struct node_info *node)
 static void hold_copy(struct history_chunk *c, struct history_copy *copy)
 {
     if (c->copies_count == c->copies_capacity) {
-        c->copies_capacity = c->copies_capacity > 0 ? 2 * c->copies_capacity : COPIES_MIN;
+        c->copies_capacity = MAX(2 * c->copies_capacity, COPIES_MIN);
         c->copies = mem_resize(c->copies, c->copies_capacity, sizeof(struct history_copy *));
     }
     atomic_fetch_add_explicit(&copy->holders, 1, memory_order_relaxed);
@@ -499,8 +510,9 @@ bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_
     lock(h);
     if (after >= h->start.revision) {
         /* Finds the last chunk that may contain changes up to `after`. */
-        for (c = h->oldest; (next = next_of(c)) != NULL && next->first_revision <= after;
-             c = next) {
+        c = h->oldest;
+        for (next = next_of(c); next != NULL && next->first_revision <= after; next = next_of(c)) {
+            c = next;
         }
         hold(c);
     }
@@ -512,7 +524,7 @@ bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_
     return true;
 }
 
-static void show(const struct item *i, struct history_change *ret_change)
+static void read_change(const struct item *i, struct history_change *ret_change)
 {
     *ret_change = (struct history_change){
         .kind = i->kind,
@@ -571,7 +583,7 @@ enum history_next history_next(struct history_cursor *c, struct history_change *
         item = (const struct item *)(const void *)(c->chunk->bytes + c->at);
         c->at += item_bytes((size_t)item->name_len + item->author_len);
         if (item->revision > c->after && (c->with_quiet || !item->is_quiet)) {
-            show(item, ret_change);
+            read_change(item, ret_change);
             return HISTORY_CHANGE;
         }
     }

@@ -37,7 +37,7 @@ struct history_copy;
 
 enum {
     HISTORY_CHANGES_MIN = 100000,     /* what the API promises to keep */
-    HISTORY_CHUNK_BYTES = 256 * 1024, /* of the daemon's; a test takes smaller ones */
+    HISTORY_CHUNK_BYTES = 256 * 1024, /* used by the daemon; tests use smaller chunks */
     HISTORY_AUTHOR_MAX = 64,
     HISTORY_ITEM_MAX =
         80 + 1024 + HISTORY_AUTHOR_MAX, /* bytes of a change with the longest texts */
@@ -54,9 +54,9 @@ enum history_kind {
 
 enum history_cause {
     HISTORY_BY_REQUEST,
-    HISTORY_BY_EXPIRY,      /* of the lease */
-    HISTORY_BY_INCARNATION, /* a new one of the node has begun */
-    HISTORY_BY_ENVIRONMENT, /* it was removed as a whole */
+    HISTORY_BY_EXPIRY,      /* the lease expired */
+    HISTORY_BY_INCARNATION, /* the node began a new incarnation */
+    HISTORY_BY_ENVIRONMENT, /* the whole environment was removed */
     HISTORY_BY_RESTORE,
 };
 
@@ -72,7 +72,7 @@ struct history_change {
     enum history_kind kind;
     struct history_stamp stamp; /* its author lives as long as the name */
     uint64_t revision;
-    bool last; /* of its revision */
+    bool last; /* this is the last change of its revision */
     bool has_previous;
     bool is_quiet;       /* see history_make_quiet() */
     bool node_has_names; /* `node` holds names after this change, in any environment */
@@ -99,7 +99,7 @@ struct history *history_new(uint64_t changes_min, size_t chunk_bytes);
 /* NULL-safe. Cursors may be closed later. */
 void history_free(struct history *h);
 
-/* Whether it is about a node and not about a name. */
+/* Whether the change is about a node and not about a name. */
 static inline bool history_is_of_node(const struct history_change *c)
 {
     return c->kind != HISTORY_PUT && c->kind != HISTORY_REMOVE;
@@ -111,7 +111,8 @@ static inline bool history_is_of_node(const struct history_change *c)
  * borrowed until then. */
 void history_set_stamp(struct history *h, const struct history_stamp *stamp);
 
-/* The author of the command has not asked for the next changes. They keep only its time. */
+/* Clears the author and the cause for the following changes, which the client did not request. The
+ * time stays. */
 void history_forget_cause(struct history *h);
 
 /* Readers see a change after history_commit(). previous: NULL if the name was free. */
@@ -131,10 +132,10 @@ void history_add_node(struct history *h, const struct node_info *node, struct hi
  * and not committed yet. */
 void history_make_quiet(struct history *h);
 
-/* The end of a node is one change, however many names it had. From this call on, before any other
- * thread reads, the history also keeps these names: see history_departed(). */
+/* Makes the history also keep the individual names of nodes that go down (history_departed()).
+ * Otherwise it has only one change for all of them. Call this before any other thread reads. */
 void history_keep_departed(struct history *h);
-/* `e` has ended with its node, at some earlier time. */
+/* Records that `e` was removed earlier, when its node went down. */
 void history_depart(struct history *h, const struct entry *e);
 
 /* Sets the mark (marks.h) that belongs to the next commit or restart. */
@@ -150,8 +151,8 @@ void history_restart(struct history *h, uint64_t revision);
 
 /* The revision of the registry as of the last commit. */
 uint64_t history_revision(const struct history *h);
-/* Forms a position (marks.h) with any revision that was read before this call. 0: there is no
- * mark. */
+/* Returns the history mark, or 0 if there is none. The mark forms a valid position (marks.h) with
+ * any revision that was read before this call. */
 uint64_t history_mark(const struct history *h);
 /* Number of changes that are kept. */
 uint64_t history_count(const struct history *h);
@@ -182,19 +183,19 @@ struct history_cursor {
     bool with_quiet; /* the reader sets it after history_seek() to get quiet changes too */
 };
 
-/* Opens a cursor before the first change after that revision, which may still have to come. False:
+/* Opens a cursor before the first change after that revision, which may be in the future. False:
  * some of these changes are no longer kept; the cursor is unchanged. */
 bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_cursor);
 
 enum history_next {
-    HISTORY_CHANGE, /* *ret_change is the next one; the cursor moved behind it */
+    HISTORY_CHANGE, /* *ret_change is the next one; the cursor moved past it */
     HISTORY_END,    /* nothing yet */
     HISTORY_GONE,   /* the registry was replaced (history_restart) */
 };
 
 enum history_next history_next(struct history_cursor *c, struct history_change *ret_change);
 
-/* Also accepts a closed cursor. */
+/* Closes the cursor. Does nothing if it is already closed. */
 void history_close(struct history_cursor *c);
 
 #endif

@@ -31,10 +31,10 @@ enum {
 };
 
 struct key {
-    uint64_t birth;    /* first: registry_heap.h */
+    uint64_t birth;    /* must be first (registry_heap.h) */
     struct key *next;  /* in the scope; views do not read that of their last key */
     struct key *chain; /* in the bucket; views read neither this nor the next two */
-    struct key *older; /* of all keys */
+    struct key *older; /* in the list of all keys */
     struct key *newer;
     uint64_t number; /* rises in the order of addition */
     uint64_t hash;
@@ -49,7 +49,7 @@ struct key {
 _Static_assert(sizeof(struct key) + COMMAND_KEY_MAX + VERDICT_ENCODED_MAX <= SLAB_OBJECT_MAX,
                "a key fits the slab");
 
-/* Public and part of the format, as in registry.c. */
+/* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t digest_key[16] = "callsign keys  ";
 
 void keys_init(struct keys *k, struct registry_heap *heap, const uint8_t hash_key[16])
@@ -125,7 +125,8 @@ static void remove_from_share(struct keys *k, const struct key *key)
     struct share share = shares_of(&k->shares, key->scope);
 
     CHECK(share.first == key);
-    if (--share.count > 0) {
+    share.count--;
+    if (share.count > 0) {
         share.first = key->next;
         share.oldest = key->next->number;
     }
@@ -134,9 +135,14 @@ static void remove_from_share(struct keys *k, const struct key *key)
 
 static void link_key(struct keys *k, struct key *key)
 {
-    key->number = k->last == NULL ? 0 : k->last->number + 1;
+    if (k->last == NULL) {
+        key->number = 0;
+        k->first = key;
+    } else {
+        key->number = k->last->number + 1;
+        k->last->newer = key;
+    }
     key->older = k->last;
-    *(k->last != NULL ? &k->last->newer : &k->first) = key;
     k->last = key;
     add_to_bucket(k, key);
     add_to_share(k, key);
@@ -149,8 +155,16 @@ static void retire(struct keys *k, struct key *key)
 {
     remove_from_share(k, key);
     remove_from_bucket(k, key);
-    *(key->older != NULL ? &key->older->newer : &k->first) = key->newer;
-    *(key->newer != NULL ? &key->newer->older : &k->last) = key->older;
+    if (key->older != NULL) {
+        key->older->newer = key->newer;
+    } else {
+        k->first = key->newer;
+    }
+    if (key->newer != NULL) {
+        key->newer->older = key->older;
+    } else {
+        k->last = key->older;
+    }
     k->digest -= mix(key);
     k->count--;
     registry_heap_retire(k->heap, key);
@@ -177,7 +191,10 @@ static void append(struct keys *k, const struct keys_entry *e, uint64_t birth)
 
 static uint64_t scope_of(const struct keys *k, const struct command *c)
 {
-    return k->scoped ? command_scope(c) : c->env_id;
+    if (k->scoped) {
+        return command_scope(c);
+    }
+    return c->env_id;
 }
 
 void keys_add(struct keys *k, const struct keys_use *use, const struct verdict *v, uint64_t birth)
@@ -222,18 +239,23 @@ static bool is_same_request(const struct key *key, const struct keys_use *use)
     return memcmp(&key->print, &use->print, sizeof key->print) == 0;
 }
 
-/* The newest use of the command's key in the scope; with `same` only by the same request. NULL:
- * there is none, or it has expired. */
+/* Finds the newest use of the command's key in the scope. If `same` is true, only uses by the same
+ * request count. Returns NULL if there is none, or if it has expired. */
 static const struct key *find(const struct keys *k, uint64_t scope, const struct keys_use *use,
                               bool same)
 {
     const struct command *c = use->command;
     const uint64_t hash = hash_of(k, scope, c->key, c->key_len);
-    const struct key *key = k->buckets != NULL ? k->buckets[hash % BUCKETS] : NULL;
 
-    for (; key != NULL; key = key->chain) {
-        if (key->hash == hash && key->scope == scope && key->key_len == c->key_len &&
-            memcmp(key->bytes, c->key, c->key_len) == 0 && (!same || is_same_request(key, use))) {
+    if (k->buckets == NULL) {
+        return NULL;
+    }
+    for (const struct key *key = k->buckets[hash % BUCKETS]; key != NULL; key = key->chain) {
+        const bool matches = key->hash == hash && key->scope == scope &&
+                             key->key_len == c->key_len &&
+                             memcmp(key->bytes, c->key, c->key_len) == 0;
+
+        if (matches && (!same || is_same_request(key, use))) {
             return has_expired(key->at_ms, use->now_ms) ? NULL : key;
         }
     }
@@ -242,7 +264,7 @@ static const struct key *find(const struct keys *k, uint64_t scope, const struct
 
 /* Whether the client may see the verdict. Below FEATURE_KEY_SCOPES all confirmations had the same
  * scope, so another client may have used the key. */
-static bool may_tell(const struct command *c, const struct verdict *v)
+static bool may_see_result(const struct command *c, const struct verdict *v)
 {
     return v->err != ERR_OK || v->name == NULL ||
            command_binding_permits(c, v->name->env_id, v->owner.node_id);
@@ -254,6 +276,7 @@ enum keys_find keys_find(const struct keys *k, const struct keys_use *use,
     const uint64_t scope = scope_of(k, use->command);
     const struct key *key = find(k, scope, use, false);
     struct verdict v;
+    bool is_valid;
     struct cursor in;
 
     /* The key may have been added before the cluster had FEATURE_KEY_SCOPES. */
@@ -267,8 +290,9 @@ enum keys_find keys_find(const struct keys *k, const struct keys_use *use,
         return KEYS_OTHER;
     }
     cursor_init(&in, key->bytes + key->key_len, key->verdict_len);
-    CHECK(verdict_decode(&in, &v));
-    if (!may_tell(use->command, &v)) {
+    is_valid = verdict_decode(&in, &v);
+    CHECK(is_valid);
+    if (!may_see_result(use->command, &v)) {
         verdict_clear(&v);
         return KEYS_NEW;
     }
@@ -295,35 +319,35 @@ void keys_view_init(const struct keys *k, struct keys_view *view, void *memory)
 }
 
 /* Restores the order of a heap, the oldest key first, after the row at `at` has changed. */
-static void sink(struct keys_run *rests, size_t count, size_t at)
+static void sift_down(struct keys_run *pending, size_t count, size_t at)
 {
-    const struct keys_run moved = rests[at];
+    const struct keys_run moved = pending[at];
 
     for (size_t child = 2 * at + 1; child < count; child = 2 * at + 1) {
-        if (child + 1 < count && rests[child + 1].first->number < rests[child].first->number) {
+        if (child + 1 < count && pending[child + 1].first->number < pending[child].first->number) {
             child++;
         }
-        if (moved.first->number < rests[child].first->number) {
+        if (moved.first->number < pending[child].first->number) {
             break;
         }
-        rests[at] = rests[child];
+        pending[at] = pending[child];
         at = child;
     }
-    rests[at] = moved;
+    pending[at] = moved;
 }
 
-/* The runs of the view that are still to be visited, as a heap: at first all of them. */
-static struct keys_run *make_rests(const struct keys_view *v)
+/* Copies the runs of the view into a heap that has the oldest key at the top. */
+static struct keys_run *make_pending(const struct keys_view *v)
 {
-    struct keys_run *rests = mem_zalloc(v->scopes + 1, sizeof rests[0]);
+    struct keys_run *pending = mem_zalloc(v->scopes + 1, sizeof pending[0]);
 
     for (size_t i = 0; i < v->scopes; i++) {
-        rests[i] = v->runs[i];
+        pending[i] = v->runs[i];
     }
     for (size_t i = v->scopes; i > 0; i--) {
-        sink(rests, v->scopes, i - 1);
+        sift_down(pending, v->scopes, i - 1);
     }
-    return rests;
+    return pending;
 }
 
 static bool visit_key(const struct key *key, keys_visit_cb visit, void *data)
@@ -341,21 +365,22 @@ static bool visit_key(const struct key *key, keys_visit_cb visit, void *data)
 
 void keys_walk(const struct keys_view *v, keys_visit_cb visit, void *data)
 {
-    struct keys_run *rests = make_rests(v);
+    struct keys_run *pending = make_pending(v);
     size_t scopes = v->scopes;
 
-    while (scopes > 0 && visit_key(rests[0].first, visit, data)) {
+    while (scopes > 0 && visit_key(pending[0].first, visit, data)) {
         /* `next` of the last key must not be read: the registry may be writing it. */
-        if (--rests[0].count > 0) {
-            rests[0].first = rests[0].first->next;
+        pending[0].count--;
+        if (pending[0].count > 0) {
+            pending[0].first = pending[0].first->next;
         } else {
-            rests[0] = rests[--scopes];
+            pending[0] = pending[--scopes];
         }
         if (scopes > 0) {
-            sink(rests, scopes, 0);
+            sift_down(pending, scopes, 0);
         }
     }
-    free(rests);
+    free(pending);
 }
 
 /* Whether the bytes are one verdict that this program knows. */

@@ -1,5 +1,5 @@
 /*
- * keys.h - the idempotency keys of the last ten minutes, each with the verdict on the request that
+ * keys.h - the idempotency keys of the last ten minutes, each with the result of the request that
  * used it first.
  *
  * A key is unique in its scope: with FEATURE_KEY_SCOPES that is command_scope(), without it the
@@ -15,7 +15,7 @@
  *   3. Deterministic: the keys depend only on the applied commands and their times.
  *
  * Threads: one adds and finds; any other may walk a view at the same time.
- * Memory: about 180 bytes for a key with the verdict on a single write, up to 3.5 KiB with that on
+ * Memory: about 180 bytes for a key with the result of a single write, up to 3.5 KiB with that of
  * a full batch; 1 MiB for the index, from the first key on; 16 bytes per scope for a view.
  */
 #ifndef CALLSIGN_RAFT_FSM_KEYS_H
@@ -46,7 +46,7 @@ struct keys {
     struct key *last;
     struct shares shares; /* of each scope */
     uint64_t count;
-    uint64_t digest; /* the sum of the keys' mixes, modulo 2^64 */
+    uint64_t digest; /* the sum of the keys' hashes, modulo 2^64 */
     bool scoped;     /* FEATURE_KEY_SCOPES; both are set by the registry before each command */
     bool fair;       /* FEATURE_FAIR_SHARES */
 };
@@ -90,12 +90,12 @@ struct keys_use {
 enum keys_find { KEYS_NEW, KEYS_SAME, KEYS_OTHER };
 
 /* Whether the key was used within the last KEYS_TTL_MS. KEYS_SAME: for the same request;
- * *ret_verdict is the verdict on it, marked as replayed, which the caller clears. KEYS_OTHER: for
+ * *ret_verdict is its result, marked as replayed, which the caller clears. KEYS_OTHER: for
  * another request. */
 enum keys_find keys_find(const struct keys *k, const struct keys_use *use,
                          struct verdict *ret_verdict);
 
-/* Adds the key, which keys_find() did not find, with the verdict on its
+/* Adds the key, which keys_find() did not find, with the result of its
  * command. birth: the registry's revision. */
 void keys_add(struct keys *k, const struct keys_use *use, const struct verdict *v, uint64_t birth);
 
@@ -109,7 +109,7 @@ void keys_view_init(const struct keys *k, struct keys_view *view, void *memory);
 /* Return false to end the walk. `e` is valid during the call only. */
 typedef bool (*keys_visit_cb)(void *data, const struct keys_entry *e);
 
-/* All of them, the oldest first. */
+/* Visits all keys, the oldest first. */
 void keys_walk(const struct keys_view *v, keys_visit_cb visit, void *data);
 
 /* Adds a key from a snapshot, in the order of keys_walk(). ERR_MALFORMED: there are too many, the

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -15,7 +16,7 @@ enum { SESSIONS_MIN = 16 };
 _Static_assert(sizeof(struct lock) + TICKET_KEY_BYTES_MAX <= SLAB_OBJECT_MAX,
                "a ticket fits the slab");
 
-/* Public and part of the format, as in registry.c. */
+/* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t digest_key[16] = "callsign locks";
 
 struct locks *locks_new(struct registry_heap *heap, const uint8_t hash_key[16])
@@ -90,7 +91,10 @@ static struct lock_session *find_ranked(const struct locks *k, uint64_t node_id,
         return NULL;
     }
     s = k->sessions[at];
-    return s->terms.node_id == node_id && locks_rank(&s->terms) == rank ? s : NULL;
+    if (s->terms.node_id != node_id || locks_rank(&s->terms) != rank) {
+        return NULL;
+    }
+    return s;
 }
 
 struct lock_session *locks_find_live(const struct locks *k, uint64_t node_id)
@@ -105,7 +109,10 @@ struct lock_session *locks_find_session(const struct locks *k, uint64_t node_id,
     if (live != NULL && live->terms.number == number) {
         return live;
     }
-    return number != 0 ? find_ranked(k, node_id, number) : NULL;
+    if (number == 0) {
+        return NULL;
+    }
+    return find_ranked(k, node_id, number);
 }
 
 static void add_to_index(struct locks *k, struct lock_session *s)
@@ -113,7 +120,7 @@ static void add_to_index(struct locks *k, struct lock_session *s)
     const unsigned at = locate(k, s->terms.node_id, locks_rank(&s->terms));
 
     if (k->sessions_count == k->sessions_capacity) {
-        k->sessions_capacity = k->sessions_capacity > 0 ? 2 * k->sessions_capacity : SESSIONS_MIN;
+        k->sessions_capacity = MAX(2 * k->sessions_capacity, SESSIONS_MIN);
         k->sessions = mem_resize(k->sessions, k->sessions_capacity, sizeof(void *));
     }
     memmove(k->sessions + at + 1, k->sessions + at, (k->sessions_count - at) * sizeof(void *));
@@ -220,7 +227,7 @@ bool locks_fit(const struct locks *k, const struct record_key *name)
     return shares_of(&k->shares, name->env_id).count < LOCKS_SHARE * (LOCKS_MAX - k->weight);
 }
 
-static void count_in(struct locks *k, const struct lock_terms *t)
+static void add_to_totals(struct locks *k, const struct lock_terms *t)
 {
     struct share share = shares_of(&k->shares, t->name.env_id);
 
@@ -232,7 +239,7 @@ static void count_in(struct locks *k, const struct lock_terms *t)
     k->digest += mix_ticket(t);
 }
 
-static void count_out(struct locks *k, const struct lock_terms *t)
+static void subtract_from_totals(struct locks *k, const struct lock_terms *t)
 {
     struct share share = shares_of(&k->shares, t->name.env_id);
 
@@ -265,7 +272,7 @@ struct lock *locks_make(struct locks *k, const struct lock_terms *terms, uint64_
     l->record.process_id = terms->process_id;
     l->record.name_len = (uint16_t)key.name_len;
     memcpy(l->record.name, key.name, key.name_len);
-    count_in(k, terms);
+    add_to_totals(k, terms);
     return l;
 }
 
@@ -296,7 +303,7 @@ static void retire(struct locks *k, struct lock *l)
     }
     s->count--;
     s->counts[l->stage]--;
-    count_out(k, &terms);
+    subtract_from_totals(k, &terms);
     registry_heap_retire(k->heap, l);
 }
 

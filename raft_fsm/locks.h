@@ -36,10 +36,10 @@
 struct registry_heap;
 
 enum {
-    /* Weight of all tickets. Clients are refused from here on. Tickets of plain entries are not,
-     * but there are at most two for each name with a waiter. */
+    /* Limit on the total weight of all tickets, at which clients are refused. Tickets of plain
+     * entries may exceed it, but there are at most two of them for each name with a waiter. */
     LOCKS_MAX = 200000,
-    LOCKS_WEIGHT_BYTES = 128, /* a ticket weighs 1, and 1 more for so many bytes of its name */
+    LOCKS_WEIGHT_BYTES = 128, /* a ticket weighs 1 + name_len / LOCKS_WEIGHT_BYTES */
     LOCKS_SHARE = 2,          /* an environment may have this many times the free weight */
     LOCKS_QUEUE_MAX = 1000,   /* tickets on one name */
     LOCKS_NODE_MAX = 65536,   /* tickets of one session */
@@ -69,7 +69,7 @@ struct lock_terms {
     struct record_key name;
     uint64_t number; /* its place in the queue */
     uint64_t version;
-    uint64_t session; /* its number */
+    uint64_t session; /* the number of its session */
     uint64_t node_id;
     uint64_t process_id;
     uint64_t token; /* the revision of its entry; 0 while it waits */
@@ -82,14 +82,14 @@ struct lock_session_terms {
     uint64_t number;
     uint64_t incarnation;
     uint64_t news;   /* the version of the last change that its client has to be told of */
-    uint32_t ttl_ms; /* the longest that the lease had; 0: the node has none */
+    uint32_t ttl_ms; /* the longest ttl_ms that the lease has had; 0: the node has no lease */
     enum lock_session_state state;
     bool is_away; /* its client has disconnected */
 };
 
 /* When the leader ends a session that is not live. Other replicas do not use it. */
 struct lock_clock {
-    uint64_t term; /* in which it was set */
+    uint64_t term; /* the Raft term in which the clock was set */
     uint64_t due_ms;
 };
 
@@ -100,13 +100,19 @@ struct lock_session {
     struct list link;    /* in locks.closing, unless it is live */
     uint32_t count;
     uint32_t counts[LOCK_STAGES];
-    uint64_t tokens;   /* the sum over LOCK_HOLDS */
+    uint64_t tokens;   /* the sum of the tokens of the tickets in LOCK_HOLDS */
     uint64_t ended_ms; /* log time from which its holders count as gone; only for metrics */
     struct lock_clock clock;
 };
 
+/* The number of waiting tickets of the session, including those that are passed over. */
+static inline uint32_t locks_count_waiters(const struct lock_session *s)
+{
+    return s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED];
+}
+
 struct lock {
-    uint64_t birth;               /* first: registry_heap.h */
+    uint64_t birth;               /* must be first (registry_heap.h) */
     struct lock_session *session; /* not for views */
     struct list passed_link;      /* not for views */
     uint64_t lost_ms;             /* log time when its entry was taken away; only for metrics */
@@ -140,16 +146,16 @@ uint64_t locks_digest(const struct locks *k);
 
 /* --- Sessions ------------------------------------------------------------------ */
 
-/* NULL: there is none. */
+/* Both return NULL if there is no such session. */
 struct lock_session *locks_find_session(const struct locks *k, uint64_t node_id, uint64_t number);
 struct lock_session *locks_find_live(const struct locks *k, uint64_t node_id);
 
-/* terms->number is ignored. */
+/* Adds a session and assigns its number; terms->number is ignored. */
 struct lock_session *locks_add_session(struct locks *k, const struct lock_session_terms *terms);
-/* Node and number must stay, and a session never becomes live again. */
+/* Updates a session. Its node and number must not change, and it must not become live again. */
 void locks_set_session(struct locks *k, struct lock_session *s,
                        const struct lock_session_terms *terms);
-/* It must have no tickets. */
+/* Removes and frees a session, which must have no tickets. */
 void locks_remove_session(struct locks *k, struct lock_session *s);
 
 /* --- Tickets. `birth` is the revision of the registry before the command. -------- */

@@ -151,7 +151,10 @@ static int compare_versions(const void *a, const void *b)
     const struct lock *const *x = a;
     const struct lock *const *y = b;
 
-    return ((*x)->version > (*y)->version) - ((*x)->version < (*y)->version);
+    if ((*x)->version == (*y)->version) {
+        return 0;
+    }
+    return (*x)->version < (*y)->version ? -1 : 1;
 }
 
 /* The tickets are in the order of their versions. */

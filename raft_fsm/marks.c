@@ -34,13 +34,16 @@ void marks_begin(struct marks *m, uint64_t mark, uint64_t revision)
     }
 }
 
-/* The span in which `revision` was made, which is the last or the one before. */
+/* Returns the index of the span that contains `revision`: the last span or the one before it. */
 static unsigned current(const struct marks *m, uint64_t revision)
 {
     unsigned last = m->count - 1;
 
     CHECK(revision >= m->spans[last].after);
-    return revision == m->spans[last].after && last > 0 ? last - 1 : last;
+    if (revision == m->spans[last].after && last > 0) {
+        return last - 1;
+    }
+    return last;
 }
 
 uint64_t marks_current(const struct marks *m, uint64_t revision)
@@ -60,10 +63,13 @@ bool marks_cover(const struct marks *m, uint64_t present, uint64_t mark, uint64_
     if (revision == 0 || mark == 0) {
         return true;
     }
-    for (unsigned i = m->count; i-- > 0; end = m->spans[i].after) {
-        if (m->spans[i].mark == mark) {
+    for (unsigned i = m->count; i > 0; i--) {
+        const struct marks_span *span = &m->spans[i - 1];
+
+        if (span->mark == mark) {
             return revision <= end;
         }
+        end = span->after;
     }
     return false;
 }
@@ -95,7 +101,10 @@ uint64_t marks_digest(const struct marks *m, uint64_t revision)
     words[1] = k.current.after;
     words[2] = k.next.mark;
     words[3] = k.next.after;
-    return marks_kept_any(&k) ? siphash_1_3(digest_key, words, 4, "", 0) : 0;
+    if (!marks_kept_any(&k)) {
+        return 0;
+    }
+    return siphash_1_3(digest_key, words, 4, "", 0);
 }
 
 void marks_write(const struct marks_kept *k, struct buf *out)

@@ -63,16 +63,17 @@ uint64_t marks_current(const struct marks *m, uint64_t revision);
 /* Whether a mark was ever logged. */
 bool marks_any(const struct marks *m);
 
-/* Whether (mark, revision) is certainly a position of this history, whose last revision is
- * `present`; false also if it is after `present`. True for revision 0, which is the same in all
- * histories, and for mark 0, with which nothing can be decided. */
+/* Whether (mark, revision) is definitely a position of this history, whose last revision is
+ * `present`. A revision after `present` is not. Always true for revision 0, which all histories
+ * share, and for mark 0, which cannot be checked. */
 bool marks_cover(const struct marks *m, uint64_t present, uint64_t mark, uint64_t revision);
 
 void marks_keep(const struct marks *m, uint64_t revision, struct marks_kept *ret_kept);
 /* Part of the digest of the registry; 0 if no mark was ever logged. */
 uint64_t marks_digest(const struct marks *m, uint64_t revision);
 
-/* The item in a snapshot of `revision`; there is none if no mark was logged. ERR_MALFORMED. */
+/* Test for, write and read the marks in a snapshot of `revision`. A snapshot has them only if a
+ * mark was logged. Error: ERR_MALFORMED. */
 bool marks_kept_any(const struct marks_kept *k);
 void marks_write(const struct marks_kept *k, struct buf *out);
 enum err marks_read(struct cursor *in, uint64_t revision, struct marks *ret_marks);

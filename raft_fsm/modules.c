@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -56,7 +57,10 @@ const struct module *modules_find(const struct modules *m, uint64_t id)
 {
     const unsigned at = locate(m, id);
 
-    return at < m->count && m->at[at].id == id ? &m->at[at] : NULL;
+    if (at < m->count && m->at[at].id == id) {
+        return &m->at[at];
+    }
+    return NULL;
 }
 
 bool modules_add(struct modules *m, const struct module *made)
@@ -68,7 +72,7 @@ bool modules_add(struct modules *m, const struct module *made)
         return false;
     }
     if (m->count == m->capacity) {
-        m->capacity = m->capacity > 0 ? 2 * m->capacity : CAPACITY_MIN;
+        m->capacity = MAX(2 * m->capacity, CAPACITY_MIN);
         m->at = mem_resize(m->at, m->capacity, sizeof m->at[0]);
     }
     memmove(m->at + at + 1, m->at + at, (m->count - at) * sizeof m->at[0]);

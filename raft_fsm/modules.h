@@ -37,7 +37,7 @@ struct modules {
     unsigned count;
     unsigned capacity;
     uint64_t bytes;  /* the sum of their sizes */
-    uint64_t digest; /* the sum of the records' mixes, modulo 2^64 */
+    uint64_t digest; /* the sum of the records' hashes, modulo 2^64 */
 };
 
 /* All zero is an empty list. */
@@ -51,12 +51,12 @@ const struct module *modules_find(const struct modules *m, uint64_t id);
 
 /* Adds the module, whose id is set here. False: there are MODULES_MAX, or one has this id. */
 bool modules_add(struct modules *m, const struct module *made);
-/* The module, which is there, is used at that revision. */
+/* Records that the module was used at `revision`. The module must exist. */
 void modules_use(struct modules *m, uint64_t id, uint64_t revision);
-/* Deletes the module, which is there. */
+/* Deletes the module, which must exist. */
 void modules_remove(struct modules *m, uint64_t id);
 
-/* Writes or reads a module without its id, and without a check of what was read. */
+/* Writes or reads a module without its id, and without validating the input. */
 void modules_code(struct codec x, struct module *item);
 
 #endif

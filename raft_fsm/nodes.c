@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -81,6 +82,23 @@ struct node *nodes_find(const struct nodes *n, uint64_t id)
     return node;
 }
 
+const struct node_lease *nodes_find_lease(const struct nodes *n, uint64_t id)
+{
+    const struct node *node = nodes_find(n, id);
+
+    return node != NULL ? node->lease : NULL;
+}
+
+const struct node_lease *nodes_find_running_lease(const struct nodes *n, uint64_t id)
+{
+    const struct node_lease *lease = nodes_find_lease(n, id);
+
+    if (lease == NULL || !lease->up) {
+        return NULL;
+    }
+    return lease;
+}
+
 static struct node *find_or_make(struct nodes *n, uint64_t id)
 {
     struct node *node = nodes_find(n, id);
@@ -92,7 +110,7 @@ static struct node *find_or_make(struct nodes *n, uint64_t id)
         return node;
     }
     if (s->used >= s->capacity) {
-        resize(n, s, s->capacity > 0 ? 2 * s->capacity : CAPACITY_MIN);
+        resize(n, s, MAX(2 * s->capacity, CAPACITY_MIN));
     }
     bucket = &s->buckets[hash & (s->capacity - 1)];
     node = slab_alloc(n->heap->slab, sizeof *node);
@@ -140,7 +158,9 @@ struct node *nodes_add(struct nodes *n, struct record *r, uint64_t mix)
     node->digest += mix;
     node->names_bytes += r->name_len;
     n->names_bytes += r->name_len;
-    n->unleased += node->lease == NULL;
+    if (node->lease == NULL) {
+        n->unleased++;
+    }
     return node;
 }
 
@@ -154,7 +174,9 @@ void nodes_remove(struct nodes *n, struct record *r, uint64_t mix)
     node->digest -= mix;
     node->names_bytes -= r->name_len;
     n->names_bytes -= r->name_len;
-    n->unleased -= node->lease == NULL;
+    if (node->lease == NULL) {
+        n->unleased--;
+    }
     free_if_unused(n, node);
 }
 
@@ -190,7 +212,9 @@ void nodes_end_entries(struct nodes *n, struct node *node, uint64_t revision)
     node->gone_revision = revision;
     n->gone_count += node->count;
     n->names_bytes -= node->names_bytes;
-    n->unleased -= node->lease == NULL ? node->count : 0;
+    if (node->lease == NULL) {
+        n->unleased -= node->count;
+    }
     node->count = 0;
     node->digest = 0;
     node->names_bytes = 0;
@@ -229,8 +253,12 @@ static uint64_t mix_lease(const struct node_lease *l)
 {
     const uint64_t words[] = {l->node_id, l->revision, (uint64_t)l->ttl_ms << 1 | l->up,
                               (uint64_t)l->address_len << 16 | l->attributes_len, l->incarnation};
-    const size_t count = sizeof words / sizeof words[0] - (l->incarnation == 0);
+    size_t count = sizeof words / sizeof words[0];
 
+    /* Incarnation 0 is left out, so that older releases compute the same digest. */
+    if (l->incarnation == 0) {
+        count--;
+    }
     return siphash_1_3(digest_key, words, count, l->text,
                        (size_t)l->address_len + l->attributes_len);
 }
@@ -299,7 +327,9 @@ static void subtract_lease(struct nodes *n, struct node *node)
 {
     n->version++;
     n->digest -= mix_lease(node->lease);
-    n->up_count -= node->lease->up;
+    if (node->lease->up) {
+        n->up_count--;
+    }
     list_remove(&node->down);
 }
 
@@ -334,7 +364,7 @@ static void insert_lease(struct nodes *n, struct node_lease *lease)
         forget_oldest(n);
     }
     if (n->leases_count == n->leases_capacity) {
-        n->leases_capacity = n->leases_capacity > 0 ? 2 * n->leases_capacity : LEASES_MIN;
+        n->leases_capacity = MAX(2 * n->leases_capacity, LEASES_MIN);
         n->leases = mem_resize(n->leases, n->leases_capacity, sizeof(void *));
     }
     at = nodes_locate(n, lease->node_id);
@@ -360,8 +390,9 @@ void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms)
     node->lease = made;
     n->version++;
     n->digest += mix_lease(made);
-    n->up_count += made->up;
-    if (!made->up) {
+    if (made->up) {
+        n->up_count++;
+    } else {
         list_push_back(&n->down, &node->down);
     }
 }
@@ -380,10 +411,11 @@ static int compare_revisions(const void *a, const void *b)
 void nodes_load_end(struct nodes *n)
 {
     struct node **down = mem_alloc((n->leases_count + 1) * sizeof(struct node *));
-    struct list *link;
     unsigned count = 0;
 
-    while ((link = list_pop_front(&n->down)) != NULL) {
+    while (!list_empty(&n->down)) {
+        struct list *link = list_pop_front(&n->down);
+
         down[count++] = LIST_ENTRY(link, struct node, down);
     }
     /* Leases that a restore has ended have the same revision (registry_nodes_end_runs). Then the
@@ -408,7 +440,10 @@ static int compare_gone_nodes(const void *a, const void *b)
     const struct nodes_gone_node *x = a;
     const struct nodes_gone_node *y = b;
 
-    return (x->node_id > y->node_id) - (x->node_id < y->node_id);
+    if (x->node_id == y->node_id) {
+        return 0;
+    }
+    return x->node_id < y->node_id ? -1 : 1;
 }
 
 void nodes_view_init(const struct nodes *n, struct nodes_view *view, void *memory)

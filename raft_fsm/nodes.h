@@ -60,7 +60,7 @@ struct node_lease {
     struct node_clock clock;
     struct history_hint hint; /* for the registry's history; not part of the state */
     uint64_t node_id;
-    uint64_t incarnation; /* revision at which it began; 0: the node never began one */
+    uint64_t incarnation; /* revision at which the incarnation began; 0: there was none */
     uint32_t ttl_ms;      /* 0: the node was declared down and never had a lease */
     bool up;
     uint8_t address_len;
@@ -73,7 +73,7 @@ struct node {
     struct node *next;        /* in its bucket */
     struct list records;      /* its entries, by record.link */
     uint64_t count;           /* number of these entries */
-    uint64_t digest;          /* the sum of their mixes, modulo 2^64 */
+    uint64_t digest;          /* the sum of their hashes, modulo 2^64 */
     uint64_t names_bytes;     /* the sum of the lengths of their names */
     struct node_lease *lease; /* NULL: it never had one, or the lease was forgotten */
     struct list down;         /* in the list `down` of struct nodes, if the lease has ended */
@@ -99,7 +99,7 @@ struct nodes {
     unsigned up_count;
     uint64_t version;       /* counts the changes of leases; not part of the state */
     struct list down;       /* nodes whose leases have ended, by node.down */
-    uint64_t digest;        /* the sum of the leases' mixes, modulo 2^64 */
+    uint64_t digest;        /* the sum of the leases' hashes, modulo 2^64 */
     struct list gone_nodes; /* nodes with records in `gone`, by node.gone_link */
     unsigned gone_nodes_count;
     uint64_t gone_count; /* records to be freed */
@@ -114,6 +114,12 @@ void nodes_fini(struct nodes *n);
 /* NULL: there is no such node. */
 struct node *nodes_find(const struct nodes *n, uint64_t id);
 
+/* Returns the lease of the node, whether it runs or has ended, or NULL if there is none. */
+const struct node_lease *nodes_find_lease(const struct nodes *n, uint64_t id);
+
+/* Returns the lease of the node if it is running, otherwise NULL. */
+const struct node_lease *nodes_find_running_lease(const struct nodes *n, uint64_t id);
+
 /* --- Records -------------------------------------------------------------- */
 
 /* Adds an entry to the node r->node_id; `mix` is its part of the digest. Returns the node. */
@@ -126,7 +132,7 @@ bool nodes_gone_slow(const struct nodes *n, const struct record *r);
 /* Whether the lease of the node has ended, so that it may not register. */
 bool nodes_is_down(const struct nodes *n, uint64_t id);
 
-/* Whether the record ended with its node, and is no entry any more. */
+/* Whether the record was removed with its node, and only waits to be freed. */
 static inline bool nodes_gone(const struct nodes *n, const struct record *r)
 {
     return n->gone_nodes_count > 0 && nodes_gone_slow(n, r);
@@ -142,7 +148,7 @@ void nodes_remove_gone(struct nodes *n, struct record *r);
 
 /* --- Leases ----------------------------------------------------------------- */
 
-/* What a lease says. The texts are borrowed. */
+/* The replicated fields of a lease. The strings are borrowed. */
 struct nodes_terms {
     uint64_t node_id;
     uint64_t revision;

@@ -4,6 +4,7 @@
 #include "origin.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buf.h"
 #include "base/check.h"
@@ -21,7 +22,7 @@ void origin_init(struct origin *o)
 void origin_apply(struct origin *o, const struct command *c)
 {
     if (c->op == COMMAND_LEVEL) {
-        o->level = c->origin.level > o->level ? c->origin.level : o->level;
+        o->level = MAX(o->level, c->origin.level);
         return;
     }
     CHECK(c->op == COMMAND_FOUND);
@@ -35,9 +36,10 @@ uint64_t origin_digest(const struct origin *o)
 {
     const uint64_t level = o->level;
 
-    return o->level == FEATURE_LEVEL_RELEASED
-               ? 0
-               : siphash_1_3(digest_key, &level, 1, o->identity, sizeof o->identity);
+    if (o->level == FEATURE_LEVEL_RELEASED) {
+        return 0;
+    }
+    return siphash_1_3(digest_key, &level, 1, o->identity, sizeof o->identity);
 }
 
 void origin_write(const struct origin *o, struct buf *out)

@@ -1,6 +1,6 @@
 /*
  * origin.h - the part of the replicated state that describes the cluster itself: the level of
- * features that it uses (feature.def), and the identity that it got when it was founded.
+ * features that it uses (feature.def), and the identity that it got when it was bootstrapped.
  *
  * Invariants
  *   1. The level never decreases.

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -35,7 +36,7 @@ uint64_t registry_mix_record(const struct record *r)
     return registry_mix_entry(&e);
 }
 
-/* The input is shorter than that of any entry, so the two are never equal. */
+/* The hashed input is shorter than that of any entry, so it cannot equal an entry's input. */
 static uint64_t mix_revision(uint64_t revision)
 {
     return siphash_1_3(digest_key, &revision, 1, "", 0);
@@ -87,12 +88,21 @@ enum { FREE_SHARDS = 32, FREE_CHUNKS = 4 };
 /* A heap that a view still reads is freed with the view. */
 static bool shrink(struct registry_heap *h)
 {
-    return registry_heap_pinned(h) == 0 && slab_shrink(h->slab, FREE_CHUNKS);
+    if (registry_heap_pinned(h) != 0) {
+        return false;
+    }
+    return slab_shrink(h->slab, FREE_CHUNKS);
 }
 
 bool registry_free_some(struct registry *r)
 {
-    if (registry_hash_drop(&r->hash, FREE_SHARDS) || shrink(&r->heap) || shrink(r->kept)) {
+    if (registry_hash_drop(&r->hash, FREE_SHARDS)) {
+        return true;
+    }
+    if (shrink(&r->heap)) {
+        return true;
+    }
+    if (shrink(r->kept)) {
         return true;
     }
     registry_free(r);
@@ -118,7 +128,7 @@ void registry_set_history(struct registry *r, struct history *h)
     r->history = h;
 }
 
-/* --- Looking ------------------------------------------------------------ */
+/* --- Lookups ------------------------------------------------------------ */
 
 bool registry_find(const struct registry *r, uint64_t env_id, const char *name, size_t name_len,
                    struct owner *ret_owner)
@@ -223,17 +233,22 @@ bool registry_permits(const struct registry *r, const struct command *c)
 }
 
 const struct command *registry_writable(const struct registry *r, const struct command *c,
-                                        struct command *room)
+                                        struct command *copy)
 {
-    const unsigned unknown = (registry_has(r, FEATURE_BOUND_CLAIMS) ? 0 : COMMAND_BOUND) |
-                             (registry_has(r, FEATURE_AUTHORS) ? 0 : COMMAND_AUTHORED);
+    unsigned unknown = 0;
 
+    if (!registry_has(r, FEATURE_BOUND_CLAIMS)) {
+        unknown |= COMMAND_BOUND;
+    }
+    if (!registry_has(r, FEATURE_AUTHORS)) {
+        unknown |= COMMAND_AUTHORED;
+    }
     if ((c->flags & unknown) == 0) {
         return c;
     }
-    *room = *c;
-    room->flags &= ~unknown;
-    return room;
+    *copy = *c;
+    copy->flags &= ~unknown;
+    return copy;
 }
 
 /* A walk over the entries of a registry or of a view. */
@@ -247,20 +262,30 @@ struct page_scan {
     void *data;
 };
 
-static bool show(const struct page_scan *l, const struct record *r)
+static bool is_gone(const struct page_scan *l, const struct record *r)
+{
+    if (l->nodes != NULL) {
+        return nodes_gone(l->nodes, r);
+    }
+    return nodes_view_gone(l->view, r);
+}
+
+static bool visit_record(const struct page_scan *l, const struct record *r)
 {
     struct entry e = registry_entry_of(r);
 
-    if (l->nodes != NULL ? nodes_gone(l->nodes, r) : nodes_view_gone(l->view, r)) {
+    if (is_gone(l, r)) {
+        if (!l->gone_too) {
+            return true;
+        }
         e.owner = (struct owner){0};
-        return !l->gone_too || l->visit(l->data, &e);
     }
     return l->visit(l->data, &e);
 }
 
 static bool on_record(void *data, const struct record *r)
 {
-    return show(data, r);
+    return visit_record(data, r);
 }
 
 static bool on_record_listed(void *data, const struct record *r)
@@ -275,15 +300,18 @@ static bool on_record_listed(void *data, const struct record *r)
     if (l->after.name_len > 0 && record_compare(&l->after, r) == 0) {
         return true;
     }
-    return show(l, r);
+    return visit_record(l, r);
 }
 
 /* Whether `a` comes before `b` in byte order. */
 static bool name_before(const char *a, size_t a_len, const char *b, size_t b_len)
 {
-    int order = memcmp(a, b, a_len < b_len ? a_len : b_len);
+    int order = memcmp(a, b, MIN(a_len, b_len));
 
-    return order != 0 ? order < 0 : a_len < b_len;
+    if (order != 0) {
+        return order < 0;
+    }
+    return a_len < b_len;
 }
 
 /* `l` has the nodes, the visitor and its data. */

@@ -44,8 +44,8 @@ struct registry *registry_new(const uint8_t hash_key[16]);
 /* NULL-safe. Takes 0.1 s with 10 million names. */
 void registry_free(struct registry *r);
 
-/* Frees a part of it in about 0.3 ms, for callers that must not block. True: there is more to free;
- * until then no other function may be called. */
+/* Frees a part of the registry in about 0.3 ms, for callers that must not block. Returns true if
+ * there is more to free. After the first call, no other function may use the registry. */
 bool registry_free_some(struct registry *r);
 
 /* Applies one valid command, except those of a restore, at log time now_ms. Always succeeds: a
@@ -69,7 +69,7 @@ bool registry_find_last(const struct registry *r, const struct entry *name,
 uint64_t registry_revision(const struct registry *r);
 uint64_t registry_log_time_ms(const struct registry *r);
 uint64_t registry_count(const struct registry *r);
-/* Idempotency keys kept. */
+/* The number of idempotency keys that are stored. */
 uint64_t registry_keys(const struct registry *r);
 
 /* marks_current() and marks_cover() of marks.h, at the registry's revision. */
@@ -122,11 +122,12 @@ void registry_walk(const struct registry *r, const struct registry_range *range,
  * replaced entries. Once it is freed, each further change frees a few of them. */
 struct registry_view *registry_view_new(struct registry *r);
 
-/* Adds an owner, which has to free the view too. Any thread that owns it. */
+/* Adds a reference, which needs its own registry_view_free(). Any thread with a reference may call
+ * this. */
 void registry_view_hold(struct registry_view *v);
 
-/* Any thread, also after registry_free(). NULL-safe. Takes constant time, except for the last view
- * of a registry that was freed. */
+/* Drops a reference to the view, in any thread and even after registry_free(). NULL-safe. Takes
+ * constant time, except for the last view of a registry that was freed. */
 void registry_view_free(struct registry_view *v);
 
 /* Number of views in use. Each makes changes a little slower. */
@@ -145,7 +146,7 @@ void registry_view_walk(const struct registry_view *v, registry_visit_cb visit, 
 void registry_view_walk_range(const struct registry_view *v, const struct registry_range *range,
                               registry_visit_cb visit, void *data);
 
-/* Finds the lease of a node; `names` is 0. False: none was running. The texts live as long as the
+/* Finds the lease of a node; `names` is 0. False: none was running. The strings live as long as the
  * view. Any thread. */
 bool registry_view_find_node(const struct registry_view *v, uint64_t node_id,
                              struct node_info *ret_info);
@@ -159,9 +160,9 @@ void registry_view_walk_keys(const struct registry_view *v, keys_visit_cb visit,
 bool registry_permits(const struct registry *r, const struct command *c);
 
 /* The command without flags that members cannot understand at the level of the cluster. To be
- * called before a client's command is proposed. `room` has space for a copy. */
+ * called before a client's command is proposed. Returns `c`, or `copy` after filling it in. */
 const struct command *registry_writable(const struct registry *r, const struct command *c,
-                                        struct command *room);
+                                        struct command *copy);
 
 /*
  * Loading a snapshot: first all entries in rising order of (env_id, name), at the end the counters.

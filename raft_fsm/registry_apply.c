@@ -50,18 +50,22 @@ static enum err judge_absent(const struct registry *r, const struct command *c,
     if (held != NULL && !same_owner(held, c)) {
         return ERR_NAME_TAKEN;
     }
-    /* Also for its own entry: a candidate of release 0.3.0 would conclude that it has won. */
+    /* This also applies if the process already owns the entry. With ERR_NAME_TAKEN, a candidate of
+     * release 0.3.0 would conclude that it has won. */
     if (registry_locks_await_former(r, &key)) {
         return ERR_NAME_CLAIMED;
     }
     if (held != NULL) {
         return ERR_NAME_TAKEN;
     }
-    return claims_claimed(&r->claims, &key) ? ERR_NAME_CLAIMED : ERR_OK;
+    if (claims_claimed(&r->claims, &key)) {
+        return ERR_NAME_CLAIMED;
+    }
+    return ERR_OK;
 }
 
 static enum err judge_put(const struct registry *r, const struct command *c,
-                          const struct owner *held)
+                          const struct owner *held, uint64_t bytes_max)
 {
     enum err err = ERR_OK;
 
@@ -76,24 +80,31 @@ static enum err judge_put(const struct registry *r, const struct command *c,
         err = ERR_PRECONDITION_FAILED;
     }
     /* The names of one batch may exceed the limit, because none of them is counted yet. */
-    if (err == ERR_OK && held == NULL && registry_entries_bytes(r) >= REGISTRY_ENTRIES_BYTES_MAX) {
+    if (err == ERR_OK && held == NULL && registry_entries_bytes(r) >= bytes_max) {
         err = ERR_REGISTRY_FULL;
     }
     return err;
 }
 
-enum err registry_judge(const struct registry *r, const struct command *c, const struct owner *held)
+enum err registry_judge_with_limit(const struct registry *r, const struct command *c,
+                                   const struct owner *held, uint64_t bytes_max)
 {
     switch (c->op) {
     case COMMAND_PUT:
-        return judge_put(r, c, held);
+        return judge_put(r, c, held, bytes_max);
     case COMMAND_GET:
         if ((c->flags & COMMAND_IF_ABSENT) != 0) {
             return judge_absent(r, c, held);
         }
-        return held == NULL ? ERR_PROCESS_NOT_FOUND : judge_held(c, held);
+        if (held == NULL) {
+            return ERR_PROCESS_NOT_FOUND;
+        }
+        return judge_held(c, held);
     case COMMAND_REMOVE:
-        return held == NULL ? ERR_PROCESS_NOT_FOUND : judge_held(c, held);
+        if (held == NULL) {
+            return ERR_PROCESS_NOT_FOUND;
+        }
+        return judge_held(c, held);
     case COMMAND_CLAIM:
     case COMMAND_CLAIM_CONFIRM:
     case COMMAND_CLAIM_ABORT:
@@ -123,8 +134,13 @@ enum err registry_judge(const struct registry *r, const struct command *c, const
     case COMMAND_LOCKS_BACK:
         break;
     }
-    CHECK(!"a command on one name");
+    CHECK(!"the command must be a put, a remove or a get");
     return ERR_OK;
+}
+
+enum err registry_judge(const struct registry *r, const struct command *c, const struct owner *held)
+{
+    return registry_judge_with_limit(r, c, held, REGISTRY_ENTRIES_BYTES_MAX);
 }
 
 bool registry_changes(const struct command *c, const struct owner *held)
@@ -132,13 +148,16 @@ bool registry_changes(const struct command *c, const struct owner *held)
     if (c->op == COMMAND_GET) {
         return false;
     }
-    return c->op == COMMAND_REMOVE ? held != NULL : held == NULL || !same_owner(held, c);
+    if (c->op == COMMAND_REMOVE) {
+        return held != NULL;
+    }
+    return held == NULL || !same_owner(held, c);
 }
 
 /* --- Carrying out ----------------------------------------------------------- */
 
-static void tell_put(struct registry *r, const struct record *held, const struct node *holder,
-                     const struct owner *previous)
+static void add_put_to_history(struct registry *r, const struct record *held,
+                               const struct node *holder, const struct owner *previous)
 {
     const struct entry e = registry_entry_of(held);
 
@@ -148,7 +167,7 @@ static void tell_put(struct registry *r, const struct record *held, const struct
     }
 }
 
-static void tell_remove(struct registry *r, const struct record *held, uint64_t revision)
+static void add_remove_to_history(struct registry *r, const struct record *held, uint64_t revision)
 {
     const struct entry e = registry_entry_of(held);
 
@@ -176,7 +195,7 @@ static void add_entry(struct registry *r, const struct registry_change *change,
     r->entries_digest += mix;
     r->count++;
     registry_environments_count(r, made->env_id, 1);
-    tell_put(r, made, holder, NULL);
+    add_put_to_history(r, made, holder, NULL);
 }
 
 /* Changes the record in place if no view can see it. Then neither index changes. */
@@ -205,7 +224,7 @@ static void replace_owner(struct registry *r, const struct registry_change *chan
     mix = registry_mix_record(held);
     r->entries_digest += mix;
     holder = nodes_add(&r->nodes, held, mix);
-    tell_put(r, held, holder, &previous);
+    add_put_to_history(r, held, holder, &previous);
 }
 
 static void remove_entry(struct registry *r, const struct registry_change *change,
@@ -214,7 +233,7 @@ static void remove_entry(struct registry *r, const struct registry_change *chang
     struct record *held = change->held;
     const uint64_t mix = registry_mix_record(held);
 
-    tell_remove(r, held, revision);
+    add_remove_to_history(r, held, revision);
     r->entries_digest -= mix;
     nodes_remove(&r->nodes, held, mix);
     registry_hash_remove(&r->hash, change->hash, held);
@@ -278,7 +297,7 @@ void registry_change_init(const struct registry *r, const struct command *c,
     *ret_change = change;
 }
 
-/* A put or a remove on its own. */
+/* Applies a put or a remove that is not part of a batch. */
 static void apply_named(struct registry *r, const struct command *c, struct verdict *v)
 {
     struct registry_change change;
@@ -308,35 +327,74 @@ static void apply_named(struct registry *r, const struct command *c, struct verd
     }
 }
 
+static void apply_op(struct registry *r, const struct command *c, struct verdict *v)
+{
+    switch (c->op) {
+    case COMMAND_PUT:
+    case COMMAND_REMOVE:
+    case COMMAND_GET:
+        apply_named(r, c, v);
+        break;
+    case COMMAND_BATCH:
+        registry_apply_batch(r, c, v);
+        break;
+    case COMMAND_NODE_UP:
+    case COMMAND_NODE_DOWN:
+        registry_nodes_apply(r, c, v);
+        break;
+    case COMMAND_CLAIM:
+    case COMMAND_CLAIM_CONFIRM:
+    case COMMAND_CLAIM_ABORT:
+    case COMMAND_CLAIM_WITHDRAW:
+    case COMMAND_CLAIM_TAKE:
+    case COMMAND_CLAIM_OPEN:
+        registry_claims_apply(r, c, v);
+        break;
+    case COMMAND_LOCKS:
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+        registry_locks_apply(r, c, v);
+        break;
+    case COMMAND_MARK:
+        marks_begin(&r->marks, c->origin.mark, r->revision);
+        break;
+    case COMMAND_LEVEL:
+    case COMMAND_FOUND:
+        origin_apply(&r->origin, c);
+        break;
+    case COMMAND_RUNTIME_JOIN:
+    case COMMAND_RUNTIME_REMOVE:
+    case COMMAND_AUTHORITY_SET:
+    case COMMAND_MODULE_ADD:
+    case COMMAND_MODULE_USE:
+    case COMMAND_MODULE_REMOVE:
+        registry_control_apply(r, c, v);
+        break;
+    case COMMAND_VAULT_SET:
+        if (registry_has(r, FEATURE_VAULT)) {
+            v->err = vault_set(&r->vault, &c->record);
+        } else {
+            v->err = ERR_PRECONDITION_FAILED;
+        }
+        break;
+    case COMMAND_RESTORE_BEGIN:
+    case COMMAND_RESTORE_PART:
+    case COMMAND_RESTORE_COMMIT:
+    case COMMAND_RESTORE_ABORT:
+        CHECK(!"restore_apply() must apply the commands of a restore");
+        break;
+    }
+}
+
 /* Applies any command, without regard to its key; the verdict is zero before. */
 static void apply(struct registry *r, const struct command *c, struct verdict *v)
 {
     if ((c->flags & COMMAND_INCARNATION) != 0 && !command_has_ops(c->op)) {
         v->err = registry_nodes_judge(r, c->node_id, c->incarnation);
     }
-    if (v->err != ERR_OK) {
-        v->revision = r->revision;
-        return;
-    }
-    if (c->op == COMMAND_BATCH) {
-        registry_apply_batch(r, c, v);
-    } else if (c->op == COMMAND_NODE_UP || c->op == COMMAND_NODE_DOWN) {
-        registry_nodes_apply(r, c, v);
-    } else if (command_claims(c->op)) {
-        registry_claims_apply(r, c, v);
-    } else if (command_locks(c->op)) {
-        registry_locks_apply(r, c, v);
-    } else if (c->op == COMMAND_MARK) {
-        marks_begin(&r->marks, c->origin.mark, r->revision);
-    } else if (command_originates(c->op)) {
-        origin_apply(&r->origin, c);
-    } else if (command_controls(c->op)) {
-        registry_control_apply(r, c, v);
-    } else if (c->op == COMMAND_VAULT_SET) {
-        v->err = registry_has(r, FEATURE_VAULT) ? vault_set(&r->vault, &c->record)
-                                                : ERR_PRECONDITION_FAILED;
-    } else {
-        apply_named(r, c, v);
+    if (v->err == ERR_OK) {
+        apply_op(r, c, v);
     }
     v->revision = r->revision;
 }

@@ -31,10 +31,17 @@ struct step {
 struct plan {
     struct registry *registry;
     uint64_t incarnation; /* of the nodes that operations name; 0: any */
+    uint64_t bytes_max;   /* the registry is full once its entries take this much */
     struct step *steps;
     unsigned count;
     bool changes;
 };
+
+/* Returns the owner that the step has recorded for its name, or NULL if the name is free. */
+static const struct owner *owner_of(const struct step *s)
+{
+    return s->held ? &s->owner : NULL;
+}
 
 static bool same_name(const struct step *a, const struct step *b)
 {
@@ -74,16 +81,18 @@ static void end_step(const struct plan *p, struct step *s)
     }
 }
 
-/* As registry_judge(), after the operations before it. A name that one of them changed has no
- * claim: only free names have claims, and a put ends them. */
+/* Checks the conditions of a step as if the earlier steps had been applied. A name that they
+ * changed has no claim: only free names have claims, and a put ends them. */
 static enum err judge_step(const struct plan *p, const struct step *s)
 {
     const bool has_node = s->op.op == COMMAND_PUT || (s->op.flags & COMMAND_IF_OWNER) != 0;
-    enum err err =
-        has_node ? registry_nodes_judge(p->registry, s->op.node_id, p->incarnation) : ERR_OK;
+    enum err err = ERR_OK;
 
+    if (has_node) {
+        err = registry_nodes_judge(p->registry, s->op.node_id, p->incarnation);
+    }
     if (err == ERR_OK) {
-        err = registry_judge(p->registry, &s->op, s->held ? &s->owner : NULL);
+        err = registry_judge_with_limit(p->registry, &s->op, owner_of(s), p->bytes_max);
     }
     if (err == ERR_NAME_CLAIMED && s->ours) {
         return s->held ? ERR_NAME_TAKEN : ERR_OK;
@@ -91,14 +100,14 @@ static enum err judge_step(const struct plan *p, const struct step *s)
     return err;
 }
 
-/* Whether the refusal is a result of the operation and does not refuse the batch. */
+/* Whether the error is only the result of this operation, so that the batch continues. */
 static bool is_result(const struct command *op, enum err refusal)
 {
     return refusal == ERR_PROCESS_NOT_FOUND &&
            (op->flags & (COMMAND_IF_REVISION | COMMAND_IF_OWNER)) == 0;
 }
 
-static void refuse(const struct step *s, unsigned at, enum err why, struct verdict *v)
+static void refuse_batch(const struct step *s, unsigned at, enum err why, struct verdict *v)
 {
     v->err = ERR_BATCH_REFUSED;
     v->refused_at = at;
@@ -118,17 +127,19 @@ static bool plan_step(struct plan *p, unsigned at, struct verdict_result *result
     begin_step(p, at);
     err = judge_step(p, s);
     if (err != ERR_OK && !is_result(&s->op, err)) {
-        refuse(s, at, err, v);
+        refuse_batch(s, at, err, v);
         return false;
     }
-    s->changes = err == ERR_OK && registry_changes(&s->op, s->held ? &s->owner : NULL);
+    s->changes = err == ERR_OK && registry_changes(&s->op, owner_of(s));
     p->changes |= s->changes;
     result->err = err;
     result->created = s->changes && s->op.op == COMMAND_PUT && !s->held;
-    /* A removal shows what it removed, a put what it leaves. */
+    /* A remove or get reports the owner before the step, and a put the owner after it. */
     if (s->op.op != COMMAND_PUT) {
         result->has_owner = s->held;
-        result->owner = s->held ? s->owner : result->owner;
+        if (s->held) {
+            result->owner = s->owner;
+        }
     }
     end_step(p, s);
     if (s->op.op == COMMAND_PUT) {
@@ -169,15 +180,19 @@ static void carry_out(struct plan *p)
             registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
         }
     }
-    r->revision += p->changes;
+    if (p->changes) {
+        r->revision++;
+    }
 }
 
-static void run(struct registry *r, const struct command *c, bool carries_out, struct verdict *v)
+static void run(struct registry *r, const struct command *c, uint64_t bytes_max, bool carries_out,
+                struct verdict *v)
 {
-    const bool names_one = (c->flags & COMMAND_INCARNATION) != 0;
-    struct plan p = {
-        .registry = r, .incarnation = names_one ? c->incarnation : 0, .count = c->ops.count};
+    struct plan p = {.registry = r, .bytes_max = bytes_max, .count = c->ops.count};
 
+    if ((c->flags & COMMAND_INCARNATION) != 0) {
+        p.incarnation = c->incarnation;
+    }
     CHECK(p.count >= 1 && p.count <= COMMAND_OPS_MAX);
     p.steps = mem_zalloc(p.count, sizeof p.steps[0]);
     v->results = verdict_results_new(p.count);
@@ -192,10 +207,11 @@ static void run(struct registry *r, const struct command *c, bool carries_out, s
 
 void registry_apply_batch(struct registry *r, const struct command *c, struct verdict *v)
 {
-    run(r, c, true, v);
+    run(r, c, REGISTRY_ENTRIES_BYTES_MAX, true, v);
 }
 
-void registry_judge_batch(struct registry *r, const struct command *c, struct verdict *v)
+void registry_judge_batch(struct registry *r, const struct command *c, uint64_t bytes_max,
+                          struct verdict *v)
 {
-    run(r, c, false, v);
+    run(r, c, bytes_max, false, v);
 }

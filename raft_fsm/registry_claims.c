@@ -68,7 +68,9 @@ static void apply_claim(struct registry *r, const struct command *c, struct verd
         }
     }
     if (!claims_fit(&r->claims, c->env_id, registry_has(r, FEATURE_FAIR_SHARES))) {
-        v->err = v->err == ERR_OK ? ERR_TOO_MANY_CLAIMS : v->err;
+        if (v->err == ERR_OK) {
+            v->err = ERR_TOO_MANY_CLAIMS;
+        }
         return;
     }
     set_claim(claims_add(&r->claims, &info, r->revision), v);
@@ -93,7 +95,11 @@ static void apply_confirm(struct registry *r, const struct command *c, const str
     put = put_of(&info, c->process_id);
     registry_change_init(r, &put, &change);
     /* Only a forged snapshot has both an entry and a claim. */
-    v->err = change.held != NULL ? ERR_CLAIM_NOT_FOUND : registry_judge(r, &put, NULL);
+    if (change.held != NULL) {
+        v->err = ERR_CLAIM_NOT_FOUND;
+        return;
+    }
+    v->err = registry_judge(r, &put, NULL);
     if (v->err == ERR_OK && r->revision == UINT64_MAX) {
         v->err = ERR_REVISION_EXHAUSTED;
     }
@@ -132,7 +138,7 @@ static void apply_take(struct registry *r, const struct command *c, struct claim
 
 /* The claim that the command names, or NULL. Also NULL if the client may not end the claim, so that
  * it does not learn whether the claim exists. */
-static struct claim *find_meant(const struct registry *r, const struct command *c)
+static struct claim *find_permitted_claim(const struct registry *r, const struct command *c)
 {
     struct claim *claim = claims_find(&r->claims, c->claim.id, c->claim.nonce);
     struct claim_info info;
@@ -141,7 +147,10 @@ static struct claim *find_meant(const struct registry *r, const struct command *
         return NULL;
     }
     claims_info(claim, &info);
-    return command_binding_permits(c, info.env_id, info.node_id) ? claim : NULL;
+    if (!command_binding_permits(c, info.env_id, info.node_id)) {
+        return NULL;
+    }
+    return claim;
 }
 
 void registry_claims_apply(struct registry *r, const struct command *c, struct verdict *v)
@@ -152,7 +161,7 @@ void registry_claims_apply(struct registry *r, const struct command *c, struct v
         apply_claim(r, c, v);
         return;
     }
-    claim = find_meant(r, c);
+    claim = find_permitted_claim(r, c);
     if (claim == NULL) {
         v->err = ERR_CLAIM_NOT_FOUND;
     } else if (c->op == COMMAND_CLAIM_CONFIRM) {
@@ -162,7 +171,9 @@ void registry_claims_apply(struct registry *r, const struct command *c, struct v
     } else if (c->op == COMMAND_CLAIM_TAKE) {
         apply_take(r, c, claim, v);
     } else if (c->op == COMMAND_CLAIM_OPEN) {
-        v->err = claims_open(&r->claims, claim, c->claim.by, r->revision) ? ERR_OK : ERR_CLAIM_HELD;
+        const bool opened = claims_open(&r->claims, claim, c->claim.by, r->revision);
+
+        v->err = opened ? ERR_OK : ERR_CLAIM_HELD;
     } else {
         CHECK(c->op == COMMAND_CLAIM_ABORT);
         claims_end(&r->claims, claim, r->revision);

@@ -7,14 +7,14 @@
 #include "registry_internal.h"
 #include "registry_nodes.h"
 
-/* Ids that a join tries. The distance grows with each, so that it gets past a long run of ids in
- * use; that of the last one is ID_DISTANCE_MAX. */
+/* A join tries up to ID_TRIES ids. The step between them grows, in order to get past a long run of
+ * ids in use. No id is more than ID_DISTANCE_MAX above the first. */
 enum { ID_TRIES = 4096, ID_DISTANCE_MAX = ID_TRIES * (ID_TRIES + 1) / 2 };
 
 /* --- Lunatic nodes ---------------------------------------------------------------- */
 
-/* Not only whether there is a struct node: that also depends on memory that each replica frees at
- * its own pace. */
+/* Whether the id has a lease or names. The existence of a struct node must not decide this, because
+ * each replica frees the memory of dead nodes at its own pace. */
 static bool is_node(const struct registry *r, uint64_t id)
 {
     const struct node *node = nodes_find(&r->nodes, id);
@@ -24,20 +24,19 @@ static bool is_node(const struct registry *r, uint64_t id)
 
 static bool is_up(const struct registry *r, uint64_t id)
 {
-    const struct node *node = nodes_find(&r->nodes, id);
-
-    return node != NULL && node->lease != NULL && node->lease->up;
+    return nodes_find_running_lease(&r->nodes, id) != NULL;
 }
 
 /* The id of the next lunatic node; 0 if too many are in use. */
-static uint64_t free_id(const struct registry *r)
+static uint64_t find_unused_id(const struct registry *r)
 {
     uint64_t id = r->revision + 1;
 
-    for (unsigned step = 1; step <= ID_TRIES; id += step++) {
+    for (unsigned step = 1; step <= ID_TRIES; step++) {
         if (!is_node(r, id) && !claims_of_node(&r->claims, id)) {
             return id;
         }
+        id += step;
     }
     return 0;
 }
@@ -56,17 +55,27 @@ static bool forget_one(struct registry *r, enum runtime_state state)
     return false;
 }
 
-/* Nodes that never started come before those that did, so that registrations alone, which may be
- * open to everyone, cannot lock out a node that is only unreachable. */
+/* Frees a record if the list is full. Nodes that never started are forgotten before those that did.
+ * Otherwise registrations, which may be open to everyone, could evict a node that is only
+ * unreachable. */
 static bool make_room(struct registry *r)
 {
-    return r->control.runtimes.count < RUNTIMES_MAX || forget_one(r, RUNTIME_REMOVED) ||
-           forget_one(r, RUNTIME_REGISTERED) || forget_one(r, RUNTIME_STARTED);
+    if (r->control.runtimes.count < RUNTIMES_MAX) {
+        return true;
+    }
+    if (forget_one(r, RUNTIME_REMOVED)) {
+        return true;
+    }
+    if (forget_one(r, RUNTIME_REGISTERED)) {
+        return true;
+    }
+    return forget_one(r, RUNTIME_STARTED);
 }
 
 static void apply_join(struct registry *r, const struct command *c, struct verdict *v)
 {
     struct runtime made = {.state = RUNTIME_REGISTERED};
+    bool added;
 
     if (r->control.authority.kind == AUTHORITY_NONE) {
         v->err = ERR_PRECONDITION_FAILED;
@@ -76,13 +85,14 @@ static void apply_join(struct registry *r, const struct command *c, struct verdi
         v->err = ERR_REVISION_EXHAUSTED;
         return;
     }
-    made.id = free_id(r);
+    made.id = find_unused_id(r);
     if (made.id == 0 || !make_room(r)) {
         v->err = ERR_TOO_MANY_NODES;
         return;
     }
     memcpy(made.uuid, c->control.uuid, sizeof made.uuid);
-    CHECK(runtimes_add(&r->control.runtimes, &made));
+    added = runtimes_add(&r->control.runtimes, &made);
+    CHECK(added);
     r->control_version++;
     r->revision = made.id;
     v->changed = true;
@@ -149,7 +159,9 @@ void registry_control_apply(struct registry *r, const struct command *c, struct 
         apply_remove(r, c, v);
     } else if (c->op == COMMAND_AUTHORITY_SET) {
         v->created = authority_set(&r->control.authority, &c->control.authority);
-        r->control_version += v->created;
+        if (v->created) {
+            r->control_version++;
+        }
     } else if (c->op == COMMAND_MODULE_ADD) {
         apply_module_add(r, c, v);
     } else {
@@ -157,7 +169,7 @@ void registry_control_apply(struct registry *r, const struct command *c, struct 
     }
 }
 
-/* --- Looking ------------------------------------------------------------------------- */
+/* --- Lookups ------------------------------------------------------------------------- */
 
 const struct control *registry_control(const struct registry *r)
 {
@@ -166,7 +178,10 @@ const struct control *registry_control(const struct registry *r)
 
 const struct authority_record *registry_control_authority(const struct registry *r)
 {
-    return r->control.authority.kind != AUTHORITY_NONE ? &r->control.authority : NULL;
+    if (r->control.authority.kind == AUTHORITY_NONE) {
+        return NULL;
+    }
+    return &r->control.authority;
 }
 
 const struct runtime *registry_control_runtime(const struct registry *r, uint64_t id)
@@ -207,14 +222,22 @@ static void note_revision(struct registry *r, uint64_t revision)
 
 enum err registry_control_load_authority(struct registry *r, const struct authority_terms *t)
 {
-    return authority_terms_valid(t) && authority_set(&r->control.authority, t) ? ERR_OK
-                                                                               : ERR_MALFORMED;
+    if (!authority_terms_valid(t)) {
+        return ERR_MALFORMED;
+    }
+    if (!authority_set(&r->control.authority, t)) {
+        return ERR_MALFORMED;
+    }
+    return ERR_OK;
 }
 
 enum err registry_control_load_runtime(struct registry *r, const struct runtime *item)
 {
     note_revision(r, item->id);
-    return runtimes_add(&r->control.runtimes, item) ? ERR_OK : ERR_MALFORMED;
+    if (!runtimes_add(&r->control.runtimes, item)) {
+        return ERR_MALFORMED;
+    }
+    return ERR_OK;
 }
 
 enum err registry_control_load_module(struct registry *r, const struct module *item)
@@ -226,11 +249,14 @@ enum err registry_control_load_module(struct registry *r, const struct module *i
         return ERR_MALFORMED;
     }
     note_revision(r, item->used);
-    return modules_add(&r->control.modules, item) ? ERR_OK : ERR_MALFORMED;
+    if (!modules_add(&r->control.modules, item)) {
+        return ERR_MALFORMED;
+    }
+    return ERR_OK;
 }
 
-/* Gives a lunatic node the lease that it had in `old`. If that has ended, the new one ends too,
- * but not before the node's names: the backup may have some. */
+/* Copies the lease of a lunatic node from `old`. A lease that had ended runs again if the backup
+ * has names of the node, so that these names are removed when it expires. */
 static void keep_lease(struct registry *r, const struct registry *old, uint64_t id)
 {
     const struct node *before = nodes_find(&old->nodes, id);

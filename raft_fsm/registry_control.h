@@ -10,15 +10,15 @@
  *                   PRECONDITION_FAILED: no authority is set. TOO_MANY_NODES: RUNTIMES_MAX run, or
  *                   too many ids are in use. REVISION_EXHAUSTED
  *   RUNTIME_REMOVE  as NODE_DOWN without a condition, which removes a lunatic node for good.
- *                   NODE_NOT_FOUND: it is no lunatic node
+ *                   NODE_NOT_FOUND: it is not a lunatic node
  *   AUTHORITY_SET   `created`: it is set; otherwise there was one before, which stays
  *   MODULE_ADD      `created`: it is new; otherwise as MODULE_USE. MODULES_FULL;
  *                   PRECONDITION_FAILED: another module has the same id
  *   MODULE_USE      only necessary if `used` is below the id of the node. MODULE_NOT_FOUND
  *   MODULE_REMOVE   MODULE_NOT_FOUND; PRECONDITION_FAILED: it was used after `if_revision`
  *
- * None of them has to be repeated with an idempotency key: a second RUNTIME_JOIN only leaves a
- * record that no node uses, and the others have the same effect twice.
+ * All can be retried without an idempotency key: a second RUNTIME_JOIN only leaves a
+ * record that no node uses, and the others are idempotent.
  *
  * Threads: as registry.h.
  */
@@ -41,14 +41,14 @@ struct verdict;
 /* Carries out a command about lunatic nodes; for registry_apply(). */
 void registry_control_apply(struct registry *r, const struct command *c, struct verdict *v);
 
-/* All of it. Valid until the next command. */
+/* Returns the authority, the lunatic nodes and the modules. Valid until the next command. */
 const struct control *registry_control(const struct registry *r);
 /* NULL if there is none. Valid until the next command. */
 const struct authority_record *registry_control_authority(const struct registry *r);
 const struct runtime *registry_control_runtime(const struct registry *r, uint64_t id);
 const struct module *registry_control_module(const struct registry *r, uint64_t id);
 
-/* Another number after each change of the authority, a lunatic node or its lease. */
+/* Returns a number that changes whenever the authority, a lunatic node or its lease changes. */
 uint64_t registry_control_version(const struct registry *r);
 
 /* The lowest id of a lunatic node whose lease runs; UINT64_MAX if there is none. */

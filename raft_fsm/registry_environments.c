@@ -9,13 +9,13 @@
 #include "base/list.h"
 #include "registry_internal.h"
 
-/* Records of dead nodes that are subtracted: this takes half a millisecond. */
+/* Records of dead nodes are subtracted only up to this number, which takes half a millisecond. */
 enum { GONE_MAX = 10000 };
 
 /* --- Counting ------------------------------------------------------------------- */
 
-/* Changes of one environment are collected, because a change of its share takes as long as looking
- * a name up. Most clusters have one environment, and a snapshot has them one after the other. */
+/* Consecutive changes of one environment are added up first, because updating its share costs as
+ * much as a lookup. Most clusters have one environment, and snapshots are sorted by environment. */
 void registry_environments_count(struct registry *r, uint64_t env_id, int change)
 {
     if (env_id != r->counted_env && r->counted_change != 0) {
@@ -33,14 +33,20 @@ static uint64_t records_of(const struct registry *r, uint64_t env_id)
 {
     uint64_t count = shares_of(&r->environments, env_id).count;
 
-    return env_id == r->counted_env ? count + (uint64_t)r->counted_change : count;
+    if (env_id == r->counted_env) {
+        return count + (uint64_t)r->counted_change;
+    }
+    return count;
 }
 
 uint64_t registry_environments_names(const struct registry *r, uint64_t env_id)
 {
     uint64_t count = records_of(r, env_id);
 
-    return count > r->nodes.gone_count ? count - r->nodes.gone_count : 0;
+    if (count <= r->nodes.gone_count) {
+        return 0;
+    }
+    return count - r->nodes.gone_count;
 }
 
 /* --- Listing -------------------------------------------------------------------- */
@@ -72,7 +78,10 @@ static int compare_ids(const void *a, const void *b)
     const struct registry_environment *x = a;
     const struct registry_environment *y = b;
 
-    return (x->env_id > y->env_id) - (x->env_id < y->env_id);
+    if (x->env_id == y->env_id) {
+        return 0;
+    }
+    return x->env_id < y->env_id ? -1 : 1;
 }
 
 static void subtract(struct registry_environments *page, const struct node *node)
@@ -114,7 +123,11 @@ void registry_environments_list(const struct registry *r, uint64_t from, unsigne
     ret->more = find_from(r, &ret->next);
     while (ret->more && ret->count < limit) {
         ret->at[ret->count++] = (struct registry_environment){ret->next, records_of(r, ret->next)};
-        ret->more = ret->next++ < UINT64_MAX && find_from(r, &ret->next);
+        ret->more = ret->next < UINT64_MAX;
+        ret->next++;
+        if (ret->more) {
+            ret->more = find_from(r, &ret->next);
+        }
     }
     if (r->nodes.gone_count <= GONE_MAX) {
         leave_out_gone(r, ret);

@@ -22,8 +22,8 @@
 #include "table/registry_tree.h"
 #include "vault.h"
 
-/* Objects of freed views that each command sweeps. One command on one name retires fewer (a path,
- * two neighbours and a record). Takes a few microseconds. */
+/* Each command frees up to this many objects that views no longer need, in a few microseconds. A
+ * command on one name retires fewer: a path of the tree, two neighbours and a record. */
 enum { REGISTRY_SWEEP_OBJECTS = 16 };
 
 /* Records of dead nodes that each command frees: more than it can add. */
@@ -61,8 +61,8 @@ struct registry {
     uint64_t count;
     struct shares environments; /* records of each, for registry_environments.c */
     uint64_t counted_env;       /* the environment whose last changes are not in its share yet */
-    int64_t counted_change;     /* the sum of these */
-    uint64_t entries_digest;    /* the sum of the entries' mixes, modulo 2^64 */
+    int64_t counted_change;     /* the sum of those pending changes */
+    uint64_t entries_digest;    /* the sum of the entries' hashes, modulo 2^64 */
     uint64_t loaded_max;        /* the highest revision of anything loaded */
     struct registry_loading loading[REGISTRY_LOADING_MAX]; /* a ring; not in the hash table yet */
     unsigned loading_at;                                   /* the oldest */
@@ -107,7 +107,7 @@ static inline struct entry registry_entry_of(const struct record *r)
 /* To be called before each command: frees some old objects and advances the log time. */
 void registry_begin(struct registry *r, uint64_t now_ms);
 
-/* Whether the key of a command was used before; *v is then the verdict on the command. */
+/* Whether the key of a command was used before; *v is then the result of the command. */
 bool registry_key_decides(const struct registry *r, const struct keys_use *use, struct verdict *v);
 
 struct record *registry_make_record(struct registry *r, const struct record_key *k,
@@ -127,14 +127,19 @@ void registry_change_init(const struct registry *r, const struct command *c,
 enum err registry_judge(const struct registry *r, const struct command *c,
                         const struct owner *held);
 
-/* Whether carrying it out changes the table, once it was judged. */
+/* Like registry_judge(), but the registry counts as full once its entries take bytes_max. */
+enum err registry_judge_with_limit(const struct registry *r, const struct command *c,
+                                   const struct owner *held, uint64_t bytes_max);
+
+/* Whether a command that registry_judge() has accepted changes the table. */
 bool registry_changes(const struct command *c, const struct owner *held);
 
 /* Carries out the change; `revision` is that after the whole command. */
 void registry_carry_out(struct registry *r, const struct registry_change *change,
                         uint64_t revision);
 
-/* The same for the locks themselves: no lock is lost by it. */
+/* Like registry_carry_out(), but does not mark a lock on the name as lost. Locks use it for their
+ * own entries. */
 void registry_change_entry(struct registry *r, const struct registry_change *change,
                            uint64_t revision);
 
@@ -144,7 +149,9 @@ void registry_free_gone(struct registry *r, struct record *record, uint64_t revi
 
 /* Applies a COMMAND_BATCH; sets all of the verdict except its revision. */
 void registry_apply_batch(struct registry *r, const struct command *c, struct verdict *v);
-/* The same verdict, except `changed`, without applying it. */
-void registry_judge_batch(struct registry *r, const struct command *c, struct verdict *v);
+/* Computes the result of a batch, except `changed`, without applying it. bytes_max: as for
+ * registry_judge_with_limit(). */
+void registry_judge_batch(struct registry *r, const struct command *c, uint64_t bytes_max,
+                          struct verdict *v);
 
 #endif

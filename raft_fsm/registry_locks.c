@@ -1,6 +1,6 @@
 /*
- * The queue of a name: who blocks it, who is granted it, and what happens to the holder when
- * another command changes the entry.
+ * The queue of a name: which tickets block it, which one gets it, and what happens to the holder
+ * when another command changes the entry.
  */
 #include "registry_locks_internal.h"
 
@@ -14,7 +14,8 @@
 
 enum { NS_PER_MS = 1000000 };
 
-/* Leaders of release 0.3.0 have this attribute. Their lease ends when their work has stopped. */
+/* A "legacy leader" is a client of release 0.3.0 that has won an election. Its node has this
+ * attribute, and its lease ends when its work has stopped. */
 static const char lead_attribute[] = "callsign.lead";
 
 /* --- Queues ---------------------------------------------------------------------- */
@@ -155,17 +156,17 @@ void registry_locks_drop(struct registry *r, struct lock *l)
 
 /* --- Entries that are taken away ------------------------------------------------------- */
 
-static bool is_released_leader(const struct registry *r, uint64_t node_id)
+static bool is_legacy_leader(const struct registry *r, uint64_t node_id)
 {
-    const struct node *node = nodes_find(&r->nodes, node_id);
+    const struct node_lease *lease = nodes_find_lease(&r->nodes, node_id);
     struct command_attribute a;
     struct nodes_terms terms;
     size_t at = 0;
 
-    if (node == NULL || node->lease == NULL) {
+    if (lease == NULL) {
         return false;
     }
-    terms = nodes_terms_of(node->lease);
+    terms = nodes_terms_of(lease);
     while (command_node_next_attribute(terms.attributes, terms.attributes_len, &at, &a)) {
         if (a.key_len == strlen(lead_attribute) && memcmp(a.key, lead_attribute, a.key_len) == 0) {
             return true;
@@ -174,8 +175,8 @@ static bool is_released_leader(const struct registry *r, uint64_t node_id)
     return false;
 }
 
-/* Gives the ticket a session of its own, which lingers. It also covers the time of an earlier
- * timer on the name, so that a name has only one however often it is replaced. */
+/* Moves the ticket to a new lingering session, which blocks the name for ttl_ms. This timer
+ * replaces `earlier` and lasts at least as long, so a name never has more than one. */
 static void start_timer(struct registry *r, struct lock *plain, struct lock *earlier)
 {
     struct lock_session_terms session = {.node_id = plain->record.node_id,
@@ -196,7 +197,8 @@ static void start_timer(struct registry *r, struct lock *plain, struct lock *ear
     remove_ticket(r, plain);
 }
 
-/* The holder of a plain entry sends no release. If it is a leader, its time ends within one ttl. */
+/* Handles the loss of a plain entry, whose holder never sends a release. If the holder leads an
+ * election, it stops working within one ttl_ms. */
 static void take_from_plain(struct registry *r, const struct record_key *name,
                             const struct lock_queue *q)
 {
@@ -205,7 +207,7 @@ static void take_from_plain(struct registry *r, const struct record_key *name,
 
     if (l->session->terms.ttl_ms == 0) {
         remove_ticket(r, l);
-    } else if (has_room && is_released_leader(r, l->record.node_id)) {
+    } else if (has_room && is_legacy_leader(r, l->record.node_id)) {
         l = registry_locks_set_stage(r, l, LOCK_PLAIN_LOST);
         l->lost_ms = r->log_time_ms;
     } else {
@@ -260,8 +262,8 @@ void registry_locks_grant(struct registry *r, struct lock *l)
     r->locking.stats.granted++;
 }
 
-/* A plain entry has a ticket while others wait for it. That of a released leader keeps it, because
- * a candidate that has seen this leader may come again. */
+/* Keeps a ticket for a plain entry while other tickets wait for the name. The entry of a legacy
+ * leader keeps its ticket after that, because a candidate that has seen this leader may return. */
 static void follow_entry(struct registry *r, const struct record_key *name,
                          const struct owner *owner, const struct lock_queue *q)
 {
@@ -277,7 +279,7 @@ static void follow_entry(struct registry *r, const struct record_key *name,
             locks_add(r->locks, s, &terms, r->revision);
         }
     } else if (q->holder->stage == LOCK_PLAIN && !q->has_waiters &&
-               !is_released_leader(r, owner->node_id)) {
+               !is_legacy_leader(r, owner->node_id)) {
         remove_ticket(r, q->holder);
     }
 }
@@ -301,7 +303,7 @@ static struct lock *choose_owner(struct registry *r, const struct entry *e,
 struct waiter_search {
     struct lock *found;
     unsigned away_count;
-    struct lock *away[LOCKS_QUEUE_MAX]; /* in front of it */
+    struct lock *away[LOCKS_QUEUE_MAX]; /* waiters before `found` that have disconnected */
 };
 
 static bool on_waiter(void *data, struct lock *l)
@@ -339,7 +341,8 @@ static struct lock *choose_next(struct registry *r, const struct record_key *nam
     struct lock_queue q = registry_locks_queue(r, name);
     struct lock *own;
 
-    /* A released leader has no tickets. This node may never end, because it waits for the name. */
+    /* A legacy leader never requests locks. A node that does may keep its lease forever while it
+     * waits for the name, so a timer has to end its lost plain ticket. */
     while (q.stray != NULL) {
         start_timer(r, q.stray, q.timer);
         q = registry_locks_queue(r, name);
@@ -348,7 +351,10 @@ static struct lock *choose_next(struct registry *r, const struct record_key *nam
         return NULL;
     }
     if (!registry_find(r, e.env_id, e.name, e.name_len, &e.owner)) {
-        return q.formers == 0 && q.has_waiters ? choose_waiter(r, name) : NULL;
+        if (q.formers > 0 || !q.has_waiters) {
+            return NULL;
+        }
+        return choose_waiter(r, name);
     }
     own = choose_owner(r, &e, &q);
     if (own == NULL) {
@@ -393,7 +399,9 @@ void registry_locks_grant_touched(struct registry *r)
         }
     }
     buf_reset(due);
-    r->revision += has_granted;
+    if (has_granted) {
+        r->revision++;
+    }
 }
 
 void registry_locks_settle(struct registry *r)

@@ -1,5 +1,5 @@
 /*
- * registry_locks.h - the locks of a registry: who is granted a name, and when (docs/locks.md).
+ * registry_locks.h - the locks of a registry: which ticket gets a name, and when (docs/locks.md).
  *
  * A command first changes tickets and entries, and notes the names that it has touched. At its end,
  * each of these names is granted if it can be. All these grants have one further revision.
@@ -12,7 +12,7 @@
  *   3. A ticket of a live session is in LOCK_HOLDS or LOCK_PLAIN exactly if the entry of its name
  *      has its node, process and token.
  *   4. A name with a waiter has no claim.
- *   5. A session ends at once only if its node was deleted, or if its lease has expired and was
+ *   5. A session ends immediately only if its node was deleted, or if its lease has expired and was
  *      never longer. In all other cases a holder may have time left, so the session lingers.
  *
  * Threads: as registry.h.
@@ -67,11 +67,11 @@ static inline bool lock_proof_any(const struct lock_proof *p)
 
 struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_id);
 
-/* What requests that wait need to know of a node. All zero if it has no tickets. */
+/* The state of a node's tickets that long polls depend on. All zero if the node has no tickets. */
 struct lock_standing {
     uint64_t news;    /* the version of the last grant to a waiter, or of the last loss */
-    bool has_waiters; /* that could be passed over */
-    bool is_away;     /* it is marked so, or a ticket is still passed over */
+    bool has_waiters; /* the node has waiting tickets that were not passed over */
+    bool is_away;     /* its client has disconnected, or a ticket is still passed over */
 };
 
 struct lock_standing registry_locks_standing(const struct registry *r, uint64_t node_id);
@@ -110,13 +110,14 @@ struct lock_stats {
 void registry_locks_get_stats(const struct registry *r, struct lock_stats *ret_stats);
 uint64_t registry_locks_sweeps(const struct registry *r);
 
-/* Counts the changes of registry_locks_standing() that a request may wait for, and the ends of
- * sessions. It rises by more than REGISTRY_LOCKS_NEWS_MAX when the registry is replaced. */
+/* Returns a counter that rises when a session ends, or when registry_locks_standing() changes in a
+ * way that a request may wait for. It rises by more than REGISTRY_LOCKS_NEWS_MAX when the registry
+ * is replaced. */
 uint64_t registry_locks_news(const struct registry *r);
 /* The node of change `number`, from 0. It must be one of the last REGISTRY_LOCKS_NEWS_MAX. */
 uint64_t registry_locks_news_node(const struct registry *r, uint64_t number);
 
-/* Grants what a restore has made free. To be called when the new registry has its history. */
+/* Grants the names that a restore has freed. To be called when the new registry has its history. */
 void registry_locks_settle(struct registry *r);
 
 #endif

@@ -4,7 +4,7 @@
  *   1. The operations are carried out in order. An acquire only adds a ticket. Entries that are
  *      released or passed on change at one revision.
  *   2. The touched names are granted, at the next one.
- *   3. Each acquire gets the state of its ticket. That of a try is removed if it still waits.
+ *   3. Each acquire gets the state of its ticket. A try that would have to wait loses its ticket.
  *
  * The result of an acquire:
  *
@@ -12,7 +12,7 @@
  *   NOT_OWNER  lost; the owner has the token
  *   others     refused; NAME_TAKEN has the present owner
  *
- * That of a release is OK or PROCESS_NOT_FOUND.
+ * The result of a release is OK or PROCESS_NOT_FOUND.
  */
 #include "registry_locks_internal.h"
 
@@ -21,7 +21,7 @@
 #include "registry_internal.h"
 #include "registry_nodes.h"
 
-/* One command. */
+/* The state while one COMMAND_LOCKS is applied. */
 struct locking {
     struct registry *registry;
     const struct command *command;
@@ -52,8 +52,9 @@ struct release_search {
     struct lock *found;
 };
 
-/* Another run of the node may have the same process ids, and cannot know whether the work of this
- * one has stopped. So a ticket that has outlasted its incarnation has to be named by that. */
+/* A restarted node may use the same process ids, and cannot know whether the work of its previous
+ * incarnation has stopped. So a request must name that incarnation to release one of its
+ * tickets. */
 static bool is_of_incarnation(const struct lock *l, uint64_t incarnation)
 {
     if (incarnation == 0 && lock_is_live(l)) {
@@ -120,19 +121,19 @@ static enum err release(struct locking *k, const struct command *op)
 static enum err judge_node(const struct locking *k, uint64_t node_id)
 {
     const enum err err = registry_nodes_judge(k->registry, node_id, k->incarnation);
-    const struct node *node = nodes_find(&k->registry->nodes, node_id);
+    const struct node_lease *lease = nodes_find_lease(&k->registry->nodes, node_id);
 
     if (err != ERR_OK) {
         return err;
     }
-    if (node == NULL || node->lease == NULL) {
+    if (lease == NULL) {
         return ERR_NODE_NOT_FOUND;
     }
-    return node->lease->up ? ERR_OK : ERR_NODE_DOWN;
+    return lease->up ? ERR_OK : ERR_NODE_DOWN;
 }
 
-/* For a name that is not registered. */
-static enum err judge_room(const struct locking *k, const struct record_key *name)
+/* Checks claims and quotas for a name that is not registered. */
+static enum err judge_free_name(const struct locking *k, const struct record_key *name)
 {
     const struct registry *r = k->registry;
     const struct command_limits *limits = &k->command->limits;
@@ -168,7 +169,10 @@ static enum err judge_ticket(const struct locking *k, const struct command *op,
         (s != NULL && s->count >= LOCKS_NODE_MAX)) {
         return ERR_TOO_MANY_LOCKS;
     }
-    return is_taken ? ERR_OK : judge_room(k, &name);
+    if (is_taken) {
+        return ERR_OK;
+    }
+    return judge_free_name(k, &name);
 }
 
 static struct lock *add_ticket(struct registry *r, const struct command *op)
@@ -179,7 +183,8 @@ static struct lock *add_ticket(struct registry *r, const struct command *op)
     return locks_add(r->locks, registry_locks_open_session(r, op->node_id), &terms, r->revision);
 }
 
-/* A token of this command does not count: the next grant would get the same one. */
+/* Whether `op` replaces `holder`. A token that this command has granted cannot be replaced, because
+ * the next grant would get the same token. */
 static bool replaces(const struct registry *r, const struct command *op, const struct lock *holder)
 {
     if ((op->flags & COMMAND_IF_REVISION) == 0 || holder == NULL || holder->stage != LOCK_HOLDS) {
@@ -307,7 +312,9 @@ static void apply_items(struct registry *r, const struct command *c, struct verd
     v->results = verdict_results_new(c->ops.count);
     r->locking.answered = r->locks->version;
     carry_out(&k, v->results);
-    r->revision += k.changes;
+    if (k.changes) {
+        r->revision++;
+    }
     if (k.releases && r->history != NULL) {
         history_forget_cause(r->history);
     }

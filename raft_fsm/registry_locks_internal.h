@@ -18,13 +18,13 @@ struct command;
 struct node_lease;
 struct verdict;
 
-/* Of a list of names: more than all tickets can have. */
+/* Limit on the bytes in a list of names. The names of all tickets together are shorter. */
 enum { REGISTRY_LOCKS_NAMES_BYTES_MAX = 1 << 30 };
 
-/* What the locks need beside their table. It is not part of the state. */
+/* Working data of the locks, which is not part of the replicated state. */
 struct registry_locking {
     struct buf due;    /* names that the present command has touched */
-    uint64_t answered; /* tickets with higher numbers are in its verdict, so they are no news */
+    uint64_t answered; /* the command's result reports tickets above this number */
     uint64_t news_count;
     uint64_t news_nodes[REGISTRY_LOCKS_NEWS_MAX]; /* a ring */
     struct lock_stats stats;
@@ -35,7 +35,7 @@ struct registry_locking {
 /* Applies a command of command_locks(). */
 void registry_locks_apply(struct registry *r, const struct command *c, struct verdict *v);
 
-/* Another command is about to put or remove that name. */
+/* Call this before a command other than COMMAND_LOCKS puts or removes the name. */
 void registry_locks_note_change(struct registry *r, const struct record_key *name);
 
 /* Whether the name waits for a former holder. */
@@ -49,7 +49,7 @@ enum lock_end {
     LOCK_END_EARLY,
 };
 
-/* The present lease of the node, if it has one, is about to end, with the node's names. */
+/* Call this before the node's names are removed and its lease, if any, ends. */
 void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end end);
 
 /* The node has got a lease. ttl_before_ms: of the lease that it continues; 0: there was none. */
@@ -64,14 +64,15 @@ bool registry_locks_are_loadable(const struct registry *r);
 
 /* --- Queues (registry_locks.c) ---------------------------------------------------- */
 
-/* The tickets on a name. Only `count` includes those that no longer count. */
+/* A summary of the tickets on a name. Tickets that only wait for their removal are included in
+ * `count` alone. */
 struct lock_queue {
     unsigned count;
-    unsigned formers;    /* those that block and do not have the entry */
+    unsigned formers;    /* former holders: tickets that block but do not own the entry */
     bool has_waiters;    /* also if they are passed over */
     struct lock *holder; /* the one that has the entry, in LOCK_HOLDS or LOCK_PLAIN */
     struct lock *timer;  /* the last in LOCK_PLAIN_LOST whose session lingers */
-    struct lock *stray;  /* one in LOCK_PLAIN_LOST whose node lives on for its own tickets */
+    struct lock *stray;  /* a ticket in LOCK_PLAIN_LOST whose live session also has real locks */
 };
 
 struct lock_queue registry_locks_queue(const struct registry *r, const struct record_key *name);
@@ -122,7 +123,7 @@ struct lock_session *registry_locks_open_session(struct registry *r, uint64_t no
 /* Frees the session if it is no longer needed. */
 void registry_locks_tidy_session(struct registry *r, struct lock_session *s);
 
-/* Tells the client of the ticket's session of its last change. */
+/* Records the last change of the ticket as news for the client of its session. */
 void registry_locks_tell(struct registry *r, const struct lock *l);
 
 /* Marks the node's client as connected, and takes some passed tickets back into their queues. */

@@ -15,7 +15,7 @@ struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_i
     }
     return (struct lock_proof){
         .held = s->counts[LOCK_HOLDS],
-        .waiting = s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED],
+        .waiting = locks_count_waiters(s),
         .lost = s->counts[LOCK_LOST],
         .tokens = s->tokens,
     };
@@ -50,7 +50,10 @@ static enum lock_state state_of(const struct lock *l)
         [LOCK_PLAIN] = LOCK_STATE_REGISTERED, [LOCK_PLAIN_LOST] = LOCK_STATE_LOST,
     };
 
-    return lock_is_live(l) ? states[l->stage] : LOCK_STATE_EXPIRING;
+    if (!lock_is_live(l)) {
+        return LOCK_STATE_EXPIRING;
+    }
+    return states[l->stage];
 }
 
 static struct lock_info info_of(const struct lock *l)
@@ -92,7 +95,7 @@ void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64
     if (s == NULL) {
         return;
     }
-    /* From the end, because a client that follows its tickets asks for the last few. */
+    /* Searches from the end, because a client usually asks only for the last few changes. */
     at = s->tickets.prev;
     while (at != &s->tickets && lock_at(at)->version > after) {
         at = at->prev;
@@ -108,7 +111,7 @@ void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64
 
 struct queue_walk {
     bool wants_waiters;
-    bool goes_on;
+    bool continues;
     registry_locks_visit_cb visit;
     void *data;
 };
@@ -116,24 +119,29 @@ struct queue_walk {
 static bool on_queued(void *data, struct lock *l)
 {
     struct queue_walk *w = data;
-    const bool waits = lock_is_waiter(l) && lock_is_live(l);
+    bool is_wanted;
 
-    if (w->wants_waiters ? waits : lock_blocks(l)) {
+    if (w->wants_waiters) {
+        is_wanted = lock_is_waiter(l) && lock_is_live(l);
+    } else {
+        is_wanted = lock_blocks(l);
+    }
+    if (is_wanted) {
         const struct lock_info info = info_of(l);
 
-        w->goes_on = w->visit(w->data, &info);
+        w->continues = w->visit(w->data, &info);
     }
-    return w->goes_on;
+    return w->continues;
 }
 
 void registry_locks_walk_name(const struct registry *r, const struct entry *name,
                               registry_locks_visit_cb visit, void *data)
 {
     const struct record_key key = {name->env_id, name->name, name->name_len};
-    struct queue_walk w = {.goes_on = true, .visit = visit, .data = data};
+    struct queue_walk w = {.continues = true, .visit = visit, .data = data};
 
     locks_walk_name(r->locks->tree.root, &key, on_queued, &w);
-    if (w.goes_on) {
+    if (w.continues) {
         w.wants_waiters = true;
         locks_walk_name(r->locks->tree.root, &key, on_queued, &w);
     }
@@ -163,7 +171,7 @@ void registry_locks_get_stats(const struct registry *r, struct lock_stats *ret_s
         const struct lock_session *s = LIST_ENTRY((uintptr_t)at, struct lock_session, link);
 
         stats.held -= s->counts[LOCK_HOLDS];
-        stats.waiting -= s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED];
+        stats.waiting -= locks_count_waiters(s);
         if (s->terms.state == LOCK_SESSION_LINGERS) {
             stats.blocking += s->counts[LOCK_HOLDS] + s->counts[LOCK_PLAIN];
         } else {

@@ -3,25 +3,16 @@
  */
 #include "registry_locks_internal.h"
 
+#include <sys/param.h>
+
 #include "command.h"
 #include "feature.h"
 #include "registry_internal.h"
 #include "ticket_key.h"
 
-/* NULL: no lease of the node runs. */
-static const struct node_lease *find_lease(const struct registry *r, uint64_t node_id)
-{
-    const struct node *node = nodes_find(&r->nodes, node_id);
-
-    if (node == NULL || node->lease == NULL || !node->lease->up) {
-        return NULL;
-    }
-    return node->lease;
-}
-
 static uint32_t find_ttl_ms(const struct registry *r, uint64_t node_id)
 {
-    const struct node_lease *lease = find_lease(r, node_id);
+    const struct node_lease *lease = nodes_find_running_lease(&r->nodes, node_id);
 
     return lease != NULL ? lease->ttl_ms : 0;
 }
@@ -43,7 +34,7 @@ struct lock_session *registry_locks_open_session(struct registry *r, uint64_t no
     if (s != NULL) {
         return s;
     }
-    lease = find_lease(r, node_id);
+    lease = nodes_find_running_lease(&r->nodes, node_id);
     if (lease != NULL) {
         terms.incarnation = lease->incarnation;
         terms.ttl_ms = lease->ttl_ms;
@@ -51,8 +42,8 @@ struct lock_session *registry_locks_open_session(struct registry *r, uint64_t no
     return locks_add_session(r->locks, &terms);
 }
 
-/* A session without tickets remembers that its lease was longer: the client may still count with
- * that time when it takes a lock. */
+/* An empty live session is kept if its lease once had a longer ttl_ms, because the client may still
+ * rely on that time when it takes a lock. */
 void registry_locks_tidy_session(struct registry *r, struct lock_session *s)
 {
     if (s->count > 0) {
@@ -104,7 +95,7 @@ static void sweep(struct registry *r, struct lock_session *s)
 
 static bool has_blockers(const struct lock_session *s)
 {
-    return s->count > s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED];
+    return s->count > locks_count_waiters(s);
 }
 
 /* may_work: a holder may have time left. */
@@ -144,7 +135,7 @@ void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end
 void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,
                                uint32_t ttl_before_ms)
 {
-    const uint32_t longest_ms = lease->ttl_ms > ttl_before_ms ? lease->ttl_ms : ttl_before_ms;
+    const uint32_t longest_ms = MAX(lease->ttl_ms, ttl_before_ms);
     struct lock_session *s;
 
     if (!registry_has(r, FEATURE_LOCKS)) {
@@ -227,7 +218,7 @@ static void close_unleased(struct registry *r)
     /* Backwards, because a session that is closed may be removed. */
     for (unsigned i = r->locks->sessions_count; i > 0; i--) {
         struct lock_session *s = r->locks->sessions[i - 1];
-        const struct node_lease *lease = find_lease(r, s->terms.node_id);
+        const struct node_lease *lease = nodes_find_running_lease(&r->nodes, s->terms.node_id);
 
         if (s->terms.state != LOCK_SESSION_LIVE) {
             continue;
@@ -298,11 +289,11 @@ bool registry_locks_are_loadable(const struct registry *r)
 {
     for (unsigned i = 0; i < r->locks->sessions_count; i++) {
         const struct lock_session *s = r->locks->sessions[i];
-        const uint32_t waiters = s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED];
+        const uint32_t waiters = locks_count_waiters(s);
 
         /* A grant must not register a name for a node that is down. */
         if (s->terms.state == LOCK_SESSION_LIVE && waiters > 0 &&
-            find_lease(r, s->terms.node_id) == NULL) {
+            nodes_find_running_lease(&r->nodes, s->terms.node_id) == NULL) {
             return false;
         }
     }

@@ -14,15 +14,36 @@ static bool has_lease(const struct node *node)
     return node != NULL && node->lease != NULL;
 }
 
+/* Returns 0 if the node is NULL or has no lease. */
+static uint64_t incarnation_of(const struct node *node)
+{
+    return has_lease(node) ? node->lease->incarnation : 0;
+}
+
+/* Whether the node has a running lease, or holds names without any lease. */
+static bool is_active(const struct node *node)
+{
+    if (has_lease(node)) {
+        return node->lease->up;
+    }
+    return node != NULL && node->count > 0;
+}
+
 enum err registry_nodes_judge(const struct registry *r, uint64_t node_id, uint64_t incarnation)
 {
-    const struct node *node = incarnation != 0 ? nodes_find(&r->nodes, node_id) : NULL;
-    const uint64_t present = has_lease(node) ? node->lease->incarnation : 0;
+    uint64_t present;
 
+    if (incarnation == 0) {
+        return ERR_OK;
+    }
+    present = incarnation_of(nodes_find(&r->nodes, node_id));
     if (incarnation > present) {
         return ERR_NODE_DOWN;
     }
-    return incarnation == 0 || incarnation == present ? ERR_OK : ERR_INCARNATION_ENDED;
+    if (incarnation < present) {
+        return ERR_INCARNATION_ENDED;
+    }
+    return ERR_OK;
 }
 
 /* Removes all names of the node, at `revision`. */
@@ -54,9 +75,8 @@ static void end_lease(struct registry *r, struct node *node, enum lock_end end, 
     claims_end_node(&r->claims, node->id, terms.revision);
 }
 
-/* Removes the names and claims of the node. The node is up afterwards and could confirm a claim
- * that is left, so all of them end, even if they are more than those of a dead node
- * (claims_end_node()). */
+/* Removes the names and all claims of the node. The limit of claims_end_node() does not apply here,
+ * because the node is up afterwards and could confirm a remaining claim. */
 static void end_incarnation(struct registry *r, struct node *node, uint64_t node_id,
                             struct verdict *v)
 {
@@ -73,7 +93,7 @@ static bool differ(const void *a, size_t a_len, const void *b, size_t b_len)
     return a_len != b_len || (a_len > 0 && memcmp(a, b, a_len) != 0);
 }
 
-static bool changes_texts(const struct node *node, const struct nodes_terms *t)
+static bool changes_metadata(const struct node *node, const struct nodes_terms *t)
 {
     const struct nodes_terms before = nodes_terms_of(node->lease);
 
@@ -83,7 +103,7 @@ static bool changes_texts(const struct node *node, const struct nodes_terms *t)
 
 /* Tells watches that a node that is up has got another address or other attributes. The history is
  * not replicated, so this needs no feature level. */
-static void report_texts(struct registry *r, const struct nodes_terms *t)
+static void report_metadata(struct registry *r, const struct nodes_terms *t)
 {
     if (r->history != NULL) {
         history_node_changed(r->history, t->node_id, t->address, t->address_len, t->revision);
@@ -91,9 +111,9 @@ static void report_texts(struct registry *r, const struct nodes_terms *t)
     }
 }
 
-/* Tells watches that a node has taken a lease. Before FEATURE_INCARNATIONS, replicas of older
- * releases have no such event. Then it is only for watches that follow addresses, because the names
- * that the node already holds get theirs from it. */
+/* Tells watches that a node has taken a lease. Older releases have no such event, so below
+ * FEATURE_INCARNATIONS only watches that follow addresses get it. They need it for the address of
+ * the names that the node already holds. */
 static void report_up(struct registry *r, const struct nodes_terms *t)
 {
     const struct node *node = nodes_find(&r->nodes, t->node_id);
@@ -113,14 +133,14 @@ static void report_up(struct registry *r, const struct nodes_terms *t)
 static void node_up(struct registry *r, const struct command *c, struct verdict *v)
 {
     const struct runtime *runtime = runtimes_find(&r->control.runtimes, c->node_id);
-    const bool names_one = (c->flags & COMMAND_INCARNATION) != 0;
-    const bool begins = names_one && c->incarnation == 0;
+    const bool has_incarnation = (c->flags & COMMAND_INCARNATION) != 0;
+    const bool begins = has_incarnation && c->incarnation == 0;
     struct node *node = nodes_find(&r->nodes, c->node_id);
     const bool was_up = has_lease(node) && node->lease->up;
     struct nodes_terms terms = {
         .node_id = c->node_id,
         .revision = r->revision + 1,
-        .incarnation = has_lease(node) ? node->lease->incarnation : 0,
+        .incarnation = incarnation_of(node),
         .ttl_ms = c->node.ttl_ms,
         .up = true,
         .address = c->node.address,
@@ -128,14 +148,14 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         .attributes = c->node.attributes,
         .attributes_len = c->node.attributes_len,
     };
-    const bool has_new_texts = was_up && changes_texts(node, &terms);
+    const bool has_new_metadata = was_up && changes_metadata(node, &terms);
     const uint32_t ttl_before_ms = was_up && !begins ? node->lease->ttl_ms : 0;
 
     if (runtime != NULL && runtime->state == RUNTIME_REMOVED) {
         v->err = ERR_NODE_NOT_FOUND; /* it was sent before the node was removed */
         return;
     }
-    if (names_one && !begins && !was_up) {
+    if (has_incarnation && !begins && !was_up) {
         v->err = ERR_NODE_DOWN; /* the incarnation ended with the lease */
         return;
     }
@@ -147,7 +167,7 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         runtimes_raise(&r->control.runtimes, c->node_id, RUNTIME_STARTED);
         r->control_version++;
     }
-    /* A lease that ended also ended the incarnation, so the next lease is another one. */
+    /* An incarnation ends with its lease, so the next lease begins a new incarnation. */
     if (begins || (!was_up && terms.incarnation != 0)) {
         terms.incarnation = terms.revision;
         end_incarnation(r, node, c->node_id, v);
@@ -157,8 +177,8 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
     registry_locks_note_lease(r, nodes_find(&r->nodes, c->node_id)->lease, ttl_before_ms);
     if (v->created) {
         report_up(r, &terms);
-    } else if (has_new_texts) {
-        report_texts(r, &terms);
+    } else if (has_new_metadata) {
+        report_metadata(r, &terms);
     }
     v->changed = true;
 }
@@ -168,27 +188,34 @@ static enum err judge_down(const struct registry *r, const struct command *c,
                            const struct node *node, bool removes)
 {
     if ((c->flags & COMMAND_IF_REVISION) != 0) {
-        return has_lease(node) && node->lease->up && node->lease->revision == c->if_revision
-                   ? ERR_OK
-                   : ERR_PRECONDITION_FAILED;
+        if (has_lease(node) && node->lease->up && node->lease->revision == c->if_revision) {
+            return ERR_OK;
+        }
+        return ERR_PRECONDITION_FAILED;
     }
     if (!has_lease(node) && (node == NULL || node->count == 0)) {
         return removes ? ERR_OK : ERR_NODE_NOT_FOUND;
     }
-    return has_lease(node) || nodes_has_room(&r->nodes) ? ERR_OK : ERR_TOO_MANY_NODES;
+    if (!has_lease(node) && !nodes_has_room(&r->nodes)) {
+        return ERR_TOO_MANY_NODES;
+    }
+    return ERR_OK;
 }
 
-/* Only the leader names the revision of a lease. */
+/* Returns why the lease ends. Only the leader sets IF_REVISION, when a lease expires. */
 static enum lock_end end_of(const struct command *c)
 {
     if ((c->flags & COMMAND_EARLY) != 0) {
         return LOCK_END_EARLY;
     }
-    return (c->flags & COMMAND_IF_REVISION) != 0 ? LOCK_END_EXPIRED : LOCK_END_DELETED;
+    if ((c->flags & COMMAND_IF_REVISION) != 0) {
+        return LOCK_END_EXPIRED;
+    }
+    return LOCK_END_DELETED;
 }
 
-/* A client that ends a lunatic node removes it for good. The leader, which ends expired leases,
- * names the revision; then the node can get its lease back. */
+/* When a client declares a lunatic node down, the node is removed permanently. When the leader ends
+ * an expired lease, the command has IF_REVISION, and the node can take a lease again. */
 static void node_down(struct registry *r, const struct command *c, struct verdict *v)
 {
     struct runtimes *runtimes = &r->control.runtimes;
@@ -200,11 +227,13 @@ static void node_down(struct registry *r, const struct command *c, struct verdic
     if (v->err != ERR_OK) {
         return;
     }
-    r->control_version += is_runtime;
+    if (is_runtime) {
+        r->control_version++;
+    }
     if (removes) {
         runtimes_raise(runtimes, c->node_id, RUNTIME_REMOVED);
     }
-    if (has_lease(node) ? node->lease->up : node != NULL && node->count > 0) {
+    if (is_active(node)) {
         end_lease(r, node, end_of(c), v);
     }
 }
@@ -221,10 +250,12 @@ void registry_nodes_apply(struct registry *r, const struct command *c, struct ve
         CHECK(c->op == COMMAND_NODE_DOWN);
         node_down(r, c, v);
     }
-    r->revision += v->changed;
+    if (v->changed) {
+        r->revision++;
+    }
 }
 
-/* --- Looking ----------------------------------------------------------------- */
+/* --- Lookups ----------------------------------------------------------------- */
 
 static struct node_info info_of(const struct node_lease *l, uint64_t names)
 {
@@ -341,7 +372,6 @@ uint64_t registry_nodes_gone(const struct registry *r)
 
 unsigned registry_nodes_reclaim(struct registry *r, unsigned records_max)
 {
-    struct record *record;
     unsigned n = 0;
 
     if (r->nodes.gone_count == 0) {
@@ -351,7 +381,12 @@ unsigned registry_nodes_reclaim(struct registry *r, unsigned records_max)
     if (registry_heap_shared(&r->heap, r->revision)) {
         return 0;
     }
-    for (; n < records_max && (record = nodes_first_gone(&r->nodes)) != NULL; n++) {
+    for (; n < records_max; n++) {
+        struct record *record = nodes_first_gone(&r->nodes);
+
+        if (record == NULL) {
+            break;
+        }
         registry_free_gone(r, record, r->revision);
     }
     return n;
@@ -439,7 +474,7 @@ enum err registry_nodes_load(struct registry *r, const struct node_info *i)
  */
 static bool has_ended(const struct node_lease *before, const struct node *restored)
 {
-    const uint64_t incarnation = has_lease(restored) ? restored->lease->incarnation : 0;
+    const uint64_t incarnation = incarnation_of(restored);
 
     return before->incarnation != 0 && (!before->up || before->incarnation != incarnation);
 }

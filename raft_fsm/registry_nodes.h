@@ -33,16 +33,16 @@ void registry_nodes_apply(struct registry *r, const struct command *c, struct ve
 /* Adds the lease of the node, if it has one, to the last change in the registry's history. */
 void registry_nodes_add_to_history(struct registry *r, const struct node *node);
 
-/* Whether that is the present incarnation of the node; 0 is always accepted. INCARNATION_ENDED: a
- * later one has begun. NODE_DOWN: this registry does not know it, because its lease was forgotten
- * or a backup from before it was restored. */
+/* Checks that `incarnation` is the present incarnation of the node; 0 is always accepted.
+ * INCARNATION_ENDED: a later one has begun. NODE_DOWN: this registry does not know it, because its
+ * lease was forgotten or a backup from before it was restored. */
 enum err registry_nodes_judge(const struct registry *r, uint64_t node_id, uint64_t incarnation);
 
 /* False: no lease of the node is known, and it holds no names. */
 bool registry_nodes_find(const struct registry *r, uint64_t node_id, struct node_info *ret_info);
 
-/* Whether it was declared down and has taken no lease since, or is a lunatic node that was removed.
- * Then it may not register. */
+/* Whether the node was declared down and has taken no lease since, or is a lunatic node that was
+ * removed. Then it may not register. */
 bool registry_nodes_is_down(const struct registry *r, uint64_t node_id);
 
 /* Return false to end the walk; `i` is valid during the call only. */
@@ -85,12 +85,11 @@ void registry_nodes_view_walk(const struct registry_view *v, registry_nodes_visi
  * registry_load_entry(), or a node that is down holds an entry. */
 enum err registry_nodes_load(struct registry *r, const struct node_info *i);
 
-/* `r` was loaded from a backup and replaces `old`. If an incarnation that `old` knows has ended, or
- * has begun since the backup was made, the node is down in `r` and holds nothing: what the backup
- * has of it belongs to a program that does not run any more, or has lost its lease. A program that
- * runs learns this from its next heartbeat, and begins another incarnation. Afterwards, call
- * registry_nodes_end_claims() for the claims that are kept, and nodes_load_end().
- */
+/* Call this when `r`, which was loaded from a backup, replaces `old`. A node is marked down in `r`
+ * and loses its names if its incarnation in `old` has ended or differs from that in the backup.
+ * Such names belong to a program that has exited or lost its lease. A running program learns this
+ * from its next heartbeat, and begins another incarnation. Afterwards, call
+ * registry_nodes_end_claims() for the claims that are kept, and nodes_load_end(). */
 void registry_nodes_end_runs(struct registry *r, const struct registry *old);
 
 /* Ends the claims of all nodes that are down. */

@@ -7,8 +7,9 @@
 #include "registry_environments.h"
 #include "registry_internal.h"
 
-/* A claim needs room for the name, like the put that follows it. */
-static void judge_name(const struct registry *r, const struct command *c, struct verdict *v)
+/* Judges a put or a claim. A claim needs quota for the name, like the put that follows it. */
+static void judge_name(const struct registry *r, const struct command *c, uint64_t bytes_max,
+                       struct verdict *v)
 {
     const struct command put = {.op = COMMAND_PUT,
                                 .flags = c->op == COMMAND_PUT ? c->flags : 0,
@@ -18,13 +19,15 @@ static void judge_name(const struct registry *r, const struct command *c, struct
                                 .node_id = c->node_id,
                                 .if_revision = c->if_revision};
     struct registry_change change;
+    const struct owner *held = NULL;
     struct owner owner;
 
     registry_change_init(r, &put, &change);
     if (change.held != NULL) {
         owner = registry_owner_of(change.held);
+        held = &owner;
     }
-    v->err = registry_judge(r, &put, change.held != NULL ? &owner : NULL);
+    v->err = registry_judge_with_limit(r, &put, held, bytes_max);
 }
 
 static bool is_full(const struct verdict *v)
@@ -33,7 +36,7 @@ static bool is_full(const struct verdict *v)
            (v->err == ERR_BATCH_REFUSED && v->refused_by == ERR_REGISTRY_FULL);
 }
 
-/* Whether the verdict on an earlier command with the same key counts. */
+/* Whether the idempotency key was used before, so that the result is already decided. */
 static bool is_decided(const struct registry *r, const struct command *c)
 {
     const struct keys_use use = {c, command_fingerprint(c), r->log_time_ms};
@@ -47,22 +50,22 @@ static bool is_decided(const struct registry *r, const struct command *c)
 bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
                             struct verdict *ret_verdict)
 {
-    const uint64_t reserved = REGISTRY_ENTRIES_BYTES_MAX - bytes_max;
+    const bool may_register =
+        c->op == COMMAND_PUT || c->op == COMMAND_CLAIM || c->op == COMMAND_BATCH;
     struct verdict v = {.err = ERR_OK};
 
     CHECK(bytes_max <= REGISTRY_ENTRIES_BYTES_MAX);
-    if (registry_entries_bytes(r) < bytes_max ||
-        (c->op != COMMAND_PUT && c->op != COMMAND_CLAIM && c->op != COMMAND_BATCH) ||
-        ((c->flags & COMMAND_KEYED) != 0 && is_decided(r, c))) {
+    if (registry_entries_bytes(r) < bytes_max || !may_register) {
         return false;
     }
-    r->nodes.names_bytes += reserved; /* counts as used while the command is judged */
-    if (c->op == COMMAND_BATCH) {
-        registry_judge_batch(r, c, &v);
-    } else {
-        judge_name(r, c, &v);
+    if ((c->flags & COMMAND_KEYED) != 0 && is_decided(r, c)) {
+        return false;
     }
-    r->nodes.names_bytes -= reserved;
+    if (c->op == COMMAND_BATCH) {
+        registry_judge_batch(r, c, bytes_max, &v);
+    } else {
+        judge_name(r, c, bytes_max, &v);
+    }
     if (!is_full(&v)) {
         verdict_clear(&v);
         return false;
@@ -81,7 +84,7 @@ typedef enum err (*judge_cb)(const struct registry *r, const struct command *c, 
 static bool refuses(const struct registry *r, const struct command *c, judge_cb judge,
                     uint64_t limit, struct verdict *ret_verdict)
 {
-    struct verdict v = {.err = ERR_OK, .revision = r->revision};
+    struct verdict v = {.err = ERR_OK, .refused_by = ERR_OK, .revision = r->revision};
     struct command op;
     size_t at = 0;
 
@@ -91,8 +94,12 @@ static bool refuses(const struct registry *r, const struct command *c, judge_cb 
     for (unsigned i = 0; c->op == COMMAND_BATCH && i < c->ops.count && v.err == ERR_OK; i++) {
         command_ops_next(&c->ops, &at, &op);
         v.refused_at = i;
-        v.refused_by = op.op == COMMAND_PUT ? judge(r, &op, limit) : ERR_OK;
-        v.err = v.refused_by != ERR_OK ? ERR_BATCH_REFUSED : ERR_OK;
+        if (op.op == COMMAND_PUT) {
+            v.refused_by = judge(r, &op, limit);
+        }
+        if (v.refused_by != ERR_OK) {
+            v.err = ERR_BATCH_REFUSED;
+        }
     }
     if (v.err == ERR_OK || ((c->flags & COMMAND_KEYED) != 0 && is_decided(r, c))) {
         return false;
@@ -103,10 +110,11 @@ static bool refuses(const struct registry *r, const struct command *c, judge_cb 
 
 static enum err judge_lease(const struct registry *r, const struct command *c, uint64_t limit)
 {
-    const struct node *node = nodes_find(&r->nodes, c->node_id);
-
     (void)limit;
-    return node != NULL && node->lease != NULL && node->lease->up ? ERR_OK : ERR_NODE_DOWN;
+    if (nodes_find_running_lease(&r->nodes, c->node_id) == NULL) {
+        return ERR_NODE_DOWN;
+    }
+    return ERR_OK;
 }
 
 bool registry_quota_lacks_lease(const struct registry *r, const struct command *c,
@@ -119,10 +127,13 @@ static enum err judge_count(const struct registry *r, const struct command *c, u
 {
     struct owner ignored;
 
-    return registry_environments_names(r, c->env_id) < limit ||
-                   registry_find(r, c->env_id, c->name, c->name_len, &ignored)
-               ? ERR_OK
-               : ERR_TOO_MANY_NAMES;
+    if (registry_environments_names(r, c->env_id) < limit) {
+        return ERR_OK;
+    }
+    if (registry_find(r, c->env_id, c->name, c->name_len, &ignored)) {
+        return ERR_OK;
+    }
+    return ERR_TOO_MANY_NAMES;
 }
 
 bool registry_quota_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,

@@ -20,7 +20,7 @@ struct registry;
 struct verdict;
 
 /* Whether the state machine would refuse `c` as REGISTRY_FULL if bytes_max were its limit; then
- * *ret_verdict is its verdict. No command may be on its way to `r`: an earlier one with the same
+ * *ret_verdict is its verdict. No command may be pending for `r`: an earlier one with the same
  * key could still succeed. */
 bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
                             struct verdict *ret_verdict);
@@ -35,8 +35,8 @@ bool registry_quota_lacks_lease(const struct registry *r, const struct command *
 bool registry_quota_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,
                             struct verdict *ret_verdict);
 
-/* The same limit for a COMMAND_LOCKS, whose other operations are still carried out: sets
- * c->limits.crowded. False: it concerns no operation. */
+/* Applies the same limit to each operation of a COMMAND_LOCKS, by setting its bit in
+ * c->limits.crowded. The other operations are still carried out. Returns false if no bit is set. */
 bool registry_quota_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max);
 
 #endif

@@ -1,6 +1,7 @@
 #include "restore.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "command.h"
@@ -34,10 +35,13 @@ bool restore_is_open(const struct restore *s)
 
 uint64_t restore_entries_bytes(const struct restore *s)
 {
-    return s->table != NULL ? registry_entries_bytes(s->table) : 0;
+    if (s->table == NULL) {
+        return 0;
+    }
+    return registry_entries_bytes(s->table);
 }
 
-static void give_back(struct restore *s, struct registry *r)
+static void free_later(struct restore *s, struct registry *r)
 {
     r->next = s->dropped;
     s->dropped = r;
@@ -46,7 +50,7 @@ static void give_back(struct restore *s, struct registry *r)
 void restore_drop(struct restore *s)
 {
     if (s->table != NULL) {
-        give_back(s, s->table);
+        free_later(s, s->table);
         s->table = NULL;
     }
 }
@@ -82,7 +86,7 @@ static bool is_prevented(const struct registry *r, const struct command *c)
 
 static enum err apply_begin(struct restore *s, const struct registry *r, const struct command *c)
 {
-    uint64_t highest = c->restore.revision > r->revision ? c->restore.revision : r->revision;
+    uint64_t highest = MAX(c->restore.revision, r->revision);
 
     if (s->table != NULL && s->id == c->restore.id) {
         s->drivers++;
@@ -125,7 +129,10 @@ static enum err load_node(struct restore *s, struct cursor *in)
 
     command_code_node_info(codec_reader(in), &i);
     i.revision = s->revision;
-    return i.state == REGISTRY_NODE_UP ? registry_nodes_load(s->table, &i) : ERR_OK;
+    if (i.state != REGISTRY_NODE_UP) {
+        return ERR_OK;
+    }
+    return registry_nodes_load(s->table, &i);
 }
 
 static enum err load_authority(struct restore *s, struct cursor *in)
@@ -141,7 +148,10 @@ static enum err load_runtime(struct restore *s, struct cursor *in)
     struct runtime item = {0};
 
     runtimes_code(codec_reader(in), &item);
-    return item.id < s->revision ? registry_control_load_runtime(s->table, &item) : ERR_MALFORMED;
+    if (item.id >= s->revision) {
+        return ERR_MALFORMED;
+    }
+    return registry_control_load_runtime(s->table, &item);
 }
 
 static enum err load_item(struct restore *s, unsigned kind, struct cursor *in)
@@ -195,17 +205,23 @@ static enum err judge_commit(const struct restore *s, const struct registry *r,
         s->table->count != s->names || r->revision >= s->revision) {
         return ERR_RESTORE_ENDED;
     }
-    return is_prevented(r, c) ? ERR_NOT_EMPTY : ERR_OK;
+    if (is_prevented(r, c)) {
+        return ERR_NOT_EMPTY;
+    }
+    return ERR_OK;
 }
 
 /* Completes the table, which replaces `old`. */
 static struct registry *finish_table(struct restore *s, struct registry *old)
 {
     struct registry *r = s->table;
-    uint64_t made = s->claims_made > old->claims.made ? s->claims_made : old->claims.made;
+    uint64_t made = MAX(s->claims_made, old->claims.made);
+    enum err err;
 
-    CHECK(claims_load_end(&r->claims, made) == ERR_OK);
-    CHECK(registry_load_end(r, s->revision, old->log_time_ms) == ERR_OK);
+    err = claims_load_end(&r->claims, made);
+    CHECK(err == ERR_OK);
+    err = registry_load_end(r, s->revision, old->log_time_ms);
+    CHECK(err == ERR_OK);
     registry_succeed(r, old);
     r->origin = old->origin;
     vault_copy(&r->vault, &old->vault);
@@ -223,7 +239,8 @@ static struct registry *finish_table(struct restore *s, struct registry *old)
     return r;
 }
 
-/* Whether a refusal is kept under the key of the commit. Otherwise it may be tried again. */
+/* Whether a refusal is stored under the commit's idempotency key. If not, the commit can be
+ * retried. */
 static bool is_final(const struct registry *r, const struct command *c, enum err refusal)
 {
     return registry_has(r, FEATURE_KEYED_RESTORES) &&
@@ -249,7 +266,7 @@ static bool apply_commit(struct restore *s, struct registry **registry, const st
     }
     made = finish_table(s, old);
     registry_set_history(old, NULL);
-    give_back(s, old);
+    free_later(s, old);
     v->changed = true;
     v->revision = made->revision;
     keys_add(&made->keys, &use, v, made->revision);
@@ -257,7 +274,7 @@ static bool apply_commit(struct restore *s, struct registry **registry, const st
     return true;
 }
 
-/* --- Any of them ------------------------------------------------------------------ */
+/* --- Any command of a restore ----------------------------------------------------- */
 
 bool restore_apply(struct restore *s, struct registry **registry, const struct command *c,
                    uint64_t now_ms, struct verdict *ret_verdict)
@@ -277,8 +294,11 @@ bool restore_apply(struct restore *s, struct registry **registry, const struct c
         v.err = ERR_RESTORE_ENDED;
     } else if (c->op == COMMAND_RESTORE_PART) {
         v.err = apply_part(s, c);
-    } else if (--s->drivers == 0 || !registry_has(r, FEATURE_KEYED_RESTORES)) {
-        restore_drop(s);
+    } else {
+        s->drivers--;
+        if (s->drivers == 0 || !registry_has(r, FEATURE_KEYED_RESTORES)) {
+            restore_drop(s);
+        }
     }
     if (v.err == ERR_OK) {
         s->end_ms = r->log_time_ms + RESTORE_IDLE_MS;

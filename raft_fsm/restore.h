@@ -56,12 +56,12 @@ struct restore {
     struct registry *table; /* owned; NULL: none is open */
     uint64_t id;
     uint64_t revision; /* of all restored entries */
-    uint64_t names;    /* expected number */
+    uint64_t names;    /* number of names in the backup */
     uint64_t claims_made;
     uint32_t next;    /* number of the next part */
     unsigned drivers; /* replicas that began it and did not abort */
     uint64_t end_ms;
-    struct registry *dropped; /* owned; a list */
+    struct registry *dropped; /* owned; the list of registries that wait to be freed */
 };
 
 void restore_init(struct restore *s, const uint8_t hash_key[16]);

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -40,7 +41,10 @@ static struct runtime *find(const struct runtimes *n, uint64_t id)
             high = middle;
         }
     }
-    return low < n->count && n->at[low].id == id ? &n->at[low] : NULL;
+    if (low < n->count && n->at[low].id == id) {
+        return &n->at[low];
+    }
+    return NULL;
 }
 
 const struct runtime *runtimes_find(const struct runtimes *n, uint64_t id)
@@ -57,7 +61,7 @@ bool runtimes_add(struct runtimes *n, const struct runtime *made)
         return false;
     }
     if (n->count == n->capacity) {
-        n->capacity = n->capacity > 0 ? 2 * n->capacity : CAPACITY_MIN;
+        n->capacity = MAX(2 * n->capacity, CAPACITY_MIN);
         n->at = mem_resize(n->at, n->capacity, sizeof n->at[0]);
     }
     n->at[n->count++] = *made;

@@ -43,7 +43,7 @@ struct runtimes {
     struct runtime *at; /* owned; rising by id */
     unsigned count;
     unsigned capacity;
-    uint64_t digest; /* the sum of the records' mixes, modulo 2^64 */
+    uint64_t digest; /* the sum of the records' hashes, modulo 2^64 */
 };
 
 /* All zero is an empty list. */
@@ -56,13 +56,13 @@ const struct runtime *runtimes_find(const struct runtimes *n, uint64_t id);
  * below 2^63, or its state is unknown. */
 bool runtimes_add(struct runtimes *n, const struct runtime *made);
 
-/* Sets the state of a record that is there, unless it is higher. */
+/* Raises the state of the record to `state`; a higher state stays. The record must exist. */
 void runtimes_raise(struct runtimes *n, uint64_t id, enum runtime_state state);
 
-/* Deletes the record at that place. */
+/* Deletes the record at index `place`. */
 void runtimes_forget(struct runtimes *n, unsigned place);
 
-/* Writes or reads a record, without a check of what was read. */
+/* Writes or reads a record, without validating the input. */
 void runtimes_code(struct codec x, struct runtime *item);
 
 #endif

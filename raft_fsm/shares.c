@@ -40,7 +40,10 @@ void shares_fini(struct shares *s)
 
 static bool is_larger(const struct share *a, const struct share *b)
 {
-    return a->count != b->count ? a->count > b->count : a->oldest < b->oldest;
+    if (a->count != b->count) {
+        return a->count > b->count;
+    }
+    return a->oldest < b->oldest;
 }
 
 static void set_row(struct shares *s, size_t at, const struct share *row, struct share_place *place)
@@ -53,12 +56,10 @@ static void set_row(struct shares *s, size_t at, const struct share *row, struct
 /* Moves rows until the new row fits between them, beginning with the free place `at`. */
 static void settle(struct shares *s, size_t at, struct share row, struct share_place *place)
 {
-    size_t child;
-
     for (; at > 0 && is_larger(&row, &s->rows[(at - 1) / 2]); at = (at - 1) / 2) {
         set_row(s, at, &s->rows[(at - 1) / 2], s->places[(at - 1) / 2]);
     }
-    for (; (child = 2 * at + 1) < s->count; at = child) {
+    for (size_t child = 2 * at + 1; child < s->count; child = 2 * at + 1) {
         if (child + 1 < s->count && is_larger(&s->rows[child + 1], &s->rows[child])) {
             child++;
         }
@@ -66,6 +67,7 @@ static void settle(struct shares *s, size_t at, struct share row, struct share_p
             break;
         }
         set_row(s, at, &s->rows[child], s->places[child]);
+        at = child;
     }
     set_row(s, at, &row, place);
 }
@@ -76,10 +78,13 @@ static struct share_place **bucket_of(const struct shares *s, uint64_t user)
 {
     const size_t at = siphash_1_3(s->hash_key, &user, 1, "", 0) & (s->buckets_capacity - 1);
 
-    return &s->buckets[at < s->buckets_count ? at : at - s->buckets_capacity / 2];
+    if (at < s->buckets_count) {
+        return &s->buckets[at];
+    }
+    return &s->buckets[at - s->buckets_capacity / 2];
 }
 
-/* Linear hashing (Litwin, 1980): a new bucket takes places of only one other, so that no change
+/* Linear hashing (Litwin, 1980): each new bucket splits only one existing bucket, so no change
  * takes long, however many users there are. */
 static void add_bucket(struct shares *s)
 {
@@ -118,9 +123,15 @@ static struct share_place **find(const struct shares *s, uint64_t user)
 
 struct share shares_of(const struct shares *s, uint64_t user)
 {
-    const struct share_place *place = s->buckets == NULL ? NULL : *find(s, user);
+    const struct share_place *place = NULL;
 
-    return place == NULL ? (struct share){.user = user} : s->rows[place->at];
+    if (s->buckets != NULL) {
+        place = *find(s, user);
+    }
+    if (place == NULL) {
+        return (struct share){.user = user};
+    }
+    return s->rows[place->at];
 }
 
 static void add_share(struct shares *s, const struct share *share, struct share_place **at)

@@ -66,7 +66,7 @@ enum {
 _Static_assert(SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= RUNTIMES_MAX * RUNTIME_BYTES &&
                    SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= MODULES_MAX * MODULE_BYTES &&
                    SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= sizeof(uint64_t) + VAULT_BYTES_MAX,
-               "one section has room for all");
+               "lunatic nodes, modules and the vault each fit one section");
 
 const char snapshot_magic[SNAPSHOT_MAGIC_BYTES] = {'C', 'S', 'R', 'E', 'G', 'S', 'N', 'P'};
 
@@ -148,54 +148,54 @@ static bool on_entry(void *data, const struct entry *e)
     struct snapshot_writer *w = data;
     const struct record_key name = {e->env_id, e->name, e->name_len};
     struct entry item = *e;
-    bool goes_on;
+    bool can_write;
 
     if (w->omitted != NULL && locks_view_holds(w->omitted, &name, e->owner.revision)) {
         return true;
     }
-    goes_on = begin_item(w, SNAPSHOT_ENTRIES, SNAPSHOT_ENTRY_HEAD_BYTES + e->name_len);
-    if (goes_on) {
+    can_write = begin_item(w, SNAPSHOT_ENTRIES, SNAPSHOT_ENTRY_HEAD_BYTES + e->name_len);
+    if (can_write) {
         command_code_entry(codec_writer(&w->section), &item);
     }
-    return goes_on;
+    return can_write;
 }
 
 static bool on_key(void *data, const struct keys_entry *e)
 {
     struct snapshot_writer *w = data;
     struct keys_entry item = *e;
-    bool goes_on =
+    bool can_write =
         begin_item(w, SNAPSHOT_KEYS, SNAPSHOT_KEY_HEAD_BYTES + e->key_len + e->verdict_len);
 
-    if (goes_on) {
+    if (can_write) {
         snapshot_code_key(codec_writer(&w->section), &item);
     }
-    return goes_on;
+    return can_write;
 }
 
 static bool on_claim(void *data, const struct claim_info *i)
 {
     struct snapshot_writer *w = data;
     struct claim_info item = *i;
-    bool goes_on = begin_item(w, SNAPSHOT_CLAIMS, SNAPSHOT_CLAIM_HEAD_BYTES + i->name_len);
+    bool can_write = begin_item(w, SNAPSHOT_CLAIMS, SNAPSHOT_CLAIM_HEAD_BYTES + i->name_len);
 
-    if (goes_on) {
+    if (can_write) {
         snapshot_code_claim(codec_writer(&w->section), &item);
     }
-    return goes_on;
+    return can_write;
 }
 
 static bool on_claim_turn(void *data, const struct claim_turn *t)
 {
     struct snapshot_writer *w = data;
     struct claim_turn item = *t;
-    bool goes_on =
+    bool can_write =
         begin_item(w, SNAPSHOT_CLAIM_TURNS, SNAPSHOT_CLAIM_TURN_HEAD_BYTES + t->name_len);
 
-    if (goes_on) {
+    if (can_write) {
         snapshot_code_claim_turn(codec_writer(&w->section), &item);
     }
-    return goes_on;
+    return can_write;
 }
 
 static void write_claims(struct snapshot_writer *w, const struct claims_view *v)
@@ -211,24 +211,24 @@ static bool on_node(void *data, const struct node_info *i)
 {
     struct snapshot_writer *w = data;
     struct node_info item = *i;
-    bool goes_on = begin_item(w, SNAPSHOT_NODES, NODE_BYTES_MAX);
+    bool can_write = begin_item(w, SNAPSHOT_NODES, NODE_BYTES_MAX);
 
-    if (goes_on) {
+    if (can_write) {
         command_code_node_info(codec_writer(&w->section), &item);
     }
-    return goes_on;
+    return can_write;
 }
 
 static bool on_lock(void *data, const struct lock_terms *t)
 {
     struct snapshot_writer *w = data;
     struct lock_terms item = *t;
-    bool goes_on = begin_item(w, SNAPSHOT_LOCKS, SNAPSHOT_LOCK_HEAD_BYTES + t->name.name_len);
+    bool can_write = begin_item(w, SNAPSHOT_LOCKS, SNAPSHOT_LOCK_HEAD_BYTES + t->name.name_len);
 
-    if (goes_on) {
+    if (can_write) {
         snapshot_code_lock(codec_writer(&w->section), &item);
     }
-    return goes_on;
+    return can_write;
 }
 
 static void write_locks(struct snapshot_writer *w, const struct locks_view *v)
@@ -295,11 +295,11 @@ static void write_vault(struct snapshot_writer *w, const struct vault *vault)
     }
 }
 
-/* What is written of a view. */
+/* Selects the parts of a view that are written. */
 struct selection {
     bool with_secrets;
     bool with_locks;
-    const struct vault *vault; /* in place of the view's */
+    const struct vault *vault; /* written instead of the vault of the view */
 };
 
 struct lock_omission {

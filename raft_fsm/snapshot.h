@@ -31,8 +31,8 @@ enum err snapshot_write(const struct registry_view *v, snapshot_sink_cb sink, vo
 
 /* The secrets that a backup has. */
 enum {
-    /* Those by which lunatic nodes are recognised, and these nodes, whose tokens need them. A
-     * reader of the backup can add nodes. */
+    /* The authority and the lunatic nodes, whose tokens depend on it. Anyone who can read such a
+     * backup can add nodes. */
     SNAPSHOT_WITH_AUTHORITY = 1 << 0,
     SNAPSHOT_WITH_CREDENTIALS = 1 << 1, /* of the vault: vault_copy_credentials() */
 };

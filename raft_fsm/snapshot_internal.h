@@ -40,7 +40,7 @@ struct snapshot_reader {
     uint64_t claims_made;
 };
 
-/* ERR_MALFORMED, ERR_VERSION. */
+/* Reads and checks the head of a snapshot. Errors: ERR_MALFORMED, ERR_VERSION. */
 enum err snapshot_read_head(struct cursor *in, struct snapshot_head *ret_head);
 
 /* Takes one section off the cursor and loads its items. ERR_MALFORMED. */

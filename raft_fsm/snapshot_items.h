@@ -17,7 +17,7 @@ struct keys_entry;
 struct lock_session_terms;
 struct lock_terms;
 
-/* Bytes of an item without its texts. */
+/* Bytes of an item without its variable-length fields. */
 enum {
     SNAPSHOT_KEY_HEAD_BYTES = 35,
     SNAPSHOT_CLAIM_HEAD_BYTES = 38,

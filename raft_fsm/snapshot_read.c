@@ -48,7 +48,10 @@ static enum err read_entry(struct cursor *in, struct registry *r)
     struct entry e = {0};
 
     command_code_entry(codec_reader(in), &e);
-    return in->bad ? ERR_MALFORMED : registry_load_entry(r, &e);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return registry_load_entry(r, &e);
 }
 
 static enum err read_key(struct cursor *in, struct registry *r, uint64_t log_time_ms)
@@ -56,7 +59,10 @@ static enum err read_key(struct cursor *in, struct registry *r, uint64_t log_tim
     struct keys_entry e = {0};
 
     snapshot_code_key(codec_reader(in), &e);
-    return in->bad ? ERR_MALFORMED : keys_load(&r->keys, &e, log_time_ms);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return keys_load(&r->keys, &e, log_time_ms);
 }
 
 static enum err read_claims_made(struct cursor *in, struct snapshot_reader *r)
@@ -75,7 +81,10 @@ static enum err read_claim(struct cursor *in, struct registry *r)
     struct claim_info i = {0};
 
     snapshot_code_claim(codec_reader(in), &i);
-    return in->bad ? ERR_MALFORMED : claims_load(&r->claims, &i);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return claims_load(&r->claims, &i);
 }
 
 static enum err read_claim_turn(struct cursor *in, struct registry *r)
@@ -83,7 +92,10 @@ static enum err read_claim_turn(struct cursor *in, struct registry *r)
     struct claim_turn t = {0};
 
     snapshot_code_claim_turn(codec_reader(in), &t);
-    return in->bad ? ERR_MALFORMED : claims_load_turn(&r->claims, &t);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return claims_load_turn(&r->claims, &t);
 }
 
 static enum err read_node(struct cursor *in, struct registry *r)
@@ -91,14 +103,20 @@ static enum err read_node(struct cursor *in, struct registry *r)
     struct node_info i = {0};
 
     command_code_node_info(codec_reader(in), &i);
-    return in->bad ? ERR_MALFORMED : registry_nodes_load(r, &i);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return registry_nodes_load(r, &i);
 }
 
 static enum err read_locks_version(struct cursor *in, struct registry *r)
 {
     const uint64_t version = cursor_u64(in);
 
-    return in->bad ? ERR_MALFORMED : locks_load_version(r->locks, version);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return locks_load_version(r->locks, version);
 }
 
 static enum err read_lock_session(struct cursor *in, struct registry *r)
@@ -106,7 +124,10 @@ static enum err read_lock_session(struct cursor *in, struct registry *r)
     struct lock_session_terms t = {0};
 
     snapshot_code_lock_session(codec_reader(in), &t);
-    return in->bad ? ERR_MALFORMED : locks_load_session(r->locks, &t);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return locks_load_session(r->locks, &t);
 }
 
 static enum err read_lock(struct cursor *in, struct registry *r)
@@ -114,17 +135,26 @@ static enum err read_lock(struct cursor *in, struct registry *r)
     struct lock_terms t = {0};
 
     snapshot_code_lock(codec_reader(in), &t);
-    return in->bad ? ERR_MALFORMED : locks_load(r->locks, &t);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return locks_load(r->locks, &t);
 }
 
 static enum err read_origin(struct cursor *in, struct registry *r)
 {
-    return r->origin.level != FEATURE_LEVEL_RELEASED ? ERR_MALFORMED : origin_read(in, &r->origin);
+    if (r->origin.level != FEATURE_LEVEL_RELEASED) {
+        return ERR_MALFORMED;
+    }
+    return origin_read(in, &r->origin);
 }
 
 static enum err read_marks(struct cursor *in, struct registry *r, uint64_t revision)
 {
-    return marks_any(&r->marks) ? ERR_MALFORMED : marks_read(in, revision, &r->marks);
+    if (marks_any(&r->marks)) {
+        return ERR_MALFORMED;
+    }
+    return marks_read(in, revision, &r->marks);
 }
 
 static enum err read_authority(struct cursor *in, struct registry *r)
@@ -132,7 +162,10 @@ static enum err read_authority(struct cursor *in, struct registry *r)
     struct authority_terms t = {0};
 
     authority_code(codec_reader(in), &t);
-    return in->bad ? ERR_MALFORMED : registry_control_load_authority(r, &t);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return registry_control_load_authority(r, &t);
 }
 
 static enum err read_runtime(struct cursor *in, struct registry *r)
@@ -140,7 +173,10 @@ static enum err read_runtime(struct cursor *in, struct registry *r)
     struct runtime item = {0};
 
     runtimes_code(codec_reader(in), &item);
-    return in->bad ? ERR_MALFORMED : registry_control_load_runtime(r, &item);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return registry_control_load_runtime(r, &item);
 }
 
 static enum err read_module(struct cursor *in, struct registry *r)
@@ -148,7 +184,10 @@ static enum err read_module(struct cursor *in, struct registry *r)
     struct module item = {0};
 
     modules_code(codec_reader(in), &item);
-    return in->bad ? ERR_MALFORMED : registry_control_load_module(r, &item);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return registry_control_load_module(r, &item);
 }
 
 static enum err read_item(struct snapshot_reader *r, struct cursor *in)
@@ -221,7 +260,10 @@ enum err snapshot_read_section(struct snapshot_reader *r, struct cursor *in)
             return err;
         }
     }
-    return cursor_left(&items) == 0 ? ERR_OK : ERR_MALFORMED;
+    if (cursor_left(&items) != 0) {
+        return ERR_MALFORMED;
+    }
+    return ERR_OK;
 }
 
 static enum err read_all(struct cursor *in, struct registry *r)

@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buf.h"
 #include "base/mem.h"
@@ -33,8 +34,8 @@ struct scan {
     char last_name[COMMAND_NAME_MAX];
     bool has_node;
     uint64_t last_node;
-    unsigned level;      /* that is needed */
-    struct vault *vault; /* gets that of the snapshot; may be NULL */
+    unsigned level;      /* the feature level that a restore of the snapshot needs */
+    struct vault *vault; /* receives the vault of the snapshot; may be NULL */
 };
 
 static bool read_bytes(struct scan *s, void *bytes, size_t n)
@@ -87,9 +88,11 @@ static bool names_follow(struct scan *s, const struct registry *r)
     return true;
 }
 
-static void need(struct scan *s, enum feature f)
+static void require_feature(struct scan *s, enum feature f)
 {
-    s->level = feature_level(f) > s->level ? feature_level(f) : s->level;
+    const unsigned level = feature_level(f);
+
+    s->level = MAX(s->level, level);
 }
 
 static bool nodes_follow(struct scan *s, const struct registry *r)
@@ -104,7 +107,7 @@ static bool nodes_follow(struct scan *s, const struct registry *r)
     }
     for (unsigned i = 0; i < n->leases_count; i++) {
         if (n->leases[i]->incarnation != 0) {
-            need(s, FEATURE_INCARNATIONS);
+            require_feature(s, FEATURE_INCARNATIONS);
         }
     }
     s->has_node = true;
@@ -126,7 +129,7 @@ static enum err check_section(struct scan *s)
          !names_follow(s, r) || !nodes_follow(s, r))) {
         err = ERR_MALFORMED;
     }
-    /* A restore would bring back the entries of locks as plain ones, which nobody releases. */
+    /* A restore would bring back the entries of locks as plain ones, which no client releases. */
     if (r->locks->weight > 0) {
         err = ERR_MALFORMED;
     }
@@ -163,7 +166,7 @@ static enum err visit_section(struct scan *s)
             run = item;
         }
         if (kind >= SNAPSHOT_AUTHORITY) {
-            need(s, FEATURE_CONTROL);
+            require_feature(s, FEATURE_CONTROL);
         }
     }
     return ERR_OK;

@@ -27,7 +27,7 @@ struct snapshot_scan {
     void *data;
 };
 
-/* Describes the snapshot, after an error as far as it was read. */
+/* Describes the snapshot. After an error, it describes the part that was read. */
 struct snapshot_summary {
     uint64_t revision;
     uint64_t log_time_ms;
@@ -35,8 +35,8 @@ struct snapshot_summary {
     uint64_t digest;
     uint64_t claims_made; /* the highest number of a claim */
     uint64_t bytes;       /* read, up to the section that is wrong */
-    /* Only a cluster of this feature level may get it, because it has lunatic nodes or
-     * incarnations: older members cannot decode such a command, and stop. */
+    /* The lowest feature level at which the snapshot can be restored. Older replicas would exit,
+     * because they cannot decode its lunatic nodes or incarnations. */
     unsigned level;
 };
 

@@ -28,12 +28,12 @@ enum registry_node_state {
     REGISTRY_NODE_UNLEASED, /* no lease of it is known, but it holds names */
 };
 
-/* One node. The texts are borrowed. */
+/* One node. The strings are borrowed. */
 struct node_info {
     uint64_t node_id;
     enum registry_node_state state;
-    uint64_t revision;    /* of the last change of its lease, and identifies it; UNLEASED: 0 */
-    uint64_t incarnation; /* revision at which it began; 0: the node never began one */
+    uint64_t revision;    /* of the last change of the lease, which it identifies; UNLEASED: 0 */
+    uint64_t incarnation; /* revision at which the incarnation began; 0: there was none */
     uint32_t ttl_ms;      /* 0: it never had a lease */
     const char *address;  /* not NUL-terminated */
     size_t address_len;

@@ -15,7 +15,7 @@
 
 enum { RECORD_HEAD_BYTES = 20 };
 
-/* Public and part of the format, as in registry.c. */
+/* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t digest_key[16] = "callsign vault";
 
 /* --- Records ------------------------------------------------------------------- */
@@ -62,7 +62,10 @@ static int compare_records(const struct vault_record *a, const struct vault_reco
     if (a->key_len != b->key_len) {
         return a->key_len < b->key_len ? -1 : 1;
     }
-    return a->key_len == 0 ? 0 : memcmp(a->key, b->key, a->key_len);
+    if (a->key_len == 0) {
+        return 0;
+    }
+    return memcmp(a->key, b->key, a->key_len);
 }
 
 /* Returns the offset of the next record. */
@@ -77,7 +80,7 @@ static size_t read_at(const struct vault *v, size_t at, struct vault_record *ret
     return v->len - cursor_left(&in);
 }
 
-/* --- Looking ------------------------------------------------------------------- */
+/* --- Lookups ------------------------------------------------------------------- */
 
 bool vault_next(const struct vault *v, enum vault_kind kind, size_t *at,
                 struct vault_record *ret_record)
@@ -166,10 +169,16 @@ static void replace(struct vault *v, uint64_t version, const uint8_t *bytes, siz
 
     vault_fini(v);
     v->version = version;
-    v->bytes = len > 0 ? mem_copy(bytes, len) : NULL;
+    if (len > 0) {
+        v->bytes = mem_copy(bytes, len);
+    }
     v->len = len;
-    v->digest =
-        version == 0 ? 0 : siphash_1_3(digest_key, &version, 1, len > 0 ? bytes : digest_key, len);
+    if (version != 0) {
+        /* siphash_1_3() needs a valid pointer even for 0 bytes. */
+        const uint8_t *hashed = len > 0 ? bytes : digest_key;
+
+        v->digest = siphash_1_3(digest_key, &version, 1, hashed, len);
+    }
     v->is_restore_due = vault_find(v, &due);
 }
 
@@ -177,7 +186,10 @@ void vault_copy(struct vault *to, const struct vault *from)
 {
     vault_fini(to);
     *to = *from;
-    to->bytes = from->len > 0 ? mem_copy(from->bytes, from->len) : NULL;
+    to->bytes = NULL;
+    if (from->len > 0) {
+        to->bytes = mem_copy(from->bytes, from->len);
+    }
 }
 
 void vault_copy_credentials(struct vault *to, const struct vault *from)
@@ -202,8 +214,7 @@ enum err vault_set(struct vault *v, const struct vault_record *change)
 {
     const struct vault_place place = locate(v, change);
     const size_t before = place.to - place.from;
-    const size_t after =
-        change->value_len > 0 ? RECORD_HEAD_BYTES + change->key_len + change->value_len : 0;
+    size_t after = 0;
     const size_t max = change->kind == VAULT_TOKEN ? VAULT_TOKENS_BYTES_MAX : VAULT_BYTES_MAX;
     struct vault_record made = *change;
     struct buf out;
@@ -211,6 +222,9 @@ enum err vault_set(struct vault *v, const struct vault_record *change)
     DCHECK(vault_record_valid(change));
     if (place.record.version != change->version || v->version == UINT64_MAX) {
         return ERR_PRECONDITION_FAILED;
+    }
+    if (change->value_len > 0) {
+        after = RECORD_HEAD_BYTES + change->key_len + change->value_len;
     }
     if (after > before && v->len - before + after > max) {
         return ERR_VAULT_FULL;

@@ -6,7 +6,7 @@
  * docs/internals/protocol.md describes the values.
  *
  * Invariants
- *   1. Records rise by (kind, key), and are kept in their encoding.
+ *   1. Records are sorted by (kind, key length, key), and are stored in encoded form.
  *   2. Each change raises the version of the vault by one, and gives it to the record. So a version
  *      is never used twice. The revision of the registry does not change.
  *   3. Backups do not contain the vault, except for its credentials on request. A restore does not
@@ -59,7 +59,7 @@ struct vault {
     uint64_t digest; /* part of the digest of the registry; 0 at version 0 */
     uint8_t *bytes;  /* owned */
     size_t len;
-    bool is_restore_due; /* it has that record; each request asks for this */
+    bool is_restore_due; /* caches whether VAULT_RESTORE_DUE exists; each request checks it */
 };
 
 /* Overwrites and frees the records; the vault is all zero afterwards. */
@@ -69,7 +69,7 @@ void vault_copy(struct vault *to, const struct vault *from);
 /* Replaces the content of `to` by the tokens and the CA: what clients need of a cluster. */
 void vault_copy_credentials(struct vault *to, const struct vault *from);
 
-/* Writes or reads a record, without a check of what was read. */
+/* Writes or reads a record, without validating the input. */
 void vault_code_record(struct codec x, struct vault_record *record);
 bool vault_record_valid(const struct vault_record *record);
 
@@ -83,7 +83,8 @@ void vault_note_restore(struct vault *v);
  * record is valid until the vault changes. */
 bool vault_next(const struct vault *v, enum vault_kind kind, size_t *at,
                 struct vault_record *ret_record);
-/* Completes a record of which kind and key are set. False: there is none, and it is unchanged. */
+/* Looks up a record by its kind and key, and fills in the other fields. Returns false and leaves it
+ * unchanged if there is none. */
 bool vault_find(const struct vault *v, struct vault_record *record);
 /* Finds the first record of that kind in `v` whose key `other` lacks. False: there is none. */
 bool vault_find_missing(const struct vault *v, const struct vault *other, enum vault_kind kind,

@@ -35,7 +35,6 @@ enum {
     FLAG_CLAIM = 1 << 6,
     FLAG_NAME = 1 << 7,
     FLAG_REMOVED = 1 << 8,
-    FLAGS_KNOWN = (1 << 9) - 1,
 };
 
 enum { RESULT_CREATED = 1 << 0, RESULT_OWNER = 1 << 1, RESULT_FLAGS_KNOWN = (1 << 2) - 1 };
@@ -129,7 +128,7 @@ static void put_outcome(struct buf *out, enum err e)
             return;
         }
     }
-    CHECK(!"an outcome without an encoding");
+    CHECK(!"the outcome must be in the table outcomes[]");
 }
 
 static void code_owner(struct codec x, struct owner *o)
@@ -161,10 +160,16 @@ static void put_results(struct buf *out, struct verdict_results *results)
     buf_put_u8(out, (uint8_t)results->count);
     for (unsigned i = 0; i < results->count; i++) {
         struct verdict_result *r = &results->at[i];
+        uint8_t flags = 0;
 
+        if (r->created) {
+            flags |= RESULT_CREATED;
+        }
+        if (r->has_owner) {
+            flags |= RESULT_OWNER;
+        }
         put_outcome(out, r->err);
-        buf_put_u8(
-            out, (uint8_t)((r->created ? RESULT_CREATED : 0) | (r->has_owner ? RESULT_OWNER : 0)));
+        buf_put_u8(out, flags);
         if (r->has_owner) {
             code_owner(codec_writer(out), &r->owner);
         }
@@ -173,11 +178,36 @@ static void put_results(struct buf *out, struct verdict_results *results)
 
 static unsigned flags_of(const struct verdict *v)
 {
-    return (v->created ? FLAG_CREATED : 0) | (v->changed ? FLAG_CHANGED : 0) |
-           (v->has_owner ? FLAG_OWNER : 0) | (v->replayed ? FLAG_REPLAYED : 0) |
-           (v->err == ERR_BATCH_REFUSED ? FLAG_REFUSED : 0) |
-           (v->results != NULL ? FLAG_RESULTS : 0) | (v->removed != 0 ? FLAG_REMOVED : 0) |
-           (v->claim.id != 0 ? FLAG_CLAIM : 0) | (v->name != NULL ? FLAG_NAME : 0);
+    unsigned flags = 0;
+
+    if (v->created) {
+        flags |= FLAG_CREATED;
+    }
+    if (v->changed) {
+        flags |= FLAG_CHANGED;
+    }
+    if (v->has_owner) {
+        flags |= FLAG_OWNER;
+    }
+    if (v->replayed) {
+        flags |= FLAG_REPLAYED;
+    }
+    if (v->err == ERR_BATCH_REFUSED) {
+        flags |= FLAG_REFUSED;
+    }
+    if (v->results != NULL) {
+        flags |= FLAG_RESULTS;
+    }
+    if (v->removed != 0) {
+        flags |= FLAG_REMOVED;
+    }
+    if (v->claim.id != 0) {
+        flags |= FLAG_CLAIM;
+    }
+    if (v->name != NULL) {
+        flags |= FLAG_NAME;
+    }
+    return flags;
 }
 
 bool verdict_known(const struct verdict *v)
@@ -227,7 +257,7 @@ static enum err take_outcome(struct cursor *in)
     return ERR_OUTCOME_UNKNOWN;
 }
 
-/* NULL when the bytes are no results. */
+/* NULL when the bytes are not valid results. */
 static struct verdict_results *take_results(struct cursor *in)
 {
     unsigned count = cursor_u8(in);
@@ -255,14 +285,17 @@ static struct verdict_results *take_results(struct cursor *in)
     return results;
 }
 
-/* NULL when the bytes are no name. */
+/* NULL when the bytes are not a valid name. */
 static struct verdict_name *take_name(struct cursor *in)
 {
     uint64_t env_id = cursor_u64(in);
     size_t len = cursor_u16(in);
     const char *bytes = (const char *)cursor_bytes(in, len);
 
-    return in->bad || !command_name_valid(bytes, len) ? NULL : verdict_name_new(env_id, bytes, len);
+    if (in->bad || !command_name_valid(bytes, len)) {
+        return NULL;
+    }
+    return verdict_name_new(env_id, bytes, len);
 }
 
 bool verdict_decode(struct cursor *in, struct verdict *ret_verdict)
@@ -285,12 +318,8 @@ bool verdict_decode(struct cursor *in, struct verdict *ret_verdict)
     if ((flags & FLAG_RESULTS) != 0) {
         v.results = take_results(in);
     }
-    if (in->bad || (flags & ~(unsigned)FLAGS_KNOWN) != 0 ||
-        ((flags & FLAG_REMOVED) != 0) != (v.removed != 0) ||
-        ((flags & FLAG_CLAIM) != 0) != (v.claim.id != 0) ||
-        ((flags & FLAG_NAME) != 0 && v.name == NULL) ||
-        ((flags & FLAG_REFUSED) != 0) != (v.err == ERR_BATCH_REFUSED) ||
-        ((flags & FLAG_RESULTS) != 0 && v.results == NULL)) {
+    /* The flags differ if one is unknown, or if the field that it announces is not valid. */
+    if (in->bad || flags != flags_of(&v)) {
         verdict_clear(&v);
         return false;
     }

@@ -58,7 +58,7 @@ struct verdict {
     bool created;       /* put: the name was free before */
     bool changed;       /* the table changed, so the revision rose */
     bool has_owner;     /* `owner` is set */
-    bool replayed;      /* the verdict on an earlier request with the same idempotency key */
+    bool replayed;      /* the result of an earlier request with the same idempotency key */
     struct owner owner; /* OK: the entry registered or removed;
                            otherwise the entry that caused the refusal, if any */
     uint64_t revision;  /* of the registry after the command */
@@ -79,10 +79,10 @@ struct verdict {
     struct verdict_results *results;
 };
 
-/* All zero. */
+/* Allocates `count` results, all zero. */
 struct verdict_results *verdict_results_new(unsigned count);
 struct verdict_name *verdict_name_new(uint64_t env_id, const char *bytes, size_t len);
-/* NULL afterwards. */
+/* Frees v->results and sets it to NULL. */
 void verdict_drop_results(struct verdict *v);
 
 /* Frees what the verdict owns; it is all zero then. */

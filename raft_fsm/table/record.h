@@ -50,7 +50,10 @@ static inline int record_compare(const struct record_key *a, const struct record
     if (order != 0) {
         return order;
     }
-    return a->name_len < b->name_len ? -1 : a->name_len > b->name_len;
+    if (a->name_len == b->name_len) {
+        return 0;
+    }
+    return a->name_len < b->name_len ? -1 : 1;
 }
 
 #endif

@@ -40,7 +40,7 @@ void registry_heap_init(struct registry_heap *h)
     h->shared_end = 0;
 }
 
-static void let_go(struct registry_pin *pin)
+static void release_pin(struct registry_pin *pin)
 {
     if (atomic_fetch_sub_explicit(&pin->holders, 1, memory_order_acq_rel) == 1) {
         slab_drop(pin->slab);
@@ -50,10 +50,8 @@ static void let_go(struct registry_pin *pin)
 
 void registry_heap_fini(struct registry_heap *h)
 {
-    struct list *link;
-
-    while ((link = list_pop_front(&h->pins)) != NULL) {
-        let_go(pin_of(link));
+    while (!list_empty(&h->pins)) {
+        release_pin(pin_of(list_pop_front(&h->pins)));
     }
     slab_drop(h->slab);
     h->slab = NULL;
@@ -133,7 +131,7 @@ void registry_heap_share(struct registry_pin *pin)
 
 void registry_heap_unpin(struct registry_pin *pin)
 {
-    let_go(pin);
+    release_pin(pin);
 }
 
 unsigned registry_heap_pinned(const struct registry_heap *h)
@@ -141,19 +139,25 @@ unsigned registry_heap_pinned(const struct registry_heap *h)
     unsigned count = 0;
 
     for (struct list *at = h->pins.next; at != &h->pins; at = at->next) {
-        count += !abandoned(pin_of(at));
+        if (!abandoned(pin_of(at))) {
+            count++;
+        }
     }
     return count;
 }
 
-/* Moves or frees up to `left` objects of a released pin. Returns how many more the caller may. */
+/* Moves or frees up to `left` objects of a released pin. Returns the rest of `left`. */
 static unsigned drain(struct registry_heap *h, struct registry_pin *pin, unsigned left)
 {
-    struct registry_pin *older = pin->link.prev != &h->pins ? pin_of(pin->link.prev) : NULL;
+    struct registry_pin *older = NULL;
     struct registry_retired *block;
     void *object;
 
-    while (left > 0 && (block = pin->retired) != NULL) {
+    if (pin->link.prev != &h->pins) {
+        older = pin_of(pin->link.prev);
+    }
+    while (left > 0 && pin->retired != NULL) {
+        block = pin->retired;
         CHECK(block->count > 0);
         object = block->objects[--block->count];
         if (older != NULL && birth_of(object) <= older->revision) {
@@ -186,7 +190,7 @@ void registry_heap_sweep(struct registry_heap *h, unsigned objects_max)
             left = drain(h, pin, left);
             if (pin->retired == NULL) {
                 list_remove(&pin->link);
-                let_go(pin);
+                release_pin(pin);
             }
         }
     }

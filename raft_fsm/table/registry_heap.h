@@ -30,8 +30,8 @@
 struct registry_retired;
 struct slab;
 
-/* The first member of an object from malloc(), which is freed with the last reference to the pin.
- */
+/* A pin must be the first member of an object from malloc(). That object is freed with the last
+ * reference to the pin. */
 struct registry_pin {
     struct list link;    /* in the heap's pins */
     atomic_uint holders; /* the heap and the owners */
@@ -51,7 +51,7 @@ void registry_heap_init(struct registry_heap *h);
 /* Frees all objects, immediately or with the last pin. */
 void registry_heap_fini(struct registry_heap *h);
 
-/* The caller sets the birth. */
+/* Allocates an object. The caller must set its birth. */
 void *registry_heap_alloc(struct registry_heap *h, size_t bytes);
 
 /* Whether a view may see an object with that birth. Then it must be copied before a change. */
@@ -66,13 +66,14 @@ void registry_heap_retire(struct registry_heap *h, void *object);
 /* Keeps the objects that are in use at `revision`, the highest so far. */
 void registry_heap_pin(struct registry_heap *h, struct registry_pin *pin, uint64_t revision);
 
-/* Adds an owner, which has to unpin it too. Any thread that owns the pin. */
+/* Adds a reference, which needs its own registry_heap_unpin(). Any thread with a reference may call
+ * this. */
 void registry_heap_share(struct registry_pin *pin);
 
 /* Number of pins with an owner. */
 unsigned registry_heap_pinned(const struct registry_heap *h);
 
-/* Any thread. Takes constant time; sweeps free the objects. */
+/* Drops a reference, in any thread and in constant time. Later sweeps free the objects. */
 void registry_heap_unpin(struct registry_pin *pin);
 
 /* Moves or frees up to `objects_max` objects of pins that were released. */

@@ -2,6 +2,7 @@
 
 #include <endian.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "table/registry_heap.h"
@@ -25,7 +26,7 @@ enum {
 enum { COMMON_NONE = -1 };
 
 struct registry_node {
-    uint64_t birth; /* first: registry_heap.h */
+    uint64_t birth; /* must be first (registry_heap.h) */
     uint16_t count;
     uint16_t height; /* 0: a leaf */
     int32_t common;  /* number of bytes with which all names of the node begin; COMMON_NONE: there
@@ -67,7 +68,7 @@ static struct registry_node *make(struct registry_tree *t, unsigned height, uint
 /* The common part of two keys, as in registry_node.common. */
 static int common_part(const struct record *a, const struct record *b)
 {
-    int n = a->name_len < b->name_len ? a->name_len : b->name_len;
+    int n = MIN(a->name_len, b->name_len);
     int i = 0;
 
     if (a->env_id != b->env_id) {
@@ -139,7 +140,7 @@ static int compare_common(const struct registry_node *n, const struct record_key
         return k->env_id < first->env_id ? -1 : 1;
     }
     common = (size_t)n->common;
-    order = memcmp(k->name, first->name, k->name_len < common ? k->name_len : common);
+    order = memcmp(k->name, first->name, MIN(k->name_len, common));
     if (order != 0) {
         return order < 0 ? -1 : 1;
     }
@@ -151,10 +152,14 @@ static unsigned search(const struct registry_node *n, const struct record_key *k
 {
     unsigned low = 0, high = n->count;
     uint64_t hint;
-    int order = high > 0 ? compare_common(n, k) : 0;
+    int order;
 
     *ret_found = false;
-    if (order != 0 || high == 0) {
+    if (high == 0) {
+        return 0;
+    }
+    order = compare_common(n, k);
+    if (order != 0) {
         return order < 0 ? 0 : high;
     }
     hint = hint_of(k, n->common);
@@ -213,8 +218,8 @@ static void remove_slot(struct registry_node *n, unsigned at)
 /* --- Paths -------------------------------------------------------------- */
 
 /* Returns the node at *where for a change. If a view may see it, replaces it by a copy first. */
-static struct registry_node *own(struct registry_tree *t, struct registry_node **where,
-                                 uint64_t birth)
+static struct registry_node *make_writable(struct registry_tree *t, struct registry_node **where,
+                                           uint64_t birth)
 {
     struct registry_node *old = *where;
 
@@ -238,7 +243,7 @@ static bool descend(struct registry_tree *t, const struct record_key *k, uint64_
 
     for (;; s++) {
         CHECK(s < ret_path->steps + DEPTH_MAX);
-        s->node = own(t, where, birth);
+        s->node = make_writable(t, where, birth);
         s->at = search(s->node, k, &found);
         if (s->node->height == 0) {
             ret_path->depth = (unsigned)(s - ret_path->steps) + 1;
@@ -259,7 +264,7 @@ static void descend_last(struct registry_tree *t, uint64_t birth, struct tree_pa
 
     for (;; s++) {
         CHECK(s < ret_path->steps + DEPTH_MAX);
-        s->node = own(t, where, birth);
+        s->node = make_writable(t, where, birth);
         s->at = s->node->count;
         if (s->node->height == 0) {
             ret_path->depth = (unsigned)(s - ret_path->steps) + 1;
@@ -374,7 +379,11 @@ static void shrink_root(struct registry_tree *t, uint64_t birth)
     struct registry_node *old = t->root;
 
     while (old->height > 0 && old->count <= 1) {
-        t->root = old->count == 1 ? old->children[0] : make(t, 0, birth);
+        if (old->count == 1) {
+            t->root = old->children[0];
+        } else {
+            t->root = make(t, 0, birth);
+        }
         registry_heap_retire(t->heap, old);
         old = t->root;
     }
@@ -421,9 +430,11 @@ static bool refill(struct registry_tree *t, struct tree_path *p, unsigned level,
         registry_heap_retire(t->heap, here->node);
         return true;
     }
-    above->at -= above->at + 1 == above->node->count;
-    a = own(t, &children[above->at], birth);
-    b = own(t, &children[above->at + 1], birth);
+    if (above->at + 1 == above->node->count) {
+        above->at--;
+    }
+    a = make_writable(t, &children[above->at], birth);
+    b = make_writable(t, &children[above->at + 1], birth);
     if (a->count + b->count <= MERGED_MAX) {
         move_slots(a, a->count, b, 0, b->count);
         a->count = (uint16_t)(a->count + b->count);
@@ -474,8 +485,9 @@ void registry_tree_insert(struct registry_tree *t, struct record *r)
 {
     struct record_key k = record_key(r);
     struct tree_path p;
+    const bool found = descend(t, &k, r->revision, &p);
 
-    CHECK(!descend(t, &k, r->revision, &p));
+    CHECK(!found);
     insert_at(t, &p, r);
 }
 
@@ -492,8 +504,9 @@ void registry_tree_replace(struct registry_tree *t, struct record *r)
     struct record_key k = record_key(r);
     struct tree_path p;
     struct tree_step *leaf;
+    const bool found = descend(t, &k, r->revision, &p);
 
-    CHECK(descend(t, &k, r->revision, &p));
+    CHECK(found);
     leaf = &p.steps[p.depth - 1];
     leaf->node->records[leaf->at] = r;
     if (leaf->at == 0) {
@@ -504,8 +517,9 @@ void registry_tree_replace(struct registry_tree *t, struct record *r)
 void registry_tree_remove(struct registry_tree *t, const struct record_key *k, uint64_t revision)
 {
     struct tree_path p;
+    const bool found = descend(t, k, revision, &p);
 
-    CHECK(descend(t, k, revision, &p));
+    CHECK(found);
     remove_at(t, &p, revision);
 }
 
@@ -528,7 +542,9 @@ static bool walk(const struct registry_node *n, const struct record_key *from,
 
     if (from != NULL) {
         i = search(n, from, &found);
-        i -= n->height > 0 && !found && i > 0;
+        if (n->height > 0 && !found && i > 0) {
+            i--;
+        }
     }
     for (; i < n->count; i++) {
         if (n->height > 0) {

@@ -57,7 +57,7 @@ static inline struct state seed(const uint8_t key[16])
     };
 }
 
-/* `n`: of all bytes. */
+/* Absorbs the last `len` bytes of the input. `n` is the length of the whole input. */
 static void absorb_bytes(struct state *s, const uint8_t *at, size_t len, size_t n)
 {
     const uint8_t *tail = at + (len & ~(size_t)7);

@@ -18,7 +18,7 @@
 uint64_t siphash_1_3(const uint8_t key[16], const uint64_t *words, size_t words_count,
                      const void *bytes, size_t n);
 
-/* The same with 128 bits, for keys that stand for the bytes themselves. */
+/* SipHash-1-3 with a 128-bit result, for callers that store the hash instead of the bytes. */
 void siphash_1_3_wide(const uint8_t key[16], const void *bytes, size_t n, uint64_t ret_hash[2]);
 
 #endif

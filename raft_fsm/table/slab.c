@@ -42,7 +42,7 @@ struct chunk {
     uint32_t class;
     uint32_t size;  /* of an object, in bytes */
     uint32_t used;  /* objects allocated */
-    uint32_t fresh; /* offset behind the last object ever allocated */
+    uint32_t fresh; /* offset after the last object ever allocated */
 };
 
 _Static_assert(sizeof(struct chunk) % SLAB_ALIGN == 0, "the first object is aligned");
@@ -80,6 +80,13 @@ void slab_hold(struct slab *s)
     atomic_fetch_add_explicit(&s->holds, 1, memory_order_relaxed);
 }
 
+static void unmap(void *p, size_t size)
+{
+    const int rv = munmap(p, size);
+
+    CHECK(rv == 0);
+}
+
 /* Maps SLAB_CHUNK_BYTES at a multiple of this size. The system usually puts mappings side by side,
  * so only the first chunk needs a second attempt. */
 static void *map_chunk(void)
@@ -94,19 +101,21 @@ static void *map_chunk(void)
     if ((uintptr_t)p % size == 0) {
         return p;
     }
-    CHECK(munmap(p, size) == 0);
+    unmap(p, size);
     p = mmap(NULL, 2 * size, protection, flags, -1, 0);
     CHECK(p != MAP_FAILED);
     before = size - (uintptr_t)p % size;
-    CHECK(munmap(p, before) == 0);
-    CHECK(before == size || munmap(p + before + size, size - before) == 0);
+    unmap(p, before);
+    if (before != size) {
+        unmap(p + before + size, size - before);
+    }
     return p + before;
 }
 
 static void unmap_chunk(struct chunk *c)
 {
     UNPOISON(c, SLAB_CHUNK_BYTES);
-    CHECK(munmap(c, SLAB_CHUNK_BYTES) == 0);
+    unmap(c, SLAB_CHUNK_BYTES);
 }
 
 void slab_drop(struct slab *s)
@@ -116,7 +125,8 @@ void slab_drop(struct slab *s)
     if (s == NULL || atomic_fetch_sub_explicit(&s->holds, 1, memory_order_acq_rel) != 1) {
         return;
     }
-    while ((link = list_pop_front(&s->chunks)) != NULL) {
+    while (!list_empty(&s->chunks)) {
+        link = list_pop_front(&s->chunks);
         unmap_chunk(LIST_ENTRY(link, struct chunk, all));
     }
     free(s);
@@ -127,7 +137,8 @@ bool slab_shrink(struct slab *s, unsigned chunks_max)
     unsigned shrunk = 0;
     struct list *link;
 
-    for (; shrunk < chunks_max && (link = list_pop_front(&s->chunks)) != NULL; shrunk++) {
+    for (; shrunk < chunks_max && !list_empty(&s->chunks); shrunk++) {
+        link = list_pop_front(&s->chunks);
         unmap_chunk(LIST_ENTRY(link, struct chunk, all));
         s->chunks_count--;
     }
@@ -174,8 +185,11 @@ void *slab_alloc(struct slab *s, size_t size)
 
     CHECK(size >= 1 && size <= SLAB_OBJECT_MAX);
     class = &s->classes[number];
-    c = list_empty(&class->partial) ? add_chunk(s, number)
-                                    : LIST_ENTRY(class->partial.next, struct chunk, link);
+    if (list_empty(&class->partial)) {
+        c = add_chunk(s, number);
+    } else {
+        c = LIST_ENTRY(class->partial.next, struct chunk, link);
+    }
     object = c->holes;
     if (object != NULL) {
         UNPOISON(object, c->size);

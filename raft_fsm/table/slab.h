@@ -44,7 +44,7 @@ bool slab_shrink(struct slab *s, unsigned chunks_max);
 /* 1 to SLAB_OBJECT_MAX bytes, not cleared, aligned to SLAB_ALIGN. */
 void *slab_alloc(struct slab *s, size_t size);
 
-/* Only what slab_alloc() of the same slab returned. */
+/* Frees an object, which must come from slab_alloc() of the same slab. */
 void slab_free(struct slab *s, void *object);
 
 /* Number of allocated objects. */
