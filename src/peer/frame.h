@@ -8,7 +8,7 @@
  *        9    1  version of the payload's layout, FRAME_VERSION
  *       10    2  zero
  *       12    4  zero
- *       16    8  id: matches an answer to its question; 0 where there is none
+ *       16    8  id: matches a response to its request; 0 where there is none
  *       24    n  payload
  * All integers are little-endian.
  *
@@ -54,7 +54,7 @@ enum frame_type {
     FRAME_TERM_ANSWER = 37,
     FRAME_PROBE = 38, /* "what is in your log?", asked by a replica that may have lost its data */
     FRAME_PROBE_RESULT = 39,
-    FRAME_LEASE_ASK = 40, /* heartbeats of nodes, and questions about the rest of their leases */
+    FRAME_LEASE_ASK = 40, /* heartbeats of nodes, and requests for the time left of their leases */
     FRAME_LEASE_RESULT = 41,
     FRAME_DOUBT = 42, /* "how long is your log?", asked by a replica whose log is damaged */
     FRAME_DOUBT_RESULT = 43,

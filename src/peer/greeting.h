@@ -37,8 +37,8 @@ extern const struct greeting greeting_released;
 
 bool greeting_same(const struct greeting *a, const struct greeting *b);
 
-/* NULL: a replica that says `own`, in a cluster at `cluster_level`, may communicate with one that
- * says `theirs`. Otherwise the reason, which both log. */
+/* Returns NULL if a replica with the greeting `own`, in a cluster at `cluster_level`, may
+ * communicate with one that sent `theirs`. Otherwise returns the reason, which both sides log. */
 const char *greeting_judge(const struct greeting *own, unsigned cluster_level,
                            const struct greeting *theirs);
 

@@ -16,7 +16,8 @@
 
 struct net {
     void *impl;
-    /* Copies and queues a frame. After any error it is surely not sent. Calls nothing back. */
+    /* Copies and queues a frame, without calling any callback. After an error the frame is
+     * definitely not sent. */
     enum err (*send)(void *impl, uint64_t to, const struct frame *f);
     /* Bytes that wait for `to`. */
     size_t (*queued)(void *impl, uint64_t to);

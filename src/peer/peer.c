@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "base/address.h"
@@ -14,11 +15,11 @@
 
 enum {
     TICK_MS = 50,
-    /* Below 1 s, when a lost SYN is sent again. With the longest pause between two attempts, a
-     * repaired network is detected within 1.2 s. */
+    /* The connect timeout is below the 1 s after which TCP resends a lost SYN. Even with the
+     * longest pause between attempts, a repaired network is detected within 1.2 s. */
     CONNECT_MS = 700,
-    JUDGE_MS = 60000,    /* between two checks of the certificates of open links */
-    COMPLAIN_MS = 30000, /* pause before the same warning is logged again */
+    CERTIFICATE_CHECK_MS = 60000, /* between two checks of the certificates of open links */
+    COMPLAIN_MS = 30000,          /* pause before the same warning is logged again */
 };
 
 static uint64_t now(const struct peers *p)
@@ -114,7 +115,7 @@ static void check_link(struct peers *p, struct peer_link *l, uint64_t late_ms)
     }
     /* This process was suspended for `late_ms`. What the other side sent meanwhile is not read
      * yet. */
-    l->heard_ms = l->heard_ms + late_ms < now(p) ? l->heard_ms + late_ms : now(p);
+    l->heard_ms = MIN(l->heard_ms + late_ms, now(p));
     if (now(p) - l->heard_ms > PEER_DEAD_MS) {
         peer_link_close(l, "silent for too long");
     } else if (l->phase == PEER_UP && now(p) - l->sent_ms >= PEER_PING_MS &&
@@ -181,7 +182,7 @@ static void on_timer(uv_timer_t *timer)
     for (struct list *l = p->peers.next; l != &p->peers; l = l->next) {
         check_peer(LIST_ENTRY(l, struct peer, list), late_ms);
     }
-    if (p->tls != NULL && now(p) - p->judged_ms > JUDGE_MS) {
+    if (p->tls != NULL && now(p) - p->judged_ms > CERTIFICATE_CHECK_MS) {
         judge_certificates(p);
     }
     peer_in_tick(p);
@@ -192,8 +193,8 @@ static void on_idle(uv_idle_t *idle)
     (void)idle; /* only keeps the loop from sleeping */
 }
 
-/* Sends all frames of a turn, in one write per link. Frames that on_drain adds are sent in the next
- * turn, which then starts immediately. */
+/* Sends all frames of a loop iteration, in one write per link. Frames that on_drain adds are sent
+ * in the next iteration, which then starts immediately. */
 static void flush(struct peers *p)
 {
     bool has_more = false;
@@ -227,11 +228,19 @@ static void on_check(uv_check_t *check)
 
 /* --- Start and stop ----------------------------------------------------------------------- */
 
+static void fill_random(void *bytes, size_t n)
+{
+    const ssize_t filled = getrandom(bytes, n, 0);
+
+    CHECK(filled == (ssize_t)n);
+}
+
 enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *errmsg,
                      size_t errmsg_len, struct peers **ret_peers)
 {
     struct peers *p = mem_zalloc(1, sizeof *p);
     enum err e;
+    int rv;
 
     p->loop = loop;
     p->id = config->id;
@@ -241,16 +250,21 @@ enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *e
     p->fixed_addresses = config->fixed_addresses;
     p->keeps_links = config->keeps_links;
     snprintf(p->http_address, sizeof p->http_address, "%s", config->http_address);
-    snprintf(p->peer_address, sizeof p->peer_address, "%s",
-             config->peer_address == NULL ? "" : config->peer_address);
-    CHECK(getrandom(&p->seed, sizeof p->seed, 0) == sizeof p->seed);
-    CHECK(getrandom(&p->life, sizeof p->life, 0) == sizeof p->life);
+    if (config->peer_address != NULL) {
+        snprintf(p->peer_address, sizeof p->peer_address, "%s", config->peer_address);
+    }
+    fill_random(&p->seed, sizeof p->seed);
+    fill_random(&p->life, sizeof p->life);
     list_init(&p->peers);
     list_init(&p->strangers);
-    CHECK(uv_timer_init(loop, &p->timer) == 0);
-    CHECK(uv_prepare_init(loop, &p->prepare) == 0);
-    CHECK(uv_check_init(loop, &p->check) == 0);
-    CHECK(uv_idle_init(loop, &p->idle) == 0);
+    rv = uv_timer_init(loop, &p->timer);
+    CHECK(rv == 0);
+    rv = uv_prepare_init(loop, &p->prepare);
+    CHECK(rv == 0);
+    rv = uv_check_init(loop, &p->check);
+    CHECK(rv == 0);
+    rv = uv_idle_init(loop, &p->idle);
+    CHECK(rv == 0);
     p->timer.data = p;
     p->prepare.data = p;
     p->check.data = p;
@@ -262,9 +276,12 @@ enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *e
         peers_stop(p, NULL, NULL);
         return e;
     }
-    CHECK(uv_timer_start(&p->timer, on_timer, 0, TICK_MS) == 0);
-    CHECK(uv_prepare_start(&p->prepare, on_prepare) == 0);
-    CHECK(uv_check_start(&p->check, on_check) == 0);
+    rv = uv_timer_start(&p->timer, on_timer, 0, TICK_MS);
+    CHECK(rv == 0);
+    rv = uv_prepare_start(&p->prepare, on_prepare);
+    CHECK(rv == 0);
+    rv = uv_check_start(&p->check, on_check);
+    CHECK(rv == 0);
     *ret_peers = p;
     return ERR_OK;
 }
@@ -304,7 +321,7 @@ static void remove_peer(struct peer *q)
 {
     q->removed = true; /* a new peer with this id may be added immediately */
     peer_link_close(q->in, "removed from the cluster");
-    /* The last frames may tell it that its removal succeeded. */
+    /* The last frames may tell the peer that its removal succeeded. */
     peer_link_finish(q->out, "removed from the cluster");
     if (q->users == 0) {
         forget(q);
@@ -343,7 +360,9 @@ enum err peers_send(struct peers *p, uint64_t to, const struct frame *f)
         return ERR_AGAIN;
     }
     e = peer_link_send(q->out, f);
-    p->stats.frames_dropped += e != ERR_OK;
+    if (e != ERR_OK) {
+        p->stats.frames_dropped++;
+    }
     return e;
 }
 
@@ -351,7 +370,10 @@ size_t peers_queued(const struct peers *p, uint64_t to)
 {
     const struct peer *q = peer_find(p, to);
 
-    return q == NULL || q->out == NULL ? 0 : peer_link_queued(q->out);
+    if (q == NULL || q->out == NULL) {
+        return 0;
+    }
+    return peer_link_queued(q->out);
 }
 
 bool peers_connected(const struct peers *p, uint64_t id)
@@ -379,7 +401,10 @@ const char *peers_address(const struct peers *p, uint64_t id)
 {
     const struct peer *q = peer_find(p, id);
 
-    return q == NULL ? "" : peer_out_address(q);
+    if (q == NULL) {
+        return "";
+    }
+    return peer_out_address(q);
 }
 
 const char *peers_trouble(const struct peers *p, uint64_t id)
@@ -393,19 +418,24 @@ static bool format_address(const struct sockaddr_storage *from, char *ret_addres
 {
     const struct sockaddr *any = (const struct sockaddr *)(const void *)from;
     char host[INET6_ADDRSTRLEN];
-    bool v6 = from->ss_family == AF_INET6;
-    unsigned port = v6 ? ((const struct sockaddr_in6 *)(const void *)from)->sin6_port
-                       : ((const struct sockaddr_in *)(const void *)from)->sin_port;
 
     if (uv_ip_name(any, host, sizeof host) != 0) {
         return false;
     }
-    snprintf(ret_address, PEER_ADDRESS_MAX, v6 ? "[%s]:%u" : "%s:%u", host, ntohs((uint16_t)port));
+    if (from->ss_family == AF_INET6) {
+        const struct sockaddr_in6 *v6 = (const void *)from;
+
+        snprintf(ret_address, PEER_ADDRESS_MAX, "[%s]:%u", host, ntohs(v6->sin6_port));
+    } else {
+        const struct sockaddr_in *v4 = (const void *)from;
+
+        snprintf(ret_address, PEER_ADDRESS_MAX, "%s:%u", host, ntohs(v4->sin_port));
+    }
     return true;
 }
 
 /* Any connection that a peer opened to this replica. */
-static const struct peer_link *some_accepted(const struct peers *p)
+static const struct peer_link *find_incoming_link(const struct peers *p)
 {
     for (const struct list *l = p->peers.next; l != &p->peers; l = l->next) {
         const struct peer *q = LIST_ENTRY(l, const struct peer, list);
@@ -419,18 +449,29 @@ static const struct peer_link *some_accepted(const struct peers *p)
 
 bool peers_numeric_address(const struct peers *p, uint64_t id, char *ret_address)
 {
-    const struct peer *q = peer_find(p, id);
-    const struct peer_link *l = q != NULL && is_up(q->out) ? q->out : NULL;
     struct sockaddr_storage at;
     int len = sizeof at;
+    int rv;
 
     if (id == p->id) {
-        l = some_accepted(p);
-        return l != NULL && uv_tcp_getsockname(&l->tcp, (struct sockaddr *)&at, &len) == 0 &&
-               format_address(&at, ret_address);
+        const struct peer_link *l = find_incoming_link(p);
+
+        if (l == NULL) {
+            return false;
+        }
+        rv = uv_tcp_getsockname(&l->tcp, (struct sockaddr *)&at, &len);
+    } else {
+        const struct peer *q = peer_find(p, id);
+
+        if (q == NULL || !is_up(q->out)) {
+            return false;
+        }
+        rv = uv_tcp_getpeername(&q->out->tcp, (struct sockaddr *)&at, &len);
     }
-    return l != NULL && uv_tcp_getpeername(&l->tcp, (struct sockaddr *)&at, &len) == 0 &&
-           format_address(&at, ret_address);
+    if (rv != 0) {
+        return false;
+    }
+    return format_address(&at, ret_address);
 }
 
 void peers_get_stats(const struct peers *p, struct peers_stats *ret_stats)
@@ -440,7 +481,9 @@ void peers_get_stats(const struct peers *p, struct peers_stats *ret_stats)
     for (struct list *l = p->peers.next; l != &p->peers; l = l->next) {
         const struct peer *q = LIST_ENTRY(l, struct peer, list);
 
-        ret_stats->connected += is_up(q->out) && is_up(q->in);
+        if (is_up(q->out) && is_up(q->in)) {
+            ret_stats->connected++;
+        }
     }
 }
 

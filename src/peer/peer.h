@@ -6,7 +6,7 @@
  * The side that connects begins with HELLO: magic, protocol version, cluster id, own
  * id, the id it expects at the other end, and its own addresses. Both sides say to
  * which cluster they belong (greeting.h), and nothing else is sent before WELCOME. If
- * something is wrong, the answer is REFUSED with a reason, which both sides log (at a
+ * something is wrong, the response is REFUSED with a reason, which both sides log (at a
  * limited rate), and the connection is closed.
  *
  * Invariants
@@ -28,7 +28,7 @@
  *      that was dialled. When a certificate expires, its connections are closed within a
  *      minute.
  *   8. If file descriptors run out, the port is closed, and opened again a second later.
- *      The number of connections accepted per loop turn is limited.
+ *      The number of connections accepted per loop iteration is limited.
  *
  * Threads: the core thread. After a failure the peer is dialled again after 100 ms, then
  * after pauses that double up to 0.5 s, and after a refusal 1 s later; each is shortened at
@@ -49,7 +49,7 @@
 
 enum {
     PEER_QUEUE_BYTES_MAX = 64 << 20,
-    PEER_DRAIN_BYTES = 1 << 20, /* on_drain is called when fewer wait */
+    PEER_DRAIN_BYTES = 1 << 20, /* on_drain is called when the queue falls below this */
     PEER_HANDSHAKE_MS = 3000,
     PEER_STRANGERS_MAX = 32,
     PEER_PING_MS = 1000,
@@ -69,11 +69,10 @@ struct peers_events {
     void (*on_link)(void *data, uint64_t id, bool up);
     /* The incoming link from `id` was opened (up) or lost (down). */
     void (*on_inbound)(void *data, uint64_t id, bool up);
-    /* `id`, which is linked or about to be, says to which cluster it
-     * belongs. */
+    /* Peer `id`, which is connected or about to be, has said which cluster it belongs to. */
     void (*on_greeting)(void *data, uint64_t id, const struct greeting *g);
-    /* A replica of this cluster that is no peer yet connects; `address` is where it accepts peers
-     * ("": unknown). True: peers_add() was called for it. */
+    /* A replica of this cluster that is not yet a peer has connected. `address` is its peer address
+     * ("": unknown). Return true after calling peers_add() for it. */
     bool (*admit)(void *data, uint64_t id, const char *address);
     /* Index of the committed configuration. Replicas that are not members are told this index when
      * they are refused. */
@@ -81,12 +80,12 @@ struct peers_events {
     /* The same index if that configuration has replica `id`, else 0. Sent to `id` when it is
      * dialled. */
     uint64_t (*member_at)(void *data, uint64_t id);
-    /* A replica with the same cluster id connects, admitted or not, and says that this replica is a
-     * member by its committed configuration, of entry `index`. `apart`: it is refused, because it
-     * belongs to another cluster or its program is too old. */
+    /* A replica with the same cluster id has connected, and its committed configuration, at log
+     * index `index`, contains this replica. Called whether or not it is admitted. `apart`: it is
+     * refused, because it belongs to another cluster or its program is too old. */
     void (*on_member)(void *data, uint64_t from, uint64_t index, bool apart);
-    /* Peer `by`, of this cluster, refused this replica, which is not in its committed
-     * configuration, of entry `index`. */
+    /* Peer `by` of this cluster refused this replica as a non-member. `index` is the log index of
+     * the peer's committed configuration. */
     void (*on_stranger)(void *data, uint64_t by, uint64_t index);
     /* Fewer than PEER_DRAIN_BYTES wait for `id` again. */
     void (*on_drain)(void *data, uint64_t id);
@@ -100,7 +99,7 @@ struct peers_config {
     const char *http_address;   /* sent to the peers */
     const char *peer_address; /* sent to the peers: where they reach this replica; NULL: unknown */
     struct peertls *tls;      /* peer_tls.h; NULL: links are plain TCP */
-    bool fixed_addresses;     /* peers are dialled only where peers_add() says, not where they do */
+    bool fixed_addresses;     /* dial only the addresses from peers_add(), not announced ones */
     bool keeps_links; /* a link stays when the certificate of its handshake is no longer accepted */
     struct peers_events events;
 };
@@ -114,16 +113,16 @@ enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *e
  * links that are no longer permitted and informs the other peers. Until the first call, this
  * replica appears as a program without identities, at level 1. */
 void peers_introduce(struct peers *p, const struct greeting *own, unsigned cluster_level);
-/* The identity adopted from the configured replicas while this one has none of its own; false:
- * unknown. */
+/* Gets the cluster identity that this replica has adopted from its configured peers while it has
+ * none of its own. Returns false if there is none. */
 bool peers_adopted(const struct peers *p, uint8_t ret_identity[COMMAND_IDENTITY_BYTES]);
 
 /* Adds a peer and starts to dial it, or changes its address. ERR_CONFIG: the address is invalid, or
  * the id is 0 or that of this replica. */
 enum err peers_add(struct peers *p, uint64_t id, const char *address);
-/* The host of `address`, a name, was reached at the IP address `numeric` earlier (both with a
- * port): `id` is dialled there while no name server answers. Has no effect if it is not at
- * `address`. */
+/* Records that the host name in `address` once resolved to `numeric`; both include a port. Peer
+ * `id` is dialled there while no name server responds. Has no effect unless `address` is the peer's
+ * configured address. */
 void peers_remember(struct peers *p, uint64_t id, const char *address, const char *numeric);
 /* Removes a peer: no more frames are sent to it or accepted from it. Its links are still reported
  * as down, a moment later. */
@@ -132,12 +131,12 @@ void peers_remove(struct peers *p, uint64_t id);
 /* Removes all peers that `wanted` does not want. */
 void peers_retain(struct peers *p, bool (*wanted)(void *data, uint64_t id), void *data);
 
-/* Uses `tls`, which it holds, for new links; TLS must have been on before. Closes links whose other
- * side `tls` does not accept. */
+/* Takes a reference to `tls` and uses it for new links. TLS must already be on. Closes links whose
+ * peer `tls` does not accept, unless keeps_links is set. */
 void peers_set_tls(struct peers *p, struct peertls *tls);
 
-/* Queues one frame; all frames of a loop turn are sent in one write. ERR_AGAIN: no link is up;
- * ERR_OVERLOADED: the queue is full. After any error the frame is surely not sent. */
+/* Queues one frame; all frames of a loop iteration are sent in one write. ERR_AGAIN: no link is up;
+ * ERR_OVERLOADED: the queue is full. After an error the frame is definitely not sent. */
 enum err peers_send(struct peers *p, uint64_t to, const struct frame *f);
 
 /* Bytes waiting for `to`. */

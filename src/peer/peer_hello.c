@@ -23,9 +23,10 @@ static void get_text(struct cursor *c, char *ret_text, size_t ret_size)
     }
 }
 
-static enum err verdict(const struct cursor *c)
+/* Whether the whole payload was read without an error. */
+static bool is_fully_read(const struct cursor *c)
 {
-    return c->bad || cursor_left(c) != 0 ? ERR_MALFORMED : ERR_OK;
+    return !c->bad && cursor_left(c) == 0;
 }
 
 void hello_put(struct buf *out, const struct hello *h)
@@ -92,7 +93,7 @@ enum err hello_get(const struct frame *f, struct hello *ret_hello)
     h.life = cursor_u64(&c);
     get_text(&c, h.http_address, sizeof h.http_address);
     get_text(&c, h.peer_address, sizeof h.peer_address);
-    if (verdict(&c) != ERR_OK) {
+    if (!is_fully_read(&c)) {
         return ERR_MALFORMED;
     }
     *ret_hello = h;
@@ -130,7 +131,7 @@ enum err hello_get_welcome(const struct frame *f, char ret_http_address[PEER_ADD
         return ERR_MALFORMED;
     }
     get_text(&c, text, sizeof text);
-    if (verdict(&c) != ERR_OK) {
+    if (!is_fully_read(&c)) {
         return ERR_MALFORMED;
     }
     memcpy(ret_http_address, text, sizeof text);
@@ -145,7 +146,7 @@ enum err hello_get_refused(const struct frame *f, struct hello_refusal *ret_refu
     cursor_init(&c, f->payload, f->payload_len);
     get_text(&c, r.reason, sizeof r.reason);
     r.not_member_at = cursor_u64(&c);
-    if (verdict(&c) != ERR_OK) {
+    if (!is_fully_read(&c)) {
         return ERR_MALFORMED;
     }
     *ret_refusal = r;

@@ -52,7 +52,8 @@ void hello_put_identity(struct buf *out, const struct greeting *g);
 void hello_put_welcome(struct buf *out, const char *http_address);
 void hello_put_refused(struct buf *out, const char *reason, uint64_t not_member_at);
 
-/* ERR_MALFORMED. Texts are NUL-terminated; unprintable bytes are replaced by '?'. */
+/* These decode a payload, or return ERR_MALFORMED. Strings are NUL-terminated, and unprintable
+ * bytes in them are replaced by '?'. */
 enum err hello_get(const struct frame *f, struct hello *ret_hello);
 enum err hello_get_identity(const struct frame *f, struct greeting *ret_greeting);
 enum err hello_get_welcome(const struct frame *f, char ret_http_address[PEER_ADDRESS_MAX]);

@@ -49,7 +49,8 @@ void peer_identity_send(struct peers *p, struct peer_link *l)
     peer_identity_own(p, &own);
     buf_init(&b, HELLO_BYTES_MAX);
     hello_put_identity(&b, &own);
-    (void)peer_send_handshake(l, FRAME_IDENTITY, &b); /* if the queue is full: with the next link */
+    /* If the queue is full, the handshake of the next link carries the identity. */
+    (void)peer_send_handshake(l, FRAME_IDENTITY, &b);
 }
 
 static bool same_identity(const struct greeting *a, const struct greeting *b)

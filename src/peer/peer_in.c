@@ -27,7 +27,7 @@
 enum {
     QUEUE_BYTES = 4096, /* only the handshake and pings are sent on incoming connections */
     BACKLOG = 64,
-    ACCEPTS_PER_TURN = 16, /* many new connections must not block the loop */
+    ACCEPTS_PER_ITERATION = 16, /* many new connections must not block the loop */
     LISTEN_AGAIN_MS = 1000,
 };
 
@@ -43,7 +43,7 @@ static uint64_t now(const struct peers *p)
 
 /* --- HELLO ------------------------------------------------------------------------- */
 
-/* What a stranger has said so far; stored in `kept` of its link. */
+/* The handshake of an unknown peer so far; stored in `kept` of its link. */
 struct introduction {
     struct hello hello;
     struct greeting greeting;
@@ -54,20 +54,29 @@ static const char NOT_A_MEMBER[] = "you are not a member of this cluster";
 static const char ID_IN_USE[] = "another process with your id is connected";
 
 /* `h` may be NULL: the other side has not identified itself. */
-static void refuse(struct peers *p, struct peer_link *l, const struct hello *h, const char *reason)
+static void refuse_link(struct peers *p, struct peer_link *l, const struct hello *h,
+                        const char *reason)
 {
-    bool stranger = reason == NOT_A_MEMBER;
-    struct peer *q = h == NULL ? NULL : peer_find(p, h->from);
+    uint64_t *complained_ms = &p->complained_ms;
+    uint64_t from = 0, not_member_at = 0;
     struct buf b;
 
+    if (h != NULL) {
+        struct peer *q = peer_find(p, h->from);
+
+        from = h->from;
+        if (q != NULL) {
+            complained_ms = &q->in_refused_ms;
+        }
+    }
+    if (reason == NOT_A_MEMBER && p->events.configuration != NULL) {
+        not_member_at = p->events.configuration(p->events.data);
+    }
     buf_init(&b, HELLO_BYTES_MAX);
-    hello_put_refused(
-        &b, reason,
-        stranger && p->events.configuration != NULL ? p->events.configuration(p->events.data) : 0);
+    hello_put_refused(&b, reason, not_member_at);
     (void)peer_send_handshake(l, FRAME_REFUSED, &b); /* the link is closed in any case */
-    if (peer_may_complain(p, q == NULL ? &p->complained_ms : &q->in_refused_ms)) {
-        log_event(LOG_WARN, "peer_refused", "claims_to_be=%" PRIu64 " why=%s",
-                  h == NULL ? 0 : h->from, LOG_Q(reason));
+    if (peer_may_complain(p, complained_ms)) {
+        log_event(LOG_WARN, "peer_refused", "claims_to_be=%" PRIu64 " why=%s", from, LOG_Q(reason));
     }
     l->phase = PEER_REFUSED;
     peer_link_finish(l, reason);
@@ -103,7 +112,7 @@ static const char *fault_of(const struct peer_link *l, const struct hello *h, co
     return NULL;
 }
 
-/* Separates `in` from its peer. The event may change any peer. */
+/* Closes the incoming link of the peer. The callback on_inbound may add or remove any peer. */
 static void detach_incoming(struct peer *q, const char *why)
 {
     struct peers *p = q->peers;
@@ -136,10 +145,12 @@ static void detach_older(struct peers *p, uint64_t id)
 static void welcome(struct peers *p, struct peer_link *l)
 {
     struct buf b;
+    enum err e;
 
     buf_init(&b, HELLO_BYTES_MAX);
     hello_put_welcome(&b, p->http_address);
-    CHECK(peer_send_handshake(l, FRAME_WELCOME, &b) == ERR_OK);
+    e = peer_send_handshake(l, FRAME_WELCOME, &b);
+    CHECK(e == ERR_OK);
 }
 
 static void remove_stranger(struct peers *p, struct peer_link *l)
@@ -174,7 +185,7 @@ static void accept_peer(struct peer_link *l, const struct introduction *i)
     q->last_heard_ms = now(p);
     peer_out_set_told(q, h->peer_address);
     if (q->dial == PEER_IDLE) {
-        q->dial_at_ms = now(p); /* it was probably restarted */
+        q->dial_at_ms = now(p); /* dial now: the peer has probably restarted */
     }
     if (p->events.on_greeting != NULL) {
         p->events.on_greeting(p->events.data, q->id, &i->greeting);
@@ -184,22 +195,22 @@ static void accept_peer(struct peer_link *l, const struct introduction *i)
     }
 }
 
-/* Decides about a stranger that is completely introduced. What it says about this replica counts
- * only if it belongs to the same cluster. */
+/* Admits or refuses an unknown peer whose handshake is complete. Its statements about this replica
+ * count only if it belongs to the same cluster. */
 static void admit(struct peer_link *l)
 {
     const struct introduction *i = l->kept;
     const struct hello *h = &i->hello;
     struct peers *p = l->data;
     const char *fault = fault_of(l, h, peer_find(p, h->from));
-    const char *apart = peer_identity_judge(p, &i->greeting);
+    const char *identity_fault = peer_identity_judge(p, &i->greeting);
 
     if ((fault == NULL || fault == NOT_A_MEMBER) && h->member_at != 0 &&
         p->events.on_member != NULL) {
-        p->events.on_member(p->events.data, h->from, h->member_at, apart != NULL);
+        p->events.on_member(p->events.data, h->from, h->member_at, identity_fault != NULL);
     }
-    if (apart != NULL) {
-        refuse(p, l, h, apart);
+    if (identity_fault != NULL) {
+        refuse_link(p, l, h, identity_fault);
         return;
     }
     if (fault == NOT_A_MEMBER && p->events.admit != NULL &&
@@ -207,13 +218,13 @@ static void admit(struct peer_link *l)
         fault = fault_of(l, h, peer_find(p, h->from));
     }
     if (fault != NULL) {
-        refuse(p, l, h, fault);
+        refuse_link(p, l, h, fault);
         return;
     }
     accept_peer(l, i);
 }
 
-/* Decides about the strangers that waited until this replica knew its cluster. */
+/* Admits or refuses the unknown peers that waited until this replica knew its cluster. */
 static void admit_waiting(struct peers *p)
 {
     struct list *next = p->strangers.next;
@@ -237,13 +248,14 @@ static void on_hello(struct peer_link *l, const struct frame *f)
     const char *fault;
 
     if (f->type != FRAME_HELLO || hello_get(f, &i.hello) != ERR_OK) {
-        refuse(p, l, NULL, "the first frame is no HELLO");
+        refuse_link(p, l, NULL, "the first frame is no HELLO");
         return;
     }
     fault = fault_of(l, &i.hello, peer_find(p, i.hello.from));
-    /* These two may be the consequence of another cluster, which the greeting shows. */
+    /* NOT_A_MEMBER and ID_IN_USE are reported only after the greeting, which may show the real
+     * cause: the peer belongs to another cluster. */
     if (fault != NULL && fault != NOT_A_MEMBER && fault != ID_IN_USE) {
-        refuse(p, l, &i.hello, fault);
+        refuse_link(p, l, &i.hello, fault);
         return;
     }
     i.complete = i.hello.version_max == HELLO_VERSION || p->own.level <= HELLO_VERSION;
@@ -253,7 +265,7 @@ static void on_hello(struct peer_link *l, const struct frame *f)
         admit(l);
     } else {
         peer_identity_send(p, l);
-        peer_link_flush(l); /* only links of peers are flushed in each turn */
+        peer_link_flush(l); /* the loop flushes only the links of admitted peers */
     }
 }
 
@@ -263,7 +275,7 @@ static void on_identity(struct peer_link *l, const struct frame *f)
     struct peers *p = l->data;
 
     if (i->complete || f->type != FRAME_IDENTITY || hello_get_identity(f, &i->greeting) != ERR_OK) {
-        refuse(p, l, &i->hello, "the second frame is no IDENTITY");
+        refuse_link(p, l, &i->hello, "the second frame is not a valid IDENTITY");
         return;
     }
     i->complete = true;
@@ -296,7 +308,7 @@ static void on_in_frame(struct peer_link *l, const struct frame *f)
         return;
     }
     if (f->type < FRAME_APPEND_ENTRIES) {
-        peer_link_close(l, "a handshake frame came late");
+        peer_link_close(l, "a handshake frame arrived after the handshake");
         return;
     }
     if (q->peers->events.on_frame != NULL) {
@@ -353,8 +365,8 @@ static const struct peer_link_events in_events = {
 
 /* --- Accepting ---------------------------------------------------------------------- */
 
-/* Makes room for one more stranger by closing the oldest. A real peer needs only a moment to be
- * admitted. */
+/* Closes the oldest link of an unknown peer if their limit is reached. A real peer needs only a
+ * moment to be admitted. */
 static void make_room(struct peers *p)
 {
     struct peer_link *oldest;
@@ -435,7 +447,7 @@ static void on_connections(uv_poll_t *poll, int status, int events)
     struct peer_port *port = poll->data;
 
     (void)events;
-    for (unsigned i = 0; status == 0 && i < ACCEPTS_PER_TURN; i++) {
+    for (unsigned i = 0; status == 0 && i < ACCEPTS_PER_ITERATION; i++) {
         int fd = accept4(port->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
         if (fd >= 0) {
@@ -454,14 +466,18 @@ static void on_connections(uv_poll_t *poll, int status, int events)
 /* Accepts connections from a listening socket, and takes ownership of it. */
 static void open_port(struct peers *p, struct peer_port *port, int fd)
 {
+    int rv;
+
     CHECK(!port->open);
-    CHECK(uv_poll_init(p->loop, &port->poll, fd) == 0);
+    rv = uv_poll_init(p->loop, &port->poll, fd);
+    CHECK(rv == 0);
     port->poll.data = port;
     port->fd = fd;
     port->peers = p;
     port->open = true;
     p->handles++;
-    CHECK(uv_poll_start(&port->poll, UV_READABLE, on_connections) == 0);
+    rv = uv_poll_start(&port->poll, UV_READABLE, on_connections);
+    CHECK(rv == 0);
 }
 
 enum err peer_in_start(struct peers *p, const char *address)
@@ -505,11 +521,15 @@ void peer_in_tick(struct peers *p)
     for (struct list *l = p->strangers.next; l != &p->strangers; l = l->next) {
         struct peer_link *s = LIST_ENTRY(l, struct peer_link, list);
 
-        if (now(p) - s->since_ms > PEER_HANDSHAKE_MS) {
-            peer_link_close(s, s->kept == NULL ? "no HELLO in time"
-                                               : "it belongs to a cluster, but no replica in "
-                                                 "--initial-cluster or --join has confirmed that "
-                                                 "cluster: name one of its members there");
+        if (now(p) - s->since_ms <= PEER_HANDSHAKE_MS) {
+            continue;
+        }
+        if (s->kept == NULL) {
+            peer_link_close(s, "no HELLO in time");
+        } else {
+            peer_link_close(s, "it belongs to a cluster, but no replica in "
+                               "--initial-cluster or --join has confirmed that "
+                               "cluster: name one of its members there");
         }
     }
     admit_waiting(p);

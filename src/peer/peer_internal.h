@@ -29,7 +29,7 @@ struct peer {
     struct peers *peers;
     uint64_t id;
     char address[PEER_ADDRESS_MAX];
-    char told[PEER_ADDRESS_MAX]; /* the address that it says itself; "" unknown */
+    char told[PEER_ADDRESS_MAX]; /* the address that the peer announced; "": unknown */
     bool elsewhere;              /* it is dialled at `told`, not at `address` */
     struct resolver
         *resolvers[2]; /* of the host in `address` and in `told`; NULL: not needed yet */
@@ -56,7 +56,7 @@ struct peer_port {
     struct peers *peers;
     uv_poll_t poll;
     int fd;
-    bool open;           /* or closing */
+    bool open;           /* also true while the handle is closing */
     uint64_t open_at_ms; /* when to open it again, if it is closed */
 };
 
@@ -70,7 +70,7 @@ struct peers {
     struct peers_events events;
     struct greeting own, adopted; /* peer_identity.c */
     unsigned cluster_level;
-    struct peertls *tls; /* held; or NULL */
+    struct peertls *tls; /* holds a reference; NULL: no TLS */
     uint64_t judged_ms;  /* last check of the certificates of open links */
     struct list peers;
     struct list strangers; /* accepted links that are not admitted yet */
@@ -113,7 +113,7 @@ void peer_out_remember(struct peer *q, const char *address, const char *numeric)
 /* Frees what only the outgoing side uses. */
 void peer_out_fini(struct peer *q);
 /* `q` connected and says that it accepts peers at `address` ("": unknown). After a failed attempt,
- * this address and the configured one are tried in turns. */
+ * this address and the configured one are tried alternately. */
 void peer_out_set_told(struct peer *q, const char *address);
 /* The address that is dialled or connected. */
 const char *peer_out_address(const struct peer *q);
@@ -125,10 +125,11 @@ void peer_identity_send(struct peers *p, struct peer_link *l);
 const char *peer_identity_judge(const struct peers *p, const struct greeting *theirs);
 /* Whether this replica does not know its cluster yet. */
 bool peer_identity_unknown(const struct peers *p);
-/* The replica at the address of `q` said `theirs`, which is stored in q->out; it may not be `q`. */
+/* Stores the greeting that arrived on q->out. The sender is the replica at the address of `q`,
+ * which is not necessarily `q`. */
 void peer_identity_dialled(struct peer *q, const struct greeting *theirs);
 void peer_identity_lost(struct peers *p);
-/* `q` sent a new IDENTITY over one of its open links, because it learned more. */
+/* Handles a new IDENTITY that `q` sent over an established link. */
 void peer_identity_changed(struct peer *q, struct peer_link *l, const struct frame *f);
 
 /* Accepts connections at this address. Errors as those of listen_start(); the reason is in
@@ -136,7 +137,7 @@ void peer_identity_changed(struct peer *q, struct peer_link *l, const struct fra
 enum err peer_in_start(struct peers *p, const char *address);
 /* Closes the ports that are open. */
 void peer_in_stop(struct peers *p);
-/* With the timer. */
+/* Called on each tick: times out handshakes, admits waiting links and reopens closed ports. */
 void peer_in_tick(struct peers *p);
 
 #endif

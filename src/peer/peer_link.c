@@ -4,6 +4,7 @@
 #include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -14,9 +15,9 @@ enum {
     READ_BYTES = 64 << 10,   /* read in one call */
     GREET_BYTES = 4 << 10,   /* the same during a TLS handshake */
     KEEP_BYTES = 1 << 20,    /* larger buffers are freed when they are empty */
-    EARLY_BYTES = 256 << 10, /* with more in the queue, a turn sends before its end */
-    /* Given to libuv in one write. libuv reports a write only when all of it was sent, and the
-     * queue should be refilled in time. */
+    EARLY_BYTES = 256 << 10, /* a queue this long is sent before the loop iteration ends */
+    /* The most bytes that libuv gets in one write. It reports only complete writes, and the queue
+     * should be refilled before it is empty. */
     PIECE_BYTES = PEER_DRAIN_BYTES / 2,
     USER_TIMEOUT_MS = 3000, /* how long data may stay unacknowledged */
     KEEPALIVE_S = 5,
@@ -87,9 +88,9 @@ void peer_link_close(struct peer_link *l, const char *why)
 /* Bytes count until the kernel has taken them. */
 size_t peer_link_queued(const struct peer_link *l)
 {
-    size_t behind = l->written.len - l->written_from;
+    size_t unsent = l->written.len - l->written_from;
 
-    return l->out.len + behind + uv_stream_get_write_queue_size((const uv_stream_t *)&l->tcp);
+    return l->out.len + unsent + uv_stream_get_write_queue_size((const uv_stream_t *)&l->tcp);
 }
 
 static void note_written(struct peer_link *l, size_t n)
@@ -112,7 +113,8 @@ static void recycle(struct buf *b)
     buf_reset(b);
 }
 
-/* How many bytes of `written` are left to send. If there are none, it gets the collected frames. */
+/* Returns how many bytes of `written` are left to send. If it is used up, the frames in `out` are
+ * moved to it first. */
 static size_t bytes_to_write(struct peer_link *l)
 {
     if (l->written_from == l->written.len && l->out.len > 0) {
@@ -134,7 +136,7 @@ static size_t write_bytes(struct peer_link *l, uint8_t *bytes, size_t n, size_t 
 {
     uv_buf_t b = uv_buf_init((char *)bytes, (unsigned)n);
     int rv = uv_try_write((uv_stream_t *)&l->tcp, &b, 1);
-    size_t taken = rv > 0 ? (size_t)rv : 0;
+    size_t taken = (size_t)MAX(rv, 0);
 
     if (taken > 0) {
         note_written(l, taken);
@@ -143,7 +145,7 @@ static size_t write_bytes(struct peer_link *l, uint8_t *bytes, size_t n, size_t 
         return n;
     }
     if (rv >= 0 || rv == UV_EAGAIN) {
-        l->piece = n - taken < piece_max ? n - taken : piece_max;
+        l->piece = MIN(n - taken, piece_max);
         b = uv_buf_init((char *)bytes + taken, (unsigned)l->piece);
         rv = uv_write(&l->write, (uv_stream_t *)&l->tcp, &b, 1, on_written);
     }
@@ -161,8 +163,8 @@ static bool is_open(const struct peer_link *l)
     return l->begun && !l->closing && (l->tls == NULL || peertls_is_up(l->tls));
 }
 
-/* Encrypts the next piece of the queued frames. l->sealed then has it, after anything that TLS
- * itself has to send. */
+/* Encrypts the next piece of the queued frames into l->sealed, after any pending messages of TLS
+ * itself. */
 static void seal(struct peer_link *l)
 {
     struct buf sent = l->sealed;
@@ -170,7 +172,7 @@ static void seal(struct peer_link *l)
 
     if (is_open(l)) {
         n = bytes_to_write(l);
-        n = n < PIECE_BYTES ? n : PIECE_BYTES;
+        n = MIN(n, PIECE_BYTES);
         if (n > 0 && peertls_write(l->tls, l->written.data + l->written_from, n) != ERR_OK) {
             peer_link_close(l, peertls_why(l->tls));
         }
@@ -283,7 +285,7 @@ static size_t read_bytes(const struct peer_link *l)
 {
     size_t frame_max = FRAME_HEADER_BYTES + l->limits.payload_max;
 
-    return frame_max < READ_BYTES ? frame_max : READ_BYTES;
+    return MIN(frame_max, READ_BYTES);
 }
 
 static void reserve(struct peer_link *l)
@@ -297,7 +299,7 @@ static void reserve(struct peer_link *l)
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     struct peer_link *l = handle->data;
-    size_t n = l->tls == NULL || !peertls_is_up(l->tls) ? GREET_BYTES : READ_BYTES;
+    size_t n;
 
     (void)suggested;
     if (l->tls == NULL) {
@@ -305,6 +307,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
         *ret_buf = uv_buf_init((char *)l->in + l->in_len, (unsigned)(l->in_capacity - l->in_len));
         return;
     }
+    n = peertls_is_up(l->tls) ? READ_BYTES : GREET_BYTES;
     if (l->raw_capacity != n) {
         l->raw = mem_resize(l->raw, n, 1);
         l->raw_capacity = n;
@@ -316,8 +319,12 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
  * has checked its length. */
 static void make_room(struct peer_link *l)
 {
-    size_t total = l->in_len < FRAME_HEADER_BYTES ? 0 : frame_claimed_bytes(l->in);
+    size_t total;
 
+    if (l->in_len < FRAME_HEADER_BYTES) {
+        return;
+    }
+    total = frame_claimed_bytes(l->in);
     if (total > l->in_capacity) {
         l->in_capacity = total + read_bytes(l);
         l->in = mem_resize(l->in, l->in_capacity, 1);
@@ -419,8 +426,12 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
     if (n == 0) {
         return;
     }
+    if (n == UV_EOF) {
+        peer_link_close(l, "closed by the other side");
+        return;
+    }
     if (n < 0) {
-        peer_link_close(l, n == UV_EOF ? "closed by the other side" : uv_strerror((int)n));
+        peer_link_close(l, uv_strerror((int)n));
         return;
     }
     l->heard_ms = now(l);

@@ -51,16 +51,16 @@ struct peer_link_events {
 };
 
 struct peer_link {
-    struct list list; /* the owner's */
+    struct list list; /* for use by the owner */
     uv_tcp_t tcp;
     uv_write_t write;
     const struct peer_link_events *events;
-    void *data;        /* the owner's */
+    void *data;        /* for use by the owner */
     void *kept;        /* the owner's, from malloc(); freed with the link */
-    unsigned phase;    /* the owner's */
-    uint64_t since_ms; /* the owner's */
+    unsigned phase;    /* for use by the owner */
+    uint64_t since_ms; /* for use by the owner */
     bool begun, closing, writing, was_full;
-    const char *why; /* of the close; static text */
+    const char *why; /* why the link was closed; a static string */
     struct peer_link_limits limits;
     struct buf out;      /* collected frames that are not being written yet */
     struct buf written;  /* being written */

@@ -4,7 +4,7 @@
  *   IDLE       peer_out_dial when dial_at_ms is reached -> RESOLVING (a name) or DIALLING
  *   RESOLVING  peer_out_resolve -> DIALLING or IDLE
  *   DIALLING   on_connected -> GREETING; after CONNECT_MS -> IDLE
- *   GREETING   IDENTITY -> answered with the own identity
+ *   GREETING   IDENTITY -> responds with this replica's identity
  *              WELCOME -> UP, on_link(up); after PEER_HANDSHAKE_MS -> IDLE
  *              REFUSED, or WELCOME from another cluster -> REFUSED
  *   REFUSED    on_out_closed -> IDLE
@@ -16,6 +16,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/address.h"
 #include "base/check.h"
@@ -25,9 +26,10 @@
 #include "peer/peer_internal.h"
 #include "peer/peer_tls.h"
 
-/* How long to wait for the name servers before the addresses from earlier are dialled, or, if there
- * are none, before another address is tried. The look-up continues. */
-enum { PATIENCE_MS = 300, PATIENCE_MAX_MS = 2000 };
+/* How long to wait for a DNS lookup. After LOOKUP_WAIT_MS, addresses from an earlier lookup are
+ * dialled. If there are none, the peer's other address is tried after LOOKUP_WAIT_MAX_MS. The
+ * lookup continues in both cases. */
+enum { LOOKUP_WAIT_MS = 300, LOOKUP_WAIT_MAX_MS = 2000 };
 
 static uint64_t now(const struct peers *p)
 {
@@ -43,7 +45,7 @@ static void redial_later(struct peer *q)
     jitter = (p->seed >> 16) % (q->redial_ms / 2 + 1);
     q->dial = PEER_IDLE;
     q->dial_at_ms = now(p) + q->redial_ms / 2 + jitter;
-    q->redial_ms = q->redial_ms * 2 < PEER_REDIAL_MAX_MS ? q->redial_ms * 2 : PEER_REDIAL_MAX_MS;
+    q->redial_ms = MIN(q->redial_ms * 2, PEER_REDIAL_MAX_MS);
 }
 
 const char *peer_out_address(const struct peer *q)
@@ -234,12 +236,12 @@ static void greet(struct peer_link *l, const struct peer *q)
 {
     const struct peers *p = q->peers;
     struct hello h = {.version_min = HELLO_VERSION,
-                      .version_max =
-                          p->own.level > HELLO_VERSION ? (uint16_t)p->own.level : HELLO_VERSION,
+                      .version_max = (uint16_t)MAX(p->own.level, HELLO_VERSION),
                       .from = p->id,
                       .to = q->id,
                       .life = p->life};
     struct buf b;
+    enum err e;
 
     if (p->events.member_at != NULL) {
         h.member_at = p->events.member_at(p->events.data, q->id);
@@ -249,7 +251,8 @@ static void greet(struct peer_link *l, const struct peer *q)
     snprintf(h.peer_address, sizeof h.peer_address, "%s", p->peer_address);
     buf_init(&b, HELLO_BYTES_MAX);
     hello_put(&b, &h);
-    CHECK(peer_send_handshake(l, FRAME_HELLO, &b) == ERR_OK);
+    e = peer_send_handshake(l, FRAME_HELLO, &b);
+    CHECK(e == ERR_OK);
 }
 
 static void on_connected(uv_connect_t *connect, int status)
@@ -302,9 +305,10 @@ void peer_out_resolve(struct peer *q)
     bool answered = resolver_wait(r, 0);
     struct sockaddr_storage to;
     bool known = resolver_get(r, 0, &to);
+    const uint64_t wait_ms = known ? LOOKUP_WAIT_MS : LOOKUP_WAIT_MAX_MS;
     char why[RESOLVER_WHY_MAX];
 
-    if (!answered && now(q->peers) - q->asked_ms < (known ? PATIENCE_MS : PATIENCE_MAX_MS)) {
+    if (!answered && now(q->peers) - q->asked_ms < wait_ms) {
         return;
     }
     if (known) {
@@ -332,8 +336,9 @@ void peer_out_dial(struct peer *q)
 {
     struct sockaddr_storage to;
     struct address a;
+    const bool is_valid = address_parse(peer_out_address(q), &a);
 
-    CHECK(address_parse(peer_out_address(q), &a));
+    CHECK(is_valid);
     if (address_to_sockaddr(&a, &to)) {
         connect_to(q, &to);
         return;
@@ -348,9 +353,16 @@ void peer_out_remember(struct peer *q, const char *address, const char *numeric)
     struct sockaddr_storage at;
     struct address name, ip;
 
-    if (strcmp(q->address, address) == 0 && address_parse(address, &name) &&
-        address_parse(numeric, &ip) && address_to_sockaddr(&ip, &at) &&
-        !address_is_numeric(&name)) {
+    if (strcmp(q->address, address) != 0) {
+        return;
+    }
+    if (!address_parse(address, &name) || address_is_numeric(&name)) {
+        return;
+    }
+    if (!address_parse(numeric, &ip)) {
+        return;
+    }
+    if (address_to_sockaddr(&ip, &at)) {
         resolver_remember(resolver_of(q, false, &name), &at);
     }
 }

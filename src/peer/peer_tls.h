@@ -11,7 +11,7 @@
  *
  * Invariants
  *   1. Nothing is read or written before the handshake is complete and the other side's
- *      certificate is verified: signed by an authority in the file, valid now, for this
+ *      certificate is verified: signed by a CA in the file, valid now, for this
  *      purpose, for this cluster and, if this side connected, for the expected replica.
  *   2. There are no session tickets, no early data, and no TLS below 1.3, so recorded
  *      traffic cannot be replayed.
@@ -30,13 +30,13 @@
 #include "base/buf.h"
 #include "base/err.h"
 
-struct peertls;         /* certificate and key of this replica, and the trusted authorities */
+struct peertls;         /* certificate and key of this replica, and the trusted CAs */
 struct peertls_session; /* of one link */
 
 struct peertls_files {
     const char *cert; /* this replica's certificate and chain, PEM */
     const char *key;  /* PEM, not readable by others (base/file.h); NULL: in `cert` */
-    const char *ca;   /* PEM, the authorities that are trusted */
+    const char *ca;   /* PEM, the trusted CAs */
     const char *cluster_name;
     uint64_t id; /* of this replica */
     /* Accepts certificates at any time. For replicas that all have the key of the CA: each can sign
@@ -85,7 +85,7 @@ void peertls_bye(struct peertls_session *s);
 /* Bytes to be sent. The caller empties the buffer after sending them. */
 struct buf *peertls_out(struct peertls_session *s);
 
-/* Why it failed; static text. */
+/* Returns why the session failed, as a static string. */
 const char *peertls_why(const struct peertls_session *s);
 
 /* Whether `t` would accept the other side's certificate now. */
