@@ -9,22 +9,28 @@
 #include "http/server/exchange.h"
 #include "http/token.h"
 
-enum { LINES_MAX = 10 }; /* of one kind, for each second and thread */
+enum { LINES_MAX = 10 }; /* log lines of one kind, per second and thread */
 
 const char *access_client(const struct exchange *x, char text[INET6_ADDRSTRLEN])
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
-    const struct sockaddr *a = info == NULL ? NULL : info->client_addr;
+    const struct sockaddr *a;
     const void *bytes = NULL;
 
-    if (a != NULL && a->sa_family == AF_INET) {
+    if (info == NULL || info->client_addr == NULL) {
+        return "";
+    }
+    a = info->client_addr;
+    if (a->sa_family == AF_INET) {
         bytes = &((const struct sockaddr_in *)(const void *)a)->sin_addr;
-    } else if (a != NULL && a->sa_family == AF_INET6) {
+    } else if (a->sa_family == AF_INET6) {
         bytes = &((const struct sockaddr_in6 *)(const void *)a)->sin6_addr;
     }
-    return bytes != NULL && inet_ntop(a->sa_family, bytes, text, INET6_ADDRSTRLEN) != NULL ? text
-                                                                                           : "";
+    if (bytes == NULL || inet_ntop(a->sa_family, bytes, text, INET6_ADDRSTRLEN) == NULL) {
+        return "";
+    }
+    return text;
 }
 
 const char *access_who(const struct exchange *x)
@@ -46,7 +52,7 @@ const char *access_ids(const struct exchange *x)
     return text;
 }
 
-/* Whether the replica could not serve the request. For /readyz a 503 is a normal answer. */
+/* Whether the replica could not serve the request. For /readyz a 503 is a normal response. */
 static bool has_failed(const struct exchange *x)
 {
     return x->route != ROUTE_READYZ &&
@@ -60,7 +66,8 @@ bool access_may_log(const struct exchange_host *h, struct exchange_logged *logge
     if (second != logged->second) {
         *logged = (struct exchange_logged){.second = second};
     }
-    return ++logged->lines <= LINES_MAX;
+    logged->lines++;
+    return logged->lines <= LINES_MAX;
 }
 
 void access_log(struct exchange *x, uint64_t duration_ns)

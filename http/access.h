@@ -31,12 +31,12 @@ const char *access_client(const struct exchange *x, char text[INET6_ADDRSTRLEN])
  * client has none. */
 const char *access_who(const struct exchange *x);
 
-/* Returns "request_id=... trace_id=...", with "" for what the client did not send. The buffer
+/* Returns "request_id=... trace_id=...", with "" for an id that the client did not send. The buffer
  * belongs to the thread and is valid until the next call. */
 const char *access_ids(const struct exchange *x);
 
-/* Logs why a lunatic node could not register or start: the node only says that a field is missing.
- */
+/* Logs why a lunatic node could not register or start. The node's own error message only says that
+ * a field is missing. */
 void access_log_node(struct exchange *x);
 
 #endif

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -31,11 +32,11 @@
 enum {
     PAUSE_MS = 100,
     STOP_S = 2,
-    COMPLAIN_MS = 60000,
-    WRITE_BYTES = 256 << 10,   /* no further revision is added to as many */
-    LINES_BYTES_MAX = 2 << 20, /* with the largest batch */
+    FAILURE_LOG_INTERVAL_MS = 60000,
+    WRITE_BYTES = 256 << 10,   /* a buffer of this size takes no further revision */
+    LINES_BYTES_MAX = 2 << 20, /* enough for the largest batch */
     TAIL_BYTES = 32 << 10,     /* more than two lines */
-    POSITION_DIGITS = 20,      /* always as many, so that one write replaces all */
+    POSITION_DIGITS = 20,      /* fixed width, so that one write replaces the number */
 };
 
 struct auditlog {
@@ -43,9 +44,9 @@ struct auditlog {
     struct wakeup wake;
     atomic_bool reopens, stops;
     pthread_mutex_t mutex;   /* held while `service` is used */
-    struct service *service; /* NULL: the thread was given up */
+    struct service *service; /* NULL: auditlog_stop() has detached the thread */
 
-    /* The thread's. */
+    /* Only the audit thread uses the following fields. */
     char *path;
     int fd;
     bool is_unsynced; /* the file was empty, and none of its lines is known to be on the disk */
@@ -54,20 +55,23 @@ struct auditlog {
     uint64_t position; /* the revision in that file */
     struct history_cursor cursor;
     uint64_t revision; /* of the last change in `lines` or the file */
-    bool is_compared;  /* that revision, with the one of the cluster */
+    bool is_compared;  /* `revision` was compared with the cluster's revision */
     struct buf lines;
-    size_t written; /* of `lines` */
+    size_t written; /* bytes of `lines` that are in the file */
     uint64_t logged_ms;
 };
 
-static void complain(struct auditlog *a, const char *path)
+static void log_failure(struct auditlog *a, const char *path)
 {
     const int error = errno;
+    const char *why = "its reader is too slow";
 
-    if (log_due(&a->logged_ms, clock_now_ms(), COMPLAIN_MS)) {
+    if (log_due(&a->logged_ms, clock_now_ms(), FAILURE_LOG_INTERVAL_MS)) {
+        if (error != EAGAIN) {
+            why = strerror(error);
+        }
         log_event(
-            LOG_ERROR, "audit_log_failed", "path=%s why=%s action=%s", LOG_Q(path),
-            LOG_Q(error == EAGAIN ? "its reader is too slow" : strerror(error)),
+            LOG_ERROR, "audit_log_failed", "path=%s why=%s action=%s", LOG_Q(path), LOG_Q(why),
             LOG_Q("remove the cause; the replica keeps trying, and reports what it has missed"));
     }
 }
@@ -82,7 +86,8 @@ static bool open_position(struct auditlog *a)
     return a->position_fd >= 0;
 }
 
-/* Without a valid file it remains 0: changes may then be repeated, but none is skipped. */
+/* Without a valid file the position remains 0: changes may then be repeated, but none is
+ * skipped. */
 static void load_position(struct auditlog *a)
 {
     char text[POSITION_DIGITS];
@@ -97,7 +102,7 @@ static void load_position(struct auditlog *a)
     (void)decimal_parse(text + zeros, POSITION_DIGITS - zeros, &a->position);
 }
 
-/* What is still in a pipe may be lost when the replica exits. */
+/* Lines that are still in a pipe may be lost when the replica exits. */
 static bool has_unread_lines(int fd)
 {
     struct stat st;
@@ -118,22 +123,23 @@ static void save_position(struct auditlog *a)
     }
     /* Invariant 2. Pipes and devices cannot be synced. */
     if (a->is_unsynced && !file_sync(a->fd) && errno != EINVAL) {
-        complain(a, a->path);
+        log_failure(a, a->path);
         return;
     }
     a->is_unsynced = false;
     (void)snprintf(text, sizeof(text), "%0*" PRIu64 "\n", POSITION_DIGITS, a->revision);
     if (!open_position(a) || pwrite(a->position_fd, text, POSITION_DIGITS + 1, 0) < 0) {
-        complain(a, a->position_path);
+        log_failure(a, a->position_path);
         return;
     }
     a->position = a->revision;
 }
 
-/* Before the file is closed: it may have been renamed, and the next start needs the position. */
+/* Call before closing the log file. It may have been renamed, and then the next start needs the
+ * position. */
 static void sync_position(struct auditlog *a)
 {
-    history_close(&a->cursor); /* while a sync hangs, it would keep all further changes */
+    history_close(&a->cursor); /* an open cursor would pin the history if a sync hangs */
     (void)file_sync(a->fd);
     save_position(a);
     if (a->position_fd >= 0) {
@@ -143,14 +149,15 @@ static void sync_position(struct auditlog *a)
 
 /* --- The file ---------------------------------------------------------------------- */
 
-/* For reading too: the last line is needed, and a pipe then opens without a reader. */
+/* Opens the file for reading too: find_end() reads the last line, and a pipe can then be opened
+ * without a reader. */
 static int open_file(const char *path)
 {
     return open(path, O_RDWR | O_APPEND | O_CREAT | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
 }
 
-/* Reads the revision of the last complete line of `tail`, which it changes. In names, quotes are
- * escaped. False: there is no such line. */
+/* Reads the revision from the last complete line, and modifies `tail`. A name cannot match the
+ * search, because its quotes are escaped. False: there is no such line. */
 static bool parse_last_revision(char *tail, size_t len, uint64_t *ret_revision)
 {
     static const char member[] = ",\"revision\":";
@@ -175,14 +182,18 @@ static void find_end(struct auditlog *a)
 {
     const off_t size = lseek(a->fd, 0, SEEK_END);
     char *tail = mem_zalloc(TAIL_BYTES + 1, 1);
-    const ssize_t len =
-        size > 0 ? pread(a->fd, tail, TAIL_BYTES, size > TAIL_BYTES ? size - TAIL_BYTES : 0) : 0;
-    const bool is_cut = len > 0 && tail[len - 1] != '\n';
+    ssize_t len = 0;
+    bool is_cut;
 
+    if (size > 0) {
+        len = pread(a->fd, tail, TAIL_BYTES, MAX(size - TAIL_BYTES, 0));
+    }
+    is_cut = len > 0 && tail[len - 1] != '\n';
     if (len <= 0 || !parse_last_revision(tail, (size_t)len, &a->revision)) {
         a->revision = a->position;
     }
-    /* The part of a line may belong to the last revision, unless that is known to be complete. */
+    /* A partial last line may belong to the last revision. Write that revision again, unless it is
+     * known to be complete. */
     if (is_cut && a->revision != a->position && a->revision > 0) {
         a->revision--;
     }
@@ -200,7 +211,7 @@ static void reopen(struct auditlog *a)
     sync_position(a);
     fd = open_file(a->path);
     if (fd < 0) {
-        complain(a, a->path);
+        log_failure(a, a->path);
         return;
     }
     (void)close(a->fd);
@@ -217,7 +228,7 @@ static bool is_deleted(int fd)
     return fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink == 0;
 }
 
-/* False: some of the lines remain. */
+/* Writes the buffered lines. False: some remain unwritten. */
 static bool write_lines(struct auditlog *a)
 {
     if (a->lines.len == 0) {
@@ -237,7 +248,7 @@ static bool write_lines(struct auditlog *a)
             continue;
         }
         if (n < 0) {
-            complain(a, a->path);
+            log_failure(a, a->path);
             return false;
         }
         a->written += (size_t)n;
@@ -262,8 +273,8 @@ static void put_change(struct buf *out, const struct history_change *c)
     out->data[brace] = ',';
 }
 
-/* Opens the cursor, and reports what is missing before it. `is_complete`: all changes before the
- * history was replaced were read. */
+/* Opens the cursor, and adds a "gap" line if changes were missed. `is_complete`: the previous
+ * history was read to its end before it was replaced. */
 static void seek(struct auditlog *a, struct history *h, bool is_complete)
 {
     while (!history_seek(h, a->revision, &a->cursor)) {
@@ -312,7 +323,9 @@ static void read_history(struct auditlog *a, struct history *h)
         next = history_next(&a->cursor, &c);
         if (next == HISTORY_CHANGE) {
             put_change(&a->lines, &c);
-            a->revision = c.last ? c.revision : a->revision;
+            if (c.last) {
+                a->revision = c.revision;
+            }
         } else if (next == HISTORY_GONE) {
             history_close(&a->cursor);
             seek(a, h, true);
@@ -322,14 +335,28 @@ static void read_history(struct auditlog *a, struct history *h)
 
 /* --- The thread --------------------------------------------------------------------- */
 
-/* Whether there are new lines. */
+static void lock_service(struct auditlog *a)
+{
+    const int rv = pthread_mutex_lock(&a->mutex);
+
+    CHECK(rv == 0);
+}
+
+static void unlock_service(struct auditlog *a)
+{
+    const int rv = pthread_mutex_unlock(&a->mutex);
+
+    CHECK(rv == 0);
+}
+
+/* Formats new changes into a->lines. Returns whether there are lines to write. */
 static bool take_lines(struct auditlog *a)
 {
-    CHECK(pthread_mutex_lock(&a->mutex) == 0);
+    lock_service(a);
     if (a->service != NULL) {
         read_history(a, service_history(a->service));
     }
-    CHECK(pthread_mutex_unlock(&a->mutex) == 0);
+    unlock_service(a);
     return a->lines.len > 0;
 }
 
@@ -348,7 +375,7 @@ static void *run(void *data)
         }
         save_position(a); /* a pipe may have been read meanwhile */
         while (write_lines(a) && take_lines(a)) {
-            history_close(&a->cursor); /* while a write hangs, it would keep all further changes */
+            history_close(&a->cursor); /* an open cursor would pin the history if a write hangs */
         }
         (void)poll(&(struct pollfd){.fd = a->wake.fd, .events = POLLIN}, 1, stops ? 0 : PAUSE_MS);
         wakeup_take(&a->wake);
@@ -363,6 +390,8 @@ enum err auditlog_start(const struct http_config *config, struct service *servic
     const char *path = config->audit_log;
     const int fd = open_file(path);
     struct auditlog *a;
+    bool is_open;
+    int rv;
 
     if (fd < 0) {
         (void)snprintf(errmsg, errmsg_len, "cannot open the audit log %s: %s", path,
@@ -377,7 +406,10 @@ enum err auditlog_start(const struct http_config *config, struct service *servic
                    config->data_dir);
     a->position_fd = -1;
     buf_init(&a->lines, LINES_BYTES_MAX);
-    CHECK(wakeup_open(&a->wake) && pthread_mutex_init(&a->mutex, NULL) == 0);
+    is_open = wakeup_open(&a->wake);
+    CHECK(is_open);
+    rv = pthread_mutex_init(&a->mutex, NULL);
+    CHECK(rv == 0);
     thread_start(&a->thread, run, a);
     *ret_log = a;
     return ERR_OK;
@@ -394,6 +426,7 @@ void auditlog_reopen(struct auditlog *a)
 void auditlog_stop(struct auditlog *a)
 {
     struct timespec limit;
+    int rv;
 
     if (a == NULL) {
         return;
@@ -404,13 +437,14 @@ void auditlog_stop(struct auditlog *a)
     limit.tv_sec += STOP_S;
     if (pthread_timedjoin_np(a->thread, NULL, &limit) != 0) {
         /* The thread keeps its memory until the process ends. */
-        CHECK(pthread_mutex_lock(&a->mutex) == 0);
+        lock_service(a);
         a->service = NULL;
-        CHECK(pthread_mutex_unlock(&a->mutex) == 0);
+        unlock_service(a);
         (void)pthread_detach(a->thread);
         return;
     }
-    CHECK(pthread_mutex_destroy(&a->mutex) == 0);
+    rv = pthread_mutex_destroy(&a->mutex);
+    CHECK(rv == 0);
     wakeup_close(&a->wake);
     (void)close(a->fd);
     if (a->position_fd >= 0) {

@@ -1,17 +1,17 @@
 /*
  * auditlog.h - appends every change of the history to a file, one line of JSON each.
  *
- * A thread of its own follows the history, so a file that is slow, full or hung does not delay the
+ * A separate thread follows the history, so a file that is slow, full or hung does not delay the
  * replica. If the history has dropped changes meanwhile, a line with the event "gap" says which.
  *
  * Invariants
  *   1. After a start it continues after the last line of the file. If there is none, as after a
- *      rotation, it continues after the position: the last revision that it has written, which the
- *      file audit-position in the data directory has as 20 digits.
+ *      rotation, it continues after the position. That is the last revision that it has written,
+ *      which the file audit-position in the data directory has as 20 digits.
  *   2. The position advances only when the file has a line on the disk. So a power failure cannot
  *      leave an empty file and a position after its lost lines.
  *
- * Threads: one calls these functions. Memory: 2 MiB.
+ * Threads: call these functions from one thread. Memory: 2 MiB.
  */
 #ifndef CALLSIGN_HTTP_AUDITLOG_H
 #define CALLSIGN_HTTP_AUDITLOG_H

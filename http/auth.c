@@ -13,7 +13,7 @@
 #include "http/server/exchange.h"
 #include "http/token_vault.h"
 
-enum { BODY_TOLD_MAX = 256 }; /* longer bodies are not logged */
+enum { BODY_LOGGED_MAX = 256 }; /* longer bodies are not logged */
 
 /* --- Admitting -------------------------------------------------------------- */
 
@@ -29,7 +29,7 @@ static const char *bearer_text(const char *authorization)
     return authorization + strspn(authorization, " ");
 }
 
-static bool refuse(struct exchange *x, enum err err, const char *challenge, const char *detail)
+static bool deny(struct exchange *x, enum err err, const char *challenge, const char *detail)
 {
     x->challenge = challenge;
     metrics_add(&x->host->metrics.denied, 1);
@@ -39,24 +39,27 @@ static bool refuse(struct exchange *x, enum err err, const char *challenge, cons
 
 static bool forbid(struct exchange *x, const char *detail)
 {
-    return refuse(x, ERR_FORBIDDEN, "Bearer realm=\"callsign\", error=\"insufficient_scope\"",
-                  detail);
+    return deny(x, ERR_FORBIDDEN, "Bearer realm=\"callsign\", error=\"insufficient_scope\"",
+                detail);
 }
 
 static bool refuse_unknown(struct exchange *x)
 {
-    return refuse(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"",
-                  "the token is not known to this replica");
+    return deny(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"",
+                "the token is not known to this replica");
 }
 
 const char *auth_bearer(const struct exchange *x)
 {
-    return x->head.authorization == NULL ? NULL : bearer_text(x->head.authorization);
+    if (x->head.authorization == NULL) {
+        return NULL;
+    }
+    return bearer_text(x->head.authorization);
 }
 
 void auth_refuse_invitation(struct exchange *x, enum err err, const char *detail)
 {
-    (void)refuse(x, err, "Bearer realm=\"callsign\", error=\"invalid_token\"", detail);
+    (void)deny(x, err, "Bearer realm=\"callsign\", error=\"invalid_token\"", detail);
 }
 
 /* --- Lunatic nodes ------------------------------------------------------------ */
@@ -74,7 +77,10 @@ static const char *node_text(const struct exchange *x)
 {
     const char *text = auth_bearer(x);
 
-    return text != NULL && caller_is_node(text, head_value_len(text)) ? text : NULL;
+    if (text == NULL || !caller_is_node(text, head_value_len(text))) {
+        return NULL;
+    }
+    return text;
 }
 
 static enum err find_caller(const struct exchange *x, const struct roster *r, uint64_t *ret_id)
@@ -91,8 +97,8 @@ bool auth_knows_caller(const struct exchange *x, const struct roster *r)
     return !x->caller_unsure || find_caller(x, r, &ignored) != ERR_NOT_CAUGHT_UP;
 }
 
-/* `err` is what find_caller() said. False: refused. */
-static bool judge_caller(struct exchange *x, enum err err)
+/* Refuses the request and returns false, unless `err`, the result of find_caller(), is ERR_OK. */
+static bool check_caller(struct exchange *x, enum err err)
 {
     if (err == ERR_NOT_CAUGHT_UP) {
         exchange_refuse(x, err, "this replica does not know the lunatic node yet");
@@ -107,7 +113,7 @@ bool auth_admit_caller(struct exchange *x)
     struct control_thread *t = &x->host->control;
 
     control_thread_refresh(t, x->host->port);
-    return judge_caller(x, find_caller(x, t->roster, &x->caller_id));
+    return check_caller(x, find_caller(x, t->roster, &x->caller_id));
 }
 
 bool auth_node_is_removed(const struct exchange_host *h, uint64_t node_id)
@@ -124,11 +130,14 @@ static bool admit_node(struct exchange *x)
     err = find_caller(x, t->roster, &x->caller_id);
     x->caller_unsure =
         err == ERR_NOT_CAUGHT_UP && route_get(x->route)->lunatic == ROUTE_LUNATIC_EARLY;
-    if (!x->caller_unsure && !judge_caller(x, err)) {
+    if (!x->caller_unsure && !check_caller(x, err)) {
         return false;
     }
     x->token = &node_token;
-    return is_for_nodes(x->route) || forbid(x, "the token of a lunatic node does not allow this");
+    if (!is_for_nodes(x->route)) {
+        return forbid(x, "the token of a lunatic node does not allow this");
+    }
+    return true;
 }
 
 /* --- Other clients -------------------------------------------------------------- */
@@ -193,12 +202,11 @@ static bool refuse_expired(struct exchange *x)
         return false;
     }
     auth_describe_expiry(x, "token", x->token->expires_s, detail);
-    return refuse(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"",
-                  detail);
+    return deny(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"", detail);
 }
 
-/* False: refused. */
-static bool judge_token(struct exchange *x)
+/* Returns false if the request was refused. */
+static bool check_token(struct exchange *x)
 {
     const struct token *t = x->token;
 
@@ -227,10 +235,10 @@ static bool find_token(struct exchange *x)
     const char *text;
 
     if (x->head.authorization == NULL) {
-        return refuse(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\"",
-                      joins ? "a lunatic node needs a token with the role join: "
-                              "lunatic node http://join:TOKEN@HOST:PORT/"
-                            : "this route needs a token: Authorization: Bearer TOKEN");
+        return deny(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\"",
+                    joins ? "a lunatic node needs a token with the role join: "
+                            "lunatic node http://join:TOKEN@HOST:PORT/"
+                          : "this route needs a token: Authorization: Bearer TOKEN");
     }
     text = bearer_text(x->head.authorization);
     if (text != NULL) {
@@ -239,7 +247,7 @@ static bool find_token(struct exchange *x)
         x->token = find_password(x->host->tokens, x->head.authorization);
     }
     x->tokens = tokens_hold(x->host->tokens);
-    return judge_token(x);
+    return check_token(x);
 }
 
 static bool has_role(const struct token *t, const struct route *route)
@@ -273,17 +281,20 @@ static bool admit_client(struct exchange *x)
         return admit_node(x);
     }
     if (route->role == ROLE_NODE) {
-        return refuse(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\"",
-                      "this route needs the token that a lunatic node gets when it registers");
+        return deny(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\"",
+                    "this route needs the token that a lunatic node gets when it registers");
     }
     if (x->host->tokens == NULL || route->role == ROLE_OPEN) {
         return true;
     }
-    return find_token(x) && admit_token(x);
+    if (!find_token(x)) {
+        return false;
+    }
+    return admit_token(x);
 }
 
-/* Whether the route reads or changes what a restore brings back. An empty backup counts too: a
- * schedule would remove a good one for it. */
+/* Whether the route reads or changes data that a restore brings back. This includes backups: a
+ * scheduled job could replace a good backup with an empty one. */
 static bool needs_names(enum route_id id)
 {
     const struct route *route = route_get(id);
@@ -294,8 +305,9 @@ static bool needs_names(enum route_id id)
     return id == ROUTE_SNAPSHOT || route->lunatic != ROUTE_LUNATIC_NO;
 }
 
-/* False: refused. Clients of all releases know the code, and retry. */
-static bool judge_restore_due(struct exchange *x)
+/* Refuses requests for names while a restore is due, and then returns false. Clients of all
+ * releases know the error code, and retry. */
+static bool check_restore_due(struct exchange *x)
 {
     struct exchange_host *h = x->host;
 
@@ -311,7 +323,7 @@ static bool judge_restore_due(struct exchange *x)
                         "run callsign snapshot restore");
         return false;
     }
-    /* The record is not in the log yet, so the restore would not remove it. */
+    /* VAULT_RESTORE_DUE is not in the log yet, so the restore would not remove it. */
     if (x->route == ROUTE_SNAPSHOT_PUT && h->vault.version == 0) {
         exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL);
         return false;
@@ -321,7 +333,10 @@ static bool judge_restore_due(struct exchange *x)
 
 bool auth_admit(struct exchange *x)
 {
-    return admit_client(x) && judge_restore_due(x);
+    if (!admit_client(x)) {
+        return false;
+    }
+    return check_restore_due(x);
 }
 
 bool auth_permit_credentials(struct exchange *x)
@@ -337,7 +352,10 @@ bool auth_confirm(struct exchange *x, const struct vault *v)
     if (x->token == NULL || !x->token->is_replicated) {
         return true;
     }
-    return token_vault_has(v, x->token->digest) || refuse_unknown(x);
+    if (!token_vault_has(v, x->token->digest)) {
+        return refuse_unknown(x);
+    }
+    return true;
 }
 
 bool auth_permit(struct exchange *x)
@@ -372,20 +390,27 @@ bool auth_renew(struct exchange *x)
     tokens_release(x->tokens);
     x->tokens = now;
     x->token = token;
-    return admit_token(x) && auth_permit(x);
+    if (!admit_token(x)) {
+        return false;
+    }
+    return auth_permit(x);
 }
 
 const struct token *auth_renew_stream(const struct exchange_host *h, const struct token *token,
                                       uint64_t env_id)
 {
-    const struct token *now = token == &node_token ? token : tokens_find_again(h->tokens, token);
+    const struct token *now = token;
 
-    return now != NULL && has_role(now, route_get(ROUTE_WATCH)) && token_has_env(now, env_id)
-               ? now
-               : NULL;
+    if (token != &node_token) {
+        now = tokens_find_again(h->tokens, token);
+    }
+    if (now == NULL || !has_role(now, route_get(ROUTE_WATCH)) || !token_has_env(now, env_id)) {
+        return NULL;
+    }
+    return now;
 }
 
-/* --- The end ------------------------------------------------------------------ */
+/* --- Cleanup ------------------------------------------------------------------ */
 
 void auth_end(struct exchange *x)
 {
@@ -445,8 +470,13 @@ bool auth_permits_claim(const struct exchange *x, const struct token *t)
 
 bool auth_permits_node(const struct exchange *x, const struct token *t)
 {
-    return (t->leases || t->envs_count == 0) &&
-           (t->node_bound ? x->request.command.node_id == t->node_id : t->leases);
+    if (!t->node_bound) {
+        return t->leases;
+    }
+    if (t->envs_count != 0 && !t->leases) {
+        return false;
+    }
+    return x->request.command.node_id == t->node_id;
 }
 
 /* --- The audit -------------------------------------------------------------- */
@@ -462,15 +492,18 @@ static bool is_administrative(const struct exchange *x)
 void auth_audit(struct exchange *x)
 {
     const struct route *route = route_get(x->route);
-    const bool is_stranger =
+    const bool is_unknown_client =
         x->token == NULL && x->host->tokens != NULL && x->status >= MHD_HTTP_BAD_REQUEST;
-    char client[INET6_ADDRSTRLEN], body[BODY_TOLD_MAX + 1] = "", target[REDACT_URL_MAX];
+    const bool is_denied = x->challenge != NULL || is_unknown_client;
+    char client[INET6_ADDRSTRLEN], body[BODY_LOGGED_MAX + 1] = "", target[REDACT_URL_MAX];
 
-    if (!is_administrative(x) ||
-        ((x->challenge != NULL || is_stranger) && !access_may_log(x->host, &x->host->refusals))) {
+    if (!is_administrative(x)) {
         return;
     }
-    if (x->body.len > 0 && x->body.len <= BODY_TOLD_MAX) {
+    if (is_denied && !access_may_log(x->host, &x->host->refusals)) {
+        return;
+    }
+    if (x->body.len > 0 && x->body.len <= BODY_LOGGED_MAX) {
         memcpy(body, x->body.data, x->body.len);
     }
     log_event(x->challenge != NULL ? LOG_WARN : LOG_INFO, "audit",

@@ -1,12 +1,12 @@
 /*
  * auth.h - decides by token and route whether a request is served.
  *
- * Without a file of tokens, all requests are permitted. With one, the table in routes.c has the
+ * Without a file of tokens, all requests are permitted. With one, the table in routes.def has the
  * role that each route needs; a route without a role is closed. A token that is bound to
  * environments or a node is accepted only by routes that have a rule for it (`permits`).
  *
- * A replica that is not up to date keeps the last tokens of the cluster that it has known, but they
- * change nothing there. It responds to an unknown token with 503, because it cannot know.
+ * A replica that is not up to date accepts the replicated tokens that it knew last, but only for
+ * reads. It responds to an unknown token with 503, because that token may be new.
  *
  * A cluster that was started with the credentials of a lost one (VAULT_RESTORE_DUE) can be
  * administered, but responds with 503 to all requests about names until a backup is restored.
@@ -34,8 +34,9 @@ struct vault;
  * x->token, until auth_end(), if the route needs a token and there are tokens. */
 bool auth_admit(struct exchange *x);
 
-/* For lunatic's routes: a node may have registered at another replica just before. auth_admit()
- * lets it pass then, with x->caller_unsure, and the handler waits until the roster tells. */
+/* Whether the roster is new enough to check the caller's token. A lunatic node may just have
+ * registered at another replica. auth_admit() then accepts it with x->caller_unsure, and the
+ * handler waits until this function returns true. */
 bool auth_knows_caller(const struct exchange *x, const struct roster *r);
 /* Sets x->caller_id. False: refused, because the token is not valid or still not known. */
 bool auth_admit_caller(struct exchange *x);
@@ -44,7 +45,8 @@ bool auth_admit_caller(struct exchange *x);
  * refused with 403, because the token is bound to another environment or node. */
 bool auth_permit(struct exchange *x);
 
-/* For a backup with credentials. False: refused with 403, because the token is no admin's. */
+/* For a backup with credentials. False: refused with 403, because the token lacks the role
+ * admin. */
 bool auth_permit_credentials(struct exchange *x);
 
 /* Checks the token against a vault that may be newer than that of the thread. False: refused with
@@ -52,11 +54,11 @@ bool auth_permit_credentials(struct exchange *x);
 bool auth_confirm(struct exchange *x, const struct vault *v);
 
 /* Checks the token again: before a watch begins, and for polls when the host has new tokens. False:
- * refused with 401 or 403, because the token was removed or may do less now. */
+ * refused with 401 or 403, because the token was removed or has fewer rights now. */
 bool auth_renew(struct exchange *x);
 
-/* The same for a stream of that environment: returns its token among the new ones, or NULL. `token`
- * is one of the old ones. */
+/* Like auth_renew(), for a stream of this environment. Returns the reloaded entry for the old
+ * `token`, or NULL if it no longer permits the stream. */
 const struct token *auth_renew_stream(const struct exchange_host *h, const struct token *token,
                                       uint64_t env_id);
 
@@ -68,33 +70,34 @@ const char *auth_bearer(const struct exchange *x);
 /* Refuses an invitation, and counts that like a wrong token. */
 void auth_refuse_invitation(struct exchange *x, enum err err, const char *detail);
 enum { AUTH_DETAIL_MAX = 256 };
-/* Says when `what`, one word, has expired, and the time: a wrong clock may be the cause. */
+/* Writes when `what` ("token" or "invitation") expired. Adds the current time, because a wrong
+ * clock may be the cause. */
 void auth_describe_expiry(const struct exchange *x, const char *what, uint64_t expires_s,
                           char ret_detail[AUTH_DETAIL_MAX]);
 
-/* Logs the request if it is administrative. Called when the answer is queued. */
+/* Logs the request if it is administrative. Called when the response is queued. */
 void auth_audit(struct exchange *x);
 
 /* Releases the token of the request. */
 void auth_end(struct exchange *x);
 
-/* Rules for bound tokens, for routes.c: whether `t` permits the request. */
+/* Rules for bound tokens, for routes.def: whether `t` permits the request. */
 
 /* For routes whose data belongs to no environment or node. */
 bool auth_permits_all(const struct exchange *x, const struct token *t);
-/* Reads in the environments of the token. Reads are not limited by node. */
+/* Permits reads in the environments of the token. Reads are not limited by node. */
 bool auth_permits_read(const struct exchange *x, const struct token *t);
-/* Writes in the environments of the token. If it is bound to a node, they may register processes of
- * that node, and remove them guarded by its id. */
+/* Permits writes in the environments of the token. A token that is bound to a node may only
+ * register processes of that node, and remove names on the condition that the node owns them. */
 bool auth_permits_write(const struct exchange *x, const struct token *t);
 
 /* The command of a confirmation or abort carries what the token is bound to (write_take_binding()),
  * and the state machine checks it. */
 bool auth_permits_claim(const struct exchange *x, const struct token *t);
 
-/* The lease of the token's own node. The end of a lease removes names in all environments, so a
- * token that is bound to some of them needs the option `leases`, which without a node permits the
- * leases of all nodes. */
+/* Permits managing the lease of the token's own node. Revoking a lease removes names in all
+ * environments, so a token that is bound to environments also needs the binding `leases`. Without a
+ * node binding, `leases` permits the leases of all nodes. */
 bool auth_permits_node(const struct exchange *x, const struct token *t);
 
 #endif

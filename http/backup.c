@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/file.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "base/wakeup.h"
 #include "registry.h"
 #include "snapshot.h"
@@ -57,13 +58,13 @@ static void *run(void *data)
     return NULL;
 }
 
-int backup_open_file(const char *folder)
+int backup_open_file(const char *directory)
 {
     struct buf path;
     int fd;
 
     buf_init(&path, PATH_BYTES_MAX);
-    buf_put_string(&path, folder);
+    buf_put_string(&path, directory);
     buf_put(&path, "/.backup-XXXXXX", sizeof("/.backup-XXXXXX"));
     if (path.overflow) {
         buf_fini(&path);
@@ -78,25 +79,25 @@ int backup_open_file(const char *folder)
     return fd;
 }
 
-struct backup *backup_start(const struct backup_wish *wish, const struct wakeup *wake,
+struct backup *backup_start(const struct backup_options *options, const struct wakeup *wake,
                             int *ret_errno)
 {
     struct backup *b = mem_zalloc(1, sizeof *b);
     int failure;
 
-    b->view = wish->view;
-    b->with = wish->with;
+    b->view = options->view;
+    b->with = options->with;
     b->wake = wake;
-    b->fd = backup_open_file(wish->folder);
+    b->fd = backup_open_file(options->directory);
     if (b->fd < 0) {
         failure = errno;
     } else {
         /* The thread writes b->failure from now on. */
-        failure = pthread_create(&b->thread, NULL, run, b);
+        failure = thread_create(&b->thread, NULL, run, b);
     }
     if (failure != 0) {
         *ret_errno = failure;
-        registry_view_free(wish->view);
+        registry_view_free(options->view);
         backup_free(b);
         return NULL;
     }
@@ -115,8 +116,11 @@ bool backup_done(const struct backup *b)
 
 int backup_finish(struct backup *b)
 {
+    int rv;
+
     CHECK(backup_done(b));
-    CHECK(pthread_join(b->thread, NULL) == 0);
+    rv = pthread_join(b->thread, NULL);
+    CHECK(rv == 0);
     return b->failure;
 }
 

@@ -1,8 +1,8 @@
 /*
  * backup.h - writes a copy of the registry to a file, for GET /api/snapshot.
  *
- * A thread of its own writes the view: this takes half a second for each million names, and libuv's
- * pool is needed by the log. The file has no name, so it disappears in any case.
+ * A separate thread writes the view. That takes half a second for each million names, and would
+ * delay other work in libuv's pool. The file has no name, so it is never left behind.
  *
  *     start --thread--> done --finish--> whole, or failed --> free
  *
@@ -20,21 +20,21 @@ struct backup;
 struct registry_view;
 struct wakeup;
 
-/* Opens an unnamed file in `folder`. -1: see errno. */
-int backup_open_file(const char *folder);
+/* Opens an unnamed file in `directory`. -1: see errno. */
+int backup_open_file(const char *directory);
 
-struct backup_wish {
+struct backup_options {
     struct registry_view *view;
-    const char *folder; /* for the file */
-    unsigned with;      /* SNAPSHOT_WITH_* */
+    const char *directory; /* for the file */
+    unsigned with;         /* SNAPSHOT_WITH_* */
 };
 
 /* Takes ownership of the view, also on failure. Signals `wake` when the thread is done. NULL: no
- * file could be created in the folder, or no thread; see *ret_errno. */
-struct backup *backup_start(const struct backup_wish *wish, const struct wakeup *wake,
+ * file could be created in the directory, or no thread; see *ret_errno. */
+struct backup *backup_start(const struct backup_options *options, const struct wakeup *wake,
                             int *ret_errno);
 
-/* Ends the thread soon, as a failure. */
+/* Makes the thread exit soon; the backup then fails. */
 void backup_cancel(struct backup *b);
 
 bool backup_done(const struct backup *b);

@@ -3,16 +3,9 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "base/check.h"
 #include "history.h"
 #include "http/entry.h"
 #include "http/json.h"
-
-static void put_number(struct buf *out, const char *before, uint64_t value)
-{
-    buf_put_string(out, before);
-    buf_put_decimal(out, value);
-}
 
 static void put_time(struct buf *out, uint64_t time_ms)
 {
@@ -66,12 +59,12 @@ static void put_subject(struct buf *out, const struct history_change *c)
     if (c->kind == HISTORY_REMOVE) {
         buf_put_string(out, "{\"name\":");
         json_put_text(out, c->entry.name, c->entry.name_len);
-        put_number(out, ",\"env_id\":", c->entry.env_id);
+        json_put_number(out, ",\"env_id\":", c->entry.env_id);
         return;
     }
-    put_number(out, "{\"node_id\":", c->node_id);
+    json_put_number(out, "{\"node_id\":", c->node_id);
     if (c->kind == HISTORY_NODE_DOWN) {
-        put_number(out, ",\"removed\":", c->names_removed);
+        json_put_number(out, ",\"removed\":", c->names_removed);
     } else if (c->kind == HISTORY_NODE_CHANGED) {
         buf_put_string(out, ",\"address\":");
         json_put_text(out, c->entry.name, c->entry.name_len);
@@ -81,17 +74,15 @@ static void put_subject(struct buf *out, const struct history_change *c)
 void change_put(struct buf *out, const struct history_change *c)
 {
     if (c->kind == HISTORY_PUT) {
-        entry_put(out, &c->entry);
-        CHECK(out->len > 0 && out->data[out->len - 1] == '}');
-        out->len--;
+        entry_put_fields(out, &c->entry);
     } else {
         put_subject(out, c);
-        put_number(out, ",\"revision\":", c->revision);
+        json_put_number(out, ",\"revision\":", c->revision);
     }
     if (c->has_previous) {
-        put_number(out, ",\"previous\":{\"node_id\":", c->previous.node_id);
-        put_number(out, ",\"process_id\":", c->previous.process_id);
-        put_number(out, ",\"revision\":", c->previous.revision);
+        json_put_number(out, ",\"previous\":{\"node_id\":", c->previous.node_id);
+        json_put_number(out, ",\"process_id\":", c->previous.process_id);
+        json_put_number(out, ",\"revision\":", c->previous.revision);
         buf_put_char(out, '}');
     }
     change_put_stamp(out, &c->stamp);

@@ -18,8 +18,7 @@ const char *change_type(const struct history_change *c);
  * change. */
 void change_put(struct buf *out, const struct history_change *c);
 
-/* These append members to an object that has some: "time", "cause" and "by", as far as they are
- * known. */
+/* Append "time", "cause" and "by" to a non-empty JSON object. Unknown values are omitted. */
 void change_put_stamp(struct buf *out, const struct history_stamp *stamp);
 void change_put_start(struct buf *out, const struct history_start *start);
 

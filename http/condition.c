@@ -18,7 +18,7 @@ static bool is_alnum(int c)
 }
 
 /* Whether the name begins with "if", and the next character is a separator or a capital letter. A
- * name in capitals is not recognized, because its next word cannot be: IFACE. */
+ * name in capitals is not recognized, because its word boundaries are unknown, as in IFACE. */
 static bool begins_with_if(const struct json_text *key)
 {
     struct json_text_bytes bytes = json_text_bytes(key);
@@ -37,14 +37,21 @@ static void normalize(const struct json_text *key, char ret_name[NORMALIZED_MAX]
 {
     struct json_text_bytes bytes = json_text_bytes(key);
     size_t len = 0;
-    int c;
+    int c = json_text_next(&bytes);
 
-    while ((c = json_text_next(&bytes)) != -1 && len < NORMALIZED_MAX) {
-        if (is_alnum(c) || c >= 0x80) {
-            ret_name[len++] = (char)(is_upper(c) ? c - 'A' + 'a' : c);
+    while (c != -1 && len < NORMALIZED_MAX) {
+        if (is_upper(c)) {
+            c = c - 'A' + 'a';
         }
+        if (is_alnum(c) || c >= 0x80) {
+            ret_name[len++] = (char)c;
+        }
+        c = json_text_next(&bytes);
     }
-    ret_name[len < NORMALIZED_MAX ? len : 0] = '\0';
+    if (len == NORMALIZED_MAX) {
+        len = 0;
+    }
+    ret_name[len] = '\0';
 }
 
 static bool is_one_of(const struct json_text *key, const char *const *names, size_t count)
@@ -93,12 +100,18 @@ bool condition_is_remark(const struct json_text *key)
 
 static const char *skip_prefix(const char *name, const char *prefix)
 {
-    return strncasecmp(name, prefix, strlen(prefix)) == 0 ? name + strlen(prefix) : name;
+    const size_t len = strlen(prefix);
+
+    if (strncasecmp(name, prefix, len) != 0) {
+        return name;
+    }
+    return name + len;
 }
 
 bool condition_is_header(const char *name)
 {
-    name = skip_prefix(skip_prefix(name, "X-"), "Callsign-");
+    name = skip_prefix(name, "X-");
+    name = skip_prefix(name, "Callsign-");
     return strcasecmp(name, "Incarnation") == 0 ||
            (strncasecmp(name, "if", 2) == 0 &&
             (name[2] == '\0' || name[2] == '-' || name[2] == '_'));

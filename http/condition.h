@@ -26,7 +26,8 @@ bool condition_is_member(const struct json_text *key);
 /* Whether the name of a member looks like a limit of the access that a request grants: expires,
  * ttl_s, validUntil, env_id, bindings. */
 bool condition_is_limit(const struct json_text *key);
-/* Whether it is known to be only a text for people: comment, description, label, labels, note. */
+/* Whether the member is only a remark for human readers: comment, description, label, labels,
+ * note. */
 bool condition_is_remark(const struct json_text *key);
 
 /* Whether the name of a header looks like a condition: it is "Incarnation" or "If", or begins with

@@ -15,7 +15,7 @@ struct http_config {
     unsigned watch_streams_max; /* event streams and long polls, over all threads */
     uint32_t bookmark_ms;       /* an idle stream gets a bookmark this often */
     unsigned connections_per_client; /* from one address, over all threads; 0: no such limit */
-    size_t held_bytes_max;           /* of bodies and answers in memory, for each thread */
+    size_t held_bytes_max;           /* of bodies and responses in memory, for each thread */
     uint32_t request_timeout_ms;     /* how long a request may wait for the core */
     uint32_t header_timeout_ms;      /* a connection whose request takes longer to arrive is cut */
     uint32_t idle_timeout_ms;        /* a connection without a request is closed */
@@ -26,8 +26,8 @@ struct http_config {
     bool is_managed;                 /* the cluster has its own CA (trust/ca.h) */
     uint32_t certificate_lifetime_s; /* for hosts that join */
     const char *audit_log;           /* auditlog.h; NULL: none */
-    const char *names;               /* site.h: of this replica, separated by commas; NULL: none */
-    bool own_hosts_only;             /* site.h: rule 2 */
+    const char *names;               /* host names, separated by commas (site.h); or NULL */
+    bool own_hosts_only;             /* refuse unknown values of Host (site.h, rule 2) */
     const char *data_dir;            /* where backups are made (backup.h) */
     const char *advertise_url;       /* for lunatic nodes; NULL: from the header Host */
     const char *node_ca_key;         /* file with the key that signs their certificates; NULL: the

@@ -9,8 +9,8 @@
 #include "registry.h"
 
 /* The text before and after the name is formatted into one buffer first. Appending each piece to
- * the answer would take longer, and a page has up to 1000 entries. */
-void entry_put(struct buf *out, const struct entry *e)
+ * the response would take longer, and a page has up to 1000 entries. */
+void entry_put_fields(struct buf *out, const struct entry *e)
 {
     char text[ENTRY_BYTES_MAX];
     char *at = stpcpy(text, "{\"node_id\":");
@@ -25,8 +25,13 @@ void entry_put(struct buf *out, const struct entry *e)
     at += decimal_format(e->env_id, at);
     at = stpcpy(at, ",\"revision\":");
     at += decimal_format(e->owner.revision, at);
-    *at++ = '}';
     buf_put(out, text, (size_t)(at - text));
+}
+
+void entry_put(struct buf *out, const struct entry *e)
+{
+    entry_put_fields(out, e);
+    buf_put_char(out, '}');
 }
 
 char *entry_target(const struct entry *e)

@@ -165,7 +165,9 @@ void head_add(struct head *h, const char *name, const char *value)
     } else if (strcasecmp(name, "If-None-Match") == 0) {
         add_tags(h, value);
     } else if (strcasecmp(name, "X-Request-Id") == 0) {
-        h->request_id = h->request_id == NULL && is_request_id(value) ? value : h->request_id;
+        if (h->request_id == NULL && is_request_id(value)) {
+            h->request_id = value;
+        }
     } else if (strcasecmp(name, "traceparent") == 0) {
         h->traceparent = h->traceparent == NULL ? value : "";
     } else if (strcasecmp(name, "Accept") == 0) {
@@ -247,8 +249,13 @@ static bool match_line(const char *line, uint64_t revision, bool *match)
         const char *end;
         uint64_t tag;
 
-        at += strncmp(at, "W/", 2) == 0 ? 2 : 0;
-        end = *at == '"' ? strchr(at + 1, '"') : NULL;
+        if (strncmp(at, "W/", 2) == 0) {
+            at += 2;
+        }
+        if (*at != '"') {
+            return false;
+        }
+        end = strchr(at + 1, '"');
         if (end == NULL) {
             return false;
         }
@@ -267,15 +274,17 @@ static bool match_line(const char *line, uint64_t revision, bool *match)
 bool head_none_match(const struct head *h, uint64_t revision, bool *ret_match)
 {
     bool match = false;
-    bool good = match_line(h->if_none_match, revision, &match);
 
+    if (!match_line(h->if_none_match, revision, &match)) {
+        return false;
+    }
     for (unsigned i = 0; i < h->more_tags_count; i++) {
-        good = good && match_line(h->more_tags[i], revision, &match);
+        if (!match_line(h->more_tags[i], revision, &match)) {
+            return false;
+        }
     }
-    if (good) {
-        *ret_match = match;
-    }
-    return good;
+    *ret_match = match;
+    return true;
 }
 
 static bool is_hex(const char *at, size_t n)
@@ -283,19 +292,28 @@ static bool is_hex(const char *at, size_t n)
     return strspn(at, "0123456789abcdef") >= n;
 }
 
+static bool is_nonzero_hex(const char *at, size_t n)
+{
+    return is_hex(at, n) && strspn(at, "0") < n;
+}
+
 void head_trace_id(const char *traceparent, char ret_id[HEAD_TRACE_ID_BYTES + 1])
 {
     /* version-trace-parent-flags; later versions may have more after a dash. */
     enum { TRACE_AT = 3, PARENT_AT = 36, FLAGS_AT = 53, LEN = 55 };
     const char *t = traceparent;
-    size_t len = t == NULL ? 0 : strlen(t);
+    bool has_version, has_trace, has_parent, has_flags, has_valid_end;
 
     ret_id[0] = '\0';
-    if (len < LEN || !is_hex(t, 2) || strncmp(t, "ff", 2) == 0 || t[2] != '-' ||
-        !is_hex(t + TRACE_AT, HEAD_TRACE_ID_BYTES) || t[PARENT_AT - 1] != '-' ||
-        !is_hex(t + PARENT_AT, 16) || t[FLAGS_AT - 1] != '-' || !is_hex(t + FLAGS_AT, 2) ||
-        (len > LEN && (strncmp(t, "00", 2) == 0 || t[LEN] != '-')) ||
-        strspn(t + TRACE_AT, "0") >= HEAD_TRACE_ID_BYTES || strspn(t + PARENT_AT, "0") >= 16) {
+    if (t == NULL || strlen(t) < LEN) {
+        return;
+    }
+    has_version = is_hex(t, 2) && strncmp(t, "ff", 2) != 0;
+    has_trace = t[TRACE_AT - 1] == '-' && is_nonzero_hex(t + TRACE_AT, HEAD_TRACE_ID_BYTES);
+    has_parent = t[PARENT_AT - 1] == '-' && is_nonzero_hex(t + PARENT_AT, 16);
+    has_flags = t[FLAGS_AT - 1] == '-' && is_hex(t + FLAGS_AT, 2);
+    has_valid_end = t[LEN] == '\0' || (strncmp(t, "00", 2) != 0 && t[LEN] == '-');
+    if (!has_version || !has_trace || !has_parent || !has_flags || !has_valid_end) {
         return;
     }
     memcpy(ret_id, t + TRACE_AT, HEAD_TRACE_ID_BYTES);

@@ -25,8 +25,10 @@ static bool read_object(struct json_scan *s, struct sink *sink)
 {
     struct json_value value;
 
-    return json_scan_is_next(s, '{') ? json_scan_value(s, read_member, sink, &value)
-                                     : json_scan_fail(s, "not a JSON object");
+    if (!json_scan_is_next(s, '{')) {
+        return json_scan_fail(s, "not a JSON object");
+    }
+    return json_scan_value(s, read_member, sink, &value);
 }
 
 /* Reads one object of a list and gives it to the list's take(). */
@@ -84,9 +86,11 @@ static bool parse_id(const struct json_value *value, uint64_t *ret_id)
     if (value->type == JSON_TYPE_NUMBER) {
         return decimal_parse(value->text.raw, value->text.raw_len, ret_id);
     }
-    return value->type == JSON_TYPE_STRING &&
-           json_text_copy(&value->text, digits, sizeof(digits), &len) &&
-           decimal_parse(digits, len, ret_id);
+    if (value->type != JSON_TYPE_STRING ||
+        !json_text_copy(&value->text, digits, sizeof(digits), &len)) {
+        return false;
+    }
+    return decimal_parse(digits, len, ret_id);
 }
 
 /* Stores a value that is not a list at `to`. Returns what is wrong with it, or NULL. */
@@ -105,16 +109,27 @@ static const char *store_value(enum json_kind kind, const struct json_value *val
         return NULL;
     case JSON_BOOL:
         memcpy(to, &truth, sizeof(truth));
-        return truth || value->type == JSON_TYPE_FALSE ? NULL : "neither true nor false";
+        if (!truth && value->type != JSON_TYPE_FALSE) {
+            return "neither true nor false";
+        }
+        return NULL;
     case JSON_MAP:
         memcpy(to, &map, sizeof(map));
-        return value->type == JSON_TYPE_OBJECT ? NULL : "not an object";
+        if (value->type != JSON_TYPE_OBJECT) {
+            return "not an object";
+        }
+        return NULL;
     case JSON_TEXT:
         memcpy(to, &value->text, sizeof(value->text));
-        return value->type == JSON_TYPE_STRING ? NULL : "not a string";
-    default:
+        if (value->type != JSON_TYPE_STRING) {
+            return "not a string";
+        }
         return NULL;
+    case JSON_LIST:
+    case JSON_ANY:
+        break;
     }
+    return NULL;
 }
 
 /* Refuses a condition that this request does not support, and says which ones it does. */
@@ -161,26 +176,45 @@ static bool read_member(struct json_scan *s, const struct json_text *name, void 
         return false;
     }
     if (m == NULL) {
-        return !condition_is_member(name) || refuse_condition(s, sink, name);
+        if (condition_is_member(name)) {
+            return refuse_condition(s, sink, name);
+        }
+        return true;
     }
     why = store_value(m->kind, &value, sink->values + m->offset);
-    if (why != NULL && m->kind == JSON_ID) {
+    if (why == NULL) {
+        return true;
+    }
+    if (m->kind == JSON_ID) {
         sink->result->err = ERR_BAD_ID;
     }
-    return why == NULL || refuse_value(s, sink->result, m, why);
+    return refuse_value(s, sink->result, m, why);
 }
 
 /* Reads an object into `sink`, or any value if `sink` is NULL. */
+static bool read_document(struct json_scan *s, struct sink *sink)
+{
+    struct json_value value;
+    bool is_valid;
+
+    if (sink != NULL) {
+        is_valid = read_object(s, sink);
+    } else {
+        is_valid = json_scan_value(s, NULL, NULL, &value);
+    }
+    if (!is_valid) {
+        return false;
+    }
+    return json_scan_end(s);
+}
+
 static enum err read_text(const char *text, size_t len, struct sink *sink,
                           struct json_result *ret_result)
 {
     struct json_scan s;
-    struct json_value value;
 
     *ret_result = (struct json_result){.err = ERR_BAD_JSON};
-    if (json_scan_start(&s, text, len) &&
-        (sink != NULL ? read_object(&s, sink) : json_scan_value(&s, NULL, NULL, &value)) &&
-        json_scan_end(&s)) {
+    if (json_scan_start(&s, text, len) && read_document(&s, sink)) {
         ret_result->err = ERR_OK;
     }
     ret_result->why = s.why;

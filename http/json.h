@@ -8,7 +8,7 @@
  *   1. json_read() and json_check() accept what base/json_token.h accepts.
  *   2. Members that are not in the table are ignored. But a name that looks like a condition
  *      (condition.h) is refused, except in objects within the object. Objects of a JSON_LIST
- *      are not excepted.
+ *      are checked too.
  *   3. An integer is exact over all of u64 or refused, never rounded.
  *
  * Threads: pure functions. The time is linear in the length of the text. Memory: 20 KiB of stack at
@@ -98,12 +98,16 @@ void json_put_text(struct buf *out, const char *text, size_t len);
 /* The number of bytes that json_put_text() appends. */
 size_t json_text_len(const char *text, size_t len);
 void json_put_string(struct buf *out, const char *text);
+void json_put_bool(struct buf *out, bool value);
+
+/* Appends `before` without escaping it, and then the number. */
+void json_put_number(struct buf *out, const char *before, uint64_t value);
 /* Appends milliseconds since 1970 as "2026-12-17T20:00:00.000Z". */
 void json_put_time(struct buf *out, uint64_t time_ms);
 
-/* Puts the ids in JSON that this program wrote, without blanks, into quotes: the numbers of the
- * members "id" and "leader" and of those that end in "_id". Many parsers round numbers above 2^53
- * (RFC 8259, 6). */
+/* Quotes the numeric values of "id", "leader" and all members that end in "_id", because many
+ * parsers round numbers above 2^53 (RFC 8259, 6). `text` must be JSON without spaces, as this
+ * program writes it. */
 void json_quote_ids(struct buf *text);
 
 #endif

@@ -15,11 +15,14 @@ static bool is_id(const char *key, size_t len)
            (len > 3 && memcmp(key + len - 3, "_id", 3) == 0);
 }
 
-/* Returns the quote that ends the string whose first quote is before `at`; the text has one. */
+/* Returns the closing quote of the string whose content begins at `at`. It must exist. */
 static const char *end_of_string(const char *at)
 {
     while (*at != '"') {
-        at += *at == '\\' ? 2 : 1;
+        if (*at == '\\') {
+            at++;
+        }
+        at++;
     }
     return at;
 }
@@ -28,35 +31,43 @@ static const char *end_of_string(const char *at)
  * a number is never at its end. */
 static const char *next_id(const char *at, const char *end)
 {
-    while ((at = memchr(at, '"', (size_t)(end - at))) != NULL) {
-        const char *last = end_of_string(at + 1);
+    for (;;) {
+        const char *last;
 
+        at = memchr(at, '"', (size_t)(end - at));
+        if (at == NULL) {
+            return NULL;
+        }
+        last = end_of_string(at + 1);
         if (last[1] == ':' && is_digit(last[2]) && is_id(at + 1, (size_t)(last - at - 1))) {
             return last + 2;
         }
         at = last + 1;
     }
-    return NULL;
 }
 
-/* Moves the text to the end of the buffer, and from there back, with the quotes. */
+/* Works in place: moves the JSON to the end of the enlarged buffer, then copies it back and inserts
+ * the quotes. */
 void json_quote_ids(struct buf *text)
 {
     size_t len = text->len, quotes = 0;
     const char *from, *end, *id;
+    const void *added;
     char *to;
 
     if (len == 0) {
         return;
     }
     end = (const char *)text->data + len;
-    for (id = (const char *)text->data; (id = next_id(id, end)) != NULL; quotes += 2) {
+    for (id = next_id((const char *)text->data, end); id != NULL; id = next_id(id, end)) {
+        quotes += 2;
     }
-    CHECK(buf_extend(text, quotes) != NULL);
+    added = buf_extend(text, quotes);
+    CHECK(added != NULL);
     to = (char *)text->data;
     from = memmove(to + quotes, to, len);
     end = from + len;
-    while ((id = next_id(from, end)) != NULL) {
+    for (id = next_id(from, end); id != NULL; id = next_id(from, end)) {
         size_t before = (size_t)(id - from);
 
         memmove(to, from, before);

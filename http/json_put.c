@@ -1,4 +1,5 @@
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/buf.h"
@@ -55,10 +56,21 @@ void json_put_string(struct buf *out, const char *text)
     json_put_text(out, text, strlen(text));
 }
 
+void json_put_bool(struct buf *out, bool value)
+{
+    buf_put_string(out, value ? "true" : "false");
+}
+
+void json_put_number(struct buf *out, const char *before, uint64_t value)
+{
+    buf_put_string(out, before);
+    buf_put_decimal(out, value);
+}
+
 void json_put_time(struct buf *out, uint64_t time_ms)
 {
     const uint64_t last_ms = UINT64_C(253402300799999); /* of the year 9999 */
-    const time_t seconds = (time_t)((time_ms < last_ms ? time_ms : last_ms) / 1000);
+    const time_t seconds = (time_t)(MIN(time_ms, last_ms) / 1000);
     struct tm t = {.tm_year = 0};
 
     (void)gmtime_r(&seconds, &t);

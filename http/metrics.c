@@ -33,7 +33,7 @@ static const struct {
     CORE("callsign_revision", GAUGE, revision, "Revision of the registry."),
     CORE("callsign_names", GAUGE, names, "Names registered, over all environments."),
     CORE("callsign_names_bytes", GAUGE, names_bytes,
-         "Size of these names, counting 34 extra bytes for each."),
+         "Size of all names, counting 34 extra bytes for each."),
     CORE("callsign_names_max_bytes", GAUGE, names_bytes_max,
          "Quota for the size of all names: --names-max-mib."),
     CORE("callsign_is_leader", GAUGE, is_leader, "1 while this replica leads."),
@@ -43,7 +43,7 @@ static const struct {
     CORE("callsign_leader_changes_total", COUNTER, leader_changes,
          "Times this replica learnt of another leader."),
     CORE("callsign_elections_total", COUNTER, elections,
-         "Terms this replica saw begin, each with an election."),
+         "New terms seen by this replica; each begins with an election."),
     CORE("callsign_commands_applied_total", COUNTER, commands_applied,
          "Commands applied to the registry."),
     CORE("callsign_entries_proposed_total", COUNTER, entries_proposed,
@@ -116,7 +116,7 @@ static const struct {
     CORE("callsign_leases_deaf_total", COUNTER, leases_deaf,
          "Times this leader was suspended for so long that all leases were extended."),
     CORE("callsign_modules", GAUGE, modules, "Modules of lunatic nodes."),
-    CORE("callsign_modules_bytes", GAUGE, modules_bytes, "Size of all these modules."),
+    CORE("callsign_modules_bytes", GAUGE, modules_bytes, "Total size of all modules."),
     CORE("callsign_modules_missing", GAUGE, modules_missing,
          "Modules that this replica does not have on its disk yet."),
     CORE("callsign_modules_fetched_total", COUNTER, modules_fetched,
@@ -355,11 +355,11 @@ static void put_backup(struct buf *out, const struct metrics_http *const *thread
              "since it started.");
     put_value(out, "callsign_backup_timestamp_seconds",
               atomic_load_explicit(&last->backup_at, memory_order_relaxed));
-    put_head(out, "callsign_backup_bytes", "gauge", "Size of that backup.");
+    put_head(out, "callsign_backup_bytes", "gauge", "Size of the last backup.");
     put_value(out, "callsign_backup_bytes",
               atomic_load_explicit(&last->backup_bytes, memory_order_relaxed));
     put_head(out, "callsign_backup_duration_seconds", "gauge",
-             "Time from the request for that backup to its last byte.");
+             "Time from the request for the last backup to its last byte.");
     buf_printf(out, "callsign_backup_duration_seconds %.3f\n",
                (double)atomic_load_explicit(&last->backup_ms, memory_order_relaxed) / 1e3);
 }
@@ -395,8 +395,8 @@ void metrics_put(struct buf *out, const struct service_metrics *core,
              "HTTP requests that ended before they were answered.");
     put_value(out, "callsign_http_requests_aborted_total", SUM(aborted));
     put_head(out, "callsign_http_requests_denied_total", "counter",
-             "HTTP requests answered 401 or 403: without a token that allows them, or of other "
-             "sites.");
+             "HTTP requests answered 401 or 403: the token was missing or insufficient, or the "
+             "request came from another site.");
     put_value(out, "callsign_http_requests_denied_total", SUM(denied));
     put_head(out, "callsign_http_connections_cut_total", "counter",
              "Connections closed because their request or reader was too slow.");

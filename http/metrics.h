@@ -2,9 +2,8 @@
  * metrics.h - counters of the HTTP side and the page of all counters
  * (Prometheus text format 0.0.4).
  *
- * Threads: each HTTP thread counts into a struct of its own; any HTTP thread
- * may write the page, which sums them up. One writer for each counter, so a
- * relaxed load and store is all it takes.
+ * Threads: each HTTP thread counts into a struct of its own; any HTTP thread may write the page,
+ * which sums them up. Each counter has one writer, so relaxed loads and stores suffice.
  */
 #ifndef CALLSIGN_HTTP_METRICS_H
 #define CALLSIGN_HTTP_METRICS_H
@@ -26,10 +25,10 @@ struct metrics_http {
     atomic_uint_fast64_t requests[ROUTE_N][METRICS_CLASSES];
     atomic_uint_fast64_t buckets[ROUTE_KIND_N][HISTOGRAM_BUCKETS];
     atomic_uint_fast64_t duration_ns[ROUTE_KIND_N];
-    atomic_uint_fast64_t aborted;        /* requests that ended without an answer */
+    atomic_uint_fast64_t aborted;        /* requests that ended without a response */
     atomic_uint_fast64_t denied;         /* 401 and 403 */
     atomic_uint_fast64_t pushed;         /* connections closed to make room for others */
-    atomic_uint_fast64_t held;           /* bytes of bodies and answers in memory now */
+    atomic_uint_fast64_t held;           /* bytes of bodies and responses in memory now */
     atomic_uint_fast64_t cut;            /* connections cut by the sweeper */
     atomic_uint_fast64_t cert_not_after; /* seconds since 1970; 0: no TLS */
     atomic_uint_fast64_t tokens_digest;  /* tokens_digest(); 0: there are no tokens */

@@ -33,20 +33,24 @@ static void put_cpu(struct buf *out)
 }
 
 /* Reads the first `n` numbers of a file in /proc; false if it has fewer. */
-static bool read_numbers(const char *path, const char *skip_behind, uint64_t *ret, unsigned n)
+static bool read_numbers(const char *path, const char *start_after, uint64_t *ret, unsigned n)
 {
     char text[1024];
     const char *at = text;
     FILE *f = fopen(path, "re");
-    size_t len = f == NULL ? 0 : fread(text, 1, sizeof text - 1, f);
+    size_t len = 0;
 
     if (f != NULL) {
+        len = fread(text, 1, sizeof text - 1, f);
         (void)fclose(f);
     }
     text[len] = '\0';
-    if (skip_behind != NULL) {
-        at = strrchr(text, skip_behind[0]);
-        at = at == NULL ? "" : at + 1;
+    if (start_after != NULL) {
+        at = strrchr(text, start_after[0]);
+        if (at == NULL) {
+            return false;
+        }
+        at++;
         at += strspn(at, " RSDTtZXI"); /* the state, a letter */
     }
     for (unsigned i = 0; i < n; i++) {
@@ -61,9 +65,9 @@ static bool read_numbers(const char *path, const char *skip_behind, uint64_t *re
     return true;
 }
 
-/* When this process started, in seconds since 1970, from the seconds since the machine did. It is
- * calculated again only after the wall clock was set: Prometheus takes another value for a restart,
- * and rounding would change it. */
+/* Converts the start time of the process from seconds since boot to seconds since 1970. The result
+ * changes only if the wall clock was set, because Prometheus would mistake a rounding difference
+ * for a restart. */
 static int64_t start_time(double start_s)
 {
     enum { SET_S = 10 };
@@ -76,7 +80,9 @@ static int64_t start_time(double start_s)
     started_s = (int64_t)((double)(wall.tv_sec - boot.tv_sec) + start_s);
     if (llabs(started_s - kept_s) >= SET_S) {
         /* If another thread has just done the same, its value is used. */
-        return atomic_compare_exchange_strong(&kept, &kept_s, started_s) ? started_s : kept_s;
+        if (atomic_compare_exchange_strong(&kept, &kept_s, started_s)) {
+            return started_s;
+        }
     }
     return kept_s;
 }
@@ -107,12 +113,14 @@ static void put_files(struct buf *out)
 
     if (dir != NULL) {
         for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
-            open_files += e->d_name[0] != '.';
+            if (e->d_name[0] != '.') {
+                open_files++;
+            }
         }
         (void)closedir(dir);
         put_head(out, "process_open_fds", "gauge", "Open file descriptors.");
         buf_printf(out, "process_open_fds %" PRIu64 "\n",
-                   open_files - 1); /* without the descriptor of the folder itself */
+                   open_files - 1); /* without the descriptor of the directory itself */
     }
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         put_head(out, "process_max_fds", "gauge", "Limit of open file descriptors.");

@@ -18,11 +18,16 @@ bool position_parse_mark(const char *text, size_t len, uint64_t *ret_mark)
 bool position_parse(const char *text, size_t len, struct position *ret_position)
 {
     const char *dash = memchr(text, '-', len);
-    size_t revision_len = dash != NULL ? (size_t)(dash - text) : len;
+    size_t revision_len = len;
     struct position p = {0};
 
-    if (!decimal_parse(text, revision_len, &p.revision) ||
-        (dash != NULL && !position_parse_mark(dash + 1, len - revision_len - 1, &p.mark))) {
+    if (dash != NULL) {
+        revision_len = (size_t)(dash - text);
+    }
+    if (!decimal_parse(text, revision_len, &p.revision)) {
+        return false;
+    }
+    if (dash != NULL && !position_parse_mark(dash + 1, len - revision_len - 1, &p.mark)) {
         return false;
     }
     *ret_position = p;

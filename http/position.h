@@ -2,7 +2,7 @@
  * position.h - a place in the history of a registry, as clients write it: a
  * revision, and the mark of the history that it belongs to (marks.h).
  *
- *     1042                     a revision; of whichever history
+ *     1042                     a revision of any history
  *     1042-9f86d081884c7d65    with its mark, 16 lower-case hexadecimal digits, not 0
  *
  * Threads: pure functions. Memory: none.

@@ -7,9 +7,17 @@
 #include "http/entry.h"
 #include "http/json.h"
 
+const char *problem_detail(const struct problem *p)
+{
+    if (p->detail == NULL) {
+        return err_text(p->err);
+    }
+    return p->detail;
+}
+
 void problem_put(struct buf *out, const struct problem *p)
 {
-    const char *detail = p->detail != NULL ? p->detail : err_text(p->err);
+    const char *detail = problem_detail(p);
 
     CHECK(err_http_status(p->err) >= 400);
     buf_put_string(out, "{\"type\":\"urn:callsign:problem:");

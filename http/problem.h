@@ -1,5 +1,5 @@
 /*
- * problem.h - error answers: application/problem+json (RFC 9457), with the additional members
+ * problem.h - error responses: application/problem+json (RFC 9457), with the additional members
  * `code` and `message`, as in lunatic's own control server.
  */
 #ifndef CALLSIGN_HTTP_PROBLEM_H
@@ -22,6 +22,9 @@ struct problem {
     unsigned index;              /* BATCH_REFUSED: the operation that failed ... */
     enum err reason;             /* ... and its error */
 };
+
+/* Returns p->detail, or the text of the error if there is no detail. */
+const char *problem_detail(const struct problem *p);
 
 /* Appends the JSON object. */
 void problem_put(struct buf *out, const struct problem *p);

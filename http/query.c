@@ -11,7 +11,7 @@
 #include "http/restore_floor.h"
 #include "http/uri.h"
 
-enum { ENV_ID_DEFAULT = 1 };
+enum { ENV_ID_DEFAULT = 1, LIMIT_DEFAULT = 100 };
 
 struct param {
     const char *key;
@@ -75,12 +75,12 @@ static bool looks_like_condition(const struct uri_pair *pair)
     return pair->key_len > 2 && strncasecmp(pair->key, "if", 2) == 0;
 }
 
-static bool is(const char *text, size_t len, const char *wanted)
+static bool equals(const char *text, size_t len, const char *wanted)
 {
     return strlen(wanted) == len && memcmp(text, wanted, len) == 0;
 }
 
-/* after= and at_least=, which exclude each other. */
+/* Parses after= or at_least=. They exclude each other, so they can share q->mark. */
 static bool read_position(const struct param *p, const char *value, size_t len, struct query *q)
 {
     struct position position;
@@ -93,33 +93,35 @@ static bool read_position(const struct param *p, const char *value, size_t len, 
     return true;
 }
 
-/* "string", and whether events have revisions or positions as their ids; separated by commas. */
+/* Parses ids=, a comma-separated list of "string" and either "revisions" or "positions". */
 static bool read_ids(const char *value, size_t len, struct query *q)
 {
-    const char *end = value + len, *comma;
+    const char *end = value + len;
 
-    do {
-        size_t n;
+    for (;;) {
+        const char *comma = memchr(value, ',', (size_t)(end - value));
+        const char *word_end = comma != NULL ? comma : end;
+        const size_t n = (size_t)(word_end - value);
 
-        comma = memchr(value, ',', (size_t)(end - value));
-        n = (size_t)((comma != NULL ? comma : end) - value);
-        if (is(value, n, "string")) {
+        if (equals(value, n, "string")) {
             q->ids_are_strings = true;
         } else if ((q->seen & QUERY_EVENT_IDS) == 0 &&
-                   (is(value, n, "positions") || is(value, n, "revisions"))) {
+                   (equals(value, n, "positions") || equals(value, n, "revisions"))) {
             q->seen |= QUERY_EVENT_IDS;
-            q->ids_are_positions = is(value, n, "positions");
+            q->ids_are_positions = equals(value, n, "positions");
         } else {
             return false;
         }
-        value = comma != NULL ? comma + 1 : end;
-    } while (comma != NULL);
-    return true;
+        if (comma == NULL) {
+            return true;
+        }
+        value = comma + 1;
+    }
 }
 
 static bool read_incarnation(const char *value, size_t len, struct query *q)
 {
-    if (is(value, len, "new")) {
+    if (equals(value, len, "new")) {
         q->seen |= QUERY_NEW_INCARNATION;
         return true;
     }
@@ -128,8 +130,8 @@ static bool read_incarnation(const char *value, size_t len, struct query *q)
 
 static bool read_boolean(const char *value, size_t len, bool *ret_is_true)
 {
-    *ret_is_true = is(value, len, "true");
-    return *ret_is_true || is(value, len, "false");
+    *ret_is_true = equals(value, len, "true");
+    return *ret_is_true || equals(value, len, "false");
 }
 
 static bool read_value(const struct param *p, char *value, size_t len, struct query *q)
@@ -162,10 +164,10 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_ABOVE:
         return decimal_parse(value, len, &q->above) && q->above <= RESTORE_FLOOR_ABOVE_MAX;
     case QUERY_CONSISTENCY:
-        if (is(value, len, "stale")) {
+        if (equals(value, len, "stale")) {
             q->consistency = SERVICE_STALE;
         }
-        return is(value, len, "stale") || is(value, len, "linearizable");
+        return equals(value, len, "stale") || equals(value, len, "linearizable");
     case QUERY_AFTER:
     case QUERY_AT_LEAST:
         return read_position(p, value, len, q);
@@ -178,15 +180,15 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_UNLEASED:
         return read_boolean(value, len, &q->unleased);
     case QUERY_STATE:
-        q->is_up = is(value, len, "up");
-        return q->is_up || is(value, len, "down");
+        q->is_up = equals(value, len, "up");
+        return q->is_up || equals(value, len, "down");
     case QUERY_REPLACE:
         return read_boolean(value, len, &q->replace);
     case QUERY_CREDENTIALS:
         return read_boolean(value, len, &q->with_credentials);
     case QUERY_AUTHORITY:
-        q->without_authority = is(value, len, "false");
-        return q->without_authority || is(value, len, "true");
+        q->without_authority = equals(value, len, "false");
+        return q->without_authority || equals(value, len, "true");
     default:
         if (!decimal_parse(value, len, &number)) {
             return false;
@@ -207,10 +209,12 @@ static enum err read_pair(struct uri_pair *pair, unsigned taken, struct query *q
     }
     p = find(pair);
     if (p == NULL || (taken & p->bit) == 0) {
-        *ret_why = looks_like_condition(pair)
-                       ? "conditions do not go into the query, but into If-Match and "
-                         "If-None-Match, or into a body as if_revision and if_absent"
-                       : "a query parameter is not one that this route takes";
+        if (looks_like_condition(pair)) {
+            *ret_why = "conditions do not go into the query, but into If-Match and "
+                       "If-None-Match, or into a body as if_revision and if_absent";
+        } else {
+            *ret_why = "a query parameter is not one that this route takes";
+        }
         return ERR_BAD_QUERY;
     }
     if (q->seen & p->bit) {
@@ -273,4 +277,9 @@ enum err query_read(struct uri *uri, unsigned taken, struct query *ret_query, co
 uint64_t query_env_id(const struct query *q)
 {
     return q->seen & QUERY_ENV_ID ? q->env_id : ENV_ID_DEFAULT;
+}
+
+unsigned query_limit(const struct query *q)
+{
+    return q->seen & QUERY_LIMIT ? (unsigned)q->limit : LIMIT_DEFAULT;
 }

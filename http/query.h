@@ -94,4 +94,7 @@ enum err query_read(struct uri *uri, unsigned taken, struct query *ret_query, co
 /* Returns the environment of the query; 1 if it has none. */
 uint64_t query_env_id(const struct query *q);
 
+/* Returns the page size from limit=, or 100 if the query has none. */
+unsigned query_limit(const struct query *q);
+
 #endif

@@ -1,5 +1,7 @@
 #include "http/restore_floor.h"
 
+#include <sys/param.h>
+
 #include "command.h"
 
 enum {
@@ -10,17 +12,13 @@ enum {
     AGE_MAX_MS = 2 * 3600 * 1000,
 };
 
-/* Programs that read JSON numbers as doubles round from here on. */
+/* Programs that read JSON numbers as doubles round integers above this value. */
 #define EXACT_END    (UINT64_C(1) << 53)
 #define CLOCK_MAX_MS (EXACT_END / 2 / US_PER_MS)
 
-static uint64_t higher(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-/* A backup from shortly after a restore has a revision so close to the clock that its distance of
- * RESTORE_REVISIONS decides. Its age then keeps two restores of it apart. */
+/* Raises the backup's revision according to its age. A backup taken shortly after a restore has a
+ * revision close to the clock, so that revision plus RESTORE_REVISIONS is ahead of the clock.
+ * Without the age, two restores of that backup would get the same revision. */
 static uint64_t add_age(const struct restore_floor *f)
 {
     uint64_t age_ms;
@@ -38,20 +36,23 @@ static uint64_t add_age(const struct restore_floor *f)
 static uint64_t follow_clock(const struct restore_floor *f)
 {
     const uint64_t now_us = f->now_ms * US_PER_MS;
+    uint64_t aged_revision;
 
     if (f->now_ms > CLOCK_MAX_MS || now_us < RESTORE_REVISIONS ||
         f->backup_revision > EXACT_END / 2) {
         return 0;
     }
-    return higher(now_us - RESTORE_REVISIONS, add_age(f));
+    aged_revision = add_age(f);
+    return MAX(now_us - RESTORE_REVISIONS, aged_revision);
 }
 
 enum err restore_floor_choose(const struct restore_floor *f, uint64_t *ret_revision)
 {
-    uint64_t revision = higher(f->cluster_revision, f->backup_revision);
+    const uint64_t clock_revision = follow_clock(f);
+    uint64_t revision = MAX(f->cluster_revision, f->backup_revision);
 
-    revision = higher(revision, f->above);
-    revision = higher(revision, follow_clock(f));
+    revision = MAX(revision, f->above);
+    revision = MAX(revision, clock_revision);
     if (revision >= EXACT_END - RESTORE_REVISIONS) {
         return ERR_REVISION_EXHAUSTED;
     }

@@ -23,13 +23,13 @@
 
 #include "base/err.h"
 
-/* The highest bound of an operator. It leaves 10^15 revisions, or a million restores. */
+/* The highest value of above=. It leaves 10^15 revisions, or a million restores. */
 #define RESTORE_FLOOR_ABOVE_MAX UINT64_C(8000000000000000)
 
 struct restore_floor {
     uint64_t cluster_revision;
     uint64_t backup_revision;
-    uint64_t backup_time_ms; /* its log time */
+    uint64_t backup_time_ms; /* the log time in the backup */
     uint64_t above;          /* a revision that the operator knows to be used; 0: none */
     uint64_t now_ms;         /* since 1970 */
 };

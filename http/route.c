@@ -8,7 +8,7 @@
 /* In the order of the Allow header. */
 static const char *const served_methods[] = {"GET", "POST", "PUT", "DELETE"};
 
-/* The Allow header for each set of them: bit i is served_methods[i]. */
+/* The Allow header for each set of methods: bit i is served_methods[i]. */
 #define WITH_GET(others)  (others), ("GET, HEAD, " others)
 #define WITH_POST(others) WITH_GET(others), WITH_GET("POST, " others)
 #define WITH_PUT(others)  WITH_POST(others), WITH_POST("PUT, " others)
@@ -37,9 +37,13 @@ static bool is_number(const char *placeholder)
 static bool matches(const char *pattern, const struct uri *uri, struct route_match *m)
 {
     const size_t len = strcspn(pattern, "{");
-    const char *suffix = pattern[len] != '\0' ? strchr(pattern, '}') + 1 : "";
-    const size_t suffix_len = strlen(suffix);
+    const char *suffix = "";
+    size_t suffix_len;
 
+    if (pattern[len] != '\0') {
+        suffix = strchr(pattern, '}') + 1;
+    }
+    suffix_len = strlen(suffix);
     if (uri->path_len < len + suffix_len || memcmp(uri->path, pattern, len) != 0 ||
         memcmp(uri->path + uri->path_len - suffix_len, suffix, suffix_len) != 0) {
         return false;
@@ -54,7 +58,7 @@ static bool matches(const char *pattern, const struct uri *uri, struct route_mat
 }
 
 /* Methods of RFC 9110 and 5789: known even where no route takes them. */
-static bool known(const char *method)
+static bool is_known_method(const char *method)
 {
     static const char *const methods[] = {"GET",     "HEAD",  "POST",    "PUT",  "DELETE",
                                           "OPTIONS", "TRACE", "CONNECT", "PATCH"};
@@ -67,7 +71,7 @@ static bool known(const char *method)
     return false;
 }
 
-static bool takes(const struct route *r, const char *method)
+static bool accepts_method(const struct route *r, const char *method)
 {
     return strcmp(r->method, method) == 0 ||
            (strcmp(method, "HEAD") == 0 && strcmp(r->method, "GET") == 0);
@@ -81,9 +85,13 @@ static void choose(unsigned first, const char *method, struct route_match *m)
 
     for (unsigned id = first; strcmp(routes_table[id].pattern, pattern) == 0; id++) {
         for (unsigned i = 0; i < METHODS_N; i++) {
-            methods |= strcmp(routes_table[id].method, served_methods[i]) == 0 ? 1U << i : 0;
+            if (strcmp(routes_table[id].method, served_methods[i]) == 0) {
+                methods |= 1U << i;
+            }
         }
-        m->id = takes(&routes_table[id], method) ? id : m->id;
+        if (accepts_method(&routes_table[id], method)) {
+            m->id = id;
+        }
     }
     m->allow = allows[methods];
 }
@@ -96,7 +104,10 @@ enum err route_find(const struct uri *uri, const char *method, struct route_matc
     for (unsigned id = 0; id < ROUTE_OTHER; id++) {
         if (matches(routes_table[id].pattern, uri, m)) {
             choose(id, method, m);
-            return m->id != ROUTE_OTHER || m->options ? ERR_OK : ERR_METHOD_NOT_ALLOWED;
+            if (m->id == ROUTE_OTHER && !m->options) {
+                return ERR_METHOD_NOT_ALLOWED;
+            }
+            return ERR_OK;
         }
     }
     /* "OPTIONS *" asks about the server as a whole. */
@@ -104,5 +115,8 @@ enum err route_find(const struct uri *uri, const char *method, struct route_matc
         m->allow = allows[METHODS_ALL];
         return ERR_OK;
     }
-    return known(method) ? ERR_ROUTE_NOT_FOUND : ERR_NOT_IMPLEMENTED;
+    if (!is_known_method(method)) {
+        return ERR_NOT_IMPLEMENTED;
+    }
+    return ERR_ROUTE_NOT_FOUND;
 }

@@ -51,7 +51,10 @@ static bool next_item(const char **list, struct text *ret_item)
     }
     len = strcspn(*list, ",");
     *ret_item = trim((struct text){*list, len});
-    *list += len + ((*list)[len] == ',');
+    *list += len;
+    if (**list == ',') {
+        (*list)++;
+    }
     return true;
 }
 
@@ -91,18 +94,22 @@ static bool is_named(const char *names, struct text host)
 
 /* --- Rule 1 ------------------------------------------------------------------- */
 
-/* Reads "http://HOST[:PORT]"; false for "null", the origin of pages without an own one. */
+/* Reads "http://HOST[:PORT]"; false for "null", which browsers send for an opaque origin. */
 static bool read_origin(const char *origin, struct authority *ret_page, const char **ret_port)
 {
     static const char http[] = "http://", https[] = "https://";
     struct text t = trim(text_of(origin));
-    bool secure = strncasecmp(t.at, https, sizeof(https) - 1) == 0;
-    size_t scheme_len = secure ? sizeof(https) - 1 : sizeof(http) - 1;
+    size_t scheme_len;
 
-    if (!secure && strncasecmp(t.at, http, sizeof(http) - 1) != 0) {
+    if (strncasecmp(t.at, https, sizeof(https) - 1) == 0) {
+        scheme_len = sizeof(https) - 1;
+        *ret_port = "443";
+    } else if (strncasecmp(t.at, http, sizeof(http) - 1) == 0) {
+        scheme_len = sizeof(http) - 1;
+        *ret_port = "80";
+    } else {
         return false;
     }
-    *ret_port = secure ? "443" : "80";
     *ret_page = split((struct text){t.at + scheme_len, t.len - scheme_len}, *ret_port);
     return ret_page->host.len > 0;
 }
@@ -131,9 +138,11 @@ bool site_is_own_page(const char *names, const struct head *h)
         (h->fetch_site != NULL && is_same(trim(text_of(h->fetch_site)), text_of("same-origin")))) {
         return true;
     }
-    return read_origin(h->origin, &page, &port) &&
-           (is_page_of(page, port, h->host) || is_page_of(page, port, h->forwarded_host) ||
-            is_named(names, page.host));
+    if (!read_origin(h->origin, &page, &port)) {
+        return false;
+    }
+    return is_page_of(page, port, h->host) || is_page_of(page, port, h->forwarded_host) ||
+           is_named(names, page.host);
 }
 
 /* --- Rule 2 ------------------------------------------------------------------- */
@@ -162,8 +171,10 @@ static bool is_machine(struct text host)
 {
     char name[MACHINE_NAME_MAX] = "";
 
-    return gethostname(name, sizeof(name) - 1) == 0 && name[0] != '\0' &&
-           (is_same(host, text_of(name)) || is_same(host, (struct text){name, strcspn(name, ".")}));
+    if (gethostname(name, sizeof(name) - 1) != 0 || name[0] == '\0') {
+        return false;
+    }
+    return is_same(host, text_of(name)) || is_same(host, (struct text){name, strcspn(name, ".")});
 }
 
 bool site_is_own_host(const char *names, const char *host)

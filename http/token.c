@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -24,7 +25,7 @@ enum {
     DIGEST_BITS = 48, /* of tokens_digest(): exact in the floating-point numbers of Prometheus */
 };
 
-/* People and scanners recognize tokens by it. */
+/* People and scanners recognize tokens by this prefix. */
 #define TEXT_PREFIX "callsign_"
 
 struct tokens {
@@ -39,7 +40,9 @@ static const char *const roles[] = {
 
 void token_hash(const char *text, size_t len, uint8_t ret_digest[TOKEN_DIGEST_LEN])
 {
-    CHECK(gnutls_hash_fast(GNUTLS_DIG_SHA256, text, len, ret_digest) == 0);
+    const int rv = gnutls_hash_fast(GNUTLS_DIG_SHA256, text, len, ret_digest);
+
+    CHECK(rv == 0);
 }
 
 /* --- One line --------------------------------------------------------------- */
@@ -123,7 +126,7 @@ static bool read_binding(const char *word, struct token *t)
 }
 
 /* Splits a line into words, followed by NULL, up to a comment; false: too many. */
-static bool cut(char *line, char *words[WORDS_MAX + 1])
+static bool split_words(char *line, char *words[WORDS_MAX + 1])
 {
     unsigned n = 0;
 
@@ -181,7 +184,7 @@ const char *token_parse(char *line, struct token *ret_token)
 {
     char *words[WORDS_MAX + 1];
 
-    if (strchr(line, '#') != NULL || !cut(line, words)) {
+    if (strchr(line, '#') != NULL || !split_words(line, words)) {
         return "a token must be NAME ROLE [env=ID,ID...] [node=ID] [names=N] [leases]";
     }
     return read_words(words, false, ret_token);
@@ -222,7 +225,7 @@ static const char *add_line(struct tokens *t, char *line)
     struct token token;
     const char *why;
 
-    if (!cut(line, words)) {
+    if (!split_words(line, words)) {
         return "a line must be NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases]";
     }
     if (words[0] == NULL) {
@@ -236,7 +239,7 @@ static const char *add_line(struct tokens *t, char *line)
         return "there are more than 10000 tokens";
     }
     if ((t->count & (t->count - 1)) == 0) { /* the capacity is a power of two */
-        t->at = mem_resize(t->at, t->count == 0 ? 1 : t->count * 2, sizeof(t->at[0]));
+        t->at = mem_resize(t->at, MAX(t->count * 2, 1U), sizeof(t->at[0]));
     }
     t->at[t->count++] = token;
     return NULL;
@@ -253,15 +256,15 @@ static enum err parse(struct tokens *t, struct file_content *f, const char *path
         (void)snprintf(errmsg, errmsg_len, "%s: %s", path, why);
         return ERR_CONFIG;
     }
-    for (char *at = f->bytes; why == NULL && at < f->bytes + f->len; at = end + 1) {
+    for (char *at = f->bytes; at < f->bytes + f->len; at = end + 1) {
         end = strchrnul(at, '\n');
         *end = '\0';
         why = add_line(t, at);
-        line += why == NULL;
-    }
-    if (why != NULL) {
-        (void)snprintf(errmsg, errmsg_len, "%s:%u: %s", path, line, why);
-        return ERR_CONFIG;
+        if (why != NULL) {
+            (void)snprintf(errmsg, errmsg_len, "%s:%u: %s", path, line, why);
+            return ERR_CONFIG;
+        }
+        line++;
     }
     if (t->count > 0) {
         qsort(t->at, t->count, sizeof(t->at[0]), compare);
@@ -302,8 +305,11 @@ struct tokens *tokens_combine(const struct tokens *file, const struct token *mor
     struct tokens *t = mem_zalloc(1, sizeof(*t));
 
     *t = (struct tokens){.holders = 1, .at = mem_zalloc(file->count + count + 1, sizeof(*more))};
-    for (size_t i = 0; i < file->count + count; i++) {
-        t->at[t->count++] = i < count ? more[i] : file->at[i - count];
+    for (size_t i = 0; i < count; i++) {
+        t->at[t->count++] = more[i];
+    }
+    for (size_t i = 0; i < file->count; i++) {
+        t->at[t->count++] = file->at[i];
     }
     qsort(t->at, t->count, sizeof(t->at[0]), compare);
     return t;
@@ -319,7 +325,11 @@ struct tokens *tokens_hold(struct tokens *t)
 
 void tokens_release(struct tokens *t)
 {
-    if (t != NULL && --t->holders == 0) {
+    if (t == NULL) {
+        return;
+    }
+    t->holders--;
+    if (t->holders == 0) {
         free(t->at);
         free(t);
     }
@@ -361,7 +371,7 @@ uint64_t tokens_digest(const struct tokens *t)
     return digest + 1;
 }
 
-/* --- Looking one up --------------------------------------------------------- */
+/* --- Finding a token --------------------------------------------------------- */
 
 static uint32_t head_of(const uint8_t digest[TOKEN_DIGEST_LEN])
 {
@@ -402,10 +412,13 @@ const struct token *tokens_find_again(const struct tokens *t, const struct token
 {
     const struct token *found = find(t, earlier->digest);
 
-    return found != NULL && !found->has_expired ? found : NULL;
+    if (found == NULL || found->has_expired) {
+        return NULL;
+    }
+    return found;
 }
 
-/* --- Making one ------------------------------------------------------------- */
+/* --- Creating a token ------------------------------------------------------------- */
 
 /* Makes TEXT_PREFIX and 43 characters of base64url (RFC 4648, 5). */
 void token_put_text(const uint8_t secret[TOKEN_SECRET_BYTES], struct buf *out)
@@ -415,9 +428,11 @@ void token_put_text(const uint8_t secret[TOKEN_SECRET_BYTES], struct buf *out)
 
     buf_put_string(out, TEXT_PREFIX);
     for (unsigned bit = 0; bit < TOKEN_SECRET_BYTES * 8; bit += 6) {
-        const unsigned next = bit / 8 + 1 < TOKEN_SECRET_BYTES ? secret[bit / 8 + 1] : 0;
-        const unsigned pair = (unsigned)secret[bit / 8] << 8 | next;
+        unsigned pair = (unsigned)secret[bit / 8] << 8;
 
+        if (bit / 8 + 1 < TOKEN_SECRET_BYTES) {
+            pair |= secret[bit / 8 + 1];
+        }
         buf_put_char(out, alphabet[pair >> (10 - bit % 8) & 63]);
     }
 }
@@ -438,7 +453,7 @@ static void make_line(char *const *words, const struct buf *text, struct buf *ou
 }
 
 /* Whether the last line has no newline: an editor may have removed it. */
-static bool is_open_ended(int fd)
+static bool lacks_final_newline(int fd)
 {
     off_t end = lseek(fd, 0, SEEK_END);
     char last = '\n';
@@ -457,8 +472,19 @@ static void share_with_group(int fd)
     }
 }
 
-/* Writes the line, or nothing: a part of a line would make the whole file invalid. The lock keeps
- * lines out that would be cut off with it. */
+static bool write_and_sync(int fd, const struct buf *line)
+{
+    if (lacks_final_newline(fd) && !file_write_all(fd, "\n", 1)) {
+        return false;
+    }
+    if (!file_write_all(fd, line->data, line->len)) {
+        return false;
+    }
+    return file_sync(fd);
+}
+
+/* Writes the line, or nothing: a part of a line would make the whole file invalid. The lock
+ * prevents concurrent appends, which the truncation after an error would remove. */
 static bool write_line(int fd, const struct buf *line)
 {
     off_t end;
@@ -468,8 +494,7 @@ static bool write_line(int fd, const struct buf *line)
         return false;
     }
     end = lseek(fd, 0, SEEK_END);
-    if ((!is_open_ended(fd) || file_write_all(fd, "\n", 1)) &&
-        file_write_all(fd, line->data, line->len) && file_sync(fd)) {
+    if (write_and_sync(fd, line)) {
         return true;
     }
     error = errno;
@@ -489,7 +514,10 @@ static bool append(const char *path, const struct buf *line)
     }
     share_with_group(fd);
     done = write_line(fd, line);
-    return close(fd) == 0 && done;
+    if (close(fd) != 0) {
+        return false;
+    }
+    return done;
 }
 
 /* ERR_CONFIG: the file is not plain text, for example UTF-16, so that a line of UTF-8 would make it
@@ -498,6 +526,7 @@ static enum err check_plain(const char *path, char *errmsg, size_t errmsg_len)
 {
     struct file_content f;
     const char *why;
+    enum err err = ERR_OK;
 
     if (file_read(path, false, &f, errmsg, errmsg_len) != ERR_OK) {
         return ERR_OK; /* mostly because it does not exist yet */
@@ -505,9 +534,10 @@ static enum err check_plain(const char *path, char *errmsg, size_t errmsg_len)
     why = plaintext_clean(f.bytes, &f.len);
     if (why != NULL) {
         (void)snprintf(errmsg, errmsg_len, "%s: %s", path, why);
+        err = ERR_CONFIG;
     }
     file_free(&f);
-    return why == NULL ? ERR_OK : ERR_CONFIG;
+    return err;
 }
 
 enum err token_new(const char *path, char *const *words, FILE *out, char *errmsg, size_t errmsg_len)
@@ -515,6 +545,7 @@ enum err token_new(const char *path, char *const *words, FILE *out, char *errmsg
     uint8_t secret[TOKEN_SECRET_BYTES];
     struct token ignored;
     struct buf text, line;
+    ssize_t random_bytes;
     const char *why = read_words(words, false, &ignored);
     enum err err = ERR_OK;
 
@@ -527,7 +558,8 @@ enum err token_new(const char *path, char *const *words, FILE *out, char *errmsg
     }
     buf_init(&text, TOKEN_LINE_MAX);
     buf_init(&line, TOKEN_LINE_MAX);
-    CHECK(getrandom(secret, sizeof(secret), 0) == sizeof(secret));
+    random_bytes = getrandom(secret, sizeof(secret), 0);
+    CHECK(random_bytes == sizeof(secret));
     token_put_text(secret, &text);
     explicit_bzero(secret, sizeof(secret));
     make_line(words, &text, &line);

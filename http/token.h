@@ -5,10 +5,10 @@
  *
  *     NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases]
  *
- * NAME is for logs; several tokens may have the same, while one replaces another. ROLE is metrics,
- * read, write or admin, each of which includes those before it, or join or backup, which only admin
- * includes. SHA256 is the hash of the token's text in 64 hexadecimal digits. Empty lines are
- * ignored, and comments, which begin with #.
+ * NAME is for logs; several tokens may share a name, for example during a rotation. ROLE is
+ * metrics, read, write or admin, each of which includes those before it, or join or backup, which
+ * only admin includes. SHA256 is the hash of the token's text in 64 hexadecimal digits. Empty lines
+ * are ignored, and comments, which begin with #.
  *
  * Invariants
  *   1. Only the hash of a token is stored. Tokens are 256 random bits, which cannot be guessed, so
@@ -64,7 +64,7 @@ struct token {
     uint64_t node_id;
     unsigned envs_count; /* 0: all environments */
     uint64_t envs[TOKEN_ENVS_MAX];
-    uint64_t names_max;            /* no new name in an environment that has as many; 0: no limit */
+    uint64_t names_max;            /* limit of names in an environment; 0: none */
     bool leases;                   /* may take leases although it is bound to environments */
     bool is_replicated;            /* from the vault (token_vault.h), not from the file */
     bool has_expired;              /* as of tokens_combine() */
@@ -86,13 +86,12 @@ bool token_has_env(const struct token *t, uint64_t env_id);
 struct tokens;
 
 /*
- * Reads the file of tokens, which must not be open to others (file.h).
- * ERR_CONFIG: it is, or a line is malformed; errmsg names file and line. The
- * caller holds the result once.
+ * Reads the file of tokens, which must not be open to others (file.h). ERR_CONFIG: others have
+ * access, or a line is malformed; errmsg names file and line. The caller must release the result.
  */
 enum err tokens_load(const char *path, char *errmsg, size_t errmsg_len, struct tokens **ret_tokens);
 
-/* The tokens of `file` and `count` more. The caller holds the result once. */
+/* The tokens of `file` and `count` more. The caller must release the result. */
 struct tokens *tokens_combine(const struct tokens *file, const struct token *more, size_t count);
 
 /* Tokens are freed with the last release. NULL-safe. */
@@ -100,24 +99,21 @@ struct tokens *tokens_hold(struct tokens *t);
 void tokens_release(struct tokens *t);
 
 size_t tokens_count(const struct tokens *t);
-/* A number from 1 to 2^48 that is the same for files that permit the same, whatever their order,
- * names and comments. */
+/* Returns a digest from 1 to 2^48. Files with the same tokens and rights have the same digest,
+ * regardless of order, names and comments. */
 uint64_t tokens_digest(const struct tokens *t);
 
 /* Returns the token with this text, or NULL; valid while `t` is held. */
 const struct token *tokens_find(const struct tokens *t, const char *text, size_t len);
 
-/* Returns the entry in `t` of a token from earlier tokens; NULL if there is none, or it has
- * expired. */
+/* Looks up a token from before a reload in `t`. Returns NULL if it is missing or has expired. */
 const struct token *tokens_find_again(const struct tokens *t, const struct token *earlier);
 
 /*
- * Makes a token: appends its line, of which `words` are NAME ROLE [BINDING...],
- * to the file at `path`, which is made with mode 0600 if it is missing, or 0640
- * if its directory gives it another group than that of this process, and prints
- * its text to `out`. ERR_CONFIG: a word is malformed, or the file is not plain
- * text, for example UTF-16; ERR_SYSTEM: the file cannot be written. errmsg says
- * what.
+ * Creates a token from `words` (NAME ROLE [BINDING...]), appends its line to the file at `path`,
+ * and prints the token to `out`. A missing file is created with mode 0600, or 0640 if it inherits a
+ * different group from its directory. ERR_CONFIG: a word is malformed, or the file is not plain
+ * text (for example UTF-16). ERR_SYSTEM: the file cannot be written. errmsg has the details.
  */
 enum err token_new(const char *path, char *const *words, FILE *out, char *errmsg,
                    size_t errmsg_len);

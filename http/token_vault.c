@@ -24,19 +24,22 @@ bool token_vault_has(const struct vault *v, const uint8_t digest[TOKEN_DIGEST_LE
 
 void token_vault_put_bindings(const struct token *t, struct buf *out)
 {
-    const size_t start = out->len;
+    const char *separator = "";
 
     for (unsigned i = 0; i < t->envs_count; i++) {
         buf_printf(out, "%s%" PRIu64, i == 0 ? "env=" : ",", t->envs[i]);
+        separator = " ";
     }
     if (t->node_bound) {
-        buf_printf(out, "%snode=%" PRIu64, out->len > start ? " " : "", t->node_id);
+        buf_printf(out, "%snode=%" PRIu64, separator, t->node_id);
+        separator = " ";
     }
     if (t->names_max != 0) {
-        buf_printf(out, "%snames=%" PRIu64, out->len > start ? " " : "", t->names_max);
+        buf_printf(out, "%snames=%" PRIu64, separator, t->names_max);
+        separator = " ";
     }
     if (t->leases) {
-        buf_put_string(out, out->len > start ? " leases" : "leases");
+        buf_printf(out, "%sleases", separator);
     }
 }
 

@@ -16,7 +16,7 @@
 
 enum { TOKEN_FINGERPRINT_MAX = 17 }; /* bytes with NUL */
 
-/* The time in which the same tokens are expired, in seconds since 1970. */
+/* A period during which no token expires, in seconds since 1970. */
 struct token_period {
     uint64_t from_s;
     uint64_t until_s; /* the first second after it; UINT64_MAX: none */
@@ -39,7 +39,7 @@ bool token_vault_read(const struct vault_record *record, struct token *ret_token
 /* Appends the bindings, with blanks between them. */
 void token_vault_put_bindings(const struct token *t, struct buf *out);
 
-/* The tokens of `file` and of the vault, as of `now_s`. The caller holds the result once. */
+/* The tokens of `file` and of the vault, as of `now_s`. The caller must release the result. */
 struct tokens *token_vault_combine(const struct tokens *file, const struct vault *v, uint64_t now_s,
                                    struct token_period *ret_period);
 

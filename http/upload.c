@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "base/wakeup.h"
 #include "http/backup.h"
 #include "http/restore_floor.h"
@@ -23,32 +24,32 @@
 
 enum {
     STEP_TIMEOUT_MS = 5000, /* of one attempt at a command */
-    /* How long a command is repeated. The restore itself lives longer (RESTORE_IDLE_MS). */
-    PATIENCE_MS = 20000,
+    /* How long a command is retried. The restore itself lives longer (RESTORE_IDLE_MS). */
+    RETRY_TIMEOUT_MS = 20000,
     PAUSE_MS = 50,
     LEVEL_MS = 5000, /* for a new cluster to reach its feature level */
 };
 
 struct upload {
-    int fd;    /* owned */
-    int input; /* errno of a read that failed; 0: none did */
+    int fd;         /* owned */
+    int read_errno; /* errno of a read that failed; 0: none did */
     pthread_t thread;
-    struct upload_wish wish;
+    struct upload_options options;
     char key[COMMAND_KEY_MAX];
     struct wakeup answered;
     struct service_port *port;
     struct service_request request;
-    struct command commit; /* the last command of the restore; its id is that of all */
+    struct command commit; /* the last command; all commands share its restore id */
     uint64_t revision;     /* for the command `begin` */
-    uint32_t parts;        /* sent; before that, counted */
+    uint32_t parts;        /* parts counted in the first pass, or sent in the second */
     struct upload_result result;
     atomic_bool cancelled;
     atomic_bool done;
 };
 
-struct upload *upload_new(const char *folder, int *ret_errno)
+struct upload *upload_new(const char *directory, int *ret_errno)
 {
-    int fd = backup_open_file(folder);
+    int fd = backup_open_file(directory);
     struct upload *u;
 
     if (fd < 0) {
@@ -62,7 +63,10 @@ struct upload *upload_new(const char *folder, int *ret_errno)
 
 int upload_write(struct upload *u, const void *bytes, size_t n)
 {
-    return file_write_all(u->fd, bytes, n) ? 0 : errno;
+    if (!file_write_all(u->fd, bytes, n)) {
+        return errno;
+    }
+    return 0;
 }
 
 /* --- One command ---------------------------------------------------------------- */
@@ -72,12 +76,13 @@ static void on_answered(void *data)
     wakeup_send(data);
 }
 
-/* Submits u->request and waits for its answer. */
+/* Submits u->request and waits for its response. */
 static enum err submit(struct upload *u)
 {
     struct service_request *r = &u->request;
     struct pollfd answered = {.fd = u->answered.fd, .events = POLLIN};
     struct list answers;
+    const struct list *first;
 
     r->timeout_ms = STEP_TIMEOUT_MS;
     list_init(&answers);
@@ -88,11 +93,12 @@ static enum err submit(struct upload *u)
         wakeup_take(&u->answered);
         service_collect(u->port, &answers);
     }
-    CHECK(list_pop_front(&answers) == &r->link);
+    first = list_pop_front(&answers);
+    CHECK(first == &r->link);
     return r->err;
 }
 
-static enum err ask(struct upload *u, const struct command *c)
+static enum err submit_command(struct upload *u, const struct command *c)
 {
     struct service_request *r = &u->request;
 
@@ -102,15 +108,15 @@ static enum err ask(struct upload *u, const struct command *c)
     return submit(u);
 }
 
-/* Repeats a command until it has an outcome, ERR_OK or a refusal, or the time is over. Repeating is
+/* Retries a command until it has an outcome, ERR_OK or a refusal, or the time is over. Retrying is
  * safe: the commands of a restore may be applied twice. */
-static enum err insist(struct upload *u, const struct command *c)
+static enum err submit_with_retries(struct upload *u, const struct command *c)
 {
-    const uint64_t end_ms = clock_awake_ms() + PATIENCE_MS;
+    const uint64_t end_ms = clock_awake_ms() + RETRY_TIMEOUT_MS;
     bool unknown = false;
 
     for (;;) {
-        enum err err = ask(u, c);
+        enum err err = submit_command(u, c);
         enum err_class class = err_class(err);
 
         if (class == ERR_CLASS_OK || class == ERR_CLASS_CALLER) {
@@ -133,12 +139,12 @@ static bool on_read(void *data, void *bytes, size_t n)
     ssize_t got = file_read_up_to(u->fd, bytes, n);
 
     if (got < 0) {
-        u->input = errno;
+        u->read_errno = errno;
     }
     return got == (ssize_t)n;
 }
 
-static bool on_items_judged(void *data, unsigned kind, const uint8_t *items, size_t n)
+static bool on_items_checked(void *data, unsigned kind, const uint8_t *items, size_t n)
 {
     struct upload *u = data;
 
@@ -160,7 +166,7 @@ static bool on_items(void *data, unsigned kind, const uint8_t *items, size_t n)
                                           .items_len = n}};
 
     u->parts++;
-    u->result.err = insist(u, &c);
+    u->result.err = submit_with_retries(u, &c);
     return u->result.err == ERR_OK;
 }
 
@@ -205,14 +211,14 @@ static bool wait_for_level(struct upload *u, unsigned needed)
 }
 
 /* Checks the file. Nothing was changed yet. */
-static bool judge(struct upload *u, struct snapshot_summary *ret_summary)
+static bool check_file(struct upload *u, struct snapshot_summary *ret_summary)
 {
-    const struct snapshot_scan scan = {on_read, on_items_judged, u};
+    const struct snapshot_scan scan = {on_read, on_items_checked, u};
     enum err err = snapshot_scan(&scan, ret_summary);
     char why[UPLOAD_WHY_MAX];
 
-    if (u->input != 0) {
-        fail(u, ERR_BACKUP_FAILED, strerror(u->input));
+    if (u->read_errno != 0) {
+        fail(u, ERR_BACKUP_FAILED, strerror(u->read_errno));
     } else if (err == ERR_SYSTEM) {
         fail(u, ERR_SHUTTING_DOWN, "");
     } else if (err == ERR_VERSION) {
@@ -227,22 +233,22 @@ static bool judge(struct upload *u, struct snapshot_summary *ret_summary)
     return err == ERR_OK;
 }
 
-static unsigned guard(const struct upload *u)
+static unsigned condition_flags(const struct upload *u)
 {
-    return u->wish.replace ? 0 : COMMAND_IF_ABSENT;
+    return u->options.replace ? 0 : COMMAND_IF_ABSENT;
 }
 
-/* The key, the digest of the backup and the bound identify the request: two requests that have the
- * same continue the same restore. The time is no part of it, so a retry is the same request. */
+/* The idempotency key, the digest of the backup and above= identify a restore. Requests that agree
+ * in them continue the same restore. The time is not included, so a retry gets the same id. */
 static void make_commit(struct upload *u, const struct snapshot_summary *s)
 {
-    const uint64_t digest = s->digest + u->wish.above;
+    const uint64_t digest = s->digest + u->options.above;
 
     u->commit = (struct command){.op = COMMAND_RESTORE_COMMIT,
-                                 .flags = guard(u) | COMMAND_KEYED | COMMAND_AUTHORED,
-                                 .author = u->wish.author,
+                                 .flags = condition_flags(u) | COMMAND_KEYED | COMMAND_AUTHORED,
+                                 .author = u->options.author,
                                  .key = u->key,
-                                 .key_len = u->wish.key_len,
+                                 .key_len = u->options.key_len,
                                  .restore = {.number = u->parts, .digest = digest}};
     u->commit.restore.id = command_restore_id(&u->commit);
     u->parts = 0;
@@ -252,10 +258,10 @@ static void make_commit(struct upload *u, const struct snapshot_summary *s)
  * or registered names prevent the restore. */
 static bool is_decided(struct upload *u)
 {
-    struct command asks = u->commit;
+    struct command probe = u->commit;
 
-    asks.restore.id = 0;
-    u->result.err = insist(u, &asks);
+    probe.restore.id = 0;
+    u->result.err = submit_with_retries(u, &probe);
     u->result.replayed = u->request.verdict.replayed;
     if (u->result.err == ERR_OUTCOME_UNKNOWN) {
         fail(u, ERR_NO_LEADER, "");
@@ -269,8 +275,8 @@ static bool choose_revision(struct upload *u, const struct snapshot_summary *s)
     const struct restore_floor floor = {.cluster_revision = u->request.revision,
                                         .backup_revision = s->revision,
                                         .backup_time_ms = s->log_time_ms,
-                                        .above = u->wish.above,
-                                        .now_ms = service_time_ms(u->wish.service)};
+                                        .above = u->options.above,
+                                        .now_ms = service_time_ms(u->options.service)};
     const enum err err = restore_floor_choose(&floor, &u->revision);
 
     if (err != ERR_OK) {
@@ -279,33 +285,45 @@ static bool choose_revision(struct upload *u, const struct snapshot_summary *s)
     return err == ERR_OK;
 }
 
+/* Reads the file again and sends its parts; u->result.err has the outcome. Returns false only if
+ * the file could not be read. */
+static bool send_parts(struct upload *u)
+{
+    const struct snapshot_scan scan = {on_read, on_items, u};
+    struct snapshot_summary summary;
+    enum err err;
+
+    if (lseek(u->fd, 0, SEEK_SET) != 0) {
+        return false;
+    }
+    err = snapshot_scan(&scan, &summary);
+    return err == ERR_OK || u->read_errno == 0;
+}
+
 /* Sends the parts without the commit: a failure changes nothing. */
 static bool load(struct upload *u, const struct snapshot_summary *s)
 {
-    const struct snapshot_scan scan = {on_read, on_items, u};
     const struct command c = {.op = COMMAND_RESTORE_BEGIN,
-                              .flags = guard(u),
+                              .flags = condition_flags(u),
                               .restore = {.id = u->commit.restore.id,
                                           .revision = u->revision,
                                           .names = s->names,
                                           .claims_made = s->claims_made}};
-    struct snapshot_summary again;
 
-    u->result.err = insist(u, &c);
-    if (u->result.err == ERR_OK && (lseek(u->fd, 0, SEEK_SET) != 0 ||
-                                    (snapshot_scan(&scan, &again) != ERR_OK && u->input != 0))) {
-        fail(u, ERR_BACKUP_FAILED, strerror(u->input != 0 ? u->input : errno));
+    u->result.err = submit_with_retries(u, &c);
+    if (u->result.err == ERR_OK && !send_parts(u)) {
+        fail(u, ERR_BACKUP_FAILED, strerror(u->read_errno != 0 ? u->read_errno : errno));
     } else if (u->result.err == ERR_OUTCOME_UNKNOWN) {
         fail(u, ERR_NO_LEADER, "the cluster did not take all of the backup; nothing was changed");
     }
     return u->result.err == ERR_OK;
 }
 
-/* Also sent if the restore has ended: another replica may have got the same request and committed
- * it. Then this returns the outcome of that commit, otherwise a refusal. */
+/* The commit is sent even if the restore has ended: another replica may have got the same request
+ * and committed it. Then this returns the outcome of that commit, otherwise a refusal. */
 static void commit(struct upload *u)
 {
-    u->result.err = insist(u, &u->commit);
+    u->result.err = submit_with_retries(u, &u->commit);
     u->result.replayed = u->request.verdict.replayed;
 }
 
@@ -318,7 +336,7 @@ static void send_all(struct upload *u, const struct snapshot_summary *s)
     }
     u->result.revision = u->request.revision;
     if (u->result.err != ERR_OK || u->result.replayed) {
-        (void)ask(u, &c); /* otherwise it ends by itself, and prevents snapshots until then */
+        (void)submit_command(u, &c); /* an open restore blocks snapshots until it expires */
     }
 }
 
@@ -330,8 +348,10 @@ static void restore(struct upload *u)
         fail(u, ERR_BACKUP_FAILED, strerror(errno));
         return;
     }
-    if (!judge(u, &summary) ||
-        (summary.level > FEATURE_LEVEL_RELEASED && !wait_for_level(u, summary.level))) {
+    if (!check_file(u, &summary)) {
+        return;
+    }
+    if (summary.level > FEATURE_LEVEL_RELEASED && !wait_for_level(u, summary.level)) {
         return;
     }
     u->result.names = summary.names;
@@ -347,10 +367,10 @@ static void restore(struct upload *u)
 static void *run(void *data)
 {
     struct upload *u = data;
-    const struct wakeup *wake = u->wish.wake;
+    const struct wakeup *wake = u->options.wake;
 
     (void)pthread_setname_np(pthread_self(), "callsign-restore");
-    u->port = service_attach(u->wish.service, on_answered, &u->answered);
+    u->port = service_attach(u->options.service, on_answered, &u->answered);
     restore(u);
     verdict_clear(&u->request.verdict);
     service_detach(u->port);
@@ -364,20 +384,21 @@ static void make_key(struct upload *u)
 {
     uint64_t secret[2];
     char text[COMMAND_KEY_MAX + 1];
+    const ssize_t random_bytes = getrandom(secret, sizeof(secret), 0);
 
-    CHECK(getrandom(secret, sizeof(secret), 0) == sizeof(secret));
-    u->wish.key_len = (size_t)snprintf(text, sizeof(text), "restore %016" PRIx64 "%016" PRIx64,
-                                       secret[0], secret[1]);
-    memcpy(u->key, text, u->wish.key_len);
+    CHECK(random_bytes == sizeof(secret));
+    u->options.key_len = (size_t)snprintf(text, sizeof(text), "restore %016" PRIx64 "%016" PRIx64,
+                                          secret[0], secret[1]);
+    memcpy(u->key, text, u->options.key_len);
 }
 
-int upload_start(struct upload *u, const struct upload_wish *wish)
+int upload_start(struct upload *u, const struct upload_options *options)
 {
     int failure;
 
-    u->wish = *wish;
-    if (wish->key != NULL) {
-        memcpy(u->key, wish->key, wish->key_len);
+    u->options = *options;
+    if (options->key != NULL) {
+        memcpy(u->key, options->key, options->key_len);
     } else {
         make_key(u);
     }
@@ -385,7 +406,7 @@ int upload_start(struct upload *u, const struct upload_wish *wish)
     if (!wakeup_open(&u->answered)) {
         return errno;
     }
-    failure = pthread_create(&u->thread, NULL, run, u);
+    failure = thread_create(&u->thread, NULL, run, u);
     if (failure != 0) {
         wakeup_close(&u->answered);
     }
@@ -404,8 +425,11 @@ bool upload_done(const struct upload *u)
 
 void upload_finish(struct upload *u, struct upload_result *ret_result)
 {
+    int rv;
+
     CHECK(upload_done(u));
-    CHECK(pthread_join(u->thread, NULL) == 0);
+    rv = pthread_join(u->thread, NULL);
+    CHECK(rv == 0);
     wakeup_close(&u->answered);
     *ret_result = u->result;
 }

@@ -3,11 +3,11 @@
  *
  *     new --write...--> start --thread--> done --finish--> free
  *
- * The body is written to a file without a name. A thread of its own reads the file twice: first to
+ * The body is written to a file without a name. A separate thread reads the file twice: first to
  * check it, which changes nothing, then to send it through the log in parts (raft_fsm/restore.h).
  * It sends one part at a time, as an ordinary client of the core, so other writes continue.
  *
- * Threads: the HTTP thread, except for that one. Memory: 3 MiB while the thread runs. The file
+ * Threads: the HTTP thread, and the restore thread. Memory: 3 MiB while the thread runs. The file
  * takes as much disk space as the body, and there is at most one for each HTTP thread.
  */
 #ifndef CALLSIGN_HTTP_UPLOAD_H
@@ -30,14 +30,14 @@ enum {
     UPLOAD_WHY_MAX = 256,
 };
 
-/* NULL: no file could be created in `folder`; see *ret_errno. */
-struct upload *upload_new(const char *folder, int *ret_errno);
+/* NULL: no file could be created in `directory`; see *ret_errno. */
+struct upload *upload_new(const char *directory, int *ret_errno);
 
 /* Returns 0 or an errno. */
 int upload_write(struct upload *u, const void *bytes, size_t n);
 
 /* How to restore the backup. */
-struct upload_wish {
+struct upload_options {
     struct service *service;      /* borrowed until it is done */
     const struct wakeup *wake;    /* signalled when the thread is done */
     bool replace;                 /* registered names are removed first */
@@ -48,7 +48,7 @@ struct upload_wish {
 };
 
 /* Begins to restore the complete file. Returns 0, or an errno if nothing began. */
-int upload_start(struct upload *u, const struct upload_wish *wish);
+int upload_start(struct upload *u, const struct upload_options *options);
 
 /* Ends the thread soon, whether the restore is complete or not. */
 void upload_cancel(struct upload *u);

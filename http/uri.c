@@ -48,19 +48,32 @@ bool uri_split(char *target, size_t len, struct uri *ret_uri)
     }
     question = memchr(target, '?', len);
     ret_uri->path = target;
-    ret_uri->path_len = question == NULL ? len : (size_t)(question - target);
-    ret_uri->query = question == NULL ? target + len : question + 1;
-    ret_uri->query_len = question == NULL ? 0 : len - ret_uri->path_len - 1;
+    if (question == NULL) {
+        ret_uri->path_len = len;
+        ret_uri->query = target + len;
+        ret_uri->query_len = 0;
+    } else {
+        ret_uri->path_len = (size_t)(question - target);
+        ret_uri->query = question + 1;
+        ret_uri->query_len = len - ret_uri->path_len - 1;
+    }
     return true;
 }
 
 /* Returns the byte of the escape at text[i], or -1 if it is malformed. */
 static int escape_value(const char *text, size_t len, size_t i)
 {
-    int high = i + 2 < len ? hex_digit(text[i + 1]) : -1;
-    int low = i + 2 < len ? hex_digit(text[i + 2]) : -1;
+    int high, low;
 
-    return high < 0 || low < 0 ? -1 : high * 16 + low;
+    if (i + 2 >= len) {
+        return -1;
+    }
+    high = hex_digit(text[i + 1]);
+    low = hex_digit(text[i + 2]);
+    if (high < 0 || low < 0) {
+        return -1;
+    }
+    return high * 16 + low;
 }
 
 static bool is_unreserved(int c)
@@ -75,9 +88,12 @@ size_t uri_normalize(char *target, size_t len)
     bool malformed = false; /* decoding more could make it well-formed */
 
     for (size_t i = 0; i < len; i++) {
-        int value = target[i] == '%' && !malformed ? escape_value(target, len, i) : 0;
+        int value = 0;
 
-        malformed = malformed || value < 0;
+        if (target[i] == '%' && !malformed) {
+            value = escape_value(target, len, i);
+            malformed = value < 0;
+        }
         if (is_unreserved(value)) {
             target[to++] = (char)value;
             i += 2;
@@ -138,24 +154,37 @@ void uri_put_value(struct buf *out, const char *text, size_t len)
     }
 }
 
+static struct uri_pair split_pair(char *text, size_t len)
+{
+    struct uri_pair pair = {.key = text, .key_len = len, .value = text + len};
+    char *equals = memchr(text, '=', len);
+
+    if (equals != NULL) {
+        pair.key_len = (size_t)(equals - text);
+        pair.value = equals + 1;
+        pair.value_len = len - pair.key_len - 1;
+    }
+    return pair;
+}
+
 bool uri_query_next(struct uri *uri, struct uri_pair *ret_pair)
 {
     while (uri->query_len > 0) {
         char *pair = uri->query;
         char *amp = memchr(pair, '&', uri->query_len);
-        size_t len = amp == NULL ? uri->query_len : (size_t)(amp - pair);
-        char *equals = memchr(pair, '=', len);
-        size_t taken = amp == NULL ? len : len + 1;
+        size_t len = uri->query_len;
+        size_t taken = len;
 
+        if (amp != NULL) {
+            len = (size_t)(amp - pair);
+            taken = len + 1;
+        }
         uri->query += taken;
         uri->query_len -= taken;
         if (len == 0) {
             continue;
         }
-        ret_pair->key = pair;
-        ret_pair->key_len = equals == NULL ? len : (size_t)(equals - pair);
-        ret_pair->value = equals == NULL ? pair + len : equals + 1;
-        ret_pair->value_len = equals == NULL ? 0 : len - ret_pair->key_len - 1;
+        *ret_pair = split_pair(pair, len);
         return true;
     }
     return false;

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buf.h"
 #include "command.h"
@@ -32,7 +33,7 @@ bool write_take_key(struct exchange *x)
         exchange_refuse(x, ERR_BAD_HEADER, "Idempotency-Key takes 1 to 64 printable ASCII bytes");
         return false;
     }
-    /* A copy: the headers are freed with the connection, which may close before the core is
+    /* Copy the key: the headers are freed with the connection, which may close before the core is
      * done. */
     c->key = memcpy(x->key, key, c->key_len);
     c->flags |= COMMAND_KEYED;
@@ -54,7 +55,7 @@ void write_take_binding(struct exchange *x)
     memcpy(binding.envs, t->envs, t->envs_count * sizeof(t->envs[0]));
     buf_init(&bytes, COMMAND_BINDING_BYTES_MAX);
     command_binding_encode(&binding, &bytes);
-    /* A copy: the token may be freed before the core is done. */
+    /* Copy the binding, because the token may be freed before the core is done. */
     x->ops = buf_take(&bytes, &c->claim.binding_len);
     c->claim.binding = x->ops;
     c->flags |= COMMAND_BOUND;
@@ -125,10 +126,10 @@ bool write_check_headers(struct exchange *x)
     return false;
 }
 
-/* The length of the part of a name that is shown: whole characters. */
+/* Returns how many bytes of a member's name to show, without splitting a UTF-8 character. */
 static int shown_len(const struct json_text *key)
 {
-    size_t len = key->raw_len < NAME_SHOWN_MAX ? key->raw_len : NAME_SHOWN_MAX;
+    size_t len = MIN(key->raw_len, (size_t)NAME_SHOWN_MAX);
 
     while (len < key->raw_len && ((unsigned char)key->raw[len] & 0xc0) == 0x80) {
         len--;
@@ -144,9 +145,10 @@ static void explain_json(const struct json_result *result, char ret_why[WHY_MAX]
     if (condition->raw != NULL) {
         snprintf(ret_why, WHY_MAX, "\"%.*s\" is not a condition here: %s", shown_len(condition),
                  condition->raw, result->why);
+    } else if (result->key != NULL) {
+        snprintf(ret_why, WHY_MAX, "%s: %s", result->key, result->why);
     } else {
-        snprintf(ret_why, WHY_MAX, "%s%s%s", result->key != NULL ? result->key : "",
-                 result->key != NULL ? ": " : "", result->why);
+        snprintf(ret_why, WHY_MAX, "%s", result->why);
     }
 }
 
@@ -173,8 +175,11 @@ void write_refuse_json(struct exchange *x, enum err err, const struct json_resul
 static struct json_map members_of_body(const struct exchange *x)
 {
     const char *body = (const char *)x->body.data;
-    const char *brace = x->body.len > 0 ? memchr(body, '{', x->body.len) : NULL;
+    const char *brace = NULL;
 
+    if (x->body.len > 0) {
+        brace = memchr(body, '{', x->body.len);
+    }
     if (brace == NULL) {
         return (struct json_map){"", 0};
     }
@@ -207,7 +212,10 @@ bool write_take_only(struct exchange *x, const struct json_schema *schema)
         buf_printf(&detail, "\"%.*s\" would be ignored, so nothing was done; the members are",
                    shown_len(&key), key.raw);
         for (unsigned i = 0; i < schema->count; i++) {
-            buf_printf(&detail, "%s %s", i > 0 ? "," : "", schema->members[i].key);
+            if (i > 0) {
+                buf_put_char(&detail, ',');
+            }
+            buf_printf(&detail, " %s", schema->members[i].key);
         }
         buf_put_char(&detail, '\0');
         exchange_refuse(x, ERR_BAD_JSON, (const char *)detail.data);

@@ -33,7 +33,7 @@ bool write_check_headers(struct exchange *x);
 /* Copies incarnation= into the command. */
 bool write_take_incarnation(struct exchange *x);
 
-/* Adds the member "incarnation" of a body, which means the same. 0 is none. */
+/* Copies the body's member "incarnation" into the command, like incarnation=. 0 means absent. */
 bool write_add_incarnation(struct exchange *x, uint64_t incarnation);
 
 /* Refuses a body that the route does not accept. */
@@ -47,8 +47,8 @@ void write_refuse_json(struct exchange *x, enum err err, const struct json_resul
 
 /* For requests that grant access, once the body is known to be empty or a valid object. An ignored
  * limit would grant more than was meant. The first function refuses all members but those of the
- * schema and remarks; the second only those that look like a limit (condition.h). False: refused.
- */
+ * schema and remarks; the second only those that look like a limit (condition.h). Returns false if
+ * the request was refused. */
 bool write_take_only(struct exchange *x, const struct json_schema *schema);
 bool write_take_no_limits(struct exchange *x);
 

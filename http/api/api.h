@@ -1,9 +1,9 @@
 /*
  * api.h - the handlers of the routes in routes.def.
  *
- * Handlers run on the HTTP thread. `handle` is called when the request is complete and its query
- * is checked; the functions ending in `_answer` when the core has answered. They leave their
- * answer in the exchange (exchange.h).
+ * Handlers run on the HTTP thread. `handle` is called when the request is complete and its query is
+ * checked; the functions ending in `_answer` when the core has answered. They leave their response
+ * in the exchange (exchange.h).
  */
 #ifndef CALLSIGN_HTTP_API_API_H
 #define CALLSIGN_HTTP_API_API_H
@@ -26,25 +26,26 @@ struct owner;
 
 /* /api/registry without a name: api_list.c */
 void api_list_get(struct exchange *x);
-/* The core has answered SERVICE_ENVS, for after=. */
+/* For after=, once the core has reported its revision: responds with 304 if the list is unchanged,
+ * and otherwise requests the page. */
 void api_list_compare(struct exchange *x);
-/* The core found the page. */
+/* Responds with the page that the core has returned. */
 void api_list_reply(struct exchange *x);
 
-/* Adds the node that holds the name to the entry at the end of x->out, if the core was asked for
- * it. */
+/* Appends the member "node" to the unfinished entry in x->out, if the request has node=true. */
 void api_nodes_add_holder(struct exchange *x);
 
 /* Appends the members "state" and, if the ticket has one, "token" to a JSON object. */
 void api_locks_put_state(struct buf *out, enum lock_state state, uint64_t token);
 
-/* Appends members to a JSON object that has some: the trouble in words, and its stable name. */
+/* Appends the members "why" (a description) and "code" (a stable name) to a non-empty JSON
+ * object. */
 void api_cluster_put_trouble(struct buf *out, enum service_trouble trouble, const char *why);
 
-/* Reads the body that describes a new member. False: refused. */
+/* Reads the body that describes a new member. Returns false if the request was refused. */
 bool api_members_read(struct exchange *x, struct service_members *ret_member);
 
-/* For struct route_body. */
+/* Callbacks that receive large bodies (struct route_body). */
 void api_snapshot_begin_body(struct exchange *x);
 void api_snapshot_receive(struct exchange *x, const char *bytes, size_t n);
 void api_modules_begin_body(struct exchange *x);

@@ -2,7 +2,7 @@
  * /api/batch: several operations, of which all are applied or none.
  *
  * The operations are encoded one by one as the body is read. In this form they are written to the
- * log, and the answer takes their names from it.
+ * log, and the response takes their names from it.
  */
 #include <string.h>
 
@@ -106,7 +106,8 @@ static bool read_kind(const struct op_body *body, enum command_op *ret_op)
 }
 
 /* Returns what is wrong with the members of the operation, or NULL. */
-static const char *fault(const struct command *op, const struct op_body *body, uint32_t seen)
+static const char *check_members(const struct command *op, const struct op_body *body,
+                                 uint32_t seen)
 {
     uint32_t owner = seen & OP_OWNER;
 
@@ -137,7 +138,9 @@ static void set_guards(struct command *op, const struct op_body *body, uint32_t 
     if ((seen & OP_OWNER) == OP_OWNER) {
         op->node_id = body->node_id;
         op->process_id = body->process_id;
-        op->flags |= op->op == COMMAND_PUT ? 0 : COMMAND_IF_OWNER;
+        if (op->op != COMMAND_PUT) {
+            op->flags |= COMMAND_IF_OWNER;
+        }
     }
     if ((seen & OP_IF_REVISION) != 0) {
         op->if_revision = body->if_revision;
@@ -158,7 +161,7 @@ static enum err read_op(struct reading *r, uint32_t seen, struct command *ret_op
         return ERR_BAD_JSON;
     }
     set_guards(&op, body, seen);
-    *ret_why = fault(&op, body, seen);
+    *ret_why = check_members(&op, body, seen);
     if (*ret_why != NULL) {
         return ERR_BAD_JSON;
     }
@@ -166,8 +169,12 @@ static enum err read_op(struct reading *r, uint32_t seen, struct command *ret_op
         *ret_why = "with incarnation= it takes node_id and process_id";
         return ERR_BAD_JSON;
     }
-    r->lacks_owner |= (seen & OP_OWNER) == 0;
-    op.flags |= body->if_absent ? COMMAND_IF_ABSENT : 0;
+    if ((seen & OP_OWNER) == 0) {
+        r->lacks_owner = true;
+    }
+    if (body->if_absent) {
+        op.flags |= COMMAND_IF_ABSENT;
+    }
     if ((seen & OP_ENV_ID) != 0 && (query->seen & QUERY_ENV_ID) != 0 &&
         body->env_id != query->env_id) {
         *ret_why = "env_id is not the one in the query";
@@ -219,11 +226,11 @@ static bool read_body(struct reading *r)
         json_read((const char *)x->body.data, x->body.len, &batch_schema, &body, &result);
 
     if (err != ERR_OK) {
-        if (result.condition.raw != NULL) {
-            result.why = result.list == NULL
-                             ? "the conditions of a batch belong in its operations"
-                             : "the conditions are if_absent, if_revision and, of a remove or get, "
-                               "node_id with process_id; incarnation is for the whole batch";
+        if (result.condition.raw != NULL && result.list == NULL) {
+            result.why = "the conditions of a batch belong in its operations";
+        } else if (result.condition.raw != NULL) {
+            result.why = "the conditions are if_absent, if_revision and, of a remove or get, "
+                         "node_id with process_id; incarnation is for the whole batch";
         }
         write_refuse_json(x, err, &result);
         return false;
@@ -260,7 +267,7 @@ void api_batch_post(struct exchange *x)
     buf_fini(&r.ops);
 }
 
-/* --- The answer ------------------------------------------------------------- */
+/* --- The response ------------------------------------------------------------- */
 
 static struct entry make_entry(const struct command *op, const struct owner *owner)
 {
@@ -270,7 +277,10 @@ static struct entry make_entry(const struct command *op, const struct owner *own
 
 static int status_of(const struct verdict_result *r)
 {
-    return r->created ? MHD_HTTP_CREATED : err_http_status(r->err);
+    if (r->created) {
+        return MHD_HTTP_CREATED;
+    }
+    return err_http_status(r->err);
 }
 
 static void put_result(struct buf *out, const struct command *op, const struct verdict_result *r)
@@ -286,7 +296,7 @@ static void put_result(struct buf *out, const struct command *op, const struct v
     buf_put_char(out, '}');
 }
 
-/* Names the operation that failed, and the entry that is the reason. */
+/* Refuses the batch, and reports the failed operation and the entry that it conflicts with. */
 static void refuse_batch(struct exchange *x)
 {
     const struct command *c = &x->request.command;

@@ -16,7 +16,7 @@ struct ca_call {
     struct vault_call call;
     uint64_t grace_s;
     bool is_fresh;       /* the client wants a new key in any case */
-    bool has_new_key;    /* this request has made one */
+    bool has_new_key;    /* this request has created a new key */
     const char *warning; /* static text, or NULL */
     struct keyholders_change keyholder;
     struct ca ca;
@@ -115,7 +115,7 @@ void api_ca_get(struct exchange *x)
 
 /* --- Rotating ---------------------------------------------------------------------- */
 
-/* Why the new CA of a rotation must not become the only one; NULL: it may. */
+/* Returns why the new CA of a rotation must not replace the old one, or NULL if it may. */
 static const char *find_flaw(const struct exchange *x, const struct ca *ca)
 {
     struct keyholders k;
@@ -134,8 +134,8 @@ static const char *find_flaw(const struct exchange *x, const struct ca *ca)
     return NULL;
 }
 
-/* Clients cannot have a key that the operator did not expect, so a short grace would lock them
- * out. */
+/* If the rotation restarts unexpectedly, no client trusts the new CA yet. A short grace period
+ * would lock them out. */
 static uint64_t choose_grace(const struct ca_call *c)
 {
     if (c->warning != NULL && c->grace_s < GRACE_DEFAULT_S) {
@@ -144,14 +144,18 @@ static uint64_t choose_grace(const struct ca_call *c)
     return c->grace_s;
 }
 
-/* During a rotation whose new CA is good, this only changes the time of the switch. */
+/* Begins a rotation. If one is in progress and its new CA is usable, only changes the time of the
+ * switch. */
 static void change_ca(struct exchange *x)
 {
     struct ca_call *c = x->call->state;
     struct vault_record change;
     uint64_t grace_s;
 
-    c->warning = c->is_fresh ? NULL : find_flaw(x, &c->ca);
+    c->warning = NULL;
+    if (!c->is_fresh) {
+        c->warning = find_flaw(x, &c->ca);
+    }
     c->has_new_key = c->ca.phase == CA_STEADY || c->is_fresh || c->warning != NULL;
     if (c->ca.phase == CA_SWITCHING) {
         if (c->has_new_key) {
@@ -169,7 +173,10 @@ static void change_ca(struct exchange *x)
         exchange_refuse(x, ERR_NOT_MANAGED, "the CA of the cluster is damaged");
         return;
     }
-    c->ca.switch_s = grace_s == 0 ? 0 : service_time_s(x->host->service) + grace_s;
+    c->ca.switch_s = 0;
+    if (grace_s != 0) {
+        c->ca.switch_s = service_time_s(x->host->service) + grace_s;
+    }
     change = ca_change(&c->ca, &x->call->texts);
     vault_call_change(x, &change);
 }
@@ -195,7 +202,8 @@ static void on_rotating(struct exchange *x)
 
     put_ca(x, &c->ca);
     ca_fini(&c->ca);
-    buf_printf(&x->out, ",\"new_key\":%s", c->has_new_key ? "true" : "false");
+    buf_put_string(&x->out, ",\"new_key\":");
+    json_put_bool(&x->out, c->has_new_key);
     if (c->warning != NULL) {
         buf_printf(&x->out, ",\"warning\":\"%s\"", c->warning);
     }

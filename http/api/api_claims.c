@@ -19,7 +19,7 @@
 #include "http/server/exchange.h"
 #include "http/write.h"
 
-/* An id ends with a dash and a nonce of 16 hexadecimal digits. */
+/* A claim id is a number, a dash and a nonce of 16 hexadecimal digits. */
 struct claim_body {
     struct json_text name;
     uint64_t env_id;
@@ -51,7 +51,7 @@ static const struct json_member confirm_members[] = {{"process_id", JSON_ID, 0}}
 
 static const struct json_schema confirm_schema = {confirm_members, 1};
 
-/* --- To claim ---------------------------------------------------------------- */
+/* --- Claiming ---------------------------------------------------------------- */
 
 /* Reads the body into the command; false: the request was refused. */
 static bool read_claim(struct exchange *x)
@@ -92,6 +92,7 @@ static bool read_claim(struct exchange *x)
 void api_claims_post(struct exchange *x)
 {
     struct command *c = &x->request.command;
+    ssize_t random_bytes;
 
     c->op = COMMAND_CLAIM;
     if (!write_take_no_conditions(x) || !write_take_key(x) || !read_claim(x)) {
@@ -99,7 +100,8 @@ void api_claims_post(struct exchange *x)
     }
     x->request.wait_ms = (uint32_t)x->query.wait * 1000;
     c->claim.wait = x->request.wait_ms > 0;
-    CHECK(getrandom(&c->claim.nonce, sizeof(c->claim.nonce), 0) == sizeof(c->claim.nonce));
+    random_bytes = getrandom(&c->claim.nonce, sizeof(c->claim.nonce), 0);
+    CHECK(random_bytes == sizeof(c->claim.nonce));
     exchange_ask(x, SERVICE_WRITE);
 }
 
@@ -136,19 +138,21 @@ void api_claims_post_answer(struct exchange *x)
     }
 }
 
-/* --- To end a claim ------------------------------------------------------------ */
+/* --- Ending a claim ------------------------------------------------------------ */
 
-/* "7-00112233445566aa" */
+/* Parses a claim id such as "7-00112233445566aa". */
 static bool read_id(const char *text, size_t len, uint64_t *ret_id, uint64_t *ret_nonce)
 {
     const char *dash = memchr(text, '-', len);
 
-    return dash != NULL && decimal_parse(text, (size_t)(dash - text), ret_id) && *ret_id != 0 &&
-           hex_parse_u64(dash + 1, len - (size_t)(dash + 1 - text), ret_nonce);
+    if (dash == NULL || !decimal_parse(text, (size_t)(dash - text), ret_id) || *ret_id == 0) {
+        return false;
+    }
+    return hex_parse_u64(dash + 1, len - (size_t)(dash + 1 - text), ret_nonce);
 }
 
 /* The common part of confirm and abort; false: the request was refused. */
-static bool begin_end(struct exchange *x, enum command_op op)
+static bool prepare_claim_end(struct exchange *x, enum command_op op)
 {
     struct command *c = &x->request.command;
 
@@ -170,7 +174,7 @@ void api_claims_confirm(struct exchange *x)
     struct json_result result;
     enum err err;
 
-    if (!begin_end(x, COMMAND_CLAIM_CONFIRM)) {
+    if (!prepare_claim_end(x, COMMAND_CLAIM_CONFIRM)) {
         return;
     }
     err = json_read((const char *)x->body.data, x->body.len, &confirm_schema, &c->process_id,
@@ -201,7 +205,7 @@ void api_claims_confirm_answer(struct exchange *x)
 
 void api_claims_abort(struct exchange *x)
 {
-    if (begin_end(x, COMMAND_CLAIM_ABORT)) {
+    if (prepare_claim_end(x, COMMAND_CLAIM_ABORT)) {
         exchange_ask(x, SERVICE_WRITE);
     }
 }

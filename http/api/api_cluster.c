@@ -31,7 +31,7 @@ static const char *const roles[] = {[SERVICE_ROLE_VOTER] = "voter",
                                     [SERVICE_ROLE_STANDBY] = "standby",
                                     [SERVICE_ROLE_SPARE] = "spare"};
 
-/* ,"key": */
+/* Appends a comma, the quoted key and a colon. */
 static void put_key(struct buf *out, const char *key)
 {
     buf_put_string(out, ",\"");
@@ -64,7 +64,7 @@ static void put_string(struct buf *out, const char *key, const char *value)
 static void put_bool(struct buf *out, const char *key, bool value)
 {
     put_key(out, key);
-    buf_put_string(out, value ? "true" : "false");
+    json_put_bool(out, value);
 }
 
 static void put_member(struct buf *out, const struct service_cluster *c,
@@ -131,11 +131,14 @@ void api_cluster_get_answer(struct exchange *x)
     put_string(out, "health", healths[c->health]);
     api_cluster_put_trouble(out, c->trouble, c->why);
     put_key(out, "members");
+    buf_put_char(out, '[');
     for (unsigned i = 0; i < c->members_count; i++) {
-        buf_put_char(out, i == 0 ? '[' : ',');
+        if (i > 0) {
+            buf_put_char(out, ',');
+        }
         put_member(out, c, &c->members[i]);
     }
-    buf_put_string(out, c->members_count == 0 ? "[]}\n" : "]}\n");
+    buf_put_string(out, "]}\n");
     x->has_revision = true;
     x->revision = c->revision;
     exchange_reply(x, MHD_HTTP_OK, "application/json");

@@ -45,7 +45,7 @@ void api_console_file(struct exchange *x)
     exchange_refuse(x, ERR_ROUTE_NOT_FOUND, NULL);
 }
 
-/* Does not ask the core: what it logs tells why it does not answer. */
+/* Does not use the core, so that the log can be read while the core is blocked. */
 void api_console_log(struct exchange *x)
 {
     recent_put(&x->out);

@@ -2,15 +2,16 @@
  * The control routes of lunatic, with the paths and bodies of its own control server:
  *
  *   POST /         a node registers: it gets an id, a certificate and a token
- *   POST /started  it takes a lease
- *   GET /nodes     the nodes that live; every node asks each 5 s, which renews its lease
- *   POST /stopped  it ends: its id is never valid again
+ *   POST /started  the node takes a lease
+ *   GET /nodes     lists live nodes; every node polls each 5 s, which renews its lease
+ *   POST /stopped  the node exits: its id is never valid again
  *
  * Each request is a call (exchange_call.h) of several steps:
  *
  *   POST /      [set_authority -> on_authority_set -> wait] -> join -> on_joined
  *   /started    start -> on_started
- *   GET /nodes  heartbeat -> on_beat [-> take_back -> on_taken_back] -> wait -> answer_list
+ *   GET /nodes  heartbeat -> on_heartbeat [-> restore_lease -> on_lease_restored]
+ *               -> wait -> reply_list
  *   /stopped    stop -> on_stopped
  */
 #include <gnutls/crypto.h>
@@ -38,19 +39,19 @@
 
 #define JSON_CONTENT_TYPE "application/json"
 
-/* Unless the node asks for another time. It sends a request every 5 s, which renews the lease. */
+/* The default duration of a lease. A node sends a request every 5 s, which renews the lease. */
 enum { LEASE_MS = 20000 };
 
 /* --- All routes ------------------------------------------------------------------- */
 
-/* Whether the cluster supports lunatic nodes, and this replica knows the one that asks. */
+/* Whether the cluster supports lunatic nodes, and this replica knows the calling node. */
 static bool is_prepared(const struct exchange *x, const struct roster *r)
 {
     return r->enabled && auth_knows_caller(x, r);
 }
 
-/* Begins a call. A new cluster, and a node that has just registered at another replica, may need a
- * moment: `start` then follows later. */
+/* Begins a call. `start` is deferred if the cluster is not ready for lunatic nodes yet, or if the
+ * node has just registered at another replica. */
 static void begin(struct exchange *x, void (*start)(struct exchange *x))
 {
     struct control_thread *t = &x->host->control;
@@ -64,14 +65,18 @@ static void begin(struct exchange *x, void (*start)(struct exchange *x))
     }
 }
 
-/* The first thing that `start` does. False: the time was over, and the request is refused. */
+/* Each `start` function calls this first. False: the wait has timed out or the token is invalid,
+ * and the request is refused. */
 static bool check_prepared(struct exchange *x)
 {
     if (!x->host->control.roster->enabled) {
         exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
         return false;
     }
-    return !x->caller_unsure || auth_admit_caller(x);
+    if (!x->caller_unsure) {
+        return true;
+    }
+    return auth_admit_caller(x);
 }
 
 /* Proposes a command about the node; `then` takes the outcome. */
@@ -142,7 +147,8 @@ static bool has_authority(const struct exchange *x, const struct roster *r)
     return r->authority.kind != AUTHORITY_NONE;
 }
 
-/* Another replica may have set its own authority at the same time: the one in the state is used. */
+/* Another replica may have proposed its own CA concurrently. The CA in the replicated state is
+ * used. */
 static void on_authority_set(struct exchange *x)
 {
     if (exchange_has_succeeded(x)) {
@@ -150,14 +156,15 @@ static void on_authority_set(struct exchange *x)
     }
 }
 
-/* The first node of the cluster registers. */
+/* Proposes the CA for lunatic nodes. Called when the first node registers. */
 static void set_authority(struct exchange *x)
 {
     struct authority_terms *terms = &x->request.command.control.authority;
     const struct sign_authority *file = x->host->control.file;
     struct buf *texts = &x->call->texts;
+    const int rv = gnutls_rnd(GNUTLS_RND_KEY, terms->secret, sizeof(terms->secret));
 
-    CHECK(gnutls_rnd(GNUTLS_RND_KEY, terms->secret, sizeof(terms->secret)) == 0);
+    CHECK(rv == 0);
     if (file != NULL) {
         terms->kind = AUTHORITY_FINGERPRINT;
         buf_put(texts, sign_fingerprint(file), SIGN_FINGERPRINT_BYTES);
@@ -173,7 +180,7 @@ static void set_authority(struct exchange *x)
     propose(x, COMMAND_AUTHORITY_SET, on_authority_set);
 }
 
-/* Whether the client speaks HTTPS, to this replica or to the proxy before it. */
+/* Whether the client speaks HTTPS, to this replica or to the proxy in front of it. */
 static bool uses_tls(const struct exchange *x)
 {
     const char *proto = x->head.forwarded_proto;
@@ -258,7 +265,10 @@ static void start_started(struct exchange *x)
     node->address = (const char *)texts->data;
     node->address_len = strlen(start.address);
     node->attributes_len = texts->len - node->address_len;
-    node->attributes = node->attributes_len > 0 ? texts->data + node->address_len : NULL;
+    node->attributes = NULL;
+    if (node->attributes_len > 0) {
+        node->attributes = texts->data + node->address_len;
+    }
     x->request.command.node_id = x->caller_id;
     propose(x, COMMAND_NODE_UP, on_started);
 }
@@ -293,7 +303,7 @@ void api_control_stopped(struct exchange *x)
 
 /* --- GET /nodes --------------------------------------------------------------------------- */
 
-/* Reads the attributes that the nodes have to have from the query. */
+/* Reads the attribute filter from the query. */
 static bool read_wanted(struct exchange *x, struct command_attribute *wanted, unsigned *ret_count)
 {
     struct uri uri = {.query = x->query.attributes, .query_len = x->query.attributes_len};
@@ -315,7 +325,7 @@ static bool read_wanted(struct exchange *x, struct command_attribute *wanted, un
     return true;
 }
 
-static void answer_list(struct exchange *x)
+static void reply_list(struct exchange *x)
 {
     struct command_attribute wanted[COMMAND_ATTRIBUTES_COUNT_MAX];
     struct control_thread *t = &x->host->control;
@@ -332,7 +342,7 @@ static void answer_list(struct exchange *x)
                                 x->call->list->text.len);
         return;
     }
-    x->answer_room = (size_t)t->roster->count * NODELIST_NODE_BYTES_MAX;
+    x->answer_budget = (size_t)t->roster->count * NODELIST_NODE_BYTES_MAX;
     if (!exchange_budget_for_answer(x)) {
         exchange_refuse(x, ERR_OVERLOADED, NULL);
         return;
@@ -353,24 +363,24 @@ static bool shows_caller(const struct exchange *x, const struct roster *r)
     return node != NULL && (node->up || node->runtime.state == RUNTIME_REMOVED);
 }
 
-static void on_taken_back(struct exchange *x)
+static void on_lease_restored(struct exchange *x)
 {
     if (x->request.err == ERR_OK) {
-        exchange_call_wait(x, shows_caller, answer_list);
+        exchange_call_wait(x, shows_caller, reply_list);
     } else {
-        answer_list(x);
+        reply_list(x);
     }
 }
 
-/* The lease has ended, although the node lives: takes the same one again. */
-static void take_back(struct exchange *x)
+/* The lease has expired although the node is alive. Proposes the same lease again. */
+static void restore_lease(struct exchange *x)
 {
     struct roster *roster = x->host->control.roster;
     const struct roster_node *node = roster_find(roster, x->caller_id);
     struct command *c = &x->request.command;
 
     if (node == NULL || node->ttl_ms == 0) {
-        answer_list(x); /* it has not started yet */
+        reply_list(x); /* it has not started yet */
         return;
     }
     x->call->roster = roster_hold(roster);
@@ -379,7 +389,7 @@ static void take_back(struct exchange *x)
                                     .address_len = node->address_len,
                                     .attributes = node->attributes,
                                     .attributes_len = node->attributes_len};
-    propose(x, COMMAND_NODE_UP, on_taken_back);
+    propose(x, COMMAND_NODE_UP, on_lease_restored);
 }
 
 static bool shows_change(const struct exchange *x, const struct roster *r)
@@ -387,23 +397,26 @@ static bool shows_change(const struct exchange *x, const struct roster *r)
     return r != x->call->roster;
 }
 
-static void on_beat(struct exchange *x)
+static void on_heartbeat(struct exchange *x)
 {
     struct control_thread *t = &x->host->control;
-    bool is_rapid = x->query.attributes_len == 0 &&
-                    control_thread_count_poll(t, x->caller_id, x->host->conns.now_ms);
+    bool is_rapid = false;
 
+    if (x->query.attributes_len == 0) {
+        is_rapid = control_thread_count_poll(t, x->caller_id, x->host->conns.now_ms);
+    }
     control_thread_refresh(t, x->host->port);
     if (x->request.err == ERR_NODE_NOT_FOUND) {
-        take_back(x);
+        restore_lease(x);
     } else if (is_rapid) {
-        /* A node with a message for one that is not in the list asks again without a pause. */
+        /* A node polls without a pause while it has a message for a node that is not in the list.
+         * Delay the response until the list changes. */
         x->call->roster = roster_hold(t->roster);
-        exchange_call_wait(x, shows_change, answer_list);
+        exchange_call_wait(x, shows_change, reply_list);
     } else if (x->request.err == ERR_OK) {
-        exchange_call_wait(x, shows_caller, answer_list);
+        exchange_call_wait(x, shows_caller, reply_list);
     } else {
-        answer_list(x); /* no leader: what this replica knows is better than nothing */
+        reply_list(x); /* without a leader, a stale list is better than none */
     }
 }
 
@@ -413,11 +426,11 @@ static void start_nodes(struct exchange *x)
         return;
     }
     if (x->caller_id == 0) {
-        answer_list(x);
+        reply_list(x);
         return;
     }
     x->request.command.node_id = x->caller_id;
-    x->call->then = on_beat;
+    x->call->then = on_heartbeat;
     exchange_ask(x, SERVICE_HEARTBEAT);
 }
 

@@ -2,8 +2,8 @@
  * /api/environments: lists the environments with their numbers of names, and removes all names of
  * one.
  *
- * A removal consists of many steps, each of which asks the core: a page of names, and a batch that
- * removes them. It ends when there are no more, or when its time is over.
+ * A removal alternates between two requests to the core: one lists a page of names, and the next
+ * removes them in a batch. It ends when no names are left or its time limit is reached.
  */
 #include <string.h>
 
@@ -15,11 +15,10 @@
 #define JSON_CONTENT_TYPE "application/json"
 
 enum {
-    LIMIT_DEFAULT = 100,
-    TIME_PART = 2, /* a removal takes half of the time of a request */
+    TIMEOUT_DIVISOR = 2, /* a removal may use half of the request timeout */
 };
 
-/* --- Looking -------------------------------------------------------------------- */
+/* --- Reading -------------------------------------------------------------------- */
 
 static void ask(struct exchange *x, uint64_t from, unsigned limit)
 {
@@ -40,7 +39,7 @@ void api_environments_list(struct exchange *x)
                         "cursor= is not the `next` of a response of this version");
         return;
     }
-    ask(x, from, q->seen & QUERY_LIMIT ? (unsigned)q->limit : LIMIT_DEFAULT);
+    ask(x, from, query_limit(q));
 }
 
 void api_environments_get(struct exchange *x)
@@ -113,7 +112,7 @@ void api_environments_get_answer(struct exchange *x)
 
 /* --- Removing ------------------------------------------------------------------- */
 
-/* Asks for names behind x->name. */
+/* Requests the page of names after x->name. */
 static void ask_names(struct exchange *x)
 {
     x->request.list =
@@ -191,9 +190,11 @@ static void take_removal(struct exchange *x)
     uint64_t spent_ms = x->host->conns.now_ms - x->waits_ms;
 
     for (unsigned i = 0; i < v->results->count; i++) {
-        x->removed += v->results->at[i].has_owner;
+        if (v->results->at[i].has_owner) {
+            x->removed++;
+        }
     }
-    if (x->name_len > 0 && spent_ms < x->host->config->request_timeout_ms / TIME_PART) {
+    if (x->name_len > 0 && spent_ms < x->host->config->request_timeout_ms / TIMEOUT_DIVISOR) {
         ask_names(x);
     } else {
         reply_removed(x, v->revision);

@@ -2,6 +2,7 @@
  * /livez, /readyz, /version, /metrics: for monitoring.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "http/api/api.h"
@@ -11,26 +12,28 @@
 
 #define TEXT_CONTENT_TYPE "text/plain; charset=utf-8"
 
-/* The core's loop turns several times a second. If a disk blocks it for this long, it will probably
- * not recover, and a restart is better. */
+/* The core's loop iterates several times a second. If a disk blocks it for this long, it will
+ * probably not recover, and a restart is better. */
 enum { BEAT_AGE_MAX_MS = 10000 };
 
-/* For how long the core thread has not turned. This begins again after a pause of the process: this
- * thread may run before the core does. */
+/* Returns the time since the last iteration of the core's loop. It restarts at 0 after a pause of
+ * the process, because this thread may resume before the core does. */
 static uint64_t core_age_ms(const struct exchange_host *h)
 {
     uint64_t running_ms = h->conns.now_ms - h->conns.pause.woken_ms;
-    uint64_t beat_ms = service_core_beat_ms(h->service), now = clock_awake_ms(), age_ms;
+    uint64_t beat_ms = service_core_beat_ms(h->service), now = clock_awake_ms();
 
-    /* Before the first turn of the core, the time counts from the start of this server. */
+    /* Before the first iteration of the core, the time counts from the start of this server. */
     if (beat_ms == 0) {
         beat_ms = h->started_ms;
     }
-    age_ms = now > beat_ms ? now - beat_ms : 0;
-    return age_ms < running_ms ? age_ms : running_ms;
+    if (now <= beat_ms) {
+        return 0;
+    }
+    return MIN(now - beat_ms, running_ms);
 }
 
-/* Does not ask the core: it has to answer while the core is blocked. */
+/* Does not use the core, because /livez must respond while the core is blocked. */
 void api_health_livez(struct exchange *x)
 {
     uint64_t age_ms = core_age_ms(x->host);
@@ -49,7 +52,8 @@ void api_health_livez(struct exchange *x)
 static void reply_ready(struct exchange *x, bool ready, enum service_trouble trouble,
                         const char *why)
 {
-    buf_put_string(&x->out, ready ? "{\"ready\":true" : "{\"ready\":false");
+    buf_put_string(&x->out, "{\"ready\":");
+    json_put_bool(&x->out, ready);
     buf_put_string(&x->out, ",\"id\":");
     buf_put_string(&x->out, x->host->served_by);
     api_cluster_put_trouble(&x->out, trouble, why);

@@ -1,15 +1,16 @@
 /*
  * /api/history: the changes of one name, with their time, cause and author.
  *
- * The end of a node is one change, which does not list its names. So the handler follows who holds
- * the name, and reports the end of that node as a removal. If the name was registered before the
- * history begins, its holder is in the registry, or among the departed names (history.h).
+ * The end of a node is one change, which does not list its names. So the handler tracks which node
+ * holds the name, and reports the end of that node as a removal. If the name was registered before
+ * the history begins, its holder is in the registry, or among the departed names (history.h).
  *
  * Host and pid are those that the holder's node had when it got the name: node ids are reused.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "command.h"
@@ -20,7 +21,6 @@
 #include "http/server/exchange.h"
 
 enum {
-    LIMIT_DEFAULT = 100,
     /* Bytes of JSON, with the quotes. Longer values are left out, which limits the response. */
     HOST_BYTES_MAX = 130,
     PID_BYTES_MAX = 22,
@@ -35,7 +35,7 @@ struct history_origin {
 struct history_line {
     bool is_put;
     uint64_t revision;
-    struct owner owner; /* that got or lost the name */
+    struct owner owner; /* the process that got or lost the name */
     struct history_origin origin;
     struct history_stamp stamp;
     char author[HISTORY_AUTHOR_MAX];
@@ -46,8 +46,8 @@ struct history_scan {
     struct history_start start;
     struct owner holder;          /* revision 0: none is known */
     struct history_origin origin; /* of the holder */
-    uint64_t held_until;          /* it has lost the name at this revision or before */
-    uint64_t count;               /* of lines; the last `limit` of them are in the ring */
+    uint64_t held_until;          /* the holder lost the name by this revision */
+    uint64_t count;               /* lines found; the ring has the last `limit` */
     unsigned limit;
     struct history_line ring[];
 };
@@ -76,7 +76,7 @@ static bool is_of_name(const struct history_scan *s, const struct history_change
            memcmp(c->entry.name, s->name->name, s->name->name_len) == 0;
 }
 
-/* Notes the last holder that is older than the history. */
+/* Remembers the latest holder that got the name before the history begins. */
 static void consider_holder(struct history_scan *s, const struct owner *holder, uint64_t until)
 {
     if (holder->revision <= s->start.revision && holder->revision > s->holder.revision) {
@@ -85,7 +85,8 @@ static void consider_holder(struct history_scan *s, const struct owner *holder, 
     }
 }
 
-/* Opens a cursor at the beginning, which the core moves meanwhile. */
+/* Opens a cursor at the start of the history. Retries if the core advances the start
+ * concurrently. */
 static void seek_start(struct history *h, struct history_start *ret_start,
                        struct history_cursor *ret_cursor)
 {
@@ -122,7 +123,7 @@ static void take_attribute(const struct command_attribute *a, const char *key, c
     }
 }
 
-/* `node` may be NULL. */
+/* Returns the host and pid that the node has published. `node` may be NULL. */
 static struct history_origin origin_of(const struct node_info *node)
 {
     struct history_origin origin = {.host = ""};
@@ -157,6 +158,13 @@ static void add_line(struct history_scan *s, const struct history_change *c,
     s->held_until = UINT64_MAX;
 }
 
+/* Whether the change is the end of the node that holds the name. */
+static bool ends_holder(const struct history_scan *s, const struct history_change *c)
+{
+    return c->kind == HISTORY_NODE_DOWN && s->holder.revision != 0 &&
+           c->node_id == s->holder.node_id && c->revision <= s->held_until;
+}
+
 static void scan(struct history_scan *s, struct history *h, const struct service_request *r)
 {
     struct history_cursor cursor;
@@ -172,8 +180,7 @@ static void scan(struct history_scan *s, struct history *h, const struct service
     while (history_next(&cursor, &c) == HISTORY_CHANGE && c.revision <= r->revision) {
         if (is_of_name(s, &c)) {
             add_line(s, &c, c.kind == HISTORY_PUT ? &c.entry.owner : &c.previous);
-        } else if (c.kind == HISTORY_NODE_DOWN && s->holder.revision != 0 &&
-                   c.node_id == s->holder.node_id && c.revision <= s->held_until) {
+        } else if (ends_holder(s, &c)) {
             add_line(s, &c, &s->holder);
         }
     }
@@ -196,17 +203,20 @@ static void put_origin(struct buf *out, const struct history_origin *origin)
 
 static void put_lines(struct buf *out, const struct history_scan *s)
 {
-    const uint64_t first = s->count > s->limit ? s->count - s->limit : 0;
+    const uint64_t first = s->count - MIN(s->count, s->limit);
 
     buf_put_string(out, ",\"changes\":[");
     for (uint64_t i = first; i < s->count; i++) {
         const struct history_line *line = &s->ring[i % s->limit];
 
+        if (i > first) {
+            buf_put_char(out, ',');
+        }
         buf_printf(out,
-                   "%s{\"event\":\"%s\",\"revision\":%" PRIu64 ",\"node_id\":%" PRIu64
+                   "{\"event\":\"%s\",\"revision\":%" PRIu64 ",\"node_id\":%" PRIu64
                    ",\"process_id\":%" PRIu64,
-                   i > first ? "," : "", line->is_put ? "put" : "remove", line->revision,
-                   line->owner.node_id, line->owner.process_id);
+                   line->is_put ? "put" : "remove", line->revision, line->owner.node_id,
+                   line->owner.process_id);
         put_origin(out, &line->origin);
         change_put_stamp(out, &line->stamp);
         buf_put_char(out, '}');
@@ -217,7 +227,7 @@ static void put_lines(struct buf *out, const struct history_scan *s)
 void api_history_get_answer(struct exchange *x)
 {
     const struct service_request *r = &x->request;
-    const unsigned limit = x->query.seen & QUERY_LIMIT ? (unsigned)x->query.limit : LIMIT_DEFAULT;
+    const unsigned limit = query_limit(&x->query);
     struct history_scan *s = mem_zalloc(1, sizeof(*s) + limit * sizeof(s->ring[0]));
     struct buf *out = &x->out;
 

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "base/check.h"
@@ -19,12 +20,12 @@
 #include "http/token_vault.h"
 #include "http/write.h"
 
-enum { TTL_DEFAULT_S = 3600, TTL_MAX_S = 30 * 86400, LIMIT_DEFAULT = 100 };
+enum { TTL_DEFAULT_S = 3600, TTL_MAX_S = 30 * 86400 };
 
 struct invitations_call {
     struct vault_call call;
-    struct invitations_entry entry; /* of a list: its id is the last one of the previous page */
-    struct invitation invitation;   /* of a new one */
+    struct invitations_entry entry; /* when listing, its id is the last of the previous page */
+    struct invitation invitation;   /* the invitation that is being created */
     uint64_t ttl_s;
 };
 
@@ -47,7 +48,7 @@ static uint64_t highest_id(const struct exchange *x)
     const struct service_cluster *k = x->request.cluster;
     const uint64_t invited = last_id(&x->host->vault, VAULT_INVITATION);
     const uint64_t holder = last_id(&x->host->vault, VAULT_CA_STEP);
-    uint64_t id = invited > holder ? invited : holder;
+    uint64_t id = MAX(invited, holder);
 
     for (unsigned i = 0; i < k->members_count; i++) {
         if (k->members[i].id > id) {
@@ -62,6 +63,7 @@ static void add_address(struct invitation *i, const struct service_member *m)
 {
     struct address http, peer;
     const struct address *host = &http;
+    int len;
 
     if (i->count == INVITATION_ADDRESSES_MAX || !address_parse(m->http_address, &http)) {
         return;
@@ -69,8 +71,9 @@ static void add_address(struct invitation *i, const struct service_member *m)
     if (address_is_wildcard(&http) && address_parse(m->peer_address, &peer)) {
         host = &peer;
     }
-    if (snprintf(i->addresses[i->count], ADDRESS_TEXT_MAX, host->v6 ? "[%s]:%u" : "%s:%u",
-                 host->host, http.port) < ADDRESS_TEXT_MAX) {
+    len = snprintf(i->addresses[i->count], ADDRESS_TEXT_MAX, host->v6 ? "[%s]:%u" : "%s:%u",
+                   host->host, http.port);
+    if (len < ADDRESS_TEXT_MAX) {
         i->count++;
     }
 }
@@ -113,9 +116,11 @@ static void note_author(const struct exchange *x, const struct ca *ca,
 static uint64_t choose_expiry(const struct exchange *x, uint64_t ttl_s)
 {
     const uint64_t expires_s = service_time_s(x->host->service) + ttl_s + 1;
-    const uint64_t token_s = x->token != NULL ? x->token->expires_s : 0;
 
-    return token_s != 0 && token_s < expires_s ? token_s : expires_s;
+    if (x->token == NULL || x->token->expires_s == 0) {
+        return expires_s;
+    }
+    return MIN(x->token->expires_s, expires_s);
 }
 
 static void invite(struct exchange *x)
@@ -234,7 +239,7 @@ static void put_invitation(struct exchange *x, const struct invitations_entry *e
 static void list_invitations(struct exchange *x)
 {
     const struct invitations_call *c = x->call->state;
-    const unsigned limit = x->query.seen & QUERY_LIMIT ? (unsigned)x->query.limit : LIMIT_DEFAULT;
+    const unsigned limit = query_limit(&x->query);
     struct invitations_entry entry;
     char last[DECIMAL_MAX] = "";
     unsigned count = 0;
@@ -249,7 +254,9 @@ static void list_invitations(struct exchange *x)
             has_more = true;
             break;
         }
-        buf_put_string(&x->out, count > 0 ? "," : "");
+        if (count > 0) {
+            buf_put_char(&x->out, ',');
+        }
         put_invitation(x, &entry);
         buf_put_char(&x->out, '}');
         decimal_format(entry.id, last);

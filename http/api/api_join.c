@@ -1,7 +1,7 @@
 /*
  * /api/cluster/join: lets a host with an invitation join a managed cluster (trust/invitation.h).
  *
- * Each step of a join is derived from the replicated state, so a host can repeat its request at any
+ * Each step of a join is derived from the replicated state, so a host can retry its request at any
  * replica. A new member does not vote before it runs and has caught up (membership/members.h).
  */
 #include <gnutls/gnutls.h>
@@ -22,7 +22,7 @@
 
 struct join_call {
     struct vault_call call;
-    struct service_members member;           /* the new one */
+    struct service_members member;           /* the joining member */
     uint8_t secret[INVITATION_SECRET_BYTES]; /* hashes of what the host has sent */
     uint8_t host[INVITATION_SECRET_BYTES];
     struct invitations_entry entry;
@@ -49,14 +49,18 @@ static bool list_contacts(struct exchange *x)
         const bool stays = m->id != c->entry.record.replaces;
 
         if (m->id != c->member.id && stays && can_be_dialled(m)) {
-            buf_printf(list, "%s%" PRIu64 "=%s", list->len > 0 ? "," : "", m->id, m->peer_address);
+            if (list->len > 0) {
+                buf_put_char(list, ',');
+            }
+            buf_printf(list, "%" PRIu64 "=%s", m->id, m->peer_address);
         }
     }
     return list->len > 0;
 }
 
-/* The host is a member, so a rotation cannot take more than one further step without it. */
-static void welcome(struct exchange *x, const struct ca *ca)
+/* Sends the CA and the contacts. The host is a member by now, so a CA rotation can advance by at
+ * most one step without it. */
+static void reply_joined(struct exchange *x, const struct ca *ca)
 {
     const struct join_call *c = x->call->state;
     struct buf *bytes = &x->call->texts;
@@ -75,7 +79,7 @@ static void welcome(struct exchange *x, const struct ca *ca)
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 
-/* The vault must say that the host has the key before it gets it. */
+/* The vault must record the host as a key holder before the host receives the key of the CA. */
 static void hand_over_ca(struct exchange *x)
 {
     struct join_call *c = x->call->state;
@@ -88,12 +92,12 @@ static void hand_over_ca(struct exchange *x)
     if (vault_call_get_keyholders(x, &ca, &k) && keyholders_find_change(&k, &c->keyholder)) {
         vault_call_change(x, &c->keyholder.record);
     } else {
-        welcome(x, &ca);
+        reply_joined(x, &ca);
     }
     ca_fini(&ca);
 }
 
-/* --- Judging the invitation ---------------------------------------------------------- */
+/* --- Checking the invitation --------------------------------------------------------- */
 
 /* Reads c->entry, and checks that it is for this host. */
 static enum err find_own_invitation(const struct exchange *x)
@@ -130,7 +134,8 @@ static bool lacks_file_token(const struct exchange *x, const struct invitation_r
     return x->host->tokens == NULL || tokens_find_again(x->host->tokens, &author) == NULL;
 }
 
-/* A host that was admitted in time may ask again later. */
+/* Returns why the invitation has ended, if it has. A host that was admitted before the expiry may
+ * retry after it. */
 static enum invitations_end find_end(const struct exchange *x)
 {
     const struct join_call *c = x->call->state;
@@ -176,7 +181,8 @@ static void refuse_ended(struct exchange *x, enum invitations_end end)
     auth_refuse_invitation(x, ERR_INVITATION_REVOKED, why);
 }
 
-/* An earlier attempt may have added the host as a member, which would never run. */
+/* Refuses the host. If an earlier attempt has added it as a member, removes that member first,
+ * because it would never run. */
 static void end_join(struct exchange *x, enum invitations_end end)
 {
     const struct join_call *c = x->call->state;
@@ -260,11 +266,16 @@ static bool read_invitation(const struct exchange *x, struct invitation *ret_inv
 {
     const char *bearer = auth_bearer(x);
     char text[INVITATION_TEXT_MAX + 1];
+    size_t len;
 
-    return bearer != NULL &&
-           (size_t)snprintf(text, sizeof(text), "%.*s", (int)head_value_len(bearer), bearer) <
-               sizeof(text) &&
-           invitation_parse(text, ret_invitation);
+    if (bearer == NULL) {
+        return false;
+    }
+    len = (size_t)snprintf(text, sizeof(text), "%.*s", (int)head_value_len(bearer), bearer);
+    if (len >= sizeof(text)) {
+        return false;
+    }
+    return invitation_parse(text, ret_invitation);
 }
 
 void api_join_post(struct exchange *x)

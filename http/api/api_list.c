@@ -1,8 +1,8 @@
 /*
  * /api/registry without a name: lists names in order, a page at a time.
  *
- * With after= there is a step before: the core says which revision a linearizable read has now, and
- * the history shows whether one of the names has changed up to it. If not, the answer is 304.
+ * With after=, the handler first gets the revision of a linearizable read from the core. If the
+ * history shows that none of the names has changed up to that revision, the response is 304.
  */
 #include "base/buf.h"
 #include "http/api/api.h"
@@ -14,8 +14,7 @@
 #include "http/watch/hub.h"
 
 enum {
-    LIMIT_DEFAULT = 100,
-    CHANGES_MAX = 20000, /* examined for after=: 0.1 ms */
+    CHANGES_MAX = 20000, /* changes examined for after=, in about 0.1 ms */
 };
 
 /* --- Changes since a revision ------------------------------------------------------- */
@@ -25,8 +24,8 @@ static bool has_changed(const struct watch_filter *names, const struct history_c
     return (!history_is_of_node(c) || c->kind == HISTORY_NODE_DOWN) && watchset_accepts(names, c);
 }
 
-/* Whether no name of the list has changed after the revision in after=, up to the one of the core's
- * answer. False also if the history does not show it. */
+/* Whether the listed names are unchanged between after= and the revision that the core reported.
+ * Also false if the history cannot prove it. */
 static bool is_unchanged(const struct exchange *x)
 {
     const struct service_request *r = &x->request;
@@ -48,8 +47,9 @@ static bool is_unchanged(const struct exchange *x)
     }
     do {
         next = history_next(&cursor, &c);
+        examined++;
     } while (next == HISTORY_CHANGE && c.revision <= r->revision && !has_changed(&names, &c) &&
-             ++examined < CHANGES_MAX);
+             examined < CHANGES_MAX);
     history_close(&cursor);
     return next == HISTORY_END || (next == HISTORY_CHANGE && c.revision > r->revision);
 }
@@ -78,7 +78,7 @@ static void ask_page(struct exchange *x)
         .node_id = q->node_id,
         .unleased = q->unleased,
         .with_addresses = q->with_node,
-        .limit = q->seen & QUERY_LIMIT ? (unsigned)q->limit : LIMIT_DEFAULT,
+        .limit = query_limit(q),
     };
     x->request.consistency = q->consistency;
     x->request.at_least = q->at_least;
@@ -128,15 +128,15 @@ static void put_next(struct buf *out, const char *name, size_t len)
 /* Appends entry i of the page, with its node if the page has addresses. */
 static void put_listed(struct buf *out, const struct service_page *page, unsigned i)
 {
-    entry_put(out, &page->entries[i]);
+    entry_put_fields(out, &page->entries[i]);
     if (page->addresses != NULL) {
-        out->len--; /* the closing brace */
         buf_put_string(out, ",\"node\":{\"node_id\":");
         buf_put_decimal(out, page->entries[i].owner.node_id);
         buf_put_string(out, ",\"address\":");
         json_put_text(out, page->addresses[i].text, page->addresses[i].len);
-        buf_put_string(out, "}}");
+        buf_put_char(out, '}');
     }
+    buf_put_char(out, '}');
 }
 
 void api_list_reply(struct exchange *x)
@@ -150,7 +150,8 @@ void api_list_reply(struct exchange *x)
         if (count > 0) {
             buf_put_char(&x->out, ',');
         }
-        put_listed(&x->out, page, count++);
+        put_listed(&x->out, page, count);
+        count++;
     }
     buf_put_string(&x->out, "],\"revision\":");
     buf_put_decimal(&x->out, r->revision);

@@ -1,6 +1,7 @@
 /*
- * POST /api/locks: acquires and releases (docs/locks.md). They become the operations of one
- * COMMAND_LOCKS, the releases first. With wait=, a second question to the core waits for the grant.
+ * POST /api/locks: acquires and releases locks (docs/locks.md). The items become the operations of
+ * one COMMAND_LOCKS, the releases first. With wait=, a second request to the core waits for the
+ * grant.
  */
 #include <string.h>
 
@@ -196,7 +197,7 @@ static bool read_body(struct locks_reading *r)
     return write_add_incarnation(x, r->body.incarnation);
 }
 
-/* The request needs no idempotency key: repeating it has the same effect. */
+/* The request needs no idempotency key: a retry has the same effect. */
 void api_locks_post(struct exchange *x)
 {
     struct command *c = &x->request.command;
@@ -222,7 +223,7 @@ void api_locks_post(struct exchange *x)
     buf_fini(&r.acquires);
 }
 
-/* --- The answer ------------------------------------------------------------------ */
+/* --- The response ------------------------------------------------------------------ */
 
 static void put_refusal(struct buf *out, enum err err, const struct entry *current)
 {
@@ -269,7 +270,8 @@ static void put_results(struct exchange *x, enum command_op kind)
         if (kind == COMMAND_PUT) {
             put_acquire(&x->out, &op, r);
         } else {
-            buf_put_string(&x->out, r->err == ERR_OK ? "\"released\":true" : "\"released\":false");
+            buf_put_string(&x->out, "\"released\":");
+            json_put_bool(&x->out, r->err == ERR_OK);
         }
         buf_put_char(&x->out, '}');
         opening = ",{";
@@ -289,7 +291,7 @@ static void end_reply(struct exchange *x)
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 
-/* The name is copied, because the operations are freed with the first answer. */
+/* The name is copied, because the operations are freed with the first response. */
 static void begin_wait(struct exchange *x)
 {
     struct command *c = &x->request.command;

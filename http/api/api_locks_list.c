@@ -1,7 +1,8 @@
 /*
  * GET /api/locks and GET /api/nodes/{node_id}/locks: the tickets on a name, and those of a node.
  *
- * With wait=, the core is asked twice. So no memory for a page is reserved during the wait.
+ * With wait=, the core gets two requests: one waits, and the next reads the page. So no memory is
+ * reserved for the page during the wait.
  */
 #include "base/buf.h"
 #include "http/api/api.h"
@@ -34,7 +35,7 @@ void api_locks_follow(struct exchange *x)
     exchange_ask(x, r->wait_ms > 0 ? SERVICE_LOCKS_WAIT : SERVICE_LOCKS);
 }
 
-/* --- The answer ------------------------------------------------------------------ */
+/* --- The response ------------------------------------------------------------------ */
 
 void api_locks_put_state(struct buf *out, enum lock_state state, uint64_t token)
 {
@@ -97,7 +98,8 @@ static void put_page(struct exchange *x)
         buf_put_string(out, ",\"after\":");
         buf_put_decimal(out, page->after);
     }
-    buf_put_string(out, page->more ? ",\"more\":true" : ",\"more\":false");
+    buf_put_string(out, ",\"more\":");
+    json_put_bool(out, page->more);
     buf_put_string(out, ",\"revision\":");
     buf_put_decimal(out, x->request.revision);
     buf_put_string(out, "}\n");

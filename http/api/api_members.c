@@ -21,7 +21,7 @@ static const struct json_member add_members[] = {
     {"http_address", JSON_TEXT, offsetof(struct add_body, http_address)},
 };
 
-enum { ADD_ALL = 7 };
+enum { ADD_ALL = (1 << 3) - 1 }; /* json_result.seen with all three members */
 
 static const struct json_schema add_schema = {add_members,
                                               sizeof(add_members) / sizeof(add_members[0])};
@@ -113,7 +113,7 @@ void api_members_transfer(struct exchange *x)
     }
 }
 
-/* Answers all three. */
+/* Responds to the addition or removal of a member, or to a leadership transfer. */
 void api_members_answer(struct exchange *x)
 {
     const struct service_members *m = x->request.members;
@@ -123,8 +123,11 @@ void api_members_answer(struct exchange *x)
         exchange_refuse(x, x->request.err, m->why[0] != '\0' ? m->why : NULL);
         return;
     }
-    buf_put_string(out, m->op == SERVICE_MEMBERS_TRANSFER ? "{\"leader\":" : "{\"id\":");
-    buf_put_decimal(out, m->id);
+    if (m->op == SERVICE_MEMBERS_TRANSFER) {
+        json_put_number(out, "{\"leader\":", m->id);
+    } else {
+        json_put_number(out, "{\"id\":", m->id);
+    }
     if (m->op == SERVICE_MEMBERS_ADD) {
         buf_put_string(out, ",\"peer_address\":");
         json_put_string(out, m->peer_address);

@@ -1,15 +1,16 @@
 /*
  * /module: the modules of lunatic nodes, with the paths and bodies of lunatic's own control server.
  *
- * A body is written to a file while it arrives. The rest is done by the thread of modstore.h. An
- * answer with a module is made while it is sent, from a file that this thread has just read, so it
- * is in the page cache.
+ * An uploaded module is written to a file as it arrives; the modstore thread does the rest. A
+ * download is formatted while it is sent. The modstore thread has just read that file, so it is in
+ * the page cache.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -20,7 +21,7 @@
 #include "modules/modstore.h"
 
 enum {
-    UPLOAD_BYTES_PER_MS_MIN = 100, /* a client that sends less than 100 kB/s is cut */
+    UPLOAD_BYTES_PER_MS_MIN = 100, /* a client that sends less than 100 kB/s is disconnected */
     READ_BYTES = 8 * 1024,
     BLOCK_BYTES = 4 * READ_BYTES, /* a number has up to 3 digits and a comma */
     WHY_MAX = 256,
@@ -46,7 +47,7 @@ static struct modstore_job *new_job(struct exchange *x)
     return x->module;
 }
 
-/* --- The thread's work ------------------------------------------------------------- */
+/* --- The modstore job ------------------------------------------------------------- */
 
 static bool is_done(const struct exchange *x)
 {
@@ -68,8 +69,8 @@ static void start(struct exchange *x, const struct exchange_job *job)
     modstore_submit(service_modules(x->host->service), x->module);
 }
 
-/* False: refused. */
-static bool is_wanted(struct exchange *x)
+/* Returns false if the exchange was abandoned, or if the job failed, which refuses the request. */
+static bool check_job_result(struct exchange *x)
 {
     const struct modstore_job *j = x->module;
 
@@ -112,7 +113,7 @@ void api_modules_receive(struct exchange *x, const char *bytes, size_t n)
 
 static void finish_post(struct exchange *x)
 {
-    if (is_wanted(x)) {
+    if (check_job_result(x)) {
         buf_printf(&x->out, "{\"module_id\":%" PRIu64 "}", x->module->id);
         exchange_reply(x, MHD_HTTP_OK, "application/json");
     }
@@ -132,7 +133,7 @@ void api_modules_post_answer(struct exchange *x)
 
 /* --- GET /module/{id} ------------------------------------------------------------------ */
 
-/* An answer that is being sent. */
+/* A response that is being sent. */
 struct api_modules_reader {
     int fd;
     bool begun;
@@ -147,7 +148,7 @@ static void free_reader(void *data)
     free(r);
 }
 
-static size_t put_number(char *to, uint8_t byte)
+static size_t format_byte(char *to, uint8_t byte)
 {
     size_t n = 0;
 
@@ -171,8 +172,8 @@ static ssize_t put_text(char *to, const char *text)
     return n;
 }
 
-/* Writes the next piece of the answer. `max` is BLOCK_BYTES, or less if the whole rest of the
- * answer is shorter; so the piece always fits. */
+/* Writes the next piece of the response. `max` is BLOCK_BYTES, or less if the whole rest of the
+ * response is shorter; so the piece always fits. */
 static ssize_t read_answer(void *data, uint64_t at, char *to, size_t max)
 {
     struct api_modules_reader *r = data;
@@ -188,13 +189,14 @@ static ssize_t read_answer(void *data, uint64_t at, char *to, size_t max)
     if (r->left == 0) {
         return put_text(to, END);
     }
-    count = r->left < READ_BYTES ? r->left : READ_BYTES;
+    count = MIN(r->left, (uint32_t)READ_BYTES);
     if (file_read_up_to(r->fd, bytes, count) != (ssize_t)count) {
         return MHD_CONTENT_READER_END_WITH_ERROR;
     }
     for (size_t i = 0; i < count; i++) {
-        n += put_number(to + n, bytes[i]);
-        if (--r->left > 0) {
+        n += format_byte(to + n, bytes[i]);
+        r->left--;
+        if (r->left > 0) {
             to[n++] = ',';
         }
     }
@@ -207,7 +209,7 @@ static void finish_get(struct exchange *x)
     struct api_modules_reader *r;
     uint64_t answer_bytes;
 
-    if (!is_wanted(x)) {
+    if (!check_job_result(x)) {
         return;
     }
     r = mem_zalloc(1, sizeof(*r));

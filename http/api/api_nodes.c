@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "base/check.h"
 #include "base/decimal.h"
 #include "command.h"
 #include "http/api/api.h"
@@ -16,8 +15,6 @@
 #include "http/write.h"
 
 #define JSON_CONTENT_TYPE "application/json"
-
-enum { LIMIT_DEFAULT = 100 };
 
 static const char *const states[] = {[REGISTRY_NODE_UP] = "up",
                                      [REGISTRY_NODE_DOWN] = "down",
@@ -46,7 +43,7 @@ static const struct json_schema node_schema = {node_members,
 
 /* --- A lease taken or replaced -------------------------------------------- */
 
-/* Copies the texts of the body into the command; false: the request was refused. */
+/* Copies the strings of the body into the command; false: the request was refused. */
 static bool keep_texts(struct exchange *x, struct node_body *body)
 {
     struct command_node *n = &x->request.command.node;
@@ -69,7 +66,10 @@ static bool keep_texts(struct exchange *x, struct node_body *body)
     x->ops = buf_take(&texts, &len);
     n->address = (const char *)x->ops;
     n->address_len = body->address.raw_len;
-    n->attributes = len > n->address_len ? x->ops + n->address_len : NULL;
+    n->attributes = NULL;
+    if (len > n->address_len) {
+        n->attributes = x->ops + n->address_len;
+    }
     n->attributes_len = len - n->address_len;
     return true;
 }
@@ -96,7 +96,10 @@ void api_nodes_put(struct exchange *x)
     }
     c->op = COMMAND_NODE_UP;
     c->node.ttl_ms = (uint32_t)body.ttl_ms;
-    if (write_add_incarnation(x, body.incarnation) && keep_texts(x, &body)) {
+    if (!write_add_incarnation(x, body.incarnation)) {
+        return;
+    }
+    if (keep_texts(x, &body)) {
         exchange_ask(x, SERVICE_WRITE);
     }
 }
@@ -129,13 +132,13 @@ void api_nodes_put_answer(struct exchange *x)
 
 void api_nodes_beat(struct exchange *x)
 {
-    /* A heartbeat needs no idempotency key: repeating it has the same effect. */
+    /* A heartbeat needs no idempotency key: a retry has the same effect. */
     if (write_take_no_conditions(x)) {
         exchange_ask(x, SERVICE_HEARTBEAT);
     }
 }
 
-/* The sum is cut to 53 bits, which every parser of JSON reads exactly. */
+/* The sum of the tokens is truncated to 53 bits, which every parser of JSON reads exactly. */
 static void put_proof(struct buf *out, const struct lock_proof *p)
 {
     buf_put_string(out, ",\"locks\":{\"held\":");
@@ -194,7 +197,7 @@ void api_nodes_delete_answer(struct exchange *x)
     exchange_reply(x, MHD_HTTP_OK, JSON_CONTENT_TYPE);
 }
 
-/* --- Looking ---------------------------------------------------------------------- */
+/* --- Reading ---------------------------------------------------------------------- */
 
 void api_nodes_get(struct exchange *x)
 {
@@ -219,7 +222,7 @@ void api_nodes_list(struct exchange *x)
         .node_id = after,
         .by_state = (q->seen & QUERY_STATE) != 0,
         .state = q->is_up ? REGISTRY_NODE_UP : REGISTRY_NODE_DOWN,
-        .limit = q->seen & QUERY_LIMIT ? (unsigned)q->limit : LIMIT_DEFAULT,
+        .limit = query_limit(q),
     };
     x->request.consistency = q->consistency;
     x->request.at_least = q->at_least;
@@ -260,11 +263,8 @@ void api_nodes_add_holder(struct exchange *x)
     struct buf *out = &x->out;
 
     if (x->request.nodes != NULL) {
-        CHECK(out->len > 0 && out->data[out->len - 1] == '}');
-        out->len--;
         buf_put_string(out, ",\"node\":");
         put_node(out, &x->request.nodes->at[0]);
-        buf_put_char(out, '}');
     }
 }
 
@@ -280,7 +280,8 @@ static void put_page(struct exchange *x)
         if (count > 0) {
             buf_put_char(out, ',');
         }
-        put_node(out, &page->at[count++]);
+        put_node(out, &page->at[count]);
+        count++;
     }
     buf_put_string(out, "],\"revision\":");
     buf_put_decimal(out, x->request.revision);

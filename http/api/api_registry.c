@@ -1,6 +1,6 @@
 /*
- * /api/registry/{name} and /api/registry: looks up, registers or removes one name. A look-up
- * without a name is a list: api_list.c.
+ * /api/registry/{name} and /api/registry: looks up, registers or removes one name. A lookup without
+ * a name is a list: api_list.c.
  */
 #include <string.h>
 
@@ -72,15 +72,15 @@ static void reply_entry(struct exchange *x, int status, const struct owner *owne
 {
     struct entry e = make_entry(x, owner);
 
-    entry_put(&x->out, &e);
+    entry_put_fields(&x->out, &e);
     api_nodes_add_holder(x);
-    buf_put_char(&x->out, '\n');
+    buf_put_string(&x->out, "}\n");
     x->has_etag = x->request.nodes == NULL; /* the node may change without the entry */
     x->etag = owner->revision;
     exchange_reply(x, status, JSON_CONTENT_TYPE);
 }
 
-/* Answers with the refusal of the state machine. */
+/* Responds with the refusal of the state machine. */
 static void refuse_write(struct exchange *x)
 {
     const struct verdict *v = &x->request.verdict;
@@ -174,7 +174,7 @@ void api_registry_get_answer(struct exchange *x)
         api_list_reply(x);
         return;
     }
-    /* In another history, the same revision is another entry. */
+    /* A revision from another history may denote a different entry, so it never matches. */
     if (x->head.if_none_match != NULL && !r->is_foreign && r->nodes == NULL) {
         head_none_match(&x->head, r->found.revision, &match);
     }
@@ -266,13 +266,19 @@ static bool read_body(struct exchange *x)
     set_key(x, body.env_id);
     x->request.command.node_id = body.node_id;
     x->request.command.process_id = body.process_id;
-    return add_conditions(x, &body, result.seen) && write_add_incarnation(x, body.incarnation);
+    if (!add_conditions(x, &body, result.seen)) {
+        return false;
+    }
+    return write_add_incarnation(x, body.incarnation);
 }
 
 void api_registry_put(struct exchange *x)
 {
     x->request.command.op = COMMAND_PUT;
-    if (set_conditions(x) && read_body(x)) {
+    if (!set_conditions(x)) {
+        return;
+    }
+    if (read_body(x)) {
         exchange_ask(x, SERVICE_WRITE);
     }
 }
@@ -289,7 +295,7 @@ void api_registry_put_answer(struct exchange *x)
     if (v->created && x->route == ROUTE_REGISTRY_POST) {
         struct entry e = make_entry(x, &v->owner);
 
-        x->location = entry_target(&e); /* PUT created what it asked for (RFC 9110, 15.3.2) */
+        x->location = entry_target(&e); /* PUT needs no Location (RFC 9110, 15.3.2) */
     }
     reply_entry(x, v->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, &v->owner);
 }

@@ -18,11 +18,11 @@
 
 enum {
     WHY_MAX = 256,
-    UPLOAD_BYTES_PER_MS_MIN = 100, /* a client that sends less than 100 kB/s is cut */
-    ADMIN_TOKEN_BYTES = 128,       /* of the record that `callsignd init` adds, at most */
+    UPLOAD_BYTES_PER_MS_MIN = 100, /* a client that sends less than 100 kB/s is disconnected */
+    ADMIN_TOKEN_BYTES = 128,       /* maximum size of the record that `callsignd init` adds */
 };
 
-static void refuse_second(struct exchange *x)
+static void refuse_concurrent_backup(struct exchange *x)
 {
     exchange_refuse(x, ERR_OVERLOADED,
                     "this replica is already making, sending or restoring another backup");
@@ -39,7 +39,7 @@ static void refuse_failed(struct exchange *x, int failure)
 
 /* --- Making a backup -------------------------------------------------------------- */
 
-/* False: refused. */
+/* Returns false if the request was refused. */
 static bool may_ask_for_credentials(struct exchange *x)
 {
     if (!auth_permit_credentials(x)) {
@@ -57,14 +57,15 @@ static bool may_ask_for_credentials(struct exchange *x)
     return true;
 }
 
-/* Whether `callsignd init` could use the vault of the view. False: refused. */
+/* Whether `callsignd init` could use the vault of the view. Returns false if the request was
+ * refused. */
 static bool may_send_credentials(struct exchange *x)
 {
     const struct vault *vault = registry_view_vault(x->request.view);
     struct vault_record ca = {.kind = VAULT_CA};
 
     if (!vault_find(vault, &ca)) {
-        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the cluster is a moment old */
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the cluster has no CA yet */
         return false;
     }
     if (!auth_confirm(x, vault)) {
@@ -100,7 +101,7 @@ void api_snapshot_get(struct exchange *x)
         return;
     }
     if (x->host->backup != NULL) {
-        refuse_second(x);
+        refuse_concurrent_backup(x);
         return;
     }
     r->consistency = x->query.consistency;
@@ -151,13 +152,13 @@ void api_snapshot_get_answer(struct exchange *x)
     } else if (x->is_head) {
         exchange_reply(x, MHD_HTTP_OK, "application/octet-stream");
     } else if (x->host->backup != NULL) {
-        refuse_second(x);
+        refuse_concurrent_backup(x);
     } else {
-        const struct backup_wish wish = {.view = r->view,
-                                         .folder = x->host->config->data_dir,
-                                         .with = choose_secrets(&x->query)};
+        const struct backup_options options = {.view = r->view,
+                                               .directory = x->host->config->data_dir,
+                                               .with = choose_secrets(&x->query)};
 
-        x->backup = backup_start(&wish, x->host->wake, &failure);
+        x->backup = backup_start(&options, x->host->wake, &failure);
         r->view = NULL;
         if (x->backup == NULL) {
             refuse_failed(x, failure);
@@ -207,7 +208,7 @@ void api_snapshot_begin_body(struct exchange *x)
     int failure;
 
     if (x->host->backup != NULL) {
-        refuse_second(x);
+        refuse_concurrent_backup(x);
         return;
     }
     x->upload = upload_new(x->host->config->data_dir, &failure);
@@ -227,13 +228,16 @@ void api_snapshot_receive(struct exchange *x, const char *bytes, size_t n)
         return; /* refused before the body began */
     }
     x->conn->large_ms = x->body_bytes / UPLOAD_BYTES_PER_MS_MIN;
-    failure = x->status == 0 ? upload_write(x->upload, bytes, n) : 0;
+    if (x->status != 0) {
+        return;
+    }
+    failure = upload_write(x->upload, bytes, n);
     if (failure != 0) {
         refuse_failed(x, failure);
     }
 }
 
-/* The core tells whether there is a leader; without one, restoring does not begin. */
+/* Asks the core whether there is a leader. A restore does not begin without one. */
 void api_snapshot_put(struct exchange *x)
 {
     if (write_take_no_conditions(x) && write_take_key(x)) {
@@ -244,13 +248,13 @@ void api_snapshot_put(struct exchange *x)
 void api_snapshot_put_answer(struct exchange *x)
 {
     const struct command *c = &x->request.command;
-    const struct upload_wish wish = {.service = x->host->service,
-                                     .wake = x->host->wake,
-                                     .replace = x->query.replace,
-                                     .above = x->query.above,
-                                     .key = (c->flags & COMMAND_KEYED) != 0 ? c->key : NULL,
-                                     .key_len = c->key_len,
-                                     .author = exchange_author(x)};
+    const struct upload_options options = {.service = x->host->service,
+                                           .wake = x->host->wake,
+                                           .replace = x->query.replace,
+                                           .above = x->query.above,
+                                           .key = (c->flags & COMMAND_KEYED) != 0 ? c->key : NULL,
+                                           .key_len = c->key_len,
+                                           .author = exchange_author(x)};
     int failure;
 
     if (x->host->draining) {
@@ -261,7 +265,7 @@ void api_snapshot_put_answer(struct exchange *x)
         exchange_refuse(x, ERR_NO_LEADER, NULL);
         return;
     }
-    failure = upload_start(x->upload, &wish);
+    failure = upload_start(x->upload, &options);
     if (failure != 0) {
         refuse_failed(x, failure);
     }

@@ -19,7 +19,6 @@
 #include "http/write.h"
 
 enum {
-    LIMIT_DEFAULT = 100,
     TTL_MAX_S = 3650 * 86400,
 };
 
@@ -28,7 +27,7 @@ struct token_call {
     struct token token;
     uint8_t secret[TOKEN_SECRET_BYTES];  /* of a new token */
     uint64_t ttl_s;                      /* of a new token; 0: no limit */
-    struct invitations_entry invitation; /* that a revocation ends */
+    struct invitations_entry invitation; /* an invitation that is revoked with the token */
 };
 
 /* Appends the object without its closing brace. */
@@ -62,9 +61,16 @@ static const struct json_member token_members[] = {
     {"ttl_s", JSON_ID, offsetof(struct token_body, ttl_s)},
 };
 
-enum { HAS_NAME_AND_ROLE = 3, HAS_BINDINGS = 4, HAS_TTL = 8 };
+enum {
+    HAS_NAME = 1 << 0,
+    HAS_ROLE = 1 << 1,
+    HAS_BINDINGS = 1 << 2,
+    HAS_TTL = 1 << 3,
+    HAS_NAME_AND_ROLE = HAS_NAME | HAS_ROLE,
+};
 
-/* Appends the text and a blank. False: it is too long, or not as many words as it should be. */
+/* Appends the string and a space to `line`. False: the string is too long, contains a NUL, or is
+ * not one word although `is_one` is set. */
 static bool add_words(const struct json_text *text, bool is_one, char line[TOKEN_LINE_MAX])
 {
     const size_t at = strlen(line);
@@ -75,7 +81,25 @@ static bool add_words(const struct json_text *text, bool is_one, char line[TOKEN
         return false;
     }
     memcpy(line + at + len, " ", 2);
-    return is_one ? len > 0 && strcspn(line + at, " \t") == len : strlen(line + at) == len + 1;
+    if (is_one) {
+        return len > 0 && strcspn(line + at, " \t") == len;
+    }
+    return strlen(line + at) == len + 1;
+}
+
+/* Writes NAME ROLE [BINDING...] to `line`. False: a member is missing or malformed. */
+static bool join_words(const struct token_body *body, uint32_t seen, char line[TOKEN_LINE_MAX])
+{
+    if ((seen & HAS_NAME_AND_ROLE) != HAS_NAME_AND_ROLE) {
+        return false;
+    }
+    if (!add_words(&body->name, true, line) || !add_words(&body->role, true, line)) {
+        return false;
+    }
+    if ((seen & HAS_BINDINGS) == 0) {
+        return true;
+    }
+    return add_words(&body->bindings, false, line);
 }
 
 /* Returns what is wrong, or NULL. */
@@ -84,9 +108,7 @@ static const char *read_token(const struct token_body *body, uint32_t seen, stru
     char line[TOKEN_LINE_MAX] = "";
     const char *why;
 
-    if ((seen & HAS_NAME_AND_ROLE) != HAS_NAME_AND_ROLE || !add_words(&body->name, true, line) ||
-        !add_words(&body->role, true, line) ||
-        ((seen & HAS_BINDINGS) != 0 && !add_words(&body->bindings, false, line))) {
+    if (!join_words(body, seen, line)) {
         return "a token needs a name and a role of one word each, and may have bindings";
     }
     if ((seen & HAS_TTL) != 0 && (body->ttl_s == 0 || body->ttl_s > TTL_MAX_S)) {
@@ -108,7 +130,10 @@ static void create(struct exchange *x)
         return;
     }
     c->token.created_s = service_time_s(x->host->service);
-    c->token.expires_s = c->ttl_s != 0 ? c->token.created_s + c->ttl_s + 1 : 0;
+    c->token.expires_s = 0;
+    if (c->ttl_s != 0) {
+        c->token.expires_s = c->token.created_s + c->ttl_s + 1;
+    }
     change = token_vault_change(&c->token, &x->call->texts);
     vault_call_change(x, &change);
 }
@@ -132,13 +157,15 @@ void api_tokens_post(struct exchange *x)
     struct token_call c = {.call = {create, on_created}};
     struct token_body body = {.ttl_s = 0};
     struct buf text;
+    ssize_t random_bytes;
     const char *why;
     uint32_t seen;
 
     if (!vault_call_read_body(x, &schema, &body, &seen)) {
         return;
     }
-    /* Otherwise anyone could leave a token for the time when tokens are needed. */
+    /* Without authentication, any client could create a token that stays valid after tokens are
+     * enabled. */
     if (x->host->tokens == NULL) {
         exchange_refuse(x, ERR_TOKENS_UNUSED, NULL);
         return;
@@ -149,7 +176,8 @@ void api_tokens_post(struct exchange *x)
         return;
     }
     c.ttl_s = body.ttl_s;
-    CHECK(getrandom(c.secret, sizeof(c.secret), 0) == sizeof(c.secret));
+    random_bytes = getrandom(c.secret, sizeof(c.secret), 0);
+    CHECK(random_bytes == sizeof(c.secret));
     buf_init(&text, TOKEN_LINE_MAX);
     token_put_text(c.secret, &text);
     token_hash((const char *)text.data, text.len, c.token.digest);
@@ -159,11 +187,11 @@ void api_tokens_post(struct exchange *x)
 
 /* --- Listing ----------------------------------------------------------------------- */
 
-/* The cursor is the hash of the last token, which is in the state. */
+/* The cursor is the hash of the last token on the previous page. c->token.digest holds it. */
 static void list(struct exchange *x)
 {
     const struct token_call *c = x->call->state;
-    const unsigned limit = x->query.seen & QUERY_LIMIT ? (unsigned)x->query.limit : LIMIT_DEFAULT;
+    const unsigned limit = query_limit(&x->query);
     char last[2 * TOKEN_DIGEST_LEN + 1];
     struct vault_record record;
     unsigned count = 0;
@@ -171,18 +199,22 @@ static void list(struct exchange *x)
     struct token t;
 
     buf_put_string(&x->out, "{\"tokens\":[");
-    for (size_t at = 0; !more && vault_next(&x->host->vault, VAULT_TOKEN, &at, &record);) {
+    for (size_t at = 0; vault_next(&x->host->vault, VAULT_TOKEN, &at, &record);) {
         if (!token_vault_read(&record, &t) ||
             memcmp(t.digest, c->token.digest, sizeof(t.digest)) <= 0) {
             continue;
         }
-        more = count++ == limit;
-        if (!more) {
-            buf_put_string(&x->out, count > 1 ? "," : "");
-            put_token(&x->out, &t);
-            buf_put_char(&x->out, '}');
-            hex_format(t.digest, sizeof(t.digest), last);
+        if (count == limit) {
+            more = true;
+            break;
         }
+        if (count > 0) {
+            buf_put_char(&x->out, ',');
+        }
+        put_token(&x->out, &t);
+        buf_put_char(&x->out, '}');
+        hex_format(t.digest, sizeof(t.digest), last);
+        count++;
     }
     buf_put_char(&x->out, ']');
     if (more) {
@@ -249,8 +281,10 @@ static void revoke_token(struct exchange *x)
             count++;
         }
     }
-    if (count != 1) {
-        exchange_refuse(x, count == 0 ? ERR_TOKEN_NOT_FOUND : ERR_TOKEN_AMBIGUOUS, NULL);
+    if (count == 0) {
+        exchange_refuse(x, ERR_TOKEN_NOT_FOUND, NULL);
+    } else if (count > 1) {
+        exchange_refuse(x, ERR_TOKEN_AMBIGUOUS, NULL);
     } else if (c->token.role == ROLE_ADMIN && find_anonymous_invitation(x, &c->invitation)) {
         invitations_revoke(&c->invitation);
         change = invitations_change(x, &c->invitation);

@@ -50,12 +50,16 @@ void api_watch_get(struct exchange *x)
     if (!read_after(x)) {
         return;
     }
-    if (!hub_has_room(x->host->hub)) {
+    if (!hub_has_capacity(x->host->hub)) {
         exchange_refuse(x, ERR_OVERLOADED, "this replica has reached its limit of watches");
         return;
     }
     r->command.env_id = query_env_id(&x->query);
-    r->consistency = r->resumes ? SERVICE_AT_LEAST : x->query.consistency;
+    if (r->resumes) {
+        r->consistency = SERVICE_AT_LEAST;
+    } else {
+        r->consistency = x->query.consistency;
+    }
     if (r->consistency == SERVICE_AT_LEAST && x->query.consistency != SERVICE_STALE &&
         hub_is_stale(x->host->hub)) {
         exchange_refuse(x, HUB_STALE_ERR, HUB_STALE_DETAIL);
@@ -109,7 +113,7 @@ void api_watch_get_answer(struct exchange *x)
         exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
         return;
     }
-    if (!hub_has_room(x->host->hub)) {
+    if (!hub_has_capacity(x->host->hub)) {
         exchange_refuse(x, ERR_OVERLOADED, "this replica has reached its limit of watches");
         return;
     }

@@ -4,7 +4,7 @@
 #include "http/server/exchange_call.h"
 #include "http/token_vault.h"
 
-/* As an expiry, this also ends the invitation for replicas of release 0.3.0. */
+/* The expiry time that marks a revoked invitation. Replicas of release 0.3.0 see it as expired. */
 enum { REVOKED_S = 1 };
 
 bool invitations_next(const struct exchange *x, size_t *at, struct invitations_entry *ret_entry)
@@ -31,7 +31,7 @@ bool invitations_find(const struct exchange *x, uint64_t id, struct invitations_
     return false;
 }
 
-/* A record without a step was last written before the CA if its version is lower. */
+/* Old records have no CA step. Such a record predates the CA if its version is lower. */
 static bool has_ca_changed(const struct exchange *x, const struct invitations_entry *entry)
 {
     struct ca ca;

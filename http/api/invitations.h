@@ -28,17 +28,18 @@ struct invitations_entry {
 enum invitations_end {
     INVITATIONS_VALID,
     INVITATIONS_REVOKED,
-    INVITATIONS_TOKEN_REVOKED, /* the token that made it */
+    INVITATIONS_TOKEN_REVOKED, /* the token that made it was revoked */
     INVITATIONS_CA_CHANGED,
     INVITATIONS_EXPIRED,
 };
 
 /* Reads the next invitation from offset `*at`, at first 0. False: there is none. */
 bool invitations_next(const struct exchange *x, size_t *at, struct invitations_entry *ret_entry);
-/* False: there is none. */
+/* Finds the invitation with this id. False: there is none. */
 bool invitations_find(const struct exchange *x, uint64_t id, struct invitations_entry *ret_entry);
 
-/* A token of a file is not considered: only the replicas with that file know it. */
+/* Returns why the invitation has ended, if it has. Does not check tokens from a file, because only
+ * the replicas with that file know them. */
 enum invitations_end invitations_find_end(const struct exchange *x,
                                           const struct invitations_entry *entry);
 

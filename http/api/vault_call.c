@@ -32,14 +32,14 @@ static void on_cluster(struct exchange *x)
         return;
     }
     exchange_refresh_vault(x->host);
-    /* The token was admitted by what this replica knew before it caught up. */
+    /* The token was accepted before this replica caught up, so it may have been revoked. */
     if (!auth_confirm(x, &x->host->vault)) {
         return;
     }
     if (x->request.cluster->level < feature_level(FEATURE_VAULT)) {
         exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
     } else if (x->host->config->is_managed && x->host->vault.version == 0) {
-        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the cluster is a moment old */
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the vault is not in the log yet */
     } else if (x->host->conns.now_ms >= x->call->end_ms) {
         exchange_refuse(x, ERR_OVERLOADED, NULL);
     } else {
@@ -141,7 +141,9 @@ static void on_changed(struct exchange *x)
     if (x->request.err == ERR_PRECONDITION_FAILED) {
         catch_up(x, on_caught_up);
     } else if (exchange_has_succeeded(x)) {
-        catch_up(x, call_of(x)->done != NULL ? call_of(x)->done : on_caught_up);
+        const struct vault_call *call = call_of(x);
+
+        catch_up(x, call->done != NULL ? call->done : on_caught_up);
     }
 }
 

@@ -6,7 +6,8 @@
  *        `-------------------------- change a record or a member
  *
  * `decide` sees x->host->vault and x->request.cluster, both at least as new as the request. It is
- * called again after each change, also if another client was faster, until it responds.
+ * called again after each change, even one that failed because of a concurrent change, until it
+ * responds.
  *
  * Threads: the HTTP thread of the exchange. Memory: the state of the route.
  */
@@ -40,20 +41,22 @@ bool vault_call_read_body(struct exchange *x, const struct json_schema *schema, 
 /* Copies the state of `size` bytes that begins with `call`; x->call->state points to the copy. */
 void vault_call_begin(struct exchange *x, const struct vault_call *call, size_t size);
 
-/* For `decide`. The texts of the record must be in the state, or in x->call->texts. */
+/* Stores a record; call it from `decide`. The key and the value must be in x->call->state or
+ * x->call->texts. */
 void vault_call_change(struct exchange *x, const struct vault_record *change);
-/* The same, but `decide` is called afterwards even if there is a `done`. */
+/* Like vault_call_change(), but calls `decide` afterwards even if `done` is set. */
 void vault_call_prepare(struct exchange *x, const struct vault_record *change);
 void vault_call_remove_member(struct exchange *x, uint64_t id);
 void vault_call_change_members(struct exchange *x, const struct service_members *change);
-/* False: there is no CA, and the request is refused. */
+/* Reads the CA from the vault. If there is none, refuses the request and returns false. */
 bool vault_call_find_ca(struct exchange *x, struct ca *ret_ca);
-/* NULL: it is not a member. */
+/* Returns the member with this id, or NULL. */
 const struct service_member *vault_call_find_member(const struct exchange *x, uint64_t id);
-/* False: the cluster is below the level at which it knows them. The result borrows `ca`. */
+/* Describes which members hold the key of the CA. The result borrows `ca`. False: the feature level
+ * of the cluster is too low to track key holders. */
 bool vault_call_get_keyholders(const struct exchange *x, const struct ca *ca,
                                struct keyholders *ret_keyholders);
-/* Call it before a date is stored or judged. False: the clocks disagree, and the request is
+/* Call it before a date is stored or compared. False: the clocks disagree, and the request is
  * refused. */
 bool vault_call_check_time(struct exchange *x);
 

@@ -6,10 +6,10 @@
 #include "base/buf.h"
 #include "http/head.h"
 
-/* Letters of names, IPv4 and IPv6 addresses and ports. */
+/* Characters allowed in host names, IPv4 and IPv6 addresses and ports. */
 #define HOST_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.:[]"
 
-/* Fills in a failure that json_read() does not know of; returns its code. */
+/* Records an error in a member that json_read() has accepted. Returns ERR_BAD_JSON. */
 static enum err refuse_member(struct json_result *result, const char *key, const char *why)
 {
     result->err = ERR_BAD_JSON;
@@ -71,9 +71,13 @@ bool bodies_base_url(const struct bodies_contact *c, char ret_url[BODIES_URL_MAX
     int n;
 
     if (c->advertised != NULL) {
+        const char *slash = "/";
+
         len = strlen(c->advertised);
-        n = snprintf(ret_url, BODIES_URL_MAX, "%s%s", c->advertised,
-                     len > 0 && c->advertised[len - 1] == '/' ? "" : "/");
+        if (len > 0 && c->advertised[len - 1] == '/') {
+            slash = "";
+        }
+        n = snprintf(ret_url, BODIES_URL_MAX, "%s%s", c->advertised, slash);
         return n < BODIES_URL_MAX;
     }
     if (c->host == NULL) {
@@ -98,16 +102,19 @@ static void put_member(struct buf *out, const char *name, const char *value)
 static void put_urls(struct buf *out, const char *base_url)
 {
     static const char *const urls[][2] = {
-        /* Nodes do not use api_base. Programs tell by its /api/ that names are shared. */
+        /* Nodes do not use api_base. Its suffix /api/ tells programs that names are shared. */
         {"api_base", "api/"},          {"nodes", "nodes"},          {"get_nodes", "nodes"},
         {"node_started", "started"},   {"node_stopped", "stopped"}, {"add_module", "module"},
         {"get_module", "module/{id}"},
     };
     char url[BODIES_URL_MAX + 16];
 
+    buf_put_char(out, '{');
     for (size_t i = 0; i < sizeof(urls) / sizeof(urls[0]); i++) {
         snprintf(url, sizeof(url), "%s%s", base_url, urls[i][1]);
-        buf_put_char(out, i == 0 ? '{' : ',');
+        if (i > 0) {
+            buf_put_char(out, ',');
+        }
         put_member(out, urls[i][0], url);
     }
     buf_put_char(out, '}');

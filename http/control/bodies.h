@@ -2,9 +2,9 @@
  * bodies.h - the JSON that lunatic nodes send to a control server and expect from it.
  *
  * Published nodes (0.13.2) and those of lunatic's main branch ignore members they do not know, and
- * fail if one is missing. Answers have all members that either of them needs.
+ * fail if one is missing. Responses have all members that either of them needs.
  *
- * Threads: pure functions. Memory: what the caller gives; texts are copied, except where noted.
+ * Threads: pure functions. Memory: what the caller gives; strings are copied, except where noted.
  */
 #ifndef CALLSIGN_HTTP_CONTROL_BODIES_H
 #define CALLSIGN_HTTP_CONTROL_BODIES_H

@@ -37,8 +37,10 @@ static enum err find_new(const struct roster *r, const char *text, size_t len, c
         !node_name_parse(name, head_value_len(name), bytes)) {
         return ERR_NOT_CAUGHT_UP;
     }
-    return node_token_check(r->authority.secret, bytes, text, len, ret_node_id) ? ERR_OK
-                                                                                : ERR_UNAUTHORIZED;
+    if (!node_token_check(r->authority.secret, bytes, text, len, ret_node_id)) {
+        return ERR_UNAUTHORIZED;
+    }
+    return ERR_OK;
 }
 
 bool caller_is_removed(const struct roster *r, uint64_t node_id)

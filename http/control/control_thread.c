@@ -58,7 +58,8 @@ bool control_thread_count_poll(struct control_thread *t, uint64_t node_id, uint6
     if (p->node_id != node_id || now_ms - p->first_ms >= 1000) {
         *p = (struct control_poller){.node_id = node_id, .first_ms = now_ms};
     }
-    return ++p->count > CONTROL_POLLS_MAX;
+    p->count++;
+    return p->count > CONTROL_POLLS_MAX;
 }
 
 enum err control_thread_load(const char *path, char *errmsg, size_t errmsg_len,
@@ -79,8 +80,8 @@ enum err control_thread_load(const char *path, char *errmsg, size_t errmsg_len,
     return err;
 }
 
-/* The replicated key never changes once it is set. One from a strange backup may be unusable: then
- * there is no authority. */
+/* The replicated key never changes once it is set. If a backup contained an unusable key,
+ * t->authority stays NULL. */
 static void make_authority(struct control_thread *t)
 {
     const struct authority_record *record = &t->roster->authority;

@@ -1,7 +1,6 @@
 /*
- * control_thread.h - what an HTTP thread keeps for the requests of lunatic nodes: the last roster,
- * the list of nodes made from it, how often they ask for it, and the authority that signs
- * certificates.
+ * control_thread.h - the state that an HTTP thread keeps for lunatic nodes: the last roster, the
+ * node list made from it, the poll rate of each node, and the certificate authority (CA).
  *
  * Threads: one. Memory: 6 KiB, the list, and some KiB for each authority.
  */
@@ -21,11 +20,11 @@ struct service_port;
 struct sign_authority;
 
 enum {
-    CONTROL_POLLS_MAX = 20, /* of one node in a second, before they count as rapid */
+    CONTROL_POLLS_MAX = 20, /* a node that polls more often per second polls rapidly */
     CONTROL_POLLERS = 256,
 };
 
-/* The polls of a node in the second that began with the first of them. */
+/* Counts the polls of one node within a second from `first_ms`. */
 struct control_poller {
     uint64_t node_id;
     uint64_t first_ms;
@@ -38,21 +37,21 @@ struct control_thread {
     struct sign_authority *authority; /* with the replicated key; NULL: not made yet */
     struct sign_authority *file;      /* with the key of --node-ca-key; NULL: no such option */
     struct list asking;  /* exchanges with a call (node_call.h) that wait for the core */
-    struct list waiting; /* ... and for a newer roster */
-    /* By id modulo their number. A node that takes the place of another begins a new count. */
+    struct list waiting; /* exchanges with a call that wait for a newer roster */
+    /* Indexed by node id modulo CONTROL_POLLERS. A collision restarts the count. */
     struct control_poller pollers[CONTROL_POLLERS];
 };
 
 void control_thread_init(struct control_thread *t);
 void control_thread_fini(struct control_thread *t);
 
-/* Takes the newest roster; true: it is another one than before. t->roster is set then. */
+/* Sets t->roster to the newest roster. Returns whether it has changed. */
 bool control_thread_refresh(struct control_thread *t, const struct service_port *port);
 
-/* The nodes of t->roster, held once for the caller. */
+/* Returns the node list of t->roster. The caller must release it. */
 struct nodelist *control_thread_list(struct control_thread *t);
 
-/* Counts a request of this node for the list. True: it asks rapidly. */
+/* Counts a poll of this node. True: it has exceeded CONTROL_POLLS_MAX. */
 bool control_thread_count_poll(struct control_thread *t, uint64_t node_id, uint64_t now_ms);
 
 /* Reads the key of --node-ca-key. ERR_CONFIG: it cannot be used; errmsg says why, and names the
@@ -60,8 +59,8 @@ bool control_thread_count_poll(struct control_thread *t, uint64_t node_id, uint6
 enum err control_thread_load(const char *path, char *errmsg, size_t errmsg_len,
                              struct sign_authority **ret_authority);
 
-/* The authority of t->roster, which has one. ERR_WRONG_AUTHORITY: this replica does not have its
- * key. */
+/* Finds the CA of t->roster, which must have one. ERR_WRONG_AUTHORITY: this replica does not have
+ * its key. */
 enum err control_thread_authority(struct control_thread *t,
                                   const struct sign_authority **ret_authority);
 

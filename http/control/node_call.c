@@ -24,5 +24,8 @@ void node_call_free(struct node_call *c)
 
 uint32_t node_call_left_ms(const struct node_call *c, uint64_t now_ms)
 {
-    return now_ms < c->end_ms ? (uint32_t)(c->end_ms - now_ms) : 1;
+    if (now_ms >= c->end_ms) {
+        return 1;
+    }
+    return (uint32_t)(c->end_ms - now_ms);
 }

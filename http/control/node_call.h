@@ -1,14 +1,13 @@
 /*
  * node_call.h - the state of a request to the control routes (api_control.c), which may take
- * several steps: questions to the core, and waits until the roster shows a change
- * (exchange_call.h).
+ * several steps: requests to the core, and waits until the roster shows a change (exchange_call.h).
  *
  * Lunatic nodes have no timeouts: a node whose poll is not answered never polls again. So the whole
  * request has one time limit, NODE_CALL_MS, which is shorter than that of other requests. When it
- * is over, `then` is called with what is known. An answer is sent after 1.5 s at the latest.
+ * is over, `then` is called with the current roster. A response is sent after 1.5 s at the latest.
  *
  * Threads: the HTTP thread of the exchange. Memory: 100 bytes, 5 KiB for a registration, and the
- * texts.
+ * strings.
  */
 #ifndef CALLSIGN_HTTP_CONTROL_NODE_CALL_H
 #define CALLSIGN_HTTP_CONTROL_NODE_CALL_H
@@ -25,7 +24,7 @@ struct roster;
 
 enum {
     NODE_CALL_MS = 900,       /* for all steps together */
-    NODE_CALL_SLACK_MS = 100, /* the core answers in time, unless its thread is blocked */
+    NODE_CALL_SLACK_MS = 100, /* extra wait, in case the core thread is blocked */
 };
 
 /* Whether the roster shows what a call waits for. */
@@ -40,22 +39,22 @@ struct node_registration {
 };
 
 struct node_call {
-    /* The next step: sets the answer, or calls exchange_ask() or exchange_call_wait().
+    /* The next step: sets the response, or calls exchange_ask() or exchange_call_wait().
      * x->request.err is what the core answered. */
     void (*then)(struct exchange *x);
     node_call_shown_cb shown;               /* during a wait */
     uint64_t end_ms;                        /* on the clock of host->conns.now_ms */
     struct node_registration *registration; /* owned, or NULL */
-    struct buf texts;                       /* what the command points to ... */
-    struct roster *roster;                  /* held: ... or this, or what a poll saw; or NULL */
-    struct nodelist *list;                  /* held: the answer; or NULL */
-    void *state; /* owned, in one piece: of a route about the vault (api/vault_call.h); or NULL */
+    struct buf texts;                       /* strings that the command points to */
+    struct roster *roster;                  /* held for the command, or as a poll saw it; or NULL */
+    struct nodelist *list;                  /* held: the response; or NULL */
+    void *state; /* owned, one allocation: see api/vault_call.h; or NULL */
 };
 
 /* NULL-safe. */
 void node_call_free(struct node_call *c);
 
-/* Milliseconds until its end, at least 1. */
+/* Milliseconds until the deadline of the call, at least 1. */
 uint32_t node_call_left_ms(const struct node_call *c, uint64_t now_ms);
 
 #endif

@@ -14,8 +14,11 @@ bool node_name_parse(const char *text, size_t len, uint8_t ret_name[NODE_NAME_BY
         return false;
     }
     for (size_t i = 0; i < NODE_NAME_BYTES; i++, text += 2) {
-        if (is_after_hyphen(i) && *text++ != '-') {
-            return false;
+        if (is_after_hyphen(i)) {
+            if (*text != '-') {
+                return false;
+            }
+            text++;
         }
         if (!hex_parse(text, 1, &ret_name[i])) {
             return false;

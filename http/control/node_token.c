@@ -18,13 +18,15 @@ void node_token_format(const uint8_t key[NODE_TOKEN_KEY_BYTES], const uint8_t na
     uint8_t signed_bytes[NODE_NAME_BYTES + sizeof(node_id)];
     uint8_t mac[MAC_BYTES];
     size_t digits;
+    int rv;
 
     memcpy(signed_bytes, name, NODE_NAME_BYTES);
     for (size_t i = 0; i < sizeof(node_id); i++) {
         signed_bytes[NODE_NAME_BYTES + i] = (uint8_t)(node_id >> (8 * i));
     }
-    CHECK(gnutls_hmac_fast(GNUTLS_MAC_SHA256, key, NODE_TOKEN_KEY_BYTES, signed_bytes,
-                           sizeof(signed_bytes), mac) == 0);
+    rv = gnutls_hmac_fast(GNUTLS_MAC_SHA256, key, NODE_TOKEN_KEY_BYTES, signed_bytes,
+                          sizeof(signed_bytes), mac);
+    CHECK(rv == 0);
     digits = decimal_format(node_id, ret_text);
     ret_text[digits] = '.';
     hex_format(mac, MAC_BYTES, ret_text + digits + 1);

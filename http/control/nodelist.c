@@ -34,8 +34,8 @@ static bool has_all(const struct roster_node *n, const struct command_attribute 
     return true;
 }
 
-/* Nodes reject the whole list if one address is not of this kind. An operator may have set another
- * one with PUT /api/nodes/{id}. */
+/* Nodes reject the whole list if one address is not an IP address with a port. An operator may have
+ * set another one with PUT /api/nodes/{id}. */
 static bool has_address(const struct roster_node *n)
 {
     char text[ADDRESS_TEXT_MAX];
@@ -101,7 +101,11 @@ struct nodelist *nodelist_hold(struct nodelist *l)
 
 void nodelist_release(struct nodelist *l)
 {
-    if (l != NULL && --l->holders == 0) {
+    if (l == NULL) {
+        return;
+    }
+    l->holders--;
+    if (l->holders == 0) {
         buf_fini(&l->text);
         free(l);
     }

@@ -1,5 +1,5 @@
 /*
- * nodelist.h - the answer to GET /nodes: the lunatic nodes that live, in rising order of their ids.
+ * nodelist.h - the response to GET /nodes: the live lunatic nodes, in ascending order of their ids.
  *
  * Threads: a list belongs to one thread. Memory: about 100 bytes for each node.
  */
@@ -16,16 +16,16 @@ struct roster;
 
 enum { NODELIST_NODE_BYTES_MAX = 160 }; /* of the text for one node */
 
-/* A list that several answers share. */
+/* A list that several responses share. */
 struct nodelist {
     unsigned holders;
     struct buf text;
 };
 
-/* The caller holds it once. */
+/* Formats the list of all live nodes. The caller must release it. */
 struct nodelist *nodelist_new(const struct roster *r);
 struct nodelist *nodelist_hold(struct nodelist *l);
-/* Frees it with the last holder. NULL-safe. */
+/* Releases a reference, and frees the list with the last one. NULL-safe. */
 void nodelist_release(struct nodelist *l);
 
 /* Appends a list of the nodes that have all these attributes. */

@@ -18,7 +18,8 @@
 
 enum { KEY_BITS = 256 };
 
-/* What lunatic nodes look for in each other's certificates: all environments are allowed. */
+/* The extension that lunatic nodes expect in each other's certificates. It allows all
+ * environments. */
 #define ENVIRONMENTS_OID "2.5.29.9"
 #define ENVIRONMENTS     "{\"allowed_envs\":[],\"is_privileged\":true}"
 /* A DER UTF8String: tag, length, text. */
@@ -38,11 +39,16 @@ size_t sign_make_key(uint8_t ret_key[SIGN_KEY_MAX])
 {
     size_t len = SIGN_KEY_MAX;
     gnutls_x509_privkey_t key;
+    bool is_made;
+    int rv;
 
-    CHECK(gnutls_x509_privkey_init(&key) == 0);
-    CHECK(certify_make_key(key));
-    CHECK(gnutls_x509_privkey_export_pkcs8(key, GNUTLS_X509_FMT_DER, NULL, GNUTLS_PKCS_PLAIN,
-                                           ret_key, &len) == 0);
+    rv = gnutls_x509_privkey_init(&key);
+    CHECK(rv == 0);
+    is_made = certify_make_key(key);
+    CHECK(is_made);
+    rv = gnutls_x509_privkey_export_pkcs8(key, GNUTLS_X509_FMT_DER, NULL, GNUTLS_PKCS_PLAIN,
+                                          ret_key, &len);
+    CHECK(rv == 0);
     gnutls_x509_privkey_deinit(key);
     return len;
 }
@@ -60,6 +66,7 @@ static const char *import_key(struct sign_authority *a, const void *bytes, size_
     size_t fingerprint_len = sizeof(a->fingerprint);
     unsigned bits = 0;
     int algorithm;
+    int rv;
 
     if (gnutls_x509_privkey_import2(a->key, &in, is_pem ? GNUTLS_X509_FMT_PEM : GNUTLS_X509_FMT_DER,
                                     NULL, 0) != 0) {
@@ -69,14 +76,15 @@ static const char *import_key(struct sign_authority *a, const void *bytes, size_
     if (!is_p256(algorithm, bits)) {
         return "it is not a P-256 key, which lunatic nodes need";
     }
-    CHECK(gnutls_x509_privkey_get_key_id(a->key, GNUTLS_KEYID_USE_SHA256, a->fingerprint,
-                                         &fingerprint_len) == 0);
+    rv = gnutls_x509_privkey_get_key_id(a->key, GNUTLS_KEYID_USE_SHA256, a->fingerprint,
+                                        &fingerprint_len);
+    CHECK(rv == 0);
     return NULL;
 }
 
 /* --- Certificates --------------------------------------------------------------- */
 
-/* Signs `cert`; the certificate in PEM, or NULL. */
+/* Signs `cert`. Returns it in PEM, or NULL on failure. */
 static char *sign_certificate(const struct sign_authority *a, gnutls_x509_crt_t cert)
 {
     gnutls_datum_t out;
@@ -92,21 +100,40 @@ static char *sign_certificate(const struct sign_authority *a, gnutls_x509_crt_t 
     return pem;
 }
 
-static const char *make_ca_certificate(struct sign_authority *a)
+static bool set_ca_fields(struct sign_authority *a)
 {
     static const char name[] = "callsign nodes"; /* the same on all replicas */
 
-    if (certify_set_period(a->cert, CERTIFY_NEVER_S) &&
-        gnutls_x509_crt_set_dn_by_oid(a->cert, GNUTLS_OID_X520_COMMON_NAME, 0, name,
-                                      sizeof(name) - 1) == 0 &&
-        gnutls_x509_crt_set_basic_constraints(a->cert, 1, 0) == 0 &&
-        gnutls_x509_crt_set_key_usage(a->cert, GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN) ==
-            0 &&
-        gnutls_x509_crt_set_key(a->cert, a->key) == 0 &&
-        gnutls_x509_crt_set_subject_key_id(a->cert, a->fingerprint, sizeof(a->fingerprint)) == 0) {
+    if (!certify_set_period(a->cert, CERTIFY_NEVER_S)) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_dn_by_oid(a->cert, GNUTLS_OID_X520_COMMON_NAME, 0, name,
+                                      sizeof(name) - 1) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_basic_constraints(a->cert, 1, 0) != 0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_key_usage(a->cert, GNUTLS_KEY_KEY_CERT_SIGN | GNUTLS_KEY_CRL_SIGN) !=
+        0) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_key(a->cert, a->key) != 0) {
+        return false;
+    }
+    return gnutls_x509_crt_set_subject_key_id(a->cert, a->fingerprint, sizeof(a->fingerprint)) == 0;
+}
+
+/* Sets a->pem. Returns the reason for a failure, or NULL. */
+static const char *make_ca_certificate(struct sign_authority *a)
+{
+    if (set_ca_fields(a)) {
         a->pem = sign_certificate(a, a->cert);
     }
-    return a->pem != NULL ? NULL : "GnuTLS cannot sign with it";
+    if (a->pem == NULL) {
+        return "GnuTLS cannot sign with it";
+    }
+    return NULL;
 }
 
 enum err sign_authority_new(const void *key, size_t key_len, struct sign_authority **ret_authority,
@@ -114,9 +141,12 @@ enum err sign_authority_new(const void *key, size_t key_len, struct sign_authori
 {
     struct sign_authority *a = mem_zalloc(1, sizeof(*a));
     const char *why;
+    int rv;
 
-    CHECK(gnutls_x509_privkey_init(&a->key) == 0);
-    CHECK(gnutls_x509_crt_init(&a->cert) == 0);
+    rv = gnutls_x509_privkey_init(&a->key);
+    CHECK(rv == 0);
+    rv = gnutls_x509_crt_init(&a->cert);
+    CHECK(rv == 0);
     why = import_key(a, key, key_len);
     if (why == NULL) {
         why = make_ca_certificate(a);
@@ -175,7 +205,7 @@ static const char *check_request(gnutls_x509_crq_t request, const struct sign_re
     if (gnutls_x509_crq_import(request, &pem, GNUTLS_X509_FMT_PEM) != 0) {
         return "csr_pem: not a certificate request in PEM";
     }
-    /* Before the signature: to check one of a huge RSA key takes long. */
+    /* Check the key type first, because verifying a signature of a huge RSA key is slow. */
     algorithm = gnutls_x509_crq_get_pk_algorithm(request, &bits);
     if (!is_p256(algorithm, bits)) {
         return "csr_pem: the key is not a P-256 key";
@@ -183,25 +213,43 @@ static const char *check_request(gnutls_x509_crq_t request, const struct sign_re
     if (gnutls_x509_crq_verify(request, 0) != 0) {
         return "csr_pem: not signed with the key that it contains";
     }
-    return has_name(request, r->node_name) ? NULL : "csr_pem: not for the DNS name in node_name";
+    if (!has_name(request, r->node_name)) {
+        return "csr_pem: not for the DNS name in node_name";
+    }
+    return NULL;
+}
+
+static bool set_node_fields(gnutls_x509_crt_t cert, gnutls_x509_crq_t request,
+                            const struct sign_request *r)
+{
+    static const char environments[] = ENVIRONMENTS_DER;
+
+    /* The request gives its subject and public key, but no extensions. */
+    if (gnutls_x509_crt_set_crq(cert, request) != 0) {
+        return false;
+    }
+    if (!certify_set_period(cert, r->now_s + NODE_VALID_S)) {
+        return false;
+    }
+    if (gnutls_x509_crt_set_subject_alt_name(cert, GNUTLS_SAN_DNSNAME, r->node_name,
+                                             (unsigned)strlen(r->node_name),
+                                             GNUTLS_FSAN_SET) != 0) {
+        return false;
+    }
+    return gnutls_x509_crt_set_extension_by_oid(cert, ENVIRONMENTS_OID, environments,
+                                                sizeof(environments) - 1, 0) == 0;
 }
 
 static char *make_certificate(const struct sign_authority *a, gnutls_x509_crq_t request,
                               const struct sign_request *r)
 {
-    static const char environments[] = ENVIRONMENTS_DER;
     gnutls_x509_crt_t cert;
     char *pem = NULL;
+    int rv;
 
-    CHECK(gnutls_x509_crt_init(&cert) == 0);
-    /* The request gives its subject and public key, but no extensions. */
-    if (gnutls_x509_crt_set_crq(cert, request) == 0 &&
-        certify_set_period(cert, r->now_s + NODE_VALID_S) &&
-        gnutls_x509_crt_set_subject_alt_name(cert, GNUTLS_SAN_DNSNAME, r->node_name,
-                                             (unsigned)strlen(r->node_name),
-                                             GNUTLS_FSAN_SET) == 0 &&
-        gnutls_x509_crt_set_extension_by_oid(cert, ENVIRONMENTS_OID, environments,
-                                             sizeof(environments) - 1, 0) == 0) {
+    rv = gnutls_x509_crt_init(&cert);
+    CHECK(rv == 0);
+    if (set_node_fields(cert, request, r)) {
         pem = sign_certificate(a, cert);
     }
     gnutls_x509_crt_deinit(cert);
@@ -214,12 +262,16 @@ enum err sign_node(const struct sign_authority *a, const struct sign_request *r,
     gnutls_x509_crq_t request;
     const char *why;
     char *pem = NULL;
+    int rv;
 
-    CHECK(gnutls_x509_crq_init(&request) == 0);
+    rv = gnutls_x509_crq_init(&request);
+    CHECK(rv == 0);
     why = check_request(request, r);
     if (why == NULL) {
         pem = make_certificate(a, request, r);
-        why = pem != NULL ? NULL : "csr_pem: no certificate can be made of this request";
+        if (pem == NULL) {
+            why = "csr_pem: no certificate can be made of this request";
+        }
     }
     gnutls_x509_crq_deinit(request);
     if (why != NULL) {

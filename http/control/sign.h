@@ -1,5 +1,5 @@
 /*
- * sign.h - the authority that signs the certificates of lunatic nodes.
+ * sign.h - the certificate authority (CA) that signs the certificates of lunatic nodes.
  *
  * Nodes accept each other if the same key has signed their certificates. The replicas share only
  * that key: each makes its own CA certificate from it, and nodes that got different ones still
@@ -31,9 +31,8 @@ struct sign_authority;
 size_t sign_make_key(uint8_t ret_key[SIGN_KEY_MAX]);
 
 /*
- * The authority with this key: one of sign_make_key(), or a P-256 key in PEM without a password.
- * ERR_CONFIG: it is not such a key; *ret_why, static text, says
- * what is wrong.
+ * Creates a CA from a key of sign_make_key(), or a P-256 key in PEM without a password. ERR_CONFIG:
+ * it is not such a key; *ret_why, static text, says what is wrong.
  */
 enum err sign_authority_new(const void *key, size_t key_len, struct sign_authority **ret_authority,
                             const char **ret_why);

@@ -3,6 +3,7 @@
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "base/check.h"
@@ -12,14 +13,16 @@
  * client has closed its sending side. */
 enum { STATE_CLOSE_WAIT = 8 };
 
-/* A new connection gets this much time to send something before it has to make room for others. */
+/* A new connection gets this much time to send something before it may be closed to admit
+ * others. */
 enum { SILENCE_MS = 1000 };
 
 /* The sweeper runs twice a second. If it is later than this, the process was suspended. */
 enum { PAUSE_MS = 1500 };
 
-/* Connections that are checked in one turn. Idle ones cost a system call of about 2 us each. */
-enum { CHECKED_AT_ONCE = 64 };
+/* Connections that are checked in one iteration. Idle ones cost a system call of about 2 us
+ * each. */
+enum { SWEEP_BATCH = 64 };
 
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms)
 {
@@ -45,10 +48,13 @@ static struct conn *longest_in(const struct conn_table *t, enum conn_phase phase
 {
     struct list *first = t->phases[phase].next;
 
-    return first == &t->phases[phase] ? NULL : LIST_ENTRY(first, struct conn, phase_link);
+    if (first == &t->phases[phase]) {
+        return NULL;
+    }
+    return LIST_ENTRY(first, struct conn, phase_link);
 }
 
-/* Returns the connection to close when there is no room, or NULL. */
+/* Returns the connection to close when the limit is reached, or NULL. */
 static struct conn *least_useful(const struct conn_table *t)
 {
     struct conn *oldest = longest_in(t, CONN_SILENT);
@@ -67,7 +73,7 @@ static struct conn *least_useful(const struct conn_table *t)
 }
 
 /* There is one connection too many: closes another one if possible. */
-static bool make_room(struct conn_table *t)
+static bool evict_one(struct conn_table *t)
 {
     struct conn *c = least_useful(t);
 
@@ -88,9 +94,13 @@ void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         c = mem_zalloc(1, sizeof(*c));
         c->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-        c->tls = t->tls != NULL ? tls_link_new(t->tls, connection, c->fd) : NULL;
+        if (t->tls != NULL) {
+            c->tls = tls_link_new(t->tls, connection, c->fd);
+        }
         list_init(&c->phase_link);
-        c->surplus = t->count - t->cut_count - t->streams_count >= t->max && !make_room(t);
+        if (t->count - t->cut_count - t->streams_count >= t->max) {
+            c->surplus = !evict_one(t);
+        }
         c->sweep = t->sweep;
         list_push_back(&t->conns, &c->link);
         t->count++;
@@ -105,10 +115,14 @@ void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_
         }
         list_remove(&c->phase_link);
         list_remove(&c->link);
-        t->room_made = t->room_made || t->count > t->max;
+        t->may_accept_again = t->may_accept_again || t->count > t->max;
         t->count--;
-        t->cut_count -= c->phase == CONN_CUT;
-        t->streams_count -= c->phase == CONN_STREAM;
+        if (c->phase == CONN_CUT) {
+            t->cut_count--;
+        }
+        if (c->phase == CONN_STREAM) {
+            t->streams_count--;
+        }
         tls_link_free(c->tls);
         free(c);
         *socket_context = NULL;
@@ -131,9 +145,15 @@ void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase)
     }
     list_remove(&c->phase_link);
     list_push_back(&t->phases[phase], &c->phase_link);
-    t->cut_count += phase == CONN_CUT;
-    t->streams_count -= c->phase == CONN_STREAM;
-    t->streams_count += phase == CONN_STREAM;
+    if (phase == CONN_CUT) {
+        t->cut_count++;
+    }
+    if (c->phase == CONN_STREAM) {
+        t->streams_count--;
+    }
+    if (phase == CONN_STREAM) {
+        t->streams_count++;
+    }
     c->phase = phase;
     c->since_ms = t->now_ms;
     c->large_ms = 0;
@@ -150,7 +170,7 @@ void conn_end_request(struct conn_table *t, struct conn *c)
 }
 
 /* Returns false for connections that are not TCP. */
-static bool ask_kernel(int fd, struct tcp_info *ret_info)
+static bool get_tcp_info(int fd, struct tcp_info *ret_info)
 {
     socklen_t len = sizeof(*ret_info);
 
@@ -169,32 +189,35 @@ void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms
 }
 
 /* After the idle timeout, all connections from before the pause have been read or cut. */
-bool conn_lay_unread(const struct conn_table *t, const struct conn *c, uint32_t most_ms)
+bool conn_was_unread(const struct conn_table *t, const struct conn *c, uint32_t most_ms)
 {
     uint64_t awake_ms = t->now_ms - t->pause.woken_ms;
+    uint64_t unread_ms;
     struct tcp_info info;
 
-    if (t->pause.woken_ms == 0 || awake_ms > t->idle_timeout_ms || !ask_kernel(c->fd, &info)) {
+    if (t->pause.woken_ms == 0 || awake_ms > t->idle_timeout_ms || !get_tcp_info(c->fd, &info)) {
         return false;
     }
     /* The kernel does not count the time in which the machine was suspended. */
-    return info.tcpi_last_data_recv +
-               (info.tcpi_last_data_recv >= awake_ms ? t->suspension_ms : 0) >
-           most_ms;
+    unread_ms = info.tcpi_last_data_recv;
+    if (unread_ms >= awake_ms) {
+        unread_ms += t->suspension_ms;
+    }
+    return unread_ms > most_ms;
 }
 
 /* Whether an idle connection receives bytes for too long without a request line, or the client has
  * closed its sending side: libmicrohttpd 0.9.75 overlooks an end of the stream that arrives
  * together with the last bytes. The first check comes one sweep after the phase began, so that busy
  * connections do not cost the system call. */
-static bool is_waste(struct conn_table *t, struct conn *c)
+static bool should_close_idle(struct conn_table *t, struct conn *c)
 {
     struct tcp_info info;
 
     if (c->receiving_ms != 0) {
         return t->now_ms - c->receiving_ms > t->request_timeout_ms;
     }
-    if (!ask_kernel(c->fd, &info)) {
+    if (!get_tcp_info(c->fd, &info)) {
         return false;
     }
     if (!c->sampled) {
@@ -210,12 +233,12 @@ static bool is_waste(struct conn_table *t, struct conn *c)
 
 static bool overdue(struct conn_table *t, struct conn *c)
 {
-    /* What arrived during a pause of this process is not read yet. */
-    uint64_t since_ms = c->since_ms > t->pause.woken_ms ? c->since_ms : t->pause.woken_ms;
+    /* Time limits restart after a pause of this process, because data may be waiting unread. */
+    uint64_t since_ms = MAX(c->since_ms, t->pause.woken_ms);
 
     switch (c->phase) {
     case CONN_IDLE:
-        return is_waste(t, c);
+        return should_close_idle(t, c);
     case CONN_SILENT:
     case CONN_REQUEST:
         return t->now_ms - since_ms > t->request_timeout_ms + c->large_ms;
@@ -237,7 +260,7 @@ void conn_sweep_begin(struct conn_table *t)
 
 bool conn_sweep(struct conn_table *t)
 {
-    for (unsigned n = 0; n < CHECKED_AT_ONCE; n++) {
+    for (unsigned n = 0; n < SWEEP_BATCH; n++) {
         struct conn *c = LIST_ENTRY(t->conns.next, struct conn, link);
 
         if (list_empty(&t->conns) || c->sweep == t->sweep) {

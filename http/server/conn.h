@@ -3,7 +3,7 @@
  *
  * libmicrohttpd only has an idle timeout: a client that sends a byte now and then could keep its
  * connection for ever. The sweeper limits how long a whole request may take to arrive, and how long
- * a client may take to read an answer.
+ * a client may take to read a response.
  *
  *     SILENT --request line--> REQUEST --complete--> BUSY --answer--> SENDING --> IDLE
  *                                 ^---------------------------------------------'
@@ -12,10 +12,10 @@
  *   SILENT   request_timeout_ms, including the TLS handshake
  *   REQUEST  request_timeout_ms from the request line to the last byte; more for a large body
  *   BUSY     none: the core answers in time
- *   SENDING  idle_timeout_ms; more for a large answer
+ *   SENDING  idle_timeout_ms; more for a large response
  *   STREAM   none: an event stream, which has this phase instead of SENDING (watches.h)
- *   IDLE     libmicrohttpd's timeout. A client is cut earlier if it sends bytes that do not become
- *            a request line in request_timeout_ms, or if it has closed its sending side
+ *   IDLE     libmicrohttpd's timeout. A client is disconnected earlier if it sends bytes that do
+ *            not become a request line in request_timeout_ms, or if it has closed its sending side
  *
  * If there are more than `max` connections, one is closed for each new one: one that has been
  * SILENT for a second, otherwise the one that has been SILENT, IDLE or in REQUEST for the longest
@@ -52,14 +52,14 @@ enum conn_phase {
 struct conn {
     struct list link;       /* in the list of all connections; those that the current sweep has
                              * checked are at its end */
-    unsigned sweep;         /* the last one that checked it */
+    unsigned sweep;         /* the last sweep that checked this connection */
     struct list phase_link; /* connections in the same phase, oldest first */
     int fd; /* belongs to libmicrohttpd; valid until its CLOSED notification returns */
     struct tls_link *tls; /* owned; NULL: plain HTTP */
     enum conn_phase phase;
     uint64_t since_ms;         /* when the phase began */
-    uint64_t large_ms;         /* REQUEST, SENDING: additional time for a large body or answer */
-    bool surplus;              /* it came when there was no room */
+    uint64_t large_ms;         /* REQUEST, SENDING: additional time for a large body or response */
+    bool surplus;              /* accepted beyond the connection limit */
     bool sampled;              /* IDLE: bytes_seen is set */
     uint64_t bytes_seen;       /* IDLE: bytes received when the sweeper first looked */
     uint64_t receiving_ms;     /* IDLE: since when bytes arrive; 0: none did */
@@ -71,19 +71,19 @@ struct conn_table {
     struct list phases[CONN_PHASE_N];
     struct tls_links *tls; /* NULL: plain HTTP */
     unsigned count;
-    unsigned sweep;         /* counts them */
+    unsigned sweep;         /* the number of the current sweep */
     unsigned cut_count;     /* being closed */
     unsigned streams_count; /* in STREAM: hub->watchers_max limits these */
     unsigned max;
-    bool room_made; /* a surplus connection has closed: libmicrohttpd may accept again */
+    bool may_accept_again; /* a surplus connection has closed: libmicrohttpd may accept again */
     uint32_t request_timeout_ms;
     uint32_t idle_timeout_ms;
-    uint64_t now_ms; /* the clock of the thread, set once in each loop turn */
+    uint64_t now_ms; /* the clock of the thread, set once in each loop iteration */
     struct clock_pause pause;
     uint64_t suspended_ms;  /* for how long the machine has been suspended in total */
     uint64_t suspension_ms; /* the part of the last pause in which the machine was suspended */
     uint64_t cut_total;     /* cut by the sweeper */
-    uint64_t pushed_total;  /* closed to make room */
+    uint64_t pushed_total;  /* closed to admit new connections */
     /* Called if a connection closes whose request was not completed. */
     void (*lost)(struct exchange *x);
 };
@@ -102,7 +102,7 @@ void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms
 
 /* Whether the last bytes of the client were unread for more than `most_ms`, because this process or
  * the machine was suspended. Costs a system call for some time after a pause, otherwise nothing. */
-bool conn_lay_unread(const struct conn_table *t, const struct conn *c, uint32_t most_ms);
+bool conn_was_unread(const struct conn_table *t, const struct conn *c, uint32_t most_ms);
 
 struct conn *conn_of(struct MHD_Connection *connection);
 
@@ -111,11 +111,11 @@ void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase);
 /* libmicrohttpd has sent the response, or given up: the connection is IDLE. */
 void conn_end_request(struct conn_table *t, struct conn *c);
 
-/* Begins to look for connections whose time is over. */
+/* Begins to look for connections that have timed out. */
 void conn_sweep_begin(struct conn_table *t);
 
-/* Checks some connections, which takes about 0.1 ms, and cuts those whose time is over. True:
- * others are left for the next turn. */
+/* Checks some connections, which takes about 0.1 ms, and cuts those that have timed out. True:
+ * others are left for the next iteration. */
 bool conn_sweep(struct conn_table *t);
 
 #endif

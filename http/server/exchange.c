@@ -26,7 +26,8 @@ void exchange_host_init(struct exchange_host *h, struct service *service,
     conn_table_init(&h->conns, config->header_timeout_ms, config->idle_timeout_ms);
     h->conns.max = (config->connections_max + threads - 1) / threads;
     h->conns.now_ms = h->started_ms;
-    /* Twice the connections: while the core does not answer, abandoned exchanges outlive theirs. */
+    /* Allow two requests per connection: while the core is blocked, abandoned exchanges outlive
+     * their connections. */
     h->in_core_max = 2 * h->conns.max;
     control_thread_init(&h->control);
     list_init(&h->waiting);
@@ -73,25 +74,26 @@ void exchange_reply_document(struct exchange *x, const char *content_type, const
     exchange_reply(x, MHD_HTTP_OK, content_type);
 }
 
-static void refuse(struct exchange *x, const struct problem *p)
+static void reply_problem(struct exchange *x, const struct problem *p)
 {
     int status = err_http_status(p->err);
 
     if (x->route == ROUTE_NODE_REGISTER || x->route == ROUTE_NODE_STARTED) {
-        x->node_refusal = mem_string(p->detail != NULL ? p->detail : err_text(p->err));
+        x->node_refusal = mem_string(problem_detail(p));
     }
     buf_reset(&x->out);
     x->as_event = x->route == ROUTE_WATCH && x->head.accepts_events && !x->is_head &&
                   status >= MHD_HTTP_INTERNAL_SERVER_ERROR;
-    if (x->as_event) {
-        x->no_cache = true;
-        buf_put_string(&x->out, "retry: 1000\nevent: unavailable\ndata: ");
+    if (!x->as_event) {
+        problem_put(&x->out, p);
+        exchange_reply(x, status, PROBLEM_CONTENT_TYPE);
+        return;
     }
+    x->no_cache = true;
+    buf_put_string(&x->out, "retry: 1000\nevent: unavailable\ndata: ");
     problem_put(&x->out, p);
-    if (x->as_event) {
-        buf_put_char(&x->out, '\n');
-    }
-    exchange_reply(x, status, x->as_event ? "text/event-stream" : PROBLEM_CONTENT_TYPE);
+    buf_put_char(&x->out, '\n');
+    exchange_reply(x, status, "text/event-stream");
 }
 
 void exchange_refuse(struct exchange *x, enum err err, const char *detail)
@@ -109,7 +111,7 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail)
         err == ERR_OUTCOME_UNKNOWN) {
         p.leader_id = x->in_core ? 0 : x->request.leader_id;
     }
-    refuse(x, &p);
+    reply_problem(x, &p);
 }
 
 bool exchange_has_succeeded(struct exchange *x)
@@ -124,7 +126,7 @@ void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry 
 {
     struct problem p = {.err = err, .current = current};
 
-    refuse(x, &p);
+    reply_problem(x, &p);
 }
 
 void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
@@ -133,10 +135,10 @@ void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
     struct problem p = {
         .err = ERR_BATCH_REFUSED, .current = current, .index = index, .reason = reason};
 
-    refuse(x, &p);
+    reply_problem(x, &p);
 }
 
-/* A copy: the token may be freed before the core is done. */
+/* Copies the name, because the token may be freed before the core is done. */
 struct command_author exchange_author(struct exchange *x)
 {
     const char *name = x->token != NULL ? x->token->name : "";

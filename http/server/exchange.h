@@ -1,12 +1,12 @@
 /*
- * exchange.h - one HTTP request and its answer, and what all requests of an HTTP thread share.
+ * exchange.h - one HTTP request and its response, and what all requests of an HTTP thread share.
  *
- * Handlers (api.h) read the request from a struct exchange and leave the answer in it. request.h
- * has the life of an exchange.
+ * Handlers (api.h) read the request from a struct exchange and leave the response in it. request.h
+ * describes the life cycle of an exchange.
  *
  * Threads: the HTTP thread that owns the host. Memory: about 10 KiB for an exchange, of which a
- * short request touches 2; its body up to EXCHANGE_BODY_MAX more, that of a batch
- * EXCHANGE_BATCH_MAX and its operations. The sum is limited (exchange_budget.h).
+ * short request touches 2 KiB. A body adds up to EXCHANGE_BODY_MAX; a batch adds up to
+ * EXCHANGE_BATCH_MAX and its encoded operations. exchange_budget.h limits the sum.
  */
 #ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_H
 #define CALLSIGN_HTTP_SERVER_EXCHANGE_H
@@ -46,12 +46,12 @@ enum {
     EXCHANGE_HEADERS_MAX = 8 * 1024,  /* bytes of the headers */
     EXCHANGE_BODY_MAX = 64 * 1024,    /* bytes of a body */
     EXCHANGE_BATCH_MAX = 1024 * 1024, /* bytes of the body of a batch */
-    /* Bytes of an answer. The longest is a page of names in which each byte is escaped. */
+    /* Bytes of a response. The longest is a page of names in which each byte is escaped. */
     EXCHANGE_ANSWER_MAX = 2 * 1024 * 1024,
 };
 
 /* libmicrohttpd's memory for a connection: request line and headers, their index, and the headers
- * of the answer. */
+ * of the response. */
 enum { EXCHANGE_CONNECTION_BYTES = 20 * 1024 };
 
 /* Lines of one kind that were logged in a second (access_may_log). */
@@ -60,7 +60,7 @@ struct exchange_logged {
     unsigned lines;
 };
 
-/* What all exchanges of one HTTP thread share. */
+/* The state that all exchanges of one HTTP thread share. */
 struct exchange_host {
     struct service *service;
     struct service_port *port;
@@ -79,13 +79,13 @@ struct exchange_host {
     struct exchange *backup;             /* the exchange that makes or restores a backup, or NULL */
     struct tokens *tokens;               /* held; NULL: requests need no token */
     struct vault vault;                  /* see exchange_refresh_vault() */
-    uint64_t vault_changes;              /* service_vault_changes() of it */
-    uint64_t tokens_changes;             /* the same of the one in `tokens` */
-    struct exchange_logged refusals;     /* of requests that need an admin */
-    struct exchange_logged failures;     /* of any request */
+    uint64_t vault_changes;              /* service_vault_changes() when `vault` was copied */
+    uint64_t tokens_changes;             /* `vault_changes` when `tokens` was built */
+    struct exchange_logged refusals;     /* log lines about refused admin requests */
+    struct exchange_logged failures;     /* log lines about 503 and 504 responses */
     struct exchange_logged nodes_refused;
 
-    size_t held_bytes;    /* reserved for bodies and answers (exchange_budget.h) */
+    size_t held_bytes;    /* reserved for bodies and responses (exchange_budget.h) */
     bool draining;        /* requests that need the core are refused */
     bool unflushed;       /* requests were submitted: call service_flush() */
     bool again;           /* libmicrohttpd has work that no socket announces: call MHD_run() */
@@ -94,11 +94,11 @@ struct exchange_host {
     unsigned in_core;     /* requests that belong to the core */
     unsigned in_core_max;
     uint64_t core_checked_ms; /* the last call of exchange_core_due_ms() */
-    uint64_t core_ran_ms;     /* the time between its calls, without pauses of this process */
+    uint64_t core_ran_ms;     /* total time between those calls, without pauses */
     uint64_t core_resumed_ms; /* core_ran_ms at the end of the last pause that it noticed */
     struct list waiting;      /* in WAIT, oldest first */
     struct list holding;      /* in WAIT, and may wait for long */
-    struct list unreserved;   /* in WAIT until memory for their answers is free, oldest first */
+    struct list unreserved;   /* in WAIT until memory for their responses is free, oldest first */
     struct list pages;        /* lists that the core answered, to be formatted (exchange_core.h) */
     struct list free;         /* kept for reuse */
     unsigned free_count;
@@ -114,12 +114,12 @@ enum exchange_state {
 };
 
 /* Work that another thread does for an exchange: to write or restore a backup, or to store or find
- * a module. While it runs, the exchange counts as the core's. */
+ * a module. While it runs, the exchange has `in_core` set. */
 struct exchange_job {
     bool (*is_done)(const struct exchange *x);
-    /* Called once it is done: sets the answer, unless x is abandoned. */
+    /* Called once it is done: sets the response, unless x is abandoned. */
     void (*finish)(struct exchange *x);
-    /* The answer is not needed any more: ends the work early. */
+    /* The response is not needed any more: ends the work early. */
     void (*cancel)(struct exchange *x);
 };
 
@@ -128,17 +128,17 @@ struct exchange_job {
 struct exchange_disconnect {
     struct list link; /* in disconnect_table.asked */
     bool watched;
-    bool withholds;    /* the answer is ready and waits for the client's acknowledgement */
-    unsigned ahead;    /* bytes of the answer that were sent ahead */
+    bool withholds;    /* the response is ready and waits for the client's acknowledgement */
+    unsigned ahead;    /* bytes of the response that were sent ahead */
     uint64_t asked_ms; /* when the last of them was sent */
 };
 
 struct exchange {
     struct list link; /* in one of the host's lists */
     struct buf body;
-    struct buf out; /* the answer's body */
+    struct buf out; /* the response's body */
 
-    /* Everything from here to `uri` is cleared for each request. */
+    /* The fields from here up to `name_buffer` are cleared for each request. */
     struct exchange_host *host;
     struct MHD_Connection *connection; /* NULL after libmicrohttpd completed it */
     struct conn *conn;
@@ -146,13 +146,13 @@ struct exchange {
     bool in_core;
     bool unsuspended;               /* WAIT, and its connection is not suspended */
     bool resumed;                   /* its connection was suspended and is not any more */
-    bool is_head;                   /* HEAD: the answer has no body */
+    bool is_head;                   /* HEAD: the response has no body */
     bool asked;                     /* the handler called exchange_ask() */
-    struct longpoll *poll;          /* WAIT: sets the answer, instead of the core */
+    struct longpoll *poll;          /* WAIT: sets the response, instead of the core */
     struct node_call *call;         /* owned: a request to the control routes; or NULL */
     const struct exchange_job *job; /* NULL: none is needed */
     struct list job_link;           /* in host->jobs while it runs */
-    struct backup *backup;          /* owned: the answer, once it is written */
+    struct backup *backup;          /* owned: the response, once it is written */
     struct upload *upload;          /* owned: the body, a backup to restore */
     struct modstore_job *module;    /* owned: a module, and the work with it */
     struct MHD_Response *response;  /* owned: sent instead of `out` */
@@ -160,9 +160,9 @@ struct exchange {
     struct exchange_disconnect disconnect;
     uint64_t body_bytes;  /* received, kept or not */
     size_t held;          /* its part of the host's held_bytes */
-    size_t answer_room;   /* WAIT: bytes to reserve for the answer (exchange_budget.h) */
+    size_t answer_budget; /* WAIT: bytes to reserve for the response (exchange_budget.h) */
     uint64_t complete_ns; /* when the last byte of the request arrived */
-    uint64_t waits_ms;    /* WAIT: since when */
+    uint64_t waits_ms;    /* WAIT: when the wait began */
     uint64_t expires_ms;  /* WAIT: when it is abandoned */
     uint64_t poll_end_ms; /* WAIT: when a long poll ends without a change; 0: no poll began */
 
@@ -180,10 +180,10 @@ struct exchange {
     size_t uri_len;
     struct service_request request;
     char key[COMMAND_KEY_MAX]; /* of Idempotency-Key */
-    uint64_t removed;          /* names of an environment, in earlier steps of the request */
+    uint64_t removed;          /* names that this request has removed so far */
     uint8_t *ops;              /* owned: what request.command points to, or NULL */
 
-    /* The answer; status 0: none yet. */
+    /* The response; status 0: none yet. */
     int status;
     const char *content_type;
     const void *document; /* sent instead of `out` */
@@ -197,7 +197,7 @@ struct exchange {
     bool has_staleness;    /* Callsign-Staleness-Ms */
     bool replayed;         /* Idempotent-Replayed: the outcome of an earlier request */
     bool no_cache;         /* Cache-Control: no-cache */
-    bool page;             /* a page for a browser: headers that restrict it */
+    bool page;             /* a console file: add security headers */
     bool closes;           /* Connection: close */
     bool as_event;         /* `out` is an event, sent with status 200 instead of a 5xx */
     uint64_t revision;
@@ -212,7 +212,7 @@ struct exchange {
 
 void exchange_host_init(struct exchange_host *h, struct service *service,
                         const struct http_config *config);
-/* No exchange is live or in the core. */
+/* Requires that neither libmicrohttpd nor the core still uses an exchange. */
 void exchange_host_fini(struct exchange_host *h);
 
 /* Updates h->vault; records of the earlier one are not valid any more. */
@@ -220,7 +220,7 @@ void exchange_refresh_vault(struct exchange_host *h);
 
 /* --- For the handlers (api.h) ------------------------------------------ */
 
-/* Answers with the body in x->out. */
+/* Responds with the body in x->out. */
 void exchange_reply(struct exchange *x, int status, const char *content_type);
 
 /* Answers 200 with a document that is not copied: `bytes` is static, or lives as long as x->call.
@@ -228,12 +228,12 @@ void exchange_reply(struct exchange *x, int status, const char *content_type);
 void exchange_reply_document(struct exchange *x, const char *content_type, const void *bytes,
                              size_t len);
 
-/* Answers with a problem; `detail` is copied, NULL: the text of err.def. If the request for an
- * event stream comes from an EventSource, a temporary problem is sent as an event: after an answer
+/* Responds with a problem; `detail` is copied, NULL: the text of err.def. If the request for an
+ * event stream comes from an EventSource, a temporary problem is sent as an event: after a response
  * other than 200 an EventSource never connects again (HTML standard, 9.2.3). */
 void exchange_refuse(struct exchange *x, enum err err, const char *detail);
 
-/* The same, with the entry that is the reason. */
+/* Like exchange_refuse(), and includes the entry that caused the refusal. */
 void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry *current);
 
 /* ERR_BATCH_REFUSED: operation `index` failed for `reason`; current may be NULL. */
@@ -249,12 +249,13 @@ bool exchange_has_succeeded(struct exchange *x);
 /* Names the client's token as the author of a command. The command points into x. */
 struct command_author exchange_author(struct exchange *x);
 
-/* --- For those that end a wait ------------------------------------------ */
+/* --- Ending a wait ------------------------------------------------------ */
 
-/* WAIT -> READY: libmicrohttpd asks for the answer in its next run. */
+/* WAIT -> READY: libmicrohttpd asks for the response in its next run. */
 void exchange_make_ready(struct exchange *x);
 
-/* The wait of x ends, or its connection is suspended. */
+/* Stops counting x as an unsuspended waiter. Call it when the wait ends or the connection is
+ * suspended. */
 void exchange_end_unsuspended(struct exchange *x);
 
 #endif

@@ -1,5 +1,7 @@
 #include "http/server/exchange_budget.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "command.h"
 #include "http/entry.h"
@@ -8,9 +10,9 @@
 #include "http/server/exchange_pool.h"
 
 enum {
-    /* Bytes of JSON without the texts in it: a node with its numbers and 16 attributes, the result
-     * of one operation of a batch, a member of the cluster, an environment, what surrounds them,
-     * and the node of an entry in a list. */
+    /* Upper bounds for the JSON of each item, without its variable strings. NODE includes 16
+     * attributes, RESULT is for one operation of a batch, FRAME is the enclosing object, and HOLDER
+     * is the node of an entry in a list. */
     NODE_BYTES = 400,
     RESULT_BYTES = 64,
     MEMBER_BYTES = 256,
@@ -24,43 +26,44 @@ enum {
     BODIES_PART = 4,           /* invariant 3 */
 };
 
-static size_t min(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Bytes of JSON for n bytes of text, at most. */
 static size_t escaped(size_t n)
 {
     return n * JSON_ESCAPE_MAX;
 }
 
-/* --- How long answers may get ------------------------------------------------------ */
+/* --- How long responses may get ------------------------------------------------------ */
 
-/* Bytes of JSON for one entry of a page, without its texts. */
+/* Bytes of JSON for one entry of a page, without its strings. */
 static size_t entry_bytes(const struct service_list *list)
 {
-    return ENTRY_BYTES_MAX + (list->with_addresses ? HOLDER_BYTES : 0);
+    if (list->with_addresses) {
+        return ENTRY_BYTES_MAX + HOLDER_BYTES;
+    }
+    return ENTRY_BYTES_MAX;
 }
 
-/* Bytes of JSON for the texts of one entry, at most. */
+/* Bytes of JSON for the strings of one entry, at most. */
 static size_t entry_texts_bytes(const struct service_list *list)
 {
-    return escaped(COMMAND_NAME_MAX + (list->with_addresses ? COMMAND_ADDRESS_MAX : 0));
+    if (list->with_addresses) {
+        return escaped(COMMAND_NAME_MAX + COMMAND_ADDRESS_MAX);
+    }
+    return escaped(COMMAND_NAME_MAX);
 }
 
 static size_t node_texts_bytes(unsigned limit)
 {
-    return min((size_t)limit * SERVICE_NODE_TEXT_MAX, SERVICE_PAGE_NAMES_MAX);
+    return MIN((size_t)limit * SERVICE_NODE_TEXT_MAX, (size_t)SERVICE_PAGE_NAMES_MAX);
 }
 
-static size_t entries_room(const struct service_list *list)
+static size_t entries_budget(const struct service_list *list)
 {
     return list->limit * entry_bytes(list) + service_page_texts_bytes(list) +
            entry_texts_bytes(list);
 }
 
-static size_t nodes_room(unsigned limit)
+static size_t nodes_budget(unsigned limit)
 {
     return limit * (size_t)NODE_BYTES + node_texts_bytes(limit) + escaped(SERVICE_NODE_TEXT_MAX);
 }
@@ -69,29 +72,29 @@ bool exchange_budget_for_entry(const struct exchange *x)
 {
     const struct service_list *list = &x->request.list;
 
-    return x->out.len + entry_bytes(list) + entry_texts_bytes(list) <= entries_room(list);
+    return x->out.len + entry_bytes(list) + entry_texts_bytes(list) <= entries_budget(list);
 }
 
 bool exchange_budget_for_node(const struct exchange *x)
 {
     return x->out.len + NODE_BYTES + escaped(SERVICE_NODE_TEXT_MAX) <=
-           nodes_room(x->request.list.limit);
+           nodes_budget(x->request.list.limit);
 }
 
-/* The page that the core copies, and its text with the cursor. */
+/* Memory for a list: the page that the core copies, and its JSON with the cursor. */
 static size_t list_bytes(const struct service_list *list)
 {
-    return service_page_bytes(list) + entries_room(list) + 2 * COMMAND_NAME_MAX + FRAME_BYTES;
+    return service_page_bytes(list) + entries_budget(list) + 2 * COMMAND_NAME_MAX + FRAME_BYTES;
 }
 
 static size_t nodes_bytes(unsigned limit)
 {
     return sizeof(struct service_nodes) + limit * sizeof(struct service_node) +
-           node_texts_bytes(limit) + nodes_room(limit) + FRAME_BYTES;
+           node_texts_bytes(limit) + nodes_budget(limit) + FRAME_BYTES;
 }
 
-/* The operations (here and in the core), their results and the text. The names are known, so their
- * escapes are counted instead of assumed. */
+/* Memory for a batch: two copies of the operations, their results and the JSON. The names are
+ * known, so their escapes are counted instead of assumed. */
 static size_t batch_bytes(const struct command_ops *ops)
 {
     size_t bytes = 2 * ops->len + sizeof(struct verdict_results) + FRAME_BYTES;
@@ -130,15 +133,24 @@ static size_t answer_bytes(const struct exchange *x)
     case SERVICE_ENVS:
         return sizeof(struct registry_environments) + r->list.limit * (size_t)ENVIRONMENT_BYTES;
     case SERVICE_WRITE:
-        return command_has_ops(r->command.op) ? batch_bytes(&r->command.ops) : 0;
+        if (command_has_ops(r->command.op)) {
+            return batch_bytes(&r->command.ops);
+        }
+        break;
     case SERVICE_LOCKS:
         return locks_bytes();
     case SERVICE_CLUSTER:
-        return x->route == ROUTE_READYZ ? 0 : cluster_bytes();
+        if (x->route != ROUTE_READYZ) {
+            return cluster_bytes();
+        }
+        break;
     case SERVICE_METRICS:
         return sizeof(struct service_metrics) + METRICS_BYTES;
     case SERVICE_READ:
-        return r->list.by_node ? nodes_bytes(r->list.limit) : 0;
+        if (r->list.by_node) {
+            return nodes_bytes(r->list.limit);
+        }
+        break;
     case SERVICE_LAST:
         return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES;
     case SERVICE_CATCH_UP:
@@ -152,20 +164,20 @@ static size_t answer_bytes(const struct exchange *x)
 }
 
 /* Buffers that an exchange may keep are not counted. */
-static size_t beyond(size_t capacity, size_t kept)
+static size_t counted_bytes(size_t capacity, size_t kept)
 {
     return capacity > kept ? capacity : 0;
 }
 
 size_t exchange_budget_needed(const struct exchange *x)
 {
-    return beyond(answer_bytes(x), EXCHANGE_POOL_ANSWER_KEPT);
+    return counted_bytes(answer_bytes(x), EXCHANGE_POOL_ANSWER_KEPT);
 }
 
 /* --- Counting --------------------------------------------------------------------- */
 
 /* Replaces the reservation of x. */
-static void set(struct exchange *x, size_t bytes)
+static void set_reservation(struct exchange *x, size_t bytes)
 {
     x->host->held_bytes += bytes - x->held;
     x->held = bytes;
@@ -185,18 +197,19 @@ static bool reserve(struct exchange *x, size_t bytes, bool for_body)
     if (bytes > x->held && h->held_bytes - x->held + bytes > max) {
         return false;
     }
-    set(x, bytes);
+    set_reservation(x, bytes);
     return true;
 }
 
 bool exchange_budget_for_body(struct exchange *x, size_t n)
 {
-    return reserve(x, beyond(buf_capacity_for(&x->body, n), EXCHANGE_POOL_BODY_KEPT), true);
+    return reserve(x, counted_bytes(buf_capacity_for(&x->body, n), EXCHANGE_POOL_BODY_KEPT), true);
 }
 
 bool exchange_budget_for_answer(struct exchange *x)
 {
-    return reserve(x, beyond(x->body.capacity, EXCHANGE_POOL_BODY_KEPT) + x->answer_room, false);
+    return reserve(x, counted_bytes(x->body.capacity, EXCHANGE_POOL_BODY_KEPT) + x->answer_budget,
+                   false);
 }
 
 void exchange_budget_settle(struct exchange *x)
@@ -204,11 +217,11 @@ void exchange_budget_settle(struct exchange *x)
     if (x->out.capacity > EXCHANGE_POOL_ANSWER_KEPT) {
         buf_trim(&x->out);
     }
-    set(x, beyond(x->body.capacity, EXCHANGE_POOL_BODY_KEPT) +
-               beyond(x->out.capacity, EXCHANGE_POOL_ANSWER_KEPT));
+    set_reservation(x, counted_bytes(x->body.capacity, EXCHANGE_POOL_BODY_KEPT) +
+                           counted_bytes(x->out.capacity, EXCHANGE_POOL_ANSWER_KEPT));
 }
 
 void exchange_budget_return(struct exchange *x)
 {
-    set(x, 0);
+    set_reservation(x, 0);
 }

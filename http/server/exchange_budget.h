@@ -1,9 +1,10 @@
 /*
- * exchange_budget.h - limits the memory of bodies and answers.
+ * exchange_budget.h - limits the memory of bodies and responses.
  *
  * Each exchange keeps two small buffers (exchange_pool.h). Memory beyond them is reserved before it
- * is used: for a body as it arrives; for an answer before the core is asked, as much as the longest
- * answer of its kind takes. When the answer is formatted, the reservation shrinks to its real size.
+ * is used: for a body as it arrives; for a response before the core is asked, as much as the
+ * longest response of its kind takes. When the response is formatted, the reservation shrinks to
+ * its real size.
  *
  * Invariants
  *   1. The sum of all reservations of a thread is at most config->held_bytes_max.
@@ -26,10 +27,10 @@ struct exchange;
 /* Reserves memory for n more bytes in x->body; false: there is none. */
 bool exchange_budget_for_body(struct exchange *x, size_t n);
 
-/* Bytes that the answer to x->request may take; 0 if the small buffer is enough. */
+/* Returns the bytes that the response to x->request may take; 0 if the small buffer is enough. */
 size_t exchange_budget_needed(const struct exchange *x);
 
-/* Reserves x->answer_room bytes for the answer; false: they are not free now. */
+/* Reserves x->answer_budget bytes for the response; false: they are not free now. */
 bool exchange_budget_for_answer(struct exchange *x);
 
 /* Whether one more entry or node fits into the memory reserved for the text of a page. A full page
@@ -38,7 +39,8 @@ bool exchange_budget_for_answer(struct exchange *x);
 bool exchange_budget_for_entry(const struct exchange *x);
 bool exchange_budget_for_node(const struct exchange *x);
 
-/* The answer is in x->out, and the core's data is freed: keeps only what x->out takes. */
+/* Shrinks the reservation to the real size, once the response is formatted and the core's data is
+ * freed. */
 void exchange_budget_settle(struct exchange *x);
 
 /* Ends the reservation. */

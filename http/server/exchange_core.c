@@ -1,5 +1,7 @@
 #include "http/server/exchange_core.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/clock.h"
 #include "http/control/node_call.h"
@@ -7,12 +9,12 @@
 #include "http/server/exchange_budget.h"
 
 /* The core answers within the timeout of a request. If its thread is blocked, for example by a
- * disk, the client gets its answer this much later. */
+ * disk, the client gets its response this much later. */
 enum { CORE_SLACK_MS = 1000 };
 
 /* A request may wait half of its timeout for memory. The other half is left for the core: a write
  * that is handed over late could time out with an unknown outcome. */
-enum { ROOM_WAIT_PART = 2 };
+enum { BUDGET_WAIT_DIVISOR = 2 };
 
 enum {
     PAGES_MAX = 1,   /* long pages that are formatted at a time: about 0.3 ms */
@@ -39,8 +41,8 @@ void exchange_core_submit(struct exchange *x)
     x->host->unflushed = true;
 }
 
-/* Memory for the answer is reserved. The core counts the timeout from since_ms, which includes the
- * wait for memory; expires_ms counts from now, which keeps the list sorted. */
+/* Submits a request whose response memory is reserved. The core counts the timeout from since_ms,
+ * which includes the wait for memory; expires_ms counts from now, which keeps the list sorted. */
 static void hand_over(struct exchange *x)
 {
     struct exchange_host *h = x->host;
@@ -58,7 +60,7 @@ static void hand_over(struct exchange *x)
 /* Whether x need not queue behind the exchanges that wait for memory. */
 static bool skips_queue(const struct exchange *x)
 {
-    return x->answer_room == 0 || route_get(x->route)->kind == ROUTE_ADMIN;
+    return x->answer_budget == 0 || route_get(x->route)->kind == ROUTE_ADMIN;
 }
 
 void exchange_core_ask(struct exchange *x)
@@ -67,31 +69,38 @@ void exchange_core_ask(struct exchange *x)
     uint32_t timeout_ms = h->config->request_timeout_ms;
 
     CHECK(x->state == EXCHANGE_WAIT);
-    x->request.timeout_ms = x->call != NULL ? node_call_left_ms(x->call, h->conns.now_ms)
-                                            : timeout_ms + x->request.wait_ms;
-    /* Not the time of the loop: the process may have been paused since this turn began. */
+    if (x->call != NULL) {
+        x->request.timeout_ms = node_call_left_ms(x->call, h->conns.now_ms);
+    } else {
+        x->request.timeout_ms = timeout_ms + x->request.wait_ms;
+    }
+    /* Read the clock again: the process may have been paused since this iteration began. */
     x->request.since_ms = clock_now_ms();
     x->request.owner = x;
-    x->answer_room = exchange_budget_needed(x);
+    x->answer_budget = exchange_budget_needed(x);
     if ((list_empty(&h->unreserved) || skips_queue(x)) && exchange_budget_for_answer(x)) {
         hand_over(x);
         return;
     }
-    x->expires_ms = h->conns.now_ms + timeout_ms / ROOM_WAIT_PART;
+    x->expires_ms = h->conns.now_ms + timeout_ms / BUDGET_WAIT_DIVISOR;
     list_push_back(&h->unreserved, &x->link);
 }
 
 uint64_t exchange_core_due_ms(struct exchange_host *h)
 {
     uint64_t now_ms = h->conns.now_ms, gap_ms = now_ms - h->core_checked_ms;
-    bool is_new = gap_ms >= CORE_SLACK_MS && h->core_ran_ms - h->core_resumed_ms >= CORE_SLACK_MS;
+    bool is_new_pause =
+        gap_ms >= CORE_SLACK_MS && h->core_ran_ms - h->core_resumed_ms >= CORE_SLACK_MS;
 
-    h->core_ran_ms += gap_ms < CORE_SLACK_MS / 2 ? gap_ms : CORE_SLACK_MS / 2;
-    if (is_new) {
+    h->core_ran_ms += MIN(gap_ms, (uint64_t)CORE_SLACK_MS / 2);
+    if (is_new_pause) {
         h->core_resumed_ms = h->core_ran_ms;
     }
     h->core_checked_ms = now_ms;
-    return h->core_ran_ms - h->core_resumed_ms >= CORE_SLACK_MS ? now_ms : 0;
+    if (h->core_ran_ms - h->core_resumed_ms < CORE_SLACK_MS) {
+        return 0;
+    }
+    return now_ms;
 }
 
 static bool has_long_page(const struct service_request *r)
@@ -103,11 +112,11 @@ static bool has_long_page(const struct service_request *r)
 void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
 {
     struct list answered;
-    struct list *link;
 
     list_init(&answered);
     service_collect(h->port, &answered);
-    while ((link = list_pop_front(&answered)) != NULL) {
+    while (!list_empty(&answered)) {
+        struct list *link = list_pop_front(&answered);
         struct service_request *r = LIST_ENTRY(link, struct service_request, link);
 
         if (has_long_page(r)) {
@@ -117,7 +126,8 @@ void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
             list_push_back(ret_answered, link);
         }
     }
-    /* At the end all of them: libmicrohttpd must not be stopped while connections are suspended. */
+    /* During shutdown take all pages, because libmicrohttpd must not stop with suspended
+     * connections. */
     for (unsigned n = 0; (n < PAGES_MAX || h->draining) && !list_empty(&h->pages); n++) {
         list_push_back(ret_answered, list_pop_front(&h->pages));
     }

@@ -18,26 +18,26 @@ void exchange_core_leave(struct exchange *x);
 void exchange_core_submit(struct exchange *x);
 
 /* Submits the request of an exchange in WAIT, which then waits in one of the host's lists until the
- * answer arrives or it expires. As long as there is no memory for the answer (exchange_budget.h), the
- * exchange waits in h->unreserved, and the core is not asked. */
+ * response arrives or it expires. As long as there is no memory for the response
+ * (exchange_budget.h), the exchange waits in h->unreserved, and the core is not asked. */
 void exchange_core_ask(struct exchange *x);
 
 /* The client does not wait any more. The memory is kept until the core is done. */
 void exchange_core_abandon(struct exchange *x);
 
-/* The core should have answered the requests in h->waiting that expire at this time or earlier. To
- * be called by each sweep. After a pause of this process it is 0 for a while: the core refuses the
- * requests that became too old, and that is more than "outcome unknown". Only time in which this
- * process runs counts for the while, but another pause does not begin it again. (conn.h notices
- * only longer pauses, and each of them.) */
+/* Returns a deadline: requests that expire at or before it are overdue in the core. Call it in each
+ * sweep. After a pause of this process it returns 0 for a grace period, so that the core can refuse
+ * outdated requests definitely, which is more useful than "outcome unknown". The grace period
+ * counts only running time, and another pause does not restart it. (conn.h detects only longer
+ * pauses, but every one.) */
 uint64_t exchange_core_due_ms(struct exchange_host *h);
 
 /* Takes the requests that the core has answered, linked by service_request.link. Formatting and
- * sending a page of 1000 names takes 0.3 ms, 30 times as much as a short answer. So only some long
- * pages are taken at a time; the others stay in h->pages, and do not delay short answers. */
+ * sending a page of 1000 names takes 0.3 ms, 30 times as much as a short response. So only some
+ * long pages are taken at a time; the others stay in h->pages, and do not delay short responses. */
 void exchange_core_take(struct exchange_host *h, struct list *ret_answered);
 
-/* Submits the requests in h->unreserved for whose answers there is memory now. */
+/* Submits the requests in h->unreserved for whose responses there is memory now. */
 void exchange_core_admit(struct exchange_host *h);
 
 #endif

@@ -113,9 +113,9 @@ void exchange_pool_release(struct exchange *x)
 
 void exchange_pool_empty(struct exchange_host *h)
 {
-    struct list *link;
+    while (!list_empty(&h->free)) {
+        struct list *link = list_pop_front(&h->free);
 
-    while ((link = list_pop_front(&h->free)) != NULL) {
         dispose(LIST_ENTRY(link, struct exchange, link));
     }
 }

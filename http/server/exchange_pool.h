@@ -13,7 +13,7 @@ enum { EXCHANGE_POOL_BODY_KEPT = 4 * 1024, EXCHANGE_POOL_ANSWER_KEPT = 16 * 1024
 /* Returns an exchange in NEW. */
 struct exchange *exchange_pool_take(struct exchange_host *h);
 
-/* Frees what the core allocated for its answer. */
+/* Frees what the core allocated for its response. */
 void exchange_pool_drop_answer(struct exchange *x);
 
 /* Ends the exchange if both libmicrohttpd and the core are done with it (request.h, invariant 3).

@@ -9,11 +9,11 @@
 #include "http/auth.h"
 #include "http/backup.h"
 #include "http/server/exchange.h"
-#include "http/server/exchange_budget.h"
 #include "http/server/exchange_call.h"
 #include "http/server/exchange_core.h"
 #include "http/server/exchange_pool.h"
 #include "http/server/request_answer.h"
+#include "http/server/request_body.h"
 #include "http/server/request_target.h"
 #include "http/watch/disconnect.h"
 #include "http/watch/hub.h"
@@ -22,16 +22,12 @@
 #include "http/watch/watches.h"
 
 enum {
-    /* A refused body is read to its end, so that the connection stays usable, but at most this
-     * many bytes beyond the limit of its route. */
-    BODY_DRAINED_MAX = 192 * 1024,
-
-    /* A client that reads its backup at less than 1 MB/s is cut. */
+    /* A client that reads its backup at less than 1 MB/s is disconnected. */
     BACKUP_BYTES_PER_MS_MIN = 1000,
 };
 
-/* libmicrohttpd does not refer to it any more. */
-static void let_go(struct exchange *x)
+/* Called when libmicrohttpd no longer refers to the exchange. */
+static void detach_connection(struct exchange *x)
 {
     auth_end(x);
     x->conn->exchange = NULL;
@@ -48,7 +44,7 @@ static void make_ready(struct exchange *x)
     exchange_make_ready(x);
 }
 
-/* The client will not read the answer. A claim that it was granted is returned. */
+/* Discards a response that the client will not read. If it grants a claim, gives the claim back. */
 static void drop(struct exchange *x)
 {
     if (service_claim_return(&x->request)) {
@@ -59,8 +55,8 @@ static void drop(struct exchange *x)
     }
 }
 
-/* A step of the request is done: there is an answer, or another question to the core, or x waits
- * for the roster. */
+/* Continues after a step of the request, which has set the response, asked the core again, or begun
+ * to wait for the roster. */
 static void end_step(struct exchange *x)
 {
     if (x->status != 0) {
@@ -91,7 +87,7 @@ void request_deliver(struct exchange *x)
     }
 }
 
-/* Takes the answer of the core to one request. */
+/* Takes the response of the core to one request. */
 static void collect(struct exchange *x)
 {
     exchange_core_leave(x);
@@ -136,11 +132,11 @@ static void collect_jobs(struct exchange_host *h)
 void request_collect(struct exchange_host *h)
 {
     struct list answered;
-    struct list *link;
 
     list_init(&answered);
     exchange_core_take(h, &answered);
-    while ((link = list_pop_front(&answered)) != NULL) {
+    while (!list_empty(&answered)) {
+        struct list *link = list_pop_front(&answered);
         struct service_request *r = LIST_ENTRY(link, struct service_request, link);
 
         if (r == &h->hub->request) {
@@ -167,7 +163,7 @@ void request_lose(struct exchange *x)
     if (x->in_core) {
         atomic_store_explicit(&x->request.gone, true, memory_order_relaxed);
     } else {
-        drop(x); /* its answer was withheld */
+        drop(x); /* its response was withheld */
     }
     exchange_core_abandon(x);
     make_ready(x);
@@ -191,11 +187,11 @@ void request_renew_tokens(struct exchange_host *h)
 static void refuse_unreserved(struct exchange *x)
 {
     list_remove(&x->link);
-    request_answer_no_room(x);
+    request_answer_no_memory(x);
     make_ready(x);
 }
 
-/* Calls `end`, which takes x from the list, for each exchange whose time is over. */
+/* Calls `end`, which takes x from the list, for each exchange that has timed out. */
 static void expire(struct list *waiting, uint64_t now_ms, void (*end)(struct exchange *x))
 {
     while (!list_empty(waiting)) {
@@ -208,8 +204,8 @@ static void expire(struct list *waiting, uint64_t now_ms, void (*end)(struct exc
     }
 }
 
-/* As expire(), for a list in any order. A call whose wait is over may ask the core, so that comes
- * first: at the end of the server none may be left. */
+/* Like expire(), for calls, whose lists are unsorted. Waiting calls continue first, because they
+ * may ask the core, and no such request may remain at shutdown. */
 static void expire_calls(struct exchange_host *h, uint64_t now_ms, uint64_t core_ms)
 {
     struct list *link;
@@ -228,9 +224,13 @@ static void expire_calls(struct exchange_host *h, uint64_t now_ms, uint64_t core
 
 void request_expire(struct exchange_host *h, bool all)
 {
-    uint64_t now_ms = all ? UINT64_MAX : h->conns.now_ms;
-    uint64_t core_ms = all ? UINT64_MAX : exchange_core_due_ms(h);
+    uint64_t now_ms = UINT64_MAX;
+    uint64_t core_ms = UINT64_MAX;
 
+    if (!all) {
+        now_ms = h->conns.now_ms;
+        core_ms = exchange_core_due_ms(h);
+    }
     expire(&h->waiting, core_ms, abandon);
     expire(&h->holding, core_ms, abandon);
     expire_calls(h, now_ms, core_ms);
@@ -247,7 +247,7 @@ void request_expire(struct exchange_host *h, bool all)
     }
 }
 
-/* --- The answer ----------------------------------------------------------- */
+/* --- The response ----------------------------------------------------------- */
 
 /* Whether the response may have been delayed on purpose: the client asked to wait, or it is a
  * lunatic node whose list is held back until the roster that it saw has changed. */
@@ -275,7 +275,10 @@ static enum MHD_Result send_answer(struct exchange *x)
         auth_audit(x);
         access_log_node(x);
         conn_enter(&h->conns, x->conn, x->stream != NULL ? CONN_STREAM : CONN_SENDING);
-        x->conn->large_ms = b != NULL ? backup_bytes(b) / BACKUP_BYTES_PER_MS_MIN : 0;
+        x->conn->large_ms = 0;
+        if (b != NULL) {
+            x->conn->large_ms = backup_bytes(b) / BACKUP_BYTES_PER_MS_MIN;
+        }
         x->state = EXCHANGE_SENT;
     }
     return queued;
@@ -318,34 +321,6 @@ void request_on_refusal(struct exchange_host *h, unsigned status)
     }
 }
 
-/* Bytes of the body that the route takes. */
-static size_t body_max(const struct exchange *x)
-{
-    const struct route_body *body = route_get(x->route)->body;
-
-    return body != NULL ? body->bytes_max : EXCHANGE_BODY_MAX;
-}
-
-/* Whether the body is wanted, or is read to keep the connection usable. */
-static bool reads_body(const struct exchange *x)
-{
-    return x->status == 0 || body_max(x) <= EXCHANGE_BATCH_MAX ||
-           (x->head.has_length && x->head.content_length <= BODY_DRAINED_MAX);
-}
-
-static void begin_body(struct exchange *x)
-{
-    const struct route_body *body = route_get(x->route)->body;
-
-    if (x->status == 0 && body != NULL && body->begin != NULL) {
-        body->begin(x);
-    }
-    x->body.max = body_max(x);
-    if (x->head.has_length && x->head.content_length < x->body.max) {
-        x->body.max = x->head.content_length; /* doubling the buffer could allocate twice that */
-    }
-}
-
 /* The first call: the headers have arrived. */
 static enum MHD_Result begin(struct exchange *x, const char *method, const char *version)
 {
@@ -368,16 +343,18 @@ static enum MHD_Result begin(struct exchange *x, const char *method, const char 
     } else {
         request_target_read(x, method);
     }
-    if (head->has_length && head->content_length > body_max(x)) {
+    if (head->has_length && head->content_length > request_body_max(x)) {
         if (x->status == 0) {
             exchange_refuse(x, ERR_BODY_TOO_LARGE, NULL);
         }
         /* Most clients send the whole body before they read. If the connection closed then, they
-         * would get a reset instead of the answer. */
-        head->broken |= head->content_length > body_max(x) + BODY_DRAINED_MAX;
+         * would get a reset instead of the response. */
+        if (head->content_length > request_body_max(x) + REQUEST_BODY_DRAINED_MAX) {
+            head->broken = true;
+        }
     }
-    begin_body(x);
-    head->broken = head->broken || !reads_body(x);
+    request_body_begin(x);
+    head->broken = head->broken || !request_body_should_read(x);
     x->state = EXCHANGE_BODY;
     if (head->broken || (x->status != 0 && head->expects_continue)) {
         x->complete_ns = uv_hrtime();
@@ -386,30 +363,8 @@ static enum MHD_Result begin(struct exchange *x, const char *method, const char 
     return MHD_YES;
 }
 
-/* Takes a piece of the body. If it filled the buffer, no event announces the next one. */
-static enum MHD_Result receive(struct exchange *x, const char *bytes, size_t n)
-{
-    const struct route_body *body = route_get(x->route)->body;
-
-    x->host->again = true;
-    x->body_bytes += n;
-    if (x->body_bytes > body_max(x) + BODY_DRAINED_MAX) {
-        return MHD_NO;
-    }
-    if (body != NULL && body->receive != NULL) {
-        body->receive(x, bytes, n);
-    } else if (x->status == 0 && body != NULL) {
-        if (exchange_budget_for_body(x, n)) {
-            buf_put(&x->body, bytes, n);
-        } else {
-            exchange_refuse(x, ERR_OVERLOADED, "too many large requests are being received");
-        }
-    }
-    return MHD_YES;
-}
-
 /* Submits the request, unless x waits for the roster. The connection stays unsuspended at first
- * (invariant 2). This thread also collects the answers, so none can arrive in between. */
+ * (invariant 2). This thread also collects the responses, so none can arrive in between. */
 static enum MHD_Result ask_core(struct exchange *x)
 {
     struct exchange_host *h = x->host;
@@ -424,8 +379,8 @@ static enum MHD_Result ask_core(struct exchange *x)
     return MHD_YES;
 }
 
-/* libmicrohttpd asks for the answer. Suspending earlier, in ask_core(), would be wrong: after a
- * resume libmicrohttpd would first read from the connection, and close it without an answer if the
+/* libmicrohttpd asks for the response. Suspending earlier, in ask_core(), would be wrong: after a
+ * resume libmicrohttpd would first read from the connection, and close it without a response if the
  * client has closed its sending side. */
 static enum MHD_Result wait_unsuspended(struct exchange *x)
 {
@@ -449,7 +404,7 @@ static enum MHD_Result wait_unsuspended(struct exchange *x)
 static bool is_outdated(const struct exchange *x)
 {
     return route_changes(route_get(x->route)) &&
-           conn_lay_unread(&x->host->conns, x->conn, x->host->config->request_timeout_ms);
+           conn_was_unread(&x->host->conns, x->conn, x->host->config->request_timeout_ms);
 }
 
 /* The last call: the request is complete. */
@@ -460,7 +415,7 @@ static enum MHD_Result dispatch(struct exchange *x)
 
     x->complete_ns = uv_hrtime();
     conn_enter(&h->conns, x->conn, CONN_BUSY);
-    if (x->status == 0 && x->body_bytes > body_max(x)) {
+    if (x->status == 0 && x->body_bytes > request_body_max(x)) {
         exchange_refuse(x, ERR_BODY_TOO_LARGE, NULL);
     }
     if (x->status == 0 && x->body_bytes > 0 && route->body == NULL && route_changes(route)) {
@@ -489,7 +444,7 @@ static enum MHD_Result dispatch(struct exchange *x)
     return send_answer(x);
 }
 
-/* Releases the exchange while the stream continues: it is 40 times the size of the stream. */
+/* Starts a stream and releases the exchange, which is 40 times as large as the stream. */
 static enum MHD_Result start_stream(struct exchange *x, const char *version, void **context)
 {
     enum MHD_Result queued;
@@ -499,13 +454,13 @@ static enum MHD_Result start_stream(struct exchange *x, const char *version, voi
     x->stream = NULL;
     if (queued == MHD_YES) {
         *context = NULL;
-        let_go(x);
+        detach_connection(x);
     }
     return queued;
 }
 
-/* The client has gone, or the beginning of its answer was sent ahead (disconnect.h): writes the
- * answer, if there is one, and closes the connection. */
+/* The client has gone, or the beginning of its response was sent ahead (disconnect.h): writes the
+ * response, if there is one, and closes the connection. */
 static enum MHD_Result close_connection(struct exchange *x)
 {
     if (x->status != 0) {
@@ -532,16 +487,19 @@ enum MHD_Result request_on_access(void *cls, struct MHD_Connection *connection, 
             return dispatch(x);
         }
         *upload_bytes = 0;
-        return receive(x, upload, n);
+        return request_body_receive(x, upload, n);
     case EXCHANGE_WAIT:
         return wait_unsuspended(x);
     case EXCHANGE_READY:
-        /* The answer is written in the next run. */
+        /* The response is written in the next run. */
         x->host->again = true;
         if (x->disconnect.ahead > 0 || x->status == 0) {
             return close_connection(x);
         }
-        return x->stream != NULL ? start_stream(x, version, context) : send_answer(x);
+        if (x->stream != NULL) {
+            return start_stream(x, version, context);
+        }
+        return send_answer(x);
     case EXCHANGE_SENT:
         break;
     }
@@ -574,7 +532,7 @@ void request_complete(struct exchange *x)
         stream_free(x->stream);
         x->stream = NULL;
     }
-    let_go(x);
+    detach_connection(x);
     exchange_core_admit(h);
 }
 

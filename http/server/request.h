@@ -13,28 +13,28 @@
  *   WAIT  ask_core: the core works on the request, or the request waits until memory for its
  *         answer is free (exchange_core_ask), for a long poll (longpoll.h), or for news of lunatic
  *         nodes (exchange_call.h), after which it may ask the core again. At first its
- *         connection is not suspended, and libmicrohttpd asks for the answer in each of its runs.
+ *         connection is not suspended, and libmicrohttpd asks for the response in each of its runs.
  *         After REQUEST_SUSPEND_AFTER_MS the connection is suspended (wait_unsuspended)
- *   READY exchange_make_ready: the answer is known
- *   SENT  send_answer: queued to libmicrohttpd, which borrows `out`. If the answer is an event
+ *   READY exchange_make_ready: the response is known
+ *   SENT  send_answer: queued to libmicrohttpd, which borrows `out`. If the response is an event
  *         stream, the exchange is released immediately
  *
  * Invariants
- *   1. libmicrohttpd gets no answer in its first call, except if the connection has to close
- *      anyway: libmicrohttpd closes it after such an answer.
+ *   1. libmicrohttpd gets no response in its first call, except if the connection has to close
+ *      anyway: libmicrohttpd closes it after such a response.
  *   2. At most REQUEST_UNSUSPENDED_MAX exchanges wait with an unsuspended connection from one run
  *      of libmicrohttpd to the next, so that a run stays short; the others are suspended in their
  *      second run. Suspending takes a connection out of libmicrohttpd's epoll set, which costs two
  *      epoll_ctl and an idle recv. No connection is suspended in its first run: a client that has
- *      closed its sending side would get no answer (wait_unsuspended).
+ *      closed its sending side would get no response (wait_unsuspended).
  *   3. An exchange goes back to the free list when libmicrohttpd and the core are both done with
  *      it. If the core does not answer in time, the exchange is abandoned: its client gets an
  *      answer, and its memory is kept until the core is done.
  *   4. At most in_core_max exchanges are in the core.
- *   5. Bodies and answers take at most config->held_bytes_max bytes in a thread, without the small
- *      buffers that each exchange keeps. Memory for an answer is reserved before the core is asked.
- *      If none becomes free within half of the timeout, the answer is 503 and nothing was started
- *      (exchange_budget.h).
+ *   5. Bodies and responses take at most config->held_bytes_max bytes in a thread, without the
+ *      small buffers that each exchange keeps. Memory for a response is reserved before the core is
+ *      asked. If none becomes free within half of the timeout, the response is 503 and nothing was
+ *      started (exchange_budget.h).
  *
  * Threads: the HTTP thread that owns the host.
  */
@@ -62,29 +62,30 @@ void request_on_completed(void *cls, struct MHD_Connection *connection, void **c
                           enum MHD_RequestTerminationCode code);
 
 /* libmicrohttpd is about to refuse the current request with `status`. If that is because of its
- * complete headers, answers it and ends the sending side: version 0.9 would send an answer with two
- * heads, and 1.0 an HTML page. */
+ * complete headers, answers it and ends the sending side: version 0.9 would send a response with
+ * two header sections, and 1.0 an HTML page. */
 void request_on_refusal(struct exchange_host *h, unsigned status);
 
 /* libmicrohttpd is done with the request; for connections that close without
  * request_on_completed(). */
 void request_complete(struct exchange *x);
 
-/* Takes what the core answered and resumes the connections. Must be called again in the next turn
- * while h->pages is not empty. */
+/* Takes what the core answered and resumes the connections. Must be called again in the next
+ * iteration while h->pages is not empty. */
 void request_collect(struct exchange_host *h);
 
-/* Answers the requests whose time is over at conns.now_ms; with `all`, all that wait. */
+/* Answers the requests that have timed out at conns.now_ms; with `all`, all that wait. */
 void request_expire(struct exchange_host *h, bool all);
 
-/* The core answered x, and its client is connected: sets the answer. */
+/* The core answered x, and its client is connected: sets the response. */
 void request_deliver(struct exchange *x);
 
-/* The client of x, which waits for a claim or a lock, has gone: closes the connection, and returns
- * a claim. */
+/* The client of x, which waits for a claim or a lock, has gone: closes the connection, and gives
+ * back any granted claim. */
 void request_lose(struct exchange *x);
 
-/* The tokens have changed: refuses the requests that wait for locks, if theirs is gone. */
+/* Call after the tokens have changed. Refuses waiting lock requests whose token is no longer
+ * valid. */
 void request_renew_tokens(struct exchange_host *h);
 
 #endif

@@ -29,7 +29,7 @@ void request_answer_late(struct exchange *x)
     }
 }
 
-void request_answer_no_room(struct exchange *x)
+void request_answer_no_memory(struct exchange *x)
 {
     exchange_refuse(x, ERR_OVERLOADED,
                     "the memory budget is used up: too many large responses are being sent; "
@@ -73,14 +73,18 @@ void request_answer_refused(struct exchange *x, unsigned status)
         exchange_refuse(x, ERR_BODY_TOO_LARGE, NULL);
     } else if (x->head.err != ERR_OK) {
         exchange_refuse(x, x->head.err, x->head.detail);
+    } else if (x->head.host == NULL) {
+        exchange_refuse(x, ERR_BAD_HEADER, HEAD_NO_HOST);
     } else {
-        exchange_refuse(x, ERR_BAD_HEADER, x->head.host == NULL ? HEAD_NO_HOST : NULL);
+        exchange_refuse(x, ERR_BAD_HEADER, NULL);
     }
 }
 
 static void add(struct MHD_Response *r, const char *name, const char *value)
 {
-    CHECK(MHD_add_response_header(r, name, value) == MHD_YES);
+    const enum MHD_Result added = MHD_add_response_header(r, name, value);
+
+    CHECK(added == MHD_YES);
 }
 
 static void add_number(struct MHD_Response *r, const char *name, uint64_t value)
@@ -109,7 +113,8 @@ static bool sends_backup(const struct exchange *x)
     return x->backup != NULL && x->status == MHD_HTTP_OK;
 }
 
-/* The mark of what this replica has applied; the revision of a write may be newer. */
+/* Adds the history mark of the state that this replica has applied; the revision of a write may be
+ * newer. */
 static void add_mark(const struct exchange *x, struct MHD_Response *r)
 {
     const uint64_t mark = history_mark(service_history(x->host->service));
@@ -191,8 +196,8 @@ static ssize_t read_nothing(void *cls, uint64_t at, char *to, size_t max)
     return MHD_CONTENT_READER_END_OF_STREAM;
 }
 
-/* Has no Content-Length: that of HEAD would have to be the one of GET (RFC 9110, 8.6). Closes the
- * connection, because otherwise libmicrohttpd 0.9.75 would send a last chunk. */
+/* Makes a response to HEAD without Content-Length, because the length for GET is unknown (RFC 9110,
+ * 8.6). It closes the connection; otherwise libmicrohttpd 0.9.75 would send a final chunk. */
 static struct MHD_Response *make_unsized(void)
 {
     struct MHD_Response *r =
@@ -245,12 +250,13 @@ struct exchange *request_answer_unparsed(const struct exchange_host *h)
     return NULL;
 }
 
-/* SIZE_MAX: the body is not in x->out. */
+/* Returns the size of the response body, or SIZE_MAX if the body is not in x->out. */
 static size_t body_bytes(const struct exchange *x)
 {
-    return x->stream != NULL || x->backup != NULL || x->response != NULL || x->document != NULL
-               ? SIZE_MAX
-               : x->out.len;
+    if (x->stream != NULL || x->backup != NULL || x->response != NULL || x->document != NULL) {
+        return SIZE_MAX;
+    }
+    return x->out.len;
 }
 
 enum MHD_Result request_answer_queue(struct exchange *x)
@@ -259,18 +265,20 @@ enum MHD_Result request_answer_queue(struct exchange *x)
     enum MHD_Result queued;
     unsigned status = x->as_event ? MHD_HTTP_OK : (unsigned)x->status;
     const size_t bytes = body_bytes(x);
-    bool past_library;
+    bool writes_directly;
 
     CHECK(x->status != 0 && !x->out.overflow);
     r = make_response(x);
     CHECK(r != NULL);
-    past_library = x->disconnect.ahead > 0 || x->state == EXCHANGE_NEW;
-    x->closes = x->closes || past_library;
+    writes_directly = x->disconnect.ahead > 0 || x->state == EXCHANGE_NEW;
+    x->closes = x->closes || writes_directly;
     add_headers(x, r);
-    if (!past_library) {
+    if (writes_directly) {
+        queued = disconnect_answer(x, r);
+    } else {
         tls_link_hold(x->conn->tls, bytes);
+        queued = MHD_queue_response(x->connection, status, r);
     }
-    queued = past_library ? disconnect_answer(x, r) : MHD_queue_response(x->connection, status, r);
     MHD_destroy_response(r);
     return queued;
 }

@@ -12,7 +12,7 @@
 
 /* libmicrohttpd parses the query after this callback and uses some 70 bytes of the connection's
  * memory for each parameter. When that memory is exhausted, version 1.0 refuses the request; 0.9
- * queues an answer, loses track of it, and the connection hangs. We parse the query ourselves, so
+ * queues a response, loses track of it, and the connection hangs. We parse the query ourselves, so
  * it is cut off after the '?', in the buffer that libmicrohttpd is about to modify. */
 void request_target_hide_query(const char *uri)
 {
@@ -106,6 +106,7 @@ void request_target_read(struct exchange *x, const char *method)
     struct uri uri;
     struct route_match m;
     const char *why = NULL;
+    bool is_write;
     enum err err;
 
     x->uri_len = uri_normalize(x->uri, x->uri_len);
@@ -115,8 +116,11 @@ void request_target_read(struct exchange *x, const char *method)
     }
     err = route_find(&uri, method, &m);
     x->route = m.id;
-    x->allow = err == ERR_METHOD_NOT_ALLOWED || m.options ? m.allow : NULL;
-    if (!check_site(x, err == ERR_OK && !m.options && route_changes(route_get(x->route)))) {
+    if (err == ERR_METHOD_NOT_ALLOWED || m.options) {
+        x->allow = m.allow;
+    }
+    is_write = err == ERR_OK && !m.options && route_changes(route_get(x->route));
+    if (!check_site(x, is_write)) {
         return;
     }
     if (err != ERR_OK) {
@@ -131,7 +135,10 @@ void request_target_read(struct exchange *x, const char *method)
         exchange_refuse(x, ERR_OVERLOADED, "too many connections are open");
         return;
     }
-    if (!auth_admit(x) || (route_changes(route_get(x->route)) && !write_check_headers(x))) {
+    if (!auth_admit(x)) {
+        return;
+    }
+    if (is_write && !write_check_headers(x)) {
         return;
     }
     err = query_read(&uri, route_get(x->route)->params, &x->query, &why);

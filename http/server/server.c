@@ -103,18 +103,18 @@ static void warn_of_certificate(const struct tls_store *tls)
 static enum err load_files(struct http_server *s, struct service *service, char *errmsg,
                            size_t errmsg_len)
 {
-    enum err err = ERR_OK;
+    for (unsigned i = 0; i < s->threads_count; i++) {
+        const enum err err = server_thread_load(&s->threads[i], errmsg, errmsg_len);
 
-    for (unsigned i = 0; i < s->threads_count && err == ERR_OK; i++) {
-        err = server_thread_load(&s->threads[i], errmsg, errmsg_len);
+        if (err != ERR_OK) {
+            return err;
+        }
     }
-    if (err == ERR_OK) {
-        warn_of_certificate(&s->threads[0].tls);
+    warn_of_certificate(&s->threads[0].tls);
+    if (s->config.audit_log == NULL) {
+        return ERR_OK;
     }
-    if (err == ERR_OK && s->config.audit_log != NULL) {
-        err = auditlog_start(&s->config, service, errmsg, errmsg_len, &s->audit);
-    }
-    return err;
+    return auditlog_start(&s->config, service, errmsg, errmsg_len, &s->audit);
 }
 
 static enum err start_threads(struct http_server *s)
@@ -131,14 +131,20 @@ static enum err start_threads(struct http_server *s)
 
 static enum err check_policy(const struct http_config *config, char *errmsg, size_t errmsg_len)
 {
-    return config->cert_file != NULL ? tls_check_policy(errmsg, errmsg_len) : ERR_OK;
+    if (config->cert_file == NULL) {
+        return ERR_OK;
+    }
+    return tls_check_policy(errmsg, errmsg_len);
 }
 
 enum err http_server_check(const struct http_config *config, char *errmsg, size_t errmsg_len)
 {
     enum err err = check_policy(config, errmsg, errmsg_len);
 
-    return err == ERR_OK ? server_thread_check(config, errmsg, errmsg_len) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return server_thread_check(config, errmsg, errmsg_len);
 }
 
 enum err http_server_start(struct service *service, const struct http_config *config, char *errmsg,

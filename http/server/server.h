@@ -32,21 +32,20 @@ enum err http_server_start(struct service *service, const struct http_config *co
                            size_t errmsg_len, struct http_server **ret_server);
 
 /* Reads the files named in config as a start does, and opens nothing. ERR_CONFIG: one cannot be
- * used, and errmsg says why. ERR_OK with a text in errmsg: it is a warning. */
+ * used, and errmsg says why. With ERR_OK, errmsg may contain a warning. */
 enum err http_server_check(const struct http_config *config, char *errmsg, size_t errmsg_len);
 
 uint16_t http_server_port(const struct http_server *s);
 
-/* Tells the HTTP threads to read the files named in config again, and returns before they have.
- * Each thread logs the result. If a file cannot be used, the thread keeps what it had. */
+/* Tells the HTTP threads to read the files named in config again, and does not wait for them. Each
+ * thread logs the result. If a file cannot be used, the thread keeps what it had. */
 void http_server_reload(struct http_server *s);
 
 /*
- * Ends in order: no new connection, new requests answered 503 shutting_down,
- * open requests answered (the core has to go on answering until `stopped`),
- * at most grace_ms long. Idle connections stay open for up to a second, for
- * clients that have not noticed yet. Returns at once; `stopped` is called once, on an
- * HTTP thread.
+ * Shuts down gracefully: accepts no new connections, responds to new requests with 503
+ * shutting_down, and waits up to grace_ms for open requests. The core must keep running until
+ * `stopped` is called. Idle connections stay open for up to a second, for clients that have not
+ * noticed the shutdown. Returns immediately; `stopped` is called once, on an HTTP thread.
  */
 void http_server_stop(struct http_server *s, uint32_t grace_ms, void (*stopped)(void *data),
                       void *data);

@@ -71,7 +71,8 @@ struct MHD_Daemon *server_daemon_start(struct exchange_host *h, int listen_fd)
         /* At level 0, version 1.0.1 would misread a chunk with an extension, not refuse it. */
         MHD_OPTION_CLIENT_DISCIPLINE_LVL, 1,
 #else
-        /* Otherwise it answers a request without Host with two heads. request.c checks it. */
+        /* In strict mode, a request without Host gets two header sections. request.c checks Host
+         * instead. */
         MHD_OPTION_STRICT_FOR_CLIENT, 0,
 #endif
         MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_URI_LOG_CALLBACK,

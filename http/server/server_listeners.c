@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 
-enum { ACCEPTS_MAX = 16 }; /* in one turn of the loop */
+enum { ACCEPTS_MAX = 16 }; /* in one iteration of the loop */
 
 static void on_connection(uv_poll_t *poll, int status, int events)
 {
@@ -35,18 +35,24 @@ static void on_connection(uv_poll_t *poll, int status, int events)
 
 void server_listeners_resume(struct server_listeners *d)
 {
+    int rv;
+
     for (unsigned i = 0; i < d->count; i++) {
-        CHECK(uv_poll_start(&d->polls[i], UV_READABLE, on_connection) == 0);
+        rv = uv_poll_start(&d->polls[i], UV_READABLE, on_connection);
+        CHECK(rv == 0);
     }
 }
 
 void server_listeners_open(struct server_listeners *d, uv_loop_t *loop, const struct listen *l)
 {
+    int rv;
+
     for (unsigned i = 1; i < l->count; i++) {
         uv_poll_t *poll = &d->polls[d->count];
 
         d->fds[d->count++] = l->fds[i];
-        CHECK(uv_poll_init(loop, poll, l->fds[i]) == 0);
+        rv = uv_poll_init(loop, poll, l->fds[i]);
+        CHECK(rv == 0);
         poll->data = d;
     }
     server_listeners_resume(d);

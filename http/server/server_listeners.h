@@ -28,7 +28,7 @@ struct server_listeners {
 void server_listeners_open(struct server_listeners *d, uv_loop_t *loop, const struct listen *l);
 /* Accepts again after file descriptors or memory ran out. To be called regularly. */
 void server_listeners_resume(struct server_listeners *d);
-/* Closes them. Can be called again. */
+/* Closes the sockets. Idempotent. */
 void server_listeners_close(struct server_listeners *d);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * RUNNING  --drain()-->              DRAINING  begin_drain
- * DRAINING --no request left,
- *            or the grace is over--> OWED      end_daemon
- * OWED     --the core owes nothing-->CLOSING   close_handles
- * CLOSING  --last handle closed-->   the loop ends, run() returns
+ * RUNNING       --drain()-->                  DRAINING       begin_drain
+ * DRAINING      --no request is left, or
+ *                 the grace period is over--> AWAITING_CORE  end_daemon
+ * AWAITING_CORE --the core has no request-->  CLOSING        close_handles
+ * CLOSING       --last handle closed-->       the loop ends, run() returns
  */
 #include "http/server/server_thread.h"
 
@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -28,13 +29,13 @@ enum {
     SWEEP_MIN_MS = 10,
     SWEEP_DRAIN_MS = 20, /* the grace period is one of the limits */
 
-    /* Calls of MHD_run in one turn, and the time after which there are no more: meanwhile, requests
-     * for the core and its answers wait. */
+    /* Limits on the number and the total time of MHD_run calls in one iteration. Requests to the
+     * core and its responses wait during these calls. */
     RUNS_MAX = 16,
     RUNS_US = 1000,
 
     /* How long idle connections stay open during the shutdown. A proxy may have sent a request on
-     * one before it notices that the replica stops: that gets an answer, and not a reset. */
+     * one before it notices that the replica stops: that gets a response, and not a reset. */
     LINGER_MS = 1000,
 };
 
@@ -75,15 +76,15 @@ static void run_daemon(struct server_thread *t)
         /* At its connection limit libmicrohttpd removes the listening socket from its epoll set.
          * Only a run that begins below the limit puts it back, and no event would cause that
          * run. */
-        t->runnable = t->host.conns.room_made;
-        t->host.conns.room_made = false;
+        t->runnable = t->host.conns.may_accept_again;
+        t->host.conns.may_accept_again = false;
         if (t->state == SERVER_THREAD_RUNNING && uv_hrtime() >= end_ns) {
             return;
         }
     }
 }
 
-/* --- The end -------------------------------------------------------------- */
+/* --- Shutdown ------------------------------------------------------------- */
 
 static void close_handles(struct server_thread *t)
 {
@@ -99,13 +100,13 @@ static void close_handles(struct server_thread *t)
 
 static void end_daemon(struct server_thread *t)
 {
-    t->state = SERVER_THREAD_OWED;
+    t->state = SERVER_THREAD_AWAITING_CORE;
     server_listeners_close(&t->listeners);
     uv_close((uv_handle_t *)&t->poll, NULL);
     uv_close((uv_handle_t *)&t->gone, NULL);
     uv_close((uv_handle_t *)&t->left, NULL);
     if (has_tls(t)) {
-        uv_close((uv_handle_t *)&t->shaken, NULL);
+        uv_close((uv_handle_t *)&t->handshakes, NULL);
         tls_links_resume_all(&t->links);
     }
     MHD_stop_daemon(t->daemon);
@@ -118,6 +119,7 @@ static void begin_drain(struct server_thread *t)
 {
     int listen_fd = MHD_quiesce_daemon(t->daemon);
     uint32_t grace_ms = atomic_load_explicit(&t->grace_ms, memory_order_relaxed);
+    int rv;
 
     close(listen_fd);
     server_listeners_close(&t->listeners);
@@ -127,7 +129,8 @@ static void begin_drain(struct server_thread *t)
     t->drain_until_ms = t->host.conns.now_ms + grace_ms;
     t->linger_until_ms = t->host.conns.now_ms + LINGER_MS;
     uv_timer_set_repeat(&t->sweep, SWEEP_DRAIN_MS);
-    CHECK(uv_timer_again(&t->sweep) == 0);
+    rv = uv_timer_again(&t->sweep);
+    CHECK(rv == 0);
     /* Reads and answers what has already arrived before checking for open requests. */
     t->runnable = true;
 }
@@ -137,7 +140,7 @@ static bool is_quiet(const struct exchange_host *h)
     return h->live == 0 && h->hub->streams_count == 0;
 }
 
-static bool is_deserted(const struct server_thread *t)
+static bool is_drained(const struct server_thread *t)
 {
     const struct exchange_host *h = &t->host;
 
@@ -160,11 +163,11 @@ static void drain(struct server_thread *t)
             watches_cut(h->hub);
             run_daemon(t);
         }
-        if (late || is_deserted(t)) {
+        if (late || is_drained(t)) {
             end_daemon(t);
         }
     }
-    if (t->state == SERVER_THREAD_OWED && h->in_core == 0) {
+    if (t->state == SERVER_THREAD_AWAITING_CORE && h->in_core == 0) {
         close_handles(t);
     }
 }
@@ -195,12 +198,14 @@ static void on_again(uv_timer_t *again)
     t->runnable = true;
 }
 
-/* Makes the loop turn again soon if there is work that no socket announces. */
+/* Schedules another iteration soon if there is work that no socket announces. */
 static void plan_again(struct server_thread *t)
 {
-    if (t->runnable || must_run(t) || t->sweeping || t->watches_more ||
-        watches_have_work(&t->hub) || !list_empty(&t->host.pages) ||
-        (has_tls(t) && tls_links_have_work(&t->links))) {
+    const bool has_work = t->runnable || must_run(t) || t->sweeping || t->watches_more ||
+                          watches_have_work(&t->hub) || !list_empty(&t->host.pages) ||
+                          (has_tls(t) && tls_links_have_work(&t->links));
+
+    if (has_work) {
         uv_timer_start(&t->again, on_again, 0, 0);
     } else if ((t->host.unsuspended != 0 || t->asks) && !uv_is_active((uv_handle_t *)&t->again)) {
         uv_timer_start(&t->again, on_again, REQUEST_SUSPEND_AFTER_MS, 0);
@@ -225,10 +230,14 @@ static void on_prepare(uv_prepare_t *prepare)
     }
     if (t->daemon != NULL) {
         server_thread_follow_tokens(t);
-        t->sweeping = t->sweeping && conn_sweep(&t->host.conns);
+        if (t->sweeping) {
+            t->sweeping = conn_sweep(&t->host.conns);
+        }
         t->asks = disconnect_turn(&t->disconnect);
-        t->runnable |= has_tls(t) && tls_links_turn(&t->links);
-        run_daemon(t); /* answers before events */
+        if (has_tls(t) && tls_links_turn(&t->links)) {
+            t->runnable = true;
+        }
+        run_daemon(t); /* responses before events */
         flush(t);
         t->watches_more = watches_turn(&t->hub);
         if (t->host.again) {
@@ -277,15 +286,19 @@ static void reload(struct server_thread *t)
             LOG_ERROR, "http_reload_failed", "why=%s action=%s", LOG_Q(why),
             LOG_Q("correct the file and send SIGHUP again; until then the previous one is used"));
     } else if (t->host.all_metrics[0] == &t->host.metrics) {
-        log_event(LOG_INFO, "http_reloaded", "tokens=%zu not_after=%s",
-                  t->file_tokens == NULL ? (size_t)0 : tokens_count(t->file_tokens),
+        size_t tokens = 0;
+
+        if (t->file_tokens != NULL) {
+            tokens = tokens_count(t->file_tokens);
+        }
+        log_event(LOG_INFO, "http_reloaded", "tokens=%zu not_after=%s", tokens,
                   log_utc((int64_t)atomic_load_explicit(&t->host.metrics.cert_not_after,
                                                         memory_order_relaxed)));
     }
 }
 
 /* Clients of streams hung up. */
-static void on_gone(uv_poll_t *gone, int status, int events)
+static void on_stream_hangup(uv_poll_t *gone, int status, int events)
 {
     struct server_thread *t = gone->data;
 
@@ -298,7 +311,7 @@ static void on_gone(uv_poll_t *gone, int status, int events)
 }
 
 /* Clients that wait for a claim may have gone. */
-static void on_left(uv_poll_t *left, int status, int events)
+static void on_waiter_hangup(uv_poll_t *left, int status, int events)
 {
     struct server_thread *t = left->data;
 
@@ -310,9 +323,9 @@ static void on_left(uv_poll_t *left, int status, int events)
     }
 }
 
-static void on_shaken(uv_poll_t *shaken, int status, int events)
+static void on_handshakes(uv_poll_t *handshakes, int status, int events)
 {
-    struct server_thread *t = shaken->data;
+    struct server_thread *t = handshakes->data;
 
     (void)status;
     (void)events;
@@ -373,31 +386,35 @@ static void run(void *data)
 
 static uint64_t sweep_ms(const struct http_config *config)
 {
-    uint64_t shortest_ms = config->header_timeout_ms < config->idle_timeout_ms
-                               ? config->header_timeout_ms
-                               : config->idle_timeout_ms;
+    const uint64_t shortest_ms = MIN(config->header_timeout_ms, config->idle_timeout_ms);
+    const uint64_t period_ms = MIN(shortest_ms / 4, (uint64_t)SWEEP_MAX_MS);
 
-    shortest_ms /= 4;
-    if (shortest_ms > SWEEP_MAX_MS) {
-        return SWEEP_MAX_MS;
-    }
-    return shortest_ms < SWEEP_MIN_MS ? SWEEP_MIN_MS : shortest_ms;
+    return MAX(period_ms, (uint64_t)SWEEP_MIN_MS);
 }
 
 /* Opens the loop and the handles that need no daemon. False: no descriptor is free, and nothing was
  * opened. */
 static bool open_loop(struct server_thread *t)
 {
+    int rv;
+
     if (!wakeup_open(&t->answered)) {
         return false;
     }
-    CHECK(uv_loop_init(&t->loop) == 0);
-    CHECK(uv_prepare_init(&t->loop, &t->prepare) == 0);
-    CHECK(uv_timer_init(&t->loop, &t->sweep) == 0);
-    CHECK(uv_timer_init(&t->loop, &t->again) == 0);
-    CHECK(uv_poll_init(&t->loop, &t->wake, t->answered.fd) == 0);
-    CHECK(uv_poll_start(&t->wake, UV_READABLE, on_wake) == 0);
-    CHECK(uv_async_init(&t->loop, &t->control, on_control) == 0);
+    rv = uv_loop_init(&t->loop);
+    CHECK(rv == 0);
+    rv = uv_prepare_init(&t->loop, &t->prepare);
+    CHECK(rv == 0);
+    rv = uv_timer_init(&t->loop, &t->sweep);
+    CHECK(rv == 0);
+    rv = uv_timer_init(&t->loop, &t->again);
+    CHECK(rv == 0);
+    rv = uv_poll_init(&t->loop, &t->wake, t->answered.fd);
+    CHECK(rv == 0);
+    rv = uv_poll_start(&t->wake, UV_READABLE, on_wake);
+    CHECK(rv == 0);
+    rv = uv_async_init(&t->loop, &t->control, on_control);
+    CHECK(rv == 0);
     t->prepare.data = t;
     t->sweep.data = t;
     t->again.data = t;
@@ -435,16 +452,23 @@ static void fini_host(struct server_thread *t)
 
 static void close_loop(struct server_thread *t)
 {
+    int rv;
+
     uv_run(&t->loop, UV_RUN_DEFAULT);
-    CHECK(uv_loop_close(&t->loop) == 0);
+    rv = uv_loop_close(&t->loop);
+    CHECK(rv == 0);
     wakeup_close(&t->answered);
 }
 
 static void watch(struct server_thread *t, uv_poll_t *poll, int fd, uv_poll_cb on_readable)
 {
-    CHECK(uv_poll_init(&t->loop, poll, fd) == 0);
+    int rv;
+
+    rv = uv_poll_init(&t->loop, poll, fd);
+    CHECK(rv == 0);
     poll->data = t;
-    CHECK(uv_poll_start(poll, UV_READABLE, on_readable) == 0);
+    rv = uv_poll_start(poll, UV_READABLE, on_readable);
+    CHECK(rv == 0);
 }
 
 enum err server_thread_open(struct server_thread *t, struct service *service,
@@ -453,6 +477,7 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
     struct exchange_host *h = &t->host;
     uint64_t period_ms = sweep_ms(config);
     int epoll_fd;
+    int rv;
 
     if (!open_loop(t)) {
         return ERR_SYSTEM;
@@ -477,13 +502,15 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
     server_listeners_open(&t->listeners, &t->loop, l);
     epoll_fd = MHD_get_daemon_info(t->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
     watch(t, &t->poll, epoll_fd, on_ready);
-    watch(t, &t->gone, h->hub->gone_fd, on_gone);
-    watch(t, &t->left, t->disconnect.fd, on_left);
+    watch(t, &t->gone, h->hub->gone_fd, on_stream_hangup);
+    watch(t, &t->left, t->disconnect.fd, on_waiter_hangup);
     if (has_tls(t)) {
-        watch(t, &t->shaken, t->links.fd, on_shaken);
+        watch(t, &t->handshakes, t->links.fd, on_handshakes);
     }
-    CHECK(uv_prepare_start(&t->prepare, on_prepare) == 0);
-    CHECK(uv_timer_start(&t->sweep, on_sweep, period_ms, period_ms) == 0);
+    rv = uv_prepare_start(&t->prepare, on_prepare);
+    CHECK(rv == 0);
+    rv = uv_timer_start(&t->sweep, on_sweep, period_ms, period_ms);
+    CHECK(rv == 0);
     /* The listening socket joins the epoll set in the first run. */
     t->runnable = true;
     return ERR_OK;
@@ -505,14 +532,17 @@ enum err server_thread_start(struct server_thread *t, void (*ended)(void *data),
 {
     sigset_t all, before;
     int result;
+    int rv;
 
     t->ended = ended;
     t->ended_data = data;
     /* Signals are handled by the main thread; SIGPIPE is ignored. */
     sigfillset(&all);
-    CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
+    rv = pthread_sigmask(SIG_SETMASK, &all, &before);
+    CHECK(rv == 0);
     result = uv_thread_create(&t->id, run, t);
-    CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
+    rv = pthread_sigmask(SIG_SETMASK, &before, NULL);
+    CHECK(rv == 0);
     t->started = result == 0;
     return t->started ? ERR_OK : ERR_SYSTEM;
 }
@@ -532,6 +562,8 @@ void server_thread_reload(struct server_thread *t)
 
 void server_thread_join(struct server_thread *t)
 {
-    CHECK(uv_thread_join(&t->id) == 0);
+    const int rv = uv_thread_join(&t->id);
+
+    CHECK(rv == 0);
     t->started = false;
 }

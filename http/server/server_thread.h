@@ -4,8 +4,8 @@
  *
  * libmicrohttpd's own threads are not used, because they stall at 128 ready sockets.
  *
- * One turn of the loop:
- *   poll     sockets are ready, or the core answered: all answers are collected
+ * One iteration of the loop:
+ *   poll     sockets are ready, or the core answered: all responses are collected
  *   prepare  MHD_run until nothing is ready, then a limited amount of work for watches, and MHD_run
  *            for the connections that they resumed. The requests that handlers submitted are
  *            flushed with one wake-up of the core
@@ -33,9 +33,9 @@
 
 enum server_thread_state {
     SERVER_THREAD_RUNNING,
-    SERVER_THREAD_DRAINING, /* no new connections; open requests are answered */
-    SERVER_THREAD_OWED,     /* libmicrohttpd has ended; the core still has requests */
-    SERVER_THREAD_CLOSING,  /* the handles are closing */
+    SERVER_THREAD_DRAINING,      /* no new connections; open requests are answered */
+    SERVER_THREAD_AWAITING_CORE, /* libmicrohttpd has ended; the core still has requests */
+    SERVER_THREAD_CLOSING,       /* the handles are closing */
 };
 
 enum { SERVER_THREAD_WANTS_DRAIN = 1 << 0, SERVER_THREAD_WANTS_RELOAD = 1 << 1 };
@@ -54,7 +54,7 @@ struct server_thread {
     bool watches_more; /* watches_turn() has more to do */
     bool asks;         /* clients are being asked whether they are connected (disconnect.h) */
     struct tls_store tls;
-    struct tls_links links;            /* only with TLS, as is `shaken` */
+    struct tls_links links;            /* only with TLS, as is `handshakes` */
     struct tokens *file_tokens;        /* held; host.tokens also has those of the vault */
     struct token_period tokens_period; /* of host.tokens */
 
@@ -66,12 +66,12 @@ struct server_thread {
     uv_poll_t poll;         /* libmicrohttpd's epoll set */
     uv_poll_t gone;         /* clients of streams closed their connections */
     uv_poll_t left;         /* clients that wait for a claim may have closed theirs */
-    uv_poll_t shaken;       /* clients have continued their handshakes */
+    uv_poll_t handshakes;   /* clients have continued their handshakes */
     struct wakeup answered; /* signalled when the core answered or the history grew */
     uv_poll_t wake;         /* readable when `answered` is signalled */
     uv_async_t control;     /* server_thread_drain() or _reload() was called */
     uv_timer_t sweep;       /* checks the time limits */
-    uv_timer_t again;       /* makes the loop turn again */
+    uv_timer_t again;       /* schedules another iteration */
 
     /* SERVER_THREAD_WANTS_*, for `control`. Set with release before `control` is sent, and taken
      * with acquire when it fires: the loop may fire before the sending thread has written the byte
@@ -83,14 +83,14 @@ struct server_thread {
 };
 
 /*
- * Everything but the thread itself; `t` was zeroed. The sockets are taken over
- * on success only. ERR_SYSTEM: libmicrohttpd could not start.
+ * Initializes `t`, which must be zeroed, but does not start the thread. Takes ownership of the
+ * sockets on success only. ERR_SYSTEM: libmicrohttpd could not start.
  */
 enum err server_thread_open(struct server_thread *t, struct service *service,
                             const struct http_config *config, const struct listen *l);
 
-/* Reads the files that the configuration names. Each replaces what was read from it before, if it
- * is good. On the thread, or before it runs. ERR_CONFIG: one is not; errmsg says why. */
+/* Reads the files that the configuration names. Each valid file replaces its previous content. Call
+ * it on the thread, or before the thread runs. ERR_CONFIG: a file is invalid; errmsg says why. */
 enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len);
 /* Updates host.tokens if the vault has changed or a token has expired. Not during MHD_run(). */
 void server_thread_follow_tokens(struct server_thread *t);
@@ -100,13 +100,14 @@ enum err server_thread_check(const struct http_config *config, char *errmsg, siz
 /* Undoes server_thread_open(), or frees everything after the thread has ended. */
 void server_thread_close(struct server_thread *t);
 
-/* `ended` is called on the thread, as the last thing it does. ERR_SYSTEM. */
+/* Starts the thread, which calls `ended` just before it exits. ERR_SYSTEM: it could not be
+ * created. */
 enum err server_thread_start(struct server_thread *t, void (*ended)(void *data), void *data);
 
-/* Any thread: the thread reads its files again, and logs how it went. */
+/* Makes the thread reload its files and log the result. Any thread may call this. */
 void server_thread_reload(struct server_thread *t);
 
-/* Any thread, once; see http_server_stop(). */
+/* Begins the shutdown (see http_server_stop()). Call it once, from any thread. */
 void server_thread_drain(struct server_thread *t, uint32_t grace_ms);
 
 void server_thread_join(struct server_thread *t);

@@ -1,7 +1,7 @@
 /*
  * Reads the certificate, the tokens and the key for lunatic nodes into an HTTP thread.
  *
- * Each is replaced by itself: a bad certificate must not keep a revoked token valid.
+ * Each is replaced independently: a bad certificate must not keep a revoked token valid.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 #include "http/server/server_thread.h"
 #include "http/watch/watches.h"
 
-/* Ends the watches and waits for locks whose token was removed or may do less now. */
+/* Rebuilds host.tokens. Ends the watches and lock requests that their token no longer permits. */
 static void replace_tokens(struct server_thread *t)
 {
     struct tokens *before = t->host.tokens;
@@ -23,7 +23,7 @@ static void replace_tokens(struct server_thread *t)
                                          service_time_s(t->host.service), &t->tokens_period);
     t->host.tokens_changes = t->host.vault_changes;
     if (before == NULL) {
-        return; /* the first ones: no request has begun, and the thread may not be set up */
+        return; /* first load: no request has begun, and the thread may not be set up */
     }
     ended = watches_renew(&t->hub);
     request_renew_tokens(&t->host);
@@ -61,8 +61,12 @@ static enum err load_tokens(struct server_thread *t, char *errmsg, size_t errmsg
 {
     const char *path = t->host.config->token_file;
     struct tokens *tokens = NULL;
-    enum err err = path == NULL ? ERR_OK : tokens_load(path, errmsg, errmsg_len, &tokens);
+    enum err err;
 
+    if (path == NULL) {
+        return ERR_OK;
+    }
+    err = tokens_load(path, errmsg, errmsg_len, &tokens);
     if (tokens != NULL) {
         metrics_set(&t->host.metrics.tokens_digest, tokens_digest(tokens));
         tokens_release(t->file_tokens);
@@ -98,8 +102,12 @@ static enum err load_authority(struct server_thread *t, char *errmsg, size_t err
 {
     const char *path = t->host.config->node_ca_key;
     struct sign_authority *key = NULL;
-    enum err err = path == NULL ? ERR_OK : control_thread_load(path, errmsg, errmsg_len, &key);
+    enum err err;
 
+    if (path == NULL) {
+        return ERR_OK;
+    }
+    err = control_thread_load(path, errmsg, errmsg_len, &key);
     if (key != NULL) {
         sign_authority_free(t->host.control.file);
         t->host.control.file = key;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/check.h"
@@ -81,12 +82,19 @@ static enum err load_chain(struct tls_identity *id, const char *path, char *errm
     for (unsigned i = 0; i < count; i++) {
         const int64_t end = gnutls_x509_crt_get_expiration_time(certs[i]);
 
-        id->chain_end = end < id->chain_end ? end : id->chain_end;
-        rv = rv < 0 ? rv : gnutls_pcert_import_x509(&id->chain[i], certs[i], 0);
-        id->chain_len += rv >= 0;
+        id->chain_end = MIN(end, id->chain_end);
+        if (rv >= 0) {
+            rv = gnutls_pcert_import_x509(&id->chain[i], certs[i], 0);
+        }
+        if (rv >= 0) {
+            id->chain_len++;
+        }
         gnutls_x509_crt_deinit(certs[i]);
     }
-    return rv < 0 ? fail(path, "no certificate", rv, errmsg, errmsg_len) : ERR_OK;
+    if (rv < 0) {
+        return fail(path, "no certificate", rv, errmsg, errmsg_len);
+    }
+    return ERR_OK;
 }
 
 /* The key belongs to the first certificate if they have the same key id. */
@@ -98,7 +106,8 @@ static enum err check_pair(const struct tls_identity *id, const char *path, char
     gnutls_pubkey_t public;
     int rv;
 
-    CHECK(gnutls_pubkey_init(&public) == 0);
+    rv = gnutls_pubkey_init(&public);
+    CHECK(rv == 0);
     rv = gnutls_pubkey_import_privkey(public, id->key, 0, 0);
     if (rv == 0) {
         rv = gnutls_pubkey_get_key_id(public, GNUTLS_KEYID_USE_SHA256, of_key, &key_len);
@@ -111,7 +120,10 @@ static enum err check_pair(const struct tls_identity *id, const char *path, char
     if (rv == 0 && (cert_len != key_len || gnutls_memcmp(of_cert, of_key, key_len) != 0)) {
         rv = GNUTLS_E_CERTIFICATE_KEY_MISMATCH;
     }
-    return rv < 0 ? fail(path, "the key", rv, errmsg, errmsg_len) : ERR_OK;
+    if (rv < 0) {
+        return fail(path, "the key", rv, errmsg, errmsg_len);
+    }
+    return ERR_OK;
 }
 
 static enum err load_key(struct tls_identity *id, const char *path, char *errmsg, size_t errmsg_len)
@@ -125,7 +137,8 @@ static enum err load_key(struct tls_identity *id, const char *path, char *errmsg
         return err;
     }
     pem = datum(&f);
-    CHECK(gnutls_privkey_init(&id->key) == 0);
+    rv = gnutls_privkey_init(&id->key);
+    CHECK(rv == 0);
     rv = gnutls_privkey_import_x509_raw(id->key, &pem, GNUTLS_X509_FMT_PEM, NULL, 0);
     file_free(&f);
     if (rv < 0) {
@@ -138,20 +151,25 @@ static unsigned char ticket_secret[TICKET_KEY_BYTES];
 
 static void draw_ticket_secret(void)
 {
-    CHECK(gnutls_rnd(GNUTLS_RND_KEY, ticket_secret, sizeof ticket_secret) == 0);
+    const int rv = gnutls_rnd(GNUTLS_RND_KEY, ticket_secret, sizeof ticket_secret);
+
+    CHECK(rv == 0);
 }
 
 /* All threads get the same key for a certificate, and no other process does. */
 static void derive_ticket_key(struct tls_identity *id)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
+    int rv;
 
-    CHECK(pthread_once(&once, draw_ticket_secret) == 0);
-    CHECK(gnutls_hmac_fast(GNUTLS_MAC_SHA512, ticket_secret, sizeof ticket_secret,
-                           id->chain[0].cert.data, id->chain[0].cert.size, id->ticket_key) == 0);
+    rv = pthread_once(&once, draw_ticket_secret);
+    CHECK(rv == 0);
+    rv = gnutls_hmac_fast(GNUTLS_MAC_SHA512, ticket_secret, sizeof ticket_secret,
+                          id->chain[0].cert.data, id->chain[0].cert.size, id->ticket_key);
+    CHECK(rv == 0);
 }
 
-/* Without this, it is not clear why the file of a certificate should be secret. */
+/* Explains why the certificate file was read as a secret key file. */
 static void explain_one_file(char *errmsg, size_t errmsg_len)
 {
     size_t len = strlen(errmsg);
@@ -212,8 +230,10 @@ const char *tls_fault(const struct tls_identity *identity)
         return "the certificate for HTTPS is not valid at this time: check its dates, and the "
                "clock";
     }
-    return identity->is_weak ? "the certificate for HTTPS has a weak signature, such as SHA-1"
-                             : NULL;
+    if (identity->is_weak) {
+        return "the certificate for HTTPS has a weak signature, such as SHA-1";
+    }
+    return NULL;
 }
 
 enum err tls_check_policy(char *errmsg, size_t errmsg_len)

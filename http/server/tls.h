@@ -30,10 +30,9 @@ enum { TLS_CHAIN_MAX = 8, TLS_RETIRED_MS = 60000 };
 struct tls_identity;
 
 /*
- * Reads a certificate with its chain, and its key, both PEM; key_file NULL:
- * it is in the same file. ERR_CONFIG: a file cannot be read, is open to others
- * (that of the key, see file.h), holds no such thing, or the two do not
- * belong together; errmsg says which.
+ * Reads a certificate with its chain, and its key, both PEM; key_file NULL: it is in the same file.
+ * ERR_CONFIG: a file cannot be read, is open to others (that of the key, see file.h), contains no
+ * certificate or key, or the two do not belong together; errmsg says which.
  */
 enum err tls_load(const char *cert_file, const char *key_file, char *errmsg, size_t errmsg_len,
                   struct tls_identity **ret_identity);
@@ -69,8 +68,8 @@ void tls_store_fini(struct tls_store *s);
 /* Makes `s` the store of the calling thread. */
 void tls_store_enter(struct tls_store *s);
 
-/* Before the handshake: the client may resume a session that this process began within the last
- * hour, with the current certificate. It still makes a new key exchange. */
+/* Call before the handshake. Lets the client resume a session that this process began within the
+ * last hour, with the current certificate. It still makes a new key exchange. */
 void tls_allow_resumption(gnutls_session_t session);
 
 /* For MHD_OPTION_HTTPS_CERT_CALLBACK: gnutls_certificate_retrieve_function2. */

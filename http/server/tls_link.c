@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -19,7 +20,7 @@ enum {
     EVENTS_MAX = 64,
     HELD_BODY_MAX = 1024,
     HEAD_BYTES = 512, /* of a response, roughly; direct_fits() has a wide margin */
-    /* One look at the socket permits this many bytes of held responses. */
+    /* One check of the socket's free space covers this many bytes of held responses. */
     CREDIT_BYTES = DIRECT_BYTES_MAX,
 };
 
@@ -35,7 +36,7 @@ struct tls_link {
     bool has_step; /* RUNNING: it may read until the socket is empty */
     bool holds;
     uint32_t window; /* see direct_window(); 0: not known yet */
-    size_t credit;   /* bytes that surely fit into the socket */
+    size_t credit;   /* bytes that definitely fit into the socket */
     size_t ahead_at, ahead_len;
     uint8_t ahead[AHEAD_BYTES];
 };
@@ -43,21 +44,23 @@ struct tls_link {
 /* --- Reading ------------------------------------------------------------------- */
 
 /* GnuTLS asks for the 5 bytes of a record's header first. libmicrohttpd reads until it gets EAGAIN,
- * so nothing is forgotten in `ahead`. */
+ * so no data is left in `ahead`. */
 static ssize_t read_ahead(struct tls_link *l, void *to, size_t len)
 {
     if (l->ahead_len == 0) {
-        const bool is_large = len >= sizeof l->ahead;
-        const ssize_t got =
-            recv(l->fd, is_large ? to : l->ahead, is_large ? len : sizeof l->ahead, 0);
+        ssize_t got;
 
-        if (is_large || got <= 0) {
+        if (len >= sizeof l->ahead) {
+            return recv(l->fd, to, len, 0);
+        }
+        got = recv(l->fd, l->ahead, sizeof l->ahead, 0);
+        if (got <= 0) {
             return got;
         }
         l->ahead_at = 0;
         l->ahead_len = (size_t)got;
     }
-    len = len < l->ahead_len ? len : l->ahead_len;
+    len = MIN(len, l->ahead_len);
     memcpy(to, l->ahead + l->ahead_at, len);
     l->ahead_at += len;
     l->ahead_len -= len;
@@ -89,10 +92,14 @@ static ssize_t on_pull(gnutls_transport_ptr_t data, void *to, size_t len)
 {
     struct tls_link *l = data;
 
-    return l->state == OPEN ? read_ahead(l, to, len) : read_handshake(l, to, len);
+    if (l->state == OPEN) {
+        return read_ahead(l, to, len);
+    }
+    return read_handshake(l, to, len);
 }
 
-/* GnuTLS asks before it reads if a time limit is set. Reading does not block. */
+/* If a timeout is set, GnuTLS calls this before it reads. Reads never block, so always report
+ * data. */
 static int on_pull_timeout(gnutls_transport_ptr_t data, unsigned ms)
 {
     (void)data;
@@ -118,11 +125,12 @@ static int on_finished(gnutls_session_t session, unsigned type, unsigned when, u
 
 /* --- Handshakes ---------------------------------------------------------------- */
 
+/* Removes the first link of a list that is not empty. */
 static struct tls_link *pop(struct list *list)
 {
     struct list *link = list_pop_front(list);
 
-    return link != NULL ? LIST_ENTRY(link, struct tls_link, link) : NULL;
+    return LIST_ENTRY(link, struct tls_link, link);
 }
 
 static void resume(struct tls_link *l)
@@ -136,9 +144,8 @@ static void resume(struct tls_link *l)
  * This is its own thread, between two runs. */
 void tls_links_after_run(struct tls_links *all)
 {
-    struct tls_link *l;
-
-    while ((l = pop(&all->stopped)) != NULL) {
+    while (!list_empty(&all->stopped)) {
+        struct tls_link *l = pop(&all->stopped);
         struct epoll_event event = {.events = EPOLLIN, .data.ptr = l};
 
         MHD_suspend_connection(l->connection);
@@ -162,18 +169,17 @@ void tls_links_on_event(struct tls_links *all)
         (void)epoll_ctl(all->fd, EPOLL_CTL_DEL, l->fd, NULL);
         list_remove(&l->link);
         l->state = QUEUED;
-        /* Handshakes that have begun end first. */
+        /* Handshakes in progress take priority over new ones. */
         list_push_front(&all->queued, &l->link);
     }
 }
 
 bool tls_links_turn(struct tls_links *all)
 {
-    struct tls_link *l;
-
-    for (all->steps = TLS_LINK_STEPS; all->steps > 0 && (l = pop(&all->queued)) != NULL;
-         all->steps--) {
-        resume(l);
+    all->steps = TLS_LINK_STEPS;
+    while (all->steps > 0 && !list_empty(&all->queued)) {
+        resume(pop(&all->queued));
+        all->steps--;
     }
     return all->steps != TLS_LINK_STEPS;
 }
@@ -183,14 +189,20 @@ bool tls_links_have_work(const struct tls_links *all)
     return !list_empty(&all->queued);
 }
 
-void tls_links_resume_all(struct tls_links *all)
+static void resume_list(const struct tls_links *all, struct list *list)
 {
-    struct tls_link *l;
+    while (!list_empty(list)) {
+        struct tls_link *l = pop(list);
 
-    while ((l = pop(&all->waiting)) != NULL || (l = pop(&all->queued)) != NULL) {
         (void)epoll_ctl(all->fd, EPOLL_CTL_DEL, l->fd, NULL);
         resume(l);
     }
+}
+
+void tls_links_resume_all(struct tls_links *all)
+{
+    resume_list(all, &all->waiting);
+    resume_list(all, &all->queued);
 }
 
 /* --- Responses ----------------------------------------------------------------- */
@@ -209,11 +221,13 @@ void tls_link_hold(struct tls_link *l, size_t body_bytes)
     }
     bytes = HEAD_BYTES + body_bytes;
     if (l->credit < bytes) {
-        size_t wanted;
-
-        l->window = l->window != 0 ? l->window : direct_window(l->fd);
-        wanted = l->window / 2 < CREDIT_BYTES ? l->window / 2 : CREDIT_BYTES;
-        l->credit = direct_fits(l->fd, l->window, wanted) ? wanted : 0;
+        if (l->window == 0) {
+            l->window = direct_window(l->fd);
+        }
+        l->credit = MIN(l->window / 2, (uint32_t)CREDIT_BYTES);
+        if (!direct_fits(l->fd, l->window, l->credit)) {
+            l->credit = 0;
+        }
     }
     l->holds = l->credit >= bytes;
     if (l->holds) {
@@ -232,7 +246,10 @@ bool tls_link_flush(struct tls_link *l)
     l->holds = false;
     /* libmicrohttpd corks the socket for the head, and believes that it has sent everything. */
     (void)setsockopt(l->fd, IPPROTO_TCP, TCP_CORK, &off, sizeof off);
-    return gnutls_record_uncork(l->session, 0) >= 0 && gnutls_record_check_corked(l->session) == 0;
+    if (gnutls_record_uncork(l->session, 0) < 0) {
+        return false;
+    }
+    return gnutls_record_check_corked(l->session) == 0;
 }
 
 /* --- Lifetime ------------------------------------------------------------------ */

@@ -4,11 +4,11 @@
  *
  * Handshakes. While it waits for the client's next message, libmicrohttpd tries again without a
  * pause, so a handshake would cost a round trip of CPU time. Here the connection is suspended until
- * its socket is readable. Only TLS_LINK_STEPS handshakes advance in each turn of the loop, so that
- * thousands of new connections do not delay the requests of the others.
+ * its socket is readable. Only TLS_LINK_STEPS handshakes advance in each iteration of the loop, so
+ * that thousands of new connections do not delay the requests of the others.
  *
  *   RUNNING --nothing to read--> WAITING --readable--> QUEUED --its turn--> RUNNING ... --> OPEN
- *      '---------------------- no step left in this turn --^
+ *      '----------------- no step left in this iteration --^
  *
  * Requests and responses. A small record is read with one system call instead of two, and the head
  * and the body of a small response are sent as one record.
@@ -33,7 +33,7 @@ struct tls_links {
     struct list stopped; /* to be suspended after this run of libmicrohttpd */
     struct list waiting;
     struct list queued;
-    unsigned steps; /* left in this turn */
+    unsigned steps; /* left in this iteration */
 };
 
 /* False: no descriptor is free. */
@@ -42,22 +42,24 @@ void tls_links_fini(struct tls_links *all);
 
 /* Call it when `fd` is readable. */
 void tls_links_on_event(struct tls_links *all);
-/* At the start of each turn. True: libmicrohttpd has to run. */
+/* Resumes queued handshakes; call it at the start of each iteration. True: libmicrohttpd has to
+ * run. */
 bool tls_links_turn(struct tls_links *all);
-/* After each run of libmicrohttpd. */
+/* Suspends the handshakes that cannot continue. Call it after each run of libmicrohttpd. */
 void tls_links_after_run(struct tls_links *all);
-/* Whether handshakes wait for the next turn. */
+/* Whether handshakes wait for the next iteration. */
 bool tls_links_have_work(const struct tls_links *all);
-/* Before libmicrohttpd is stopped, which permits no suspended connection. */
+/* Resumes all connections. libmicrohttpd cannot be stopped while one is suspended. */
 void tls_links_resume_all(struct tls_links *all);
 
 /* For a connection that has just been accepted. NULL: it has no TLS. */
 struct tls_link *tls_link_new(struct tls_links *all, struct MHD_Connection *connection, int fd);
-/* When the connection is closed. NULL-safe, as are the next two. */
+/* Call when the connection is closed. This and the next two functions accept NULL. */
 void tls_link_free(struct tls_link *l);
 
 /* libmicrohttpd is about to send a response with a body of this size; SIZE_MAX: it is not in
- * memory. If it is small and the socket surely has room, GnuTLS holds it until tls_link_flush(). */
+ * memory. If it is small and the socket definitely has space, GnuTLS holds it until
+ * tls_link_flush(). */
 void tls_link_hold(struct tls_link *l, size_t body_bytes);
 /* Call it when the response is complete. False: the connection has to be cut. */
 bool tls_link_flush(struct tls_link *l);

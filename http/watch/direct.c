@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/check.h"
 
@@ -26,8 +28,13 @@ bool direct_fits(int fd, uint32_t window, size_t len)
 {
     int unacknowledged;
 
-    return len <= DIRECT_BYTES_MAX && len <= window && ioctl(fd, SIOCOUTQ, &unacknowledged) == 0 &&
-           (size_t)unacknowledged + len <= window;
+    if (len > DIRECT_BYTES_MAX || len > window) {
+        return false;
+    }
+    if (ioctl(fd, SIOCOUTQ, &unacknowledged) != 0) {
+        return false;
+    }
+    return (size_t)unacknowledged + len <= window;
 }
 
 bool direct_write(struct MHD_Connection *connection, int fd, const char *bytes, size_t len)
@@ -54,4 +61,15 @@ bool direct_send(struct MHD_Connection *connection, int fd, struct direct_chunk 
     memcpy(chunk->bytes + start, head, (size_t)head_len);
     memcpy(chunk->bytes + end, "\r\n", DIRECT_END_BYTES);
     return direct_write(connection, fd, chunk->bytes + start, end + DIRECT_END_BYTES - start);
+}
+
+void direct_release_pages(const char *buffer, size_t len)
+{
+    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
+    uintptr_t from = ((uintptr_t)buffer + page - 1) & ~(page - 1);
+    uintptr_t to = ((uintptr_t)buffer + len) & ~(page - 1);
+
+    if (from < to) {
+        (void)madvise((void *)from, to - from, MADV_DONTNEED);
+    }
 }

@@ -1,14 +1,14 @@
 /*
- * direct.h - writes chunks of an answer to the socket without libmicrohttpd.
+ * direct.h - writes chunks of a response to the socket without libmicrohttpd.
  *
  * To resume one connection, libmicrohttpd examines all suspended ones, so the cost of a change
  * would grow with the number of unrelated streams. A connection that was suspended by its content
  * reader is between two chunks: a complete chunk can be written to it without telling
  * libmicrohttpd.
  *
- * A chunk is written only if it surely fits, because a partial chunk could not be completed. The
- * kernel's bookkeeping for unacknowledged data takes about ten times the bytes of a small event, so
- * at most a sixteenth of the socket's buffer is used.
+ * A chunk is written only if it definitely fits, because a partial chunk could not be completed.
+ * The kernel's bookkeeping for unacknowledged data takes about ten times the bytes of a small
+ * event, so at most a sixteenth of the socket's buffer is used.
  *
  * Threads: the HTTP thread of the connection.
  */
@@ -44,5 +44,9 @@ bool direct_send(struct MHD_Connection *connection, int fd, struct direct_chunk 
 /* Writes the bytes to a connection that is suspended or closes afterwards. False: they were not
  * written completely. */
 bool direct_write(struct MHD_Connection *connection, int fd, const char *bytes, size_t len);
+
+/* Returns the whole pages of libmicrohttpd's send buffer to the kernel, and discards their content.
+ * libmicrohttpd 0.9.75 zeroes half of a connection's memory, which an idle stream does not use. */
+void direct_release_pages(const char *buffer, size_t len);
 
 #endif

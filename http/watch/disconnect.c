@@ -19,10 +19,10 @@
 enum {
     EVENTS_MAX = 64,
     PROBE_EVERY_S = 1,
-    HEAD_BYTES_MAX = 4096, /* of the answer to a claim; its longest header is the request id */
+    HEAD_BYTES_MAX = 4096, /* of the response to a claim; its longest header is the request id */
 };
 
-/* How every answer begins. */
+/* The prefix of every response. */
 static const char opening[] = "HTTP/1.1 ";
 
 void disconnect_table_init(struct disconnect_table *t)
@@ -39,7 +39,7 @@ void disconnect_table_fini(struct disconnect_table *t)
 }
 
 /* TCP probes the client's machine each second. Three unanswered probes end the connection. */
-static void probe(int fd)
+static void enable_keepalive(int fd)
 {
     const int on = 1, every_s = PROBE_EVERY_S, count = DISCONNECT_PROBES_S - PROBE_EVERY_S;
 
@@ -64,8 +64,8 @@ void disconnect_watch(struct exchange *x)
     }
     list_init(&x->disconnect.link);
     x->disconnect.watched = true;
-    probe(x->conn->fd);
-    /* If this fails, disconnect_withhold() checks in time. */
+    enable_keepalive(x->conn->fd);
+    /* If this fails, disconnect_withhold() still detects a disconnect before the grant. */
     (void)epoll_ctl(x->host->disconnect->fd, EPOLL_CTL_ADD, x->conn->fd, &event);
 }
 
@@ -78,8 +78,8 @@ void disconnect_forget(struct exchange *x)
     }
 }
 
-/* False: the client has gone. */
-static bool ask(struct exchange *x)
+/* Sends the next byte of the response early, to test the connection. False: the client has gone. */
+static bool send_probe_byte(struct exchange *x)
 {
     struct exchange_disconnect *p = &x->disconnect;
 
@@ -97,28 +97,31 @@ static bool ask(struct exchange *x)
 }
 
 /* Returns what poll(2) reports about the end of the connection. */
-static short look(const struct exchange *x)
+static short poll_hangup(const struct exchange *x)
 {
     struct pollfd p = {.fd = x->conn->fd, .events = POLLRDHUP};
 
-    return poll(&p, 1, 0) == 1 ? p.revents : 0;
+    if (poll(&p, 1, 0) != 1) {
+        return 0;
+    }
+    return p.revents;
 }
 
-static bool is_over(short events)
+static bool is_closed(short events)
 {
     return (events & (POLLERR | POLLHUP | POLLNVAL)) != 0;
 }
 
 bool disconnect_withhold(struct exchange *x)
 {
-    short events = look(x);
+    short events = poll_hangup(x);
 
     if (events == 0) {
         return false;
     }
     disconnect_watch(x);
     x->disconnect.withholds = true;
-    if (is_over(events) || !ask(x)) {
+    if (is_closed(events) || !send_probe_byte(x)) {
         x->host->disconnect->lose(x);
     } else if (!list_linked(&x->disconnect.link)) {
         x->disconnect.withholds = false; /* all bytes that could be sent ahead were sent */
@@ -135,7 +138,7 @@ void disconnect_on_event(struct disconnect_table *t)
     for (int i = 0; i < count; i++) {
         struct exchange *x = events[i].data.ptr;
 
-        if ((events[i].events & (EPOLLERR | EPOLLHUP)) != 0 || !ask(x)) {
+        if ((events[i].events & (EPOLLERR | EPOLLHUP)) != 0 || !send_probe_byte(x)) {
             t->lose(x);
         }
     }
@@ -158,7 +161,7 @@ bool disconnect_turn(struct disconnect_table *t)
         next = at->next;
         /* A reset also discards the unacknowledged bytes, so it has to be checked first. The time
          * comes last: this process may have been suspended meanwhile. */
-        if (is_over(look(x))) {
+        if (is_closed(poll_hangup(x))) {
             t->lose(x);
         } else if (is_acknowledged(x)) {
             list_remove(&x->disconnect.link);
@@ -186,7 +189,7 @@ void disconnect_end(struct disconnect_table *t)
     }
 }
 
-/* --- The answer ------------------------------------------------------------- */
+/* --- The response ------------------------------------------------------------- */
 
 static enum MHD_Result on_header(void *data, enum MHD_ValueKind kind, const char *name,
                                  const char *value)
@@ -211,7 +214,7 @@ static void put_date(struct buf *out)
 enum MHD_Result disconnect_answer(struct exchange *x, struct MHD_Response *r)
 {
     struct buf out;
-    bool sent;
+    bool sent = false;
 
     buf_init(&out, HEAD_BYTES_MAX + x->out.len);
     buf_printf(&out, "%s%d %s\r\n", opening, x->status,
@@ -220,9 +223,11 @@ enum MHD_Result disconnect_answer(struct exchange *x, struct MHD_Response *r)
     MHD_get_response_headers(r, on_header, &out);
     buf_printf(&out, "Content-Length: %zu\r\n\r\n", x->out.len);
     buf_put(&out, x->out.data, x->out.len);
-    sent = !out.overflow &&
-           direct_write(x->connection, x->conn->fd, (const char *)out.data + x->disconnect.ahead,
-                        out.len - x->disconnect.ahead);
+    if (!out.overflow) {
+        sent =
+            direct_write(x->connection, x->conn->fd, (const char *)out.data + x->disconnect.ahead,
+                         out.len - x->disconnect.ahead);
+    }
     buf_fini(&out);
     return sent ? MHD_YES : MHD_NO;
 }

@@ -4,19 +4,19 @@
  * A claim must not be granted to a client that has gone. libmicrohttpd does not examine suspended
  * connections, so this module does:
  *
- *   reset, or no answer to TCP's probes: the client has gone
+ *   reset, or no response to TCP's probes: the client has gone
  *   end of its stream: it has gone, or it has only closed its sending side
  *
- * In the second case, only sending something tells. Every answer begins with the same nine bytes,
- * which can be sent ahead, one at a time, before the answer is known. The machine of a connected
- * client acknowledges them; otherwise it answers with a reset. The rest of the answer is then
- * written without libmicrohttpd, and the connection closes.
+ * In the second case, the server must send data to find out. Every response begins with the same
+ * nine bytes, which can be sent ahead, one at a time, before the response is known. The machine of
+ * a connected client acknowledges them; otherwise it answers with a reset. The rest of the response
+ * is then written without libmicrohttpd, and the connection closes.
  *
  * If the machine of a client disappears, this is noticed DISCONNECT_PROBES_S seconds after its last
  * sign of life.
  *
- * A client that leaves after the last check, while its answer is on the way, keeps the claim: it
- * may have read the answer.
+ * A client that leaves after the last check, while its response is on the way, keeps the claim: it
+ * may have read the response.
  *
  * Threads: the HTTP thread. Memory: inside the exchange.
  */
@@ -40,7 +40,7 @@ enum {
 struct disconnect_table {
     int fd;            /* an epoll set: readable when a client may have gone */
     struct list asked; /* exchanges, by disconnect.link */
-    /* The client is still there: its answer, which was withheld, can be sent. */
+    /* The client is still there: its response, which was withheld, can be sent. */
     void (*deliver)(struct exchange *x);
     /* The client has gone. */
     void (*lose)(struct exchange *x);
@@ -56,22 +56,21 @@ bool disconnect_matters(const struct exchange *x);
 
 /* Call when the connection of such a request is suspended. Idempotent. */
 void disconnect_watch(struct exchange *x);
-/* Idempotent. */
+/* Stops watching the client. Idempotent. */
 void disconnect_forget(struct exchange *x);
 
-/* The answer grants a claim. True: it is withheld until it is known whether the client is
+/* The response grants a claim. True: it is withheld until it is known whether the client is
  * connected; then deliver() or lose() is called. The client need not be watched. */
 bool disconnect_withhold(struct exchange *x);
 
-/* t->fd is readable. */
+/* Call when t->fd is readable. */
 void disconnect_on_event(struct disconnect_table *t);
-/* Call once per turn of the loop. True: a client is being asked, and the loop should turn again
- * soon. */
+/* Call once per iteration. True: a probe is unacknowledged, so the loop should run again soon. */
 bool disconnect_turn(struct disconnect_table *t);
-/* Calls lose() for all withheld answers. */
+/* Calls lose() for all withheld responses. */
 void disconnect_end(struct disconnect_table *t);
 
-/* Writes the answer without the bytes that were sent ahead. MHD_NO: it could not be written. */
+/* Writes the response without the bytes that were sent ahead. MHD_NO: it could not be written. */
 enum MHD_Result disconnect_answer(struct exchange *x, struct MHD_Response *r);
 
 #endif

@@ -30,12 +30,6 @@ static struct event *make(const struct buf *text, uint64_t revision, uint64_t ma
     return e;
 }
 
-static void put_number(struct buf *out, const char *before, uint64_t value)
-{
-    buf_put_string(out, before);
-    buf_put_decimal(out, value);
-}
-
 static void put_mark(struct buf *out, uint64_t mark)
 {
     char text[HEX_U64_DIGITS + 1];
@@ -99,14 +93,11 @@ struct event *event_of_entry(struct buf *scratch, const struct entry *e,
 
     buf_reset(scratch);
     buf_put_string(scratch, "event: put\ndata: ");
-    entry_put(scratch, e);
+    entry_put_fields(scratch, e);
     if (view != NULL && registry_view_find_node(view, e->owner.node_id, &holder)) {
-        CHECK(scratch->data[scratch->len - 1] == '}');
-        scratch->len--;
         put_holder(scratch, &holder);
-        buf_put_char(scratch, '}');
     }
-    buf_put_char(scratch, '\n');
+    buf_put_string(scratch, "}\n");
     return make(scratch, e->owner.revision, 0);
 }
 
@@ -115,7 +106,7 @@ struct event *event_of_place(struct buf *scratch, const char *type, const struct
     buf_reset(scratch);
     buf_put_string(scratch, "event: ");
     buf_put_string(scratch, type);
-    put_number(scratch, "\ndata: {\"revision\":", at->revision);
+    json_put_number(scratch, "\ndata: {\"revision\":", at->revision);
     put_mark(scratch, at->mark);
     buf_put_string(scratch, "}\n");
     return make(scratch, at->revision, at->mark);
@@ -124,7 +115,7 @@ struct event *event_of_place(struct buf *scratch, const char *type, const struct
 struct event *event_of_retry(struct buf *scratch, unsigned retry_ms)
 {
     buf_reset(scratch);
-    put_number(scratch, "retry: ", retry_ms);
+    json_put_number(scratch, "retry: ", retry_ms);
     buf_put_char(scratch, '\n');
     return make(scratch, 0, 0);
 }
@@ -139,7 +130,7 @@ struct event *event_of_problem(struct buf *scratch, enum err err, const char *de
     return make(scratch, 0, 0);
 }
 
-struct event *event_of_nothing(struct buf *scratch)
+struct event *event_of_comment(struct buf *scratch)
 {
     buf_reset(scratch);
     buf_put_string(scratch, ":\n");
@@ -169,7 +160,11 @@ void event_hold(struct event *e)
 
 void event_release(struct event *e)
 {
-    if (e != NULL && --e->holders == 0) {
+    if (e == NULL) {
+        return;
+    }
+    e->holders--;
+    if (e->holders == 0) {
         event_release(e->quoted);
         free(e);
     }

@@ -9,7 +9,7 @@
  * Events that may have an id also contain the mark of the history (position.h), which clients send
  * back with the id.
  *
- * Threads: one. Memory: counted by holders.
+ * Threads: one. Memory: events are reference-counted.
  */
 #ifndef CALLSIGN_HTTP_EVENT_H
 #define CALLSIGN_HTTP_EVENT_H
@@ -50,16 +50,17 @@ struct event *event_of_change(struct buf *scratch, const struct history_change *
  * the attributes that the holder has in it. */
 struct event *event_of_entry(struct buf *scratch, const struct entry *e,
                              const struct registry_view *view);
-/* The place of the stream; `type` is bookmark, reset or synced. */
+/* An event that reports the position of the stream; `type` is bookmark, reset or synced. */
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at);
 /* How long a client waits before it reconnects; for clients this is not an event. */
 struct event *event_of_retry(struct buf *scratch, unsigned retry_ms);
 /* The event `unavailable`. */
 struct event *event_of_problem(struct buf *scratch, enum err err, const char *detail);
 /* A comment, which clients ignore. */
-struct event *event_of_nothing(struct buf *scratch);
+struct event *event_of_comment(struct buf *scratch);
 
-/* Returns the event with the ids in its data as strings, in exchange for the caller's reference. */
+/* Returns a form of the event whose ids are strings. Releases `e`; the caller must release the
+ * result. */
 struct event *event_quote_ids(struct buf *scratch, struct event *e);
 
 void event_hold(struct event *e);

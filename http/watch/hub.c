@@ -6,7 +6,8 @@
 #include "base/check.h"
 #include "http/server/exchange.h"
 
-/* A name, an address, attributes and an author have 2367 bytes at most, each escaped with 6. */
+/* A name, an address, attributes and an author have 2367 bytes at most, and escaping can turn each
+ * byte into 6. */
 enum { EVENT_BYTES_MAX = 16 * 1024 };
 
 void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max)
@@ -36,7 +37,7 @@ void hub_fini(struct hub *h)
     close(h->gone_fd);
 }
 
-bool hub_has_room(const struct hub *h)
+bool hub_has_capacity(const struct hub *h)
 {
     return h->watchers < h->watchers_max;
 }

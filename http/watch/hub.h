@@ -27,7 +27,7 @@ struct hub {
     unsigned streams_count;
     struct list streams;
     struct list polls;
-    struct list todo;    /* watchers that read on in the next turn */
+    struct list todo;    /* watchers that continue reading in the next iteration */
     struct list touched; /* watchers that got a change of the current revision */
     struct list ready;   /* streams that have something to send, by stream.ready */
     struct list viewing; /* streams that hold a view, by stream.viewing; oldest first */
@@ -36,22 +36,22 @@ struct hub {
 
     bool follows; /* the cursor is open, and the core wakes this thread when the history grows */
     struct history_cursor cursor;
-    uint64_t seen;         /* all changes up to this revision were handed on */
-    uint64_t confirmed_ms; /* ... which include all that were committed before this time */
-    unsigned slices;       /* that streams may read for libmicrohttpd before the next turn */
+    uint64_t seen;         /* all changes up to this revision were delivered */
+    uint64_t confirmed_ms; /* all changes committed before this time were delivered */
+    unsigned slices;       /* slices that streams may still read in this iteration */
 
     struct service_request request; /* for a view */
-    bool asked;                     /* the core has it */
+    bool asked;                     /* `request` is in the core */
     bool draining;
     int gone_fd; /* epoll: readable when clients of streams hung up */
 };
 
 void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max);
-/* No watcher is left. */
+/* Requires that no watcher is left. */
 void hub_fini(struct hub *h);
 
 /* Whether one more watcher may begin. */
-bool hub_has_room(const struct hub *h);
+bool hub_has_capacity(const struct hub *h);
 
 /* Whether this replica cannot know if it is up to date (core_confirm.c). Then only clients that
  * have asked for stale data may watch; the others get HUB_STALE_ERR and HUB_STALE_DETAIL. */
@@ -60,14 +60,14 @@ bool hub_is_stale(const struct hub *h);
 #define HUB_STALE_ERR    ERR_NOT_CAUGHT_UP
 #define HUB_STALE_DETAIL "this replica cannot know whether it is up to date: ask another one"
 
-/* Whether a stream may read a slice of entries or history now. Otherwise it reads on in a later
- * turn. */
+/* Whether a stream may read a slice of entries or history now. Otherwise it continues reading in a
+ * later iteration. */
 bool hub_grants_slice(struct hub *h);
 
 /* Begins to follow the history, unless the hub does already. */
 void hub_follow(struct hub *h);
 void hub_unfollow(struct hub *h);
-/* Continues from the present; watchers that began earlier catch up by themselves. */
+/* Moves the cursor to the newest revision; watchers that began earlier catch up by themselves. */
 void hub_seek_present(struct hub *h);
 
 /* Asks the core for a view for the streams in h->waiting, unless it was asked already. */

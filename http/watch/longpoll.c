@@ -22,7 +22,7 @@ static struct longpoll *poll_of(struct watcher *w)
     return LIST_ENTRY(w, struct longpoll, watcher);
 }
 
-/* The exchange has its answer. */
+/* Frees the poll and resumes its exchange, whose response is set. */
 static void finish(struct longpoll *p)
 {
     struct exchange *x = p->exchange;
@@ -32,13 +32,13 @@ static void finish(struct longpoll *p)
     exchange_make_ready(x);
 }
 
-static void answer(struct longpoll *p)
+static void reply_change(struct longpoll *p)
 {
     struct exchange *x = p->exchange;
     const struct history_change *c = &p->change;
 
     if (c->kind == HISTORY_PUT && x->request.list.by_node) {
-        longpoll_lose(p); /* the core looks up the entry with its node */
+        longpoll_restart(p); /* the core looks up the entry with its node */
         return;
     }
     x->has_revision = true;
@@ -51,14 +51,14 @@ static void answer(struct longpoll *p)
     finish(p);
 }
 
-/* Whether the poll has read up to the revision at which the core looked the name up. An answer from
- * an earlier revision would be outdated. */
-static bool has_read_up(const struct longpoll *p)
+/* Whether the poll has read up to the revision at which the core looked the name up. A response
+ * from an earlier revision would be outdated. */
+static bool has_reached_lookup(const struct longpoll *p)
 {
     return p->watcher.position >= p->found_at;
 }
 
-static bool is_over(const struct exchange *x)
+static bool is_wait_over(const struct exchange *x)
 {
     return x->host->conns.now_ms >= x->poll_end_ms;
 }
@@ -74,7 +74,7 @@ static void expire(struct longpoll *p)
     }
     if (p->awaits || (x->query.wait > 0 && x->request.since_ms < x->poll_end_ms)) {
         x->query.after_revision = revision; /* the history may have lost what came before */
-        longpoll_lose(p);
+        longpoll_restart(p);
         return;
     }
     x->has_revision = true;
@@ -97,12 +97,12 @@ void longpoll_sweep(struct longpoll *p, bool is_stale)
     } else if (is_stale && x->query.consistency != SERVICE_STALE) {
         exchange_refuse(x, HUB_STALE_ERR, HUB_STALE_DETAIL);
         finish(p);
-    } else if (p->watcher.state == WATCHER_LIVE && is_over(x)) {
-        expire(p); /* a watcher in another state ends in read_on() */
+    } else if (p->watcher.state == WATCHER_LIVE && is_wait_over(x)) {
+        expire(p); /* a watcher in another state ends in read_more() */
     }
 }
 
-void longpoll_lose(struct longpoll *p)
+void longpoll_restart(struct longpoll *p)
 {
     struct exchange *x = p->exchange;
 
@@ -130,13 +130,16 @@ bool longpoll_renew(struct longpoll *p)
 }
 
 /* The end of a node concerns the name if the node held it. For revisions before the one at which
- * the core found the name free, the holder is unknown: each node counts. */
+ * the core found the name free, the holder is unknown: the end of any node counts as a change. */
 static bool concerns(const struct longpoll *p, const struct history_change *c)
 {
     if (c->kind != HISTORY_NODE_DOWN) {
         return c->kind == HISTORY_PUT || c->kind == HISTORY_REMOVE;
     }
-    return p->held ? p->held_by == c->node_id : !p->hit && c->revision <= p->found_at;
+    if (p->held) {
+        return p->held_by == c->node_id;
+    }
+    return !p->hit && c->revision <= p->found_at;
 }
 
 static void on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
@@ -153,48 +156,54 @@ static void on_change(struct watcher *w, const struct history_change *c, struct 
     p->held_by = c->entry.owner.node_id;
 }
 
-/* While it catches up, the last change that it finds is the answer (read_on). */
+/* A live poll responds immediately. One that is catching up responds in read_more(), with the last
+ * change that it finds. */
 static void on_revision(struct watcher *w)
 {
     struct longpoll *p = poll_of(w);
 
     if (p->hit && w->state == WATCHER_LIVE) {
-        answer(p);
+        reply_change(p);
     }
 }
 
-static void read_on(struct watcher *w)
+static void read_more(struct watcher *w)
 {
     struct longpoll *p = poll_of(w);
 
     switch (watcher_catch_up(w, w->hub->seen, NULL)) {
     case CATCH_UP_MORE:
-        watcher_go_on(w);
+        watcher_schedule(w);
         return;
     case CATCH_UP_GONE:
-        longpoll_lose(p);
+        longpoll_restart(p);
         return;
     case CATCH_UP_DONE:
         break;
     }
-    if (!has_read_up(p)) {
-        watcher_go_on(w); /* the hub has not either */
+    if (!has_reached_lookup(p)) {
+        watcher_schedule(w); /* the hub has not read that far either */
     } else if (p->hit) {
-        answer(p);
-    } else if (is_over(p->exchange)) {
+        reply_change(p);
+    } else if (is_wait_over(p->exchange)) {
         expire(p);
     } else {
         watcher_go_live(w);
     }
 }
 
-static const struct watcher_type poll_type = {on_change, on_revision, read_on};
+static const struct watcher_type poll_type = {on_change, on_revision, read_more};
 
-/* Whether what the core found is the answer already. */
-static bool is_news(const struct hub *h, const struct service_request *r, uint64_t after)
+/* Whether the result of the lookup can be returned without waiting for a change. */
+static bool can_reply_now(const struct hub *h, const struct service_request *r, uint64_t after)
 {
-    return r->is_foreign ||
-           (r->err == ERR_OK ? r->found.revision > after : !history_holds(h->history, after));
+    if (r->is_foreign) {
+        return true;
+    }
+    if (r->err == ERR_OK) {
+        return r->found.revision > after;
+    }
+    return !history_holds(h->history, after);
 }
 
 bool longpoll_begin(struct exchange *x, longpoll_found_cb found)
@@ -213,14 +222,21 @@ bool longpoll_begin(struct exchange *x, longpoll_found_cb found)
     if (x->poll_end_ms == 0) {
         x->poll_end_ms = h->host->conns.now_ms + x->query.wait * 1000;
     }
-    if (awaits ? held || is_over(x) : is_news(h, r, after)) {
+    if (awaits && (held || is_wait_over(x))) {
+        return false;
+    }
+    if (!awaits && can_reply_now(h, r, after)) {
         return false;
     }
     if (!auth_renew(x)) {
         return true;
     }
-    if (h->draining || !hub_has_room(h)) {
-        exchange_refuse(x, h->draining ? ERR_SHUTTING_DOWN : ERR_OVERLOADED, NULL);
+    if (h->draining) {
+        exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
+        return true;
+    }
+    if (!hub_has_capacity(h)) {
+        exchange_refuse(x, ERR_OVERLOADED, NULL);
         return true;
     }
     p = mem_zalloc(1, sizeof(*p));
@@ -228,12 +244,14 @@ bool longpoll_begin(struct exchange *x, longpoll_found_cb found)
     p->found = found;
     p->awaits = awaits;
     p->held = held;
-    p->held_by = held ? r->found.node_id : 0;
+    if (held) {
+        p->held_by = r->found.node_id;
+    }
     p->found_at = r->revision;
     x->poll = p;
     /* A registered name has not changed since `after`: its revision would be newer. */
     watcher_init(&p->watcher, &poll_type, h, &filter, held ? r->revision : after);
     list_push_back(&h->polls, &p->link);
-    watcher_go_on(&p->watcher);
+    watcher_schedule(&p->watcher);
     return true;
 }

@@ -18,7 +18,7 @@
 struct exchange;
 struct owner;
 
-/* Answers with the entry of the name, which has this owner now, and status 200 or 304. */
+/* Responds with the entry of the name, which has this owner now, and status 200 or 304. */
 typedef void (*longpoll_found_cb)(struct exchange *x, int status, const struct owner *owner);
 
 struct longpoll {
@@ -29,22 +29,21 @@ struct longpoll {
     uint64_t found_at; /* the core looked the name up at this revision */
     bool held;         /* the name is registered ... */
     uint64_t held_by;  /* ... by this node */
-    bool awaits;       /* without after=: only a registration is an answer */
+    bool awaits;       /* without after=: only a registration ends the wait */
     bool hit;
-    struct history_change change; /* with `hit`; without its name */
+    struct history_change change; /* valid if `hit` is set, except for its name */
 };
 
 /*
- * Called when the core has looked up the name of the exchange. True: the exchange is answered by
- * the poll: with the first change after after=, with 304 if there is none in time, or immediately
- * with a refusal. Without after=, with the first registration. False: the caller answers with what
- * the core found, because that is newer than after=, because the history does not go back to
- * after=, or because after= belongs to another history; without after=, because the name is
- * registered, or the time is over.
+ * Called when the core has looked up the name. Returns true if the poll responds: with the first
+ * change after after= (without after=, the first registration), with 304 on timeout, or immediately
+ * with a refusal. Returns false if the caller must respond with the result of the lookup. With
+ * after=, that happens if the entry is newer, or if after= is too old or from another history.
+ * Without after=, it happens if the name is registered or the wait is over.
  */
 bool longpoll_begin(struct exchange *x, longpoll_found_cb found);
 
-/* The client has gone. NULL-safe. */
+/* Frees the poll without responding. NULL-safe. */
 void longpoll_drop(struct longpoll *p);
 
 /* --- For watches.c -------------------------------------------------------------- */
@@ -52,12 +51,12 @@ void longpoll_drop(struct longpoll *p);
 /* Ends the poll if its time is over, if its lunatic node was removed, or if it needs a replica that
  * is up to date and this one is stale. */
 void longpoll_sweep(struct longpoll *p, bool is_stale);
-/* The history that it reads is gone: asks the core for the name again. The exchange is answered
- * with the result, or continues to wait if the name did not change (longpoll_begin). */
-void longpoll_lose(struct longpoll *p);
+/* Asks the core for the name again, for example because the history is gone. The exchange is
+ * answered with the result, or continues to wait if the name did not change (longpoll_begin). */
+void longpoll_restart(struct longpoll *p);
 /* The host has new tokens. False: the token does not permit this any more; the poll is answered. */
 bool longpoll_renew(struct longpoll *p);
-/* Answers that the replica stops. */
+/* Responds that the replica stops. */
 void longpoll_refuse(struct longpoll *p);
 
 #endif

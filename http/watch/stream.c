@@ -13,9 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -29,11 +28,11 @@
 
 enum {
     RETRY_MS = 1000,  /* how long a client waits before it reconnects */
-    COMMENT_MS = 900, /* a second, because the sweep comes every 500 ms */
-    /* Bytes of entries or history that are queued at a time, and entries read for that. */
+    COMMENT_MS = 900, /* in effect one second, because the sweep runs every 500 ms */
+    /* Limits of one slice: the bytes that are queued, and the entries that are examined. */
     SLICE_BYTES = 32 * 1024,
     SLICE_ENTRIES = 5000,
-    DIRTY_BYTES = 4096, /* after this many bytes at a time, the buffer has pages to return */
+    DIRTY_BYTES = 4096, /* a write of this size leaves buffer pages to release */
     /* libmicrohttpd's own buffer, used for clients without chunked coding. */
     BLOCK_BYTES = 1024,
 };
@@ -66,20 +65,6 @@ static void resume(struct stream *s)
     }
 }
 
-/* Returns whole pages of libmicrohttpd's buffer to the kernel. libmicrohttpd 0.9.75 has zeroed half
- * of the connection's memory, 24 KiB, which an idle stream does not use again. The content of the
- * buffer does not matter, because we fill it. */
-static void give_pages_back(const char *buffer, size_t room)
-{
-    uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
-    uintptr_t from = ((uintptr_t)buffer + page - 1) & ~(page - 1);
-    uintptr_t to = ((uintptr_t)buffer + room) & ~(page - 1);
-
-    if (from < to) {
-        (void)madvise((void *)from, to - from, MADV_DONTNEED);
-    }
-}
-
 static void suspend(struct stream *s)
 {
     s->suspended = true;
@@ -108,9 +93,9 @@ static void touch(struct stream *s)
     s->active_ms = hub_of(s)->host->conns.now_ms;
 }
 
-/* Whether the queue can be written past libmicrohttpd. Only for LIVE streams: the others read on
- * when libmicrohttpd asks for bytes. */
-static bool can_go_past(const struct stream *s)
+/* Whether the queue can be written without libmicrohttpd. Only for LIVE streams: the others
+ * continue reading when libmicrohttpd asks for bytes. */
+static bool can_write_directly(const struct stream *s)
 {
     return s->window > 0 && s->watcher.state == WATCHER_LIVE && s->queue.count > 0 &&
            direct_fits(s->conn->fd, s->window, stream_queue_bytes(&s->queue));
@@ -121,7 +106,7 @@ void stream_flush(struct stream *s)
     struct direct_chunk chunk;
     size_t len;
 
-    if (!can_go_past(s)) {
+    if (!can_write_directly(s)) {
         resume(s);
         return;
     }
@@ -157,8 +142,8 @@ static bool comes_as_entry(const struct stream *s, const struct history_change *
     if (s->watcher.state != WATCHER_ENTRIES || history_is_of_node(c)) {
         return false;
     }
-    order = memcmp(c->entry.name, s->after, len < s->after_len ? len : s->after_len);
-    return order != 0 ? order > 0 : len > s->after_len;
+    order = memcmp(c->entry.name, s->after, MIN(len, s->after_len));
+    return order > 0 || (order == 0 && len > s->after_len);
 }
 
 /* Whether the event of a change has the address and the attributes of its node. A lunatic node may
@@ -184,7 +169,7 @@ static void on_change(struct watcher *w, const struct history_change *c, struct 
         *event = event_of_change(&h->scratch, c, history_mark(h->history), with_node);
     }
     if (w->state == WATCHER_LIVE && s->queue.unsent + (*event)->len > STREAM_UNSENT_MAX) {
-        s->overflown = true; /* on_revision() cuts it: the set must not change now */
+        s->overflowed = true; /* on_revision() cuts it: the set must not change now */
         return;
     }
     event_hold(*event);
@@ -196,12 +181,12 @@ static void on_revision(struct watcher *w)
 {
     struct stream *s = stream_of(w);
 
-    if (s->overflown) {
+    if (s->overflowed) {
         metrics_add(&w->hub->host->metrics.watch_drops, 1);
         stream_cut(s);
         return;
     }
-    /* Without an id before `synced`: a client that reconnects then has to begin again. */
+    /* Events have no id before `synced`: a client that reconnects then has to begin again. */
     if (stream_queue_give_id(&s->queue, w->position, !s->unsynced)) {
         wake(s);
     }
@@ -219,6 +204,7 @@ void stream_keep_alive(struct stream *s)
 {
     struct hub *h = hub_of(s);
     const uint64_t bookmark_ms = h->host->config->bookmark_ms;
+    const uint64_t comment_delay_ms = s->pings ? 0 : bookmark_ms;
 
     if (s->watcher.state == WATCHER_LIVE && h->confirmed_ms >= s->event_ms + bookmark_ms) {
         if (s->watcher.position < h->seen) {
@@ -226,8 +212,8 @@ void stream_keep_alive(struct stream *s)
         }
         push_place(s, "bookmark", s->watcher.position, true);
         wake(s);
-    } else if (h->host->conns.now_ms - s->active_ms >= COMMENT_MS + (s->pings ? 0 : bookmark_ms)) {
-        stream_queue_push(&s->queue, event_of_nothing(&h->scratch), false);
+    } else if (h->host->conns.now_ms - s->active_ms >= COMMENT_MS + comment_delay_ms) {
+        stream_queue_push(&s->queue, event_of_comment(&h->scratch), false);
         wake(s);
     }
 }
@@ -270,7 +256,7 @@ static bool on_entry(void *data, const struct entry *e)
     return !w->full;
 }
 
-static void let_view_go(struct stream *s)
+static void free_view(struct stream *s)
 {
     registry_view_free(s->view);
     s->view = NULL;
@@ -279,7 +265,7 @@ static void let_view_go(struct stream *s)
 
 static void drop_view(struct stream *s)
 {
-    let_view_go(s);
+    free_view(s);
     free(s->after);
     s->after = NULL;
     s->after_len = 0;
@@ -288,7 +274,7 @@ static void drop_view(struct stream *s)
 
 void stream_release_view(struct stream *s)
 {
-    let_view_go(s);
+    free_view(s);
     s->paused = true;
     metrics_add(&hub_of(s)->host->metrics.watch_releases, 1);
 }
@@ -324,15 +310,15 @@ static void read_entries(struct stream *s)
     struct watcher *w = &s->watcher;
 
     if (s->view == NULL) {
-        stream_lose(s);
+        stream_await_view(s);
         return;
     }
     /* If the history is gone, the client was too slow to continue from this view. If the view is
-     * newer than the entries that were sent, the changes of these come first. */
+     * newer than the entries that were sent, the changes to those entries are sent first. */
     if (!history_holds(hub_of(s)->history, w->position) ||
         watcher_catch_up(w, registry_view_revision(s->view), is_full) == CATCH_UP_GONE) {
         drop_view(s);
-        stream_lose(s);
+        stream_await_view(s);
     } else if (w->position == registry_view_revision(s->view)) {
         walk_view(s);
     }
@@ -348,7 +334,7 @@ static void read_history(struct stream *s)
     case CATCH_UP_MORE:
         return;
     case CATCH_UP_GONE:
-        stream_lose(s);
+        stream_await_view(s);
         return;
     case CATCH_UP_DONE:
         break;
@@ -363,7 +349,7 @@ static void read_history(struct stream *s)
     watcher_go_live(w);
 }
 
-static bool reads_on(const struct stream *s)
+static bool is_catching_up(const struct stream *s)
 {
     return s->watcher.state == WATCHER_ENTRIES || s->watcher.state == WATCHER_CATCHING;
 }
@@ -377,22 +363,22 @@ static void read_slice(struct stream *s)
     }
 }
 
-static void read_on(struct watcher *w)
+static void read_more(struct watcher *w)
 {
     struct stream *s = stream_of(w);
 
-    if (!s->suspended || !reads_on(s)) {
-        return; /* its client has not taken everything yet: stream_read() reads on */
+    if (!s->suspended || !is_catching_up(s)) {
+        return; /* its client has not taken everything yet: stream_read() continues reading */
     }
     read_slice(s);
     if (s->queue.count > 0) {
         wake(s);
-    } else if (reads_on(s)) {
-        watcher_go_on(w);
+    } else if (is_catching_up(s)) {
+        watcher_schedule(w);
     }
 }
 
-static const struct watcher_type stream_type = {on_change, on_revision, read_on};
+static const struct watcher_type stream_type = {on_change, on_revision, read_more};
 
 /* --- Beginning ------------------------------------------------------------------ */
 
@@ -410,8 +396,9 @@ static void begin_entries(struct stream *s, struct registry_view *view, uint64_t
     s->watcher.state = WATCHER_ENTRIES;
 }
 
-/* Tells the client when to reconnect. If entries follow, which have no ids, this has the id 0: a
- * client that reconnects with it has only a part of them, and begins again (api_watch.c). */
+/* Tells the client when to reconnect. Initial entries have no ids, so before them this event sets
+ * the id 0. A client that reconnects with id 0 has incomplete entries, and starts again
+ * (api_watch.c). */
 static void push_retry(struct stream *s, bool entries_follow)
 {
     push(s, event_of_retry(&hub_of(s)->scratch, RETRY_MS), entries_follow);
@@ -423,7 +410,7 @@ static void push_reset(struct stream *s, uint64_t revision)
     push_place(s, "reset", revision, false);
 }
 
-void stream_lose(struct stream *s)
+void stream_await_view(struct stream *s)
 {
     watcher_end(&s->watcher);
     s->watcher.state = WATCHER_WAITING;
@@ -462,7 +449,7 @@ static ssize_t stream_read(void *cls, uint64_t offset, char *to, size_t room)
     if (s->cut) {
         return MHD_CONTENT_READER_END_WITH_ERROR;
     }
-    if (s->queue.count == 0 && reads_on(s) && hub_grants_slice(hub_of(s))) {
+    if (s->queue.count == 0 && is_catching_up(s) && hub_grants_slice(hub_of(s))) {
         read_slice(s);
     }
     taken = stream_queue_take(&s->queue, to, room);
@@ -474,13 +461,13 @@ static ssize_t stream_read(void *cls, uint64_t offset, char *to, size_t room)
     if (s->watcher.state == WATCHER_ENDED) {
         return MHD_CONTENT_READER_END_OF_STREAM;
     }
-    if (s->dirty && !reads_on(s)) {
+    if (s->dirty && !is_catching_up(s)) {
         s->dirty = false;
-        give_pages_back(to, room);
+        direct_release_pages(to, room);
     }
     suspend(s);
-    if (reads_on(s)) {
-        watcher_go_on(&s->watcher);
+    if (is_catching_up(s)) {
+        watcher_schedule(&s->watcher);
     }
     return 0;
 }

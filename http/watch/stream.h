@@ -3,19 +3,19 @@
  *
  * libmicrohttpd asks for bytes (stream_read) when the client can take some. When there are none,
  * the connection is suspended. The next events are written without libmicrohttpd (direct.h); if
- * that is not possible, the connection is resumed. Entries and history are read on only when the
+ * that is not possible, the connection is resumed. Entries and history are read only when the
  * client has taken everything before, so a slow client costs a limited amount of memory; live
  * events are queued.
  *
  * Invariants
  *   1. At most STREAM_UNSENT_MAX bytes of live events are queued. A client that would exceed that,
- *      or reads nothing for the idle timeout, is cut.
+ *      or reads nothing for the idle timeout, is disconnected.
  *   2. A stream is suspended while it has nothing to send. New events are sent at the end of
  *      watches_turn().
  *   3. A view is held for 5 seconds at most. If the client needs longer to read its entries, the
- *      view is released, and a new one is requested when the client reads on. Then the stream
- *      sends what changed of the names already sent, and continues after `after` from the new
- *      view; or it begins again with `reset` if the history is gone.
+ *      view is released, and a new one is requested when the client continues reading. Then the
+ *      stream sends what changed of the names already sent, and continues after `after` from the
+ *      new view; or it begins again with `reset` if the history is gone.
  *   4. `token` is one of the host's tokens: when these are replaced, each stream gets the new entry
  *      of its token, or ends.
  *   5. With `with_nodes`, an entry has the lease from its view, and a change the lease at its own
@@ -54,15 +54,15 @@ struct stream {
     uint32_t window;           /* see direct_window(); 0: libmicrohttpd sends everything */
     struct list ready;         /* in hub->ready: suspended, and has something to send */
     bool suspended;
-    bool dirty;     /* libmicrohttpd's buffer has pages to return */
-    bool overflown; /* too much is unsent: it will be cut */
-    bool cut;       /* its connection is closing */
+    bool dirty;      /* libmicrohttpd's buffer has pages to return */
+    bool overflowed; /* too much is unsent: it will be cut */
+    bool cut;        /* its connection is closing */
     bool ids_are_strings;
     bool with_nodes, accepts_stale, pings; /* see stream_start */
 
     struct registry_view *view; /* ENTRIES; NULL: it was released, and a newer one is needed */
     struct list viewing;        /* in hub->viewing while it holds a view */
-    uint64_t viewing_ms;        /* since when */
+    uint64_t viewing_ms;        /* when the stream got the view */
     char *after;                /* ENTRIES: the last name that was read; NULL: none yet */
     size_t after_len;
     bool paused;   /* its view was released before all entries were sent */
@@ -72,9 +72,9 @@ struct stream {
     struct stream_queue queue;
 };
 
-/* Where a stream begins: after `revision`, or, with a view, which it takes over, with the entries.
- * Then `synced` follows after all changes up to `revision`. `is_reset`: the client asked for a
- * revision that is too old. */
+/* The start of a stream. Without a view, it sends the changes after `revision`. With a view, which
+ * it takes over, it sends the entries, the changes up to `revision`, and then `synced`. `is_reset`:
+ * the client asked for a revision that is too old. */
 struct stream_start {
     struct watch_filter filter;
     struct registry_view *view;
@@ -97,19 +97,19 @@ void stream_free(void *cls);
 /* Returns a response that sends the stream, and frees it when the response is freed. */
 struct MHD_Response *stream_response(struct stream *s);
 
-/* Call before the response is queued. `is_chunked`: the client supports chunks, and the answer is
+/* Call before the response is queued. `is_chunked`: the client supports chunks, and the response is
  * sent in them. */
 void stream_attach(struct stream *s, struct MHD_Connection *connection, struct conn *conn,
                    bool is_chunked);
 
 /* --- For watches.c -------------------------------------------------------------- */
 
-/* The history that it needs is gone: waits for a view. */
-void stream_lose(struct stream *s);
+/* Makes the stream wait for a new view, because its history or its view is gone. */
+void stream_await_view(struct stream *s);
 /* Takes over the view that it waited for, and continues after a release or begins again. */
 void stream_begin(struct stream *s, struct registry_view *view, uint64_t revision);
 
-/* Its client did not read all entries in time (invariant 3). */
+/* Releases the view of a stream whose client did not read all entries in time (invariant 3). */
 void stream_release_view(struct stream *s);
 
 /* Sends what is queued. Call after removing it from hub->ready. */
@@ -120,7 +120,7 @@ void stream_flush(struct stream *s);
 void stream_keep_alive(struct stream *s);
 /* Sends what is queued and a hint to reconnect, and ends. */
 void stream_finish(struct stream *s);
-/* The same, with the event `unavailable` at the end. */
+/* Like stream_finish(), but sends the event `unavailable` last. */
 void stream_refuse(struct stream *s, enum err err, const char *detail);
 /* The client may not read any more. Completes an event that was sent in part, drops the rest of the
  * queue, and ends. */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "http/watch/event.h"
@@ -18,7 +19,7 @@ static struct stream_queued *at(const struct stream_queue *q, unsigned i)
 
 static void grow(struct stream_queue *q)
 {
-    unsigned capacity = q->capacity > 0 ? 2 * q->capacity : EVENTS_MIN;
+    unsigned capacity = MAX(2 * q->capacity, (unsigned)EVENTS_MIN);
     struct stream_queued *events = mem_alloc(capacity * sizeof(events[0]));
 
     for (unsigned i = 0; i < q->count; i++) {
@@ -68,7 +69,9 @@ static void drop_last(struct stream_queue *q)
 
 void stream_queue_drop_untouched(struct stream_queue *q)
 {
-    while (q->count > (q->sent > 0 ? 1 : 0)) {
+    const unsigned partly_sent = q->sent > 0 ? 1 : 0;
+
+    while (q->count > partly_sent) {
         drop_last(q);
     }
 }
@@ -127,7 +130,7 @@ struct part {
 static size_t move_part(struct stream_queue *q, const struct part *part, char *to, size_t room)
 {
     size_t skip = q->sent - part->start;
-    size_t n = part->len - skip < room ? part->len - skip : room;
+    size_t n = MIN(part->len - skip, room);
 
     memcpy(to, part->from + skip, n);
     q->sent += n;

@@ -27,7 +27,7 @@ struct stream_queued {
 struct stream_queue {
     struct stream_queued *events; /* a ring */
     unsigned capacity, first, count;
-    size_t unsent; /* bytes of the events' texts */
+    size_t unsent; /* bytes of the events' strings */
     size_t sent;   /* bytes of the first event that were taken */
     bool ids_are_positions;
 };
@@ -45,7 +45,7 @@ size_t stream_queue_bytes(const struct stream_queue *q);
 /* Moves up to `room` bytes to `to`; returns their number. */
 size_t stream_queue_take(struct stream_queue *q, char *to, size_t room);
 
-/* Drops the events that were not sent in part. */
+/* Drops all events except a partly sent one. */
 void stream_queue_drop_untouched(struct stream_queue *q);
 /* Drops everything and frees the memory. */
 void stream_queue_drop(struct stream_queue *q);

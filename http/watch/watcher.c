@@ -42,7 +42,7 @@ void watcher_go_live(struct watcher *w)
     watchset_add(&w->member);
 }
 
-void watcher_go_on(struct watcher *w)
+void watcher_schedule(struct watcher *w)
 {
     if (!list_linked(&w->todo)) {
         list_push_back(&w->hub->todo, &w->todo);
@@ -82,7 +82,9 @@ static enum catch_up catch_from(struct watcher *w, struct history_cursor *c, uin
                 return CATCH_UP_DONE;
             }
             catch_one(w, &change, &got);
-            left -= left > 0;
+            if (left > 0) {
+                left--;
+            }
             if (change.last && (left == 0 || (is_full != NULL && is_full(w)))) {
                 return CATCH_UP_MORE;
             }

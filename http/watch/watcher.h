@@ -13,7 +13,7 @@
  *   LIVE     in the set: gets the changes that concern it from watches_turn()
  *   ENDED    gets no more changes; its connection may still be open
  *
- * Invariant: `position` never decreases, and all changes up to it were handed on.
+ * Invariant: `position` never decreases, and all changes up to it were delivered.
  *
  * Threads: the HTTP thread of the hub. Memory: part of a stream or a poll.
  */
@@ -42,10 +42,11 @@ struct watcher_type {
     /* A change that concerns the watcher. The first watcher that needs one of its `forms`
      * formats it; the caller clears them. */
     void (*on_change)(struct watcher *w, const struct history_change *c, struct event_forms *forms);
-    /* The end of a revision of which it got a change. A poll may free itself here. */
+    /* Called at the end of each revision that concerned the watcher. A poll may free itself
+     * here. */
     void (*on_revision)(struct watcher *w);
-    /* Continues to read the history, after watcher_go_on(). */
-    void (*read_on)(struct watcher *w);
+    /* Continues to read the history, after watcher_schedule(). */
+    void (*read_more)(struct watcher *w);
 };
 
 struct watcher {
@@ -66,8 +67,8 @@ void watcher_fini(struct watcher *w);
 void watcher_end(struct watcher *w);
 /* Sets the state LIVE. */
 void watcher_go_live(struct watcher *w);
-/* read_on() is called in the next turn. */
-void watcher_go_on(struct watcher *w);
+/* read_more() is called in the next iteration. */
+void watcher_schedule(struct watcher *w);
 
 enum catch_up {
     CATCH_UP_DONE, /* `position` is at least `until` */
@@ -75,8 +76,9 @@ enum catch_up {
     CATCH_UP_GONE, /* the history does not go back that far */
 };
 
-/* Hands on the changes up to the revision `until`, which is at most hub->seen: a limited number,
- * always whole revisions, and none after `is_full`, which may be NULL, returned true. */
+/* Delivers the changes up to the revision `until`, which is at most hub->seen. Stops early, between
+ * two revisions, after a limited number of changes or when `is_full` returns true. `is_full` may be
+ * NULL. */
 enum catch_up watcher_catch_up(struct watcher *w, uint64_t until,
                                bool (*is_full)(const struct watcher *w));
 

@@ -1,6 +1,7 @@
 #include "http/watch/watches.h"
 
 #include <sys/epoll.h>
+#include <sys/param.h>
 
 #include "http/auth.h"
 #include "http/server/exchange.h"
@@ -10,14 +11,14 @@
 #include "http/watch/stream.h"
 
 enum {
-    /* Changes read in one turn, and times that one was handed to a watcher: a few milliseconds,
-     * unless a single revision concerns more watchers. */
+    /* Limits for one iteration: changes read, and deliveries to watchers. They take a few
+     * milliseconds, unless a single revision concerns more watchers. */
     SLICE_CHANGES = 4096,
     SLICE_HANDED = 4096,
-    /* Watchers that read on in one turn, and slices that streams read for libmicrohttpd before the
-     * next turn: about 0.1 ms each. */
+    /* Watchers that continue reading in one iteration, and slices that streams read for
+     * libmicrohttpd before the next iteration: about 0.1 ms each. */
     SLICE_WATCHERS = 4,
-    VIEW_MS = 5000, /* how long a stream holds a view: fast clients read a million names */
+    VIEW_MS = 5000, /* limit for holding a view; fast clients read a million names in it */
     GONE_MAX = 64,
     RECONFIRM_MS = 400, /* after a pause of the process, the core has this long to confirm again */
 };
@@ -49,10 +50,9 @@ static void on_match(void *data, struct watch_member *m)
 
 static void end_revision(struct hub *h, uint64_t revision)
 {
-    struct list *link;
-
     h->seen = revision;
-    while ((link = list_pop_front(&h->touched)) != NULL) {
+    while (!list_empty(&h->touched)) {
+        struct list *link = list_pop_front(&h->touched);
         struct watcher *w = LIST_ENTRY(link, struct watcher, touched);
 
         w->position = revision;
@@ -61,7 +61,7 @@ static void end_revision(struct hub *h, uint64_t revision)
 }
 
 /* The registry was replaced by a snapshot: watchers that are up to date have to begin again. */
-static void lose_all(struct hub *h)
+static void restart_all(struct hub *h)
 {
     struct list *link, *next;
 
@@ -70,19 +70,19 @@ static void lose_all(struct hub *h)
 
         next = link->next;
         if (s->watcher.state == WATCHER_LIVE) {
-            stream_lose(s);
+            stream_await_view(s);
         }
     }
     for (link = h->polls.next; link != &h->polls; link = next) {
         next = link->next;
-        longpoll_lose(LIST_ENTRY(link, struct longpoll, link));
+        longpoll_restart(LIST_ENTRY(link, struct longpoll, link));
     }
     history_close(&h->cursor);
     hub_seek_present(h);
 }
 
-/* Hands on a limited number of changes, always whole revisions. True: there are more. */
-static bool hand_on(struct hub *h)
+/* Delivers a limited number of changes, always whole revisions. True: there are more. */
+static bool deliver_changes(struct hub *h)
 {
     struct delivery d = {.hub = h};
     unsigned changes = 0;
@@ -105,29 +105,28 @@ static bool hand_on(struct hub *h)
             }
             break;
         case HISTORY_END:
-            h->seen = revision > h->seen ? revision : h->seen;
+            h->seen = MAX(revision, h->seen);
             return false;
         case HISTORY_GONE:
-            lose_all(h);
+            restart_all(h);
             break;
         }
     }
 }
 
-/* Lets watchers that are behind continue to read. Those that have more to read get their next turn
- * later. */
-static void read_on(struct hub *h)
+/* Lets watchers that are behind continue to read. Those that have more to read go to the end of the
+ * queue. */
+static void read_more(struct hub *h)
 {
-    unsigned left = SLICE_WATCHERS;
     struct list now;
-    struct list *link;
 
     list_init(&now);
     list_splice_back(&now, &h->todo);
-    while (left-- > 0 && (link = list_pop_front(&now)) != NULL) {
+    for (unsigned n = 0; n < SLICE_WATCHERS && !list_empty(&now); n++) {
+        struct list *link = list_pop_front(&now);
         struct watcher *w = LIST_ENTRY(link, struct watcher, todo);
 
-        w->type->read_on(w);
+        w->type->read_more(w);
     }
     list_splice_back(&now, &h->todo);
     list_splice_back(&h->todo, &now);
@@ -135,7 +134,6 @@ static void read_on(struct hub *h)
 
 bool watches_turn(struct hub *h)
 {
-    struct list *link;
     bool more;
 
     h->slices = SLICE_WATCHERS;
@@ -143,9 +141,11 @@ bool watches_turn(struct hub *h)
         hub_unfollow(h);
         return false;
     }
-    more = hand_on(h);
-    read_on(h);
-    while ((link = list_pop_front(&h->ready)) != NULL) {
+    more = deliver_changes(h);
+    read_more(h);
+    while (!list_empty(&h->ready)) {
+        struct list *link = list_pop_front(&h->ready);
+
         stream_flush(LIST_ENTRY(link, struct stream, ready));
     }
     return more || !list_empty(&h->todo);
@@ -161,7 +161,6 @@ bool watches_have_work(const struct hub *h)
 void watches_on_view(struct hub *h)
 {
     struct list now;
-    struct list *link;
 
     h->asked = false;
     h->host->in_core--;
@@ -170,7 +169,9 @@ void watches_on_view(struct hub *h)
     }
     list_init(&now);
     list_splice_back(&now, &h->waiting);
-    while ((link = list_pop_front(&now)) != NULL) {
+    while (!list_empty(&now)) {
+        struct list *link = list_pop_front(&now);
+
         registry_view_hold(h->request.view);
         stream_begin(LIST_ENTRY(link, struct stream, watcher.todo), h->request.view,
                      h->request.revision);
@@ -203,8 +204,8 @@ static void take_confirmation(struct hub *h)
     const uint64_t confirmed_ms = service_confirmed_ms(h->host->service);
     const uint64_t now_ms = h->host->conns.now_ms;
 
-    if (h->follows && !hand_on(h)) {
-        h->confirmed_ms = confirmed_ms < now_ms ? confirmed_ms : now_ms;
+    if (h->follows && !deliver_changes(h)) {
+        h->confirmed_ms = MIN(confirmed_ms, now_ms);
     }
 }
 
@@ -260,16 +261,20 @@ unsigned watches_renew(struct hub *h)
     struct list *link, *next;
 
     for (link = h->streams.next; link != &h->streams; link = link->next) {
-        ended += !stream_renew(LIST_ENTRY(link, struct stream, link));
+        if (!stream_renew(LIST_ENTRY(link, struct stream, link))) {
+            ended++;
+        }
     }
     for (link = h->polls.next; link != &h->polls; link = next) {
         next = link->next;
-        ended += !longpoll_renew(LIST_ENTRY(link, struct longpoll, link));
+        if (!longpoll_renew(LIST_ENTRY(link, struct longpoll, link))) {
+            ended++;
+        }
     }
     return ended;
 }
 
-/* --- The end ---------------------------------------------------------------------- */
+/* --- Shutdown --------------------------------------------------------------------- */
 
 void watches_drain(struct hub *h)
 {

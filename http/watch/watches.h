@@ -22,26 +22,26 @@
 
 struct hub;
 
-/* Hands on a limited number of changes, and lets watchers that are behind read on. True: there is
- * more to do. */
+/* Delivers a limited number of changes, and lets watchers that are behind continue reading. True:
+ * there is more to do. */
 bool watches_turn(struct hub *h);
 
-/* Whether a watcher reads on in the next turn. */
+/* Whether a watcher continues reading in the next iteration. */
 bool watches_have_work(const struct hub *h);
 
-/* Sends bookmarks, cuts clients that do not read, and ends polls whose time is over. Ends the
- * watches of removed lunatic nodes, and all that need a replica that is up to date if this one is
- * not. */
+/* Sends bookmarks, disconnects clients that do not read, and ends polls that have timed out. Ends
+ * the watches of removed lunatic nodes. If this replica is stale, also ends the watches that do not
+ * accept stale data. */
 void watches_sweep(struct hub *h);
 
-/* hub->gone_fd is readable. */
+/* Call when hub->gone_fd is readable. Closes the streams of disconnected clients. */
 void watches_on_gone(struct hub *h);
 
 /* The core answered hub->request. */
 void watches_on_view(struct hub *h);
 
-/* The host has new tokens; those before still exist. Ends the streams and polls whose token does
- * not permit them any more, and returns their number. */
+/* Call after the tokens were replaced, and before the old ones are freed. Ends the streams and
+ * polls whose token does not permit them any more, and returns their number. */
 unsigned watches_renew(struct hub *h);
 
 /* Ends all streams with a hint to reconnect, and answers all polls. */

@@ -9,7 +9,7 @@
 enum { BUCKETS_MIN = 64 };
 
 /* FNV-1a (Fowler, Noll, Vo) works byte by byte, so that one pass hashes all prefixes of a name. A
- * client that chooses texts with equal hashes needs a stream for each, and could do as much harm
+ * client that chooses strings with equal hashes needs a stream for each, and could do as much harm
  * with streams that watch everything. */
 #define HASH_START UINT64_C(0xcbf29ce484222325)
 #define HASH_STEP  UINT64_C(0x100000001b3)
@@ -71,7 +71,7 @@ struct wanted {
     uint64_t hash;
 };
 
-static bool is(const struct watch_filter *f, const struct wanted *w)
+static bool filter_equals(const struct watch_filter *f, const struct wanted *w)
 {
     return f->hash == w->hash && f->env_id == w->scope.env_id && f->by_node == w->scope.by_node &&
            (!f->by_node || f->node_id == w->scope.node_id) && f->exact == w->exact &&
@@ -82,7 +82,7 @@ static struct watch_filter *find(const struct watchset *s, const struct wanted *
 {
     struct watch_filter *f = *bucket(s, w->hash);
 
-    while (f != NULL && !is(f, w)) {
+    while (f != NULL && !filter_equals(f, w)) {
         f = f->next;
     }
     return f;
@@ -108,9 +108,12 @@ static void grow(struct watchset *s)
 }
 
 /* The counter for filters of this kind. */
-static unsigned *tally(struct watchset *s, const struct watch_filter *f)
+static unsigned *counter_of(struct watchset *s, const struct watch_filter *f)
 {
-    return f->exact ? &s->names[f->by_node] : &s->prefixes[f->by_node][f->text_len];
+    if (f->exact) {
+        return &s->names[f->by_node];
+    }
+    return &s->prefixes[f->by_node][f->text_len];
 }
 
 static struct watch_filter *insert(struct watchset *s, const struct wanted *w)
@@ -132,7 +135,7 @@ static struct watch_filter *insert(struct watchset *s, const struct wanted *w)
     f->next = *bucket(s, f->hash);
     *bucket(s, f->hash) = f;
     s->filters[f->by_node]++;
-    ++*tally(s, f);
+    ++*counter_of(s, f);
     return f;
 }
 
@@ -164,7 +167,8 @@ void watchset_release(struct watchset *s, struct watch_filter *f)
 {
     struct watch_filter **at = bucket(s, f->hash);
 
-    if (--f->holders > 0) {
+    f->holders--;
+    if (f->holders > 0) {
         return;
     }
     CHECK(list_empty(&f->members));
@@ -172,7 +176,7 @@ void watchset_release(struct watchset *s, struct watch_filter *f)
         at = &(*at)->next;
     }
     *at = f->next;
-    --*tally(s, f);
+    --*counter_of(s, f);
     s->filters[f->by_node]--;
     free(f);
 }
@@ -181,9 +185,13 @@ void watchset_release(struct watchset *s, struct watch_filter *f)
 
 static bool text_accepts(const struct watch_filter *f, const struct entry *e)
 {
-    return e->env_id == f->env_id &&
-           (f->exact ? e->name_len == f->text_len : e->name_len >= f->text_len) &&
-           memcmp(e->name, f->text, f->text_len) == 0;
+    if (e->env_id != f->env_id || e->name_len < f->text_len) {
+        return false;
+    }
+    if (f->exact && e->name_len != f->text_len) {
+        return false;
+    }
+    return memcmp(e->name, f->text, f->text_len) == 0;
 }
 
 bool watchset_has(const struct watch_filter *f, const struct entry *e)

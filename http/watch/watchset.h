@@ -46,7 +46,7 @@ struct watch_member {
 struct watchset {
     struct watch_filter **buckets;
     unsigned buckets_count; /* a power of two */
-    unsigned filters[2];    /* their number; [1]: those with by_node, here and below */
+    unsigned filters[2];    /* number of filters; this and the next arrays are indexed by by_node */
     /* The number of filters with a prefix of each length, and with a whole name. */
     unsigned prefixes[2][COMMAND_NAME_MAX + 1];
     unsigned names[2];
@@ -64,7 +64,7 @@ bool watchset_accepts(const struct watch_filter *f, const struct history_change 
 /* Whether the filter selects a registered name. */
 bool watchset_has(const struct watch_filter *f, const struct entry *e);
 
-/* Changes find the member from now on, or no longer. */
+/* Make the member visible or invisible to watchset_match(). */
 void watchset_add(struct watch_member *m);
 void watchset_remove(struct watch_member *m);
 
