@@ -7,8 +7,8 @@
 
 /* --- The page -------------------------------------------------------------------- */
 
-/* Text for roff: hyphens that are minus signs, and no line that begins with a
- * control character. */
+/* Writes text for roff. Escapes hyphens, backslashes, and control characters at the start of a
+ * line. */
 static void put_roff(FILE *out, const char *text)
 {
     for (const char *c = text; *c != '\0'; c++) {
@@ -18,8 +18,10 @@ static void put_roff(FILE *out, const char *text)
             (void)fputs("\\e", out);
         } else if ((*c == '\'' || *c == '.') && (c == text || c[-1] == '\n')) {
             (void)fprintf(out, "\\&%c", *c);
+        } else if (*c == '\n') {
+            (void)fputc(' ', out);
         } else {
-            (void)fputc(*c == '\n' ? ' ' : *c, out);
+            (void)fputc(*c, out);
         }
     }
 }
@@ -57,18 +59,22 @@ static void put_option(FILE *out, const struct options_spec *spec)
     (void)fputc('\n', out);
     put_roff(out, spec->help);
     (void)fputs(".", out);
-    if (spec->commands != all) {
-        (void)fputs(" With ", out);
+    if (spec->commands == all) {
+        (void)fputc('\n', out);
+        return;
     }
-    for (int i = 0; spec->commands != all && i < OPTIONS_COMMANDS_N; i++) {
+    (void)fputs(" With ", out);
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
         if ((spec->commands & OPTIONS_BIT(i)) != 0) {
-            (void)fprintf(out, "%s\\fB%s%s%s\\fR", comma, options_commands[i].name,
-                          options_commands[i].sub != NULL ? " " : "",
-                          options_commands[i].sub != NULL ? options_commands[i].sub : "");
+            (void)fprintf(out, "%s\\fB%s", comma, options_commands[i].name);
+            if (options_commands[i].sub != NULL) {
+                (void)fprintf(out, " %s", options_commands[i].sub);
+            }
+            (void)fputs("\\fR", out);
             comma = ", ";
         }
     }
-    (void)fputs(spec->commands != all ? ".\n" : "\n", out);
+    (void)fputs(".\n", out);
 }
 
 static const char head[] =
@@ -243,7 +249,10 @@ static void put_words(FILE *out, const char *name)
 
         if ((name == NULL || strcmp(spec->name, name) == 0) && word != NULL &&
             strcmp(word, last) != 0) {
-            (void)fprintf(out, "%s%s", last[0] != '\0' ? " " : "", word);
+            if (last[0] != '\0') {
+                (void)fputc(' ', out);
+            }
+            (void)fputs(word, out);
             last = word;
         }
     }
@@ -305,6 +314,18 @@ static bool is_first(int i)
     return i == 0 || strcmp(options_commands[i].name, options_commands[i - 1].name) != 0;
 }
 
+/* Returns the words that the option accepts, or NULL if its value is not from a fixed set. */
+static const char *choices_of(const struct options_spec *spec)
+{
+    if (strcmp(spec->name, "consistency") == 0) {
+        return "linearizable stale";
+    }
+    if (strcmp(spec->name, "color") == 0) {
+        return "auto always never";
+    }
+    return NULL;
+}
+
 static bool is_file(const struct options_spec *spec)
 {
     return spec->argument != NULL && strcmp(spec->argument, "FILE") == 0;
@@ -362,12 +383,12 @@ void manual_bash(FILE *out)
                 out);
     for (unsigned o = 0; o < options_specs_count; o++) {
         const char *name = options_specs[o].name;
+        const char *choices = choices_of(&options_specs[o]);
 
         if (is_file(&options_specs[o])) {
             (void)fprintf(out, "    --%s) files=yes ;;\n", name);
-        } else if (strcmp(name, "consistency") == 0 || strcmp(name, "color") == 0) {
-            (void)fprintf(out, "    --%s) words='%s' ;;\n", name,
-                          strcmp(name, "color") == 0 ? "auto always never" : "linearizable stale");
+        } else if (choices != NULL) {
+            (void)fprintf(out, "    --%s) words='%s' ;;\n", name, choices);
         }
     }
     (void)fputs("    '')\n        case ${args[0]-} in\n        '') words='", out);
@@ -400,8 +421,10 @@ static void put_zsh(FILE *out, const char *text)
             (void)fputs("'\\''", out);
         } else if (*text == '[' || *text == ']' || *text == ':') {
             (void)fprintf(out, "\\%c", *text);
+        } else if (*text == '\n') {
+            (void)fputc(' ', out);
         } else {
-            (void)fputc(*text == '\n' ? ' ' : *text, out);
+            (void)fputc(*text, out);
         }
     }
 }
@@ -410,6 +433,7 @@ static void put_zsh_options(FILE *out, const char *name)
 {
     for (unsigned o = 0; o < options_specs_count; o++) {
         const struct options_spec *spec = &options_specs[o];
+        const char *choices = choices_of(spec);
 
         if (!is_taken(spec, name)) {
             continue;
@@ -421,11 +445,12 @@ static void put_zsh_options(FILE *out, const char *name)
         if (spec->argument != NULL) {
             (void)fputs(":", out);
             put_zsh(out, spec->argument);
-            (void)fputs(is_file(spec)                            ? ":_files"
-                        : strcmp(spec->name, "consistency") == 0 ? ":(linearizable stale)"
-                        : strcmp(spec->name, "color") == 0       ? ":(auto always never)"
-                                                                 : ":",
-                        out);
+            (void)fputs(":", out);
+            if (is_file(spec)) {
+                (void)fputs("_files", out);
+            } else if (choices != NULL) {
+                (void)fprintf(out, "(%s)", choices);
+            }
         }
         (void)fputs("'", out);
     }
@@ -443,8 +468,10 @@ void manual_zsh(FILE *out)
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
         if (is_first(i)) {
             (void)fprintf(out, "        '%s:", options_commands[i].name);
-            put_zsh(out, options_commands[i].sub == NULL ? options_commands[i].help : "one of ");
-            if (options_commands[i].sub != NULL) {
+            if (options_commands[i].sub == NULL) {
+                put_zsh(out, options_commands[i].help);
+            } else {
+                put_zsh(out, "one of ");
                 put_words(out, options_commands[i].name);
             }
             (void)fputs("'\n", out);
