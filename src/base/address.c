@@ -32,7 +32,8 @@ static bool parse_port(const char *text, uint16_t *ret_port)
     return true;
 }
 
-/* Labels of letters, digits, '-' and '_', with one dot at the end allowed. */
+/* Whether `host` is a DNS name: labels of letters, digits, '-' and '_', and an optional final
+ * dot. */
 static bool is_name(const char *host)
 {
     const char *label = host;
@@ -53,8 +54,8 @@ static bool is_name(const char *host)
     }
 }
 
-/* A number at the end was meant as an IP address ("10.0.0.256", "127.1", "0x7f.1") and must not
- * become a question to a name server, or what the resolver makes of it. */
+/* A host that ends in a number is a mistyped IP address ("10.0.0.256", "127.1", "0x7f.1"). It must
+ * not reach the resolver, which would look it up as a name or guess an address. */
 static bool ends_in_number(const char *host)
 {
     const char *dot = strrchr(host, '.');
@@ -80,12 +81,21 @@ static bool host_valid(const char *host, bool v6)
 bool address_parse(const char *text, struct address *ret_address)
 {
     struct address a = {.v6 = text[0] == '['};
-    const char *host = a.v6 ? text + 1 : text;
-    const char *end = a.v6 ? strchr(text, ']') : strrchr(text, ':');
+    const char *colon = strrchr(text, ':');
+    const char *host = text;
+    const char *end = colon;
     size_t n;
 
-    if (strlen(text) >= ADDRESS_TEXT_MAX || end == NULL || (a.v6 && end[1] != ':')) {
+    if (strlen(text) >= ADDRESS_TEXT_MAX || colon == NULL) {
         return false;
+    }
+    if (a.v6) {
+        host = text + 1;
+        end = strchr(text, ']');
+        if (end == NULL || end[1] != ':') {
+            return false;
+        }
+        colon = end + 1;
     }
     n = (size_t)(end - host);
     if (n >= sizeof a.host) {
@@ -93,7 +103,7 @@ bool address_parse(const char *text, struct address *ret_address)
     }
     memcpy(a.host, host, n);
     a.host[n] = '\0';
-    if (!host_valid(a.host, a.v6) || !parse_port(end + (a.v6 ? 2 : 1), &a.port)) {
+    if (!host_valid(a.host, a.v6) || !parse_port(colon + 1, &a.port)) {
         return false;
     }
     *ret_address = a;
@@ -121,7 +131,7 @@ bool address_is_loopback(const struct address *a)
     return strcasecmp(a->host, "localhost") == 0;
 }
 
-/* An IPv4 address as ::ffff:a.b.c.d, so that both ways to write it are the same. */
+/* Converts a numeric host to IPv6. IPv4 becomes ::ffff:a.b.c.d, so both notations compare equal. */
 static bool to_v6(const struct address *a, struct in6_addr *ret)
 {
     struct in_addr v4;
@@ -151,7 +161,10 @@ static size_t name_length(const char *name)
 {
     size_t n = strlen(name);
 
-    return n > 0 && name[n - 1] == '.' ? n - 1 : n;
+    if (n > 0 && name[n - 1] == '.') {
+        n--;
+    }
+    return n;
 }
 
 static bool same_name(const char *a, const char *b)
@@ -181,9 +194,11 @@ bool address_equal(const struct address *a, const struct address *b)
     if (numeric_a && numeric_b) {
         return memcmp(&ip_a, &ip_b, sizeof ip_a) == 0;
     }
-    if (numeric_a || numeric_b) {
-        return same_name(numeric_a ? b->host : a->host, "localhost") &&
-               is_localhost(numeric_a ? &ip_a : &ip_b);
+    if (numeric_a) {
+        return same_name(b->host, "localhost") && is_localhost(&ip_a);
+    }
+    if (numeric_b) {
+        return same_name(a->host, "localhost") && is_localhost(&ip_b);
     }
     return same_name(a->host, b->host);
 }

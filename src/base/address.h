@@ -28,17 +28,17 @@ bool address_parse(const char *text, struct address *ret_address);
 /* Whether the host is an IP address rather than a name. */
 bool address_is_numeric(const struct address *a);
 
-/* Whether only this machine can reach it: 127.0.0.0/8, ::1 or the name localhost. */
+/* Whether only this machine can reach the address: 127.0.0.0/8, ::1 or the name localhost. */
 bool address_is_loopback(const struct address *a);
 
-/* 0.0.0.0 or [::]: every address of the machine that listens there. */
+/* Whether the host is 0.0.0.0 or [::], which stand for all interfaces. */
 bool address_is_wildcard(const struct address *a);
 
 /* Whether both are the same port of the same host, as far as that is known without a name server:
  * names are compared without case and final dot, and localhost is 127.0.0.1 and ::1. */
 bool address_equal(const struct address *a, const struct address *b);
 
-/* For a numeric host: the socket address. False for a name. */
+/* Converts `a` to a socket address. Returns false if the host is a name. */
 bool address_to_sockaddr(const struct address *a, struct sockaddr_storage *ret_sockaddr);
 
 #endif

@@ -4,11 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "check.h"
 #include "mem.h"
 
-/* The first allocation, in bytes: a small answer or frame fits in one. */
+/* The first allocation, in bytes: a small response or frame fits in it. */
 enum { CAPACITY_MIN = 256 };
 
 /* Digits of 2^64 - 1. */
@@ -59,7 +60,7 @@ size_t buf_capacity_for(const struct buf *b, size_t n)
     while (capacity < b->len + n + 1) {
         capacity *= 2;
     }
-    return capacity < b->max + 1 ? capacity : b->max + 1;
+    return MIN(capacity, b->max + 1);
 }
 
 static void resize(struct buf *b, size_t capacity)
@@ -195,7 +196,8 @@ void buf_patch_u32(struct buf *b, size_t offset, uint32_t v)
 
 void cursor_init(struct cursor *c, const void *bytes, size_t n)
 {
-    /* No arithmetic on NULL, and cursor_bytes(c, 0) is not NULL. */
+    /* Stands in for a NULL input. This avoids arithmetic on NULL, and cursor_bytes(c, 0)
+     * succeeds. */
     static const uint8_t nothing[1];
 
     CHECK(bytes != NULL || n == 0);

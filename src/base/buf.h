@@ -41,14 +41,14 @@ void *buf_extend(struct buf *b, size_t n);
 
 void buf_put(struct buf *b, const void *bytes, size_t n);
 void buf_put_string(struct buf *b, const char *s);
-/* With its length as a u16 before it; at most 65535 bytes. */
+/* Appends the length of `s` as a u16, then `s`, which has at most 65535 bytes. */
 void buf_put_text(struct buf *b, const char *s);
 void buf_put_char(struct buf *b, char c);
 void buf_put_u8(struct buf *b, uint8_t v);
 void buf_put_u16(struct buf *b, uint16_t v);
 void buf_put_u32(struct buf *b, uint32_t v);
 void buf_put_u64(struct buf *b, uint64_t v);
-/* v in decimal digits, without printf. */
+/* Appends v in decimal digits, without printf. */
 void buf_put_decimal(struct buf *b, uint64_t v);
 void buf_printf(struct buf *b, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Overwrites 4 bytes at `offset`, which must have been written before. */

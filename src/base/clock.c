@@ -5,8 +5,9 @@
 static uint64_t read_us(clockid_t clock)
 {
     struct timespec t;
+    int rv = clock_gettime(clock, &t);
 
-    CHECK(clock_gettime(clock, &t) == 0);
+    CHECK(rv == 0);
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
@@ -33,8 +34,8 @@ struct timespec clock_deadline(uint64_t us)
                              .tv_nsec = (long)(until_us % 1000000) * 1000};
 }
 
-/* The clock that stands still is read last. If this thread is interrupted in between, the result is
- * too small and ignored; too large, it would set the time back later. */
+/* CLOCK_MONOTONIC is read last. If the thread is interrupted between the two reads, the difference
+ * is too small and is ignored. In the other order it would be too large, and would be kept. */
 static void measure_suspension(struct clock *c)
 {
     uint64_t boot_us = read_us(CLOCK_BOOTTIME);
@@ -56,8 +57,11 @@ uint64_t clock_correct(struct clock *c, uint64_t loop_ms)
 
 uint64_t clock_note_pause(struct clock_pause *p, uint64_t now_ms, uint64_t min_ms)
 {
-    const uint64_t gap_ms = p->seen_ms != 0 && now_ms > p->seen_ms ? now_ms - p->seen_ms : 0;
+    uint64_t gap_ms = 0;
 
+    if (p->seen_ms != 0 && now_ms > p->seen_ms) {
+        gap_ms = now_ms - p->seen_ms;
+    }
     p->seen_ms = now_ms;
     if (gap_ms < min_ms) {
         return 0;

@@ -15,13 +15,14 @@
 /* Milliseconds since the machine was started. */
 uint64_t clock_now_ms(void);
 
-/* The same without the time for which it was suspended: CLOCK_MONOTONIC. */
+/* Like clock_now_ms(), but excludes the time for which the machine was suspended. */
 uint64_t clock_awake_ms(void);
 
 /* Milliseconds since 1970 on the wall clock, which can be wrong and can jump. */
 uint64_t clock_wall_ms(void);
 
-/* The time in `us`, for pthread_cond_timedwait() with a condition that uses CLOCK_MONOTONIC. */
+/* Returns the time `us` microseconds from now, for pthread_cond_timedwait() with a condition
+ * variable that uses CLOCK_MONOTONIC. */
 struct timespec clock_deadline(uint64_t us);
 
 struct clock {
@@ -33,11 +34,11 @@ struct clock {
  * comparable with clock_now_ms() and never goes back. `c` is zero at first. */
 uint64_t clock_correct(struct clock *c, uint64_t loop_ms);
 
-/* Notices that a loop did not run for a while, because its process was stopped or starved, or its
- * machine suspended. Each user has its own: a pause can also begin between two users in one
- * iteration. Zero at first. */
+/* Detects that a loop did not run for a while, because the process was stopped or starved, or the
+ * machine was suspended. Each caller needs its own zero-initialized instance, because a pause can
+ * begin between two callers in one iteration. */
 struct clock_pause {
-    uint64_t seen_ms;  /* the last call */
+    uint64_t seen_ms;  /* time of the last call */
     uint64_t woken_ms; /* the end of the last pause; 0: there was none */
 };
 

@@ -20,8 +20,8 @@
 #include "base/check.h"
 
 struct codec {
-    struct buf *out;   /* NULL: it reads */
-    struct cursor *in; /* NULL: it writes */
+    struct buf *out;   /* NULL when reading */
+    struct cursor *in; /* NULL when writing */
 };
 
 static inline struct codec codec_writer(struct buf *out)
@@ -93,7 +93,7 @@ static inline const void *codec_bytes(struct codec x, const void *bytes, size_t 
     return bytes;
 }
 
-/* The same for an array in the struct. It is unchanged if fewer than n bytes are left. */
+/* Like codec_bytes(), but reads into `array`, which is unchanged if fewer than n bytes are left. */
 static inline void codec_array(struct codec x, void *array, size_t n)
 {
     const void *bytes = codec_bytes(x, array, n);
@@ -103,10 +103,14 @@ static inline void codec_array(struct codec x, void *array, size_t n)
     }
 }
 
-/* Returns the length of the last field, which the format does not contain. */
+/* Returns the length of a final field that has no length prefix: `n` when writing, the remaining
+ * bytes when reading. */
 static inline size_t codec_rest(struct codec x, size_t n)
 {
-    return x.out == NULL ? cursor_left(x.in) : n;
+    if (x.out == NULL) {
+        return cursor_left(x.in);
+    }
+    return n;
 }
 
 #endif

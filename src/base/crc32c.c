@@ -8,7 +8,7 @@
 /* The generator polynomial of RFC 3720, bits reversed. */
 static const uint32_t polynomial = 0x82f63b78;
 
-/* Bytes the table half takes in one step, and so the number of its tables. */
+/* Bytes that crc32c_by_table() processes in one step. It needs one table for each. */
 enum { STEP = 8 };
 
 /* tables[k][v]: the checksum of byte v followed by k zero bytes. */
@@ -64,8 +64,7 @@ uint32_t crc32c_by_table(uint32_t crc, const void *bytes, size_t n)
 
 #ifdef __x86_64__
 
-/* One instruction for 8 bytes; its latency of 3 cycles bounds the speed to
- * about 8 bytes in 3 cycles, which is faster than anything here reads. */
+/* The instruction processes 8 bytes in 3 cycles, which is faster than the disk or the network. */
 __attribute__((target("sse4.2"))) static uint32_t crc_by_instruction(uint32_t crc,
                                                                      const uint8_t *at, size_t n)
 {

@@ -12,7 +12,7 @@
 
 enum { DECIMAL_MAX = 21 }; /* bytes of the longest number, with NUL */
 
-/* Whether `text` is such a number; otherwise *ret_value is unchanged. */
+/* Parses a number in canonical form. On failure, returns false and leaves *ret_value unchanged. */
 bool decimal_parse(const char *text, size_t len, uint64_t *ret_value);
 
 /* Writes `value` with a NUL; returns the number of digits. */

@@ -11,7 +11,7 @@ enum err {
 #define ERR_X(name, class, status, code, text) ERR_##name,
 #include "err.def"
 #undef ERR_X
-    ERR_N /* how many there are */
+    ERR_N /* number of codes */
 };
 
 /* What a caller may conclude from an outcome; see err.def. */
@@ -23,15 +23,15 @@ enum err_class {
     ERR_CLASS_BROKEN,
 };
 
-/* One sentence for people. Never NULL; static memory. */
+/* Returns a readable description. Never NULL; static memory. */
 const char *err_text(enum err e);
 
-/* The stable code of an answer, such as "process_not_found". Never NULL. */
+/* The stable code for a response, such as "process_not_found". Never NULL. */
 const char *err_code(enum err e);
 
 enum err_class err_class(enum err e);
 
-/* The HTTP status of the answer; 0 for an outcome that never reaches HTTP. */
+/* The HTTP status of the response; 0 for an outcome that never reaches HTTP. */
 int err_http_status(enum err e);
 
 #endif

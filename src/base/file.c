@@ -55,7 +55,9 @@ ssize_t file_read_up_to(int fd, void *bytes, size_t n)
             errno = saved;
             return -1;
         }
-        len += got > 0 ? (size_t)got : 0;
+        if (got > 0) {
+            len += (size_t)got;
+        }
     }
     return (ssize_t)len;
 }
@@ -72,7 +74,10 @@ static const char *read_all(int fd, struct file_content *f)
     }
     f->len = (size_t)len;
     f->bytes[f->len] = '\0';
-    return f->len > FILE_BYTES_MAX ? "is longer than 4 MiB" : NULL;
+    if (f->len > FILE_BYTES_MAX) {
+        return "is longer than 4 MiB";
+    }
+    return NULL;
 }
 
 enum err file_read(const char *path, bool secret, struct file_content *ret, char *errmsg,
@@ -82,12 +87,14 @@ enum err file_read(const char *path, bool secret, struct file_content *ret, char
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     const char *fault;
 
-    if (fd < 0) {
+    if (fd < 0 && errno == EACCES) {
         return fail(path,
-                    errno == EACCES ? "Permission denied: let the user of this process read it, "
-                                      "for example with chgrp callsignd and chmod 0640"
-                                    : strerror(errno),
+                    "Permission denied: let the user of this process read it, "
+                    "for example with chgrp callsignd and chmod 0640",
                     errmsg, errmsg_len);
+    }
+    if (fd < 0) {
+        return fail(path, strerror(errno), errmsg, errmsg_len);
     }
     fault = fault_of(fd, secret);
     if (fault == NULL) {
@@ -155,8 +162,13 @@ enum file_match file_match(const char *path, int fd)
         return FILE_MATCH_UNKNOWN;
     }
     if (stat(path, &named) != 0) {
-        return errno == ENOENT || errno == ENOTDIR ? FILE_MATCH_MISSING : FILE_MATCH_UNKNOWN;
+        if (errno == ENOENT || errno == ENOTDIR) {
+            return FILE_MATCH_MISSING;
+        }
+        return FILE_MATCH_UNKNOWN;
     }
-    return named.st_dev == opened.st_dev && named.st_ino == opened.st_ino ? FILE_MATCH_SAME
-                                                                          : FILE_MATCH_OTHER;
+    if (named.st_dev == opened.st_dev && named.st_ino == opened.st_ino) {
+        return FILE_MATCH_SAME;
+    }
+    return FILE_MATCH_OTHER;
 }

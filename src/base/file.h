@@ -30,7 +30,7 @@ struct file_content {
 enum err file_read(const char *path, bool secret, struct file_content *ret, char *errmsg,
                    size_t errmsg_len);
 
-/* Overwrites and frees. */
+/* Wipes the content, which may be secret, and frees it. */
 void file_free(struct file_content *f);
 
 /* Reads `n` bytes, or fewer if the file ends before. Returns their number; -1 with errno after an
@@ -46,34 +46,35 @@ bool file_write_all(int fd, const void *bytes, size_t n);
  * errno. */
 bool file_sync(int fd);
 
-/* Replaces the file `name` in the directory `dir_fd` by way of NAME.new. Also after a power
+/* Replaces the file `name` in the directory `dir_fd` by renaming NAME.new. Even after a power
  * failure, a reader finds the old content or the new. If root calls it, a secret (`mode` 0600) gets
  * the owner of the directory. False with errno: either content may be there. */
 bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode);
 
-/* The same for a file that exists. It follows a link, and keeps owner, group, permissions and ACL.
- * If this process may not keep the owner, it fails unless everybody can read the file. */
+/* Like file_replace(), for an existing file. Follows a link, and preserves owner, group,
+ * permissions and ACL. If this process cannot preserve the owner, the call fails unless the file is
+ * world-readable. */
 bool file_rewrite(const char *path, const void *bytes, size_t n);
 
-/* Opens the directory that `path` is in, and points to the rest of the path. -1 with errno. */
+/* Opens the parent directory of `path`, and sets *ret_name to the last component of `path`. Returns
+ * the descriptor, or -1 with errno. */
 int file_open_parent(const char *path, const char **ret_name);
 
-/* Lets writes to this new, empty file always overwrite the same place, where a file system would
- * otherwise copy on write. */
+/* Turns off copy-on-write for a new, empty file, so that overwriting it needs no free space. */
 void file_overwrite_in_place(int fd);
 
 /* Free bytes of the file system of `fd`. UINT64_MAX: it has no limit, or it is unknown. */
 uint64_t file_space(int fd);
 
-/* The text for an errno of a call whose arguments are certainly right: then EINVAL and similar ones
- * mean that the file system does not have this function. */
+/* Like strerror(), for calls whose arguments are known to be valid. EINVAL and similar errors then
+ * mean that the file system does not support the operation. */
 const char *file_strerror(int error);
 
 enum file_match {
     FILE_MATCH_SAME,    /* the path leads to the open file */
-    FILE_MATCH_MISSING, /* it leads nowhere */
-    FILE_MATCH_OTHER,   /* it leads to another file */
-    FILE_MATCH_UNKNOWN, /* the file system cannot tell now: errno */
+    FILE_MATCH_MISSING, /* the path does not exist */
+    FILE_MATCH_OTHER,   /* the path leads to another file */
+    FILE_MATCH_UNKNOWN, /* the lookup failed; see errno */
 };
 
 /* Compares what `path` leads to, links followed, with the open file or directory `fd`. Both are

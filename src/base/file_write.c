@@ -1,5 +1,5 @@
-/* Writes and syncs files; see file.h. Apart from file.c, so that the command callsign can use it.
- */
+/* Writes and syncs files; see file.h. These functions are separate from file.c so that the
+ * `callsign` command can link them. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -50,10 +50,10 @@ bool file_sync(int fd)
     return rv == 0 || (errno == EINVAL && is_directory(fd));
 }
 
-/* Who may use a new file. */
+/* The permissions and ownership of a new file. */
 struct file_access {
     unsigned mode;
-    const char *like; /* the path of a file whose owner and ACL it gets, or NULL */
+    const char *like; /* the file to copy the owner and ACL from, or NULL */
 };
 
 static bool give_to_directory_owner(int fd, int dir_fd)
@@ -63,7 +63,10 @@ static bool give_to_directory_owner(int fd, int dir_fd)
     if (fstat(dir_fd, &dir) != 0) {
         return false;
     }
-    return dir.st_uid == 0 || fchown(fd, dir.st_uid, dir.st_gid) == 0;
+    if (dir.st_uid == 0) {
+        return true;
+    }
+    return fchown(fd, dir.st_uid, dir.st_gid) == 0;
 }
 
 static bool copy_owner_and_acl(int fd, const char *like)
@@ -80,7 +83,10 @@ static bool copy_owner_and_acl(int fd, const char *like)
         return false;
     }
     acl_len = getxattr(like, acl_name, acl, sizeof acl);
-    return acl_len <= 0 || fsetxattr(fd, acl_name, acl, (size_t)acl_len, 0) == 0;
+    if (acl_len <= 0) {
+        return true;
+    }
+    return fsetxattr(fd, acl_name, acl, (size_t)acl_len, 0) == 0;
 }
 
 static bool set_access(int fd, int dir_fd, const struct file_access *access)
@@ -95,6 +101,18 @@ static bool set_access(int fd, int dir_fd, const struct file_access *access)
         }
     }
     return fchmod(fd, (mode_t)access->mode) == 0;
+}
+
+/* Syncs the open file `from`, renames it, and syncs its directory. */
+static bool sync_and_rename(int fd, int dir_fd, const char *from, const char *to)
+{
+    if (!file_sync(fd)) {
+        return false;
+    }
+    if (renameat(dir_fd, from, dir_fd, to) != 0) {
+        return false;
+    }
+    return file_sync(dir_fd);
 }
 
 static bool replace(int dir_fd, const char *name, const void *bytes, size_t n,
@@ -114,9 +132,12 @@ static bool replace(int dir_fd, const char *name, const void *bytes, size_t n,
     if (fd < 0) {
         return false;
     }
-    is_done = set_access(fd, dir_fd, access) && file_write_all(fd, bytes, n) && file_sync(fd);
+    is_done = set_access(fd, dir_fd, access);
     if (is_done) {
-        is_done = renameat(dir_fd, next, dir_fd, name) == 0 && file_sync(dir_fd);
+        is_done = file_write_all(fd, bytes, n);
+    }
+    if (is_done) {
+        is_done = sync_and_rename(fd, dir_fd, next, name);
     }
     error = errno;
     (void)close(fd);
@@ -165,9 +186,10 @@ int file_open_parent(const char *path, const char **ret_name)
         errno = ENAMETOOLONG;
         return -1;
     }
+    *ret_name = path;
     if (slash != NULL) {
         (void)snprintf(parent, sizeof parent, "%.*s", (int)(slash - path) + 1, path);
+        *ret_name = slash + 1;
     }
-    *ret_name = slash != NULL ? slash + 1 : path;
     return open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }

@@ -25,20 +25,30 @@ int hex_digit(char c)
         return c - '0';
     }
     c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+    if (c >= 'a' && c <= 'f') {
+        return c - 'a' + 10;
+    }
+    return -1;
 }
 
-static int value_of(char c)
+static int lower_case_digit(char c)
 {
-    return c >= 'A' && c <= 'F' ? -1 : hex_digit(c);
+    if (c >= 'A' && c <= 'F') {
+        return -1;
+    }
+    return hex_digit(c);
 }
 
 bool hex_parse(const char *text, size_t n, uint8_t *ret_bytes)
 {
     for (size_t i = 0; i < n; i++) {
-        int high = value_of(text[2 * i]);
-        int low = high < 0 ? -1 : value_of(text[2 * i + 1]); /* does not read past a NUL */
+        int high = lower_case_digit(text[2 * i]);
+        int low;
 
+        if (high < 0) {
+            return false; /* do not read past a NUL */
+        }
+        low = lower_case_digit(text[2 * i + 1]);
         if (low < 0) {
             return false;
         }

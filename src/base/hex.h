@@ -12,10 +12,10 @@
 
 enum { HEX_U64_DIGITS = 16 };
 
-/* 2 * n digits and a NUL. */
+/* Writes 2 * n digits and a NUL. */
 void hex_format(const uint8_t *bytes, size_t n, char *ret_text);
 
-/* HEX_U64_DIGITS digits and a NUL. */
+/* Writes HEX_U64_DIGITS digits and a NUL. */
 void hex_format_u64(uint64_t value, char ret_text[HEX_U64_DIGITS + 1]);
 
 /* The value of one digit, which may also be upper-case; -1 if it is not a digit. */

@@ -8,8 +8,8 @@
 #include <gnutls/x509.h>
 #include <stdint.h>
 
-/* When the last trusted CA that issued the certificate expires, in seconds since 1970; 0: none is
- * trusted. */
+/* Returns the latest expiry among the trusted CAs that issued the certificate, in seconds since
+ * 1970. Returns 0 if no trusted CA issued it. */
 static inline int64_t issuer_expiry(gnutls_x509_trust_list_t trusted, gnutls_x509_crt_t certificate)
 {
     gnutls_x509_trust_list_iter_t next = NULL;

@@ -2,6 +2,7 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/utf8.h"
 
@@ -26,8 +27,8 @@ static bool next_is(const char **at, const char *end, char c)
     return false;
 }
 
-/* The four digits of a \u escape, or -1. A body can consist of escapes: a branch for each digit
- * would double the time to read it. */
+/* Returns the value of the four digits of a \u escape, or -1. It uses a table because a body can
+ * consist entirely of escapes, and a branch for each digit would double the parsing time. */
 static int hex_unit(const char *at, const char *end)
 {
     enum { DIGIT = 16 }; /* marks digits in the table */
@@ -189,7 +190,13 @@ static size_t decode_escape(const char **at, const char *end, char *to)
         to[0] = (char)c;
         return 1;
     }
-    bytes = c < 0x800 ? 2 : c < 0x10000 ? 3 : 4;
+    if (c < 0x800) {
+        bytes = 2;
+    } else if (c < 0x10000) {
+        bytes = 3;
+    } else {
+        bytes = 4;
+    }
     for (size_t i = bytes - 1; i > 0; i--, c >>= 6) {
         to[i] = (char)(0x80 | (c & 0x3f));
     }
@@ -221,9 +228,12 @@ int json_text_next(struct json_text_bytes *b)
 
 static int compare_plain(const struct json_text *a, const struct json_text *b)
 {
-    int order = memcmp(a->raw, b->raw, a->raw_len < b->raw_len ? a->raw_len : b->raw_len);
+    int order = memcmp(a->raw, b->raw, MIN(a->raw_len, b->raw_len));
 
-    return order != 0 ? order : (a->raw_len > b->raw_len) - (a->raw_len < b->raw_len);
+    if (order != 0 || a->raw_len == b->raw_len) {
+        return order;
+    }
+    return a->raw_len < b->raw_len ? -1 : 1;
 }
 
 /* Orders two texts by their bytes. Reads no more bytes than the shorter one has. */
@@ -261,11 +271,11 @@ bool json_text_copy(const struct json_text *text, char *to, size_t to_bytes, siz
         *ret_len = text->raw_len;
         return true;
     }
-    for (int byte; (byte = json_text_next(&bytes)) >= 0; len++) {
+    for (int byte = json_text_next(&bytes); byte >= 0; byte = json_text_next(&bytes)) {
         if (len == to_bytes) {
             return false;
         }
-        to[len] = (char)byte;
+        to[len++] = (char)byte;
     }
     *ret_len = len;
     return true;
@@ -290,7 +300,7 @@ static uint32_t hash(const struct json_text *text)
         }
         return hash;
     }
-    for (int byte; (byte = json_text_next(&bytes)) >= 0;) {
+    for (int byte = json_text_next(&bytes); byte >= 0; byte = json_text_next(&bytes)) {
         hash = add_to_hash(hash, byte);
     }
     return hash;
@@ -298,8 +308,13 @@ static uint32_t hash(const struct json_text *text)
 
 static int compare_names(const struct json_name *a, const struct json_name *b)
 {
-    return a->hash != b->hash ? (a->hash > b->hash) - (a->hash < b->hash)
-                              : compare(&a->text, &b->text);
+    if (a->hash < b->hash) {
+        return -1;
+    }
+    if (a->hash > b->hash) {
+        return 1;
+    }
+    return compare(&a->text, &b->text);
 }
 
 bool json_names_add(struct json_names *n, const struct json_text *text)
@@ -340,7 +355,7 @@ bool json_scan_start(struct json_scan *s, const char *text, size_t len)
     if (!utf8_valid(text, len)) {
         return json_scan_fail(s, "not well-formed UTF-8");
     }
-    /* A byte-order mark is permitted to readers (RFC 8259, 8.1), and Windows programs write it. */
+    /* A parser may ignore a byte-order mark (RFC 8259, 8.1), and Windows programs write it. */
     if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
         s->at += 3;
     }
@@ -351,7 +366,10 @@ bool json_scan_start(struct json_scan *s, const char *text, size_t len)
 bool json_scan_end(struct json_scan *s)
 {
     skip_space(&s->at, s->end);
-    return s->at == s->end || json_scan_fail(s, "text after the value");
+    if (s->at != s->end) {
+        return json_scan_fail(s, "text after the value");
+    }
+    return true;
 }
 
 bool json_scan_is_next(struct json_scan *s, char c)
@@ -379,7 +397,10 @@ bool json_scan_name(struct json_scan *s, struct json_text *ret_name)
     if (s->why != NULL) {
         return false;
     }
-    return take(s, ':') || json_scan_fail(s, "expected : after a member's name");
+    if (!take(s, ':')) {
+        return json_scan_fail(s, "expected : after a member's name");
+    }
+    return true;
 }
 
 static bool scan_member(struct json_scan *s, struct json_names *names, json_item_cb on_item,
@@ -393,8 +414,10 @@ static bool scan_member(struct json_scan *s, struct json_names *names, json_item
     if (!json_scan_name(s, &name)) {
         return false;
     }
-    return json_names_add(names, &name) ? on_item(s, &name, data)
-                                        : json_scan_fail(s, "a member appears twice");
+    if (!json_names_add(names, &name)) {
+        return json_scan_fail(s, "a member appears twice");
+    }
+    return on_item(s, &name, data);
 }
 
 /* Reads the object or array that *value begins with, and sets its text. */
@@ -413,7 +436,14 @@ static bool scan_items(struct json_scan *s, struct json_value *value, json_item_
     s->depth++;
     if (!take(s, close)) {
         do {
-            if (!(is_object ? scan_member(s, &names, on_item, data) : on_item(s, NULL, data))) {
+            bool is_valid;
+
+            if (is_object) {
+                is_valid = scan_member(s, &names, on_item, data);
+            } else {
+                is_valid = on_item(s, NULL, data);
+            }
+            if (!is_valid) {
                 return false;
             }
         } while (take(s, ','));
@@ -475,8 +505,11 @@ bool json_scan_value(struct json_scan *s, json_item_cb on_item, void *data,
         s->at++;
         s->why = skip_string(&s->at, s->end, &value.text);
     } else {
-        s->why = value.type == JSON_TYPE_NUMBER ? skip_number(&s->at, s->end)
-                                                : skip_word(&s->at, s->end, words[value.type]);
+        if (value.type == JSON_TYPE_NUMBER) {
+            s->why = skip_number(&s->at, s->end);
+        } else {
+            s->why = skip_word(&s->at, s->end, words[value.type]);
+        }
         value.text.raw_len = (size_t)(s->at - value.text.raw);
     }
     *ret_value = value;

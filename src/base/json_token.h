@@ -1,9 +1,10 @@
 /*
  * json_token.h - the one reader of JSON (RFC 8259). http/json.c uses it to read requests into
- * structs, client/json_doc.c to read answers into an array.
+ * structs, client/json_doc.c to read responses into an array.
  *
  * Invariants of a text that json_scan_start(), json_scan_value() and json_scan_end() accepted
- *   1. It is one JSON value in well-formed UTF-8, without a byte order mark or trailing text.
+ *   1. It is one JSON value in well-formed UTF-8, without trailing text. A leading byte order mark
+ *      is skipped.
  *   2. It has at most JSON_DEPTH_MAX levels, and at most JSON_MEMBERS_MAX members in each object.
  *   3. No object has two members of the same name (compared without escapes), and no string has
  *      half a surrogate pair.
@@ -74,10 +75,10 @@ bool json_scan_is_next(struct json_scan *s, char c);
 /* Sets `why`; returns false. */
 bool json_scan_fail(struct json_scan *s, const char *why);
 
-/* Reads the name of a member and the colon behind it. */
+/* Reads the name of a member and the colon after it. */
 bool json_scan_name(struct json_scan *s, struct json_text *ret_name);
 
-/* The bytes of a string without escapes, one at a time. */
+/* Iterates over the bytes of a string and decodes its escapes. */
 struct json_text_bytes {
     const char *at;
     const char *end;
@@ -87,19 +88,19 @@ struct json_text_bytes {
 };
 
 struct json_text_bytes json_text_bytes(const struct json_text *text);
-/* 0 to 255; -1 at the end. */
+/* Returns the next byte (0 to 255), or -1 at the end. */
 int json_text_next(struct json_text_bytes *b);
 
-/* Whether two strings are equal without their escapes. */
+/* Whether two strings are equal after their escapes are decoded. */
 bool json_text_equal(const struct json_text *a, const struct json_text *b);
 
-/* Writes the string without escapes, in UTF-8, without NUL. False, and `to` is undefined, if it is
+/* Writes the decoded string, in UTF-8, without NUL. False, and `to` is undefined, if it is
  * longer than to_bytes. `to` may be the text itself, because the result is never longer. */
 bool json_text_copy(const struct json_text *text, char *to, size_t to_bytes, size_t *ret_len);
 
-/* The names in one object, to find one that appears twice. They are sorted by hash, and by text
- * where hashes are equal, so adding a name reads it once. If a client has chosen names with equal
- * hashes, it is compared with up to 7 others. Both are linear in the length of the text. */
+/* The member names of one object, kept to detect duplicates. They are sorted by hash, then by text,
+ * so a new name is usually read only once. Even if a client chooses colliding names, each is
+ * compared with at most 7 others, so the time stays linear in the length of the input. */
 struct json_name {
     struct json_text text;
     uint32_t hash;

@@ -2,7 +2,7 @@
  * list.h - an intrusive doubly linked list with a sentinel.
  *
  * A link that is in no list points to itself, so list_remove() may be called
- * on it again and list_linked() tells.
+ * on it again and list_linked() returns false.
  */
 #ifndef CALLSIGN_BASE_LIST_H
 #define CALLSIGN_BASE_LIST_H

@@ -10,13 +10,13 @@
 
 #include "base/address.h"
 
-/* Ports that are tried for port 0. Few ports are in use, so the second one is nearly always free.
- */
+/* Attempts to find a free port if port 0 is requested. The second attempt nearly always
+ * succeeds. */
 enum { PORT_TRIES = 8 };
 
 /* --- Addresses ------------------------------------------------------------------------ */
 
-/* A hosts file may name an address twice. */
+/* Adds an address unless it is a duplicate, which a hosts file may contain. */
 static void add(struct listen *l, const struct sockaddr *address, socklen_t len)
 {
     struct sockaddr_storage at;
@@ -43,8 +43,14 @@ static enum err look_up(struct listen *l, const struct address *a)
     (void)snprintf(port, sizeof port, "%u", a->port);
     rv = getaddrinfo(a->host, port, &hints, &found);
     if (rv != 0) {
-        (void)snprintf(l->why, sizeof l->why, "cannot listen on %s:%s: %s", a->host, port,
-                       rv == EAI_SYSTEM ? strerror(errno) : gai_strerror(rv));
+        const char *why;
+
+        if (rv == EAI_SYSTEM) {
+            why = strerror(errno);
+        } else {
+            why = gai_strerror(rv);
+        }
+        (void)snprintf(l->why, sizeof l->why, "cannot listen on %s:%s: %s", a->host, port, why);
         return ERR_SYSTEM; /* a name may become known when this machine gets its address */
     }
     for (const struct addrinfo *f = found; f != NULL; f = f->ai_next) {
@@ -72,8 +78,10 @@ static enum err find(struct listen *l, const char *address)
 
 static in_port_t *port_of(struct sockaddr_storage *at)
 {
-    return at->ss_family == AF_INET6 ? &((struct sockaddr_in6 *)(void *)at)->sin6_port
-                                     : &((struct sockaddr_in *)(void *)at)->sin_port;
+    if (at->ss_family == AF_INET6) {
+        return &((struct sockaddr_in6 *)(void *)at)->sin6_port;
+    }
+    return &((struct sockaddr_in *)(void *)at)->sin_port;
 }
 
 uint16_t listen_port(const struct listen *l)
@@ -85,14 +93,18 @@ uint16_t listen_port(const struct listen *l)
 
 /* --- Sockets --------------------------------------------------------------------------- */
 
-/* Allows to bind an address that this machine does not have. */
+/* Binds to an address that this machine does not have yet. */
 static int bind_absent(int fd, const struct sockaddr_storage *at)
 {
-    bool v6 = at->ss_family == AF_INET6;
     int on = 1;
+    int rv;
 
-    if (setsockopt(fd, v6 ? IPPROTO_IPV6 : IPPROTO_IP, v6 ? IPV6_FREEBIND : IP_FREEBIND, &on,
-                   sizeof on) != 0) {
+    if (at->ss_family == AF_INET6) {
+        rv = setsockopt(fd, IPPROTO_IPV6, IPV6_FREEBIND, &on, sizeof on);
+    } else {
+        rv = setsockopt(fd, IPPROTO_IP, IP_FREEBIND, &on, sizeof on);
+    }
+    if (rv != 0) {
         return -1;
     }
     return bind(fd, (const struct sockaddr *)at, sizeof *at);
@@ -133,7 +145,7 @@ int listen_again(const struct listen *l, unsigned i, int backlog)
     return open_socket(&l->at[i], backlog, &absent);
 }
 
-/* The kernel may have been started without IPv6. */
+/* Replaces [::] by 0.0.0.0, for a kernel that was started without IPv6. */
 static bool use_ipv4_instead(struct sockaddr_storage *at)
 {
     const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)(const void *)at;
@@ -174,7 +186,7 @@ static void close_all(const struct listen *l)
 }
 
 /* Opens a socket for each address and removes those that the kernel does not support. Returns 0 or
- * the error that ended it. */
+ * the errno of the first failure. */
 static int open_all(struct listen *l, int backlog)
 {
     unsigned found = l->count;
@@ -231,5 +243,8 @@ enum err listen_start(struct listen *l, const char *address, int backlog)
     }
     l->count = 0;
     (void)snprintf(l->why, sizeof l->why, "cannot listen on %s: %s", address, strerror(error));
-    return error == EACCES || error == EAFNOSUPPORT ? ERR_CONFIG : ERR_SYSTEM;
+    if (error == EACCES || error == EAFNOSUPPORT) {
+        return ERR_CONFIG;
+    }
+    return ERR_SYSTEM;
 }

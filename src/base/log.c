@@ -24,6 +24,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -41,8 +42,8 @@ _Static_assert(PIPE_BUF >= LOG_LINE_MAX, "a line goes into a pipe in one piece")
 enum {
     RING_BYTES = 256 * 1024, /* about 2,000 lines, more than a healthy replica logs at a time */
     WRITE_BYTES_MAX = PIPE_BUF,
-    STOP_WAIT_MS = 1000, /* of the 10 s that stopping may take */
-    POLL_MS = 50,        /* time until a writer with a full pipe notices log_stop() */
+    STOP_WAIT_MS = 1000, /* the log's share of the 10 s that a shutdown may take */
+    POLL_MS = 50,        /* how often a blocked writer checks for log_stop() */
     QUOTE_BYTES = 1280,  /* a name of 1024 bytes, with some escapes */
     QUOTE_BUFFERS = 4,
 };
@@ -122,11 +123,13 @@ static void begin_line(struct line *line, enum log_level level, const char *even
     struct timespec t;
     struct tm utc;
     char when[sizeof "2026-01-01T00:00:00"];
+    size_t when_len;
     int n;
 
     clock_gettime(CLOCK_REALTIME, &t);
     gmtime_r(&t.tv_sec, &utc);
-    CHECK(strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S", &utc) != 0);
+    when_len = strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S", &utc);
+    CHECK(when_len != 0);
     line->len = 0;
     if (atomic_load(&to_journal)) {
         line->text[0] = '<';
@@ -248,7 +251,7 @@ static void enqueue(const struct line *line)
  * that write to the same pipe cannot come between their parts. */
 static size_t peek(char *ret_bytes)
 {
-    size_t n = state.used < WRITE_BYTES_MAX ? state.used : WRITE_BYTES_MAX;
+    size_t n = MIN(state.used, WRITE_BYTES_MAX);
     size_t first = RING_BYTES - state.head;
 
     if (first > n) {
@@ -288,8 +291,11 @@ static size_t write_some(const char *bytes, size_t n)
         return 0;
     }
     written = write(STDERR_FILENO, bytes, n);
+    if (written < 0 && (errno == EINTR || errno == EAGAIN)) {
+        return 0;
+    }
     if (written < 0) {
-        return errno == EINTR || errno == EAGAIN ? 0 : n;
+        return n;
     }
     return (size_t)written;
 }
@@ -315,7 +321,7 @@ static bool await_lines(uint64_t *deadline_ms)
 static void *run_writer(void *unused)
 {
     char bytes[WRITE_BYTES_MAX];
-    uint64_t deadline_ms = 0; /* once stopping */
+    uint64_t deadline_ms = 0; /* set when log_stop() is called */
     size_t n;
 
     (void)unused;
@@ -348,13 +354,16 @@ void log_start(void)
 
 void log_stop(void)
 {
+    int rv;
+
     pthread_mutex_lock(&state.mutex);
     CHECK(state.mode == QUEUED);
     state.mode = STOPPING;
     pthread_cond_signal(&state.wake);
     pthread_mutex_unlock(&state.mutex);
 
-    CHECK(pthread_join(state.writer, NULL) == 0);
+    rv = pthread_join(state.writer, NULL);
+    CHECK(rv == 0);
 
     pthread_mutex_lock(&state.mutex);
     state.mode = DIRECT;
@@ -396,15 +405,19 @@ void log_event(enum log_level level, const char *event, const char *format, ...)
 
 /* --- Quoting ------------------------------------------------------------ */
 
-/* Writes one character, or one byte of bad text, escaped where it has to be;
- * returns how many bytes it wrote, at most 12, and how many it used up. */
+/* Writes one character, or one byte of invalid UTF-8, and escapes it if necessary. Returns the
+ * number of bytes written, at most 12. *ret_used is the number of input bytes consumed. */
 static size_t quote_one(const char *at, bool is_utf8, char *out, size_t *ret_used)
 {
     static const char digits[] = "0123456789abcdef";
     unsigned char c = (unsigned char)at[0];
-    size_t n = is_utf8 ? utf8_sequence(at, 4) : 1;
-    bool is_control = (c >= 0x80 && !is_utf8) || utf8_is_control(utf8_decode(at, n));
+    size_t n = 1;
+    bool is_control;
 
+    if (is_utf8) {
+        n = utf8_sequence(at, 4);
+    }
+    is_control = (c >= 0x80 && !is_utf8) || utf8_is_control(utf8_decode(at, n));
     *ret_used = n;
     if (c == '"' || c == '\\') {
         out[0] = '\\';
@@ -475,6 +488,6 @@ bool log_due(uint64_t *logged_ms, uint64_t now_ms, unsigned pause_ms)
     if (*logged_ms != 0 && now_ms - *logged_ms < pause_ms) {
         return false;
     }
-    *logged_ms = now_ms == 0 ? 1 : now_ms;
+    *logged_ms = MAX(now_ms, 1);
     return true;
 }

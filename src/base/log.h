@@ -37,17 +37,17 @@ uint64_t log_dropped(void);
 void log_event(enum log_level level, const char *event, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Limits how often an event is logged: true if the last true was at least `pause_ms` ago.
- * *logged_ms is its time; 0: never. */
+/* Limits how often an event is logged. Returns true, and updates *logged_ms, if the event was last
+ * logged at least `pause_ms` ago. *logged_ms is 0 before the first call. */
 bool log_due(uint64_t *logged_ms, uint64_t now_ms, unsigned pause_ms);
 
-/* `text` quoted and escaped for one log value, without tokens (redact.h), in a buffer of the
- * calling thread that lives until the fourth next call. */
+/* Quotes and escapes `text` as a log value, and masks tokens (redact.h). Each thread uses four
+ * buffers in rotation, so the result stays valid during the next three calls. */
 const char *log_quote(const char *text);
 #define LOG_Q(text) log_quote(text)
 
-/* Seconds since 1970 as "2026-12-17T20:00:00Z", "none" for 0; lives in the calling thread
- * until the next call. */
+/* Formats seconds since 1970 as "2026-12-17T20:00:00Z", or 0 as "none". The result is valid until
+ * the next call in the same thread. */
 const char *log_utc(int64_t seconds);
 
 #endif

@@ -1,14 +1,16 @@
 #include "mem.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "check.h"
 
 void *mem_alloc(size_t size)
 {
-    void *p = malloc(size != 0 ? size : 1);
+    void *p = malloc(MAX(size, 1));
 
     CHECK(p != NULL);
     return p;
@@ -16,7 +18,7 @@ void *mem_alloc(size_t size)
 
 void *mem_zalloc(size_t count, size_t size)
 {
-    void *p = calloc(count != 0 ? count : 1, size != 0 ? size : 1);
+    void *p = calloc(MAX(count, 1), MAX(size, 1));
 
     CHECK(p != NULL);
     return p;
@@ -25,10 +27,11 @@ void *mem_zalloc(size_t count, size_t size)
 void *mem_resize(void *old, size_t count, size_t size)
 {
     size_t bytes;
+    const bool overflows = __builtin_mul_overflow(count, size, &bytes);
     void *p;
 
-    CHECK(!__builtin_mul_overflow(count, size, &bytes));
-    p = realloc(old, bytes != 0 ? bytes : 1);
+    CHECK(!overflows);
+    p = realloc(old, MAX(bytes, 1));
     CHECK(p != NULL);
     return p;
 }

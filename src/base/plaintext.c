@@ -25,6 +25,7 @@ static bool has_lone_cr(const char *text)
 
 const char *plaintext_clean(char *text, size_t *len)
 {
+    const char *at = text;
     char *to = text;
 
     if (is_utf16(text, *len)) {
@@ -36,7 +37,10 @@ const char *plaintext_clean(char *text, size_t *len)
     if (has_lone_cr(text)) {
         return "has lines that end with CR alone: save it with LF (Unix) line ends";
     }
-    for (const char *at = text + (strncmp(text, UTF8_MARK, 3) == 0 ? 3 : 0); *at != '\0'; at++) {
+    if (strncmp(text, UTF8_MARK, 3) == 0) {
+        at += 3;
+    }
+    for (; *at != '\0'; at++) {
         if (*at != '\r') {
             *to++ = *at;
         }

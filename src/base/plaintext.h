@@ -1,5 +1,5 @@
 /*
- * plaintext.h - reads text files as people write them, and save them on any system.
+ * plaintext.h - reads hand-edited text files from any operating system.
  *
  * Threads: any. Memory: none.
  */
@@ -10,7 +10,7 @@
 #include <stddef.h>
 
 /*
- * Changes a whole file or one of its lines: *len bytes at `text`, followed by a NUL. Removes a
+ * Cleans a file or a line in place: *len bytes at `text`, followed by a NUL. Removes a
  * byte-order mark, and CR where a line ends. Returns NULL, or what is wrong with the file, to be
  * shown after its name: it is UTF-16, has a NUL byte, or its lines end with CR alone. These are
  * refused, as such a file would otherwise be one long line, perhaps a comment. Then the text is
@@ -23,7 +23,7 @@ char *plaintext_trim(char *text);
 
 /*
  * Changes the value of a line NAME = VALUE, which has no blanks at either end: removes its comment
- * and its quotes. A comment begins with # or ; at the beginning or behind a blank. The value may
+ * and its quotes. A comment begins with # or ; at the beginning or after a blank. The value may
  * have quotes of either kind; in double ones, \" and \\ are a quote and a backslash. Returns NULL,
  * or what is wrong.
  *

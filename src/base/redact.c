@@ -2,6 +2,7 @@
 
 #include <stdbool.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/hex.h"
 
@@ -14,7 +15,8 @@ enum {
     MASK_LEN = sizeof(MASK) - 1,
 };
 
-/* Parts of the names of parameters. No parameter of callsign's own contains one. */
+/* A query parameter is secret if its name contains one of these words. None of callsign's own
+ * parameters does. */
 static const char *const secret_words[] = {"token", "secret", "pass", "pwd", "key",
                                            "auth",  "cred",   "jwt",  "sig", "bearer"};
 
@@ -30,20 +32,27 @@ static void put(struct out *out, const char *bytes, size_t n)
     size_t room = out->size - 1 - out->len;
 
     out->cut = out->cut || n > room;
-    n = n < room ? n : room;
+    n = MIN(n, room);
     memcpy(out->text + out->len, bytes, n);
     out->len += n;
 }
 
-/* Without half a character at the end, which would make the whole text look like something else. */
+/* Returns the length of the output. If it was truncated, a final multi-byte character is dropped,
+ * because an incomplete one would make the whole string invalid UTF-8. */
 static size_t whole_len(const struct out *out)
 {
     size_t len = out->len;
 
-    while (out->cut && len > 0 && ((unsigned char)out->text[len - 1] & 0xc0) == 0x80) {
+    if (!out->cut) {
+        return len;
+    }
+    while (len > 0 && ((unsigned char)out->text[len - 1] & 0xc0) == 0x80) {
         len--;
     }
-    return len - (out->cut && len > 0 && ((unsigned char)out->text[len - 1] & 0x80) != 0);
+    if (len > 0 && ((unsigned char)out->text[len - 1] & 0x80) != 0) {
+        len--;
+    }
+    return len;
 }
 
 static bool is_base64url(char c)
@@ -52,7 +61,7 @@ static bool is_base64url(char c)
            c == '_';
 }
 
-/* Bytes of the token that begins here; 0: none does. */
+/* Returns the length of the token at the start of `text`, or 0 if there is none. */
 static size_t token_len(const char *text, size_t n)
 {
     size_t len = TOKEN_PREFIX_LEN;
@@ -87,21 +96,22 @@ static void put_without_tokens(struct out *out, const char *text, size_t n)
 /* Returns the character at *at, decoded and in lower case, and moves *at past it. */
 static char next_char(const char *name, size_t n, size_t *at)
 {
-    uint8_t byte;
     char c = name[*at];
 
     if (c == '%' && *at + 2 < n) {
-        char digits[] = {name[*at + 1], name[*at + 2]};
+        const int high = hex_digit(name[*at + 1]);
+        const int low = hex_digit(name[*at + 2]);
 
-        digits[0] = (char)(digits[0] >= 'A' && digits[0] <= 'F' ? digits[0] | 0x20 : digits[0]);
-        digits[1] = (char)(digits[1] >= 'A' && digits[1] <= 'F' ? digits[1] | 0x20 : digits[1]);
-        if (hex_parse(digits, 1, &byte)) {
-            c = (char)byte;
+        if (high >= 0 && low >= 0) {
+            c = (char)(high << 4 | low);
             *at += 2;
         }
     }
     *at += 1;
-    return (char)(c >= 'A' && c <= 'Z' ? c | 0x20 : c);
+    if (c >= 'A' && c <= 'Z') {
+        c |= 0x20;
+    }
+    return c;
 }
 
 static bool begins_with(const char *name, size_t n, const char *word)
@@ -126,8 +136,8 @@ static bool names_secret(const char *name, size_t n)
     return false;
 }
 
-/* One parameter; how many bytes it has. The value of a secret may hold separators that were not
- * encoded as they should be. */
+/* Copies one query parameter, masks it if it is secret, and returns the bytes consumed. A secret
+ * value extends to the next '&' or '#', because it may contain an unencoded '?' or ';'. */
 static size_t put_parameter(struct out *out, const char *pair)
 {
     size_t n = strcspn(pair, "?#&;");
@@ -142,14 +152,14 @@ static size_t put_parameter(struct out *out, const char *pair)
     return n;
 }
 
-/* What stands in front of the host; returns what follows. A password may hold any character,
- * where it was not encoded as it should be: the last '@' counts. */
+/* Masks the user name and password, and returns the rest of the URL. The last '@' ends them,
+ * because a password may contain unencoded characters. */
 static const char *put_authority(struct out *out, const char *url)
 {
-    const char *at = url[0] != '/' ? strrchr(url, '@') : NULL;
+    const char *at = strrchr(url, '@');
     const char *scheme = strstr(url, "://");
 
-    if (at == NULL) {
+    if (url[0] == '/' || at == NULL) {
         return url;
     }
     if (scheme != NULL && scheme < at) {

@@ -17,8 +17,8 @@
 
 enum { REDACT_URL_MAX = 1280 }; /* as much as a log line shows of a value */
 
-/* A URL, an endpoint or the target of a request, which need not be well-formed. Returns
- * `ret_text`, of `size` > 3 bytes; what does not fit is cut at the end of a character. */
+/* Masks the secrets in a URL, endpoint or request target, which need not be well-formed. Returns
+ * `ret_text`, which has `size` > 3 bytes. A longer result is truncated at a character boundary. */
 const char *redact_url(const char *url, char *ret_text, size_t size);
 
 /* Replaces only tokens of callsign, in place. */

@@ -15,8 +15,8 @@ struct resolver {
     char host[RESOLVER_HOST_MAX];
     char port[8];
     pthread_mutex_t lock; /* protects the following members */
-    pthread_cond_t ended; /* a look-up has ended */
-    unsigned holders;     /* the owner, and the thread while it runs */
+    pthread_cond_t ended; /* a lookup has ended */
+    unsigned holders;     /* reference count: the owner and the running thread */
     bool asking;
     char why[RESOLVER_WHY_MAX];
     unsigned count;
@@ -28,8 +28,12 @@ struct resolver {
 
 struct resolver *resolver_new(const char *host, uint16_t port)
 {
-    struct resolver *r = strlen(host) < RESOLVER_HOST_MAX ? calloc(1, sizeof *r) : NULL;
+    struct resolver *r;
 
+    if (strlen(host) >= RESOLVER_HOST_MAX) {
+        return NULL;
+    }
+    r = calloc(1, sizeof *r);
     if (r == NULL) {
         return NULL;
     }
@@ -70,7 +74,7 @@ static bool is_same(const struct sockaddr_storage *a, const struct sockaddr_stor
 }
 
 /* Replaces the addresses. The preferred one stays preferred if it is still there. */
-static void take(struct resolver *r, const struct addrinfo *found)
+static void set_addresses(struct resolver *r, const struct addrinfo *found)
 {
     struct sockaddr_storage preferred = r->at[r->preferred];
 
@@ -88,10 +92,11 @@ static void take(struct resolver *r, const struct addrinfo *found)
     }
 }
 
-/* By default the second name server is asked after 5 s, when most callers have given up. Asks it
- * after 1 s, and repeats this more often, so that slow servers have as much time as before. Applies
- * to this thread only. A thread with settings of its own knows only the first domains to search. */
-static void hurry(void)
+/* By default, the second name server is queried after 5 s, when most callers have given up. This
+ * sets the timeout to 1 s for the calling thread, and adds retries so that slow servers get the
+ * same total time. It does nothing if the search list is full, because a thread with its own
+ * settings uses only the first MAXDNSRCH domains. */
+static void shorten_dns_timeout(void)
 {
     if (res_init() == 0 && _res.retrans == RES_TIMEOUT && _res.dnsrch[MAXDNSRCH - 1] == NULL) {
         _res.retry *= _res.retrans;
@@ -106,17 +111,18 @@ static void *look_up(void *data)
     struct resolver *r = data;
     int rv, error;
 
-    hurry();
+    shorten_dns_timeout();
     rv = getaddrinfo(r->host, r->port, &hints, &found);
     error = errno;
     (void)pthread_mutex_lock(&r->lock);
     r->why[0] = '\0';
     if (rv == 0) {
-        take(r, found);
+        set_addresses(r, found);
         freeaddrinfo(found);
+    } else if (rv == EAI_SYSTEM) {
+        (void)snprintf(r->why, sizeof r->why, "%s", strerror(error));
     } else {
-        (void)snprintf(r->why, sizeof r->why, "%s",
-                       rv == EAI_SYSTEM ? strerror(error) : gai_strerror(rv));
+        (void)snprintf(r->why, sizeof r->why, "%s", gai_strerror(rv));
     }
     r->asking = false;
     (void)pthread_cond_broadcast(&r->ended);
@@ -215,7 +221,9 @@ void resolver_prefer(struct resolver *r, const struct sockaddr_storage *address)
 {
     (void)pthread_mutex_lock(&r->lock);
     for (unsigned i = 0; i < r->count; i++) {
-        r->preferred = is_same(&r->at[i], address) ? i : r->preferred;
+        if (is_same(&r->at[i], address)) {
+            r->preferred = i;
+        }
     }
     (void)pthread_mutex_unlock(&r->lock);
 }

@@ -4,5 +4,7 @@
 
 void thread_start(pthread_t *ret_thread, void *(*run)(void *data), void *data)
 {
-    CHECK(thread_create(ret_thread, NULL, run, data) == 0);
+    int rv = thread_create(ret_thread, NULL, run, data);
+
+    CHECK(rv == 0);
 }

@@ -8,7 +8,8 @@
 #include <signal.h>
 #include <time.h>
 
-/* pthread_create() for a thread that takes no signals: those are for the threads of the program. */
+/* Like pthread_create(), but the new thread blocks all signals, so that the application's own
+ * threads receive them. */
 static inline int thread_create(pthread_t *ret_thread, const pthread_attr_t *attributes,
                                 void *(*run)(void *data), void *data)
 {
@@ -22,11 +23,11 @@ static inline int thread_create(pthread_t *ret_thread, const pthread_attr_t *att
     return rv;
 }
 
-/* The same, but a failure ends the process. */
+/* Like thread_create(), but aborts on failure. */
 void thread_start(pthread_t *ret_thread, void *(*run)(void *data), void *data);
 
-/* For pthread_cond_timedwait() with times of CLOCK_MONOTONIC. These functions cannot fail with a
- * valid clock. Inline, because libcallsign does not contain thread.c. */
+/* Initializes a condition variable that uses CLOCK_MONOTONIC, which cannot fail. It is inline
+ * because libcallsign does not contain thread.c. */
 static inline void thread_cond_init(pthread_cond_t *ret_cond)
 {
     pthread_condattr_t attributes;

@@ -2,6 +2,7 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* The lead bytes of a longer form, from Unicode's table of well-formed byte
  * sequences (3-7). Limits on the second byte are what excludes overlong forms
@@ -20,10 +21,10 @@ static const struct form forms[] = {
     {0xf1, 0xf3, 0x80, 0xbf, 4}, {0xf4, 0xf4, 0x80, 0x8f, 4},
 };
 
-/* The high bit of each of eight bytes: set in none of them, they are ASCII. */
+/* Eight bytes are all ASCII if none of these bits is set. */
 static const uint64_t high_bits = 0x8080808080808080;
 
-/* How many of the n bytes at `at` are ASCII in steps of eight. */
+/* Returns the number of leading ASCII bytes, rounded down to a multiple of eight. */
 static size_t skip_ascii(const uint8_t *at, size_t n)
 {
     size_t skipped = 0;
@@ -49,7 +50,7 @@ static const struct form *find_form(uint8_t lead)
     return NULL;
 }
 
-/* Bytes of the well-formed sequence of two or more at `at`; 0 when there is none. */
+/* Returns the length of the multi-byte sequence at `at`, or 0 if it is malformed. */
 static size_t match_sequence(const uint8_t *at, size_t n)
 {
     const struct form *f = find_form(at[0]);
@@ -69,7 +70,10 @@ size_t utf8_sequence(const void *bytes, size_t n)
 {
     const uint8_t *text = bytes;
 
-    return text[0] < 0x80 ? 1 : match_sequence(text, n);
+    if (text[0] < 0x80) {
+        return 1;
+    }
+    return match_sequence(text, n);
 }
 
 uint32_t utf8_decode(const void *bytes, size_t n)
@@ -117,7 +121,7 @@ bool utf8_valid(const void *bytes, size_t n)
 
         if (text[at] < 0x80) {
             step = skip_ascii(text + at, n - at);
-            at += step != 0 ? step : 1;
+            at += MAX(step, 1);
             continue;
         }
         step = match_sequence(text + at, n - at);

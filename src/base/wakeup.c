@@ -27,7 +27,7 @@ void wakeup_send(const struct wakeup *w)
     do {
         n = write(w->fd, &one, sizeof one);
     } while (n < 0 && errno == EINTR);
-    /* EAGAIN: 2^64 - 2 wake-ups wait already. */
+    /* EAGAIN means that the counter is full, so a wake-up is already pending. */
     CHECK(n == (ssize_t)sizeof one || errno == EAGAIN);
 }
 
