@@ -38,9 +38,9 @@ struct given {
 
 struct gather {
     struct given given[CONFIG_SOURCES_N][CONFIG_OPTIONS_N];
-    const char *path; /* of the file; NULL none */
+    const char *path; /* of the configuration file, or NULL */
     char *file;       /* owned; its content, cut into names and values */
-    char *values;     /* owned; a copy of it, in which values lose quotes and comments */
+    char *values;     /* owned; a copy of `file`, in which the values are unquoted */
     struct config config;
     char *errmsg;
     size_t errmsg_len;
@@ -94,7 +94,7 @@ static bool refuse(struct gather *g, enum config_source source, enum config_opti
                 config_value_show(g->given[source][option].text, shown), why);
 }
 
-/* The same, for the text that takes effect. */
+/* Like refuse(), for the source with the highest precedence. */
 __attribute__((format(printf, 3, 4))) static bool
 refuse_winner(struct gather *g, enum config_option option, const char *format, ...)
 {
@@ -136,9 +136,11 @@ static void build_getopt(struct option table[CONFIG_OPTIONS_N + 1])
 
         table[i].name = spec->name;
         table[i].val = GETOPT_BASE + i;
-        table[i].has_arg = spec->type == CONFIG_TYPE_BOOL ? optional_argument
-                           : spec->arg[0] == '\0'         ? no_argument
-                                                          : required_argument;
+        if (spec->type == CONFIG_TYPE_BOOL) {
+            table[i].has_arg = optional_argument;
+        } else {
+            table[i].has_arg = spec->arg[0] == '\0' ? no_argument : required_argument;
+        }
     }
 }
 
@@ -184,6 +186,7 @@ static bool gather_flags(struct gather *g, int argc, char *const *argv,
         /* getopt_long() reads several letters from one argument before it advances optind. */
         int at = optind == 0 ? 1 : optind;
         int code = getopt_long(argc, argv, "+:hV", table, NULL);
+        enum config_option option;
 
         if (code == -1) {
             break;
@@ -195,14 +198,14 @@ static bool gather_flags(struct gather *g, int argc, char *const *argv,
         if (code < GETOPT_BASE) {
             return refuse_flag(g, code, argv[at]);
         }
-        if (!spelled_out(argv, config_specs[code - GETOPT_BASE].name)) {
+        option = (enum config_option)(code - GETOPT_BASE);
+        if (!spelled_out(argv, config_specs[option].name)) {
             return fail(g, "unknown option %s: is --%s meant?", config_value_show(argv[at], shown),
-                        config_specs[code - GETOPT_BASE].name);
+                        config_specs[option].name);
         }
-        give(g, CONFIG_FLAG, code - GETOPT_BASE, optarg == NULL ? "yes" : optarg);
-        if (code == GETOPT_BASE + CONFIG_ACTION_HELP ||
-            code == GETOPT_BASE + CONFIG_ACTION_VERSION) {
-            *ret_action = (enum config_option)(code - GETOPT_BASE);
+        give(g, CONFIG_FLAG, option, optarg == NULL ? "yes" : optarg);
+        if (option == CONFIG_ACTION_HELP || option == CONFIG_ACTION_VERSION) {
+            *ret_action = option;
             return true;
         }
     }
@@ -322,7 +325,7 @@ static bool gather_file(struct gather *g)
 
 /* --- The values ---------------------------------------------------------- */
 
-/* Texts of the file are taken literally if config_literal.c says so. */
+/* A path from the file keeps its quotes and comment if such a path exists (config_literal.h). */
 static const char *choose_text(struct gather *g, enum config_source source,
                                enum config_option option)
 {
@@ -356,8 +359,8 @@ static bool set_values(struct gather *g)
     return true;
 }
 
-/* The same for the name of the cluster. Call it when the members are known. With a configured id,
- * the data directory does not tell the name. */
+/* Takes the cluster name literally if the data directory was created with it. The members must be
+ * known. With --cluster-id this is skipped, because the id does not depend on the name. */
 static void choose_cluster_name(struct gather *g)
 {
     const struct given *given = &g->given[CONFIG_FILE][CONFIG_OPTION_cluster_name];
@@ -372,7 +375,10 @@ static void choose_cluster_name(struct gather *g)
         config_value_set(c, CONFIG_OPTION_cluster_name, given->literal, why, sizeof why) &&
         config_literal_owns(c);
     if (!c->literal[CONFIG_OPTION_cluster_name]) {
-        CHECK(config_value_set(c, CONFIG_OPTION_cluster_name, given->text, why, sizeof why));
+        bool is_valid =
+            config_value_set(c, CONFIG_OPTION_cluster_name, given->text, why, sizeof why);
+
+        CHECK(is_valid);
     }
 }
 
@@ -452,7 +458,7 @@ static bool check_members(struct gather *g)
     return true;
 }
 
-/* An empty file, perhaps written to a full disk, must not found an empty registry. */
+/* An empty file, perhaps written to a full disk, must not bootstrap an empty registry. */
 static bool check_file(struct gather *g)
 {
     bool empty = g->path != NULL;
@@ -500,23 +506,20 @@ static bool check_listeners(struct gather *g)
     }
     if (strcmp(g->config.peer, g->config.http) == 0) {
         return refuse_winner(g, CONFIG_OPTION_http,
-                             "must differ from --peer, which takes this address already");
+                             "must differ from --peer, which already uses this address");
     }
     return true;
+}
+
+static bool is_consistent(struct gather *g)
+{
+    return check_file(g) && check_times(g) && check_join(g) && check_members(g) &&
+           check_listeners(g);
 }
 
 /* --- Parsing ------------------------------------------------------------- */
 
-/* Flushes standard output; false: not everything was written. */
-static bool finish_output(struct gather *g)
-{
-    if (fflush(stdout) != 0 || ferror(stdout) != 0) {
-        return fail(g, "cannot write to standard output: %s", strerror(errno));
-    }
-    return true;
-}
-
-static enum config_action act(struct gather *g, enum config_option action)
+static enum config_action run_action(struct gather *g, enum config_option action)
 {
     if (action == CONFIG_ACTION_HELP) {
         config_help(stdout);
@@ -525,14 +528,11 @@ static enum config_action act(struct gather *g, enum config_option action)
     } else {
         config_print(&g->config, stdout);
     }
-    return finish_output(g) ? CONFIG_EXIT_OK : CONFIG_EXIT_USAGE;
-}
-
-static const char *find_path(const struct gather *g)
-{
-    const char *flag = g->given[CONFIG_FLAG][CONFIG_ACTION_FILE].text;
-
-    return flag != NULL ? flag : g->given[CONFIG_ENVIRONMENT][CONFIG_ACTION_FILE].text;
+    if (fflush(stdout) != 0 || ferror(stdout) != 0) {
+        (void)fail(g, "cannot write to standard output: %s", strerror(errno));
+        return CONFIG_EXIT_USAGE;
+    }
+    return action == CONFIG_ACTION_CHECK ? CONFIG_CHECK : CONFIG_EXIT_OK;
 }
 
 static enum config_action parse(struct gather *g, char *const *argv, char *const *envp)
@@ -547,17 +547,22 @@ static enum config_action parse(struct gather *g, char *const *argv, char *const
         return CONFIG_EXIT_USAGE;
     }
     if (action != CONFIG_OPTIONS_N) {
-        return act(g, action);
+        return run_action(g, action);
     }
     gather_environment(g, envp);
-    g->path = find_path(g);
-    if (!gather_file(g) || !set_values(g) || !check_file(g) || !check_times(g) || !check_join(g) ||
-        !check_members(g) || !check_listeners(g)) {
+    g->path = g->given[CONFIG_FLAG][CONFIG_ACTION_FILE].text;
+    if (g->path == NULL) {
+        g->path = g->given[CONFIG_ENVIRONMENT][CONFIG_ACTION_FILE].text;
+    }
+    if (!gather_file(g)) {
+        return CONFIG_EXIT_USAGE;
+    }
+    if (!set_values(g) || !is_consistent(g)) {
         return CONFIG_EXIT_USAGE;
     }
     choose_cluster_name(g);
     if (g->given[CONFIG_FLAG][CONFIG_ACTION_CHECK].text != NULL) {
-        return act(g, CONFIG_ACTION_CHECK) == CONFIG_EXIT_OK ? CONFIG_CHECK : CONFIG_EXIT_USAGE;
+        return run_action(g, CONFIG_ACTION_CHECK);
     }
     return CONFIG_RUN;
 }

@@ -11,7 +11,7 @@
  *   NAME = VALUE                 in the file named by --config or CALLSIGN_CONFIG; each name
  *                                may be there once, except http-name; blanks around name and
  *                                value are ignored; # or ; begins a comment at the beginning of a
- *                                line or value, and behind a blank; a value may have quotes;
+ *                                line or value, and after a blank; a value may have quotes;
  *                                sections and unknown names are refused
  *
  * Invariants of a struct config from config_parse()
@@ -22,8 +22,7 @@
  *   3. Three heartbeats fit into an election timeout.
  *   4. With `managed`, no certificate, key or CA is named.
  *   5. Without `managed` and `insecure`, `peer` is a loopback address or has a certificate, and
- * `http` is a
- *      loopback address or has a certificate and tokens.
+ *      `http` is a loopback address or has a certificate and tokens.
  *
  * Threads: config_parse() uses getopt_long(), one thread at a time; the rest in any thread.
  * Memory: the struct config owns its strings.
@@ -84,7 +83,7 @@ struct config {
     char *http;                            /* where to listen; see config_http_address() */
     char *advertise_peer, *advertise_http; /* no wildcards; "" none */
     struct config_members members;
-    struct config_members join; /* members of the cluster to join; none: found a new cluster */
+    struct config_members join; /* members of the cluster to join; none: bootstrap a new one */
     bool fixed_peers;
     char *cluster_id; /* "" or 32 hexadecimal digits */
     char *cluster_name;
@@ -118,7 +117,7 @@ struct config {
     enum log_level log_level;
     bool insecure;
     enum config_source sources[CONFIG_VALUES_N]; /* the source of each value */
-    bool literal[CONFIG_VALUES_N]; /* quotes and comment belong to it: config_explain_literal() */
+    bool literal[CONFIG_VALUES_N]; /* the value keeps its quotes and comment (config_literal.h) */
 };
 
 enum config_action {
@@ -138,9 +137,9 @@ enum config_action config_parse(char *const *argv, char *const *envp, struct con
 
 void config_fini(struct config *c);
 
-/* Version 0.1.0 took the quotes and the comment of a value as a part of it. Such a value is still
- * used if something with that name exists (config_literal.h). True: this is the case for `option`;
- * errmsg has one line that says what to do. */
+/* Version 0.1.0 treated quotes and a comment as part of a value. This still applies if the path or
+ * cluster with that literal name exists (config_literal.h). Returns true if it applies to `option`;
+ * errmsg then has one line that says what to do. */
 bool config_explain_literal(const struct config *c, enum config_option option,
                             char errmsg[CONFIG_WHY_MAX]);
 
@@ -168,7 +167,7 @@ const char *config_http_address(const struct config *c);
 bool config_is_loopback(const char *address);
 bool config_is_wildcard(const char *address);
 
-/* Whether a replica that the others reach at `address` may listen at `listen`. Certainly if both
+/* Whether a replica that the others reach at `address` may listen at `listen`. It may if both
  * are the same, or `listen` is all interfaces. If one of them is a name, only the ports are
  * compared, as no name is resolved here. Two different numeric addresses mean that --id is probably
  * wrong. */

@@ -26,8 +26,10 @@ bool config_may_listen(const char *listen, const char *address)
 {
     struct address l;
     struct address a;
+    const bool is_listen_valid = address_parse(listen, &l);
+    const bool is_address_valid = address_parse(address, &a);
 
-    CHECK(address_parse(listen, &l) && address_parse(address, &a));
+    CHECK(is_listen_valid && is_address_valid);
     if (strcmp(listen, address) == 0 || config_is_wildcard(listen)) {
         return true;
     }
@@ -69,7 +71,8 @@ void config_peer_address(const struct config *c, char ret_address[ADDRESS_TEXT_M
         !address_parse(config_http_address(c), &http) || address_is_wildcard(&http)) {
         return;
     }
-    /* `init` and `join` gave both ports one host, which is among all interfaces. */
+    /* `init` and `join` use one host for both ports, so the HTTP host also reaches the peer
+     * port. */
     len = snprintf(ret_address, ADDRESS_TEXT_MAX, http.v6 ? "[%s]:%u" : "%s:%u", http.host,
                    peer.port);
     if (len >= ADDRESS_TEXT_MAX) {
@@ -82,9 +85,12 @@ void config_cluster_id(const struct config *c, uint8_t ret_id[DATADIR_CLUSTER_ID
     static const char TITLE[] = "callsign cluster id 1"; /* with its NUL */
     uint8_t digest[32];
     struct buf b;
+    int rv;
 
     if (c->cluster_id[0] != '\0') {
-        CHECK(hex_parse(c->cluster_id, DATADIR_CLUSTER_ID_BYTES, ret_id));
+        const bool is_valid = hex_parse(c->cluster_id, DATADIR_CLUSTER_ID_BYTES, ret_id);
+
+        CHECK(is_valid);
         return;
     }
     CHECK(c->members.count > 0 && c->members.count <= CONFIG_MEMBERS_MAX);
@@ -97,7 +103,8 @@ void config_cluster_id(const struct config *c, uint8_t ret_id[DATADIR_CLUSTER_ID
         buf_put_u64(&b, c->members.at[i].id);
     }
     CHECK(!b.overflow);
-    CHECK(gnutls_hash_fast(GNUTLS_DIG_SHA256, b.data, b.len, digest) == 0);
+    rv = gnutls_hash_fast(GNUTLS_DIG_SHA256, b.data, b.len, digest);
+    CHECK(rv == 0);
     memcpy(ret_id, digest, DATADIR_CLUSTER_ID_BYTES);
     buf_fini(&b);
 }

@@ -17,11 +17,13 @@ char *config_file_read(const char *path, char *why, size_t why_len)
 {
     char *text = mem_alloc(CONFIG_FILE_BYTES_MAX + 2);
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-    ssize_t len = fd < 0 ? -1 : file_read_up_to(fd, text, CONFIG_FILE_BYTES_MAX + 1);
+    ssize_t len = -1;
     int saved = errno;
     const char *fault = NULL;
 
     if (fd >= 0) {
+        len = file_read_up_to(fd, text, CONFIG_FILE_BYTES_MAX + 1);
+        saved = errno;
         (void)close(fd);
     }
     if (len < 0) {

@@ -9,12 +9,12 @@
 
 #include "base/buf.h"
 
-/* Returns the content, whose lines end with LF, for free(). NULL: `why` says, with the path, what
- * is wrong with the file. */
+/* Returns the content with LF line ends; the caller frees it. On failure, returns NULL and writes
+ * the path and the reason to `why`. */
 char *config_file_read(const char *path, char *why, size_t why_len);
 
-/* Whether a name or value has what word processors and web pages write instead of blanks and
- * quotes: a no-break space, or a typographic quote at the beginning. */
+/* Whether `text` contains a no-break space or begins with a typographic quote. Both come from text
+ * that was pasted from a word processor or web page. */
 bool config_file_is_typeset(const char *text);
 
 /* Appends the value so that plaintext_unquote() gives it back, with quotes only if necessary. */

@@ -10,7 +10,7 @@ bool config_literal_exists(const char *path)
 {
     struct stat st;
 
-    /* After other errors it may exist, such as on a disk that fails. */
+    /* After any other error, such as EIO from a failing disk, assume that the path exists. */
     return lstat(path, &st) == 0 ||
            (errno != ENOENT && errno != ENOTDIR && errno != ENAMETOOLONG && errno != EACCES);
 }

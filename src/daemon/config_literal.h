@@ -14,7 +14,7 @@
 
 struct config;
 
-/* Links are not followed: the disk behind them may not be mounted yet. */
+/* Whether `path` exists. A link is not followed, because its target may not be mounted yet. */
 bool config_literal_exists(const char *path);
 
 /* Whether the data directory belongs to this replica and this cluster. */

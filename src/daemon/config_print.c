@@ -15,7 +15,7 @@ enum {
     PRINT_BYTES_MAX = 16 << 10, /* the longest value is that of --http-name, below 8 KiB */
 };
 
-/* Appends the value as the file has it, with a NUL. */
+/* Appends the value in the syntax of the configuration file, with a NUL. */
 static void print_value(const struct config *c, enum config_option option, struct buf *out)
 {
     struct buf value;
@@ -41,12 +41,17 @@ bool config_explain_literal(const struct config *c, enum config_option option,
     }
     buf_init(&b, PRINT_BYTES_MAX);
     print_value(c, option, &b);
-    (void)snprintf(errmsg, CONFIG_WHY_MAX, "%s: %s: write %s = %.600s%s", name,
-                   is_path ? "a file or directory has this whole name, with quotes or comment, and "
-                             "is used"
-                           : "the cluster was bootstrapped with quotes or comment in its name",
-                   name, (const char *)b.data,
-                   is_path ? " to keep it, or stop the replica and rename it" : "");
+    if (is_path) {
+        (void)snprintf(errmsg, CONFIG_WHY_MAX,
+                       "%s: the quotes or comment count as part of the path, because such a path "
+                       "exists: write %s = %.600s to keep it, or stop the replica and rename it",
+                       name, name, (const char *)b.data);
+    } else {
+        (void)snprintf(errmsg, CONFIG_WHY_MAX,
+                       "%s: the cluster was bootstrapped with quotes or comment in its name: write "
+                       "%s = %.600s",
+                       name, name, (const char *)b.data);
+    }
     buf_fini(&b);
     return true;
 }

@@ -108,6 +108,17 @@ static bool read_quantity(const char *text, const struct config_spec *spec, uint
     return false;
 }
 
+static const char *unit_hint(const struct config_spec *spec)
+{
+    if (strcmp(spec->arg, "MS") == 0) {
+        return ", in ms, or with a unit as in 2s";
+    }
+    if (strcmp(spec->arg, "MIB") == 0) {
+        return ", in MiB, or with a unit as in 1GB";
+    }
+    return "";
+}
+
 static bool set_integer(void *field, const struct config_spec *spec, const char *text, char *why,
                         size_t why_len)
 {
@@ -115,10 +126,7 @@ static bool set_integer(void *field, const struct config_spec *spec, const char 
 
     if (!read_quantity(text, spec, &value) || value < spec->min || value > spec->max) {
         (void)snprintf(why, why_len, "must be an integer from %" PRIu64 " to %" PRIu64 "%s",
-                       spec->min, spec->max,
-                       strcmp(spec->arg, "MS") == 0    ? ", in ms, or with a unit as in 2s"
-                       : strcmp(spec->arg, "MIB") == 0 ? ", in MiB, or with a unit as in 1GB"
-                                                       : "");
+                       spec->min, spec->max, unit_hint(spec));
         return false;
     }
     if (spec->type == CONFIG_TYPE_U64) {
@@ -161,8 +169,8 @@ static bool set_text(char **field, const struct config_spec *spec, const char *t
     return true;
 }
 
-/* ~/data and $HOME/data come from a file, or from a flag such as --data-dir=~/data. As they are,
- * they would name an empty directory. */
+/* Refuses ~/data and $HOME/data, which no shell has expanded if they come from a file or from
+ * --data-dir=~/data. Taken literally, they would name a new, empty directory. */
 static bool set_path(char **field, const struct config_spec *spec, const char *text, char *why,
                      size_t why_len)
 {
@@ -178,7 +186,7 @@ static bool set_path(char **field, const struct config_spec *spec, const char *t
     return set_text(field, spec, text, why, why_len);
 }
 
-/* All digits, or "". */
+/* Accepts exactly spec->max hexadecimal digits, or "". */
 static bool set_hex(char **field, const struct config_spec *spec, const char *text, char *why,
                     size_t why_len)
 {
@@ -195,7 +203,7 @@ static bool set_hex(char **field, const struct config_spec *spec, const char *te
     return true;
 }
 
-/* An URL to which paths can be appended; "": none. */
+/* Accepts a URL to which paths can be appended, or "" for none. */
 static bool set_url(char **field, const struct config_spec *spec, const char *text, char *why,
                     size_t why_len)
 {
@@ -289,9 +297,12 @@ static bool set_names(char **field, const struct config_spec *spec, const char *
         size_t len = strcspn(text, ",");
 
         more = text[len] == ',';
-        text += len + more;
+        if (more) {
+            text += len + 1;
+        }
         trim(&name, &len);
-        good = is_host_name(name, len) && ++count <= spec->max;
+        count++;
+        good = is_host_name(name, len) && count <= spec->max;
         if (good) {
             buf_printf(&names, "%s%.*s", count == 1 ? "" : ",", (int)len, name);
         }
@@ -347,7 +358,7 @@ static bool read_member(const char *item, size_t len, struct config_member *ret)
     return true;
 }
 
-/* Inserts in order of ids. False, with the reason: it is a duplicate or one too many. */
+/* Inserts a member in id order. Returns false and sets `why` for a duplicate or a full list. */
 static bool insert_member(struct config_members *m, const struct config_member *member, char *why,
                           size_t why_len)
 {
@@ -357,11 +368,13 @@ static bool insert_member(struct config_members *m, const struct config_member *
         if (m->at[i].id == member->id || strcmp(m->at[i].address, member->address) == 0) {
             (void)snprintf(why, why_len,
                            "names %" PRIu64 "=%.100s and %" PRIu64
-                           "=%.100s: each id and each address may be there once",
+                           "=%.100s: each id and each address must be unique",
                            m->at[i].id, m->at[i].address, member->id, member->address);
             return false;
         }
-        place += m->at[i].id < member->id;
+        if (m->at[i].id < member->id) {
+            place++;
+        }
     }
     if (m->count == CONFIG_MEMBERS_MAX) {
         (void)snprintf(why, why_len, "names more than %d replicas", CONFIG_MEMBERS_MAX);
@@ -405,8 +418,8 @@ static bool set_members(struct config_members *field, const char *text, char *wh
 
         bool good = add_member(&m, item, len, why, why_len);
 
-        /* A script may have had no text for the next member. Without it, this replica could found a
-         * cluster alone. */
+        /* A final comma suggests an empty variable in a script. Without the missing member, this
+         * replica could bootstrap a cluster alone. */
         if (good && item[len] == ',' && item[len + 1] == '\0') {
             (void)snprintf(why, why_len,
                            "ends with a comma: remove it, or add the replica that is missing");
@@ -452,9 +465,12 @@ const char *config_value_show(const char *text, char shown[CONFIG_SHOWN_BYTES])
 
 static bool is_name(const char *text, const char *name)
 {
-    while (*text != '\0' && (*text == '_' ? '-' : tolower((unsigned char)*text)) == *name) {
-        text++;
-        name++;
+    for (; *text != '\0'; text++, name++) {
+        const int c = *text == '_' ? '-' : (unsigned char)*text;
+
+        if (tolower(c) != *name) {
+            break;
+        }
     }
     return *text == *name;
 }

@@ -93,7 +93,10 @@ static enum err lock(struct datadir *d)
         return datadir_file_fail_errno(d, "open", "LOCK");
     }
     if (flock(d->lock_fd, LOCK_EX | LOCK_NB) != 0) {
-        return errno == EWOULDBLOCK ? fail_locked(d) : datadir_file_fail_errno(d, "lock", "LOCK");
+        if (errno == EWOULDBLOCK) {
+            return fail_locked(d);
+        }
+        return datadir_file_fail_errno(d, "lock", "LOCK");
     }
     /* The pid only improves an error message. If it cannot be written because the disk is full, the
      * replica still starts. */
@@ -114,8 +117,10 @@ static enum err sync_parent(struct datadir *d)
 
     if (fd < 0 && errno == EACCES) {
         /* A parent without read permission cannot be fsynced by itself. */
-        return syncfs(d->fd) == 0 ? ERR_OK
-                                  : datadir_file_fail_errno(d, "sync the file system of", NULL);
+        if (syncfs(d->fd) != 0) {
+            return datadir_file_fail_errno(d, "sync the file system of", NULL);
+        }
+        return ERR_OK;
     }
     if (fd < 0) {
         return datadir_file_fail_errno(d, "open the parent of", NULL);
@@ -127,7 +132,7 @@ static enum err sync_parent(struct datadir *d)
     return err;
 }
 
-static enum err claim(struct datadir *d)
+static enum err check_or_write_identity(struct datadir *d)
 {
     bool found;
     enum err err = datadir_identity_read(d, &found);
@@ -139,7 +144,10 @@ static enum err claim(struct datadir *d)
         return datadir_file_fail_lost(d, "identity", "is missing although there is a log");
     }
     err = sync_parent(d);
-    return err == ERR_OK ? datadir_identity_write(d) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return datadir_identity_write(d);
 }
 
 /* --- Opening and closing ------------------------------------------------- */
@@ -150,7 +158,10 @@ static enum err open_directory(struct datadir *d)
         return datadir_file_fail_errno(d, "create the data directory", NULL);
     }
     d->fd = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return d->fd >= 0 ? ERR_OK : datadir_file_fail_errno(d, "open the data directory", NULL);
+    if (d->fd < 0) {
+        return datadir_file_fail_errno(d, "open the data directory", NULL);
+    }
+    return ERR_OK;
 }
 
 static enum err look_for_log(struct datadir *d)
@@ -159,7 +170,10 @@ static enum err look_for_log(struct datadir *d)
 
     d->fresh = fstatat(d->fd, "raft", &st, AT_SYMLINK_NOFOLLOW) != 0;
     if (d->fresh) {
-        return errno == ENOENT ? ERR_OK : datadir_file_fail_errno(d, "look at", "raft");
+        if (errno == ENOENT) {
+            return ERR_OK;
+        }
+        return datadir_file_fail_errno(d, "look at", "raft");
     }
     /* raft may be a link to another disk. If its target is missing, that disk is not mounted, and
      * the directory must not be treated as new. */
@@ -185,7 +199,12 @@ static enum err visit_names(struct datadir *d, const char *path, visit_fn visit)
     if (dir == NULL) {
         return datadir_file_fail(d, "cannot open %s: %s", path, strerror(errno));
     }
-    for (errno = 0; err == ERR_OK && (entry = readdir(dir)) != NULL; errno = 0) {
+    while (err == ERR_OK) {
+        errno = 0;
+        entry = readdir(dir);
+        if (entry == NULL) {
+            break;
+        }
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
             err = visit(d, dirfd(dir), entry->d_name);
         }
@@ -239,8 +258,11 @@ static enum err remove_bootstrap(struct datadir *d)
 
 static enum err prepare_bootstrap(struct datadir *d)
 {
-    enum err err = d->fresh ? visit_names(d, d->path, refuse_marker) : ERR_OK;
+    enum err err = ERR_OK;
 
+    if (d->fresh) {
+        err = visit_names(d, d->path, refuse_marker);
+    }
     if (err == ERR_OK) {
         err = remove_bootstrap(d);
     }
@@ -261,7 +283,7 @@ static enum err open_all(struct datadir *d)
         err = look_for_log(d);
     }
     if (err == ERR_OK) {
-        err = claim(d);
+        err = check_or_write_identity(d);
     }
     if (err == ERR_OK) {
         err = prepare_bootstrap(d);

@@ -35,8 +35,8 @@
 #include "base/err.h"
 
 enum {
-    DATADIR_PATH_BYTES_MAX = 880, /* the log needs 14 more, and the limit is 894 */
-    DATADIR_WHY_MAX = 2048,       /* bytes with NUL that hold any message */
+    DATADIR_PATH_BYTES_MAX = 880, /* 894 minus the 14 bytes that the log's path adds */
+    DATADIR_WHY_MAX = 2048,       /* size of the longest message, with NUL */
     DATADIR_CLUSTER_ID_BYTES = 16,
     DATADIR_MARKER_NAME_MAX = 32, /* bytes without NUL */
     DATADIR_MARKER_BYTES_MAX = 256,
@@ -70,8 +70,8 @@ struct datadir;
 enum err datadir_open(const char *path, const struct datadir_identity *identity, char *errmsg,
                       size_t errmsg_len, struct datadir **ret);
 
-/* Whether the directory could belong to `identity`, without changing anything or the lock.
- * *ret_found is false if it does not exist or has no identity yet. Errors as above. */
+/* Checks that the directory can belong to `identity`, without changing or locking it. *ret_found is
+ * false if it does not exist or has no identity yet. Errors as in datadir_open(). */
 enum err datadir_check(const char *path, const struct datadir_identity *identity, bool *ret_found,
                        char *errmsg, size_t errmsg_len);
 
@@ -92,9 +92,10 @@ enum err datadir_bootstrap_commit(struct datadir *d);
 /* The path of raft/, which exists once the directory is not fresh. */
 const char *datadir_log_path(const struct datadir *d);
 
-/* The identity that the cluster got when it was founded (raft_fsm/origin.h); false: the directory
- * does not have it. It can be set when the directory is not fresh. Afterwards, programs that know
- * no identities refuse the directory. After ERR_STORAGE it may be on disk or not; set it again. */
+/* Get and set the identity that the cluster received at its bootstrap (raft_fsm/origin.h).
+ * datadir_cluster() returns false if none is stored. Setting it requires a directory that is not
+ * fresh, and makes release 0.1.0 refuse the directory. After ERR_STORAGE it may or may not be on
+ * disk, so set it again. */
 bool datadir_cluster(const struct datadir *d, uint8_t ret_identity[DATADIR_CLUSTER_ID_BYTES]);
 enum err datadir_set_cluster(struct datadir *d, const uint8_t identity[DATADIR_CLUSTER_ID_BYTES]);
 
@@ -109,7 +110,7 @@ const char *datadir_why(const struct datadir *d);
 enum err datadir_marker_write(struct datadir *d, const char *name, const void *bytes, size_t len);
 enum err datadir_marker_read(struct datadir *d, const char *name, struct datadir_marker *ret);
 enum err datadir_marker_remove(struct datadir *d, const char *name);
-/* Takes space for one later write of this marker, so that it succeeds on a full disk. Errors are
+/* Reserves space for one later write of this marker, so that it succeeds on a full disk. Errors are
  * ignored. */
 void datadir_marker_reserve(struct datadir *d, const char *name);
 
@@ -118,7 +119,7 @@ void datadir_marker_reserve(struct datadir *d, const char *name);
 void datadir_read_hosts(struct datadir *d, char ret_text[DATADIR_HOSTS_BYTES_MAX]);
 /* Where the replica at `address` (a name and a port) was reached, according to `text`. */
 bool datadir_find_host(const char *text, const char *address, char *ret_numeric, size_t size);
-/* It was reached at `numeric`: changes `text` and the file. */
+/* Records in `text` and in the file that the replica at `address` was reached at `numeric`. */
 void datadir_note_host(struct datadir *d, char text[DATADIR_HOSTS_BYTES_MAX], const char *address,
                        const char *numeric);
 

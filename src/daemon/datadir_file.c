@@ -11,8 +11,8 @@
 #include "base/check.h"
 #include "base/file.h"
 
-/* One block. Some file systems store less than that elsewhere, such as in the inode, and would
- * reserve no space for the content. */
+/* A whole block is reserved, because some file systems store smaller files in the inode and
+ * allocate no space for them. */
 enum { RESERVED_BYTES = 4096 };
 
 enum err datadir_file_fail(struct datadir *d, const char *format, ...)
@@ -29,8 +29,10 @@ enum err datadir_file_fail_errno(struct datadir *d, const char *what, const char
 {
     int saved = errno;
 
-    return datadir_file_fail(d, "cannot %s %s%s%s: %s", what, d->path, name == NULL ? "" : "/",
-                             name == NULL ? "" : name, file_strerror(saved));
+    if (name == NULL) {
+        return datadir_file_fail(d, "cannot %s %s: %s", what, d->path, file_strerror(saved));
+    }
+    return datadir_file_fail(d, "cannot %s %s/%s: %s", what, d->path, name, file_strerror(saved));
 }
 
 enum err datadir_file_fail_lost(struct datadir *d, const char *name, const char *what)
@@ -42,20 +44,28 @@ enum err datadir_file_fail_lost(struct datadir *d, const char *name, const char 
                              d->path, name, what);
 }
 
-/* Overwrites the file before it cuts the rest, so that it uses the space that the file has. */
+/* Writes first and truncates afterwards, so that the file's reserved space is reused. */
 static enum err write_all(struct datadir *d, int fd, const char *name, const struct buf *content)
 {
     CHECK(!content->overflow);
-    if (!file_write_all(fd, content->data, content->len) ||
-        ftruncate(fd, (off_t)content->len) != 0) {
+    if (!file_write_all(fd, content->data, content->len)) {
         return datadir_file_fail_errno(d, "write", name);
     }
-    return file_sync(fd) ? ERR_OK : datadir_file_fail_errno(d, "fsync", name);
+    if (ftruncate(fd, (off_t)content->len) != 0) {
+        return datadir_file_fail_errno(d, "write", name);
+    }
+    if (!file_sync(fd)) {
+        return datadir_file_fail_errno(d, "fsync", name);
+    }
+    return ERR_OK;
 }
 
 enum err datadir_file_sync(struct datadir *d)
 {
-    return file_sync(d->fd) ? ERR_OK : datadir_file_fail_errno(d, "fsync", NULL);
+    if (!file_sync(d->fd)) {
+        return datadir_file_fail_errno(d, "fsync", NULL);
+    }
+    return ERR_OK;
 }
 
 static int open_fresh(struct datadir *d, const char *name, char ret_fresh[DATADIR_FILE_NAME_MAX])
@@ -73,7 +83,9 @@ void datadir_file_reserve(struct datadir *d, const char *name)
 
     if (fd >= 0) {
         file_overwrite_in_place(fd);
-        (void)(file_write_all(fd, zeros, sizeof zeros) && file_sync(fd));
+        if (file_write_all(fd, zeros, sizeof zeros)) {
+            (void)file_sync(fd);
+        }
         (void)close(fd);
     }
 }

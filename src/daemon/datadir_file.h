@@ -33,15 +33,14 @@ enum err datadir_file_fail(struct datadir *d, const char *format, ...)
 /* Stores "cannot WHAT PATH/NAME: " with the text for errno; name NULL: the directory itself. */
 enum err datadir_file_fail_errno(struct datadir *d, const char *what, const char *name);
 
-/* The file `name` is damaged or missing, as `what` says: "PATH/NAME WHAT: " and how to repair it.
- */
+/* Reports a damaged or missing file: stores "PATH/NAME WHAT: " and advice on the repair. */
 enum err datadir_file_fail_lost(struct datadir *d, const char *name, const char *what);
 
 /* Replaces the file `name`. Even after a power failure, a reader finds either the old content or
  * the new. After an error either may be there. */
 enum err datadir_file_replace(struct datadir *d, const char *name, const struct buf *content);
 
-/* Takes the space that datadir_file_replace() will need for the file `name`, as far as possible. */
+/* Tries to reserve the space that datadir_file_replace() will need for the file `name`. */
 void datadir_file_reserve(struct datadir *d, const char *name);
 
 /* Reads the first `max` bytes of the file `name`; *ret_len is -1 when there is

@@ -34,7 +34,9 @@ static const char *find_line(const char *text, const char *address)
             return text;
         }
         text = strchr(text, '\n');
-        text = text == NULL ? NULL : text + 1;
+        if (text != NULL) {
+            text++;
+        }
     }
     return NULL;
 }
@@ -42,9 +44,14 @@ static const char *find_line(const char *text, const char *address)
 bool datadir_find_host(const char *text, const char *address, char *ret_numeric, size_t size)
 {
     const char *line = find_line(text, address);
-    const char *numeric = line == NULL ? "" : line + strlen(address) + 1;
-    size_t len = strcspn(numeric, "\n");
+    const char *numeric;
+    size_t len;
 
+    if (line == NULL) {
+        return false;
+    }
+    numeric = line + strlen(address) + 1;
+    len = strcspn(numeric, "\n");
     if (len == 0 || len >= size) {
         return false;
     }
@@ -59,10 +66,17 @@ static void put_first(char *text, const char *address, const char *numeric)
 {
     char old[DATADIR_HOSTS_BYTES_MAX];
     const char *line = find_line(text, address);
-    size_t before = line == NULL ? strlen(text) : (size_t)(line - text);
-    const char *after = line == NULL ? "" : line + strcspn(line, "\n");
+    size_t before = strlen(text);
+    const char *after = "";
 
-    (void)snprintf(old, sizeof old, "%.*s%s", (int)before, text, after + (*after == '\n'));
+    if (line != NULL) {
+        before = (size_t)(line - text);
+        after = line + strcspn(line, "\n");
+        if (*after == '\n') {
+            after++;
+        }
+    }
+    (void)snprintf(old, sizeof old, "%.*s%s", (int)before, text, after);
     if (snprintf(text, DATADIR_HOSTS_BYTES_MAX, "%s %s\n%s", address, numeric, old) >=
         DATADIR_HOSTS_BYTES_MAX) {
         char *end = strrchr(text, '\n');

@@ -5,7 +5,7 @@
  *   cluster 9f86d081884c7d659a2feaa0c55ad015     from the configuration
  *   replica 3
  *   created 2026-01-31T12:00:00Z
- *   identity 5c1b0a3d7e9f42618b7a6c5d4e3f2a1b    given to the cluster when it was founded
+ *   identity 5c1b0a3d7e9f42618b7a6c5d4e3f2a1b    given to the cluster at its bootstrap
  *   crc32c 1a2b3c4d                              of all bytes above this line
  *
  * Version 1 has no line `identity`, and is written until the cluster has one. The cluster gets
@@ -66,7 +66,7 @@ enum err datadir_identity_write(struct datadir *d)
 /* --- Reading --------------------------------------------------------------- */
 
 /* Whether `text` ends with a correct crc32c line. */
-static bool is_sound(const char *text, size_t len)
+static bool has_valid_checksum(const char *text, size_t len)
 {
     size_t last_len = strlen(CRC_LABEL) + 8 + 1;
     char expected[32];
@@ -94,22 +94,25 @@ static bool skip(const char **at, const char *label)
 /* Reads an id that ends the line. */
 static bool take_hex(const char **at, uint8_t ret_id[DATADIR_CLUSTER_ID_BYTES])
 {
-    bool good = hex_parse(*at, DATADIR_CLUSTER_ID_BYTES, ret_id) && (*at)[HEX_MAX - 1] == '\n';
-
-    *at += good ? HEX_MAX - 1 : 0;
-    return good;
+    if (!hex_parse(*at, DATADIR_CLUSTER_ID_BYTES, ret_id) || (*at)[HEX_MAX - 1] != '\n') {
+        return false;
+    }
+    *at += HEX_MAX - 1;
+    return true;
 }
 
-/* Reads the lines after the title into *ret_found and into the members of `d` that only the file
- * has. */
+/* Parses the lines after the title. The owner goes to *ret_found; the creation date and the
+ * identity of the cluster go to `d`. */
 static bool parse(struct datadir *d, const char *at, long version,
                   struct datadir_identity *ret_found)
 {
     size_t len;
     char *end;
 
-    if (!skip(&at, "\ncluster ") || !take_hex(&at, ret_found->cluster_id) ||
-        !skip(&at, "\nreplica ")) {
+    if (!skip(&at, "\ncluster ") || !take_hex(&at, ret_found->cluster_id)) {
+        return false;
+    }
+    if (!skip(&at, "\nreplica ")) {
         return false;
     }
     ret_found->replica_id = strtoull(at, &end, 10);
@@ -117,14 +120,24 @@ static bool parse(struct datadir *d, const char *at, long version,
         return false;
     }
     at = end;
-    if (!skip(&at, "\ncreated ") || (len = strcspn(at, "\n")) >= sizeof d->created) {
+    if (!skip(&at, "\ncreated ")) {
+        return false;
+    }
+    len = strcspn(at, "\n");
+    if (len >= sizeof d->created) {
         return false;
     }
     memcpy(d->created, at, len);
     d->created[len] = '\0';
     at += len;
     d->founded = version >= VERSION;
-    return !d->founded || (skip(&at, "\nidentity ") && take_hex(&at, d->cluster_identity));
+    if (!d->founded) {
+        return true;
+    }
+    if (!skip(&at, "\nidentity ")) {
+        return false;
+    }
+    return take_hex(&at, d->cluster_identity);
 }
 
 /* Compares an undamaged identity of a known version with d->identity. */
@@ -157,7 +170,7 @@ enum err datadir_identity_judge(struct datadir *d, const char *text, size_t len)
     char *end;
     long version;
 
-    if (!is_sound(text, len) || strncmp(text, TITLE, title_len) != 0) {
+    if (!has_valid_checksum(text, len) || strncmp(text, TITLE, title_len) != 0) {
         return datadir_file_fail_lost(d, "identity", "is damaged");
     }
     version = strtol(text + title_len, &end, 10);

@@ -46,7 +46,7 @@ static void name_file(const char *name, char file[DATADIR_FILE_NAME_MAX])
 }
 
 /* The checksum after the first `len` bytes of the file. */
-static uint32_t sum(const struct datadir *d, const char *name, const void *file, size_t len)
+static uint32_t checksum(const struct datadir *d, const char *name, const void *file, size_t len)
 {
     uint8_t replica_id[8];
     uint32_t crc = crc32c(0, d->identity.cluster_id, DATADIR_CLUSTER_ID_BYTES);
@@ -75,14 +75,14 @@ enum err datadir_marker_write(struct datadir *d, const char *name, const void *b
     if (len > 0) {
         buf_put(&b, bytes, len);
     }
-    buf_put_u32(&b, sum(d, name, b.data, b.len));
+    buf_put_u32(&b, checksum(d, name, b.data, b.len));
     err = datadir_file_replace(d, file, &b);
     buf_fini(&b);
     return err;
 }
 
 /* Whether the file begins with the magic and ends with a correct checksum. */
-static bool sound(const struct datadir *d, const char *name, const uint8_t *bytes, size_t n)
+static bool is_intact(const struct datadir *d, const char *name, const uint8_t *bytes, size_t n)
 {
     struct cursor c;
 
@@ -91,7 +91,7 @@ static bool sound(const struct datadir *d, const char *name, const uint8_t *byte
         return false;
     }
     cursor_init(&c, bytes + n - CRC_BYTES, CRC_BYTES);
-    return cursor_u32(&c) == sum(d, name, bytes, n - CRC_BYTES);
+    return cursor_u32(&c) == checksum(d, name, bytes, n - CRC_BYTES);
 }
 
 enum err datadir_marker_read(struct datadir *d, const char *name, struct datadir_marker *ret)
@@ -113,7 +113,7 @@ enum err datadir_marker_read(struct datadir *d, const char *name, struct datadir
         memset(ret, 0, sizeof *ret);
         return ERR_OK;
     }
-    if (!sound(d, name, bytes, (size_t)n)) {
+    if (!is_intact(d, name, bytes, (size_t)n)) {
         return datadir_file_fail_lost(d, file, DAMAGED);
     }
     cursor_init(&c, bytes + MAGIC_BYTES, (size_t)n - MAGIC_BYTES - CRC_BYTES);

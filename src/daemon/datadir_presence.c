@@ -51,7 +51,8 @@ static enum err fail_lost(struct datadir *d)
         return datadir_file_fail(d, "%s was deleted, moved or unmounted", d->path);
     case FILE_MATCH_OTHER:
         return datadir_file_fail(
-            d, "%s is another directory than the one in use: replaced, unmounted, or under a mount",
+            d,
+            "%s is another directory now: the one in use was replaced, unmounted or mounted over",
             d->path);
     default:
         return datadir_file_fail(
@@ -75,8 +76,8 @@ static enum err check_lock(struct datadir *d)
     }
 }
 
-/* This program also replaces the file itself, so its content is compared. A damaged file matters
- * only at the next start. */
+/* Compares the content of `identity`, not its inode, because the replica itself replaces the file.
+ * Damage is ignored here: it matters only at the next start. */
 static enum err check_identity(struct datadir *d)
 {
     char text[DATADIR_IDENTITY_BYTES_MAX + 1];
@@ -89,7 +90,10 @@ static enum err check_identity(struct datadir *d)
         return datadir_file_fail(d, "%s/identity was deleted", d->path);
     }
     text[len] = '\0';
-    return datadir_identity_judge(d, text, (size_t)len) == ERR_IDENTITY ? ERR_STORAGE : ERR_OK;
+    if (datadir_identity_judge(d, text, (size_t)len) == ERR_IDENTITY) {
+        return ERR_STORAGE;
+    }
+    return ERR_OK;
 }
 
 enum err datadir_presence_check(struct datadir_presence *p, char *why, size_t why_len)

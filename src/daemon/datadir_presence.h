@@ -19,7 +19,7 @@
 struct datadir;
 struct datadir_presence;
 
-/* Stores what must be compared. */
+/* Creates a checker that borrows the path and the descriptors of `d`. */
 struct datadir_presence *datadir_presence_new(const struct datadir *d);
 /* NULL-safe. */
 void datadir_presence_free(struct datadir_presence *p);

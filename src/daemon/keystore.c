@@ -104,9 +104,11 @@ enum err keystore_read(const char *dir, struct vault *ret_vault, char *why)
     err = keystore_parse(f.bytes, f.len, ret_vault);
     file_free(&f);
     if (err != ERR_OK) {
-        (void)snprintf(why, KEYSTORE_WHY_MAX, "%s is damaged: copy that of another replica", path);
+        (void)snprintf(why, KEYSTORE_WHY_MAX, "%s is damaged: copy the file from another replica",
+                       path);
+        return ERR_STORAGE;
     }
-    return err == ERR_OK ? ERR_OK : ERR_STORAGE;
+    return ERR_OK;
 }
 
 enum err keystore_write(const char *dir, const struct vault *vault, char *why)
@@ -123,8 +125,8 @@ enum err keystore_write(const char *dir, const struct vault *vault, char *why)
 
 /* --- Certificates ------------------------------------------------------------------ */
 
-/* The names that clients may use, with a NUL. Those on the replica's own network may also use the
- * address on which it listens. */
+/* Appends the host names for the certificate, and a NUL. They include the listening address, which
+ * clients on the replica's own network may use. */
 static void put_hosts(const struct config *c, struct buf *out)
 {
     struct address advertised = {.host = ""}, listening;
@@ -143,7 +145,7 @@ static void put_hosts(const struct config *c, struct buf *out)
     buf_put(out, c->http_names, strlen(c->http_names) + 1);
 }
 
-/* Trust comes first: a certificate must not be shown before its CA is trusted. */
+/* Writes the trusted CAs first: a certificate must not be presented before its CA is trusted. */
 enum err keystore_install(const struct config *c, const struct ca *ca, int64_t now_s, char *why)
 {
     struct ca_replica replica = {.id = c->id, .now_s = now_s, .valid_s = c->certificate_lifetime_s};

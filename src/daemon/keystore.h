@@ -4,8 +4,8 @@
  *     vault        the last vault (raft_fsm/vault.h) that this replica has known. The log has it
  *                  too, but cannot be applied without a leader, and links need the CA before that
  *     replica.pem  of a managed replica: its key and certificate
- *     ca.crt       the same: the CAs to trust
- *     tokens       the same: tokens of this replica alone, for --tokens
+ *     ca.crt       of a managed replica: the CAs to trust
+ *     tokens       of a managed replica: tokens that only it accepts, for --tokens
  *
  * Errors are ERR_STORAGE, with one line in `why` (KEYSTORE_WHY_MAX bytes).
  *
@@ -35,7 +35,7 @@ void keystore_name_files(struct config *c);
 
 /* Reads into an empty vault, which stays empty if there is no file. */
 enum err keystore_read(const char *dir, struct vault *ret_vault, char *why);
-/* The same for the content of the file; ERR_MALFORMED. */
+/* Parses the content of the file `vault` into an empty vault. ERR_MALFORMED: it is damaged. */
 enum err keystore_parse(const void *bytes, size_t n, struct vault *ret_vault);
 enum err keystore_write(const char *dir, const struct vault *vault, char *why);
 

@@ -19,17 +19,23 @@ enum { WATCHDOG_MARGIN = 3 };
 static int connect_to(const char *path)
 {
     struct sockaddr_un to = {.sun_family = AF_UNIX};
-    size_t len = path != NULL ? strlen(path) : 0;
+    size_t len;
     socklen_t to_len;
     int fd;
 
+    if (path == NULL) {
+        return -1;
+    }
+    len = strlen(path);
     if (len < 2 || len >= sizeof to.sun_path || (path[0] != '/' && path[0] != '@')) {
         return -1;
     }
     memcpy(to.sun_path, path, len);
-    to_len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len + (path[0] == '/'));
+    to_len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len);
     if (path[0] == '@') {
         to.sun_path[0] = '\0';
+    } else {
+        to_len++; /* the length of a path includes its NUL */
     }
     fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd >= 0 && connect(fd, (const struct sockaddr *)&to, to_len) != 0) {
@@ -39,7 +45,7 @@ static int connect_to(const char *path)
     return fd;
 }
 
-/* 0 when the text is no positive number. */
+/* Parses a positive decimal number. Returns 0 for any other string. */
 static uint64_t to_number(const char *text)
 {
     char *end;
@@ -50,15 +56,18 @@ static uint64_t to_number(const char *text)
     }
     errno = 0;
     value = strtoull(text, &end, 10);
-    return errno == 0 && *end == '\0' ? value : 0;
+    if (errno != 0 || *end != '\0') {
+        return 0;
+    }
+    return value;
 }
 
 void notify_init(struct notify *n, char *(*environment)(const char *name), int pid)
 {
-    const char *whose = environment("WATCHDOG_PID");
+    const char *watched_pid = environment("WATCHDOG_PID");
 
     *n = (struct notify){.fd = connect_to(environment("NOTIFY_SOCKET"))};
-    if (n->fd >= 0 && (whose == NULL || to_number(whose) == (uint64_t)pid)) {
+    if (n->fd >= 0 && (watched_pid == NULL || to_number(watched_pid) == (uint64_t)pid)) {
         n->watchdog_ms = to_number(environment("WATCHDOG_USEC")) / 1000 / WATCHDOG_MARGIN;
     }
 }
@@ -71,7 +80,7 @@ void notify_fini(struct notify *n)
     }
 }
 
-/* Everything that waits goes into one message, which the manager takes whole or not at all. */
+/* Sends all pending lines in one datagram, so the manager receives all of them or none. */
 static bool deliver(struct notify *n, bool alive)
 {
     char lines[NOTIFY_STATE_MAX + NOTIFY_STATUS_MAX + sizeof "WATCHDOG=1\n"];

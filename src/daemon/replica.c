@@ -27,7 +27,7 @@
 #include "peer/frame.h"
 
 enum { BEAT_MS = 100, SPACE_MS = 500, MORE_MS = 1 };
-/* How long a leader that stops waits until another replica leads. */
+/* How long a stopping leader waits for another replica to take over. */
 enum { LINGER_MAX_MS = 2000 };
 
 static void maybe_close(struct replica *r);
@@ -37,7 +37,10 @@ static void maybe_close(struct replica *r);
 static enum err hand_over_frame(struct replica *r, uint64_t from, const struct frame *f)
 {
     if (f->type >= FRAME_MODULE_READ && f->type <= FRAME_MODULE_KEPT) {
-        return r->modules == NULL ? ERR_OK : modstore_on_frame(r->modules, from, f);
+        if (r->modules == NULL) {
+            return ERR_OK;
+        }
+        return modstore_on_frame(r->modules, from, f);
     }
     if (f->type == FRAME_CLOCK || f->type == FRAME_CLOCK_RESULT) {
         return replica_on_clock(r, from, f);
@@ -105,7 +108,10 @@ static uint64_t member_at(void *data, uint64_t id)
     struct member_set committed;
 
     consensus_get_committed_members(&r->core.consensus, &committed);
-    return consensus_find_member(&committed, id) != NULL ? committed.index : 0;
+    if (consensus_find_member(&committed, id) == NULL) {
+        return 0;
+    }
+    return committed.index;
 }
 
 static void wake_core(void *data)
@@ -118,14 +124,14 @@ static void wake_core(void *data)
 static void take_requests(struct replica *r)
 {
     struct list requests;
-    struct list *link;
 
     list_init(&requests);
     service_take(r->service, &requests);
-    /* The process may have been suspended since this turn began. With the time of its beginning,
-     * requests that waited in the sockets meanwhile would look new. */
+    /* Refresh the loop's time, because the process may have been suspended during this iteration.
+     * Otherwise requests that waited in the sockets meanwhile would look new. */
     uv_update_time(&r->loop);
-    while ((link = list_pop_front(&requests)) != NULL) {
+    while (!list_empty(&requests)) {
+        struct list *link = list_pop_front(&requests);
         struct service_request *request = LIST_ENTRY(link, struct service_request, link);
 
         if (!replica_hold_off(r, request)) {
@@ -212,11 +218,11 @@ static void report_changes(struct replica *r)
 
 static void on_more(uv_timer_t *handle)
 {
-    (void)handle; /* only starts a turn */
+    (void)handle; /* the timer only wakes the loop */
 }
 
-/* Plans the next turn if work is left: immediately after polling if clients wait for it, else after
- * MORE_MS. */
+/* Schedules another iteration if the core has work left: immediately if clients wait for that work,
+ * otherwise after MORE_MS. */
 static void plan_next_turn(struct replica *r)
 {
     if (r->core.hurried) {
@@ -241,17 +247,18 @@ static void leave_if_removed(struct replica *r)
     begin_drain(r);
 }
 
-static void begin_again_if_held(struct replica *r)
+static void restart_if_held(struct replica *r)
 {
     if (r->state == RUNNING && r->begins_again) {
         begin_drain(r);
     }
 }
 
-/* Runs after all input and timers of a turn, before the loop sleeps. */
+/* Runs after all input and timers of an iteration, before the loop sleeps. */
 static void on_prepare(uv_prepare_t *handle)
 {
     struct replica *r = handle->loop->data;
+    uint64_t confirmed_until_ms = 0;
 
     if (r->state == CLOSING || r->state == STARTING) {
         return;
@@ -262,14 +269,16 @@ static void on_prepare(uv_prepare_t *handle)
     replica_sync_modules(r);
     replica_sync_vault(r);
     leave_if_removed(r);
-    begin_again_if_held(r);
+    restart_if_held(r);
     plan_next_turn(r);
     log_slow_disk(r);
     log_changes(r);
     replica_log_rivals(r);
     report_changes(r);
-    service_confirm(r->service, r->core.confirm.confirmed_ms,
-                    r->held_by == 0 ? core_confirmed_until_ms(&r->core) : 0);
+    if (r->held_by == 0) {
+        confirmed_until_ms = core_confirmed_until_ms(&r->core);
+    }
+    service_confirm(r->service, r->core.confirm.confirmed_ms, confirmed_until_ms);
     service_beat(r->service, uv_now(&r->loop));
     service_publish(r->service);
     replica_measure_turn(r);
@@ -292,19 +301,22 @@ static void watch_space(struct replica *r)
     }
     r->space = space;
     core_space_set(&r->core, space != STORAGE_SPACE_ENOUGH);
-    log_event(space == STORAGE_SPACE_ENOUGH ? LOG_INFO : LOG_ERROR, "disk_space",
-              "state=%s data_dir=%s action=%s", names[space], LOG_Q(r->config->data_dir),
-              LOG_Q(space == STORAGE_SPACE_ENOUGH
-                        ? "none: this replica works normally again"
-                        : "free space on this disk; until then this replica transfers leadership "
-                          "and refuses writes; it recovers without a restart"));
+    if (space == STORAGE_SPACE_ENOUGH) {
+        log_event(LOG_INFO, "disk_space", "state=%s data_dir=%s action=%s", names[space],
+                  LOG_Q(r->config->data_dir), LOG_Q("none: this replica works normally again"));
+        return;
+    }
+    log_event(LOG_ERROR, "disk_space", "state=%s data_dir=%s action=%s", names[space],
+              LOG_Q(r->config->data_dir),
+              LOG_Q("free space on this disk; until then this replica transfers leadership "
+                    "and refuses writes; it recovers without a restart"));
 }
 
 static void on_beat(uv_timer_t *handle)
 {
     struct replica *r = handle->loop->data;
 
-    watch_space(r); /* the beat also starts a turn */
+    watch_space(r); /* this timer also wakes the loop for the core */
     replica_presence_beat(r);
     replica_clocks_beat(r);
     replica_vault_beat(r);
@@ -381,8 +393,10 @@ static void on_front_stopped(uv_async_t *handle)
  * timeout. */
 static void maybe_close(struct replica *r)
 {
-    if (r->state == DRAINING && r->front_gone && modstore_ended(r->modules) &&
-        (core_idle(&r->core) || uv_now(&r->loop) >= r->linger_until_ms)) {
+    if (r->state != DRAINING || !r->front_gone || !modstore_ended(r->modules)) {
+        return;
+    }
+    if (core_idle(&r->core) || uv_now(&r->loop) >= r->linger_until_ms) {
         close_core(r);
     }
 }
@@ -435,8 +449,8 @@ static void start_signals(struct replica *r)
 
 /* --- Starting ---------------------------------------------------------------------- */
 
-/* Called after all other users of the loop have started. libuv runs the youngest prepare handle
- * first, so the core's turn runs before the links write what it sends. */
+/* Called after all other users of the loop have started. libuv runs the newest prepare handle
+ * first, so the core queues its frames before the links write them. */
 static void start_handles(struct replica *r)
 {
     uv_poll_init(&r->loop, &r->wake, r->requests.fd);
@@ -515,15 +529,19 @@ static void undo_start(struct replica *r)
 static int run(const struct config *config, const struct replica_front *front, bool *ret_again)
 {
     struct replica *r = mem_zalloc(1, sizeof *r);
+    bool has_wakeup;
     int rc;
+    int rv;
 
     r->config = config;
     r->front = front;
     replica_catch_signals();
     notify_init(&r->notify, getenv, (int)getpid());
-    CHECK(uv_loop_init(&r->loop) == 0);
+    rv = uv_loop_init(&r->loop);
+    CHECK(rv == 0);
     r->loop.data = r;
-    CHECK(wakeup_open(&r->requests));
+    has_wakeup = wakeup_open(&r->requests);
+    CHECK(has_wakeup);
     rc = start(r);
     if (rc == REPLICA_EXIT_OK) {
         log_event(LOG_INFO, "started", "replica=%" PRIu64 " peer=%s http=%s data_dir=%s",
@@ -545,7 +563,8 @@ static int run(const struct config *config, const struct replica_front *front, b
     modstore_free(r->modules);
     service_free(r->service);
     datadir_close(r->datadir);
-    CHECK(uv_loop_close(&r->loop) == 0);
+    rv = uv_loop_close(&r->loop);
+    CHECK(rv == 0);
     notify_fini(&r->notify);
     wakeup_close(&r->requests);
     *ret_again = rc == REPLICA_EXIT_OK && r->begins_again;

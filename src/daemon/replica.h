@@ -30,13 +30,13 @@ enum {
     REPLICA_EXIT_LOST = 5,    /* its data directory was deleted, moved, unmounted or replaced */
 };
 
-/* The HTTP server, as this folder may not include it. stop returns immediately and calls `stopped`
- * later, from any thread; then free is called. */
+/* The interface to the HTTP server, whose headers this directory must not include. `stop` returns
+ * immediately and calls `stopped` later, from any thread. The replica then calls `free`. */
 struct replica_front {
     enum err (*start)(void *front, struct service *service, char *errmsg, unsigned errmsg_len);
     void (*stop)(void *front, void (*stopped)(void *data), void *data);
     void (*free)(void *front);
-    /* Reads its files again; returns immediately. */
+    /* Reloads the certificate and the tokens; returns immediately. */
     void (*reload)(void *front);
     void *front;
 };

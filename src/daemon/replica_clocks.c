@@ -20,11 +20,11 @@ enum {
     ASK_MS = 1000,
     ROUND_TRIP_MAX_MS = 4000, /* a reading is wrong by up to half of its round trip */
     READING_LIFE_MS = 30000,
-    DIFFERS_MS = 10000, /* from here on, this replica logs that its clock is wrong */
+    DIFFERS_MS = 10000, /* a clock offset this large is logged */
     COMPLAIN_MS = 60000,
 };
 
-/* Beyond the year 9999. It keeps all differences within int64_t. */
+/* Limit for a reported time, after the year 9999. It keeps all differences within int64_t. */
 #define WALL_MAX_MS (UINT64_C(1) << 48)
 
 _Static_assert((int)CONSENSUS_MEMBERS_MAX <= (int)CLOCKS_MAX, "each voter has a reading");
@@ -34,15 +34,15 @@ static int64_t own_base_ms(void)
     return (int64_t)clock_wall_ms() - (int64_t)clock_now_ms();
 }
 
-/* A program of an earlier level would log the frame as an error. */
-static bool tells_time(const struct replica *r, uint64_t id)
+/* A member with a lower feature level would log a CLOCK frame as an error. */
+static bool supports_clock_frames(const struct replica *r, uint64_t id)
 {
     const struct greeting *g = preamble_find(&r->core.preamble, id);
 
     return g != NULL && g->level >= feature_level(FEATURE_CLOCKS);
 }
 
-/* NULL: there is none, or it is too old. */
+/* Returns the clock reading of member `id`, or NULL if it is missing or too old. */
 static const struct replica_reading *find_reading(const struct replica *r, uint64_t id)
 {
     for (unsigned i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
@@ -55,8 +55,8 @@ static const struct replica_reading *find_reading(const struct replica *r, uint6
     return NULL;
 }
 
-/* The place of the last reading of `id`, or else that of the oldest one. */
-static struct replica_reading *choose_place(struct replica *r, uint64_t id)
+/* Returns the slot for a new reading of `id`: its previous slot, or else the oldest one. */
+static struct replica_reading *choose_slot(struct replica *r, uint64_t id)
 {
     struct replica_reading *oldest = &r->clocks.readings[0];
 
@@ -75,7 +75,7 @@ static struct replica_reading *choose_place(struct replica *r, uint64_t id)
 
 /* --- The time of the cluster --------------------------------------------------------- */
 
-/* Until all members tell their time, each replica relies on its own clock. */
+/* Until all members support CLOCK frames, each replica relies on its own clock. */
 static void collect_readings(const struct replica *r, struct clocks_readings *ret_readings)
 {
     const struct consensus *c = &r->core.consensus;
@@ -135,7 +135,7 @@ bool replica_clock_offset(const struct replica *r, uint64_t id, int64_t *ret_off
 
 /* --- Frames -------------------------------------------------------------------------- */
 
-static void tell_time(struct replica *r, uint64_t to, uint64_t id)
+static void send_time(struct replica *r, uint64_t to, uint64_t id)
 {
     struct buf payload;
     struct frame f = {.type = FRAME_CLOCK_RESULT, .id = id};
@@ -144,7 +144,7 @@ static void tell_time(struct replica *r, uint64_t to, uint64_t id)
     buf_put_u64(&payload, clock_wall_ms());
     f.payload = payload.data;
     f.payload_len = payload.len;
-    (void)peers_send(r->peers, to, &f); /* it asks again */
+    (void)peers_send(r->peers, to, &f); /* if this fails, the peer retries */
     buf_fini(&payload);
 }
 
@@ -163,7 +163,7 @@ static enum err take_reading(struct replica *r, uint64_t from, const struct fram
         return ERR_OK;
     }
     middle_ms = f->id + (now_ms - f->id) / 2;
-    *choose_place(r, from) = (struct replica_reading){
+    *choose_slot(r, from) = (struct replica_reading){
         .id = from, .base_ms = (int64_t)wall_ms - (int64_t)middle_ms, .taken_ms = now_ms};
     replica_update_time(r);
     return ERR_OK;
@@ -177,7 +177,7 @@ enum err replica_on_clock(struct replica *r, uint64_t from, const struct frame *
     if (f->type == FRAME_CLOCK_RESULT) {
         return take_reading(r, from, f);
     }
-    tell_time(r, from, f->id);
+    send_time(r, from, f->id);
     return ERR_OK;
 }
 
@@ -185,24 +185,25 @@ enum err replica_on_clock(struct replica *r, uint64_t from, const struct frame *
 void replica_clocks_beat(struct replica *r)
 {
     const struct consensus *c = &r->core.consensus;
-    const struct frame question = {.type = FRAME_CLOCK, .id = clock_now_ms()};
-    const bool is_due = question.id - r->clocks.asked_ms >= ASK_MS;
+    const struct frame request = {.type = FRAME_CLOCK, .id = clock_now_ms()};
+    const bool is_due = request.id - r->clocks.asked_ms >= ASK_MS;
 
     if (r->state != RUNNING) {
         return;
     }
     if (is_due) {
-        r->clocks.asked_ms = question.id;
+        r->clocks.asked_ms = request.id;
     }
     for (unsigned i = 0; i < consensus_members(c); i++) {
         int role;
         const uint64_t id = consensus_member(c, i, &role);
 
-        if (id == r->config->id || !tells_time(r, id) || !peers_connected(r->peers, id)) {
+        if (id == r->config->id || !supports_clock_frames(r, id) ||
+            !peers_connected(r->peers, id)) {
             continue;
         }
         if (is_due || find_reading(r, id) == NULL) {
-            (void)peers_send(r->peers, id, &question);
+            (void)peers_send(r->peers, id, &request);
         }
     }
     replica_update_time(r);

@@ -19,7 +19,7 @@
 
 enum {
     PROPOSAL_MS = 3000,
-    KEEP_EXPIRED_S = 86400, /* until then, a refusal can give the reason */
+    KEEP_EXPIRED_S = 86400, /* while a token is kept, a refusal can say that it expired */
     COMPLAIN_MS = 60000,
 };
 
@@ -30,7 +30,8 @@ static void on_stored(uv_timer_t *handle)
     replica_duties_beat(handle->loop->data);
 }
 
-/* The next beat collects the response. The tokens of a backup are too many to store one a beat. */
+/* Normally the next beat collects the response. The initial records may include all tokens of a
+ * backup, so while they are being stored, the next one is proposed immediately. */
 static void on_answered(void *data)
 {
     struct replica *r = data;
@@ -52,7 +53,7 @@ static void collect(struct replica_duties *d)
     }
 }
 
-/* The texts of `change` are copied. Returns true. */
+/* Proposes `change`, whose key and value are copied. Always returns true. */
 static bool propose(struct replica *r, const struct vault_record *change)
 {
     struct replica_duties *d = &r->duties;
@@ -79,7 +80,8 @@ static bool propose(struct replica *r, const struct vault_record *change)
 
 /* --- The duties. Each returns whether it has proposed something. -------------------- */
 
-/* The CA comes last: with it, the replicated vault replaces that of the file. */
+/* Proposes the next initial record that the replicated vault lacks. The CA comes last, because once
+ * it is stored, the replicated vault replaces the one from the file. */
 static bool store_first(struct replica *r)
 {
     const struct vault *replicated = registry_vault(r->core.consensus.fsm.registry);
@@ -189,12 +191,12 @@ static bool is_obsolete(const struct replica *r, const struct vault_record *reco
     if (record->expires_s == 0 || record->expires_s + KEEP_EXPIRED_S >= replica_time_s(r)) {
         return false;
     }
-    /* The last invitation shows which ids were used. */
+    /* The last invitation is kept, because it shows which ids were used. */
     return record->kind == VAULT_TOKEN ||
            vault_next(&r->vault.known, VAULT_INVITATION, &next_at, &next);
 }
 
-/* A removal cannot be undone, so a date that has only just appeared is not enough. */
+/* A removal cannot be undone, so it waits until the cluster's time has been stable for a while. */
 static bool remove_obsolete(struct replica *r)
 {
     if (!clocks_is_settled(&r->clocks.time, clock_now_ms())) {

@@ -1,5 +1,5 @@
-/* Remembers where other replicas were reached, so that a replica that is started while no name
- * server answers finds them. */
+/* Saves the IP addresses of the other replicas, so that this replica finds them after a restart
+ * even if no name server responds. */
 #include <string.h>
 
 #include "base/address.h"

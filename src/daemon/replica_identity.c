@@ -16,8 +16,8 @@
 enum { AGAIN_MS = 5000 }; /* pause after a failed write */
 
 /* Finds the identity of the cluster, which the directory does not have yet. */
-static bool find_news(const struct replica *r, bool has_data,
-                      uint8_t ret_identity[COMMAND_IDENTITY_BYTES])
+static bool find_identity(const struct replica *r, bool has_data,
+                          uint8_t ret_identity[COMMAND_IDENTITY_BYTES])
 {
     const struct origin *o = registry_origin(r->core.consensus.fsm.registry);
 
@@ -35,7 +35,7 @@ static void check_log(const struct replica *r, const struct greeting *g)
 
     if (g->founded && o->founded && memcmp(g->identity, o->identity, sizeof o->identity) != 0) {
         r->core.env.fatal(r->core.env.data, ERR_IDENTITY,
-                          "the log is of another cluster than the file `identity` says");
+                          "the log belongs to another cluster: it contradicts the file `identity`");
     }
 }
 
@@ -65,7 +65,7 @@ void replica_sync_identity(struct replica *r)
         return;
     }
     g.founded = datadir_cluster(r->datadir, g.identity);
-    if (!g.founded && find_news(r, g.has_data, identity)) {
+    if (!g.founded && find_identity(r, g.has_data, identity)) {
         write_identity(r, identity);
         g.founded = datadir_cluster(r->datadir, g.identity);
     }

@@ -37,7 +37,7 @@ struct replica_strangers {
     struct replica_refusal refusals[CONSENSUS_MEMBERS_MAX];
 };
 
-/* What the thread for modules was told last (replica_modules.c). */
+/* The state that was last passed to the module thread (replica_modules.c). */
 struct replica_modules {
     bool enabled, up_to_date;
     uint64_t newest, digest, members;
@@ -45,19 +45,19 @@ struct replica_modules {
 
 /* replica_vault.c */
 struct replica_vault {
-    struct vault known; /* what the HTTP threads have */
-    bool is_replicated; /* it is that of the registry, and not from the file */
+    struct vault known; /* the vault that the HTTP threads use */
+    bool is_replicated; /* `known` came from the registry, not from the file */
     bool is_unsaved;
     struct ca ca;         /* of `known`, if the replica is managed */
-    uint64_t issued_step; /* of the CA that made the files */
-    uint64_t loaded_step; /* of the files that the links use */
+    uint64_t issued_step; /* rotation step of the certificate files on disk */
+    uint64_t loaded_step; /* rotation step of the certificates that the links use */
     int64_t issued_s;
-    uint64_t again_ms, logged_ms; /* after a failure */
+    uint64_t again_ms, logged_ms; /* after a failure: time of the retry, and of the log line */
     struct {
         uv_work_t work;
         bool running;
         struct vault vault; /* to save; version 0: none */
-        struct ca ca;       /* to make a certificate with; step 0: none */
+        struct ca ca;       /* signs the new certificate; step 0: none */
         int64_t now_s;
         enum err saved, issued;
         char why[KEYSTORE_WHY_MAX];
@@ -114,10 +114,10 @@ struct replica {
     struct peers *peers;
     struct greeting greeting;   /* last sent to the other replicas */
     uint64_t identity_again_ms; /* earliest time of the next attempt to write the identity */
-    uint64_t started_ms;        /* when the log was open */
-    uint64_t founded_ms;        /* when this process founded a cluster; 0: never */
-    uint64_t held_by;           /* whose claim makes this replica hold off; 0: none */
-    uint64_t denied_ms;         /* when it last logged that it does not believe such a claim */
+    uint64_t started_ms;        /* when the log was opened */
+    uint64_t founded_ms;        /* when this process bootstrapped a cluster; 0: never */
+    uint64_t held_by;           /* the peer whose claim makes this replica hold off, or 0 */
+    uint64_t denied_ms;         /* when membership_denied was last logged */
     bool begins_again;          /* the replica stops and is started again in this process */
     bool stranger;              /* a peer refuses this replica, as it is not a member */
     struct replica_strangers strangers;
@@ -134,24 +134,24 @@ struct replica {
     bool was_ready;
     uint64_t seen_rivals;
     uint64_t told_revision, told_restores; /* last reported with service_changed() */
-    uint64_t told_offers;                  /* of the leadership, for the disk */
+    uint64_t told_offers;                  /* transfers already logged as disk_slow */
     bool front_gone;                       /* DRAINING: all requests are answered */
     uint64_t linger_until_ms;              /* DRAINING: wait until then for another leader */
-    uint64_t turn_end_us;                  /* end of the last turn */
-    uint64_t woken_ms;                     /* start of the current turn */
+    uint64_t turn_end_us;                  /* end of the last iteration */
+    uint64_t woken_ms;                     /* start of the current iteration */
     uint64_t stall_max_us;
-    uint64_t cpu_us; /* CPU time of this thread at the end of the last turn */
+    uint64_t cpu_us; /* CPU time of this thread at the end of the last iteration */
     uint64_t turn_cpu_max_us;
     uint64_t nonsense_logged_ms;
     int64_t peer_cert_not_after; /* seconds since 1970; 0: no TLS */
-    bool peer_reload_failed;     /* the last time */
+    bool peer_reload_failed;     /* the last reload of the certificates failed */
     struct {
         uv_work_t work;
-        bool running, again; /* repeat when it is done */
+        bool running, again; /* again: another reload follows the running one */
         enum err err;
         char why[512];
         struct peertls *tls;
-        uint64_t ca_step; /* of the files when it began */
+        uint64_t ca_step; /* rotation step of the files when the reload began */
     } reload;
     struct {
         struct raft_io_async_work work;
@@ -166,11 +166,12 @@ struct replica {
     struct notify notify; /* the service manager */
 };
 
-/* Markers in the data directory. The id of the cluster after the last `callsignd recover`. */
+/* Marker with the cluster id that the last `callsignd recover` chose. */
 #define REPLICA_MARKER_GENERATION "generation"
-/* This replica votes, in terms above this number. */
+/* Marker with a term: this replica may vote in all later terms. */
 #define REPLICA_MARKER_VOTER "voter"
-/* The cluster founded here may be a second one; the id of the replica that says so. */
+/* Marker with the id of a peer that claims this replica as a member. If it exists, the cluster that
+ * was bootstrapped here may be a duplicate (replica_second.c). */
 #define REPLICA_MARKER_SECOND "second"
 
 /* Writes and reads a marker that is a number. If there is none, *ret_found and *ret_number are
@@ -189,29 +190,31 @@ enum err replica_change_log(struct replica *r, const char *path, replica_change_
 int replica_start_core(struct replica *r);
 /* Starts the links. */
 int replica_start_peers(struct replica *r, const struct peers_events *events);
-/* The same, without the state of this replica. */
+/* Starts links and returns them in *ret_peers. Unlike replica_start_peers(), this does not need a
+ * running core. */
 int replica_open_links(struct replica *r, const struct peers_events *events,
                        struct peers **ret_peers);
-/* replica_second.c: called before this replica founds a cluster alone. ret_member: a replica that
- * says that this one is a member of an existing cluster; unchanged: none. Returns the exit code;
- * errors are logged. */
+/* replica_second.c: listens for other replicas before this one bootstraps a cluster alone. If a
+ * peer claims this replica as a member of an existing cluster, *ret_member becomes its id. The
+ * caller initializes *ret_member to 0. Returns the exit code; errors are logged. */
 int replica_listen_first(struct replica *r, uint64_t *ret_member);
-/* This replica founded a cluster, although `member` said that it belongs to another; 0: none
- * did. */
+/* Records that this replica bootstrapped a cluster. If `member` is not 0, that peer has claimed
+ * this replica for another cluster, and the replica holds off. */
 void replica_founded(struct replica *r, uint64_t member);
 /* Reads from the data directory whether this replica must hold off. Returns the exit code. */
 int replica_check_second(struct replica *r);
-/* True: this replica holds off, and the request was answered. */
+/* If this replica holds off, refuses the request and returns true. Requests for the cluster status
+ * and for metrics are never refused. */
 bool replica_hold_off(const struct replica *r, struct service_request *request);
 /* Adds to the description of the cluster that this replica holds off. */
 void replica_explain_held(const struct replica *r, struct service_cluster *k);
-/* For peers_events. */
+/* For peers_events: `from` claims that its configuration `index` contains this replica. */
 void replica_on_member(void *data, uint64_t from, uint64_t index, bool apart);
 /* replica_strangers.c: whether `id` is a member, as far as this replica knows. */
 bool replica_knows_member(const struct replica *r, uint64_t id);
 /* Asks the members about `id`, which connects but is not known as a member. */
 void replica_ask_members(struct replica *r, uint64_t id);
-/* Handles an answer to PROBE from member `from`. */
+/* Handles a response to PROBE from member `from`. */
 void replica_on_probe_result(struct replica *r, uint64_t from, const struct frame *f);
 /* For peers_events: `by` refuses this replica, which is not in its configuration `index`. */
 void replica_on_refused(void *data, uint64_t by, uint64_t index);
@@ -220,45 +223,45 @@ void replica_on_accepted(struct replica *r, uint64_t by);
 /* replica_identity.c: updates the identity of the cluster in the data directory and in the
  * links. */
 void replica_sync_identity(struct replica *r);
-/* For peers_events. */
+/* For peers_events: passes the greeting of peer `id` to the core. */
 void replica_on_greeting(void *data, uint64_t id, const struct greeting *g);
-/* Reads certificate, key and authorities for the links; *ret_tls is NULL if none are configured. In
- * any thread. ERR_CONFIG. */
+/* Reads certificate, key and CAs for the links; *ret_tls is NULL if none are configured. Any thread
+ * may call it. ERR_CONFIG: a file is unusable. */
 enum err replica_load_tls(const struct config *config, char *errmsg, size_t errmsg_len,
                           struct peertls **ret_tls);
-/* SIGHUP. */
+/* Reloads certificates, keys and tokens, for example after SIGHUP. */
 void replica_reload(struct replica *r);
 /* replica_signals.c: until the event loop handles them, SIGTERM and SIGINT end the process, and
  * SIGHUP is remembered. */
 void replica_catch_signals(void);
-/* Whether there was a SIGHUP since then. */
+/* Whether there was a SIGHUP since replica_catch_signals(). */
 bool replica_reload_wanted(void);
 /* replica_members.c: adds and removes links when the members change. */
 void replica_sync_members(struct replica *r);
-/* replica_hosts.c: `id`, which was added with this address, may be dialled where it was reached
- * earlier. */
+/* replica_hosts.c: gives the links the saved IP address of peer `id`, whose host name is in
+ * `address`. They use it while no name server responds. */
 void replica_remember_host(struct replica *r, uint64_t id, const char *address);
-/* This replica has connected to `id`. */
+/* Saves the IP address at which this replica has just reached peer `id`. */
 void replica_note_host(struct replica *r, uint64_t id);
 /* replica_modules.c: starts the thread for the modules of lunatic nodes. */
 void replica_start_modules(struct replica *r);
-/* Tells it what has changed, and sends its frames. Call it before the answers of the core are
- * published. */
+/* Passes changes of the replicated state to the module thread, and sends that thread's frames. Call
+ * it before the core's responses are published. */
 void replica_sync_modules(struct replica *r);
 /* replica_vault.c: reads the file of the vault. Returns the exit code; errors are logged. */
 int replica_read_vault(struct replica *r);
 /* Gives a managed replica a new certificate. Call it when the data directory is locked. */
 void replica_issue_first(struct replica *r);
-/* Call it before the front starts. */
+/* Passes the vault from the file to the HTTP threads. Call it before they start. */
 void replica_start_vault(struct replica *r);
-/* Passes a changed vault on. Call it before the answers of the core are published. */
+/* Passes a changed vault to the HTTP threads. Call it before the core's responses are published. */
 void replica_sync_vault(struct replica *r);
 /* Saves the vault and renews the certificate, if that is due. */
 void replica_vault_beat(struct replica *r);
 void replica_free_vault(struct replica *r);
 /* replica_clocks.c: asks the other members for their time, and calls replica_update_time(). */
 void replica_clocks_beat(struct replica *r);
-/* Handles CLOCK and CLOCK_RESULT. ERR_MALFORMED. */
+/* Handles CLOCK and CLOCK_RESULT. ERR_MALFORMED: the payload is invalid. */
 enum err replica_on_clock(struct replica *r, uint64_t from, const struct frame *f);
 /* Derives the time of the cluster again, and passes it to the HTTP threads. */
 void replica_update_time(struct replica *r);
@@ -268,7 +271,7 @@ uint64_t replica_time_s(const struct replica *r);
 bool replica_clock_offset(const struct replica *r, uint64_t id, int64_t *ret_offset_ms);
 /* replica_duties.c: proposes the next change of the vault that needs no client. */
 void replica_duties_beat(struct replica *r);
-/* Call it after the core has closed. */
+/* Frees the resources of the duties. Call it after the core has closed. */
 void replica_end_duties(struct replica *r);
 /* replica_presence.c: checks that the data directory still exists. Called at the start and on each
  * beat. */
@@ -288,12 +291,12 @@ void replica_places(void *data, uint64_t id, struct members_places *ret);
 /* Logs why a step of the start failed; returns the exit code. */
 int replica_refuse(const struct replica *r, const char *step, enum err e, const char *why);
 
-/* Completes an answer of the core with what the links and the storage know, and sends it. */
+/* Completes a response of the core with what the links and the storage know, and sends it. */
 void replica_answer(void *data, struct service_request *request);
-/* Updates the metrics of the longest turn. Call it at the end of each one. */
+/* Updates the metrics of the longest iteration. Call it at the end of each one. */
 void replica_measure_turn(struct replica *r);
 void replica_publish_roster(void *data, struct roster *made);
-/* Warns if lunatic nodes that run have the same address. */
+/* Warns if two running lunatic nodes have the same address. */
 void replica_log_rivals(struct replica *r);
 
 #endif

@@ -31,8 +31,8 @@ static const struct member *find(const struct replica *r, uint64_t id)
     return NULL;
 }
 
-/* The cluster's configuration has no address for an initial member, nor for one that was recovered.
- * `peer` is that address, or "". */
+/* On entry, `peer` is this replica's address in the cluster's configuration, which is "" for an
+ * initial or recovered member. The options replace it if it is "" or --advertise-peer is set. */
 static void choose_own_address(const struct config *c, char *peer)
 {
     char own[ADDRESS_TEXT_MAX];
@@ -44,8 +44,8 @@ static void choose_own_address(const struct config *c, char *peer)
     snprintf(peer, SERVICE_ADDRESS_MAX, "%s", own[0] != '\0' ? own : c->peer);
 }
 
-/* An address in the cluster's configuration has precedence over the flags of this replica, and
- * these over the address that the other replica said when it connected. */
+/* The order of precedence is: the cluster's configuration, the options of this replica, and the
+ * address that the peer announced when it connected. */
 void replica_peer_address(const struct replica *r, uint64_t id, char *ret_peer, char *ret_http)
 {
     const struct member *m = find(r, id);
@@ -113,7 +113,10 @@ enum err replica_read_note(struct replica *r, struct consent_note *ret)
     struct datadir_marker marker;
     enum err e = datadir_marker_read(r->datadir, MARKER_CONSENT, &marker);
 
-    return e != ERR_OK || !marker.found ? e : consent_take_note(marker.bytes, marker.len, ret);
+    if (e != ERR_OK || !marker.found) {
+        return e;
+    }
+    return consent_take_note(marker.bytes, marker.len, ret);
 }
 
 static void add_new(struct replica *r)
@@ -129,9 +132,10 @@ static void add_new(struct replica *r)
         }
         replica_peer_address(r, id, peer, http);
         if (peers_add(r->peers, id, peer) != ERR_OK) {
-            log_event(LOG_WARN, "member_without_address", "peer=%" PRIu64 " address=%s action=%s",
-                      id, LOG_Q(peer),
-                      LOG_Q("name it in --initial-cluster or --join, or wait until it dials"));
+            log_event(
+                LOG_WARN, "member_without_address", "peer=%" PRIu64 " address=%s action=%s", id,
+                LOG_Q(peer),
+                LOG_Q("add its address to --initial-cluster or --join, or wait until it connects"));
         }
         replica_remember_host(r, id, peer);
     }
@@ -173,6 +177,9 @@ bool replica_admit(void *data, uint64_t id, const char *address)
         return false;
     }
     replica_sync_members(r);
-    /* It may be a member whose address neither the configuration nor a flag has. */
-    return peers_address(r->peers, id)[0] != '\0' || peers_add(r->peers, id, address) == ERR_OK;
+    /* Use the announced address only if neither the configuration nor an option has one. */
+    if (peers_address(r->peers, id)[0] != '\0') {
+        return true;
+    }
+    return peers_add(r->peers, id, address) == ERR_OK;
 }

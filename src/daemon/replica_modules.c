@@ -40,7 +40,10 @@ void replica_start_modules(struct replica *r)
 
 static uint64_t newest_node(const struct control *k)
 {
-    return k->runtimes.count > 0 ? k->runtimes.at[k->runtimes.count - 1].id : 0;
+    if (k->runtimes.count == 0) {
+        return 0;
+    }
+    return k->runtimes.at[k->runtimes.count - 1].id;
 }
 
 static struct modstore_view *make_view(const struct replica *r, const struct replica_modules *seen)

@@ -1,12 +1,12 @@
 /*
  * replica_presence.c - ends the process when its data directory is gone.
  *
- * What such a replica still writes may be lost after a restart, and its path may lead to
+ * Anything that such a replica writes may be lost after a restart, and its path may lead to
  * another log by then. So it must not acknowledge anything more. This is detected in two ways:
  *
  *   each write     the file of the log or of the vote has no name any more, so the write
- *                  fails (storage/), and then the replica -> replica_presence_explain
- *   each CHECK_MS  path and descriptors are compared in libuv's thread pool -> on_checked
+ *                  fails (storage/), and the replica calls replica_presence_explain()
+ *   each CHECK_MS  path and descriptors are compared in libuv's thread pool; see on_checked()
  *
  * Ending a healthy replica is worse than ending a little late. So only definite answers of the
  * file system count, and only after CONFIRMATIONS in a row. Errors and timeouts of the check are
@@ -29,10 +29,13 @@ static enum err check(struct replica *r, struct datadir_presence *datadir, char 
 {
     enum err err = datadir_presence_check(datadir, why, DATADIR_WHY_MAX);
 
-    return err == ERR_OK ? storage_presence_check(r->storage, why, DATADIR_WHY_MAX) : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    return storage_presence_check(r->storage, why, DATADIR_WHY_MAX);
 }
 
-static void end(const struct replica *r, const char *why)
+static void exit_as_lost(const struct replica *r, const char *why)
 {
     log_event(LOG_ERROR, "data_dir_lost", "why=%s data_dir=%s action=%s", LOG_Q(why),
               LOG_Q(r->config->data_dir),
@@ -44,7 +47,7 @@ static void end(const struct replica *r, const char *why)
 }
 
 /* Logs the result of a check that found no loss. Only changes are logged above the level debug. */
-static void tell(struct replica *r, bool unknown, const char *why)
+static void log_check(struct replica *r, bool unknown, const char *why)
 {
     enum log_level level = unknown ? LOG_WARN : LOG_INFO;
 
@@ -73,12 +76,18 @@ static void on_checked(struct raft_io_async_work *work, int status)
     (void)status;
     datadir_presence_free(r->presence.datadir);
     r->presence.datadir = NULL;
-    r->presence.lost = r->presence.err == ERR_STORAGE ? r->presence.lost + 1 : 0;
-    if (r->presence.lost == CONFIRMATIONS) {
-        end(r, r->presence.why);
+    if (r->presence.err == ERR_STORAGE) {
+        r->presence.lost++;
+        if (r->presence.lost == CONFIRMATIONS) {
+            exit_as_lost(r, r->presence.why);
+        }
+        return;
     }
-    if (r->presence.err != ERR_STORAGE) {
-        tell(r, r->presence.err != ERR_OK, r->presence.err == ERR_OK ? "" : r->presence.why);
+    r->presence.lost = 0;
+    if (r->presence.err == ERR_OK) {
+        log_check(r, false, "");
+    } else {
+        log_check(r, true, r->presence.why);
     }
 }
 
@@ -92,7 +101,7 @@ void replica_presence_beat(struct replica *r)
     }
     if (r->presence.datadir != NULL) {
         if (now_ms - r->presence.began_ms >= SILENCE_MS) {
-            tell(r, true, "the file system has not answered for 10 s");
+            log_check(r, true, "the file system has not answered for 10 s");
         }
         return;
     }
@@ -125,7 +134,7 @@ void replica_presence_start(struct replica *r)
      * system. */
     r->presence.off = check_now(r, r->presence.why) == ERR_STORAGE;
     if (r->presence.off) {
-        tell(r, true, r->presence.why);
+        log_check(r, true, r->presence.why);
     }
 }
 
@@ -136,10 +145,10 @@ void replica_presence_explain(struct replica *r)
     if (r->state == STARTING || r->storage == NULL || r->presence.off) {
         return;
     }
-    /* If the disk does not answer, SIGALRM ends this replica, which is broken anyway. */
+    /* If the disk does not respond, SIGALRM ends this replica, which is broken anyway. */
     (void)alarm(EXPLAIN_S);
     if (check_now(r, why) == ERR_STORAGE) {
-        end(r, why);
+        exit_as_lost(r, why);
     }
     (void)alarm(0);
 }

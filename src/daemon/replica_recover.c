@@ -18,7 +18,9 @@
 
 static enum err write_generation(struct replica *r)
 {
-    CHECK(getrandom(r->cluster_id, sizeof r->cluster_id, 0) == sizeof r->cluster_id);
+    const ssize_t got = getrandom(r->cluster_id, sizeof r->cluster_id, 0);
+
+    CHECK(got == sizeof r->cluster_id);
     return datadir_marker_write(r->datadir, REPLICA_MARKER_GENERATION, r->cluster_id,
                                 sizeof r->cluster_id);
 }
@@ -38,7 +40,8 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
     }
     e = write_generation(r);
     if (e == ERR_OK) {
-        /* It votes from now on, as no replica is left that could remember an earlier vote. */
+        /* This replica votes from now on, as no replica is left that could remember an earlier
+         * vote. */
         e = replica_write_number(r, REPLICA_MARKER_VOTER, 0);
     }
     if (e == ERR_OK) {
@@ -51,7 +54,7 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
     return consensus_recover(k, errmsg, errmsg_len);
 }
 
-static int change(struct replica *r)
+static int recover_datadir(struct replica *r)
 {
     char why[STORAGE_WHY_MAX] = "";
     enum err e;
@@ -67,7 +70,10 @@ static int change(struct replica *r)
         return replica_refuse(r, "data_directory", ERR_CONFIG, "there is no log to recover");
     }
     e = replica_change_log(r, datadir_log_path(r->datadir), recover_log, why, sizeof why);
-    return e == ERR_OK ? REPLICA_EXIT_OK : replica_refuse(r, "log", e, why);
+    if (e != ERR_OK) {
+        return replica_refuse(r, "log", e, why);
+    }
+    return REPLICA_EXIT_OK;
 }
 
 static void print_next_steps(const struct config *config, FILE *out)
@@ -99,12 +105,15 @@ int replica_recover(const struct config *config, FILE *out)
     struct replica *r = mem_zalloc(1, sizeof *r);
     char id[2 * sizeof r->cluster_id + 1];
     int rc;
+    int rv;
 
     r->config = config;
-    CHECK(uv_loop_init(&r->loop) == 0);
-    rc = change(r);
+    rv = uv_loop_init(&r->loop);
+    CHECK(rv == 0);
+    rc = recover_datadir(r);
     datadir_close(r->datadir);
-    CHECK(uv_loop_close(&r->loop) == 0);
+    rv = uv_loop_close(&r->loop);
+    CHECK(rv == 0);
     if (rc == REPLICA_EXIT_OK) {
         hex_format(r->cluster_id, sizeof r->cluster_id, id);
         fprintf(out, "replica %" PRIu64 " is the only member of its cluster now, whose id is %s\n",

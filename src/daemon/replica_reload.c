@@ -60,17 +60,23 @@ enum err replica_check(const struct config *config, char *errmsg, size_t errmsg_
 {
     struct datadir_identity identity = {.replica_id = config->id};
     struct peertls *tls = NULL;
-    /* A managed replica gets a new certificate when it starts. */
-    enum err err = config->managed ? ERR_OK : replica_load_tls(config, errmsg, errmsg_len, &tls);
+    enum err err = ERR_OK;
     bool found;
 
+    /* A managed replica gets a new certificate when it starts. */
+    if (!config->managed) {
+        err = replica_load_tls(config, errmsg, errmsg_len, &tls);
+    }
     if (err != ERR_OK) {
         return err;
     }
     peertls_release(tls);
     config_cluster_id(config, identity.cluster_id);
     err = datadir_check(config->data_dir, &identity, &found, errmsg, errmsg_len);
-    return err != ERR_OK || found ? err : check_parent(config, errmsg, errmsg_len);
+    if (err != ERR_OK || found) {
+        return err;
+    }
+    return check_parent(config, errmsg, errmsg_len);
 }
 
 /* Runs in the thread pool. Until it is done, no other thread uses r->reload. */
@@ -114,6 +120,8 @@ static void on_loaded(uv_work_t *work, int status)
 
 void replica_reload(struct replica *r)
 {
+    int rv;
+
     if (r->state != RUNNING) {
         return;
     }
@@ -126,6 +134,7 @@ void replica_reload(struct replica *r)
         r->reload.running = true;
         r->reload.ca_step = r->vault.issued_step;
         r->reload.work.data = r;
-        CHECK(uv_queue_work(&r->loop, &r->reload.work, load, on_loaded) == 0);
+        rv = uv_queue_work(&r->loop, &r->reload.work, load, on_loaded);
+        CHECK(rv == 0);
     }
 }

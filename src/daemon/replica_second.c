@@ -1,28 +1,28 @@
 /*
- * Prevents a replica that lost its disk from founding a second cluster.
+ * Prevents a replica that lost its disk from bootstrapping a second cluster.
  *
- * The id of a cluster that one replica founded is computed from the flags of that replica. If the
- * replica loses its disk after other members were added, and is restarted with its old flags, it
- * would found a second cluster with the same id, and register names for second owners. Its flags
- * name no other replica that it could ask. But the other members still connect to it, and say that
- * it is a member of their cluster.
+ * The id of a cluster that one replica bootstrapped is computed from the flags of that replica. If
+ * the replica loses its disk after other members were added, and is restarted with its old flags,
+ * it would bootstrap a second cluster with the same id, and register names for second owners. Its
+ * flags name no other replica that it could ask. But the other members still connect to it, and say
+ * that it is a member of their cluster.
  *
  * This claim may be wrong: a removed replica, or one with a wrong address in its configuration,
  * may say the same. So this replica compares the claim with its own data:
  *
- *   own data directory                                the claim to be a member elsewhere
- *   has had other members                             is not believed
- *   has names, and was founded more than YOUNG_MS ago is not believed, except in the first
- *     YOUNG_MS after a start, from replicas of the same identity: the data may be an old copy
- *   is new, or has no names                           is possible
+ *   - If it has ever had other members, it rejects the claim.
+ *   - If it has no names, or bootstrapped less than YOUNG_MS ago, the claim is plausible.
+ *   - For YOUNG_MS after a start, a claim from a replica with the same identity is plausible too,
+ *     because the data directory may be an old copy.
+ *   - It rejects all other claims.
  *
- * If the claim is possible, the replica holds off: it keeps running with all its data, but answers
+ * If the claim is plausible, the replica holds off: it keeps running with all its data, but answers
  * clients with 503, also after a restart, until the operator decides which cluster is the right
  * one.
  *
- * Before it founds a cluster, the replica listens for LISTEN_MS, so that it does not serve clients
- * before it hears such a claim: members try to connect at least every 1.2 s. On a loopback address
- * it does not wait, as a single replica there is used for development.
+ * Before it bootstraps a cluster, the replica listens for LISTEN_MS, so that it does not serve
+ * clients before it hears such a claim: members try to connect at least every 1.2 s. On a loopback
+ * address it does not wait, as a single replica there is used for development.
  *
  * If the replica was removed from the cluster, no member connects to it, and it cannot know.
  * See "Prevent a second bootstrap" in docs/operations/own-certificates.md.
@@ -39,8 +39,8 @@
 #include "registry.h"
 
 enum { LISTEN_MS = 2000, YOUNG_MS = 10000, COMPLAIN_MS = 30000 };
-/* Log index of the configuration with which a cluster is founded. */
-enum { FOUNDING_INDEX = 1 };
+/* Log index of the configuration with which a cluster is bootstrapped. */
+enum { BOOTSTRAP_INDEX = 1 };
 
 /* --- Holding off ------------------------------------------------------------------------ */
 
@@ -68,7 +68,7 @@ static void log_held(const struct replica *r)
         LOG_Q(action));
 }
 
-/* False: it is lost when this process ends. */
+/* Stores `held_by` in the data directory. Returns false if the write failed. */
 static bool write_marker(struct replica *r)
 {
     enum err e = replica_write_number(r, REPLICA_MARKER_SECOND, r->held_by);
@@ -110,8 +110,8 @@ void replica_explain_held(const struct replica *r, struct service_cluster *k)
     }
     k->ready = false;
     k->leader_id = 0;
-    if (!r->begins_again) { /* otherwise it restarts first, and does not accept connections
-                               meanwhile */
+    /* A pending restart closes the port for a moment, so the state is reported only after it. */
+    if (!r->begins_again) {
         k->state = "held_off";
     }
     k->health = SERVICE_NO_QUORUM;
@@ -122,19 +122,19 @@ void replica_explain_held(const struct replica *r, struct service_cluster *k)
                    r->held_by);
 }
 
-/* --- Before a cluster is founded ------------------------------------------------------- */
+/* --- Before the bootstrap -------------------------------------------------------------- */
 
-struct question {
+struct claim_listener {
     struct peers *peers;
     uint64_t member; /* a replica that knows this one as a member; 0: none */
     uv_timer_t timer;
 };
 
-static void finish(struct question *q)
+static void finish(struct claim_listener *listener)
 {
-    if (!uv_is_closing((uv_handle_t *)&q->timer)) {
-        uv_close((uv_handle_t *)&q->timer, NULL);
-        peers_stop(q->peers, NULL, NULL);
+    if (!uv_is_closing((uv_handle_t *)&listener->timer)) {
+        uv_close((uv_handle_t *)&listener->timer, NULL);
+        peers_stop(listener->peers, NULL, NULL);
     }
 }
 
@@ -146,34 +146,39 @@ static void on_time(uv_timer_t *timer)
 /* The links must not be closed inside their event, so the timer does it. */
 static void on_member_before(void *data, uint64_t from, uint64_t index, bool apart)
 {
-    struct question *q = data;
+    struct claim_listener *listener = data;
+    int rv;
 
     (void)index;
     (void)apart;
-    q->member = from;
-    CHECK(uv_timer_start(&q->timer, on_time, 0, 0) == 0);
+    listener->member = from;
+    rv = uv_timer_start(&listener->timer, on_time, 0, 0);
+    CHECK(rv == 0);
 }
 
 int replica_listen_first(struct replica *r, uint64_t *ret_member)
 {
-    struct question q = {.member = 0};
-    const struct peers_events events = {.on_member = on_member_before, .data = &q};
+    struct claim_listener listener = {.member = 0};
+    const struct peers_events events = {.on_member = on_member_before, .data = &listener};
     const bool is_local =
         config_is_loopback(r->config->peer) && r->config->advertise_peer[0] == '\0';
     int rc;
+    int rv;
 
     if (r->config->join.count > 0 || r->config->members.count > 1 || is_local) {
         return REPLICA_EXIT_OK;
     }
-    rc = replica_open_links(r, &events, &q.peers);
+    rc = replica_open_links(r, &events, &listener.peers);
     if (rc != REPLICA_EXIT_OK) {
         return rc;
     }
-    CHECK(uv_timer_init(&r->loop, &q.timer) == 0);
-    q.timer.data = &q;
-    CHECK(uv_timer_start(&q.timer, on_time, LISTEN_MS, 0) == 0);
+    rv = uv_timer_init(&r->loop, &listener.timer);
+    CHECK(rv == 0);
+    listener.timer.data = &listener;
+    rv = uv_timer_start(&listener.timer, on_time, LISTEN_MS, 0);
+    CHECK(rv == 0);
     uv_run(&r->loop, UV_RUN_DEFAULT);
-    *ret_member = q.member;
+    *ret_member = listener.member;
     return REPLICA_EXIT_OK;
 }
 
@@ -188,20 +193,20 @@ void replica_founded(struct replica *r, uint64_t member)
     }
 }
 
-/* --- After a cluster was founded ------------------------------------------------------- */
+/* --- After the bootstrap ------------------------------------------------------- */
 
 static bool is_young(const struct replica *r, uint64_t since_ms)
 {
     return since_ms != 0 && uv_now(&r->loop) - since_ms < YOUNG_MS;
 }
 
-/* Whether the claim is possible according to the own data. `apart`: the other replica has another
+/* Whether the claim agrees with this replica's data. `apart`: the other replica has another
  * identity, or none. */
-static bool is_possible(const struct replica *r, bool apart)
+static bool is_claim_plausible(const struct replica *r, bool apart)
 {
     const struct consensus *c = &r->core.consensus;
 
-    if (consensus_configuration_index(c) > FOUNDING_INDEX) {
+    if (consensus_configuration_index(c) > BOOTSTRAP_INDEX) {
         return false;
     }
     return registry_revision(c->fsm.registry) == 0 || is_young(r, r->founded_ms) ||
@@ -214,8 +219,8 @@ static void log_denied(struct replica *r, uint64_t from)
         return;
     }
     log_event(LOG_WARN, "membership_denied", "claimed_by=%" PRIu64 " why=%s action=%s", from,
-              LOG_Q("it says that this replica is a member of its cluster, but the data of this "
-                    "replica show no such cluster: this replica continues to serve"),
+              LOG_Q("another replica claims this one as a member, but this data directory shows no "
+                    "such cluster: this replica continues to serve"),
               LOG_Q("if that replica was removed, stop it; if it has a wrong address for this "
                     "one, correct that; if the data directory of this replica is an old copy, stop "
                     "this replica and keep the directory"));
@@ -228,7 +233,7 @@ void replica_on_member(void *data, uint64_t from, uint64_t index, bool apart)
     if (r->state != RUNNING || r->held_by != 0 || !core_is_second(&r->core, index)) {
         return;
     }
-    if (!is_possible(r, apart)) {
+    if (!is_claim_plausible(r, apart)) {
         log_denied(r, from);
         return;
     }

@@ -18,7 +18,7 @@
 #include "daemon/replica_internal.h"
 #include "peer/peer_tls.h"
 
-#define MARKER_DOUBT "doubt" /* has the number that REPLICA_MARKER_VOTER had */
+#define MARKER_DOUBT "doubt" /* keeps the term of REPLICA_MARKER_VOTER while in doubt */
 
 /* --- Environment of the core ---------------------------------------------------- */
 
@@ -112,14 +112,19 @@ static size_t net_queued(void *impl, uint64_t to)
 {
     struct replica *r = impl;
 
-    return r->peers == NULL ? 0 : peers_queued(r->peers, to);
+    if (r->peers == NULL) {
+        return 0;
+    }
+    return peers_queued(r->peers, to);
 }
 
 /* --- Starting -------------------------------------------------------------------------------- */
 
 static void random_bytes(void *to, size_t n)
 {
-    CHECK(getrandom(to, n, 0) == (ssize_t)n);
+    const ssize_t got = getrandom(to, n, 0);
+
+    CHECK(got == (ssize_t)n);
 }
 
 static struct consensus_config consensus_config(const struct config *config)
@@ -256,8 +261,10 @@ static int open_datadir(struct replica *r)
     replica_issue_first(r);
     if (!datadir_is_fresh(r->datadir)) {
         e = read_cluster_id(r);
-        return e == ERR_OK ? replica_check_second(r)
-                           : replica_refuse(r, "data_directory", e, datadir_why(r->datadir));
+        if (e != ERR_OK) {
+            return replica_refuse(r, "data_directory", e, datadir_why(r->datadir));
+        }
+        return replica_check_second(r);
     }
     if (r->config->cluster_id[0] != '\0' && r->config->join.count == 0) {
         return replica_refuse(r, "bootstrap", ERR_CONFIG,
@@ -333,13 +340,18 @@ static void count_others(const struct replica *r, const struct raft_configuratio
                          struct others *ret)
 {
     for (unsigned i = 0; i < conf->n; i++) {
-        ret->members += conf->servers[i].id != r->config->id;
-        ret->voters += conf->servers[i].id != r->config->id && conf->servers[i].role == RAFT_VOTER;
+        if (conf->servers[i].id == r->config->id) {
+            continue;
+        }
+        ret->members++;
+        if (conf->servers[i].role == RAFT_VOTER) {
+            ret->voters++;
+        }
     }
 }
 
 /* Counts the other members by the newest configuration in the log or snapshot. The flags count only
- * if there is none, as they name founders or contacts. */
+ * if there is none, as they name initial members or contacts. */
 static enum err find_others(const struct replica *r, struct others *ret)
 {
     const struct raft_entry *change = storage_last_change(r->storage);
@@ -356,9 +368,10 @@ static enum err find_others(const struct replica *r, struct others *ret)
         }
     } else if (snapshot != NULL) {
         count_others(r, snapshot, ret);
+    } else if (r->config->join.count > 0) {
+        ret->members = ret->voters = r->config->join.count;
     } else {
-        ret->members = ret->voters =
-            r->config->join.count > 0 ? r->config->join.count : r->config->members.count - 1;
+        ret->members = ret->voters = r->config->members.count - 1;
     }
     return e;
 }
@@ -388,7 +401,7 @@ static int give_up_vote(struct replica *r, struct core_config *config)
 
     if (find_others(r, &others) != ERR_OK) {
         return replica_refuse(r, "log", ERR_STORAGE,
-                              "the newest configuration in it cannot be read");
+                              "the newest configuration in the log cannot be read");
     }
     if (others.voters == 0 && (others.members > 0 || !r->config->accept_data_loss)) {
         return refuse_alone(r, &others);
@@ -397,7 +410,7 @@ static int give_up_vote(struct replica *r, struct core_config *config)
         return replica_refuse(r, "data_directory", ERR_STORAGE, datadir_why(r->datadir));
     }
     log_event(LOG_WARN, "log_in_doubt", "data_dir=%s action=%s", LOG_Q(r->config->data_dir),
-              LOG_Q("none: it votes again when it has caught up with the others"));
+              LOG_Q("none: this replica votes again when it has caught up with the others"));
     return REPLICA_EXIT_OK;
 }
 
@@ -414,8 +427,10 @@ static int open_log(struct replica *r, struct core_config *config)
         return replica_refuse(r, "log", e, why);
     }
     config->doubt.accepts = r->config->accept_data_loss;
-    return storage_suspect(r->storage) || config->doubt.in_doubt ? give_up_vote(r, config)
-                                                                 : REPLICA_EXIT_OK;
+    if (storage_suspect(r->storage) || config->doubt.in_doubt) {
+        return give_up_vote(r, config);
+    }
+    return REPLICA_EXIT_OK;
 }
 
 int replica_start_core(struct replica *r)
@@ -440,9 +455,12 @@ int replica_start_core(struct replica *r)
     uint64_t ids[CONFIG_MEMBERS_MAX];
     char why[DATADIR_WHY_MAX] = "";
     enum err e;
-    int rc = replica_read_vault(r); /* first: a lost directory must stay empty */
+    int rc = replica_read_vault(r); /* runs first, so that a lost directory stays empty */
 
-    rc = rc == REPLICA_EXIT_OK ? open_datadir(r) : rc;
+    if (rc != REPLICA_EXIT_OK) {
+        return rc;
+    }
+    rc = open_datadir(r);
     if (rc != REPLICA_EXIT_OK) {
         return rc;
     }
@@ -493,7 +511,10 @@ int replica_open_links(struct replica *r, const struct peers_events *events,
         return replica_refuse(r, "peer_certificate", e, why);
     }
     config_peer_address(r->config, own_address);
-    r->peer_cert_not_after = config.tls == NULL ? 0 : peertls_not_after(config.tls);
+    r->peer_cert_not_after = 0;
+    if (config.tls != NULL) {
+        r->peer_cert_not_after = peertls_not_after(config.tls);
+    }
     if (config.tls != NULL && peertls_is_early(config.tls)) {
         log_event(LOG_WARN, "clock_behind", "certificate=%s action=%s", LOG_Q(r->config->peer_cert),
                   LOG_Q("set the clock: the certificate is not valid yet at the time of this "

@@ -1,6 +1,7 @@
-/* Answers about the state of the cluster, and metrics. */
+/* Completes the responses about the cluster's status and the metrics. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/hex.h"
@@ -27,14 +28,16 @@ static void fill_member(struct replica *r, struct service_member *m)
     }
     heard_ms = peers_last_heard_ms(r->peers, m->id);
     http_address = peers_http_address(r->peers, m->id);
-    if (http_address[0] != '\0') { /* the address that it says itself is newer */
+    if (http_address[0] != '\0') { /* the address that the peer announced is more recent */
         snprintf(m->http_address, sizeof m->http_address, "%s", http_address);
     }
     m->connected = peers_connected(r->peers, m->id);
     if (m->connected) { /* this address works, even if the configuration has another */
         snprintf(m->peer_address, sizeof m->peer_address, "%s", peers_address(r->peers, m->id));
     }
-    m->last_contact_ms = heard_ms == 0 ? UINT64_MAX : uv_now(&r->loop) - heard_ms;
+    if (heard_ms != 0) {
+        m->last_contact_ms = uv_now(&r->loop) - heard_ms;
+    }
     (void)snprintf(m->why, sizeof m->why, "%s", peers_trouble(r->peers, m->id));
 }
 
@@ -46,10 +49,13 @@ static void explain_no_leader(const struct replica *r, struct service_cluster *k
     unsigned reachable = 0, voters = 0;
 
     for (unsigned i = 0; i < k->members_count; i++) {
-        bool voter = k->members[i].role == SERVICE_ROLE_VOTER;
-
-        voters += voter;
-        reachable += voter && k->members[i].connected;
+        if (k->members[i].role != SERVICE_ROLE_VOTER) {
+            continue;
+        }
+        voters++;
+        if (k->members[i].connected) {
+            reachable++;
+        }
     }
     if (waits && r->stranger) {
         const struct config_member *own = config_find_member(&r->config->members, r->config->id);
@@ -158,18 +164,18 @@ void replica_answer(void *data, struct service_request *request)
     service_answer(request);
 }
 
-/* --- The duration of turns --- */
+/* --- The duration of iterations --- */
 
-/* Measures how long the loop was busy without sleeping. libuv gives the start of the turn in
- * milliseconds; a more precise time would need two more system calls per turn. */
+/* Measures how long the loop was busy without sleeping. libuv gives the start of the iteration in
+ * milliseconds; a more precise time would need two more system calls per iteration. */
 static void measure_stall(struct replica *r)
 {
     uint64_t now_us = uv_hrtime() / 1000;
     uint64_t woken_us = r->woken_ms * 1000;
-    uint64_t busy_us = now_us - (woken_us > r->turn_end_us ? woken_us : r->turn_end_us);
+    uint64_t busy_us = now_us - MAX(woken_us, r->turn_end_us);
 
-    if (r->turn_end_us != 0 &&
-        busy_us > r->stall_max_us) { /* the start of the first turn is unknown */
+    /* The first iteration is skipped, because its start is unknown. */
+    if (r->turn_end_us != 0 && busy_us > r->stall_max_us) {
         r->stall_max_us = busy_us;
     }
     r->turn_end_us = now_us;
@@ -183,9 +189,9 @@ static uint64_t thread_cpu_us(void)
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
-/* Measures the CPU time of a turn. Together with the elapsed time, it distinguishes too much work
- * from an overloaded machine. Sleeping needs no CPU time, so the difference between the ends of two
- * turns belongs to the second. */
+/* Measures the CPU time of an iteration. Together with the elapsed time, it distinguishes too much
+ * work from an overloaded machine. Sleeping needs no CPU time, so the difference between the ends
+ * of two iterations belongs to the second. */
 static void measure_cpu(struct replica *r)
 {
     uint64_t now_us = thread_cpu_us();

@@ -15,7 +15,7 @@
  * The flags do not count once the log has a configuration: --initial-cluster and --join may still
  * name removed replicas.
  *
- * A removed replica ends (members.h). For that, more than half of the other voters in its own log
+ * A removed replica exits (members.h). For that, more than half of the other voters in its own log
  * must refuse it: as many as were needed to remove it.
  */
 #include <inttypes.h>
@@ -45,8 +45,8 @@ static bool is_own_member(const struct replica *r, uint64_t id)
     return consensus_find_member(&set, id) != NULL;
 }
 
-/* Whether a member confirmed `id`. This ends when the own log has that configuration, as a later
- * one may remove `id`. */
+/* Whether a member confirmed `id`. A confirmation expires once this replica's log has that
+ * configuration, as a later one may remove `id`. */
 static bool is_confirmed(const struct replica *r, uint64_t id)
 {
     const struct member_set *confirmed = &r->strangers.confirmed;
@@ -68,7 +68,7 @@ bool replica_knows_member(const struct replica *r, uint64_t id)
 
 /* --- Unknown replicas ----------------------------------------------------------------- */
 
-/* False: no member could be asked. */
+/* Sends PROBE to all other members. Returns false if none could be sent. */
 static bool ask_members(struct replica *r)
 {
     struct frame probe = {.type = FRAME_PROBE};
@@ -78,7 +78,9 @@ static bool ask_members(struct replica *r)
     for (unsigned i = 0; i < consensus_members(consensus(r)); i++) {
         uint64_t id = consensus_member(consensus(r), i, &role);
 
-        asked = (id != r->config->id && r->net.send(r->net.impl, id, &probe) == ERR_OK) || asked;
+        if (id != r->config->id && r->net.send(r->net.impl, id, &probe) == ERR_OK) {
+            asked = true;
+        }
     }
     return asked;
 }
@@ -93,18 +95,21 @@ void replica_ask_members(struct replica *r, uint64_t id)
         return;
     }
     s->asked_ms = now_ms;
-    if (ask_members(r) || !log_due(&s->complained_ms, now_ms, COMPLAIN_MS)) {
+    if (ask_members(r)) {
+        return;
+    }
+    if (!log_due(&s->complained_ms, now_ms, COMPLAIN_MS)) {
         return;
     }
     log_event(LOG_WARN, "unknown_member", "peer=%" PRIu64 " why=%s action=%s", id,
-              LOG_Q("it connects to this replica but is not a member by its log, and none of the "
-                    "members in the log can be asked"),
+              LOG_Q("this peer is not a member according to the local log, and no known member is "
+                    "reachable to confirm it"),
               LOG_Q("start one of these members or, if all of them were replaced, start this "
                     "replica with another, empty --data-dir, --cluster-id and --join"));
 }
 
 /* Adds the members of `from` that are missing in `to`. */
-static void join(struct member_set *to, const struct member_set *from)
+static void merge_members(struct member_set *to, const struct member_set *from)
 {
     for (unsigned i = 0; i < from->count && to->count < CONSENSUS_MEMBERS_MAX; i++) {
         if (consensus_find_member(to, from->at[i].id) == NULL) {
@@ -131,7 +136,7 @@ void replica_on_probe_result(struct replica *r, uint64_t from, const struct fram
         newest.index < r->strangers.confirmed.index) {
         return;
     }
-    join(&newest, &committed);
+    merge_members(&newest, &committed);
     r->strangers.confirmed = newest;
 }
 
@@ -156,9 +161,9 @@ void replica_on_accepted(struct replica *r, uint64_t by)
     }
 }
 
-/* The place for a refusal by `by`: its current one, or one that is free or belongs to a former
- * member; NULL: none. */
-static struct replica_refusal *find_place(struct replica *r, uint64_t by)
+/* Returns the slot for a refusal by `by`: its current slot, a free one, or that of a former member.
+ * Returns NULL if all slots are in use. */
+static struct replica_refusal *find_slot(struct replica *r, uint64_t by)
 {
     struct replica_refusal *refusal = find_refusal(&r->strangers, by);
 
@@ -186,7 +191,9 @@ static bool is_refused(struct replica *r)
         }
         refusal = find_refusal(&r->strangers, id);
         others++;
-        refusals += refusal != NULL && refusal->index > newest;
+        if (refusal != NULL && refusal->index > newest) {
+            refusals++;
+        }
     }
     return refusals > others / 2;
 }
@@ -194,13 +201,15 @@ static bool is_refused(struct replica *r)
 void replica_on_refused(void *data, uint64_t by, uint64_t index)
 {
     struct replica *r = data;
-    struct replica_refusal *refusal;
+    struct replica_refusal *refusal = NULL;
 
     if (r->state != RUNNING || !replica_knows_member(r, by)) {
         return;
     }
     r->stranger = true;
-    refusal = is_own_member(r, by) ? find_place(r, by) : NULL;
+    if (is_own_member(r, by)) {
+        refusal = find_slot(r, by);
+    }
     if (refusal != NULL) {
         *refusal = (struct replica_refusal){.by = by, .index = index};
     }

@@ -9,6 +9,7 @@
  * Files are written in libuv's thread pool. A full disk delays them, but not a revocation.
  */
 #include <inttypes.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/check.h"
@@ -51,8 +52,8 @@ int replica_read_vault(struct replica *r)
     return REPLICA_EXIT_OK;
 }
 
-/* The last certificate may have expired while the replica was switched off. After a failure it is
- * still tried. */
+/* Issues a new certificate, because the previous one may have expired while the replica was off. If
+ * that fails, the replica starts with the previous one. */
 void replica_issue_first(struct replica *r)
 {
     struct replica_vault *v = &r->vault;
@@ -101,7 +102,7 @@ void replica_sync_vault(struct replica *r)
         struct ca ca;
 
         if (!ca_find(now, &ca)) {
-            return; /* replica_duties.c has yet to store it */
+            return; /* replica_duties.c has not stored the CA yet */
         }
         v->ca = ca;
         ca_fini(&ca);
@@ -172,7 +173,7 @@ static int64_t time_of_issue(const struct replica *r)
 {
     const int64_t own_s = time(NULL), cluster_s = (int64_t)replica_time_s(r);
 
-    return own_s > cluster_s ? own_s : cluster_s;
+    return MAX(own_s, cluster_s);
 }
 
 static bool is_renewal_due(const struct replica *r, int64_t now_s)
@@ -192,6 +193,7 @@ void replica_vault_beat(struct replica *r)
     struct replica_vault *v = &r->vault;
     const int64_t now_s = time_of_issue(r);
     const bool renews = is_renewal_due(r, now_s);
+    int rv;
 
     if (r->state != RUNNING || v->job.running || uv_now(&r->loop) < v->again_ms ||
         !(v->is_unsaved || renews)) {
@@ -207,5 +209,6 @@ void replica_vault_beat(struct replica *r)
     }
     v->job.running = true;
     v->job.work.data = r;
-    CHECK(uv_queue_work(&r->loop, &v->job.work, write_files, on_written) == 0);
+    rv = uv_queue_work(&r->loop, &v->job.work, write_files, on_written);
+    CHECK(rv == 0);
 }

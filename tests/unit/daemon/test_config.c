@@ -635,9 +635,9 @@ static void test_members_that_are_refused(void **state)
     assert_refused("--initial-cluster 1=127.0.0.1:7101,", "", "--initial-cluster ",
                    "ends with a comma");
     assert_refused("--initial-cluster 1=127.0.0.1:7101,1=b:2", "", "--initial-cluster ",
-                   "each id and each address may be there once");
+                   "each id and each address must be unique");
     assert_refused("--initial-cluster 1=127.0.0.1:7101,2=127.0.0.1:7101", "", "--initial-cluster ",
-                   "each id and each address may be there once");
+                   "each id and each address must be unique");
     assert_refused("--initial-cluster 2=127.0.0.1:7101,3=b:2", "", "--initial-cluster ",
                    "must name this replica too, whose --id is 1");
     assert_refused("--initial-cluster 1=127.0.0.1:7101,2=0.0.0.0:7102", "", "--initial-cluster ",
