@@ -8,6 +8,13 @@
 
 #include "base/check.h"
 
+static void destroy_context(const struct aio *a)
+{
+    const long rv = syscall(SYS_io_destroy, a->context);
+
+    CHECK(rv == 0);
+}
+
 void aio_open(struct aio *a)
 {
     *a = (struct aio){.fd = -1};
@@ -16,7 +23,7 @@ void aio_open(struct aio *a)
     }
     a->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (a->fd < 0) {
-        CHECK(syscall(SYS_io_destroy, a->context) == 0);
+        destroy_context(a);
         a->fd = -1;
     }
 }
@@ -27,7 +34,7 @@ void aio_close(struct aio *a)
     if (a->fd >= 0) {
         (void)close(a->fd);
         a->fd = -1;
-        CHECK(syscall(SYS_io_destroy, a->context) == 0);
+        destroy_context(a);
     }
 }
 
@@ -49,8 +56,11 @@ int aio_write(struct aio *a, int fd, const void *bytes, size_t n, uint64_t offse
     do {
         rv = syscall(SYS_io_submit, a->context, 1, &iocb);
     } while (rv < 0 && errno == EINTR);
+    if (rv < 0) {
+        return errno;
+    }
     if (rv != 1) {
-        return rv < 0 ? errno : EAGAIN;
+        return EAGAIN;
     }
     a->busy = true;
     return 0;
@@ -58,7 +68,7 @@ int aio_write(struct aio *a, int fd, const void *bytes, size_t n, uint64_t offse
 
 bool aio_end(struct aio *a, int64_t *ret_result)
 {
-    struct timespec at_once = {0};
+    struct timespec no_wait = {0};
     struct io_event event;
     uint64_t count;
     long rv;
@@ -66,14 +76,14 @@ bool aio_end(struct aio *a, int64_t *ret_result)
     if (a->fd < 0) {
         return false;
     }
-    /* Always read first. The event is there slightly before the descriptor becomes readable, so the
-     * count may belong to a write that was reported already. */
+    /* Drain the eventfd even if no write is running. The kernel posts an event slightly before it
+     * signals the eventfd, so the count may belong to a write that was already reported. */
     (void)!read(a->fd, &count, sizeof count);
     if (!a->busy) {
         return false;
     }
     do {
-        rv = syscall(SYS_io_getevents, a->context, 1, 1, &event, &at_once);
+        rv = syscall(SYS_io_getevents, a->context, 1, 1, &event, &no_wait);
     } while (rv < 0 && errno == EINTR);
     CHECK(rv >= 0);
     if (rv == 0) {

@@ -13,7 +13,7 @@
 #include "base/check.h"
 #include "base/file.h"
 
-/* A transfer that fails with EAGAIN is repeated after a pause, for one second in all. */
+/* A transfer that fails with EAGAIN is retried after a pause, for up to one second. */
 enum { AGAIN_TRIES_MAX = 1000, AGAIN_PAUSE_MS = 1 };
 
 bool disk_is_direct(int fd)
@@ -21,16 +21,20 @@ bool disk_is_direct(int fd)
     return (fcntl(fd, F_GETFL) & O_DIRECT) != 0;
 }
 
-/* O_DSYNC stays in effect. */
+/* Turns off O_DIRECT. O_DSYNC stays in effect. */
 static bool stop_direct(int fd)
 {
     int flags = fcntl(fd, F_GETFL);
 
-    return (flags & O_DIRECT) != 0 && fcntl(fd, F_SETFL, flags & ~O_DIRECT) == 0;
+    if ((flags & O_DIRECT) == 0) {
+        return false;
+    }
+    return fcntl(fd, F_SETFL, flags & ~O_DIRECT) == 0;
 }
 
-/* Whether a transfer that failed with this errno may be repeated. */
-static bool again(int fd, unsigned *tries)
+/* Returns whether to retry a transfer that failed with errno. Before that, it pauses after EAGAIN,
+ * and turns off O_DIRECT after EINVAL. */
+static bool prepare_retry(int fd, unsigned *tries)
 {
     switch (errno) {
     case EINTR:
@@ -59,7 +63,7 @@ int disk_read(int fd, void *bytes, size_t n, uint64_t offset, size_t *ret_got)
         }
         if (rv > 0) {
             got += (size_t)rv;
-        } else if (!again(fd, &tries)) {
+        } else if (!prepare_retry(fd, &tries)) {
             return errno;
         }
     }
@@ -70,7 +74,10 @@ int disk_read(int fd, void *bytes, size_t n, uint64_t offset, size_t *ret_got)
 /* Direct writes need whole sectors. If one ended within a sector, that sector is written again. */
 static size_t whole_sectors(size_t put)
 {
-    return put < DISK_SECTOR_BYTES ? put : put - put % DISK_SECTOR_BYTES;
+    if (put < DISK_SECTOR_BYTES) {
+        return put;
+    }
+    return put - put % DISK_SECTOR_BYTES;
 }
 
 int disk_write(int fd, const void *bytes, size_t n, uint64_t offset)
@@ -88,7 +95,7 @@ int disk_write(int fd, const void *bytes, size_t n, uint64_t offset)
             put += whole_sectors((size_t)rv);
         } else if (rv == 0) {
             return EIO;
-        } else if (!again(fd, &tries)) {
+        } else if (!prepare_retry(fd, &tries)) {
             return errno;
         }
     }
@@ -97,7 +104,10 @@ int disk_write(int fd, const void *bytes, size_t n, uint64_t offset)
 
 int disk_sync(int fd)
 {
-    return file_sync(fd) ? 0 : errno;
+    if (!file_sync(fd)) {
+        return errno;
+    }
+    return 0;
 }
 
 /* Not posix_fallocate(): without support of the file system, that writes single bytes, which a file
@@ -137,8 +147,12 @@ int disk_walk(int dir, disk_visit_cb visit, void *data)
     do {
         errno = 0;
         entry = readdir(stream);
-        rv = entry != NULL ? visit(data, entry->d_name) : errno;
-    } while (entry != NULL && rv == 0);
+        if (entry == NULL) {
+            rv = errno;
+            break;
+        }
+        rv = visit(data, entry->d_name);
+    } while (rv == 0);
     (void)closedir(stream);
     return rv;
 }
@@ -148,7 +162,11 @@ int disk_open_direct(int dir, const char *name, int flags, int *ret_fd)
     int direct = O_DIRECT;
     int fd;
 
-    while ((fd = openat(dir, name, O_RDWR | O_CLOEXEC | direct | flags, 0600)) < 0) {
+    for (;;) {
+        fd = openat(dir, name, O_RDWR | O_CLOEXEC | direct | flags, 0600);
+        if (fd >= 0) {
+            break;
+        }
         if (errno == EINVAL && direct != 0) {
             direct = 0;
         } else if (errno != EINTR) {
@@ -191,8 +209,9 @@ bool disk_is_linked(int dir, const char *name, int fd)
 void *disk_alloc(size_t n)
 {
     void *p = NULL;
+    int rv = posix_memalign(&p, DISK_BLOCK_BYTES, n);
 
-    CHECK(posix_memalign(&p, DISK_BLOCK_BYTES, n) == 0);
+    CHECK(rv == 0);
     return p;
 }
 

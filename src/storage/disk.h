@@ -19,11 +19,11 @@
 enum {
     DISK_SECTOR_BYTES = 512, /* a disk writes a sector completely or not at all */
     DISK_BLOCK_BYTES = 4096, /* alignment of direct writes, and a page */
-    DISK_NAME_MAX = 64,      /* bytes with NUL of the name of any file of ours */
+    DISK_NAME_MAX = 64,      /* size of the longest file name, with NUL */
 };
 
 /* If the file system refuses direct transfers of this size, for example because the sectors of the
- * disk have 16 KiB, these two use the cache from then on. */
+ * disk have 16 KiB, disk_read() and disk_write() use the page cache from then on. */
 
 /* Reads `n` bytes, or fewer if the file ends; ret_got: how many. */
 int disk_read(int fd, void *bytes, size_t n, uint64_t offset, size_t *ret_got);
@@ -43,8 +43,8 @@ static inline bool disk_is_full(int error)
  * it only checks whether there is enough space. */
 int disk_reserve(int fd, uint64_t n);
 
-/* Whether this file system writes to the reserved space of a file only once, and needs other space
- * for each later write to the same place. */
+/* Whether the file system copies on write: only the first write uses a file's reserved space, and
+ * each overwrite needs new space. */
 bool disk_copies_on_write(int fd);
 
 /* Returns 0 to continue, or an errno, which ends the walk. */
@@ -53,16 +53,16 @@ typedef int (*disk_visit_cb)(void *data, const char *name);
 /* Visits the name of each file in the directory. */
 int disk_walk(int dir, disk_visit_cb visit, void *data);
 
-/* Opens a file for direct writes, or for others if the file system has no direct ones. `flags` may
- * add O_DSYNC, O_CREAT and O_TRUNC. */
+/* Opens a file for direct writes, or for buffered writes if the file system lacks O_DIRECT. `flags`
+ * may add O_DSYNC, O_CREAT and O_TRUNC. */
 int disk_open_direct(int dir, const char *name, int flags, int *ret_fd);
 bool disk_is_direct(int fd);
 
 /* Whether the open file still has a name. If not, data written to it is lost. Takes less than a
  * microsecond and never contacts a file server. True if unknown. */
 bool disk_has_links(int fd);
-/* The same for a file that was opened as `name`. Also works if the file system has no link counts.
- */
+/* Like disk_has_links(), for a file that was opened as `name`. This also works on file systems
+ * without link counts. */
 bool disk_is_linked(int dir, const char *name, int fd);
 
 /* Bytes aligned for direct writes, not cleared; freed with free(). */

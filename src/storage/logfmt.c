@@ -69,6 +69,7 @@ size_t logfmt_record_encode(uint8_t *at, struct logfmt_position *position,
                             const struct logfmt_record *record)
 {
     size_t bytes = (size_t)logfmt_record_bytes(record->len);
+    bool is_in_order;
 
     memset(at, 0, LOGFMT_RECORD_HEAD_BYTES);
     disk_put_u32(at + 4, record->len);
@@ -80,7 +81,8 @@ size_t logfmt_record_encode(uint8_t *at, struct logfmt_position *position,
     }
     memset(at + LOGFMT_RECORD_HEAD_BYTES + record->len, 0,
            bytes - LOGFMT_RECORD_HEAD_BYTES - record->len);
-    CHECK(advance(position, record));
+    is_in_order = advance(position, record);
+    CHECK(is_in_order);
     position->chain = crc32c(position->chain, at + 4, bytes - 4);
     disk_put_u32(at, position->chain);
     return bytes;
@@ -177,8 +179,10 @@ static bool check_records(const uint8_t *records, const struct logfmt_batch *bat
     for (; logfmt_record_next(records, batch->records_bytes, &offset, &record); start = offset) {
         uint32_t chain = crc32c(position->chain, records + start + 4, offset - start - 4);
 
-        if (disk_get_u32(records + start) != chain || !type_known(record.type) ||
-            !advance(position, &record)) {
+        if (disk_get_u32(records + start) != chain || !type_known(record.type)) {
+            return false;
+        }
+        if (!advance(position, &record)) {
             return false;
         }
         position->chain = chain;
@@ -202,8 +206,10 @@ enum logfmt_verdict logfmt_batch_check(const uint8_t *at, size_t n, uint64_t non
         return LOGFMT_MISPLACED;
     }
     if (batch.records_bytes == 0 || batch.records_bytes > LOGFMT_RECORDS_BYTES_MAX ||
-        logfmt_batch_bytes(batch.records_bytes) > n ||
-        !check_records(at + LOGFMT_BATCH_HEAD_BYTES, &batch, &after)) {
+        logfmt_batch_bytes(batch.records_bytes) > n) {
+        return LOGFMT_INCOMPLETE;
+    }
+    if (!check_records(at + LOGFMT_BATCH_HEAD_BYTES, &batch, &after)) {
         return LOGFMT_INCOMPLETE;
     }
     after.sequence = position->sequence + 1;

@@ -1,5 +1,7 @@
 #include "storage/logscan.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 
 void logscan_init(struct logscan *s, const uint8_t *bytes, size_t n, uint64_t nonce,
@@ -47,7 +49,7 @@ bool logscan_any(const uint8_t *bytes, size_t n, uint64_t nonce, size_t offset)
 static bool any_unwritten(const uint8_t *at, size_t n)
 {
     for (size_t i = 0; i < n; i += DISK_SECTOR_BYTES) {
-        size_t len = n - i < DISK_SECTOR_BYTES ? n - i : DISK_SECTOR_BYTES;
+        size_t len = MIN(n - i, DISK_SECTOR_BYTES);
 
         if (disk_is_zero(at + i, len)) {
             return true;
@@ -66,9 +68,10 @@ static enum logscan_end judge_incomplete(const struct logscan *s, const struct l
     if (padded > left || !disk_is_zero(at + padded, left - (size_t)padded)) {
         return LOGSCAN_DOUBTFUL;
     }
-    return any_unwritten(at, LOGFMT_BATCH_HEAD_BYTES + (size_t)batch->records_bytes)
-               ? LOGSCAN_TORN
-               : LOGSCAN_DOUBTFUL;
+    if (any_unwritten(at, LOGFMT_BATCH_HEAD_BYTES + (size_t)batch->records_bytes)) {
+        return LOGSCAN_TORN;
+    }
+    return LOGSCAN_DOUBTFUL;
 }
 
 enum logscan_end logscan_judge(const struct logscan *s)
@@ -77,6 +80,7 @@ enum logscan_end logscan_judge(const struct logscan *s)
     size_t left = s->n - s->offset;
     struct logfmt_position position = s->position;
     struct logfmt_batch batch;
+    bool has_head;
 
     if (disk_is_zero(at, left)) {
         return LOGSCAN_CLEAN;
@@ -92,7 +96,8 @@ enum logscan_end logscan_judge(const struct logscan *s)
     case LOGFMT_NO_BATCH:
         return disk_is_zero(at, DISK_SECTOR_BYTES) ? LOGSCAN_TORN : LOGSCAN_DOUBTFUL;
     case LOGFMT_INCOMPLETE:
-        CHECK(logfmt_batch_decode(at, left, s->nonce, &batch));
+        has_head = logfmt_batch_decode(at, left, s->nonce, &batch);
+        CHECK(has_head);
         return judge_incomplete(s, &batch);
     }
     CHECK(!"logscan_next stops before an intact batch only at its end");

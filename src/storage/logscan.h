@@ -13,8 +13,7 @@
  *   LOGSCAN_DOUBTFUL   every sector was written, but the checksum is wrong: the write was
  *                      interrupted within a sector, or was acknowledged and damaged later. (If a
  *                      sector of an acknowledged batch turned to zeros, the result is TORN. The
- *                      mark of writer.h detects that, except for the batches since the mark was
- *                      last written.)
+ *                      durable watermark (writer.h) detects that, except for the batches after it.)
  *   LOGSCAN_DAMAGED    intact batches follow, or there is an intact batch that belongs elsewhere
  *
  * Pure: no I/O. Threads: any. Memory: the caller's bytes.
@@ -41,7 +40,7 @@ void logscan_init(struct logscan *s, const uint8_t *bytes, size_t n, uint64_t no
 /* Reads the next intact batch; its records begin at *ret_records. False: there is none. */
 bool logscan_next(struct logscan *s, struct logfmt_batch *ret, const uint8_t **ret_records);
 
-/* To be called after logscan_next() returned false. */
+/* Classifies the bytes after the last intact batch. Call it after logscan_next() returned false. */
 enum logscan_end logscan_judge(const struct logscan *s);
 
 /* Reads the head of the first batch, if the position is not known. */

@@ -132,7 +132,10 @@ static int write_copy(struct pair *p, unsigned copy)
 
     encode(p->block, p->magic, &p->owner, &p->value);
     rv = disk_write(p->fd, p->block, DISK_BLOCK_BYTES, (uint64_t)copy * DISK_BLOCK_BYTES);
-    return rv == 0 && !disk_is_linked(p->dir, p->name, p->fd) ? ENOENT : rv;
+    if (rv == 0 && !disk_is_linked(p->dir, p->name, p->fd)) {
+        return ENOENT;
+    }
+    return rv;
 }
 
 static void change(struct pair *p, const uint64_t values[PAIR_VALUES])
@@ -158,5 +161,8 @@ int pair_rewrite(struct pair *p)
 {
     int rv = write_copy(p, 0);
 
-    return rv != 0 ? rv : write_copy(p, 1);
+    if (rv != 0) {
+        return rv;
+    }
+    return write_copy(p, 1);
 }

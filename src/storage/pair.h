@@ -14,7 +14,7 @@
  *           answers only after that. So both copies have every vote that was given, and if one is
  *           damaged, the other replaces it. (raft_uv writes the copies alternately: if the newer
  *           one is damaged, the vote is lost.)
- *   mark    a batch that is certainly on the disk (writer.h). Any lower value is correct too, so
+ *   mark    the durable watermark (writer.h). Any lower value is correct too, so
  *           pair_store_turn() writes the copies alternately: if the newer one is damaged, the older
  *           one is good enough.
  *

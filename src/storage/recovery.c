@@ -1,16 +1,16 @@
 /*
  * recovery.c - see recovery.h.
  *
- * This proves that nothing is missing:
+ * These checks prove that nothing is missing:
  *
  *   within the log    batches are numbered and chained (logfmt.h); segments are numbered and have
  *                     their full length (recovery_log.c)
- *   at its end        the mark names a batch that must be there. Later batches were written within
- *                     the interval of the mark
+ *   at its end        the watermark names a batch that must be there. Later batches were written
+ *                     within the interval of the watermark
  *   at its start      a snapshot contains the entries before the first one
- *   snapshots         the log and the mark name the generation that the snapshot began
- *   ballot            there are two copies. The mark and every batch name a counter that the ballot
- *                     must have reached, and no entry has a later term
+ *   snapshots         the log and the watermark name the generation that the snapshot began
+ *   ballot            there are two copies. The watermark and every batch name a counter that the
+ *                     ballot must have reached, and no entry has a later term
  *
  * If one file is replaced by an old copy, it contradicts the others. If the whole directory is
  * replaced by an old copy, only other replicas can detect it.
@@ -49,15 +49,15 @@ void recovery_segment_name(uint64_t number, char *ret_name)
 
 bool recovery_segment_parse(const char *name, uint64_t *ret_number)
 {
-    char again[DISK_NAME_MAX];
+    char canonical[DISK_NAME_MAX];
     uint64_t number;
 
     if (strncmp(name, "log-", 4) != 0) {
         return false;
     }
     number = strtoull(name + 4, NULL, 16);
-    recovery_segment_name(number, again);
-    if (strcmp(again, name) != 0) {
+    recovery_segment_name(number, canonical);
+    if (strcmp(canonical, name) != 0) {
         return false;
     }
     *ret_number = number;
@@ -69,7 +69,10 @@ int recovery_segment_remove(int dir, uint64_t number)
     char name[DISK_NAME_MAX];
 
     recovery_segment_name(number, name);
-    return unlinkat(dir, name, 0) == 0 || errno == ENOENT ? 0 : errno;
+    if (unlinkat(dir, name, 0) != 0 && errno != ENOENT) {
+        return errno;
+    }
+    return 0;
 }
 
 struct pair_file recovery_ballot_file(int dir, const struct sector_owner *owner)
@@ -113,11 +116,14 @@ static bool only_digits(const char *s, size_t n)
 static bool is_raft_uv(const char *name)
 {
     size_t len = strlen(name);
+    bool is_metadata = strcmp(name, "metadata1") == 0 || strcmp(name, "metadata2") == 0;
+    bool is_open_segment =
+        strncmp(name, "open-", 5) == 0 && len > 5 && only_digits(name + 5, len - 5);
+    bool is_closed_segment =
+        len == 33 && name[16] == '-' && only_digits(name, 16) && only_digits(name + 17, 16);
+    bool is_snapshot = strncmp(name, "snapshot-", 9) == 0 && isdigit((unsigned char)name[9]);
 
-    return strcmp(name, "metadata1") == 0 || strcmp(name, "metadata2") == 0 ||
-           (strncmp(name, "open-", 5) == 0 && len > 5 && only_digits(name + 5, len - 5)) ||
-           (len == 33 && name[16] == '-' && only_digits(name, 16) && only_digits(name + 17, 16)) ||
-           (strncmp(name, "snapshot-", 9) == 0 && isdigit((unsigned char)name[9]));
+    return is_metadata || is_open_segment || is_closed_segment || is_snapshot;
 }
 
 static int on_name(void *data, const char *name)
@@ -144,7 +150,13 @@ static int compare_numbers(const void *a, const void *b)
     uint64_t x = *(const uint64_t *)a;
     uint64_t y = *(const uint64_t *)b;
 
-    return x < y ? -1 : x > y;
+    if (x < y) {
+        return -1;
+    }
+    if (x > y) {
+        return 1;
+    }
+    return 0;
 }
 
 static int compare_snapshots(const void *a, const void *b)
@@ -155,7 +167,7 @@ static int compare_snapshots(const void *a, const void *b)
 
     (void)snapfile_parse(a, &term, &x);
     (void)snapfile_parse(b, &term, &y);
-    return x > y ? -1 : x < y;
+    return compare_numbers(&y, &x); /* newest first */
 }
 
 static int list(int dir, struct listing *ret)
@@ -187,9 +199,8 @@ static enum err judge_pair(struct recovery *r, const char *name, const struct pa
         uint64_t offset = (uint64_t)i * DISK_BLOCK_BYTES;
 
         if (state->copies[i] == SECTOR_NEWER || state->copies[i] == SECTOR_FOREIGN) {
-            return recovery_refuse(r, state->copies[i] == SECTOR_NEWER ? ERR_VERSION : ERR_IDENTITY,
-                                   recovery_at(name, offset), "the file is %s",
-                                   sector_state_text(state->copies[i]));
+            return recovery_refuse(r, sector_state_err(state->copies[i]), recovery_at(name, offset),
+                                   "the file is %s", sector_state_text(state->copies[i]));
         }
     }
     return ERR_OK;
@@ -228,8 +239,8 @@ static enum err load_pairs(struct recovery *r, bool has_data)
                                "both copies of term and vote are damaged");
     }
     r->fresh = !r->ballot.found;
-    /* The mark is created directly after the ballot. If it is missing and nothing was stored, the
-     * creation was interrupted. */
+    /* The watermark is created directly after the ballot. If it is missing and nothing was stored,
+     * the creation was interrupted. */
     r->mark_lost = !r->fresh && !r->mark.usable && (has_data || r->ballot.value.counter > 1);
     return ERR_OK;
 }
@@ -291,7 +302,7 @@ static enum err check_mark(struct recovery *r)
     }
     if (mark[RECOVERY_MARK_GENERATION] > r->position.generation) {
         return recovery_refuse(r, ERR_STORAGE, recovery_at("snap-*", 0),
-                               "a snapshot that was installed is gone or damaged (generation "
+                               "a snapshot from the leader is missing or damaged (generation "
                                "%" PRIu64 " instead of %" PRIu64 ") %s",
                                r->position.generation, mark[RECOVERY_MARK_GENERATION], r->damaged);
     }
@@ -373,8 +384,8 @@ static enum err check_snapshot(struct recovery *r)
         r->entries[head->index - r->start_index].term != head->term) {
         snapfile_name(head->term, head->index, name);
         return recovery_refuse(r, ERR_STORAGE, recovery_at(name, 0),
-                               "the snapshot is of term %" PRIu64 ", its last entry in the log of "
-                               "term %llu",
+                               "the snapshot has term %" PRIu64
+                               ", but its last entry has term %llu in the log",
                                head->term, r->entries[head->index - r->start_index].term);
     }
     return ERR_OK;
@@ -385,10 +396,12 @@ static enum err check_snapshot(struct recovery *r)
 static void undo_bootstrap(struct recovery *r)
 {
     size_t active = recovery_active(r);
+    bool has_term = r->ballot.value.values[RECOVERY_BALLOT_TERM] != 0;
+    bool has_watermark = r->mark.value.values[RECOVERY_MARK_SEQUENCE] != 0;
+    bool has_only_first_configuration =
+        r->position.sequence == 2 && r->n_entries == 1 && r->entries[0].type == RAFT_CHANGE;
 
-    if (r->ballot.value.values[RECOVERY_BALLOT_TERM] != 0 || r->has_snapshot ||
-        r->position.sequence != 2 || r->n_entries != 1 || r->entries[0].type != RAFT_CHANGE ||
-        r->mark.value.values[RECOVERY_MARK_SEQUENCE] != 0) {
+    if (has_term || has_watermark || r->has_snapshot || !has_only_first_configuration) {
         return;
     }
     CHECK(active < r->n_segments);
@@ -425,7 +438,10 @@ static enum err run(struct recovery *r, const struct listing *l)
     if (err == ERR_OK) {
         err = check_snapshot(r);
     }
-    return err == ERR_OK ? check_ballot(r) : err;
+    if (err == ERR_OK) {
+        err = check_ballot(r);
+    }
+    return err;
 }
 
 enum err recovery_run(struct recovery *r, int dir, const char *path,
@@ -437,9 +453,11 @@ enum err recovery_run(struct recovery *r, int dir, const char *path,
 
     *r = (struct recovery){.path = path, .dir = dir, .owner = owner};
     rv = list(dir, &l);
-    err = rv != 0
-              ? recovery_refuse(r, ERR_STORAGE, recovery_at("", 0), "cannot list: %s", strerror(rv))
-              : run(r, &l);
+    if (rv != 0) {
+        err = recovery_refuse(r, ERR_STORAGE, recovery_at("", 0), "cannot list: %s", strerror(rv));
+    } else {
+        err = run(r, &l);
+    }
     listing_fini(&l);
     if (err != ERR_OK) {
         recovery_fini(r);

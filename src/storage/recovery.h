@@ -5,7 +5,7 @@
  * The results (docs/internals/files.md has the reasons):
  *
  *   intact    all acknowledged data is provably there
- *   suspect   the last write is dropped although it may have been acknowledged, or the mark is
+ *   suspect   the last write is dropped although it may have been acknowledged, or the watermark is
  *             lost. The replica may start, but must not vote or lead until it has caught up
  *   refused   acknowledged data is missing or damaged, or the directory belongs to another replica
  *             or a newer release; `why` names the file, the offset and what to do
@@ -33,15 +33,15 @@
 #define RECOVERY_MARK_NAME    "mark"
 #define RECOVERY_MARK_MAGIC   "callshwm"
 
-/* What the numbers of the two pairs mean. */
+/* Indexes into the values of the files `ballot` (term and vote) and `mark` (durable watermark). */
 enum { RECOVERY_BALLOT_TERM, RECOVERY_BALLOT_VOTE };
 enum {
     RECOVERY_MARK_SEQUENCE,   /* this batch and all before it are on the disk */
     RECOVERY_MARK_GENERATION, /* of that batch, or of the snapshot after it */
-    RECOVERY_MARK_BALLOT,     /* counter of the ballot, at least */
+    RECOVERY_MARK_BALLOT,     /* lower bound for the change counter of term and vote */
 };
 
-/* The ballot and the mark of a directory. */
+/* Describe the files `ballot` and `mark` of a directory for the functions of pair.h. */
 struct pair_file recovery_ballot_file(int dir, const struct sector_owner *owner);
 struct pair_file recovery_mark_file(int dir, const struct sector_owner *owner);
 
@@ -79,9 +79,9 @@ struct recovery {
     uint64_t ballot_seen; /* the highest counter of the ballot in the batches */
     uint64_t end_offset;  /* where the next batch goes in the last segment in use */
     bool torn;            /* the last write was not finished and is dropped */
-    bool doubtful;        /* it is dropped although it may have been acknowledged */
+    bool doubtful;        /* the last write is dropped, but may have been acknowledged */
     uint64_t cut_segment; /* segment of the dropped write; 0: there is none */
-    uint64_t cut_offset;  /* its bytes from here on are ignored */
+    uint64_t cut_offset;  /* that segment is ignored from this offset on */
     bool mark_lost;
     bool bootstrap_undone; /* the bootstrap was not finished and is undone */
 
@@ -124,7 +124,7 @@ size_t recovery_active(const struct recovery *r);
 
 void recovery_segment_name(uint64_t number, char *ret_name);
 bool recovery_segment_parse(const char *name, uint64_t *ret_number);
-/* 0, also if there is no such file, or errno. */
+/* Deletes a segment. Returns 0 or an errno; a missing file is not an error. */
 int recovery_segment_remove(int dir, uint64_t number);
 
 #endif

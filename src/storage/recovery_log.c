@@ -3,8 +3,8 @@
  *
  * In ascending order, the files are: obsolete ones (of an earlier generation, or below a gap,
  * because a crash interrupted their removal), the log, and blank ones that were prepared. Within
- * the log the batches follow each other without a gap. logscan.h says what the place after the last
- * one means. Later files must not contain batches.
+ * the log the batches follow each other without a gap. logscan.h classifies the bytes after the
+ * last one. Later files must not contain batches.
  */
 #include "storage/recovery_log.h"
 
@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -48,9 +49,13 @@ static enum err read_bytes(struct recovery *r, int fd, struct loaded *seg)
         seg->bytes = disk_alloc(seg->capacity);
     }
     rv = disk_read(fd, seg->bytes, (size_t)st.st_size, 0, &got);
-    if (rv != 0 || got != (size_t)st.st_size) {
+    if (rv != 0) {
         return recovery_refuse(r, ERR_STORAGE, recovery_at(seg->name, got), "cannot read: %s",
-                               rv != 0 ? strerror(rv) : "the file shrinks");
+                               strerror(rv));
+    }
+    if (got != (size_t)st.st_size) {
+        return recovery_refuse(r, ERR_STORAGE, recovery_at(seg->name, got),
+                               "cannot read: the file became shorter while it was read");
     }
     seg->info.bytes = (uint64_t)st.st_size;
     return ERR_OK;
@@ -64,21 +69,17 @@ static enum err check_segment(struct recovery *r, struct loaded *seg, uint64_t n
     enum sector_state state = logfmt_segment_decode(seg->bytes, r->owner, &head);
 
     if (state != SECTOR_GOOD) {
-        return recovery_refuse(r,
-                               state == SECTOR_NEWER     ? ERR_VERSION
-                               : state == SECTOR_FOREIGN ? ERR_IDENTITY
-                                                         : ERR_STORAGE,
-                               recovery_at(seg->name, 0), "the head of the segment is %s",
-                               sector_state_text(state));
+        return recovery_refuse(r, sector_state_err(state), recovery_at(seg->name, 0),
+                               "the head of the segment is %s", sector_state_text(state));
     }
     if (head.number != number) {
         return recovery_refuse(r, ERR_STORAGE, recovery_at(seg->name, 0),
                                "the file is segment %" PRIu64 " under another name", head.number);
     }
     if (head.bytes != bytes) {
-        return recovery_refuse(
-            r, ERR_STORAGE, recovery_at(seg->name, bytes < head.bytes ? bytes : head.bytes),
-            "the file has %" PRIu64 " bytes instead of %" PRIu64, bytes, head.bytes);
+        return recovery_refuse(r, ERR_STORAGE, recovery_at(seg->name, MIN(bytes, head.bytes)),
+                               "the file has %" PRIu64 " bytes instead of %" PRIu64, bytes,
+                               head.bytes);
     }
     seg->info = (struct recovery_segment){.number = number, .nonce = head.nonce, .bytes = bytes};
     seg->info.blank = disk_is_zero(seg->bytes + DISK_BLOCK_BYTES, (size_t)bytes - DISK_BLOCK_BYTES);
@@ -103,7 +104,10 @@ static enum err load_segment(struct recovery *r, uint64_t number, struct loaded 
     }
     err = read_bytes(r, fd, seg);
     (void)close(fd);
-    return err != ERR_OK ? err : check_segment(r, seg, number);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return check_segment(r, seg, number);
 }
 
 /* --- Entries ------------------------------------------------------------------ */
@@ -111,9 +115,10 @@ static enum err load_segment(struct recovery *r, uint64_t number, struct loaded 
 static void *raft_grow(void *old, size_t n, size_t size)
 {
     size_t bytes;
+    const bool overflows = __builtin_mul_overflow(n, size, &bytes);
     void *p;
 
-    CHECK(!__builtin_mul_overflow(n, size, &bytes));
+    CHECK(!overflows);
     p = raft_realloc(old, bytes);
     CHECK(p != NULL);
     return p;
@@ -197,7 +202,7 @@ static void add_chunk(struct recovery *r, size_t bytes)
 {
     r->chunks = mem_resize(r->chunks, r->n_chunks + 1, sizeof *r->chunks);
     r->chunk_entries = mem_resize(r->chunk_entries, r->n_chunks + 1, sizeof *r->chunk_entries);
-    r->chunks[r->n_chunks] = raft_grow(NULL, bytes > 0 ? bytes : 1, 1);
+    r->chunks[r->n_chunks] = raft_grow(NULL, MAX(bytes, 1), 1);
     r->chunk_entries[r->n_chunks] = 0;
     r->n_chunks++;
 }
@@ -259,7 +264,7 @@ struct segment_walk {
     bool ended;   /* an earlier segment has the dropped last write */
 };
 
-/* Adds the entries in the batches of `seg` to the log and moves *s behind the last batch. */
+/* Adds the entries in the batches of `seg` to the log and moves *s past the last batch. */
 static void take_batches(struct recovery *r, struct loaded *seg, struct logscan *s)
 {
     struct logscan first_pass = *s;
@@ -278,7 +283,9 @@ static void take_batches(struct recovery *r, struct loaded *seg, struct logscan 
     }
     add_chunk(r, bytes);
     for (size_t at = s->offset; at < first_pass.offset;) {
-        CHECK(logfmt_batch_decode(seg->bytes + at, s->n - at, s->nonce, &batch));
+        const bool has_head = logfmt_batch_decode(seg->bytes + at, s->n - at, s->nonce, &batch);
+
+        CHECK(has_head);
         add_records(r, seg->bytes + at + LOGFMT_BATCH_HEAD_BYTES, batch.records_bytes,
                     r->chunks[r->n_chunks - 1], &used);
         at += (size_t)logfmt_batch_bytes(batch.records_bytes);
@@ -310,14 +317,14 @@ static enum err judge_end(struct recovery *r, struct segment_walk *w, const stru
     return ERR_OK;
 }
 
-/* `seg` is not blank, although the log was cut in an earlier segment. */
+/* `seg` is refused because it is not blank, although the log was cut in an earlier segment. */
 static enum err refuse_after_cut(struct recovery *r, const struct loaded *seg)
 {
     char cut[DISK_NAME_MAX];
 
     if (!logscan_any(seg->bytes, (size_t)seg->info.bytes, seg->info.nonce, DISK_BLOCK_BYTES)) {
         return recovery_refuse(r, ERR_STORAGE, recovery_at(seg->name, DISK_BLOCK_BYTES),
-                               "neither blank nor a part of the log");
+                               "the segment is neither blank nor a part of the log");
     }
     recovery_segment_name(r->cut_segment, cut);
     return recovery_refuse(r, ERR_STORAGE, recovery_at(cut, r->cut_offset),
@@ -326,7 +333,7 @@ static enum err refuse_after_cut(struct recovery *r, const struct loaded *seg)
                            r->position.sequence, r->position.next_index, seg->name);
 }
 
-/* A segment that is not blank. */
+/* Adds the batches of a segment that is not blank to the log. */
 static enum err walk_segment(struct recovery *r, struct segment_walk *w, struct loaded *seg)
 {
     size_t n = (size_t)seg->info.bytes;
@@ -342,7 +349,7 @@ static enum err walk_segment(struct recovery *r, struct segment_walk *w, struct 
         r->position = logfmt_batch_position(&first);
         r->start_index = first.next_index;
     } else if (has_first && first.sequence != r->position.sequence) {
-        /* The segment before ended with zeros where batches were. */
+        /* Batches at the end of the previous segment have been replaced by zeros. */
         recovery_segment_name(r->segments[r->n_segments - 1].number, before);
         return recovery_refuse(r, ERR_STORAGE, recovery_at(before, r->end_offset),
                                "batch %" PRIu64 " is followed by batch %" PRIu64
@@ -386,7 +393,7 @@ static enum err walk_file(struct recovery *r, struct segment_walk *w, struct loa
     }
     if (seg->info.generation > generation && seg->info.generation != UINT64_MAX) {
         return recovery_refuse(r, ERR_STORAGE, recovery_at(seg->name, DISK_BLOCK_BYTES),
-                               "the log begins where a snapshot that was installed is gone or "
+                               "the snapshot before this log is missing or "
                                "damaged (generation %" PRIu64 ") %s",
                                seg->info.generation, r->damaged);
     }
@@ -406,7 +413,7 @@ enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *fi
     enum err err = ERR_OK;
     size_t first = files->n;
 
-    /* The longest run without a gap that ends with the highest number. */
+    /* The log consists of the last run of consecutively numbered segments. */
     while (first > 0 &&
            (first == files->n || files->numbers[first - 1] + 1 == files->numbers[first])) {
         first--;
@@ -414,11 +421,12 @@ enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *fi
     for (size_t i = 0; i < first; i++) {
         add_obsolete(r, files->numbers[i]);
     }
-    r->position = (struct logfmt_position){
-        .sequence = r->has_snapshot ? r->snapshot_head.sequence : 1,
-        .generation = r->has_snapshot ? r->snapshot_head.generation : 0,
-        .next_index = r->has_snapshot ? r->snapshot_head.index + 1 : 1,
-    };
+    r->position = (struct logfmt_position){.sequence = 1, .next_index = 1};
+    if (r->has_snapshot) {
+        r->position.sequence = r->snapshot_head.sequence;
+        r->position.generation = r->snapshot_head.generation;
+        r->position.next_index = r->snapshot_head.index + 1;
+    }
     r->start_index = r->position.next_index;
     for (size_t i = first; i < files->n && err == ERR_OK; i++) {
         err = walk_file(r, &w, &seg, files->numbers[i]);

@@ -15,11 +15,11 @@ struct recovery_numbers {
 
 /*
  * Fills position, entries, segments and the rest from the log files, given in
- * ascending order. `generation` is that of the snapshot, 0 without one.
+ * ascending order. The snapshot, if there is one, must already be loaded.
  */
 enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *files);
 
-/* Forgets the entries. */
+/* Frees the entries. */
 void recovery_log_fini(struct recovery *r);
 
 struct recovery_place {

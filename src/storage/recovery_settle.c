@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -64,8 +65,8 @@ static int sync_active(struct recovery *r)
     return rv;
 }
 
-/* Writes zeros to a part of a file, unless it has only zeros: on file systems that copy on write
- * this would need space. */
+/* Zeroes a part of a file. The write is skipped if that part is already zero, because it would need
+ * free space on a copy-on-write file system. */
 static int clear(int fd, void *bytes, size_t n, uint64_t offset)
 {
     size_t got = 0;
@@ -98,10 +99,10 @@ static int zero_cut(struct recovery *r)
         return rv;
     }
     bytes = disk_alloc(PORTION_BYTES);
-    /* From the end to the beginning, so that after a crash there is still an unfinished write at
+    /* Clear from back to front, so that after a crash there is still an unfinished write at
      * the end of the log. */
     for (uint64_t at = end; at > r->cut_offset && rv == 0;) {
-        uint64_t len = at - r->cut_offset < PORTION_BYTES ? at - r->cut_offset : PORTION_BYTES;
+        uint64_t len = MIN(at - r->cut_offset, PORTION_BYTES);
 
         at -= len;
         rv = clear(fd, bytes, (size_t)len, at);
@@ -116,16 +117,25 @@ static int remove_temporary(void *data, const char *name)
 {
     const struct recovery *r = data;
 
-    return strncmp(name, "tmp-", 4) != 0 || unlinkat(r->dir, name, 0) == 0 ? 0 : errno;
+    if (strncmp(name, "tmp-", 4) != 0) {
+        return 0;
+    }
+    if (unlinkat(r->dir, name, 0) != 0) {
+        return errno;
+    }
+    return 0;
 }
 
 /* Removes obsolete segments, and blank ones except the next `n_blank` to be used. */
 static int remove_segments(struct recovery *r, size_t n_blank)
 {
     size_t active = recovery_active(r);
-    size_t keep = n_blank + (active == r->n_segments ? 0 : active + 1);
+    size_t keep = n_blank;
     int rv = 0;
 
+    if (active != r->n_segments) {
+        keep += active + 1;
+    }
     for (size_t i = 0; i < r->n_obsolete && rv == 0; i++) {
         rv = recovery_segment_remove(r->dir, r->obsolete[i]);
     }
@@ -142,7 +152,10 @@ static int repair(struct recovery *r)
     if (rv == 0 && r->cut_segment != 0) {
         rv = zero_cut(r);
     }
-    return rv == 0 ? settle_pairs(r) : rv;
+    if (rv != 0) {
+        return rv;
+    }
+    return settle_pairs(r);
 }
 
 int recovery_settle(struct recovery *r)

@@ -54,6 +54,22 @@ enum sector_state sector_decode(const uint8_t *sector, const char *magic,
     return SECTOR_GOOD;
 }
 
+enum err sector_state_err(enum sector_state state)
+{
+    switch (state) {
+    case SECTOR_GOOD:
+        return ERR_OK;
+    case SECTOR_NEWER:
+        return ERR_VERSION;
+    case SECTOR_FOREIGN:
+        return ERR_IDENTITY;
+    case SECTOR_BLANK:
+    case SECTOR_BAD:
+        break;
+    }
+    return ERR_STORAGE;
+}
+
 const char *sector_state_text(enum sector_state state)
 {
     switch (state) {

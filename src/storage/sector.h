@@ -18,6 +18,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/err.h"
 #include "storage/disk.h"
 
 enum {
@@ -48,6 +49,9 @@ void sector_encode(uint8_t *sector, const char *magic, const struct sector_owner
 /* owner: NULL accepts any. The fields are set only with SECTOR_GOOD. */
 enum sector_state sector_decode(const uint8_t *sector, const char *magic,
                                 const struct sector_owner *owner, uint64_t *ret_fields, unsigned n);
+
+/* Returns the error for a sector in this state; ERR_OK for SECTOR_GOOD. */
+enum err sector_state_err(enum sector_state state);
 
 /* For messages: "intact", "blank", ... */
 const char *sector_state_text(enum sector_state state);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,11 +19,11 @@
 
 enum {
     CRC_BYTES = 4,
-    INDEX_AT = 5 + 16 + 1, /* in a name */
+    INDEX_AT = 5 + 16 + 1, /* offset of the index in a file name */
     NAME_LEN = INDEX_AT + 16,
     SECTOR_CRC_OFFSET = 12,
-    /* Written data is handed to the disk in such portions, so that the last
-     * sync is short and the log's writes get their turn in between. */
+    /* The file is synced after this many bytes, so that the final sync is short and writes to the
+     * log can run in between. */
     SYNC_EVERY_BYTES = 8 * SNAPFILE_SECTION_BYTES,
 };
 
@@ -33,7 +34,7 @@ void snapfile_name(uint64_t term, uint64_t index, char *ret_name)
 
 bool snapfile_parse(const char *name, uint64_t *ret_term, uint64_t *ret_index)
 {
-    char again[DISK_NAME_MAX];
+    char canonical[DISK_NAME_MAX];
     uint64_t term;
     uint64_t index;
 
@@ -42,8 +43,8 @@ bool snapfile_parse(const char *name, uint64_t *ret_term, uint64_t *ret_index)
     }
     term = strtoull(name + 5, NULL, 16);
     index = strtoull(name + INDEX_AT, NULL, 16);
-    snapfile_name(term, index, again);
-    if (strcmp(again, name) != 0) {
+    snapfile_name(term, index, canonical);
+    if (strcmp(canonical, name) != 0) {
         return false;
     }
     *ret_term = term;
@@ -128,7 +129,7 @@ static int put(struct output *out, const void *bytes, size_t n)
     return rv;
 }
 
-/* `section` has room for the checksum behind its `n` bytes. */
+/* `section` has room for the checksum after its `n` bytes. */
 static int put_section(struct output *out, uint8_t *section, size_t n)
 {
     out->crc = crc32c(out->crc, section, n);
@@ -199,7 +200,11 @@ static int write_content(int fd, const struct sector_owner *owner, const struct 
     if (rv == 0) {
         out.crc = crc32c(out.crc, configuration.data, configuration.len);
         buf_put_u32(&configuration, out.crc);
-        rv = configuration.overflow ? EFBIG : put(&out, configuration.data, configuration.len);
+        if (configuration.overflow) {
+            rv = EFBIG;
+        } else {
+            rv = put(&out, configuration.data, configuration.len);
+        }
     }
     if (rv == 0) {
         rv = put_payload(&out, snapshot->bufs, snapshot->n_bufs);
@@ -225,9 +230,11 @@ int snapfile_write(int dir, const struct sector_owner *owner, const struct snapf
     if (fd < 0) {
         return errno;
     }
-    rv = file_space(fd) < count_payload(snapshot->bufs, snapshot->n_bufs)
-             ? ENOSPC
-             : write_content(fd, owner, head, snapshot);
+    if (file_space(fd) < count_payload(snapshot->bufs, snapshot->n_bufs)) {
+        rv = ENOSPC;
+    } else {
+        rv = write_content(fd, owner, head, snapshot);
+    }
     (void)close(fd);
     if (rv == 0 && renameat(dir, tmp, dir, name) != 0) {
         rv = errno;
@@ -311,11 +318,7 @@ static enum err get_head(struct input *in, struct snapfile_head *ret)
     }
     state = sector_decode(sector, MAGIC, in->source->owner, fields, SNAPFILE_FIELDS);
     if (state != SECTOR_GOOD) {
-        return fail(in,
-                    state == SECTOR_NEWER     ? ERR_VERSION
-                    : state == SECTOR_FOREIGN ? ERR_IDENTITY
-                                              : ERR_STORAGE,
-                    "the head is %s", sector_state_text(state));
+        return fail(in, sector_state_err(state), "the head is %s", sector_state_text(state));
     }
     *ret = (struct snapfile_head){
         .generation = fields[0],
@@ -349,11 +352,11 @@ static enum err check_head(struct input *in, const struct snapfile_head *head)
 
     if (head->configuration_bytes > SNAPFILE_CONFIGURATION_BYTES_MAX ||
         head->payload_bytes > SNAPFILE_PAYLOAD_BYTES_MAX || head->index == 0 || head->term == 0) {
-        return fail(in, ERR_STORAGE, "the head has impossible numbers");
+        return fail(in, ERR_STORAGE, "the head has a size, term or index that is out of range");
     }
     if (!snapfile_parse(in->source->name, &term, &index) || term != head->term ||
         index != head->index) {
-        return fail(in, ERR_STORAGE, "the file has another snapshot than its name says");
+        return fail(in, ERR_STORAGE, "the snapshot does not match the file name");
     }
     if (fstat(in->fd, &st) != 0) {
         return fail(in, ERR_STORAGE, "cannot stat: %s", strerror(errno));
@@ -373,7 +376,7 @@ static enum err get_configuration(struct input *in, const struct snapfile_head *
 
     if (err == ERR_OK &&
         !snapfile_configuration_decode(bytes, (size_t)head->configuration_bytes, ret)) {
-        err = fail(in, ERR_STORAGE, "the configuration before this cannot be decoded");
+        err = fail(in, ERR_STORAGE, "the configuration that ends here cannot be decoded");
     }
     free(bytes);
     return err;
@@ -382,12 +385,14 @@ static enum err get_configuration(struct input *in, const struct snapfile_head *
 /* Reads the payload into `payload`. If that is NULL, only checks it, one section at a time. */
 static enum err get_payload(struct input *in, uint64_t n, uint8_t *payload)
 {
-    uint8_t *section = payload == NULL ? mem_alloc(SNAPFILE_SECTION_BYTES) : NULL;
+    uint8_t *section = NULL;
     enum err err = ERR_OK;
 
+    if (payload == NULL) {
+        section = mem_alloc(SNAPFILE_SECTION_BYTES);
+    }
     for (uint64_t done = 0; done < n && err == ERR_OK;) {
-        size_t len =
-            n - done < SNAPFILE_SECTION_BYTES ? (size_t)(n - done) : SNAPFILE_SECTION_BYTES;
+        size_t len = (size_t)MIN(n - done, SNAPFILE_SECTION_BYTES);
 
         err = get_section(in, payload == NULL ? section : payload + done, len);
         done += len;
@@ -412,7 +417,7 @@ static enum err load(struct input *in, struct snapfile_head *head, struct raft_s
         return err;
     }
     if (ret != NULL) {
-        payload = raft_malloc(head->payload_bytes > 0 ? (size_t)head->payload_bytes : 1);
+        payload = raft_malloc((size_t)MAX(head->payload_bytes, 1));
         snapshot.bufs = raft_malloc(sizeof *snapshot.bufs);
         CHECK(payload != NULL && snapshot.bufs != NULL);
         snapshot.bufs[0] = (struct raft_buffer){payload, (size_t)head->payload_bytes};

@@ -43,7 +43,7 @@ enum {
 struct snapfile_head {
     uint64_t generation;
     uint64_t sequence; /* of the first batch of that generation */
-    bool installed;    /* it begins its generation */
+    bool installed;    /* it came from the leader and begins a new generation */
     uint64_t term;
     uint64_t index;
     uint64_t configuration_index;
@@ -63,7 +63,7 @@ void snapfile_name(uint64_t term, uint64_t index, char *ret_name);
 bool snapfile_parse(const char *name, uint64_t *ret_term, uint64_t *ret_index);
 
 /* Writes `snapshot`; `head` gives generation, sequence and installed. 0 or errno. If there is too
- * little space, writes nothing, because others need the rest. */
+ * little space, writes nothing, because the log needs the remaining space. */
 int snapfile_write(int dir, const struct sector_owner *owner, const struct snapfile_head *head,
                    const struct raft_snapshot *snapshot);
 

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -13,7 +14,8 @@
 #include "storage/recovery.h"
 
 enum {
-    /* With these pauses, 99 of 100 writes to the log take up to 160 us; without, up to 1,000 us. */
+    /* Zeros are written in pieces with pauses. This lowers the 99th percentile of writes to the log
+     * from 1,000 us to 160 us. */
     ZEROS_BYTES = 128 * 1024,
     PAUSE_US = 500,
     /* Interval of attempts while the disk is full. */
@@ -23,6 +25,8 @@ enum {
 void spare_init(struct spare *s, int dir, const struct sector_owner *owner, uint64_t segment_bytes,
                 uint64_t next_number)
 {
+    int rv;
+
     *s = (struct spare){
         .dir = dir,
         .owner = *owner,
@@ -31,7 +35,8 @@ void spare_init(struct spare *s, int dir, const struct sector_owner *owner, uint
         .number = next_number,
         .wanted_bytes = segment_bytes,
     };
-    CHECK(pthread_mutex_init(&s->mutex, NULL) == 0);
+    rv = pthread_mutex_init(&s->mutex, NULL);
+    CHECK(rv == 0);
     thread_cond_init(&s->changed);
 }
 
@@ -51,7 +56,7 @@ void spare_fini(struct spare *s)
 
 /* --- Preparing ---------------------------------------------------------------- */
 
-/* With the mutex: waits for `us`, or until `*hurry` is set or the thread has to end. */
+/* Called with the mutex held: waits for `us`, or until `*hurry` is set or the thread has to end. */
 static void pause_for(struct spare *s, long us, const bool *hurry)
 {
     const struct timespec until = clock_deadline((uint64_t)us);
@@ -80,7 +85,7 @@ static int write_zeros(int fd, struct spare *s, const struct logfmt_segment *seg
     for (uint64_t at = DISK_BLOCK_BYTES; at < segment->bytes && rv == 0; at += ZEROS_BYTES) {
         uint64_t left = segment->bytes - at;
 
-        rv = disk_write(fd, zeros, left < ZEROS_BYTES ? (size_t)left : ZEROS_BYTES, at);
+        rv = disk_write(fd, zeros, (size_t)MIN(left, ZEROS_BYTES), at);
         pause_filling(s);
     }
     return rv;
@@ -100,7 +105,10 @@ static int fill(int fd, struct spare *s, const struct logfmt_segment *segment)
         rv = disk_write(fd, block, DISK_BLOCK_BYTES, 0);
     }
     free(block);
-    return rv != 0 ? rv : disk_sync(fd); /* one sync for all writes */
+    if (rv != 0) {
+        return rv;
+    }
+    return disk_sync(fd); /* one sync for all writes */
 }
 
 static int prepare(struct spare *s, struct logfmt_segment *segment)
@@ -108,9 +116,11 @@ static int prepare(struct spare *s, struct logfmt_segment *segment)
     char name[DISK_NAME_MAX];
     char tmp[DISK_NAME_MAX + 4];
     int fd = -1;
+    ssize_t got;
     int rv;
 
-    CHECK(getrandom(&segment->nonce, sizeof segment->nonce, 0) == sizeof segment->nonce);
+    got = getrandom(&segment->nonce, sizeof segment->nonce, 0);
+    CHECK(got == sizeof segment->nonce);
     recovery_segment_name(segment->number, name);
     (void)snprintf(tmp, sizeof tmp, "tmp-%s", name);
     rv = disk_open_direct(s->dir, tmp, O_CREAT | O_TRUNC, &fd);
@@ -124,10 +134,13 @@ static int prepare(struct spare *s, struct logfmt_segment *segment)
             (void)unlinkat(s->dir, tmp, 0);
         }
     }
-    return rv != 0 ? rv : disk_sync(s->dir);
+    if (rv != 0) {
+        return rv;
+    }
+    return disk_sync(s->dir);
 }
 
-/* With the mutex, which is released meanwhile. */
+/* Called with the mutex held; releases it temporarily. */
 static void prepare_wanted(struct spare *s)
 {
     struct logfmt_segment segment = {.number = s->number, .bytes = s->wanted_bytes};
@@ -180,6 +193,8 @@ void spare_start(struct spare *s)
 
 void spare_stop(struct spare *s)
 {
+    int rv;
+
     if (!s->running) {
         return;
     }
@@ -187,13 +202,14 @@ void spare_stop(struct spare *s)
     s->stopping = true;
     (void)pthread_cond_broadcast(&s->changed);
     (void)pthread_mutex_unlock(&s->mutex);
-    CHECK(pthread_join(s->thread, NULL) == 0);
+    rv = pthread_join(s->thread, NULL);
+    CHECK(rv == 0);
     s->running = false;
 }
 
 /* --- Taking --------------------------------------------------------------------- */
 
-/* With the mutex: waits until the segment is ready or has failed. */
+/* Called with the mutex held: waits until the segment is ready or has failed. */
 static int await(struct spare *s, uint64_t bytes_min)
 {
     for (;;) {
@@ -280,7 +296,9 @@ int spare_await_space(struct spare *s)
     (void)pthread_mutex_lock(&s->mutex);
     if (s->running) {
         pause_for(s, RETRY_MS * 1000L, &s->canceled);
-        rv = s->canceled ? ECANCELED : 0;
+        if (s->canceled) {
+            rv = ECANCELED;
+        }
     } else {
         rv = ENOSPC;
     }

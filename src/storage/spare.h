@@ -41,7 +41,7 @@ struct spare {
     struct sector_owner owner;
     uint64_t segment_bytes; /* usual size */
 
-    pthread_mutex_t mutex; /* for what follows */
+    pthread_mutex_t mutex; /* protects the following fields */
     pthread_cond_t changed;
     bool running;
     bool stopping;
@@ -49,7 +49,7 @@ struct spare {
     bool lacks_space;
     bool awaited; /* spare_take waits: fill the segment without pauses */
     enum spare_state state;
-    int error;       /* when failed */
+    int error;       /* the errno in state SPARE_FAILED */
     uint64_t number; /* of the segment wanted or ready */
     uint64_t wanted_bytes;
     struct logfmt_segment ready;
@@ -75,12 +75,12 @@ void spare_stop(struct spare *s);
 int spare_take(struct spare *s, uint64_t bytes_min, struct logfmt_segment *ret_segment,
                int *ret_fd);
 
-/* To be called after overwriting a file found the disk full: deletes the next segment, which is
- * prepared again when there is space. False: it is not prepared. Any thread. */
+/* Deletes the prepared segment to free space after a write found the disk full. The segment is
+ * prepared again when there is space. Returns false if nothing was deleted. Any thread. */
 bool spare_give_back(struct spare *s);
 
-/* The same, or waits a moment if there is nothing to delete. 0: the caller may try again. ECANCELED
- * after spare_cancel(); ENOSPC without a thread. */
+/* Like spare_give_back(), but waits briefly if there is nothing to delete. 0: the caller may try
+ * again. ECANCELED after spare_cancel(); ENOSPC without a thread. */
 int spare_await_space(struct spare *s);
 
 /* From now on spare_take and spare_await_space fail instead of waiting for space. */

@@ -16,7 +16,7 @@
 enum {
     SEGMENT_BYTES_MIN = 64 * 1024,
     ERRMSG_MAX = RAFT_ERRMSG_BUF_SIZE,
-    BALLOT_TRIES_MAX = 300, /* on a full disk, before the replica ends */
+    BALLOT_TRIES_MAX = 300, /* retries on a full disk before the replica exits */
     BALLOT_PAUSE_MS = 10,
 };
 
@@ -39,7 +39,7 @@ static int init(struct raft_io *io, raft_id id, const char *address)
 
     (void)address;
     if (id != s->owner.replica_id) {
-        return fail(io, RAFT_INVALID, "the storage is of replica %llu",
+        return fail(io, RAFT_INVALID, "the storage belongs to replica %llu",
                     (unsigned long long)s->owner.replica_id);
     }
     CHECK(!s->has_handles);
@@ -62,11 +62,13 @@ static int start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_
 static void close_io(struct raft_io *io, raft_io_close_cb cb)
 {
     struct storage *s = io->impl;
+    int rv;
 
     CHECK(s->has_handles && s->state < STORAGE_CLOSING);
     s->state = STORAGE_CLOSING;
     s->close_cb = cb;
-    CHECK(uv_timer_stop(&s->timer) == 0);
+    rv = uv_timer_stop(&s->timer);
+    CHECK(rv == 0);
     if (s->has_writer) {
         writer_cancel(&s->writer);
     }
@@ -157,7 +159,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
     *start_index = r->start_index;
     *entries = r->entries;
     *n_entries = r->n_entries;
-    /* libraft now owns the memory of the entries; recovery frees only the lists of it. */
+    /* libraft now owns the memory of the entries; recovery frees only its own arrays. */
     r->entries = NULL;
     r->n_entries = 0;
     r->n_chunks = 0;
@@ -231,21 +233,27 @@ static int write_change(struct storage *s, uint64_t term, const struct raft_buff
     return job.status;
 }
 
-/* First the entry, then the term: after a crash between them, recovery undoes the bootstrap. */
+/* Writes the entry, then the term. After a crash between them, recovery undoes the bootstrap. */
 static int write_first(struct storage *s, const struct raft_buffer *configuration)
 {
     int rv = write_change(s, 1, configuration);
 
-    return rv != 0 ? rv : store_ballot(s, 1, 0);
+    if (rv != 0) {
+        return rv;
+    }
+    return store_ballot(s, 1, 0);
 }
 
-/* First the next term, then the entry of that term. */
+/* Stores the next term, then writes the entry of that term. */
 static int write_next(struct storage *s, const struct raft_buffer *configuration)
 {
     uint64_t term = s->ballot.value.values[RECOVERY_BALLOT_TERM] + 1;
     int rv = store_ballot(s, term, 0);
 
-    return rv != 0 ? rv : write_change(s, term, configuration);
+    if (rv != 0) {
+        return rv;
+    }
+    return write_change(s, term, configuration);
 }
 
 /* Writes to a log that is not in use. */
@@ -312,10 +320,10 @@ void storage_submit(struct storage *s, struct writer_job *job)
 
 void storage_release_held(struct storage *s)
 {
-    struct list *link;
-
     CHECK(!s->installing);
-    while ((link = list_pop_front(&s->held)) != NULL) {
+    while (!list_empty(&s->held)) {
+        struct list *link = list_pop_front(&s->held);
+
         storage_submit(s, LIST_ENTRY(link, struct writer_job, link));
     }
 }
@@ -400,8 +408,10 @@ static raft_time now_ms(struct raft_io *io)
 static int random_between(struct raft_io *io, int min, int max)
 {
     struct storage *s = io->impl;
-    uint64_t z = (s->random += UINT64_C(0x9e3779b97f4a7c15));
+    uint64_t z;
 
+    s->random += UINT64_C(0x9e3779b97f4a7c15);
+    z = s->random;
     if (max <= min) {
         return min;
     }
@@ -439,10 +449,12 @@ static void init_io(struct storage *s)
 
 static enum err check_config(const struct storage_config *c, char *errmsg, size_t errmsg_len)
 {
-    if (c->replica_id == 0 ||
-        (c->segment_bytes != 0 &&
-         (c->segment_bytes < SEGMENT_BYTES_MIN || c->segment_bytes > LOGFMT_RECORDS_BYTES_MAX ||
-          c->segment_bytes % DISK_BLOCK_BYTES != 0))) {
+    const bool is_in_range =
+        c->segment_bytes >= SEGMENT_BYTES_MIN && c->segment_bytes <= LOGFMT_RECORDS_BYTES_MAX;
+    const bool is_aligned = c->segment_bytes % DISK_BLOCK_BYTES == 0;
+    const bool is_size_valid = c->segment_bytes == 0 || (is_in_range && is_aligned);
+
+    if (c->replica_id == 0 || !is_size_valid) {
         (void)snprintf(errmsg, errmsg_len,
                        "a segment must be a multiple of 4096 bytes between 64 KiB and 1 GiB");
         return ERR_CONFIG;
@@ -455,6 +467,7 @@ enum err storage_open(uv_loop_t *loop, const struct storage_config *config, char
 {
     struct storage *s;
     enum err err = check_config(config, errmsg, errmsg_len);
+    ssize_t got;
     int dir;
 
     if (err != ERR_OK) {
@@ -476,7 +489,8 @@ enum err storage_open(uv_loop_t *loop, const struct storage_config *config, char
     s->low_space_bytes =
         config->low_space_bytes != 0 ? config->low_space_bytes : STORAGE_LOW_SPACE_BYTES;
     list_init(&s->held);
-    CHECK(getrandom(&s->random, sizeof s->random, 0) == sizeof s->random);
+    got = getrandom(&s->random, sizeof s->random, 0);
+    CHECK(got == sizeof s->random);
     init_io(s);
     err = recovery_run(&s->recovery, dir, s->path, &s->owner);
     if (err != ERR_OK) {

@@ -16,7 +16,7 @@
  *   5. A full disk is not a failure: appends, and snapshots that replace the log, wait until there
  *      is space. Term and vote wait for up to 3 s.
  *
- * Entries and truncations are written at the end of the turn of the event loop in which libraft
+ * Entries and truncations are written at the end of the loop iteration in which libraft
  * submitted them. The prepare handles that were started after load() run before this, so the
  * entries can first be sent to the other replicas.
  *
@@ -50,7 +50,7 @@ struct storage_config {
     uint8_t cluster_id[STORAGE_CLUSTER_ID_BYTES];
     uint64_t replica_id;
     uint64_t segment_bytes;   /* multiple of 4096, at least 64 KiB; 0: default */
-    uint64_t low_space_bytes; /* below this much free the disk counts as low; 0: default */
+    uint64_t low_space_bytes; /* less free space than this counts as low; 0: default */
     bool thread_only;         /* do not use io_submit, as if the kernel refused it; for tests */
 };
 
@@ -63,7 +63,7 @@ struct storage_found {
     uint64_t last_index; /* first_index - 1: no entries */
     bool torn;      /* the last write was not finished and is dropped; it was never acknowledged */
     bool doubtful;  /* the last write is damaged and is dropped; it may have been acknowledged */
-    bool mark_lost; /* the mark is missing or damaged */
+    bool mark_lost; /* the watermark is missing or damaged */
     unsigned snapshots_damaged; /* newer than the one used; the log has their entries */
 };
 
@@ -75,14 +75,14 @@ enum storage_space {
 
 struct storage_stats {
     uint64_t batches;           /* synced writes to the log */
-    uint64_t aio_batches;       /* of these, by io_submit */
-    uint64_t records;           /* in them */
-    uint64_t bytes;             /* in them, padding included */
-    uint64_t marks;             /* writes of the mark */
+    uint64_t aio_batches;       /* batches written by io_submit */
+    uint64_t records;           /* records in all batches */
+    uint64_t bytes;             /* bytes in all batches, padding included */
+    uint64_t marks;             /* writes of the watermark */
     uint64_t log_bytes;         /* of the files of the log */
     uint64_t segments;          /* number of these files */
     uint64_t write_us_max;      /* longest synced write */
-    struct histogram write;     /* all of them */
+    struct histogram write;     /* durations of all synced writes */
     uint64_t busy_us;           /* how long the write under way has taken; 0: none */
     uint64_t appends_in_flight; /* including truncations */
 };
@@ -106,7 +106,7 @@ struct raft_io *storage_raft_io(struct storage *s);
 void storage_close(struct storage *s);
 
 /*
- * The replica cannot prove that it has all that it acknowledged. So it must not vote or lead until
+ * Whether the replica may have lost acknowledged data. If so, it must not vote or lead until
  * it has caught up with a leader. After load or bootstrap the files no longer show this, so the
  * caller stores it on disk before raft_start.
  */

@@ -99,8 +99,11 @@ static void print_segment(FILE *out, int dir, const char *name)
     uint8_t *bytes = NULL;
     size_t got = 0;
     int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
-    int rv = fd < 0 || fstat(fd, &st) != 0 ? errno : 0;
+    int rv = 0;
 
+    if (fd < 0 || fstat(fd, &st) != 0) {
+        rv = errno;
+    }
     if (rv == 0) {
         bytes = mem_zalloc((size_t)st.st_size + DISK_BLOCK_BYTES, 1);
         rv = disk_read(fd, bytes, (size_t)st.st_size, 0, &got);
@@ -143,8 +146,8 @@ static void print_file(FILE *out, int dir, const char *name)
     }
 }
 
-/* Raft compares the terms of the last entries of two logs, then their indexes, to find the log that
- * has more. */
+/* Raft compares the terms of the last entries of two logs, then their indexes, to find the more
+ * recent log. */
 static uint64_t last_term(const struct recovery *r)
 {
     if (r->n_entries > 0) {

@@ -1,5 +1,5 @@
 /*
- * storage_loop.c - the storage in its event loop: begins submitted jobs at the end of a turn,
+ * storage_loop.c - the storage in its event loop: begins submitted jobs at the end of an iteration,
  * reports finished ones, and closes; see storage.h.
  */
 #include <stdlib.h>
@@ -52,12 +52,12 @@ static void finish_append(struct writer_job *job)
 static void collect(struct storage *s)
 {
     struct list done;
-    struct list *link;
 
     list_init(&done);
     writer_collect(&s->writer, &done);
     s->fresh = true;
-    while ((link = list_pop_front(&done)) != NULL) {
+    while (!list_empty(&done)) {
+        struct list *link = list_pop_front(&done);
         struct writer_job *job = LIST_ENTRY(link, struct writer_job, link);
 
         CHECK(s->in_flight > 0);
@@ -92,8 +92,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     collect(poll->data);
 }
 
-/* The jobs of one turn of the loop are begun together at its end. Handles that were started later
- * run before this one, so the entries are first sent to the other replicas and then written here.
+/* The jobs of one iteration of the loop are begun together at its end. Handles that were started
+ * later run before this one, so the entries are first sent to the other replicas and then written
+ * here.
  */
 static void begin_submitted(struct storage *s)
 {
@@ -116,8 +117,9 @@ static void on_check(uv_check_t *check)
 void storage_wake(void *data)
 {
     struct storage *s = data;
+    int rv = uv_async_send(&s->async);
 
-    CHECK(uv_async_send(&s->async) == 0);
+    CHECK(rv == 0);
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -129,7 +131,9 @@ static void on_tick(uv_timer_t *timer)
 
 bool storage_loop_init(struct storage *s)
 {
-    CHECK(uv_timer_init(s->loop, &s->timer) == 0);
+    int rv = uv_timer_init(s->loop, &s->timer);
+
+    CHECK(rv == 0);
     if (uv_async_init(s->loop, &s->async, on_done) != 0) {
         return false;
     }
@@ -142,24 +146,33 @@ bool storage_loop_init(struct storage *s)
 
 void storage_loop_tick(struct storage *s, unsigned msecs)
 {
-    CHECK(uv_timer_start(&s->timer, on_tick, msecs, msecs) == 0);
+    int rv = uv_timer_start(&s->timer, on_tick, msecs, msecs);
+
+    CHECK(rv == 0);
 }
 
 void storage_loop_run(struct storage *s)
 {
-    CHECK(uv_prepare_init(s->loop, &s->prepare) == 0);
-    CHECK(uv_check_init(s->loop, &s->check) == 0);
+    int rv = uv_prepare_init(s->loop, &s->prepare);
+
+    CHECK(rv == 0);
+    rv = uv_check_init(s->loop, &s->check);
+    CHECK(rv == 0);
     s->prepare.data = s;
     s->check.data = s;
-    CHECK(uv_prepare_start(&s->prepare, on_prepare) == 0);
-    CHECK(uv_check_start(&s->check, on_check) == 0);
+    rv = uv_prepare_start(&s->prepare, on_prepare);
+    CHECK(rv == 0);
+    rv = uv_check_start(&s->check, on_check);
+    CHECK(rv == 0);
     s->handles += 2;
     s->turning = true;
     if (writer_fd(&s->writer) >= 0) {
-        CHECK(uv_poll_init(s->loop, &s->poll, writer_fd(&s->writer)) == 0);
+        rv = uv_poll_init(s->loop, &s->poll, writer_fd(&s->writer));
+        CHECK(rv == 0);
         s->poll.data = s;
         s->handles++;
         s->polling = true;
-        CHECK(uv_poll_start(&s->poll, UV_READABLE, on_readable) == 0);
+        rv = uv_poll_start(&s->poll, UV_READABLE, on_readable);
+        CHECK(rv == 0);
     }
 }

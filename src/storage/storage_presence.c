@@ -2,7 +2,7 @@
  * storage_presence.c - whether the files of a storage are still where a restart
  * would look for them; see storage.h.
  *
- * A snapshot that was deleted is not looked for: the log reaches back to the one before.
+ * Snapshots are not checked: if one is deleted, the log still reaches back to the previous one.
  */
 #include <errno.h>
 #include <stdarg.h>
@@ -36,7 +36,7 @@ static enum err check_directory(const struct storage *s, char *why, size_t why_l
     case FILE_MATCH_MISSING:
         return say_lost(why, why_len, "%s was deleted, moved or unmounted", s->path);
     case FILE_MATCH_OTHER:
-        return say_lost(why, why_len, "%s is another directory than the one in use", s->path);
+        return say_lost(why, why_len, "%s is another directory now, not the one in use", s->path);
     default:
         return say_unknown(why, why_len, s->path, errno);
     }
@@ -70,5 +70,8 @@ enum err storage_presence_check(struct storage *s, char *why, size_t why_len)
 {
     enum err err = check_directory(s, why, why_len);
 
-    return err == ERR_OK && s->has_writer ? check_files(s, why, why_len) : err;
+    if (err != ERR_OK || !s->has_writer) {
+        return err;
+    }
+    return check_files(s, why, why_len);
 }

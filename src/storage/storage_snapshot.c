@@ -9,13 +9,14 @@
  *   FENCE    the writer completes all earlier jobs; later appends wait
  *   WRITE    the pool writes the file, which begins the next generation. Once the file is renamed,
  *            a recovery uses it and drops the log
- *   RESET    the writer stores the generation in the mark and removes the old log
+ *   RESET    the writer stores the generation in the watermark and removes the old log
  *   done     the callback is called, then the waiting appends are submitted
  */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -67,10 +68,14 @@ static int prune(void *data, const char *name)
         (term == put->kept_term && index == put->kept_index)) {
         return 0;
     }
-    return unlinkat(put->s->dir, name, 0) == 0 ? 0 : errno;
+    if (unlinkat(put->s->dir, name, 0) != 0) {
+        return errno;
+    }
+    return 0;
 }
 
-/* In the pool. A snapshot that replaces the log waits until there is space, as appends do. */
+/* Runs in the thread pool. A snapshot that replaces the log waits until there is space, as appends
+ * do. */
 static int write_file(struct storage_put *put)
 {
     struct storage *s = put->s;
@@ -78,12 +83,15 @@ static int write_file(struct storage_put *put)
 
     do {
         rv = snapfile_write(s->dir, &s->owner, &put->head, put->snapshot);
-    } while (put->head.installed && disk_is_full(rv) &&
-             (rv = spare_await_space(&s->writer.spare)) == 0);
+        if (!put->head.installed || !disk_is_full(rv)) {
+            break;
+        }
+        rv = spare_await_space(&s->writer.spare);
+    } while (rv == 0);
     return rv;
 }
 
-/* In the pool. */
+/* Runs in the thread pool. */
 static void write_put(uv_work_t *work)
 {
     struct storage_put *put = work->data;
@@ -157,8 +165,11 @@ static void on_put_written(uv_work_t *work, int status)
 
 static void start_put(struct storage_put *put)
 {
+    int rv;
+
     put->work.data = put;
-    CHECK(uv_queue_work(put->s->loop, &put->work, write_put, on_put_written) == 0);
+    rv = uv_queue_work(put->s->loop, &put->work, write_put, on_put_written);
+    CHECK(rv == 0);
 }
 
 void storage_put_step(struct storage *s, struct writer_job *job)
@@ -194,8 +205,8 @@ int storage_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_s
     put->kept_term = s->snapshot_term;
     put->kept_index = s->snapshot_index;
     put->head = (struct snapfile_head){
-        .generation = s->generation + (trailing == 0 ? 1 : 0),
-        .sequence = s->snapshot_sequence != 0 ? s->snapshot_sequence : 1,
+        .generation = s->generation,
+        .sequence = MAX(s->snapshot_sequence, 1),
         .installed = trailing == 0,
         .term = snapshot->term,
         .index = snapshot->index,
@@ -206,6 +217,7 @@ int storage_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_s
         start_put(put);
         return 0;
     }
+    put->head.generation++;
     put->job = (struct writer_job){.kind = WRITER_FENCE};
     storage_submit(s, &put->job);
     s->installing = true;
@@ -215,7 +227,7 @@ int storage_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_s
 
 /* --- Reading ------------------------------------------------------------------------------ */
 
-/* In the pool. */
+/* Runs in the thread pool. */
 static void read_get(uv_work_t *work)
 {
     struct get *get = work->data;
@@ -260,6 +272,7 @@ int storage_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
 {
     struct storage *s = io->impl;
     struct get *get;
+    int rv;
 
     if (s->state != STORAGE_RUNNING) {
         return RAFT_CANCELED;
@@ -274,13 +287,14 @@ int storage_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
     get->work.data = get;
     req->cb = cb;
     s->works++;
-    CHECK(uv_queue_work(s->loop, &get->work, read_get, on_got) == 0);
+    rv = uv_queue_work(s->loop, &get->work, read_get, on_got);
+    CHECK(rv == 0);
     return 0;
 }
 
 /* --- Work of libraft ------------------------------------------------------------------------ */
 
-/* In the pool. */
+/* Runs in the thread pool. */
 static void do_work(uv_work_t *work)
 {
     struct work *w = work->data;
@@ -306,6 +320,7 @@ int storage_async_work(struct raft_io *io, struct raft_io_async_work *req, raft_
 {
     struct storage *s = io->impl;
     struct work *w;
+    int rv;
 
     if (s->state != STORAGE_RUNNING) {
         return RAFT_CANCELED;
@@ -316,6 +331,7 @@ int storage_async_work(struct raft_io *io, struct raft_io_async_work *req, raft_
     w->work.data = w;
     req->cb = cb;
     s->works++;
-    CHECK(uv_queue_work(s->loop, &w->work, do_work, on_worked) == 0);
+    rv = uv_queue_work(s->loop, &w->work, do_work, on_worked);
+    CHECK(rv == 0);
     return 0;
 }

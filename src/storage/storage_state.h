@@ -27,17 +27,17 @@ struct storage {
     bool thread_only;
     struct raft_io io;
     enum storage_state state;
-    struct recovery recovery; /* its log and snapshot until load */
+    struct recovery recovery; /* holds the log and the snapshot until load */
     struct storage_found found;
     bool suspect;
 
     bool has_handles; /* init was called */
     unsigned handles; /* not closed yet */
     uv_timer_t timer;
-    uv_async_t async; /* of the writer's thread */
-    uv_poll_t poll;   /* of writes by io_submit, from load on */
+    uv_async_t async; /* signalled by the writer's thread */
+    uv_poll_t poll;   /* reports finished io_submit writes, after load */
     bool polling;
-    uv_prepare_t prepare; /* at the end of each turn: what was submitted in it is begun */
+    uv_prepare_t prepare; /* starts the submitted jobs at the end of each iteration */
     uv_check_t check;
     bool turning;
     bool fresh; /* there may be jobs to begin */
@@ -45,7 +45,7 @@ struct storage {
     raft_io_close_cb close_cb;
     uint64_t random;
 
-    /* From load on. */
+    /* The following fields are valid after load. */
     bool has_writer;
     struct writer writer;
     struct pair ballot;
@@ -55,16 +55,16 @@ struct storage {
     uint64_t snapshot_index;
     uint64_t snapshot_sequence; /* of the first batch of the generation */
     unsigned in_flight;         /* jobs at the writer */
-    unsigned works;             /* in libuv's pool, except the put */
-    struct storage_put *put;    /* NULL: none */
-    bool installing;            /* it replaces the log: appends wait in `held` */
-    struct list held;           /* jobs */
+    unsigned works;             /* jobs in libuv's pool, not counting `put` */
+    struct storage_put *put;    /* the snapshot being written, or NULL */
+    bool installing;            /* `put` replaces the log: appends wait in `held` */
+    struct list held;           /* jobs that wait until the snapshot is installed */
 };
 
-/* Continues the put after its job; `job` is neither an append nor a truncation. */
+/* Continues to install a snapshot after the writer has finished its fence or reset job. */
 void storage_put_step(struct storage *s, struct writer_job *job);
 
-/* Hands a job to the writer, or holds it. */
+/* Hands a job to the writer, or holds it back while a snapshot is being installed. */
 void storage_submit(struct storage *s, struct writer_job *job);
 void storage_release_held(struct storage *s);
 
@@ -75,7 +75,7 @@ bool storage_loop_init(struct storage *s);
 void storage_loop_tick(struct storage *s, unsigned msecs);
 /* To be called once the writer runs: from now on submitted jobs are begun. */
 void storage_loop_run(struct storage *s);
-/* In the writer's thread. */
+/* Wakes the event loop. The writer's thread calls it when jobs are finished. */
 void storage_wake(void *data);
 
 /* Completes a close if nothing is under way any more. */

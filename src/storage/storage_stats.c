@@ -45,7 +45,10 @@ enum storage_space storage_space(struct storage *s)
         (s->has_writer && spare_lacks_space(&s->writer.spare))) {
         return STORAGE_SPACE_FULL;
     }
-    return free_bytes < s->low_space_bytes ? STORAGE_SPACE_LOW : STORAGE_SPACE_ENOUGH;
+    if (free_bytes < s->low_space_bytes) {
+        return STORAGE_SPACE_LOW;
+    }
+    return STORAGE_SPACE_ENOUGH;
 }
 
 void storage_stats(struct storage *s, struct storage_stats *ret)

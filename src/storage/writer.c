@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -15,8 +16,9 @@
 uint64_t writer_now_us(void)
 {
     struct timespec t;
+    int rv = clock_gettime(CLOCK_MONOTONIC, &t);
 
-    CHECK(clock_gettime(CLOCK_MONOTONIC, &t) == 0);
+    CHECK(rv == 0);
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
@@ -37,7 +39,8 @@ int writer_code(int error)
 
 /* --- Jobs ---------------------------------------------------------------------------------- */
 
-/* With the mutex: takes the jobs for one write by the thread. Returns the bytes of their records.
+/* Called with the mutex held: takes the jobs for one write by the thread. Returns the bytes of
+ * their records.
  */
 static uint64_t take_jobs(struct writer *w, struct list *ret)
 {
@@ -74,7 +77,7 @@ static int do_jobs(struct writer *w, struct list *jobs, uint64_t bytes)
     return rv;
 }
 
-/* With the mutex. */
+/* Called with the mutex held. */
 static void note_failure(struct writer *w, int error)
 {
     if (w->failed != 0) {
@@ -101,7 +104,7 @@ void writer_finish(struct writer *w, struct list *jobs, int error)
     list_splice_back(&w->done, jobs);
 }
 
-/* With the mutex, released meanwhile. */
+/* Called with the mutex held; releases it temporarily. */
 static void finish_and_wake(struct writer *w, struct list *jobs, int error)
 {
     bool was_empty = list_empty(&w->done);
@@ -114,7 +117,7 @@ static void finish_and_wake(struct writer *w, struct list *jobs, int error)
     }
 }
 
-/* With the mutex, released meanwhile. */
+/* Called with the mutex held; releases it temporarily. */
 static void step(struct writer *w)
 {
     struct list jobs;
@@ -134,7 +137,7 @@ static void step(struct writer *w)
     finish_and_wake(w, &jobs, error);
 }
 
-/* With the mutex, released meanwhile. */
+/* Called with the mutex held; releases it temporarily. */
 static void step_rest(struct writer *w)
 {
     int error;
@@ -161,40 +164,45 @@ void writer_note_dirty(struct writer *w)
     }
 }
 
-/* With the mutex, released meanwhile. */
+/* Called with the mutex held; releases it temporarily. */
 static void step_mark(struct writer *w)
 {
-    bool is_put_off;
+    bool is_postponed = false;
     int rv;
 
     (void)pthread_mutex_unlock(&w->mutex);
     rv = writer_batch_mark(w);
-    /* An older mark is right too, so this need not wait until there is space. */
-    is_put_off = disk_is_full(rv) && spare_await_space(&w->spare) == 0;
+    /* An older watermark is still valid, so on a full disk the write is only postponed. */
+    if (disk_is_full(rv)) {
+        is_postponed = spare_await_space(&w->spare) == 0;
+    }
     (void)pthread_mutex_lock(&w->mutex);
-    if (is_put_off) {
+    if (is_postponed) {
         writer_note_dirty(w);
     } else if (rv != 0) {
         note_failure(w, rv);
     }
 }
 
-/* With the mutex: the time since which nothing was written; now, if there is work. */
+/* Called with the mutex held: returns when the writer became idle, or `now_us` if it has work. */
 static uint64_t idle_since_us(const struct writer *w, uint64_t now_us)
 {
-    return w->state == WRITER_IDLE && list_empty(&w->queue) ? w->active_us : now_us;
+    if (w->state == WRITER_IDLE && list_empty(&w->queue)) {
+        return w->active_us;
+    }
+    return now_us;
 }
 
-/* With the mutex: when the mark has to be written. */
+/* Called with the mutex held: returns when the watermark has to be written. */
 static uint64_t mark_at_us(const struct writer *w, uint64_t now_us)
 {
     uint64_t idle_us = idle_since_us(w, now_us) + WRITER_MARK_IDLE_MS * 1000;
     uint64_t interval_us = w->dirty_us + WRITER_MARK_INTERVAL_MS * 1000;
 
-    return idle_us < interval_us ? idle_us : interval_us;
+    return MIN(idle_us, interval_us);
 }
 
-/* With the mutex, released meanwhile: waits until there may be work. */
+/* Called with the mutex held; releases it temporarily. Waits until there may be work. */
 static void wait_idle(struct writer *w)
 {
     uint64_t at_us;
@@ -251,6 +259,8 @@ void writer_start(struct writer *w)
 
 void writer_stop(struct writer *w)
 {
+    int rv;
+
     if (!w->running) {
         return;
     }
@@ -258,7 +268,8 @@ void writer_stop(struct writer *w)
     w->stopping = true;
     (void)pthread_cond_broadcast(&w->changed);
     (void)pthread_mutex_unlock(&w->mutex);
-    CHECK(pthread_join(w->thread, NULL) == 0);
+    rv = pthread_join(w->thread, NULL);
+    CHECK(rv == 0);
     w->running = false;
     spare_stop(&w->spare);
     aio_close(&w->aio);
@@ -353,7 +364,10 @@ void writer_stats(struct writer *w, struct storage_stats *ret)
 {
     (void)pthread_mutex_lock(&w->mutex);
     *ret = w->stats;
-    ret->busy_us = w->busy_since_us == 0 ? 0 : writer_now_us() - w->busy_since_us;
+    ret->busy_us = 0;
+    if (w->busy_since_us != 0) {
+        ret->busy_us = writer_now_us() - w->busy_since_us;
+    }
     (void)pthread_mutex_unlock(&w->mutex);
 }
 
@@ -442,7 +456,8 @@ int writer_init(struct writer *w, const struct recovery *r, const struct writer_
         return rv;
     }
     init_spare(w, r, config->segment_bytes, active);
-    CHECK(pthread_mutex_init(&w->mutex, NULL) == 0);
+    rv = pthread_mutex_init(&w->mutex, NULL);
+    CHECK(rv == 0);
     thread_cond_init(&w->changed);
     w->mark_dirty = true;
     w->active_us = w->dirty_us = writer_now_us();

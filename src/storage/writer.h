@@ -2,7 +2,7 @@
  * writer.h - writes the log, from two threads.
  *
  *   submit --> queue --+--> the core thread: encoded here, io_submit ------+--> done --> collect
- *                      +--> the writer's thread: all else, and all where --+
+ *                      +--> the writer's thread: the rest, or all jobs if -+
  *                           the kernel refuses io_submit
  *
  * All jobs that are submitted during a write are written together by the next one: one batch, one
@@ -13,9 +13,9 @@
  * has blocked the core thread: for ten times as long, and longer each time in a row
  * (docs/decisions/0031-aio.md).
  *
- * The mark (recovery.h) names a batch that is certainly on the disk. The thread writes it after
- * MARK_IDLE_MS without a write, and every MARK_INTERVAL_MS under load. So after a crash, the mark
- * does not cover the batches of at most that time.
+ * The durable watermark (recovery.h) names a batch that is definitely on the disk. The thread
+ * writes it after MARK_IDLE_MS without a write, and every MARK_INTERVAL_MS under load. So after a
+ * crash, the watermark does not cover the batches of at most that time.
  *
  * Invariants
  *   1. Jobs are done and reported in the order of submission.
@@ -76,9 +76,9 @@ struct writer_job {
     const struct raft_entry *entries; /* borrowed until the job is reported */
     unsigned n;
     uint64_t index;      /* of the first entry */
-    uint64_t generation; /* reset: the new one */
+    uint64_t generation; /* WRITER_RESET: the new generation */
     uint64_t bytes;      /* set by writer_submit */
-    uint64_t sequence;   /* set by the fence: of the next batch */
+    uint64_t sequence;   /* result of WRITER_FENCE: the number of the next batch */
     int status;          /* 0 or a code of libraft */
     void *data;
 };
@@ -88,7 +88,7 @@ enum writer_state {
     WRITER_IDLE,
     WRITER_IN_THREAD,
     WRITER_IN_AIO,     /* a write by io_submit is under way */
-    WRITER_UNFINISHED, /* it was not completed: the thread has to write the rest */
+    WRITER_UNFINISHED, /* io_submit did not finish: the writer's thread writes the rest */
 };
 
 /* The batch in the staging area. */
@@ -97,7 +97,7 @@ struct writer_pending {
     uint64_t low;                 /* least index of any record */
     uint32_t records;
     size_t bytes; /* padding included */
-    size_t put;   /* on the disk already */
+    size_t put;   /* bytes that are already on the disk */
     uint64_t began_us;
 };
 
@@ -105,7 +105,7 @@ struct writer {
     int dir;
     const char *path; /* borrowed */
     struct spare spare;
-    void (*wake)(void *data); /* called in the thread: collect */
+    void (*wake)(void *data); /* see writer_config */
     void *wake_data;
 
     /* Used only by the thread while it runs. */
@@ -114,7 +114,7 @@ struct writer {
     /* Used only by the core thread. */
     struct aio aio;
     bool want_aio;
-    uint64_t aio_after_us; /* until then the thread writes */
+    uint64_t aio_after_us; /* io_submit is not used before this time */
     uint64_t aio_pause_us; /* length of that pause; 0: the last io_submit was fast */
 
     /* Used only by the thread that writes (`state`). */
@@ -128,7 +128,7 @@ struct writer {
     struct writer_pending pending;
     struct list writing; /* jobs of a write by io_submit */
 
-    pthread_mutex_t mutex; /* for what follows */
+    pthread_mutex_t mutex; /* protects the following fields */
     pthread_cond_t changed;
     struct list queue;
     struct list done;
@@ -136,11 +136,11 @@ struct writer {
     bool running;
     enum writer_state state;
     bool mark_dirty;
-    uint64_t dirty_us;  /* since when the mark has been out of date */
+    uint64_t dirty_us;  /* since when the watermark has been out of date */
     uint64_t active_us; /* end of the last write */
     int failed;         /* errno of the first failure */
     char why[WRITER_WHY_MAX];
-    uint64_t ballot; /* its counter */
+    uint64_t ballot; /* change counter of the stored term and vote */
     struct recovery_segment *segments;
     size_t n_segments;
     uint64_t sequence; /* of the last batch on the disk */
@@ -152,24 +152,24 @@ struct writer {
 struct writer_config {
     uint64_t segment_bytes;
     bool aio;                 /* io_submit may be used */
-    void (*wake)(void *data); /* called in the thread: collect */
+    void (*wake)(void *data); /* called in the writer's thread when jobs can be collected */
     void *data;
 };
 
 /* Continues the log after recovery_settle(). 0 or errno. */
 int writer_init(struct writer *w, const struct recovery *r, const struct writer_config *config);
-/* The thread must not run. */
+/* Closes the files and frees the memory. The thread must not be running. */
 void writer_fini(struct writer *w);
 
 void writer_start(struct writer *w);
-/* Between start and stop: a descriptor that is readable when writer_collect() has to be called, as
- * after `wake`. -1: there is none, because the thread writes everything. */
+/* Returns a descriptor that becomes readable when writer_collect() must be called, or -1 if
+ * io_submit is not used. It is valid between writer_start() and writer_stop(). */
 int writer_fd(const struct writer *w);
-/* Does all submitted jobs, writes the mark and ends the thread. The caller still has to collect the
- * jobs. */
+/* Does all submitted jobs, writes the watermark and ends the thread. The caller still has to
+ * collect the jobs. */
 void writer_stop(struct writer *w);
 
-/* writer_go() begins all jobs that were submitted before it. */
+/* writer_submit() queues a job, and writer_go() starts all queued jobs. */
 void writer_submit(struct writer *w, struct writer_job *job);
 void writer_go(struct writer *w);
 /* Does the job before it returns. The thread must not run. */
@@ -183,7 +183,8 @@ void writer_cancel(struct writer *w);
 /* From now on every job fails, as if a write had failed with `error`. */
 void writer_fail(struct writer *w, int error);
 
-/* The ballot has reached this counter. */
+/* Tells the writer the change counter of the stored term and vote. Later batches and the watermark
+ * record it, so that recovery detects an outdated `ballot` file. */
 void writer_note_ballot(struct writer *w, uint64_t counter);
 
 /* Removes the segments that only contain entries below `index`. 0 or errno. */
@@ -196,10 +197,10 @@ int writer_find_missing(struct writer *w, char *ret_name);
 /* Whether a write found that the last segment was deleted or replaced. Any thread. */
 bool writer_is_unlinked(struct writer *w);
 
-/* All but `appends_in_flight`. */
+/* Fills all statistics except `appends_in_flight`. */
 void writer_stats(struct writer *w, struct storage_stats *ret);
 
-/* The code of libraft for an errno or 0. */
+/* Translates an errno to an error code of libraft; 0 stays 0. */
 int writer_code(int error);
 
 /* The reason why jobs fail, or "". `ret` has WRITER_WHY_MAX bytes. */

@@ -5,12 +5,14 @@
  *                      \--reap: ended early--> UNFINISHED --the thread--> IDLE
  */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "storage/writer_batch.h"
 
-/* With the mutex: whether io_submit may write all queued jobs. ret_bytes: size of their records. */
-static bool suits(const struct writer *w, uint64_t now_us, uint64_t *ret_bytes)
+/* Called with the mutex held: whether io_submit may write all queued jobs. ret_bytes: size of their
+ * records. */
+static bool can_use_aio(const struct writer *w, uint64_t now_us, uint64_t *ret_bytes)
 {
     uint64_t bytes = 0;
 
@@ -34,13 +36,13 @@ static bool suits(const struct writer *w, uint64_t now_us, uint64_t *ret_bytes)
 
 static void pause_aio(struct writer *w, uint64_t now_us, uint64_t pause_us)
 {
-    w->aio_pause_us = pause_us < WRITER_AIO_PAUSE_MAX_US ? pause_us : WRITER_AIO_PAUSE_MAX_US;
+    w->aio_pause_us = MIN(pause_us, WRITER_AIO_PAUSE_MAX_US);
     w->aio_after_us = now_us + w->aio_pause_us;
 }
 
-/* So slow calls take at most a tenth of the core thread's time, and almost none if every call is
- * slow. */
-static void judge_aio(struct writer *w, uint64_t now_us, uint64_t took_us)
+/* Pauses the use of io_submit after a slow call. This limits slow calls to a tenth of the core
+ * thread's time, and to almost none if every call is slow. */
+static void pause_aio_if_slow(struct writer *w, uint64_t now_us, uint64_t took_us)
 {
     if (took_us <= WRITER_AIO_SLOW_US) {
         w->aio_pause_us = 0;
@@ -49,8 +51,8 @@ static void judge_aio(struct writer *w, uint64_t now_us, uint64_t took_us)
     }
 }
 
-/* With the mutex, released meanwhile. That is safe, because `state` reserves the log for this
- * thread, and only this thread adds to the queue. False: nothing was begun. */
+/* Called with the mutex held; releases it temporarily. That is safe, because `state` reserves the
+ * log for this thread, and only this thread adds to the queue. False: nothing was begun. */
 static bool begin(struct writer *w, uint64_t bytes, uint64_t now_us)
 {
     uint64_t submit_us;
@@ -66,7 +68,7 @@ static bool begin(struct writer *w, uint64_t bytes, uint64_t now_us)
     rv = aio_write(&w->aio, w->fd, w->staging, w->pending.bytes, w->offset);
     took_us = writer_now_us() - submit_us;
     (void)pthread_mutex_lock(&w->mutex);
-    judge_aio(w, submit_us + took_us, took_us);
+    pause_aio_if_slow(w, submit_us + took_us, took_us);
     if (rv != 0) {
         pause_aio(w, submit_us + took_us, WRITER_AIO_PAUSE_MAX_US);
         w->state = WRITER_IDLE;
@@ -81,29 +83,31 @@ void writer_aio_go(struct writer *w)
     uint64_t now_us = writer_now_us();
     uint64_t bytes;
 
-    if (list_empty(&w->queue) || w->state != WRITER_IDLE ||
-        (suits(w, now_us, &bytes) && begin(w, bytes, now_us))) {
+    if (list_empty(&w->queue) || w->state != WRITER_IDLE) {
+        return;
+    }
+    if (can_use_aio(w, now_us, &bytes) && begin(w, bytes, now_us)) {
         return;
     }
     (void)pthread_cond_signal(&w->changed);
 }
 
 /* Whether the thread may write the same bytes again after this result of a write. */
-static bool may_repeat(int64_t result)
+static bool may_retry(int64_t result)
 {
     return result >= 0 || result == -EAGAIN || result == -EINTR || result == -EINVAL ||
            disk_is_full((int)-result);
 }
 
-/* With the mutex. */
+/* Called with the mutex held. */
 static void end(struct writer *w, int64_t result)
 {
     if (result == (int64_t)w->pending.bytes) {
         w->stats.aio_batches++;
         writer_finish(w, &w->writing, writer_batch_commit(w));
-    } else if (may_repeat(result)) {
+    } else if (may_retry(result)) {
         /* Not a failure: the thread writes the rest of the same batch. */
-        w->pending.put = result > 0 ? (size_t)result : 0;
+        w->pending.put = (size_t)MAX(result, 0);
         w->state = WRITER_UNFINISHED;
         pause_aio(w, writer_now_us(), WRITER_AIO_PAUSE_MAX_US);
         (void)pthread_cond_signal(&w->changed);

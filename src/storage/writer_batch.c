@@ -6,18 +6,19 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 
-/* A larger staging area, after a very large batch, is freed. */
+/* A staging area that has grown beyond this size is freed after the write. */
 enum { STAGING_KEEP_BYTES = 4 * WRITER_BATCH_BYTES };
 
 /* --- The segments in use ------------------------------------------------------- */
 
-/* With the mutex. */
+/* Called with the mutex held. */
 void writer_batch_add_segment(struct writer *w, const struct recovery_segment *segment)
 {
     w->segments = mem_resize(w->segments, w->n_segments + 1, sizeof *w->segments);
@@ -26,8 +27,8 @@ void writer_batch_add_segment(struct writer *w, const struct recovery_segment *s
     w->stats.log_bytes += segment->bytes;
 }
 
-/* With the mutex: removes the first `n` segments from the list and returns their numbers, which the
- * caller frees. */
+/* Called with the mutex held: removes the first `n` segments from the list and returns their
+ * numbers, which the caller frees. */
 static uint64_t *take_segments(struct writer *w, size_t n)
 {
     uint64_t *numbers = mem_alloc(n * sizeof *numbers);
@@ -44,7 +45,7 @@ static uint64_t *take_segments(struct writer *w, size_t n)
     return numbers;
 }
 
-/* The oldest first, so that there is no gap after a crash. */
+/* Deletes the oldest segment first, so that a crash leaves no gap. */
 static int remove_segments(struct writer *w, const uint64_t *numbers, size_t n)
 {
     int rv = 0;
@@ -52,7 +53,10 @@ static int remove_segments(struct writer *w, const uint64_t *numbers, size_t n)
     for (size_t i = 0; i < n && rv == 0; i++) {
         rv = recovery_segment_remove(w->dir, numbers[i]);
     }
-    return n == 0 || rv != 0 ? rv : disk_sync(w->dir);
+    if (n == 0 || rv != 0) {
+        return rv;
+    }
+    return disk_sync(w->dir);
 }
 
 int writer_keep_from(struct writer *w, uint64_t index)
@@ -64,9 +68,12 @@ int writer_keep_from(struct writer *w, uint64_t index)
     (void)pthread_mutex_lock(&w->mutex);
     /* Finds the last segment with `low` not above `index`. It and the later ones contain all
      * entries from `index` on. */
-    for (n = w->n_segments; n > 0 && w->segments[n - 1].low > index; n--) {
+    n = 0;
+    for (size_t i = 0; i < w->n_segments; i++) {
+        if (w->segments[i].low <= index) {
+            n = i;
+        }
     }
-    n = n > 0 ? n - 1 : 0;
     if (n > 0) {
         numbers = take_segments(w, n);
     }
@@ -114,7 +121,9 @@ int writer_find_missing(struct writer *w, char *ret_name)
         struct stat st;
 
         recovery_segment_name(numbers[i], ret_name);
-        rv = fstatat(w->dir, ret_name, &st, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+        if (fstatat(w->dir, ret_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
+            rv = errno;
+        }
         if (rv == ENOENT && !is_listed(w, numbers[i])) {
             rv = 0; /* the writer has just removed it */
         }
@@ -156,7 +165,7 @@ static int enter_segment(struct writer *w, uint64_t batch_bytes)
     return 0;
 }
 
-/* --- The mark ----------------------------------------------------------------------- */
+/* --- The watermark ----------------------------------------------------------------------- */
 
 int writer_batch_mark(struct writer *w)
 {
@@ -178,7 +187,7 @@ static void reserve_staging(struct writer *w, size_t bytes)
 {
     if (bytes > w->staging_bytes) {
         free(w->staging);
-        w->staging_bytes = bytes < WRITER_BATCH_BYTES ? WRITER_BATCH_BYTES : bytes;
+        w->staging_bytes = MAX(bytes, WRITER_BATCH_BYTES);
         w->staging = disk_alloc(w->staging_bytes);
     }
 }
@@ -234,7 +243,7 @@ static uint64_t encode_jobs(struct writer *w, const struct list *jobs, uint64_t 
         } else {
             continue;
         }
-        low = job->index < low ? job->index : low;
+        low = MIN(job->index, low);
     }
     CHECK(at == w->staging + LOGFMT_BATCH_HEAD_BYTES + bytes);
     return low;
@@ -267,7 +276,11 @@ int writer_batch_write_rest(struct writer *w)
 
     do {
         rv = disk_write(w->fd, w->staging + put, w->pending.bytes - put, w->offset + put);
-    } while (disk_is_full(rv) && (rv = spare_await_space(&w->spare)) == 0);
+        if (!disk_is_full(rv)) {
+            break;
+        }
+        rv = spare_await_space(&w->spare);
+    } while (rv == 0);
     w->fd_direct = disk_is_direct(w->fd);
     return rv;
 }
@@ -329,8 +342,8 @@ int writer_batch_write(struct writer *w, const struct list *jobs, uint64_t bytes
     return rv;
 }
 
-/* Writes the mark before it removes the old log: once the mark names the new generation, a recovery
- * notices if the snapshot is missing. */
+/* Writes the watermark before it removes the old log: once the watermark names the new generation,
+ * a recovery notices if the snapshot is missing. */
 int writer_batch_reset(struct writer *w, const struct writer_job *job)
 {
     uint64_t *numbers;
@@ -346,7 +359,11 @@ int writer_batch_reset(struct writer *w, const struct writer_job *job)
     (void)pthread_mutex_unlock(&w->mutex);
     do {
         rv = writer_batch_mark(w);
-    } while (disk_is_full(rv) && (rv = spare_await_space(&w->spare)) == 0);
+        if (!disk_is_full(rv)) {
+            break;
+        }
+        rv = spare_await_space(&w->spare);
+    } while (rv == 0);
     if (rv != 0) {
         return rv;
     }

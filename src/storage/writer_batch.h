@@ -12,27 +12,27 @@
 /* Writes `jobs` as one batch, whose records have `bytes` bytes, and commits it. */
 int writer_batch_write(struct writer *w, const struct list *jobs, uint64_t bytes);
 
-/* The same in steps. Encodes a batch, which has to fit in the current segment, into the staging
- * area; writes the part of it that is not on the disk yet. */
+/* The steps of writer_batch_write(). The first encodes a batch, which must fit in the current
+ * segment, into the staging area. The second writes the part that is not on the disk yet. */
 void writer_batch_encode(struct writer *w, const struct list *jobs, uint64_t bytes);
 int writer_batch_write_rest(struct writer *w);
 
-/* With the mutex: makes the batch, which was written, part of the log. ENOENT: the segment was
- * deleted or replaced, so the batch is lost. */
+/* Called with the mutex held: makes the batch, which was written, part of the log. ENOENT: the
+ * segment was deleted or replaced, so the batch is lost. */
 int writer_batch_commit(struct writer *w);
 
 /* Begins a new generation. The snapshot that replaces the log must be on the disk. */
 int writer_batch_reset(struct writer *w, const struct writer_job *job);
 
-/* Writes the mark. In the writer's thread, also while the core thread writes a batch. */
+/* Writes the watermark. In the writer's thread, also while the core thread writes a batch. */
 int writer_batch_mark(struct writer *w);
 
-/* With the mutex. */
+/* Called with the mutex held. */
 void writer_batch_add_segment(struct writer *w, const struct recovery_segment *segment);
 
 /* --- Between writer.c, writer_batch.c and writer_aio.c; with the mutex ---------- */
 
-/* Notes that the mark has to be written. */
+/* Notes that the watermark has to be written. */
 void writer_note_dirty(struct writer *w);
 
 /* Reports `jobs` with this errno or 0. The writer is idle afterwards. */

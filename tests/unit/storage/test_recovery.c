@@ -315,7 +315,7 @@ static void test_installed(void **state)
     struct world *w = *state;
     struct rig *r = &w->rig;
     char path[2 * RIG_PATH_MAX];
-    const char *why = "a snapshot that was installed is gone or damaged";
+    const char *why = "is missing or damaged (generation";
 
     restore(w);
     rig_start(r);

@@ -169,7 +169,7 @@ static void test_wrong_name(void **state)
     assert_int_equal(renameat(w->dir, name, w->dir, other), 0);
     source.name = other;
     assert_int_equal(snapfile_load(&source, &head, NULL), ERR_STORAGE);
-    assert_non_null(strstr(source.why, "another snapshot than its name says"));
+    assert_non_null(strstr(source.why, "does not match the file name"));
 }
 
 static void test_bad_configurations(void **state)
