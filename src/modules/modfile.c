@@ -36,19 +36,18 @@ static void put_hash_path(const char *folder, const uint8_t hash[MODULE_HASH_BYT
     put_path(folder, name, ret_path);
 }
 
-/* --- The folder ----------------------------------------------------------------- */
+/* --- The directory ----------------------------------------------------------------- */
 
 /* Calls `visit` for each name. */
 static int each_name(const char *folder, void (*visit)(void *data, int dir_fd, const char *name),
                      void *data)
 {
     DIR *dir = opendir(folder);
-    struct dirent *entry;
 
     if (dir == NULL) {
         return errno;
     }
-    while ((entry = readdir(dir)) != NULL) {
+    for (struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir)) {
         visit(data, dirfd(dir), entry->d_name);
     }
     (void)closedir(dir);
@@ -82,9 +81,13 @@ static void remove_unwanted(void *data, int dir_fd, const char *name)
     uint8_t hash[MODULE_HASH_BYTES];
     struct stat st;
 
-    if (strlen(name) == 2 * sizeof hash && hex_parse(name, sizeof hash, hash) &&
-        !s->wanted(s->data, hash) && fstatat(dir_fd, name, &st, 0) == 0 &&
-        st.st_mtime < s->before) {
+    if (strlen(name) != 2 * sizeof hash || !hex_parse(name, sizeof hash, hash)) {
+        return;
+    }
+    if (s->wanted(s->data, hash)) {
+        return;
+    }
+    if (fstatat(dir_fd, name, &st, 0) == 0 && st.st_mtime < s->before) {
         (void)unlinkat(dir_fd, name, 0);
     }
 }
@@ -107,7 +110,10 @@ int modfile_new(const char *folder, struct modfile *ret)
     }
     put_path(folder, UNFINISHED "XXXXXX", ret->path);
     ret->fd = mkostemp(ret->path, O_CLOEXEC);
-    return ret->fd >= 0 ? 0 : errno;
+    if (ret->fd < 0) {
+        return errno;
+    }
+    return 0;
 }
 
 bool modfile_fits(const struct modfile *f, size_t n, uint64_t spare)
@@ -120,17 +126,24 @@ int modfile_write(const struct modfile *f, const void *bytes, size_t n, uint64_t
     if (!modfile_fits(f, n, spare)) {
         return ENOSPC;
     }
-    return file_write_all(f->fd, bytes, n) ? 0 : errno;
+    if (!file_write_all(f->fd, bytes, n)) {
+        return errno;
+    }
+    return 0;
 }
 
 static int sync_folder(const char *folder)
 {
     int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int failure = fd < 0 || !file_sync(fd) ? errno : 0;
+    int failure = 0;
 
-    if (fd >= 0) {
-        (void)close(fd);
+    if (fd < 0) {
+        return errno;
     }
+    if (!file_sync(fd)) {
+        failure = errno;
+    }
+    (void)close(fd);
     return failure;
 }
 
@@ -139,7 +152,10 @@ int modfile_keep(struct modfile *f, const char *folder, const uint8_t hash[MODUL
     char path[MODFILE_PATH_MAX];
 
     put_hash_path(folder, hash, path);
-    if (!file_sync(f->fd) || rename(f->path, path) != 0) {
+    if (!file_sync(f->fd)) {
+        return errno;
+    }
+    if (rename(f->path, path) != 0) {
         return errno;
     }
     (void)close(f->fd);
@@ -162,6 +178,7 @@ static uint64_t count_digits(const uint8_t *bytes, size_t n)
 {
     uint64_t digits = n;
 
+    /* This loop has no branches, because it runs over up to 50 MiB of unpredictable bytes. */
     for (size_t i = 0; i < n; i++) {
         digits += (uint64_t)(bytes[i] >= 10) + (uint64_t)(bytes[i] >= 100);
     }
@@ -173,17 +190,31 @@ int modfile_read(int fd, struct modfile_sum *ret)
     struct modfile_sum sum = {.size = 0};
     uint8_t *block = mem_alloc(BLOCK_BYTES);
     gnutls_hash_hd_t hash;
-    ssize_t n = 0;
-    int failure = lseek(fd, 0, SEEK_SET) == 0 ? 0 : errno;
+    int failure = 0;
+    int rv;
 
-    CHECK(gnutls_hash_init(&hash, GNUTLS_DIG_SHA256) == 0);
-    while (failure == 0 && (n = file_read_up_to(fd, block, BLOCK_BYTES)) > 0) {
-        CHECK(gnutls_hash(hash, block, (size_t)n) == 0);
+    if (lseek(fd, 0, SEEK_SET) != 0) {
+        failure = errno;
+    }
+    rv = gnutls_hash_init(&hash, GNUTLS_DIG_SHA256);
+    CHECK(rv == 0);
+    while (failure == 0) {
+        const ssize_t n = file_read_up_to(fd, block, BLOCK_BYTES);
+
+        if (n < 0) {
+            failure = errno;
+        }
+        if (n <= 0) {
+            break;
+        }
+        rv = gnutls_hash(hash, block, (size_t)n);
+        CHECK(rv == 0);
         sum.digits += count_digits(block, (size_t)n);
         sum.size += (uint32_t)n;
-        failure = sum.size > MODULE_SIZE_MAX ? EFBIG : 0;
+        if (sum.size > MODULE_SIZE_MAX) {
+            failure = EFBIG;
+        }
     }
-    failure = n < 0 ? errno : failure;
     gnutls_hash_deinit(hash, sum.hash);
     free(block);
     if (failure == 0) {
@@ -207,7 +238,10 @@ int modfile_open(const char *folder, const uint8_t hash[MODULE_HASH_BYTES], int 
     /* A sector that cannot be read is damage too: another replica has the content. */
     if (failure == EIO || failure == EFBIG ||
         (failure == 0 && memcmp(ret_sum->hash, hash, MODULE_HASH_BYTES) != 0)) {
-        failure = unlink(path) == 0 ? EBADMSG : errno;
+        failure = EBADMSG;
+        if (unlink(path) != 0) {
+            failure = errno;
+        }
     }
     if (failure != 0) {
         (void)close(fd);
@@ -232,9 +266,15 @@ int modfile_read_part(const char *folder, const uint8_t hash[MODULE_HASH_BYTES],
     if (lseek(fd, (off_t)offset, SEEK_SET) >= 0) {
         got = file_read_up_to(fd, bytes, n);
     }
-    failure = got < 0 ? errno : 0;
+    if (got < 0) {
+        failure = errno;
+    } else if ((size_t)got < n) {
+        failure = ENOENT;
+    } else {
+        failure = 0;
+    }
     (void)close(fd);
-    return failure == 0 && (size_t)got < n ? ENOENT : failure;
+    return failure;
 }
 
 bool modfile_exists(const char *folder, const struct module *m)

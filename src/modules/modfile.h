@@ -1,5 +1,5 @@
 /*
- * modfile.h - the files with the content of modules (raft_fsm/modules.h), in one folder:
+ * modfile.h - the files with the content of modules (raft_fsm/modules.h), in one directory:
  *
  *     HASH          a complete module; its name is the SHA-256 of its content in 64 hex digits
  *     new-XXXXXX    one that is being received; removed at the next start
@@ -30,23 +30,23 @@ struct modfile {
 struct modfile_sum {
     uint8_t hash[MODULE_HASH_BYTES];
     uint32_t size;   /* at most MODULE_SIZE_MAX */
-    uint64_t digits; /* of all its bytes as decimal numbers */
+    uint64_t digits; /* digits needed to print all bytes as decimal numbers */
 };
 
 /* All functions that return an int return 0 or an errno. */
 
-/* Removes what was not received completely when the process ended. */
+/* Removes the incomplete files that an earlier process left. */
 int modfile_prepare(const char *folder);
 
-/* Creates an empty file to be written through ret->fd, and the folder if there is none. */
+/* Creates an empty file to be written through ret->fd, and the directory if there is none. */
 int modfile_new(const char *folder, struct modfile *ret);
 /* Would `spare` bytes still be free on the disk after `n` more were written? */
 bool modfile_fits(const struct modfile *f, size_t n, uint64_t spare);
-/* Appends to the file. ENOSPC: also if the bytes do not fit. */
+/* Appends to the file. Returns ENOSPC if fewer than `spare` bytes would remain free. */
 int modfile_write(const struct modfile *f, const void *bytes, size_t n, uint64_t spare);
-/* EFBIG: it is larger than MODULE_SIZE_MAX. */
+/* Reads the whole file to compute its hash and size. EFBIG: it is larger than MODULE_SIZE_MAX. */
 int modfile_read(int fd, struct modfile_sum *ret);
-/* Syncs the file and gives it the name of that hash, which is that of its content. */
+/* Syncs the file and names it after `hash`, which must be the hash of its content. */
 int modfile_keep(struct modfile *f, const char *folder, const uint8_t hash[MODULE_HASH_BYTES]);
 /* Removes a file that was not kept. Does nothing if there is none. */
 void modfile_drop(struct modfile *f);

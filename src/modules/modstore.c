@@ -18,7 +18,7 @@
 #include "peer/net.h"
 
 enum {
-    TURN_MS = 250,    /* longest time between two turns while something waits */
+    TURN_MS = 250,    /* longest sleep of the thread while work is pending */
     UPKEEP_MS = 5000, /* how often files are compared with the list */
     /* No more frames are queued for a replica while this many bytes wait, so that heartbeats are
      * not delayed. */
@@ -28,26 +28,30 @@ enum {
 
 static void lock(struct modstore *s)
 {
-    CHECK(pthread_mutex_lock(&s->mutex) == 0);
+    int rv = pthread_mutex_lock(&s->mutex);
+
+    CHECK(rv == 0);
 }
 
 static void unlock(struct modstore *s)
 {
-    CHECK(pthread_mutex_unlock(&s->mutex) == 0);
+    int rv = pthread_mutex_unlock(&s->mutex);
+
+    CHECK(rv == 0);
 }
 
-static void count(atomic_uint_fast64_t *counter, uint64_t value)
+static void set_counter(atomic_uint_fast64_t *counter, uint64_t value)
 {
     atomic_store_explicit(counter, value, memory_order_relaxed);
 }
 
 /* --- Frames ---------------------------------------------------------------------- */
 
-static struct modstore_frame *copy_frame(const struct modstore_frame *like, const void *data)
+static struct modstore_frame *copy_frame(const struct modstore_frame *head, const void *data)
 {
-    struct modstore_frame *f = mem_alloc(sizeof *f + like->len);
+    struct modstore_frame *f = mem_alloc(sizeof *f + head->len);
 
-    *f = *like;
+    *f = *head;
     list_init(&f->link);
     if (data != NULL) {
         memcpy(f->data, data, f->len);
@@ -66,9 +70,7 @@ static struct modstore_frame *pop(struct list *queue, size_t *bytes)
     struct list *link = list_pop_front(queue);
     struct modstore_frame *f;
 
-    if (link == NULL) {
-        return NULL;
-    }
+    CHECK(link != NULL);
     f = LIST_ENTRY(link, struct modstore_frame, link);
     *bytes -= sizeof *f + f->len;
     return f;
@@ -78,26 +80,27 @@ static void drop_frames(struct list *queue, size_t *bytes)
 {
     struct modstore_frame *f;
 
-    while ((f = pop(queue, bytes)) != NULL) {
+    while (!list_empty(queue)) {
+        f = pop(queue, bytes);
         free(f);
     }
 }
 
-void modstore_queue(struct modstore *s, const struct modstore_frame *like, const void *data)
+void modstore_queue(struct modstore *s, const struct modstore_frame *head, const void *data)
 {
     lock(s);
-    if (s->sending_bytes + like->len <= MODSTORE_FRAMES_MAX) { /* else the other replica repeats */
-        push(&s->sending, &s->sending_bytes, copy_frame(like, data));
+    if (s->sending_bytes + head->len <= MODSTORE_FRAMES_MAX) { /* a dropped frame is retried */
+        push(&s->sending, &s->sending_bytes, copy_frame(head, data));
     }
     unlock(s);
     s->config.wake_core(s->config.data);
 }
 
-static void receive(struct modstore *s, const struct modstore_frame *like, const void *data)
+static void receive(struct modstore *s, const struct modstore_frame *head, const void *data)
 {
     lock(s);
-    if (s->received_bytes + like->len <= MODSTORE_FRAMES_MAX) {
-        push(&s->received, &s->received_bytes, copy_frame(like, data));
+    if (s->received_bytes + head->len <= MODSTORE_FRAMES_MAX) {
+        push(&s->received, &s->received_bytes, copy_frame(head, data));
     }
     unlock(s);
     wakeup_send(&s->wake);
@@ -105,21 +108,26 @@ static void receive(struct modstore *s, const struct modstore_frame *like, const
 
 enum err modstore_on_frame(struct modstore *s, uint64_t from, const struct frame *f)
 {
-    struct modstore_frame like = {.peer = from, .type = f->type};
+    struct modstore_frame head = {.peer = from, .type = f->type};
     struct cursor in;
     const uint8_t *hash;
 
     cursor_init(&in, f->payload, f->payload_len);
-    hash = cursor_bytes(&in, sizeof like.hash);
-    like.size = cursor_u32(&in);
-    like.offset = cursor_u32(&in);
-    like.len = cursor_left(&in);
-    if (in.bad || like.size == 0 || like.size > MODULE_SIZE_MAX || like.offset > like.size ||
-        like.len > like.size - like.offset || (like.len > 0 && f->type != FRAME_MODULE_PART)) {
+    hash = cursor_bytes(&in, sizeof head.hash);
+    head.size = cursor_u32(&in);
+    head.offset = cursor_u32(&in);
+    head.len = cursor_left(&in);
+    if (in.bad || head.size == 0 || head.size > MODULE_SIZE_MAX) {
         return ERR_MALFORMED;
     }
-    memcpy(like.hash, hash, sizeof like.hash);
-    receive(s, &like, in.at);
+    if (head.offset > head.size || head.len > head.size - head.offset) {
+        return ERR_MALFORMED;
+    }
+    if (head.len > 0 && f->type != FRAME_MODULE_PART) {
+        return ERR_MALFORMED;
+    }
+    memcpy(head.hash, hash, sizeof head.hash);
+    receive(s, &head, in.at);
     return ERR_OK;
 }
 
@@ -165,7 +173,8 @@ void modstore_send(struct modstore *s, const struct net *net)
     sending_bytes = s->sending_bytes;
     s->sending_bytes = 0;
     unlock(s);
-    while ((f = pop(&sending, &sending_bytes)) != NULL) {
+    while (!list_empty(&sending)) {
+        f = pop(&sending, &sending_bytes);
         if (net->queued(net->impl, f->peer) >= QUEUE_BYTES) {
             push(&later, &later_bytes, f);
             continue;
@@ -175,7 +184,7 @@ void modstore_send(struct modstore *s, const struct net *net)
         }
         free(f);
     }
-    if (later_bytes > 0) { /* the turn after the links have written sends them */
+    if (later_bytes > 0) { /* keep these frames until the links have drained */
         lock(s);
         list_splice_back(&later, &s->sending);
         list_splice_back(&s->sending, &later);
@@ -216,17 +225,18 @@ int modstore_open(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], int
     int failure = modfile_open(s->folder, hash, ret_fd, ret_sum);
 
     if (failure == EBADMSG) {
-        count(&s->damaged, s->damaged + 1);
+        set_counter(&s->damaged, s->damaged + 1);
         log_event(LOG_ERROR, "module_damaged", "module=%" PRIu64 " folder=%s action=%s",
                   modules_id(hash), LOG_Q(s->folder),
-                  LOG_Q("none: it is read from another replica; if this happens again, check the "
+                  LOG_Q("none: the module is fetched from another replica; if this happens again, "
+                        "check the "
                         "disk"));
     }
     return failure;
 }
 
-/* Reads the next file that was not read since the start, so that damage is found while other
- * replicas have the module. False: all were. */
+/* Verifies the next file that was not read since the start, so that damage is found while other
+ * replicas still have the module. Returns false if no file is left. */
 static bool check_one(struct modstore *s)
 {
     for (unsigned i = 0; i < s->view->count; i++) {
@@ -247,7 +257,7 @@ static bool check_one(struct modstore *s)
     return false;
 }
 
-/* Reads what is missing from other replicas, and removes what is not in the list. */
+/* Fetches missing modules from other replicas, and removes files that are not in the list. */
 static void upkeep(struct modstore *s)
 {
     uint64_t missing = 0;
@@ -267,9 +277,9 @@ static void upkeep(struct modstore *s)
     if (s->view->up_to_date) {
         (void)modfile_sweep(s->folder, MODSTORE_UNLISTED_S, is_listed, s);
     }
-    count(&s->modules, s->view->count);
-    count(&s->bytes, s->view->bytes);
-    count(&s->missing, missing);
+    set_counter(&s->modules, s->view->count);
+    set_counter(&s->bytes, s->view->bytes);
+    set_counter(&s->missing, missing);
 }
 
 /* --- The thread ------------------------------------------------------------------------ */
@@ -289,11 +299,11 @@ void modstore_ask(struct modstore *s, struct modstore_ask *ask)
 static void collect(struct modstore *s)
 {
     struct list answers;
-    struct list *link;
 
     list_init(&answers);
     service_collect(s->port, &answers);
-    while ((link = list_pop_front(&answers)) != NULL) {
+    while (!list_empty(&answers)) {
+        struct list *link = list_pop_front(&answers);
         struct modstore_ask *ask = LIST_ENTRY(link, struct modstore_ask, request.link);
 
         ask->waits = false;
@@ -311,7 +321,7 @@ static void take_view(struct modstore *s, struct modstore_view *view)
     }
 }
 
-/* True: the thread shall end. */
+/* Takes new jobs, frames, responses and the view. Returns true if the thread must exit. */
 static bool take_input(struct modstore *s)
 {
     struct list frames;
@@ -321,7 +331,7 @@ static bool take_input(struct modstore *s)
     bool ending;
 
     list_init(&frames);
-    collect(s); /* first: the view that is taken below is at least as new as the answers */
+    collect(s); /* runs first, so that the view below is at least as new as the responses */
     lock(s);
     list_splice_back(&s->jobs, &s->new_jobs);
     list_splice_back(&frames, &s->received);
@@ -332,7 +342,8 @@ static bool take_input(struct modstore *s)
     ending = s->ending;
     unlock(s);
     take_view(s, view);
-    while ((f = pop(&frames, &bytes)) != NULL) {
+    while (!list_empty(&frames)) {
+        f = pop(&frames, &bytes);
         if (f->type == FRAME_MODULE_KEPT) {
             modstore_jobs_on_kept(s, f);
         } else {
@@ -346,6 +357,14 @@ static bool take_input(struct modstore *s)
 static bool is_idle(const struct modstore *s)
 {
     return list_empty(&s->jobs) && list_empty(&s->fetches) && list_empty(&s->uses);
+}
+
+static int poll_timeout_ms(const struct modstore *s, bool has_more_work)
+{
+    if (has_more_work) {
+        return 0;
+    }
+    return is_idle(s) ? UPKEEP_MS : TURN_MS;
 }
 
 static void on_answered(void *data)
@@ -365,14 +384,14 @@ static void *run(void *data)
     s->port = service_attach(s->config.service, on_answered, s);
     (void)modfile_prepare(s->folder);
     for (;;) {
-        (void)poll(&wake, 1, more ? 0 : is_idle(s) ? UPKEEP_MS : TURN_MS);
+        (void)poll(&wake, 1, poll_timeout_ms(s, more));
         wakeup_take(&s->wake);
         s->now_ms = clock_awake_ms();
         if (take_input(s)) {
             if (s->asked == 0) {
                 break;
             }
-            more = false; /* only the core's answers are missing */
+            more = false; /* wait for the core's remaining responses */
             continue;
         }
         upkeep(s);
@@ -391,6 +410,8 @@ static void *run(void *data)
 struct modstore *modstore_start(const struct modstore_config *config)
 {
     struct modstore *s = mem_zalloc(1, sizeof *s);
+    bool has_wakeup;
+    int rv;
 
     s->config = *config;
     (void)snprintf(s->folder, sizeof s->folder, "%s", config->folder);
@@ -402,8 +423,10 @@ struct modstore *modstore_start(const struct modstore_config *config)
     list_init(&s->jobs);
     list_init(&s->fetches);
     list_init(&s->uses);
-    CHECK(pthread_mutex_init(&s->mutex, NULL) == 0);
-    CHECK(wakeup_open(&s->wake));
+    rv = pthread_mutex_init(&s->mutex, NULL);
+    CHECK(rv == 0);
+    has_wakeup = wakeup_open(&s->wake);
+    CHECK(has_wakeup);
     thread_start(&s->thread, run, s);
     return s;
 }
@@ -448,7 +471,8 @@ void modstore_free_job(struct modstore_job *j)
     free(j);
 }
 
-/* The wake-up is under the mutex: the HTTP thread, which takes it too, outlives the call. */
+/* The wake-up is sent under the mutex. The HTTP thread needs the mutex to see `done`, so it cannot
+ * exit and close `wake` before that. */
 void modstore_give_back(struct modstore *s, struct modstore_job *j)
 {
     list_remove(&j->link);
@@ -482,9 +506,8 @@ bool modstore_ended(const struct modstore *s)
 
 static void free_uses(struct modstore *s)
 {
-    struct list *link;
-
-    while ((link = list_pop_front(&s->uses)) != NULL) {
+    while (!list_empty(&s->uses)) {
+        struct list *link = list_pop_front(&s->uses);
         struct modstore_use *u = LIST_ENTRY(link, struct modstore_use, link);
 
         verdict_clear(&u->ask.request.verdict);
@@ -494,11 +517,14 @@ static void free_uses(struct modstore *s)
 
 void modstore_free(struct modstore *s)
 {
+    int rv;
+
     if (s == NULL) {
         return;
     }
     modstore_end(s);
-    CHECK(pthread_join(s->thread, NULL) == 0);
+    rv = pthread_join(s->thread, NULL);
+    CHECK(rv == 0);
     CHECK(list_empty(&s->jobs) && list_empty(&s->new_jobs));
     modstore_fetch_fini(s);
     free_uses(s);
@@ -507,6 +533,7 @@ void modstore_free(struct modstore *s)
     free(s->view);
     free(s->new_view);
     wakeup_close(&s->wake);
-    CHECK(pthread_mutex_destroy(&s->mutex) == 0);
+    rv = pthread_mutex_destroy(&s->mutex);
+    CHECK(rv == 0);
     free(s);
 }

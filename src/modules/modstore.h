@@ -1,6 +1,6 @@
 /*
  * modstore.h - the modules of lunatic nodes on this replica: files that are copied between the
- * replicas, beside the log.
+ * replicas, outside the log.
  *
  * The replicated state lists the modules (raft_fsm/modules.h). A thread of its own keeps a file for
  * each of them. It reads from other replicas what is missing or damaged, and carries out the jobs
@@ -48,7 +48,7 @@ struct modstore_config {
     const char *folder; /* copied */
     uint64_t replica_id;
     uint64_t bytes_max;   /* of all modules */
-    uint64_t spare_bytes; /* of the disk, which are left for the log */
+    uint64_t spare_bytes; /* disk space that must stay free for the log */
     /* Called from the thread when modstore_send() has something to do, and when it has ended. */
     void (*wake_core)(void *data);
     void *data;
@@ -68,26 +68,27 @@ struct modstore_view {
     bool voters[SERVICE_MEMBERS_MAX];
     uint64_t bytes; /* of all modules */
     unsigned count;
-    struct module at[]; /* rising by id */
+    struct module at[]; /* sorted by id */
 };
 
 /* Takes ownership of `view`, which is one piece of memory. */
 void modstore_set_view(struct modstore *s, struct modstore_view *view);
 
-/* ERR_MALFORMED. */
+/* Queues a received module frame for the thread. ERR_MALFORMED: the payload is invalid. */
 enum err modstore_on_frame(struct modstore *s, uint64_t from, const struct frame *f);
-/* Sends what waits for other replicas, unless much is queued for them already. */
+/* Sends the queued frames. Frames for a replica whose link is congested stay in the queue. */
 void modstore_send(struct modstore *s, const struct net *net);
 
 struct modstore_stats {
     uint64_t modules, bytes; /* in the list */
-    uint64_t missing;        /* of them, not on this replica's disk */
+    uint64_t missing;        /* listed, but not on this replica's disk */
     uint64_t fetched;        /* read from other replicas */
     uint64_t damaged;        /* files that were removed because of their content */
 };
 void modstore_get_stats(const struct modstore *s, struct modstore_stats *ret);
 
-/* Ends the thread once it has no request in the core. No job is left or will come. */
+/* Tells the thread to exit once the core has responded to all its requests. All jobs must be done,
+ * and no new ones may be submitted. */
 void modstore_end(struct modstore *s);
 bool modstore_ended(const struct modstore *s);
 /* Waits for the end of the thread. NULL-safe. */
@@ -95,27 +96,27 @@ void modstore_free(struct modstore *s);
 
 /* --- HTTP threads ------------------------------------------------------------------ */
 
-/* A request of the core that the thread has made. */
+/* A request from the module thread to the core. */
 struct modstore_ask {
     struct service_request request;
-    bool waits;    /* it belongs to the core */
-    bool answered; /* once */
+    bool waits;    /* the core still owns the request */
+    bool answered; /* the response has arrived */
 };
 
 struct modstore_job {
-    /* The caller's, before it is submitted. */
+    /* The caller sets these fields before it submits the job. */
     bool adds;                 /* ADD; otherwise GET */
     struct modfile file;       /* ADD: the content. GET: the open module, for the caller */
-    uint64_t id;               /* GET: which; ADD: the answer */
-    const struct wakeup *wake; /* signalled when it is done */
-    atomic_bool cancelled;     /* any time: the answer is not needed any more */
+    uint64_t id;               /* the module: input of GET, result of ADD */
+    const struct wakeup *wake; /* signalled when the job is done */
+    atomic_bool cancelled;     /* set at any time if the result is no longer needed */
 
-    /* The answer, once it is done. */
+    /* The result, valid once the job is done. */
     enum err err;
     char why[MODSTORE_WHY_MAX]; /* details of `err`; "": the text of err.def */
     struct modfile_sum sum;
 
-    /* The store's. */
+    /* Only the store uses the remaining fields. */
     struct list link;
     bool done;
     struct modstore_ask ask;
@@ -131,7 +132,7 @@ struct modstore_job {
 
 /* Creates the file of an ADD. Returns 0 or an errno. */
 int modstore_new_file(const struct modstore *s, struct modfile *ret);
-/* Appends to it. Returns 0 or an errno. */
+/* Appends to the file of an ADD. Returns 0 or an errno. */
 int modstore_write_file(const struct modstore *s, const struct modfile *f, const void *bytes,
                         size_t n);
 /* The job belongs to the store until it is done. */

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -22,7 +23,7 @@ enum {
     FETCHES_MAX = 4,
     PART_BYTES = 256 << 10,
     COMPLAIN_MS = 60000,
-    ANSWER_MS = 5000, /* then the next replica is asked */
+    ANSWER_MS = 5000, /* time to wait for a part before asking the next replica */
 };
 
 struct modstore_fetch {
@@ -33,9 +34,9 @@ struct modstore_fetch {
     uint32_t received; /* bytes */
     uint64_t from;     /* the replica that is asked */
     uint64_t asked_ms;
-    uint64_t asker;    /* the replica that wants this one to have the module; 0: none */
-    unsigned refusals; /* since the last part */
-    unsigned wrong;    /* times that the content did not have the hash */
+    uint64_t asker;      /* the replica that wants this one to have the module; 0: none */
+    unsigned refusals;   /* replicas asked since the last part arrived */
+    unsigned bad_hashes; /* complete downloads with a wrong hash */
 };
 
 static struct modstore_fetch *find(const struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES])
@@ -55,7 +56,7 @@ bool modstore_fetches(const struct modstore *s, const uint8_t hash[MODULE_HASH_B
     return find(s, hash) != NULL;
 }
 
-/* --- Answers ------------------------------------------------------------------------- */
+/* --- Responses ----------------------------------------------------------------------- */
 
 static void tell_kept(struct modstore *s, uint64_t asker, const uint8_t hash[MODULE_HASH_BYTES],
                       uint32_t size, bool kept)
@@ -67,7 +68,7 @@ static void tell_kept(struct modstore *s, uint64_t asker, const uint8_t hash[MOD
     modstore_queue(s, &f, NULL);
 }
 
-/* Another replica reads a module. */
+/* Responds to READ with one part of a module, or with an empty part if it cannot be read. */
 static void send_part(struct modstore *s, const struct modstore_frame *ask)
 {
     struct modstore_frame part = *ask;
@@ -76,7 +77,7 @@ static void send_part(struct modstore *s, const struct modstore_frame *ask)
     struct modfile_sum sum;
     int fd, failure = 0;
 
-    n = n < PART_BYTES ? n : PART_BYTES;
+    n = MIN(n, PART_BYTES);
     if (ask->offset == 0) { /* the whole file is checked once for each reader */
         failure = modstore_open(s, ask->hash, &fd, &sum);
         if (failure == 0) {
@@ -92,7 +93,7 @@ static void send_part(struct modstore *s, const struct modstore_frame *ask)
     free(bytes);
 }
 
-/* Another replica wants this one to have a module. */
+/* Handles KEEP: confirms that the module is on disk, or starts to fetch it. */
 static void on_keep(struct modstore *s, const struct modstore_frame *f)
 {
     struct modfile_sum sum;
@@ -102,7 +103,7 @@ static void on_keep(struct modstore *s, const struct modstore_frame *f)
         (void)modstore_fetch(s, f->hash, f->size, f->peer);
         return;
     }
-    (void)futimens(fd, NULL); /* invariant 2: it may not be in the list yet */
+    (void)futimens(fd, NULL); /* protects a file that is not listed yet (invariant 2) */
     (void)close(fd);
     tell_kept(s, f->peer, f->hash, f->size, true);
 }
@@ -120,7 +121,7 @@ static void ask_part(struct modstore *s, struct modstore_fetch *t)
 }
 
 /* failure: 0, or an errno; ENOENT: no replica that can be reached has the module. */
-static void end(struct modstore *s, struct modstore_fetch *t, int failure)
+static void finish_fetch(struct modstore *s, struct modstore_fetch *t, int failure)
 {
     modfile_drop(&t->file);
     if (failure == 0) {
@@ -142,7 +143,9 @@ static unsigned count_others(const struct modstore *s)
     unsigned count = 0;
 
     for (unsigned i = 0; i < s->view->members_count; i++) {
-        count += s->view->members[i] != s->config.replica_id;
+        if (s->view->members[i] != s->config.replica_id) {
+            count++;
+        }
     }
     return count;
 }
@@ -169,8 +172,9 @@ static uint64_t member_after(const struct modstore *s, uint64_t id)
 static void ask_next(struct modstore *s, struct modstore_fetch *t)
 {
     t->from = member_after(s, t->from);
-    if (t->from == 0 || ++t->refusals > count_others(s)) {
-        end(s, t, ENOENT);
+    t->refusals++;
+    if (t->from == 0 || t->refusals > count_others(s)) {
+        finish_fetch(s, t, ENOENT);
     } else {
         ask_part(s, t);
     }
@@ -183,10 +187,11 @@ static void complete(struct modstore *s, struct modstore_fetch *t)
 
     if (failure == 0 && memcmp(sum.hash, t->hash, sizeof t->hash) != 0) {
         t->received = 0;
-        if (++t->wrong > count_others(s)) {
-            end(s, t, ENOENT);
+        t->bad_hashes++;
+        if (t->bad_hashes > count_others(s)) {
+            finish_fetch(s, t, ENOENT);
         } else if (ftruncate(t->file.fd, 0) != 0 || lseek(t->file.fd, 0, SEEK_SET) != 0) {
-            end(s, t, errno);
+            finish_fetch(s, t, errno);
         } else {
             ask_next(s, t);
         }
@@ -195,7 +200,7 @@ static void complete(struct modstore *s, struct modstore_fetch *t)
     if (failure == 0) {
         failure = modfile_keep(&t->file, s->folder, t->hash);
     }
-    end(s, t, failure);
+    finish_fetch(s, t, failure);
 }
 
 static void on_part(struct modstore *s, const struct modstore_frame *f)
@@ -204,7 +209,7 @@ static void on_part(struct modstore *s, const struct modstore_frame *f)
     int failure;
 
     if (t == NULL || f->peer != t->from || f->offset != t->received) {
-        return; /* an answer that was late */
+        return; /* ignore a late response */
     }
     if (f->len == 0) {
         ask_next(s, t);
@@ -212,7 +217,7 @@ static void on_part(struct modstore *s, const struct modstore_frame *f)
     }
     failure = modstore_write_file(s, &t->file, f->data, f->len);
     if (failure != 0) {
-        end(s, t, failure);
+        finish_fetch(s, t, failure);
     } else {
         t->received += (uint32_t)f->len;
         t->refusals = 0;
@@ -232,7 +237,9 @@ bool modstore_fetch(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], u
     int failure;
 
     if (t != NULL) {
-        t->asker = from != 0 ? from : t->asker;
+        if (from != 0) {
+            t->asker = from;
+        }
         return true;
     }
     for (struct list *link = s->fetches.next; link != &s->fetches; link = link->next) {
@@ -252,7 +259,7 @@ bool modstore_fetch(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], u
         failure = ENOSPC;
     }
     if (failure != 0) {
-        end(s, t, failure);
+        finish_fetch(s, t, failure);
     } else if (from == 0) {
         t->from = s->config.replica_id;
         ask_next(s, t);
@@ -292,9 +299,8 @@ void modstore_fetch_turn(struct modstore *s)
 
 void modstore_fetch_fini(struct modstore *s)
 {
-    struct list *link;
-
-    while ((link = list_pop_front(&s->fetches)) != NULL) {
+    while (!list_empty(&s->fetches)) {
+        struct list *link = list_pop_front(&s->fetches);
         struct modstore_fetch *t = LIST_ENTRY(link, struct modstore_fetch, link);
 
         modfile_drop(&t->file);

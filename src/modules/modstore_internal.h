@@ -32,7 +32,7 @@ struct modstore_frame {
 struct modstore_use {
     struct list link;
     uint64_t id;
-    uint64_t since; /* a revision: the use is newer */
+    uint64_t since; /* the use happened after this revision */
     uint64_t again_ms;
     struct modstore_ask ask;
 };
@@ -52,9 +52,9 @@ struct modstore {
     struct modstore_view *new_view; /* under mutex; NULL: unchanged */
     bool ending;                    /* under mutex */
 
-    /* The thread's. */
+    /* Only the module thread uses the remaining fields. */
     struct service_port *port;
-    unsigned asked; /* requests that belong to the core */
+    unsigned asked; /* requests that wait for the core's response */
     struct modstore_view *view;
     struct list jobs, fetches, uses;
     uint64_t now_ms;
@@ -65,29 +65,29 @@ struct modstore {
 
 /* --- modstore.c --- */
 
-/* NULL: the list does not have it. */
+/* Returns the listed module with this id, or NULL. */
 const struct module *modstore_find(const struct modstore *s, uint64_t id);
 /* Submits ask->request, which the caller has filled in. */
 void modstore_ask(struct modstore *s, struct modstore_ask *ask);
-/* The job leaves its list, and belongs to its HTTP thread again. */
+/* Removes the job from its list and returns it to its HTTP thread. */
 void modstore_give_back(struct modstore *s, struct modstore_job *j);
 /* As modfile_open(). Logs and counts damage. */
 int modstore_open(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], int *ret_fd,
                   struct modfile_sum *ret_sum);
-/* Queues a frame with the data of `like`, which may have none. */
-void modstore_queue(struct modstore *s, const struct modstore_frame *like, const void *data);
+/* Queues a frame for sending: a copy of `head` and head->len bytes of `data`, which may be NULL. */
+void modstore_queue(struct modstore *s, const struct modstore_frame *head, const void *data);
 
 /* --- modstore_jobs.c --- */
 
 /* Does the work that is due for all jobs and uses. */
 void modstore_jobs_turn(struct modstore *s);
-/* Another replica has the module of a job on disk, or cannot write it. */
+/* Handles KEPT, in which another replica reports whether it has stored the module of a job. */
 void modstore_jobs_on_kept(struct modstore *s, const struct modstore_frame *f);
 
 /* --- modstore_fetch.c --- */
 
-/* Begins to read a module from other replicas, the first one `from`, or any if it is 0. That one is
- * told the outcome. False: too many modules are being read. */
+/* Starts to fetch a module from other replicas. If `from` is not 0, that replica is asked first and
+ * is told the outcome. Returns false if too many fetches are running. */
 bool modstore_fetch(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], uint32_t size,
                     uint64_t from);
 bool modstore_fetches(const struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES]);

@@ -8,10 +8,10 @@
 
 enum {
     CORE_MS = 2000,    /* time limit for a request to the core */
-    LEVEL_MS = 1000,   /* a new cluster needs less than this to reach its level of features */
-    LEADER_MS = 10000, /* an ADD ends after this time if no leader is known */
-    AGAIN_MS = 1000,   /* a question without an answer is repeated after this time */
-    REFUSED_MS = 100,  /* a refused command is repeated after this time */
+    LEVEL_MS = 1000,   /* a new cluster needs less than this to reach its feature level */
+    LEADER_MS = 10000, /* an ADD fails after this time if no leader is known */
+    AGAIN_MS = 1000,   /* an unanswered KEEP is retried after this time */
+    REFUSED_MS = 100,  /* a refused command is retried after this time */
     USE_AGAIN_MS = 1000,
 };
 
@@ -25,8 +25,9 @@ static void end_job(struct modstore *s, struct modstore_job *j, enum err err, co
 
 /* --- Uses ------------------------------------------------------------------------- */
 
-/* A module may be deleted when all nodes that joined before its last use have gone. So its use is
- * logged if a node joined since the last one, whichever node it is that loads the module. */
+/* A module may be deleted once all nodes that joined before its last use have left. So a use is
+ * written to the log if any node has joined since the previous use. It does not matter which node
+ * loads the module. */
 static void note_use(struct modstore *s, const struct module *m)
 {
     struct modstore_use *u;
@@ -70,8 +71,8 @@ static void step_use(struct modstore *s, struct modstore_use *u)
 
 /* --- Getting a module --------------------------------------------------------------- */
 
-/* This replica may be behind: a module is unknown only if it is after a linearizable read. */
-static void judge_unknown(struct modstore *s, struct modstore_job *j)
+/* This replica may lag, so it does a linearizable read before it reports a module as unknown. */
+static void confirm_unknown(struct modstore *s, struct modstore_job *j)
 {
     struct service_request *r = &j->ask.request;
 
@@ -94,7 +95,7 @@ static void step_get(struct modstore *s, struct modstore_job *j)
     int failure;
 
     if (m == NULL) {
-        judge_unknown(s, j);
+        confirm_unknown(s, j);
         return;
     }
     if (modstore_fetches(s, m->hash)) {
@@ -127,7 +128,9 @@ static void note_reply(struct modstore_job *j, uint64_t from, bool kept)
     if (i < SERVICE_MEMBERS_MAX) {
         j->replies[i].from = from;
         j->replies[i].kept = kept;
-        j->replies_count += i == j->replies_count;
+        if (i == j->replies_count) {
+            j->replies_count++;
+        }
     }
 }
 
@@ -175,7 +178,8 @@ struct votes {
     unsigned voters, kept, failed;
 };
 
-/* Counts the voters, and asks those that have not answered if it is time. */
+/* Counts the voters' responses. When a retry is due, sends KEEP to those that have not
+ * responded. */
 static struct votes count_votes(struct modstore *s, struct modstore_job *j)
 {
     const struct modstore_view *v = s->view;
@@ -187,13 +191,20 @@ static struct votes count_votes(struct modstore *s, struct modstore_job *j)
     for (unsigned i = 0; i < v->members_count; i++) {
         unsigned at = 0;
 
+        if (!v->voters[i]) {
+            continue;
+        }
         while (at < j->replies_count && j->replies[at].from != v->members[i]) {
             at++;
         }
-        votes.voters += v->voters[i];
-        votes.kept += v->voters[i] && at < j->replies_count && j->replies[at].kept;
-        votes.failed += v->voters[i] && at < j->replies_count && !j->replies[at].kept;
-        if (asks && v->voters[i] && at == j->replies_count) {
+        votes.voters++;
+        if (at < j->replies_count) {
+            if (j->replies[at].kept) {
+                votes.kept++;
+            } else {
+                votes.failed++;
+            }
+        } else if (asks) {
             keep.peer = v->members[i];
             modstore_queue(s, &keep, NULL);
         }
@@ -217,9 +228,9 @@ static void propose(struct modstore *s, struct modstore_job *j)
     modstore_ask(s, &j->ask);
 }
 
-/* The core has answered. True: the job is finished. To add a module twice has the same effect, so
- * the command is repeated if it was refused or its outcome is unknown. */
-static bool judge_added(struct modstore *s, struct modstore_job *j)
+/* Handles the core's response, and returns true if the job is finished. Adding a module is
+ * idempotent, so the command is retried if it was refused or its outcome is unknown. */
+static bool handle_add_result(struct modstore *s, struct modstore_job *j)
 {
     const enum err err = j->ask.request.err;
     const enum err_class class = err_class(err);
@@ -250,7 +261,7 @@ static void step_add(struct modstore *s, struct modstore_job *j)
         return;
     }
     if (j->ask.answered) {
-        (void)judge_added(s, j);
+        (void)handle_add_result(s, j);
         return;
     }
     if (j->err != ERR_OK && s->now_ms < j->again_ms) {
@@ -260,13 +271,14 @@ static void step_add(struct modstore *s, struct modstore_job *j)
     if (v.kept > v.voters / 2) {
         propose(s, j);
     } else if (v.failed >= v.voters - v.voters / 2) {
-        end_job(s, j, ERR_MODULE_FAILED, "too many replicas could not write it to their disks");
+        end_job(s, j, ERR_MODULE_FAILED,
+                "too many replicas could not write the module to their disks");
     }
 }
 
 /* --- All ------------------------------------------------------------------------------ */
 
-static bool is_over(const struct modstore *s, const struct modstore_job *j)
+static bool has_timed_out(const struct modstore *s, const struct modstore_job *j)
 {
     const uint64_t began_ms = j->deadline_ms - MODSTORE_JOB_MS;
 
@@ -280,10 +292,12 @@ static void give_up(struct modstore *s, struct modstore_job *j)
         end_job(s, j, j->err, "");
     } else if (j->adds && !s->view->up_to_date) {
         end_job(s, j, ERR_NO_LEADER, "");
+    } else if (j->adds) {
+        end_job(s, j, ERR_MODULE_FAILED,
+                "a majority of the replicas did not receive the module in time");
     } else {
         end_job(s, j, ERR_MODULE_FAILED,
-                j->adds ? "a majority of the replicas did not get it in time"
-                        : "this replica did not get it from another one in time");
+                "this replica could not fetch the module from another one in time");
     }
 }
 
@@ -297,7 +311,7 @@ static void step(struct modstore *s, struct modstore_job *j)
     }
     if (atomic_load_explicit(&j->cancelled, memory_order_relaxed)) {
         end_job(s, j, ERR_SHUTTING_DOWN, "");
-    } else if (is_over(s, j)) {
+    } else if (has_timed_out(s, j)) {
         give_up(s, j);
     } else if (j->adds) {
         step_add(s, j);
