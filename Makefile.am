@@ -49,6 +49,7 @@ EXTRA_DIST += \
 	CHANGELOG.md \
 	CONTRIBUTING.md \
 	LICENSE \
+	SECURITY.md \
 	autogen.sh \
 	bench \
 	lunatic \

@@ -1,5 +1,5 @@
 /*
- * lock_call.h - the requests about locks (docs/locks.md).
+ * lock_call.h - the requests about locks (docs/api/locks.md).
  *
  * A cluster without locks is UNAVAILABLE "upgrade_in_progress", without retries.
  *

@@ -2,7 +2,7 @@
  * callsign group: several processes under one name.
  *
  * A group is a convention, and the registry does not know it: the members are the names that begin
- * with "GROUP/" (docs/api.md). Those of `join` are GROUP/NODE_ID/PROCESS_ID, so that each process
+ * with "GROUP/" (docs/api/). Those of `join` are GROUP/NODE_ID/PROCESS_ID, so that each process
  * has a name of its own, and joining twice is the same as joining once.
  */
 #include <inttypes.h>

@@ -274,7 +274,7 @@ def test_the_three_calls_by_a_lunatic_node(replica, guest_name):
 
 @pytest.mark.smoke
 def test_the_three_calls_by_curl(shared, name):
-    """The commands of docs/api.md, with the headers that curl adds."""
+    """The commands of docs/api/names.md, with the headers that curl adds."""
     curl = shutil.which("curl")
     if curl is None:
         pytest.skip("curl is not installed")

@@ -1,4 +1,4 @@
-"""The routes of locks on real daemons (docs/locks.md)."""
+"""The routes of locks on real daemons (docs/api/locks.md)."""
 
 import concurrent.futures
 import itertools

@@ -88,7 +88,7 @@ struct Table {
     fresh: Option<Duration>,
 }
 
-/// A revision, and the mark of the history that it belongs to: "Positions" in docs/api.md.
+/// A revision, and the mark of the history that it belongs to: "Positions" in docs/api/watch.md.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Position {
     pub revision: u64,
