@@ -350,7 +350,7 @@ bool clients_done(const struct world *w)
 
 void clients_begin(struct world *w)
 {
-    world_after(w, 1, on_more, NULL);
+    world_after(w, 1 + w->tuning.ops_begin_us, on_more, NULL);
 }
 
 /* --- Answers ----------------------------------------------------------------------- */

@@ -172,9 +172,10 @@ static void draw_tuning(struct world *w)
         t->election_timeout_ms = 1000;
         t->heartbeat_ms = 100;
         t->latency_us = CHOOSE(w, 40000, 120000, 160000);
-        t->op_gap_us = t->latency_us / 32;
+        t->op_gap_us = t->latency_us / 128;
         t->burst_max = 1;
-        t->calm_us = SECONDS(4);
+        t->calm_us = MS(3500);
+        t->ops_begin_us = SECONDS(3); /* the election would outlast most requests */
     }
     /* An entry with a few commands is smaller than 200 bytes, and a full one is larger. */
     t->log_bytes_max = 200 * (uint64_t)t->snapshot_threshold;
