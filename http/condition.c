@@ -32,14 +32,15 @@ static bool begins_with_if(const struct json_text *key)
     return next == -1 || next == '_' || next == '-' || (f == 'f' && is_upper(next));
 }
 
-/* Copies the name in lower case without separators; "" if it is longer than all known names. */
+/* Copies the name in lower case without separators. A long name is cut, but stays longer than all
+ * known names. */
 static void normalize(const struct json_text *key, char ret_name[NORMALIZED_MAX])
 {
     struct json_text_bytes bytes = json_text_bytes(key);
     size_t len = 0;
     int c = json_text_next(&bytes);
 
-    while (c != -1 && len < NORMALIZED_MAX) {
+    while (c != -1 && len < NORMALIZED_MAX - 1) {
         if (is_upper(c)) {
             c = c - 'A' + 'a';
         }
@@ -47,9 +48,6 @@ static void normalize(const struct json_text *key, char ret_name[NORMALIZED_MAX]
             ret_name[len++] = (char)c;
         }
         c = json_text_next(&bytes);
-    }
-    if (len == NORMALIZED_MAX) {
-        len = 0;
     }
     ret_name[len] = '\0';
 }

@@ -177,6 +177,7 @@ def test_a_limit_is_enforced_or_refused(single):
             ("/api/tokens", token, {"read_only": True}),
             ("/api/cluster/invitations", {}, {"ttl": 60}),
             ("/api/cluster/ca", {}, {"grace": 0}),
+            ("/api/cluster/members", member, {"expires_in_seconds": 1}),
             ("/api/cluster/members", member, {"validUntil": 1})]:
         answer = single[1].ask("POST", path, body | wrong)
         assert answer.status == 400 and f'"{next(iter(wrong))}"' in answer.json()["message"]
