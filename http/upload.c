@@ -369,7 +369,7 @@ static void *run(void *data)
     struct upload *u = data;
     const struct wakeup *wake = u->options.wake;
 
-    (void)pthread_setname_np(pthread_self(), "callsign-restore");
+    (void)pthread_setname_np(pthread_self(), "callsign-upload");
     u->port = service_attach(u->options.service, on_answered, &u->answered);
     restore(u);
     verdict_clear(&u->request.verdict);
