@@ -410,7 +410,7 @@ enum service_trouble doubt_why(const struct doubt *d, char *ret_why, unsigned n)
     }
     if (!d->accepts) {
         snprintf(ret_why, n,
-                 "too many replicas lost their data to tell what was committed; see "
+                 "too many replicas lost their data, so the committed state is unknown; see "
                  "docs/operations/troubleshooting.md, \"All replicas in doubt\"");
         return SERVICE_DATA_LOST;
     }

@@ -461,10 +461,12 @@ static void why_not_enough(const struct probation *p, char *ret_why, unsigned n)
     uint64_t best_id = census_get_best_id(&p->census);
 
     if (best_id == 0) {
-        snprintf(ret_why, n, "too many replicas lost their data to tell what was committed");
+        snprintf(ret_why, n,
+                 "too many replicas lost their data, so the committed state is unknown");
     } else {
         snprintf(ret_why, n,
-                 "too many replicas lost their data to tell what was committed; callsignd recover "
+                 "too many replicas lost their data, so the committed state is unknown; callsignd "
+                 "recover "
                  "on replica %" PRIu64 " continues with that replica's data",
                  best_id);
     }
