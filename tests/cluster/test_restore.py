@@ -590,7 +590,17 @@ def test_the_metrics_know_the_last_backup(shared):
         clusters.eventually("it is noted",
                             lambda: one.metric("callsign_backup_bytes") == len(backup))
         assert one.metric("callsign_backup_timestamp_seconds") > 1_600_000_000
-        assert one.metric("callsign_backup_duration_seconds") >= 0
+
+
+def test_the_metrics_know_how_long_a_backup_took(new_cluster):
+    replica = new_cluster(1).start().wait_ready()[1]
+    register(replica, 20_000, prefix="long" * 50)  # 4 MB, because the metric counts milliseconds
+    with replica.api() as one:
+        began = time.monotonic()
+        assert one.request("GET", "/api/snapshot").status == 200
+        took = clusters.eventually("the duration is above 0",
+                                   lambda: one.metric("callsign_backup_duration_seconds"))
+        assert 0 < took <= time.monotonic() - began
 
 
 def test_a_replica_stops_while_it_takes_a_file(new_cluster):

@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "peer/peer_internal.h"
 #include "tests/unit/peer/peer_fixture.h"
 
 static uint64_t refused(const struct rig_end *e)
@@ -376,7 +377,7 @@ static void test_out_of_descriptors(void **state)
     assert_true(cpu_ms < 750);
     raw_expect_end(&w);
     raw_close(&w);
-    rig_run_ms(&r, 1500);
+    RIG_WAIT(&r, r.ends[0].peers->ports[0].open);
     raw_join(&again, &r, 3, 1);
     raw_close(&again);
     tear_down(&r);
