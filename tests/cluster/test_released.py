@@ -75,7 +75,7 @@ def judge(released, folder, daemon, command, modules):
     (folder / "client").mkdir()
     (folder / "client" / "examples").symlink_to(released.BUILD / "client" / "examples" / ".libs")
     skipped = [f"--deselect=tests/cluster/{t}" for t in LEFT_OUT[released.VERSION]]
-    env = {**os.environ, "CALLSIGN_BUILDDIR": str(folder), "PYTHONDONTWRITEBYTECODE": "1",
+    env = {**os.environ, "CALLSIGN_BUILDDIR": str(folder),
            "CALLSIGN_HAMMER_SECONDS": "7", "LD_LIBRARY_PATH": str(libraries),
            # Some of these tests send "Host: a". Replicas of this version accept only host names
            # that they know.

@@ -7,6 +7,7 @@ import re
 import signal
 import socket
 import subprocess
+import tempfile
 
 import api
 import cluster as clusters
@@ -37,15 +38,21 @@ def program():
     return built("get-lunatic")
 
 
+@functools.cache
+def _compiled_guest():
+    with tempfile.TemporaryDirectory() as folder:
+        wasm = pathlib.Path(folder, "guest.wasm")
+        done = clusters.run("clang", "--target=wasm32", "-O2", "-ffreestanding", "-nostdlib",
+                            "-Wl,--no-entry", "-Wall", "-Wextra", "-Werror", GUEST, "-o", wasm)
+        assert done.returncode == 0, done.stderr
+        return wasm.read_bytes()
+
+
 def build_guest(folder):
     """Compiles the guest to FOLDER/ROLE.wasm for each role. The guest reads its role from the name
     of its file."""
-    first, *others = (folder / f"{role}.wasm" for role in ROLES)
-    done = clusters.run("clang", "--target=wasm32", "-O2", "-ffreestanding", "-nostdlib",
-                        "-Wl,--no-entry", "-Wall", "-Wextra", "-Werror", GUEST, "-o", first)
-    assert done.returncode == 0, done.stderr
-    for path in others:
-        path.write_bytes(first.read_bytes())
+    for role in ROLES:
+        (folder / f"{role}.wasm").write_bytes(_compiled_guest())
 
 
 def pad(wasm, size):

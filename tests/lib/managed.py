@@ -54,7 +54,7 @@ class Host(clusters.Replica):
 
     def ask_unchecked(self, target):
         """Without a check of the certificate, which depends on the clocks."""
-        unchecked = ssl.create_default_context()
+        unchecked = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # does not load the CAs of the system
         unchecked.check_hostname = False
         unchecked.verify_mode = ssl.CERT_NONE
         with api.Api(self.http_port, access=api.Access(unchecked, self.access.token)) as a:
