@@ -6,23 +6,63 @@
 step_limit_s=5400 # ends a step that hangs; no step needs half of it on a busy machine
 log_tail_lines=40
 
-passed=0
-failed=0
-skipped=0
-unexpected_skips=0
-failed_steps=()
 wrapper=()
-declare -A once_status=()
+declare -A once_status=() background_pids=()
+
+reset_totals() {
+    passed=0
+    failed=0
+    skipped=0
+    unexpected_skips=0
+    failed_steps=()
+}
 
 begin_steps() { # LOG-DIRECTORY
+    reset_totals
     logs=$1
     mkdir -p "$logs"
+}
+
+# Starts FUNCTION at the lowest priority, so that it uses the CPU time that other steps leave.
+# `once FUNCTION` waits for it, prints its output and counts its results.
+in_background() { # FUNCTION
+    rm -f "$logs/$1.totals"
+    (
+        local pid=$BASHPID
+        renice -n 19 -p "$pid" &>/dev/null
+        chrt --idle --pid 0 "$pid" &>/dev/null
+        reset_totals
+        "$1"
+        echo "$? $passed $failed $skipped $unexpected_skips ${failed_steps[*]}" >"$logs/$1.totals"
+    ) >"$logs/$1.log" 2>&1 &
+    background_pids[$1]=$!
+}
+
+collect() { # FUNCTION
+    local totals began=$SECONDS
+    wait "${background_pids[$1]}"
+    cat "$logs/$1.log"
+    echo "   ran in the background; waited $((SECONDS - began)) s for it"
+    if ! read -ra totals <"$logs/$1.totals"; then # it was killed
+        failed_steps+=("$1")
+        return 1
+    fi
+    passed=$((passed + totals[1]))
+    failed=$((failed + totals[2]))
+    skipped=$((skipped + totals[3]))
+    unexpected_skips=$((unexpected_skips + totals[4]))
+    failed_steps+=("${totals[@]:5}")
+    return "${totals[0]}"
 }
 
 # Calls FUNCTION the first time, and returns the status of that call every time.
 once() { # FUNCTION ARGUMENT...
     if [ -z "${once_status[$*]-}" ]; then
-        "$@"
+        if [ -n "${background_pids[$*]-}" ]; then
+            collect "$1"
+        else
+            "$@"
+        fi
         once_status[$*]=$?
     fi
     return "${once_status[$*]}"
@@ -121,11 +161,23 @@ add_totals() { # NAME PASSED FAILED SKIPPED
     skipped=$((skipped + $4))
 }
 
+# Adds the durations of all test programs to the log of the step, and prints the longest ones.
+report_durations() { # NAME DIRECTORY
+    local log=$logs/$1.log durations
+    durations=$(awk '/^(PASS|FAIL|ERROR): / && !seen[$2]++ { print $2 ".log" }' "$log" |
+        env --chdir="$2" xargs -r grep -saH '^# duration: ' |
+        sed 's/\(.*\)\.log:# duration: \(.*\)/\2 \1/' | sort -rn)
+    [ -n "$durations" ] || return 0
+    echo "$durations" >>"$log"
+    head -n 5 <<<"$durations" | indent
+}
+
 # A step that runs automake's tests.
 step_make() { # NAME WHAT DIRECTORY TARGET
     local log=$logs/$1.log status
     step "$1" "$2" make -C "$3" -j"${waiting:?}" "$4"
     status=$?
+    report_durations "$1" "$3"
     report_skips "$1" < <(grep -E '^SKIP: ' "$log" | sort -u)
     # shellcheck disable=SC2046 # three numbers
     add_totals "$1" $(awk '$1 == "#" { n[$2] += $3 } END {
@@ -138,7 +190,7 @@ step_make() { # NAME WHAT DIRECTORY TARGET
 step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
     local name=$1 what=$2 builddir=$3 log=$logs/$1.log status
     shift 3
-    step "$name" "$what" env CALLSIGN_BUILDDIR="$builddir" PYTHONDONTWRITEBYTECODE=1 \
+    step "$name" "$what" env CALLSIGN_BUILDDIR="$builddir" \
         /usr/bin/python3 -m pytest -p no:cacheprovider -rfEs --tb=short --durations=50 \
         --timeout=900 "$@"
     status=$?
@@ -153,6 +205,9 @@ step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
 # Prints the totals, and exits with 1 if a step has failed.
 end_steps() {
     local name
+    for name in "${!background_pids[@]}"; do
+        once "$name"
+    done
     echo "== $passed passed, $failed failed, $skipped skipped in $SECONDS s"
     if [ "${#failed_steps[@]}" -ne 0 ]; then
         # Again, because CI and an outer ./check show only the end of the output.
@@ -169,5 +224,29 @@ end_steps() {
     fi
 }
 
-# timeout(1) has a process group of its own, which Ctrl-C does not reach.
-trap 'kill $(jobs -p) 2>/dev/null; wait; exit 130' INT TERM
+# Suspends the processes and their descendants, so that they start no others, and prints their ids.
+suspend_trees() { # PID...
+    local pid
+    for pid; do
+        kill -STOP "$pid" || continue
+        echo "$pid"
+        # shellcheck disable=SC2046 # one word a process
+        suspend_trees $(pgrep -P "$pid")
+    done
+}
+
+# Steps and daemons have their own process groups, which a signal for ./check does not reach.
+end_processes() {
+    local pids tenths
+    # shellcheck disable=SC2046 # one word a process
+    mapfile -t pids < <(suspend_trees $(jobs -p))
+    kill -TERM "${pids[@]}"
+    kill -CONT "${pids[@]}"
+    for ((tenths = 0; tenths < 50; tenths++)); do
+        kill -0 "${pids[@]}" || return # none is left
+        sleep 0.1
+    done
+    kill -KILL "${pids[@]}"
+}
+
+trap 'end_processes 2>/dev/null; exit 130' HUP INT TERM

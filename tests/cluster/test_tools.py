@@ -75,6 +75,8 @@ def test_only_new_files_are_linted(folder, name, text, linter):
 
 def run_steps(folder, steps, ci):
     write(folder / "tests/expected-skips", "# a comment\n\n^SKIPPED .*: expected$\n")
+    # At the lowest priority, other tests could starve the steps in the background.
+    steps = "chrt() { :; }; renice() { :; }; " + steps
     script = f'. "$0"/tools/check-steps.sh; begin_steps logs; {steps}; end_steps'
     env = {k: v for k, v in os.environ.items() if not k.startswith("PYTEST_")}
     return clusters.run("bash", "-uc", script, TOP, cwd=folder, env={**env, "CI": ci})
@@ -93,6 +95,27 @@ def test_skips(folder, what, reason, ci, last_line):
     assert done.stdout.splitlines()[-1] == last_line
     assert "== 0 passed, 0 failed, 1 skipped" in done.stdout
     assert done.returncode == ("FAILED" in last_line)
+
+
+@pytest.mark.parametrize("then", ["once work; once work", "true"])
+def test_steps_in_the_background_count_once(folder, then):
+    done = run_steps(folder, "work() { step_test good what . true; step_test bad what . false; }; "
+                     f"step_test first what . true; in_background work; {then}", "")
+    assert done.returncode == 1 and "== 2 passed, 1 failed, 0 skipped" in done.stdout
+    assert done.stdout.splitlines()[-1] == "== check FAILED in: bad; logs: logs"
+
+
+def test_killed_work_in_the_background_is_a_failure(folder):
+    done = run_steps(folder, "work() { kill -KILL $BASHPID; }; in_background work", "")
+    assert done.stdout.splitlines()[-1] == "== check FAILED in: work; logs: logs"
+
+
+@pytest.mark.parametrize("start", ["work", "in_background work"])
+def test_sigterm_ends_the_daemons_of_a_step(folder, start):
+    write(folder / "daemon", "trap '' TERM; exec 9>lock; flock 9; kill $1; exec sleep 100\n")
+    done = run_steps(folder, f"work() {{ step one what setsid -fw sh daemon $$; }}; {start}", "")
+    assert done.returncode == 130
+    assert clusters.run("flock", "-w", clusters.WAIT_S, folder / "lock", "true").returncode == 0
 
 
 def test_a_failure_shows_the_test_and_the_end_of_its_log(folder):
