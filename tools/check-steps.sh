@@ -5,6 +5,9 @@
 
 step_limit_s=5400 # ends a step that hangs; no step needs half of it on a busy machine
 log_tail_lines=40
+# Linux may divide the CPU among sessions first (autogroups), so the session needs a priority too.
+low_priority=(setsid --wait nice -n 19
+    sh -c 'echo 15 2>/dev/null >/proc/self/autogroup; exec "$@"' sh)
 
 wrapper=()
 declare -A once_status=() background_pids=()
@@ -23,14 +26,12 @@ begin_steps() { # LOG-DIRECTORY
     mkdir -p "$logs"
 }
 
-# Starts FUNCTION at the lowest priority, so that it uses the CPU time that other steps leave.
+# Starts FUNCTION at a low priority, so that it uses the CPU time that other steps leave.
 # `once FUNCTION` waits for it, prints its output and counts its results.
 in_background() { # FUNCTION
     rm -f "$logs/$1.totals"
+    local wrapper=("${low_priority[@]}")
     (
-        local pid=$BASHPID
-        renice -n 19 -p "$pid" &>/dev/null
-        chrt --idle --pid 0 "$pid" &>/dev/null
         reset_totals
         "$1"
         echo "$? $passed $failed $skipped $unexpected_skips ${failed_steps[*]}" >"$logs/$1.totals"

@@ -273,7 +273,8 @@ def test_the_alerts_say_what_they_should():
     promtool = needs("promtool")
     for arguments in (("check", "rules", "callsign.rules.yaml"),
                       ("test", "rules", *(path.name for path in TESTS))):
-        checked = clusters.run(promtool, *arguments, cwd=DEPLOY / "prometheus")
+        checked = clusters.run(promtool, *arguments, cwd=DEPLOY / "prometheus",
+                               timeout=5 * clusters.LONG_WAIT_S)
         assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
