@@ -2,7 +2,7 @@
  * watchers.h - clients that follow the changes on a replica. When they lose the replica, they
  * continue at their position on another one.
  *
- * A position is checked as the core does it (look_up_confirmed() in src/core/core.c): a replica
+ * A position is checked as the core does it (look_up_confirmed() in core_reads.c): a replica
  * that does not know the position first applies everything that was committed when the watcher
  * connected. Only a watcher from the time before old disks were restored may then be told that its
  * history is a different one.

@@ -72,7 +72,7 @@ struct world_tuning {
     uint64_t fault_gap_us;          /* average time between faults */
     uint64_t calm_us;               /* before the first fault */
     uint64_t op_gap_us;             /* between requests */
-    uint64_t ops_begin_us; /* time of the first request */
+    uint64_t ops_begin_us;          /* time of the first request */
     unsigned burst_max;             /* most requests submitted together */
     unsigned names;                 /* number of names */
     bool long_names;                /* names have about 1000 bytes */
