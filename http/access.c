@@ -9,7 +9,7 @@
 #include "http/server/exchange.h"
 #include "http/token.h"
 
-enum { LINES_MAX = 10 }; /* log lines of one kind, per second and thread */
+enum { LINES_MAX = 10 }; /* limit for the log lines of one kind, per second and thread */
 
 const char *access_client(const struct exchange *x, char text[INET6_ADDRSTRLEN])
 {

@@ -21,7 +21,8 @@ struct exchange_logged;
 /* Logs the request: x->status was sent `duration_ns` after the last byte of the request arrived. */
 void access_log(struct exchange *x, uint64_t duration_ns);
 
-/* Whether one more line of this kind may be logged now: clients must not flood the log. */
+/* Whether one more line of the kind that `logged` counts may be logged now. The limit keeps clients
+ * from flooding the log. */
 bool access_may_log(const struct exchange_host *h, struct exchange_logged *logged);
 
 /* Writes the address of the client into `text`; "" if it is unknown. */

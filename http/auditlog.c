@@ -33,9 +33,9 @@ enum {
     PAUSE_MS = 100,
     STOP_S = 2,
     FAILURE_LOG_INTERVAL_MS = 60000,
-    WRITE_BYTES = 256 << 10,   /* a buffer of this size takes no further revision */
+    WRITE_BYTES = 256 << 10,   /* no further revision is added to a buffer of this size */
     LINES_BYTES_MAX = 2 << 20, /* enough for the largest batch */
-    TAIL_BYTES = 32 << 10,     /* more than two lines */
+    TAIL_BYTES = 32 << 10,     /* bytes read from the end of the file: more than two lines */
     POSITION_DIGITS = 20,      /* fixed width, so that one write replaces the number */
 };
 
@@ -44,17 +44,17 @@ struct auditlog {
     struct wakeup wake;
     atomic_bool reopens, stops;
     pthread_mutex_t mutex;   /* held while `service` is used */
-    struct service *service; /* NULL: auditlog_stop() has detached the thread */
+    struct service *service; /* NULL once auditlog_stop() has detached the thread */
 
     /* Only the audit thread uses the following fields. */
     char *path;
     int fd;
     bool is_unsynced; /* the file was empty, and none of its lines is known to be on the disk */
     char position_path[PATH_MAX];
-    int position_fd;   /* -1: not open yet */
-    uint64_t position; /* the revision in that file */
+    int position_fd;   /* -1 until the position file is opened */
+    uint64_t position; /* the revision that is stored in the position file */
     struct history_cursor cursor;
-    uint64_t revision; /* of the last change in `lines` or the file */
+    uint64_t revision; /* the revision of the last change in `lines` or in the log file */
     bool is_compared;  /* `revision` was compared with the cluster's revision */
     struct buf lines;
     size_t written; /* bytes of `lines` that are in the file */
@@ -86,8 +86,8 @@ static bool open_position(struct auditlog *a)
     return a->position_fd >= 0;
 }
 
-/* Without a valid file the position remains 0: changes may then be repeated, but none is
- * skipped. */
+/* Reads the position file. Without a valid file the position remains 0: changes may then be
+ * repeated, but none is skipped. */
 static void load_position(struct auditlog *a)
 {
     char text[POSITION_DIGITS];
@@ -102,7 +102,7 @@ static void load_position(struct auditlog *a)
     (void)decimal_parse(text + zeros, POSITION_DIGITS - zeros, &a->position);
 }
 
-/* Lines that are still in a pipe may be lost when the replica exits. */
+/* Whether `fd` is a pipe with unread lines. Such lines may be lost when the replica exits. */
 static bool has_unread_lines(int fd)
 {
     struct stat st;
@@ -121,7 +121,8 @@ static void save_position(struct auditlog *a)
     if (a->position == a->revision || a->lines.len > 0 || has_unread_lines(a->fd)) {
         return;
     }
-    /* Invariant 2. Pipes and devices cannot be synced. */
+    /* Sync the log file first (invariant 2). EINVAL means a pipe or device, which cannot be
+     * synced. */
     if (a->is_unsynced && !file_sync(a->fd) && errno != EINVAL) {
         log_failure(a, a->path);
         return;
@@ -135,8 +136,8 @@ static void save_position(struct auditlog *a)
     a->position = a->revision;
 }
 
-/* Call before closing the log file. It may have been renamed, and then the next start needs the
- * position. */
+/* Saves the position durably. Call it before closing the log file: that file may have been renamed,
+ * and then the next start needs the position. */
 static void sync_position(struct auditlog *a)
 {
     history_close(&a->cursor); /* an open cursor would pin the history if a sync hangs */
@@ -157,7 +158,7 @@ static int open_file(const char *path)
 }
 
 /* Reads the revision from the last complete line, and modifies `tail`. A name cannot match the
- * search, because its quotes are escaped. False: there is no such line. */
+ * search, because its quotes are escaped. Returns false if there is no such line. */
 static bool parse_last_revision(char *tail, size_t len, uint64_t *ret_revision)
 {
     static const char member[] = ",\"revision\":";
@@ -228,7 +229,7 @@ static bool is_deleted(int fd)
     return fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink == 0;
 }
 
-/* Writes the buffered lines. False: some remain unwritten. */
+/* Writes the buffered lines. Returns false if some remain unwritten. */
 static bool write_lines(struct auditlog *a)
 {
     if (a->lines.len == 0) {
@@ -238,7 +239,7 @@ static bool write_lines(struct auditlog *a)
         reopen(a);
     }
     if (lseek(a->fd, 0, SEEK_END) == 0) {
-        a->is_unsynced = true; /* it is new, or was truncated */
+        a->is_unsynced = true; /* the file is new, or was truncated */
     }
     while (a->written < a->lines.len) {
         const ssize_t n = write(a->fd, a->lines.data + a->written, a->lines.len - a->written);
@@ -273,8 +274,8 @@ static void put_change(struct buf *out, const struct history_change *c)
     out->data[brace] = ',';
 }
 
-/* Opens the cursor, and adds a "gap" line if changes were missed. `is_complete`: the previous
- * history was read to its end before it was replaced. */
+/* Opens the cursor, and adds a "gap" line if changes were missed. `is_complete` means that the
+ * previous history was read to its end before it was replaced. */
 static void seek(struct auditlog *a, struct history *h, bool is_complete)
 {
     while (!history_seek(h, a->revision, &a->cursor)) {
@@ -296,7 +297,8 @@ static void seek(struct auditlog *a, struct history *h, bool is_complete)
     }
 }
 
-/* The file may be that of an earlier cluster, whose revisions were higher. */
+/* Adds a "reset" line and restarts at revision 0 if the file is ahead of the cluster. Such a file
+ * was written by an earlier cluster, whose revisions were higher. */
 static void compare_revisions(struct auditlog *a, struct history *h)
 {
     a->is_compared = service_confirmed_ms(a->service) != 0;
@@ -307,7 +309,7 @@ static void compare_revisions(struct auditlog *a, struct history *h)
     }
 }
 
-/* Adds whole revisions to the lines. */
+/* Appends new changes to a->lines, always all the changes of a revision. */
 static void read_history(struct auditlog *a, struct history *h)
 {
     struct history_change c = {.last = true};

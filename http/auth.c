@@ -205,7 +205,7 @@ static bool refuse_expired(struct exchange *x)
     return deny(x, ERR_UNAUTHORIZED, "Bearer realm=\"callsign\", error=\"invalid_token\"", detail);
 }
 
-/* Returns false if the request was refused. */
+/* Checks that x->token is known and valid now. Returns false if the request was refused. */
 static bool check_token(struct exchange *x)
 {
     const struct token *t = x->token;
@@ -221,7 +221,8 @@ static bool check_token(struct exchange *x)
     if (t->has_expired) {
         return refuse_expired(x);
     }
-    /* The write would wait for a leader, and might then be applied long after a revocation. */
+    /* A replica that is not up to date refuses writes with a replicated token. The write would wait
+     * for a leader, and might then be applied long after the token was revoked. */
     if (t->is_replicated && route_changes(route_get(x->route)) && is_stale(x->host)) {
         exchange_refuse(x, ERR_NO_LEADER, NULL);
         return false;

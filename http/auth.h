@@ -30,31 +30,35 @@ struct roster;
 struct token;
 struct vault;
 
-/* Called when the headers and the route are known. False: refused with 401, 403 or 503. Sets
- * x->token, until auth_end(), if the route needs a token and there are tokens. */
+/* Called when the headers and the route are known. Returns false if the request was refused with
+ * 401, 403 or 503. Sets x->token, until auth_end(), if the route needs a token and there are
+ * tokens. */
 bool auth_admit(struct exchange *x);
 
 /* Whether the roster is new enough to check the caller's token. A lunatic node may just have
  * registered at another replica. auth_admit() then accepts it with x->caller_unsure, and the
  * handler waits until this function returns true. */
 bool auth_knows_caller(const struct exchange *x, const struct roster *r);
-/* Sets x->caller_id. False: refused, because the token is not valid or still not known. */
+/* Sets x->caller_id. Returns false if the request was refused, because the token is not valid or
+ * still not known. */
 bool auth_admit_caller(struct exchange *x);
 
-/* Called when the handler has filled in x->request, to which it adds the limit of the token. False:
- * refused with 403, because the token is bound to another environment or node. */
+/* Called when the handler has filled in x->request, to which it adds the limit of the token.
+ * Returns false if the request was refused with 403, because the token is bound to another
+ * environment or node. */
 bool auth_permit(struct exchange *x);
 
-/* For a backup with credentials. False: refused with 403, because the token lacks the role
- * admin. */
+/* Checks that the token may make a backup with credentials. If it lacks the role admin, refuses the
+ * request with 403 and returns false. */
 bool auth_permit_credentials(struct exchange *x);
 
-/* Checks the token against a vault that may be newer than that of the thread. False: refused with
- * 401, because it was revoked. */
+/* Checks the token against a vault that may be newer than that of the thread. If the token was
+ * revoked, refuses the request with 401 and returns false. */
 bool auth_confirm(struct exchange *x, const struct vault *v);
 
-/* Checks the token again: before a watch begins, and for polls when the host has new tokens. False:
- * refused with 401 or 403, because the token was removed or has fewer rights now. */
+/* Checks the token again: before a watch begins, and for polls when the host has new tokens.
+ * Returns false if the request was refused with 401 or 403, because the token was removed or has
+ * fewer rights now. */
 bool auth_renew(struct exchange *x);
 
 /* Like auth_renew(), for a stream of this environment. Returns the reloaded entry for the old
@@ -83,7 +87,7 @@ void auth_end(struct exchange *x);
 
 /* Rules for bound tokens, for routes.def: whether `t` permits the request. */
 
-/* For routes whose data belongs to no environment or node. */
+/* Permits every request. Used by routes whose data belongs to no environment or node. */
 bool auth_permits_all(const struct exchange *x, const struct token *t);
 /* Permits reads in the environments of the token. Reads are not limited by node. */
 bool auth_permits_read(const struct exchange *x, const struct token *t);

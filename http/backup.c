@@ -21,12 +21,12 @@ enum { PATH_BYTES_MAX = 4096 };
 
 struct backup {
     pthread_t thread;
-    struct registry_view *view; /* owned; the thread's until it is done */
+    struct registry_view *view; /* owned; only the backup thread uses it until it is done */
     unsigned with;              /* SNAPSHOT_WITH_* */
     const struct wakeup *wake;  /* borrowed */
-    int fd;                     /* owned; -1: taken */
+    int fd;                     /* owned; -1 after backup_take_fd() */
     uint64_t bytes;
-    int failure; /* errno */
+    int failure; /* the errno of the failure, or 0 */
     atomic_bool cancelled;
     atomic_bool done;
 };

@@ -20,17 +20,17 @@ struct backup;
 struct registry_view;
 struct wakeup;
 
-/* Opens an unnamed file in `directory`. -1: see errno. */
+/* Opens an unnamed file in `directory`. Returns its descriptor, or -1 and sets errno. */
 int backup_open_file(const char *directory);
 
 struct backup_options {
     struct registry_view *view;
-    const char *directory; /* for the file */
+    const char *directory; /* where the file is created */
     unsigned with;         /* SNAPSHOT_WITH_* */
 };
 
-/* Takes ownership of the view, also on failure. Signals `wake` when the thread is done. NULL: no
- * file could be created in the directory, or no thread; see *ret_errno. */
+/* Starts the backup thread, which signals `wake` when it is done. Takes ownership of the view, also
+ * on failure. Returns NULL and sets *ret_errno if the file or the thread cannot be created. */
 struct backup *backup_start(const struct backup_options *options, const struct wakeup *wake,
                             int *ret_errno);
 

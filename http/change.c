@@ -53,7 +53,7 @@ const char *change_type(const struct history_change *c)
     return types[c->kind];
 }
 
-/* Appends all that precedes the revision. */
+/* Appends the beginning of the JSON object: the members that come before "revision". */
 static void put_subject(struct buf *out, const struct history_change *c)
 {
     if (c->kind == HISTORY_REMOVE) {

@@ -11,11 +11,11 @@ struct history_change;
 struct history_stamp;
 struct history_start;
 
-/* "put", "remove", "node_down" and so on. */
+/* Returns the type of the change: "put", "remove", "node_down" and so on. */
 const char *change_type(const struct history_change *c);
 
-/* Appends the object without its closing brace. The first member called "revision" is that of the
- * change. */
+/* Appends the change as a JSON object without its closing brace. The first member called "revision"
+ * is that of the change. */
 void change_put(struct buf *out, const struct history_change *c);
 
 /* Append "time", "cause" and "by" to a non-empty JSON object. Unknown values are omitted. */

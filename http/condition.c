@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* Longer than each of the names below without "if". */
+/* The size of a normalized name. It is longer than each of the names below without "if". */
 enum { NORMALIZED_MAX = 16 };
 
 static bool is_upper(int c)

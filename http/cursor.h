@@ -17,8 +17,8 @@ struct buf;
 
 void cursor_text_put(struct buf *out, const char *name, size_t len);
 
-/* Decodes in place: then the first *ret_len bytes of `text` are the name. False: this is not a
- * cursor of this version, or its name is invalid. */
+/* Decodes in place: then the first *ret_len bytes of `text` are the name. Returns false if this is
+ * not a cursor of this version, or its name is invalid. */
 bool cursor_text_read(char *text, size_t len, size_t *ret_len);
 
 #endif

@@ -21,8 +21,8 @@ static void refuse_broken(struct head *h, enum err err, const char *detail)
     refuse(h, err, detail);
 }
 
-/* The characters of a header's name (RFC 9110, 5.6.2). libmicrohttpd accepts others, such as a
- * space before the colon, and then does not recognize the header. */
+/* Whether `name` has only the characters allowed in a header name (RFC 9110, 5.6.2). libmicrohttpd
+ * accepts others, such as a space before the colon, and then does not recognize the header. */
 static bool is_token(const char *name)
 {
     const char *at = name;
@@ -87,7 +87,7 @@ static void add_once(struct head *h, const char **slot, const char *value, const
     *slot = value;
 }
 
-/* A list may be spread over several lines (RFC 9110, 5.3). */
+/* Adds a line of If-None-Match. A list may be spread over several lines (RFC 9110, 5.3). */
 static void add_tags(struct head *h, const char *value)
 {
     if (h->if_none_match == NULL) {
@@ -111,7 +111,8 @@ static void add_condition(struct head *h, const char *name)
     }
 }
 
-/* An invalid request id is ignored: it is no reason to refuse a request. */
+/* Whether the value is a valid request id. An invalid one is ignored, and the request is not
+ * refused. */
 static bool is_request_id(const char *value)
 {
     size_t len = strlen(value);
@@ -235,7 +236,7 @@ bool head_revision(const char *value, uint64_t *ret_revision)
 }
 
 /* Sets *match if a line of If-None-Match matches. A list may have empty elements (RFC 9110,
- * 5.6.1.2), but not only these. */
+ * 5.6.1.2), but needs at least one that is not empty. */
 static bool match_line(const char *line, uint64_t revision, bool *match)
 {
     static const char space[] = " \t", between[] = " \t,";
@@ -299,7 +300,7 @@ static bool is_nonzero_hex(const char *at, size_t n)
 
 void head_trace_id(const char *traceparent, char ret_id[HEAD_TRACE_ID_BYTES + 1])
 {
-    /* version-trace-parent-flags; later versions may have more after a dash. */
+    /* The format is version-trace-parent-flags. Later versions may append more after a dash. */
     enum { TRACE_AT = 3, PARENT_AT = 36, FLAGS_AT = 53, LEN = 55 };
     const char *t = traceparent;
     bool has_version, has_trace, has_parent, has_flags, has_valid_end;

@@ -27,32 +27,33 @@ enum {
 };
 
 struct head {
-    enum err err;       /* of the first fault; ERR_OK: none */
+    enum err err;       /* the first error in the headers, or ERR_OK */
     const char *detail; /* details of `err`; static text */
     bool broken;
     bool has_length;
     bool chunked;
     bool expects_continue;
     bool accepts_events; /* Accept has text/event-stream, as browsers send it for an EventSource */
-    bool wants_pings;    /* Callsign-Ping */
+    bool wants_pings;    /* the client asked for pings with Callsign-Ping */
     uint64_t content_length;
-    const char *host;           /* NULL: absent */
-    const char *origin;         /* of the page that sent the request; NULL: absent */
-    const char *forwarded_host; /* X-Forwarded-Host: the Host that a proxy received; NULL: absent */
-    const char *forwarded_proto; /* X-Forwarded-Proto: http or https; NULL: absent */
-    const char *fetch_site;      /* Sec-Fetch-Site; NULL: absent */
-    const char *node_name;       /* X-Lunatic-Node-Name; NULL: absent */
-    const char *authorization;   /* NULL: absent */
-    const char *request_id;      /* NULL: absent, or not 1 to 128 visible ASCII characters */
-    const char *traceparent;     /* not parsed; NULL: absent; "": there were several */
-    const char *if_match;        /* NULL: absent */
-    const char *if_none_match;   /* the first line; NULL: absent */
+    const char *host;   /* NULL if absent */
+    const char *origin; /* the origin of the page that sent the request; NULL if absent */
+    /* X-Forwarded-Host: the Host that a proxy received; NULL if absent. */
+    const char *forwarded_host;
+    const char *forwarded_proto; /* X-Forwarded-Proto: http or https; NULL if absent */
+    const char *fetch_site;      /* Sec-Fetch-Site; NULL if absent */
+    const char *node_name;       /* X-Lunatic-Node-Name; NULL if absent */
+    const char *authorization;   /* NULL if absent */
+    const char *request_id;      /* NULL if absent, or not 1 to 128 visible ASCII characters */
+    const char *traceparent;   /* not parsed; NULL if absent, and "" if it was sent several times */
+    const char *if_match;      /* NULL if absent */
+    const char *if_none_match; /* the first line; NULL if absent */
     const char *more_tags[HEAD_MORE_TAGS_MAX]; /* the other lines of If-None-Match */
     unsigned more_tags_count;
-    const char *idempotency_key; /* NULL: absent */
-    const char *last_event_id;   /* NULL: absent */
-    uint64_t mark;               /* Callsign-Mark (position.h); 0: absent */
-    /* Names of the other headers that look like conditions; NULL: absent. */
+    const char *idempotency_key; /* NULL if absent */
+    const char *last_event_id;   /* NULL if absent */
+    uint64_t mark;               /* Callsign-Mark (position.h); 0 if absent */
+    /* Names of the other headers that look like conditions; NULL if absent. */
     const char *if_modified_since;
     const char *if_unmodified_since;
     const char *if_other;
@@ -78,8 +79,9 @@ bool head_is_any(const char *value);
 /* Whether the value is exactly one strong entity tag that is a revision, such as `"1042"`. */
 bool head_revision(const char *value, uint64_t *ret_revision);
 
-/* *ret_match: whether If-None-Match, which is present, matches `revision`. It is "*" or a list of
- * entity tags, strong or weak, in one or several lines. Returns false if it is malformed. */
+/* Sets *ret_match to whether If-None-Match matches `revision`. The header must be present. It is
+ * "*" or a list of entity tags, strong or weak, in one or several lines. Returns false if it is
+ * malformed. */
 bool head_none_match(const struct head *h, uint64_t revision, bool *ret_match);
 
 /* Writes the trace id of a traceparent (W3C Trace Context, 3.2.2) in lower-case hexadecimal digits,

@@ -47,7 +47,7 @@ enum json_kind {
 struct json_member {
     const char *key;
     enum json_kind kind;
-    size_t offset; /* of the value in the struct of the caller */
+    size_t offset; /* the offset of the value in the caller's struct */
 };
 
 struct json_schema {
@@ -57,7 +57,7 @@ struct json_schema {
 
 /* A list of objects, and the function that takes them. */
 struct json_list {
-    const struct json_schema *schema; /* of each object */
+    const struct json_schema *schema; /* the members of each object */
     void *values;                     /* the current object */
     /* Takes the object in `values`; `seen` is as in struct json_result. An error ends the reading,
      * and *ret_why, static text, says what is wrong. The rest of the text is not checked yet. */
@@ -71,7 +71,8 @@ struct json_result {
     const char *why; /* on failure: what is wrong; static text */
     const char *key; /* on failure: the member of the schema that is wrong, or NULL */
     size_t at;       /* on failure: offset in the text */
-    /* On failure in a list: its name, or NULL, and the number of objects taken. */
+    /* On failure in a list: the name of the list, and the number of objects taken before the
+     * failure. Otherwise `list` is NULL. */
     const char *list;
     unsigned taken;
     /* On failure: the member that looks like a condition and is not supported here; raw is NULL

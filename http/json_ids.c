@@ -15,7 +15,7 @@ static bool is_id(const char *key, size_t len)
            (len > 3 && memcmp(key + len - 3, "_id", 3) == 0);
 }
 
-/* Returns the closing quote of the string whose content begins at `at`. It must exist. */
+/* Returns the closing quote of the string whose content begins at `at`. That quote must exist. */
 static const char *end_of_string(const char *at)
 {
     while (*at != '"') {

@@ -69,7 +69,7 @@ void json_put_number(struct buf *out, const char *before, uint64_t value)
 
 void json_put_time(struct buf *out, uint64_t time_ms)
 {
-    const uint64_t last_ms = UINT64_C(253402300799999); /* of the year 9999 */
+    const uint64_t last_ms = UINT64_C(253402300799999); /* the end of the year 9999 */
     const time_t seconds = (time_t)(MIN(time_ms, last_ms) / 1000);
     struct tm t = {.tm_year = 0};
 

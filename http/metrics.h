@@ -25,19 +25,20 @@ struct metrics_http {
     atomic_uint_fast64_t requests[ROUTE_N][METRICS_CLASSES];
     atomic_uint_fast64_t buckets[ROUTE_KIND_N][HISTOGRAM_BUCKETS];
     atomic_uint_fast64_t duration_ns[ROUTE_KIND_N];
-    atomic_uint_fast64_t aborted;        /* requests that ended without a response */
-    atomic_uint_fast64_t denied;         /* 401 and 403 */
-    atomic_uint_fast64_t pushed;         /* connections closed to make room for others */
-    atomic_uint_fast64_t held;           /* bytes of bodies and responses in memory now */
-    atomic_uint_fast64_t cut;            /* connections cut by the sweeper */
-    atomic_uint_fast64_t cert_not_after; /* seconds since 1970; 0: no TLS */
-    atomic_uint_fast64_t tokens_digest;  /* tokens_digest(); 0: there are no tokens */
-    atomic_uint_fast64_t reload_failed;  /* 1: a file could not be read again */
-    atomic_uint_fast64_t connections;    /* open now */
-    atomic_uint_fast64_t watches;        /* streams and long polls now */
-    atomic_uint_fast64_t watch_events;   /* changes handed to streams */
-    atomic_uint_fast64_t watch_drops;    /* streams cut because their client did not read */
-    atomic_uint_fast64_t watch_resets;   /* streams that began again */
+    atomic_uint_fast64_t aborted; /* requests that ended without a response */
+    atomic_uint_fast64_t denied;  /* responses with status 401 or 403 */
+    atomic_uint_fast64_t pushed;  /* connections closed to make room for others */
+    atomic_uint_fast64_t held;    /* bytes of bodies and responses in memory now */
+    atomic_uint_fast64_t cut;     /* connections cut by the sweeper */
+    /* When the certificate expires, in seconds since 1970. It is 0 without TLS. */
+    atomic_uint_fast64_t cert_not_after;
+    atomic_uint_fast64_t tokens_digest; /* tokens_digest(); 0: there are no tokens */
+    atomic_uint_fast64_t reload_failed; /* 1 if a file could not be reloaded */
+    atomic_uint_fast64_t connections;   /* open now */
+    atomic_uint_fast64_t watches;       /* streams and long polls now */
+    atomic_uint_fast64_t watch_events;  /* changes handed to streams */
+    atomic_uint_fast64_t watch_drops;   /* streams cut because their client did not read */
+    atomic_uint_fast64_t watch_resets;  /* streams that began again */
     atomic_uint_fast64_t
         watch_releases;           /* views released before their client had read all entries */
     atomic_uint_fast64_t waiting; /* requests in the core now */

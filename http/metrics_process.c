@@ -51,7 +51,7 @@ static bool read_numbers(const char *path, const char *start_after, uint64_t *re
             return false;
         }
         at++;
-        at += strspn(at, " RSDTtZXI"); /* the state, a letter */
+        at += strspn(at, " RSDTtZXI"); /* skips spaces and the letter of the process state */
     }
     for (unsigned i = 0; i < n; i++) {
         char *end;

@@ -21,10 +21,10 @@ enum { POSITION_MAX = DECIMAL_MAX + 1 + HEX_U64_DIGITS }; /* bytes of a position
 
 struct position {
     uint64_t revision;
-    uint64_t mark; /* 0: none */
+    uint64_t mark; /* the history mark, or 0 if there is none */
 };
 
-/* Whether `text` is a position; otherwise the result is unchanged. */
+/* Both functions return false, and leave the result unchanged, if `text` is malformed. */
 bool position_parse(const char *text, size_t len, struct position *ret_position);
 bool position_parse_mark(const char *text, size_t len, uint64_t *ret_mark);
 

@@ -15,12 +15,12 @@ struct entry;
 #define PROBLEM_CONTENT_TYPE "application/problem+json"
 
 struct problem {
-    enum err err;                /* one that has an HTTP status */
-    const char *detail;          /* NULL: err_text(err); UTF-8 */
-    const struct entry *current; /* the entry that is the reason, or NULL */
+    enum err err;                /* must be an error that has an HTTP status */
+    const char *detail;          /* in UTF-8; if NULL, err_text(err) is used */
+    const struct entry *current; /* the entry that caused the error, or NULL */
     uint64_t leader_id;          /* 0: unknown */
-    unsigned index;              /* BATCH_REFUSED: the operation that failed ... */
-    enum err reason;             /* ... and its error */
+    unsigned index;              /* for ERR_BATCH_REFUSED: the operation that failed */
+    enum err reason;             /* for ERR_BATCH_REFUSED: the error of that operation */
 };
 
 /* Returns p->detail, or the text of the error if there is no detail. */

@@ -17,7 +17,7 @@ struct param {
     const char *key;
     unsigned bit;
     enum err err;     /* the error for a malformed value */
-    size_t id_offset; /* of a number in struct query */
+    size_t id_offset; /* where a numeric value is stored in struct query */
     const char *why;
 };
 

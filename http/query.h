@@ -35,14 +35,14 @@ enum {
     QUERY_WAIT = 1 << 9,
     QUERY_AFTER = 1 << 10,
     QUERY_REPLACE = 1 << 11,
-    QUERY_IGNORED = 1 << 12, /* alone: the route ignores its query */
+    QUERY_IGNORED = 1 << 12, /* used without other flags: the route ignores its query */
     QUERY_IDS = 1 << 13,
     QUERY_EVENT_IDS = 1 << 16,  /* with QUERY_IDS: the ids of events can be chosen, too */
-    QUERY_ATTRIBUTES = 1 << 14, /* alone: the route reads its query itself */
+    QUERY_ATTRIBUTES = 1 << 14, /* used without other flags: the route reads its query itself */
     QUERY_AUTHORITY = 1 << 15,
     QUERY_UNLEASED = 1 << 17,
     QUERY_INCARNATION = 1 << 18,
-    QUERY_NEW_INCARNATION = 1 << 19, /* with QUERY_INCARNATION: it may be `new` */
+    QUERY_NEW_INCARNATION = 1 << 19, /* with QUERY_INCARNATION: allows incarnation=new */
     QUERY_NODE = 1 << 20,
     QUERY_TTL = 1 << 21,
     QUERY_ABOVE = 1 << 22,
@@ -53,7 +53,7 @@ enum {
 enum { QUERY_WAIT_MAX = 30 };
 
 struct query {
-    unsigned seen; /* QUERY_* */
+    unsigned seen; /* the QUERY_* flags of the parameters that are present */
     const char *name;
     size_t name_len;
     uint64_t env_id;
@@ -67,16 +67,16 @@ struct query {
     size_t after_len;
     uint64_t wait;           /* seconds, 0 to QUERY_WAIT_MAX */
     uint64_t after_revision; /* after= */
-    uint64_t mark;           /* from after=, at_least= or Last-Event-ID; 0: none */
+    uint64_t mark;           /* from after=, at_least= or Last-Event-ID, or 0 */
     uint64_t limit;          /* 1 to SERVICE_PAGE_MAX */
     uint64_t ttl_ms;         /* COMMAND_TTL_MIN_MS to COMMAND_TTL_MAX_MS */
     uint64_t above;          /* at most RESTORE_FLOOR_ABOVE_MAX */
-    bool ids_are_strings;    /* ids=string: in JSON */
-    bool ids_are_positions;  /* ids=positions: of events */
+    bool ids_are_strings;    /* ids=string: ids in JSON are written as strings */
+    bool ids_are_positions;  /* ids=positions: the ids of events are positions */
     bool replace;
     bool with_node; /* node=true: each entry of the response has its node */
     bool unleased;
-    bool is_up;             /* state=up, and not state=down */
+    bool is_up;             /* true for state=up, false for state=down */
     bool without_authority; /* authority=false */
     bool with_credentials;
     char *attributes; /* QUERY_ATTRIBUTES: the whole query, not decoded */
@@ -84,11 +84,9 @@ struct query {
     enum service_consistency consistency; /* also set by at_least */
 };
 
-/*
- * Reads all parameters of `uri`, whose query is used up and decoded in place.
- * `taken` says which the route takes. ERR_BAD_QUERY, ERR_BAD_NAME,
- * ERR_BAD_ID; *ret_why is static text.
- */
+/* Reads all parameters of `uri`, whose query is consumed and decoded in place. `taken` has the
+ * QUERY_* flags of the parameters that the route accepts. On failure, returns ERR_BAD_QUERY,
+ * ERR_BAD_NAME or ERR_BAD_ID, and sets *ret_why to a static message. */
 enum err query_read(struct uri *uri, unsigned taken, struct query *ret_query, const char **ret_why);
 
 /* Returns the environment of the query; 1 if it has none. */

@@ -6,7 +6,8 @@
 
 enum {
     US_PER_MS = 1000,
-    /* Half the speed of the clock, so that the clock catches up. */
+    /* The age of a backup raises the revision half as fast as the clock does, so that the clock
+     * catches up. */
     AGE_REVISIONS_PER_MS = US_PER_MS / 2,
     /* Limits the effect of a wrong time in the backup. */
     AGE_MAX_MS = 2 * 3600 * 1000,

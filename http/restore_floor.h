@@ -30,7 +30,7 @@ struct restore_floor {
     uint64_t cluster_revision;
     uint64_t backup_revision;
     uint64_t backup_time_ms; /* the log time in the backup */
-    uint64_t above;          /* a revision that the operator knows to be used; 0: none */
+    uint64_t above;          /* a revision that the operator knows to be used, or 0 */
     uint64_t now_ms;         /* since 1970 */
 };
 

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "http/uri.h"
 
-/* In the order of the Allow header. */
+/* The methods that routes use, in the order of the Allow header. */
 static const char *const served_methods[] = {"GET", "POST", "PUT", "DELETE"};
 
 /* The Allow header for each set of methods: bit i is served_methods[i]. */
@@ -33,7 +33,7 @@ static bool is_number(const char *placeholder)
            strncmp(placeholder, "{env_id}", strlen("{env_id}")) == 0;
 }
 
-/* If the path matches a pattern with a placeholder, sets the tail. */
+/* Whether the path matches the pattern. If so, and the pattern has a placeholder, sets m->tail. */
 static bool matches(const char *pattern, const struct uri *uri, struct route_match *m)
 {
     const size_t len = strcspn(pattern, "{");
@@ -57,7 +57,7 @@ static bool matches(const char *pattern, const struct uri *uri, struct route_mat
     return true;
 }
 
-/* Methods of RFC 9110 and 5789: known even where no route takes them. */
+/* Whether RFC 9110 or RFC 5789 defines the method, even if no route accepts it. */
 static bool is_known_method(const char *method)
 {
     static const char *const methods[] = {"GET",     "HEAD",  "POST",    "PUT",  "DELETE",
@@ -77,7 +77,7 @@ static bool accepts_method(const struct route *r, const char *method)
            (strcmp(method, "HEAD") == 0 && strcmp(r->method, "GET") == 0);
 }
 
-/* Examines the routes that have the pattern of route `first`. */
+/* Chooses the route for `method` among those that have the same pattern as route `first`. */
 static void choose(unsigned first, const char *method, struct route_match *m)
 {
     const char *pattern = routes_table[first].pattern;

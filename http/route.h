@@ -35,7 +35,9 @@ enum route_kind { ROUTE_READ, ROUTE_WRITE, ROUTE_ADMIN, ROUTE_KIND_N };
 enum route_lunatic {
     ROUTE_LUNATIC_NO,
     ROUTE_LUNATIC_YES,
-    ROUTE_LUNATIC_EARLY, /* also before this replica knows the node: the handler waits for that */
+    /* Like YES, and even before this replica knows the node. The handler then waits until the node
+     * is known. */
+    ROUTE_LUNATIC_EARLY,
 };
 
 /* How the body of a request is received. */
@@ -55,7 +57,7 @@ struct route {
     const struct route_body *body; /* NULL: a body is refused or, for GET, ignored */
     /* Answers, or fills in x->request and calls exchange_ask(). */
     void (*handle)(struct exchange *x);
-    /* Called when the core answered OK or with an error of class CALLER. routes_no_answer if
+    /* Called when the core answered OK or with an error of class CALLER. It is routes_no_answer if
      * `handle` never asks the core, or begins a call (exchange_call.h). */
     void (*answer)(struct exchange *x);
     /* The role that a token needs, if the replica has tokens. */
@@ -77,8 +79,8 @@ bool route_changes(const struct route *r);
 
 struct route_match {
     enum route_id id;
-    const char *allow; /* the Allow header of the path; NULL: no such path */
-    bool options;      /* OPTIONS: answered 204 with `allow` */
+    const char *allow; /* the Allow header of the path, or NULL if the path is unknown */
+    bool options;      /* the method is OPTIONS, which gets a 204 response with `allow` */
     char *tail;        /* the name or id at the end of the path, not decoded; NULL: none */
     size_t tail_len;
     bool tail_is_id;

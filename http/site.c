@@ -41,7 +41,7 @@ static struct text trim(struct text t)
     return t;
 }
 
-/* Removes the next item from *list, which is separated by commas; false: none is left. */
+/* Removes the next item from *list, which is separated by commas. Returns false if none is left. */
 static bool next_item(const char **list, struct text *ret_item)
 {
     size_t len;
@@ -147,7 +147,8 @@ bool site_is_own_page(const char *names, const struct head *h)
 
 /* --- Rule 2 ------------------------------------------------------------------- */
 
-/* Accepts all forms that are never resolved as a name, such as "127.1". */
+/* Whether `host` is an IP address. Accepts all forms that are never resolved as a name, such as
+ * "127.1". */
 static bool is_ip_address(struct text host)
 {
     char text[INET6_ADDRSTRLEN] = "";

@@ -22,11 +22,12 @@
 
 struct head;
 
-/* Rule 1. `names` has the names of --http-name, separated by commas; NULL: none. */
+/* Whether the request meets rule 1. `names` is the comma-separated list of --http-name, or NULL. */
 bool site_is_own_page(const char *names, const struct head *h);
 
 /* Rule 2: whether `host`, the value of Host, is an IP address, localhost, the name of this machine
- * or one of `names`. Also if it is NULL: HTTP/1.0 clients need not send it, but browsers do. */
+ * or one of `names`. Also returns true if `host` is NULL: HTTP/1.0 clients need not send it, but
+ * browsers do. */
 bool site_is_own_host(const char *names, const char *host);
 
 #endif

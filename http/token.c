@@ -21,8 +21,9 @@
 #include "base/plaintext.h"
 
 enum {
-    WORDS_MAX = 7,    /* name, role, hash, four bindings */
-    DIGEST_BITS = 48, /* of tokens_digest(): exact in the floating-point numbers of Prometheus */
+    WORDS_MAX = 7, /* name, role, hash, four bindings */
+    /* The width of tokens_digest(). The floating-point numbers of Prometheus hold it exactly. */
+    DIGEST_BITS = 48,
 };
 
 /* People and scanners recognize tokens by this prefix. */
@@ -125,7 +126,8 @@ static bool read_binding(const char *word, struct token *t)
     return false;
 }
 
-/* Splits a line into words, followed by NULL, up to a comment; false: too many. */
+/* Splits a line into words, up to a comment, and ends `words` with NULL. Returns false if there are
+ * too many words. */
 static bool split_words(char *line, char *words[WORDS_MAX + 1])
 {
     unsigned n = 0;
@@ -461,8 +463,8 @@ static bool lacks_final_newline(int fd)
     return end > 0 && pread(fd, &last, 1, end - 1) == 1 && last != '\n';
 }
 
-/* A directory such as /etc/callsignd gives new files its own group, whose members run the replica:
- * they may read the file. */
+/* Makes a new file readable by its group, if it inherited that group. A directory such as
+ * /etc/callsignd gives new files its own group, whose members run the replica. */
 static void share_with_group(int fd)
 {
     struct stat st;
@@ -520,8 +522,8 @@ static bool append(const char *path, const struct buf *line)
     return done;
 }
 
-/* ERR_CONFIG: the file is not plain text, for example UTF-16, so that a line of UTF-8 would make it
- * unreadable. Other errors are left to append(). */
+/* Returns ERR_CONFIG if the file is not plain text, for example UTF-16, so that a line of UTF-8
+ * would make it unreadable. Other errors are left to append(). */
 static enum err check_plain(const char *path, char *errmsg, size_t errmsg_len)
 {
     struct file_content f;
@@ -529,7 +531,7 @@ static enum err check_plain(const char *path, char *errmsg, size_t errmsg_len)
     enum err err = ERR_OK;
 
     if (file_read(path, false, &f, errmsg, errmsg_len) != ERR_OK) {
-        return ERR_OK; /* mostly because it does not exist yet */
+        return ERR_OK; /* usually the file does not exist yet */
     }
     why = plaintext_clean(f.bytes, &f.len);
     if (why != NULL) {

@@ -35,7 +35,7 @@ struct buf;
 /* In ascending order, except JOIN and BACKUP, which only ADMIN includes. Tokens have a role from
  * JOIN to ADMIN. */
 enum role {
-    ROLE_NOBODY, /* of a route without a role: closed if there are tokens */
+    ROLE_NOBODY, /* a route without a role, which is closed if there are tokens */
     ROLE_OPEN,   /* a route that needs no token */
     ROLE_ANY,    /* a route that takes every token */
     ROLE_JOIN,   /* lunatic nodes may register, which gives them a token of their own */
@@ -44,12 +44,12 @@ enum role {
     ROLE_READ,
     ROLE_WRITE,
     ROLE_ADMIN,
-    ROLE_NODE, /* of a route for lunatic nodes: always needs the token of one */
+    ROLE_NODE, /* a route that always needs the token of a lunatic node */
 };
 
 enum {
     TOKENS_MAX = 10000,
-    TOKEN_NAME_MAX = 64,   /* bytes without NUL, letters, digits and "._@-" */
+    TOKEN_NAME_MAX = 64,   /* bytes without the NUL; names have letters, digits and "._@-" */
     TOKEN_ENVS_MAX = 16,   /* environments a token may be bound to */
     TOKEN_DIGEST_LEN = 32, /* SHA-256 */
     TOKEN_SECRET_BYTES = 32,
@@ -64,11 +64,13 @@ struct token {
     uint64_t node_id;
     unsigned envs_count; /* 0: all environments */
     uint64_t envs[TOKEN_ENVS_MAX];
-    uint64_t names_max;            /* limit of names in an environment; 0: none */
-    bool leases;                   /* may take leases although it is bound to environments */
-    bool is_replicated;            /* from the vault (token_vault.h), not from the file */
-    bool has_expired;              /* as of tokens_combine() */
-    uint64_t created_s, expires_s; /* if it is replicated; since 1970; 0: never */
+    uint64_t names_max; /* limit for the names in an environment, or 0 for no limit */
+    bool leases;        /* may take leases although it is bound to environments */
+    bool is_replicated; /* from the vault (token_vault.h), not from the file */
+    bool has_expired;   /* it had expired when tokens_combine() was called */
+    /* Seconds since 1970, set only for replicated tokens. expires_s is 0 if the token never
+     * expires. */
+    uint64_t created_s, expires_s;
 };
 
 /* Reads NAME ROLE [BINDING...], and changes the line. Returns what is wrong with it, or NULL. */
@@ -91,7 +93,8 @@ struct tokens;
  */
 enum err tokens_load(const char *path, char *errmsg, size_t errmsg_len, struct tokens **ret_tokens);
 
-/* The tokens of `file` and `count` more. The caller must release the result. */
+/* Returns a set with the tokens of `file` and the `count` tokens in `more`. The caller must release
+ * the result. */
 struct tokens *tokens_combine(const struct tokens *file, const struct token *more, size_t count);
 
 /* Tokens are freed with the last release. NULL-safe. */

@@ -19,7 +19,7 @@ enum { TOKEN_FINGERPRINT_MAX = 17 }; /* bytes with NUL */
 /* A period during which no token expires, in seconds since 1970. */
 struct token_period {
     uint64_t from_s;
-    uint64_t until_s; /* the first second after it; UINT64_MAX: none */
+    uint64_t until_s; /* the first second after the period, or UINT64_MAX if it has no end */
 };
 
 /* The first digits of the hash, by which operators tell tokens apart. */
@@ -33,7 +33,8 @@ bool token_vault_has(const struct vault *v, const uint8_t digest[TOKEN_DIGEST_LE
  */
 struct vault_record token_vault_change(const struct token *t, struct buf *value);
 
-/* False: this version cannot read the record, so the token is not valid. */
+/* Reads a token from its record. Returns false if this version cannot read the record, in which
+ * case the token is not valid. */
 bool token_vault_read(const struct vault_record *record, struct token *ret_token);
 
 /* Appends the bindings, with blanks between them. */

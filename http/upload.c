@@ -23,11 +23,11 @@
 #include "snapshot_scan.h"
 
 enum {
-    STEP_TIMEOUT_MS = 5000, /* of one attempt at a command */
+    STEP_TIMEOUT_MS = 5000, /* the timeout of one attempt at a command */
     /* How long a command is retried. The restore itself lives longer (RESTORE_IDLE_MS). */
     RETRY_TIMEOUT_MS = 20000,
     PAUSE_MS = 50,
-    LEVEL_MS = 5000, /* for a new cluster to reach its feature level */
+    LEVEL_MS = 5000, /* how long to wait for a new cluster to reach its feature level */
 };
 
 struct upload {
@@ -40,7 +40,7 @@ struct upload {
     struct service_port *port;
     struct service_request request;
     struct command commit; /* the last command; all commands share its restore id */
-    uint64_t revision;     /* for the command `begin` */
+    uint64_t revision;     /* the revision that the command `begin` carries */
     uint32_t parts;        /* parts counted in the first pass, or sent in the second */
     struct upload_result result;
     atomic_bool cancelled;
@@ -238,8 +238,9 @@ static unsigned condition_flags(const struct upload *u)
     return u->options.replace ? 0 : COMMAND_IF_ABSENT;
 }
 
-/* The idempotency key, the digest of the backup and above= identify a restore. Requests that agree
- * in them continue the same restore. The time is not included, so a retry gets the same id. */
+/* Builds u->commit. The idempotency key, the digest of the backup and above= identify a restore.
+ * Requests that agree in them continue the same restore. The time is not included, so a retry gets
+ * the same id. */
 static void make_commit(struct upload *u, const struct snapshot_summary *s)
 {
     const uint64_t digest = s->digest + u->options.above;
@@ -269,7 +270,7 @@ static bool is_decided(struct upload *u)
     return u->result.err != ERR_RESTORE_ENDED || u->result.replayed;
 }
 
-/* To be called after is_decided(), which has learnt the revision of the cluster. */
+/* Chooses u->revision. Call it after is_decided(), which gets the revision of the cluster. */
 static bool choose_revision(struct upload *u, const struct snapshot_summary *s)
 {
     const struct restore_floor floor = {.cluster_revision = u->request.revision,

@@ -30,21 +30,21 @@ enum {
     UPLOAD_WHY_MAX = 256,
 };
 
-/* NULL: no file could be created in `directory`; see *ret_errno. */
+/* Creates an upload. Returns NULL and sets *ret_errno if no file can be created in `directory`. */
 struct upload *upload_new(const char *directory, int *ret_errno);
 
-/* Returns 0 or an errno. */
+/* Appends bytes to the file. Returns 0 or an errno. */
 int upload_write(struct upload *u, const void *bytes, size_t n);
 
 /* How to restore the backup. */
 struct upload_options {
-    struct service *service;      /* borrowed until it is done */
+    struct service *service;      /* borrowed until the thread is done */
     const struct wakeup *wake;    /* signalled when the thread is done */
     bool replace;                 /* registered names are removed first */
-    uint64_t above;               /* a revision that is known to be used; 0: none */
-    const char *key;              /* copied; NULL: none */
+    uint64_t above;               /* a revision that is known to be used, or 0 */
+    const char *key;              /* the idempotency key, which is copied; or NULL */
     size_t key_len;               /* at most COMMAND_KEY_MAX */
-    struct command_author author; /* borrowed until it is done */
+    struct command_author author; /* borrowed until the thread is done */
 };
 
 /* Begins to restore the complete file. Returns 0, or an errno if nothing began. */
@@ -57,8 +57,9 @@ bool upload_done(const struct upload *u);
 
 struct upload_result {
     enum err err;
-    char why[UPLOAD_WHY_MAX]; /* details of `err`; "": the text of err.def */
-    uint64_t revision;        /* of the registry after the last command; 0: none was applied */
+    char why[UPLOAD_WHY_MAX]; /* details of `err`, or "" to use the text in err.def */
+    /* The revision of the registry after the last command, or 0 if no command was applied. */
+    uint64_t revision;
     uint64_t names;
     uint64_t leader_id;
     bool replayed; /* an earlier request with this key restored the backup */

@@ -85,7 +85,8 @@ static bool is_unreserved(int c)
 size_t uri_normalize(char *target, size_t len)
 {
     size_t to = 0;
-    bool malformed = false; /* decoding more could make it well-formed */
+    /* Decoding stops after a malformed escape, because it could make that escape well-formed. */
+    bool malformed = false;
 
     for (size_t i = 0; i < len; i++) {
         int value = 0;

@@ -34,10 +34,10 @@ size_t uri_normalize(char *target, size_t len);
  */
 bool uri_split(char *target, size_t len, struct uri *ret_uri);
 
-/* Decodes %XX in a path, in place; '+' stays. False: an escape is malformed. */
+/* Decodes %XX in a path, in place; '+' stays. Returns false if an escape is malformed. */
 bool uri_decode_path(char *text, size_t len, size_t *ret_len);
 
-/* The same for a query, where '+' is a space. */
+/* Like uri_decode_path(), but for a query, where '+' is a space. */
 bool uri_decode_query(char *text, size_t len, size_t *ret_len);
 
 /* Appends text as a value in a query: everything but letters, digits and -._~ is escaped. */
@@ -51,8 +51,8 @@ struct uri_pair {
     size_t value_len;
 };
 
-/* Removes the first pair of the query; false: none is left. Empty pairs (as in "a=1&&b=2") are
- * skipped; a pair without '=' has an empty value. */
+/* Removes the first pair of the query. Returns false if none is left. Empty pairs (as in
+ * "a=1&&b=2") are skipped; a pair without '=' has an empty value. */
 bool uri_query_next(struct uri *uri, struct uri_pair *ret_pair);
 
 #endif

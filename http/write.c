@@ -137,7 +137,7 @@ static int shown_len(const struct json_text *key)
     return (int)len;
 }
 
-/* Describes the error without its place. */
+/* Describes the error, without its position in the body. */
 static void explain_json(const struct json_result *result, char ret_why[WHY_MAX])
 {
     const struct json_text *condition = &result->condition;

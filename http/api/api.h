@@ -24,7 +24,7 @@ struct owner;
 #include "http/routes.def"
 #undef ROUTE
 
-/* /api/registry without a name: api_list.c */
+/* Handles GET /api/registry without a name, which lists names (api_list.c). */
 void api_list_get(struct exchange *x);
 /* For after=, once the core has reported its revision: responds with 304 if the list is unchanged,
  * and otherwise requests the page. */

@@ -70,9 +70,9 @@ static const struct json_schema batch_schema = {batch_members,
 
 /* A batch that is being read. */
 struct reading {
-    struct exchange *x; /* its name_buffer has the name of one operation */
+    struct exchange *x; /* x->name_buffer holds the name of the current operation */
     struct op_body body;
-    struct buf ops; /* encoded */
+    struct buf ops; /* the operations read so far, encoded */
     unsigned count;
     bool lacks_owner; /* an operation has no node_id and process_id */
 };
@@ -88,7 +88,7 @@ static bool text_is(const struct json_text *text, const char *wanted)
            memcmp(word, wanted, len) == 0;
 }
 
-/* Reads the kind of the operation; false: it is unknown. */
+/* Reads the kind of the operation. Returns false if the kind is unknown. */
 static bool read_kind(const struct op_body *body, enum command_op *ret_op)
 {
     static const struct {
@@ -194,7 +194,7 @@ static struct op_body empty_body(const struct exchange *x)
     return (struct op_body){.env_id = query_env_id(&x->query)};
 }
 
-/* Appends the operation in r->body to the others. */
+/* Appends the operation in r->body to r->ops. */
 static enum err take_op(void *data, uint32_t seen, const char **ret_why)
 {
     struct reading *r = data;
@@ -216,7 +216,7 @@ static enum err take_op(void *data, uint32_t seen, const char **ret_why)
     return ERR_OK;
 }
 
-/* False: the request was refused. */
+/* Reads the operations from the body. Returns false if the request was refused. */
 static bool read_body(struct reading *r)
 {
     struct exchange *x = r->x;

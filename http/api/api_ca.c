@@ -24,7 +24,7 @@ struct ca_call {
 
 /* --- Showing ----------------------------------------------------------------------- */
 
-/* Begins the response. */
+/* Begins the response with the description of the CA. */
 static void put_ca(struct exchange *x, const struct ca *ca)
 {
     static const char *const phases[] = {
@@ -134,8 +134,8 @@ static const char *find_flaw(const struct exchange *x, const struct ca *ca)
     return NULL;
 }
 
-/* If the rotation restarts unexpectedly, no client trusts the new CA yet. A short grace period
- * would lock them out. */
+/* Returns the grace period in seconds. If the rotation restarts unexpectedly, no client trusts the
+ * new CA yet, and a short grace period would lock the clients out. */
 static uint64_t choose_grace(const struct ca_call *c)
 {
     if (c->warning != NULL && c->grace_s < GRACE_DEFAULT_S) {

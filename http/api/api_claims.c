@@ -53,7 +53,7 @@ static const struct json_schema confirm_schema = {confirm_members, 1};
 
 /* --- Claiming ---------------------------------------------------------------- */
 
-/* Reads the body into the command; false: the request was refused. */
+/* Reads the body into the command. Returns false if the request was refused. */
 static bool read_claim(struct exchange *x)
 {
     struct command *c = &x->request.command;
@@ -151,7 +151,7 @@ static bool read_id(const char *text, size_t len, uint64_t *ret_id, uint64_t *re
     return hex_parse_u64(dash + 1, len - (size_t)(dash + 1 - text), ret_nonce);
 }
 
-/* The common part of confirm and abort; false: the request was refused. */
+/* The common part of confirm and abort. Returns false if the request was refused. */
 static bool prepare_claim_end(struct exchange *x, enum command_op op)
 {
     struct command *c = &x->request.command;

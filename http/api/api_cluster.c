@@ -124,7 +124,7 @@ void api_cluster_get_answer(struct exchange *x)
     put_number(out, "applied_index", c->applied_index);
     put_number(out, "revision", c->revision);
     put_number(out, "names", c->names);
-    /* A string, because many JSON readers do not keep 64 bits of a number. */
+    /* The digest is a string, because many JSON readers do not keep 64 bits of a number. */
     put_key(out, "digest");
     buf_printf(out, "\"%016llx\"", (unsigned long long)c->digest);
     put_bool(out, "ready", c->ready);

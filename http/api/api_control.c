@@ -65,8 +65,8 @@ static void begin(struct exchange *x, void (*start)(struct exchange *x))
     }
 }
 
-/* Each `start` function calls this first. False: the wait has timed out or the token is invalid,
- * and the request is refused. */
+/* Each `start` function calls this first. Returns false if the wait has timed out or the token is
+ * invalid, and the request is refused. */
 static bool check_prepared(struct exchange *x)
 {
     if (!x->host->control.roster->enabled) {
@@ -79,7 +79,7 @@ static bool check_prepared(struct exchange *x)
     return auth_admit_caller(x);
 }
 
-/* Proposes a command about the node; `then` takes the outcome. */
+/* Proposes a command about the node. `then` is called when the outcome is known. */
 static void propose(struct exchange *x, enum command_op op, void (*then)(struct exchange *x))
 {
     x->request.command.op = op;
@@ -380,7 +380,7 @@ static void restore_lease(struct exchange *x)
     struct command *c = &x->request.command;
 
     if (node == NULL || node->ttl_ms == 0) {
-        reply_list(x); /* it has not started yet */
+        reply_list(x); /* the node has not started yet */
         return;
     }
     x->call->roster = roster_hold(roster);

@@ -16,8 +16,8 @@
  * probably not recover, and a restart is better. */
 enum { BEAT_AGE_MAX_MS = 10000 };
 
-/* Returns the time since the last iteration of the core's loop. It restarts at 0 after a pause of
- * the process, because this thread may resume before the core does. */
+/* Returns the time since the last iteration of the core's loop. That time restarts at 0 after a
+ * pause of the process, because this thread may resume before the core does. */
 static uint64_t core_age_ms(const struct exchange_host *h)
 {
     uint64_t running_ms = h->conns.now_ms - h->conns.pause.woken_ms;

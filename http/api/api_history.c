@@ -21,12 +21,13 @@
 #include "http/server/exchange.h"
 
 enum {
-    /* Bytes of JSON, with the quotes. Longer values are left out, which limits the response. */
+    /* Size limits in bytes of JSON, including the quotes. Longer values are left out, which limits
+     * the size of the response. */
     HOST_BYTES_MAX = 130,
     PID_BYTES_MAX = 22,
 };
 
-/* The attributes callsign.host and callsign.pid; "": there is none. */
+/* The attributes callsign.host and callsign.pid of a node. A missing one is "". */
 struct history_origin {
     char host[HOST_BYTES_MAX];
     char pid[PID_BYTES_MAX];
@@ -44,8 +45,8 @@ struct history_line {
 struct history_scan {
     const struct command *name;
     struct history_start start;
-    struct owner holder;          /* revision 0: none is known */
-    struct history_origin origin; /* of the holder */
+    struct owner holder;          /* its revision is 0 if no holder is known */
+    struct history_origin origin; /* the host and pid of the holder */
     uint64_t held_until;          /* the holder lost the name by this revision */
     uint64_t count;               /* lines found; the ring has the last `limit` */
     unsigned limit;

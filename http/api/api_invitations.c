@@ -24,8 +24,9 @@ enum { TTL_DEFAULT_S = 3600, TTL_MAX_S = 30 * 86400 };
 
 struct invitations_call {
     struct vault_call call;
-    struct invitations_entry entry; /* when listing, its id is the last of the previous page */
-    struct invitation invitation;   /* the invitation that is being created */
+    /* When listing, entry.id is the last id of the previous page. */
+    struct invitations_entry entry;
+    struct invitation invitation; /* the invitation that is being created */
     uint64_t ttl_s;
 };
 
@@ -58,7 +59,8 @@ static uint64_t highest_id(const struct exchange *x)
     return id;
 }
 
-/* A member that listens on all interfaces is reached at the host of its peer address. */
+/* Adds the HTTP address of a member to the invitation. A member that listens on all interfaces is
+ * reached at the host of its peer address. */
 static void add_address(struct invitation *i, const struct service_member *m)
 {
     struct address http, peer;
@@ -78,7 +80,8 @@ static void add_address(struct invitation *i, const struct service_member *m)
     }
 }
 
-/* If the token is from a file, other replicas may not know it, and would refuse the host. */
+/* Chooses the replicas that the invitation names. If the inviting token is from a file, other
+ * replicas may not know that token, and would refuse the joining host. */
 static void choose_addresses(const struct exchange *x, struct invitations_call *c)
 {
     const struct service_cluster *k = x->request.cluster;
@@ -97,7 +100,8 @@ static void choose_addresses(const struct exchange *x, struct invitations_call *
     }
 }
 
-/* Replicas below this level could not read a record with an author. */
+/* Records which token made the invitation. Does nothing below the level of FEATURE_KEY_HOLDERS,
+ * because older replicas could not read a record with an author. */
 static void note_author(const struct exchange *x, const struct ca *ca,
                         struct invitation_record *record)
 {
@@ -112,7 +116,7 @@ static void note_author(const struct exchange *x, const struct ca *ca,
     record->ca_step = ca->step;
 }
 
-/* An invitation does not outlive its token. */
+/* Returns when the invitation expires, which is never later than the token that makes it. */
 static uint64_t choose_expiry(const struct exchange *x, uint64_t ttl_s)
 {
     const uint64_t expires_s = service_time_s(x->host->service) + ttl_s + 1;
@@ -214,7 +218,7 @@ static const char *state_name(const struct invitations_entry *entry, enum invita
     return "revoked";
 }
 
-/* Appends the object without its closing brace. */
+/* Appends the invitation as a JSON object without its closing brace. */
 static void put_invitation(struct exchange *x, const struct invitations_entry *entry)
 {
     const enum invitations_end end = invitations_find_end(x, entry);
@@ -299,7 +303,8 @@ static void reply_revoked(struct exchange *x, const struct invitations_entry *en
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 
-/* A host that has begun to join may be a member already, but has no key yet. */
+/* Revokes the invitation. A host that has begun to join may be a member already, but does not have
+ * the key of the CA yet. */
 static void revoke_invitation(struct exchange *x)
 {
     struct invitations_call *c = x->call->state;

@@ -22,8 +22,9 @@
 
 struct join_call {
     struct vault_call call;
-    struct service_members member;           /* the joining member */
-    uint8_t secret[INVITATION_SECRET_BYTES]; /* hashes of what the host has sent */
+    struct service_members member; /* the joining member */
+    /* `secret` and `host` are hashes of the values that the joining host has sent. */
+    uint8_t secret[INVITATION_SECRET_BYTES];
     uint8_t host[INVITATION_SECRET_BYTES];
     struct invitations_entry entry;
     struct keyholders_change keyholder;
@@ -36,7 +37,8 @@ static bool can_be_dialled(const struct service_member *m)
     return address_parse(m->peer_address, &peer) && !address_is_wildcard(&peer);
 }
 
-/* Writes the members that the new one can connect to into x->call->texts. False: there is none. */
+/* Writes the members that the new one can connect to into x->call->texts. Returns false if there is
+ * none. */
 static bool list_contacts(struct exchange *x)
 {
     const struct service_cluster *k = x->request.cluster;
@@ -211,7 +213,8 @@ static void store_state(struct exchange *x, enum invitation_state state)
     vault_call_change(x, &change);
 }
 
-/* A dead member is removed first: while it is a voter, no other replica can become one. */
+/* Takes the next step of the join. A dead member is removed first: while it is a voter, no other
+ * replica can become one. */
 static void take_next_step(struct exchange *x)
 {
     struct join_call *c = x->call->state;

@@ -14,7 +14,7 @@
 #include "http/watch/hub.h"
 
 enum {
-    CHANGES_MAX = 20000, /* changes examined for after=, in about 0.1 ms */
+    CHANGES_MAX = 20000, /* limit for the changes examined for after=: about 0.1 ms */
 };
 
 /* --- Changes since a revision ------------------------------------------------------- */
@@ -54,7 +54,7 @@ static bool is_unchanged(const struct exchange *x)
     return next == HISTORY_END || (next == HISTORY_CHANGE && c.revision > r->revision);
 }
 
-/* A cheap read of the core: only its revision is needed. */
+/* Gets the current revision from the core, with a cheap read whose other results are unused. */
 static void ask_revision(struct exchange *x)
 {
     x->request.list = (struct service_list){.limit = 1};

@@ -79,10 +79,10 @@ static const struct json_schema body_schema = {body_members,
 
 /* A request that is being read. */
 struct locks_reading {
-    struct exchange *x; /* its name_buffer has the name of one item */
+    struct exchange *x; /* x->name_buffer holds the name of the current item */
     struct locks_body body;
     struct item_body item;
-    struct buf releases; /* encoded */
+    struct buf releases; /* the release operations read so far, encoded */
     struct buf acquires;
     unsigned count;
 };
@@ -161,7 +161,7 @@ static enum err take_release(void *data, uint32_t seen, const char **ret_why)
     return take_item(data, seen, op, ret_why);
 }
 
-/* False: the request was refused. */
+/* Reads the body and its items. Returns false if the request was refused. */
 static bool read_body(struct locks_reading *r)
 {
     struct exchange *x = r->x;
@@ -291,7 +291,8 @@ static void end_reply(struct exchange *x)
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 
-/* The name is copied, because the operations are freed with the first response. */
+/* Begins to wait for the lock. The name is copied, because the operations are freed with the first
+ * response. */
 static void begin_wait(struct exchange *x)
 {
     struct command *c = &x->request.command;
@@ -318,7 +319,7 @@ static void end_wait(struct exchange *x)
     if (r->err != ERR_OK) {
         put_refusal(&x->out, r->err, NULL);
     } else if (r->locks->count == 0) {
-        put_refusal(&x->out, ERR_NAME_CLAIMED, NULL); /* another request has released it */
+        put_refusal(&x->out, ERR_NAME_CLAIMED, NULL); /* another request released the ticket */
     } else {
         api_locks_put_state(&x->out, r->locks->at[0].state, r->locks->at[0].entry.owner.revision);
     }

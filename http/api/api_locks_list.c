@@ -78,7 +78,8 @@ static void put_ticket(struct buf *out, const struct lock_info *i)
     buf_put_char(out, '}');
 }
 
-/* A node can have tickets in environments that the token may not read. */
+/* Appends the page of tickets, except those in environments that the token may not read. A node can
+ * have such tickets. */
 static void put_page(struct exchange *x)
 {
     const struct service_locks *page = x->request.locks;
@@ -117,7 +118,8 @@ void api_locks_get_answer(struct exchange *x)
     }
     if (r->op == SERVICE_LOCKS_WAIT) {
         r->wait_ms = 0;
-        r->consistency = SERVICE_AT_LEAST; /* the wait has passed the read gate */
+        /* The first request, which waited, has already passed the read gate. */
+        r->consistency = SERVICE_AT_LEAST;
         exchange_ask(x, SERVICE_LOCKS);
         return;
     }

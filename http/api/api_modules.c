@@ -23,7 +23,7 @@
 enum {
     UPLOAD_BYTES_PER_MS_MIN = 100, /* a client that sends less than 100 kB/s is disconnected */
     READ_BYTES = 8 * 1024,
-    BLOCK_BYTES = 4 * READ_BYTES, /* a number has up to 3 digits and a comma */
+    BLOCK_BYTES = 4 * READ_BYTES, /* each byte becomes up to 3 digits and a comma */
     WHY_MAX = 256,
 };
 

@@ -41,9 +41,9 @@ static const struct json_member node_members[] = {
 static const struct json_schema node_schema = {node_members,
                                                sizeof(node_members) / sizeof(node_members[0])};
 
-/* --- A lease taken or replaced -------------------------------------------- */
+/* --- Taking or replacing a lease ------------------------------------------ */
 
-/* Copies the strings of the body into the command; false: the request was refused. */
+/* Copies the strings of the body into the command. Returns false if the request was refused. */
 static bool keep_texts(struct exchange *x, struct node_body *body)
 {
     struct command_node *n = &x->request.command.node;
@@ -138,7 +138,8 @@ void api_nodes_beat(struct exchange *x)
     }
 }
 
-/* The sum of the tokens is truncated to 53 bits, which every parser of JSON reads exactly. */
+/* Appends the member "locks". The sum of the tokens is truncated to 53 bits, which every parser of
+ * JSON reads exactly. */
 static void put_proof(struct buf *out, const struct lock_proof *p)
 {
     buf_put_string(out, ",\"locks\":{\"held\":");

@@ -75,7 +75,8 @@ static void reply_entry(struct exchange *x, int status, const struct owner *owne
     entry_put_fields(&x->out, &e);
     api_nodes_add_holder(x);
     buf_put_string(&x->out, "}\n");
-    x->has_etag = x->request.nodes == NULL; /* the node may change without the entry */
+    /* A response with the node gets no ETag: the node may change while the entry does not. */
+    x->has_etag = x->request.nodes == NULL;
     x->etag = owner->revision;
     exchange_reply(x, status, JSON_CONTENT_TYPE);
 }
@@ -94,7 +95,8 @@ static void refuse_write(struct exchange *x)
     }
 }
 
-/* Copies Idempotency-Key and If-Match into the command; false: the request was refused. */
+/* Copies Idempotency-Key and If-Match into the command. Returns false if the request was
+ * refused. */
 static bool set_conditions(struct exchange *x)
 {
     struct command *c = &x->request.command;
@@ -184,7 +186,7 @@ void api_registry_get_answer(struct exchange *x)
 
 /* --- Registering a name --------------------------------------------------- */
 
-/* Copies the name in the body to x->name; false: the request was refused. */
+/* Copies the name in the body to x->name. Returns false if the request was refused. */
 static bool set_name(struct exchange *x, const struct put_body *body)
 {
     size_t len;
@@ -203,7 +205,8 @@ static bool set_name(struct exchange *x, const struct put_body *body)
     return true;
 }
 
-/* Adds the conditions in the body to those of the headers; false: the request was refused. */
+/* Adds the conditions in the body to those of the headers. Returns false if the request was
+ * refused. */
 static bool add_conditions(struct exchange *x, const struct put_body *body, uint32_t seen)
 {
     struct command *c = &x->request.command;
@@ -236,7 +239,7 @@ static bool add_conditions(struct exchange *x, const struct put_body *body, uint
     return true;
 }
 
-/* Reads the body into the command; false: the request was refused. */
+/* Reads the body into the command. Returns false if the request was refused. */
 static bool read_body(struct exchange *x)
 {
     struct put_body body = {.env_id = query_env_id(&x->query)};
@@ -342,6 +345,6 @@ void api_registry_delete_answer(struct exchange *x)
         return;
     }
     reply_entry(x, MHD_HTTP_OK, &v->owner);
-    /* A removed entry has no current revision for a condition. */
+    /* Send no ETag: a removed entry has no current revision that a condition could use. */
     x->has_etag = false;
 }

@@ -39,7 +39,7 @@ static void refuse_failed(struct exchange *x, int failure)
 
 /* --- Making a backup -------------------------------------------------------------- */
 
-/* Returns false if the request was refused. */
+/* Checks that the request may use credentials=true. Returns false if it was refused. */
 static bool may_ask_for_credentials(struct exchange *x)
 {
     if (!auth_permit_credentials(x)) {

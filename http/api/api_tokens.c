@@ -25,12 +25,12 @@ enum {
 struct token_call {
     struct vault_call call;
     struct token token;
-    uint8_t secret[TOKEN_SECRET_BYTES];  /* of a new token */
-    uint64_t ttl_s;                      /* of a new token; 0: no limit */
+    uint8_t secret[TOKEN_SECRET_BYTES];  /* the secret of a new token */
+    uint64_t ttl_s;                      /* the lifetime of a new token, or 0 for no limit */
     struct invitations_entry invitation; /* an invitation that is revoked with the token */
 };
 
-/* Appends the object without its closing brace. */
+/* Appends the token as a JSON object without its closing brace. */
 static void put_token(struct buf *out, const struct token *t)
 {
     char fingerprint[TOKEN_FINGERPRINT_MAX];
@@ -69,8 +69,8 @@ enum {
     HAS_NAME_AND_ROLE = HAS_NAME | HAS_ROLE,
 };
 
-/* Appends the string and a space to `line`. False: the string is too long, contains a NUL, or is
- * not one word although `is_one` is set. */
+/* Appends the string and a space to `line`. Returns false if the string is too long, contains a
+ * NUL, or is not one word although `is_one` is set. */
 static bool add_words(const struct json_text *text, bool is_one, char line[TOKEN_LINE_MAX])
 {
     const size_t at = strlen(line);
@@ -87,7 +87,7 @@ static bool add_words(const struct json_text *text, bool is_one, char line[TOKEN
     return strlen(line + at) == len + 1;
 }
 
-/* Writes NAME ROLE [BINDING...] to `line`. False: a member is missing or malformed. */
+/* Writes NAME ROLE [BINDING...] to `line`. Returns false if a member is missing or malformed. */
 static bool join_words(const struct token_body *body, uint32_t seen, char line[TOKEN_LINE_MAX])
 {
     if ((seen & HAS_NAME_AND_ROLE) != HAS_NAME_AND_ROLE) {
@@ -102,7 +102,7 @@ static bool join_words(const struct token_body *body, uint32_t seen, char line[T
     return add_words(&body->bindings, false, line);
 }
 
-/* Returns what is wrong, or NULL. */
+/* Reads the token that the body describes. Returns what is wrong with it, or NULL. */
 static const char *read_token(const struct token_body *body, uint32_t seen, struct token *t)
 {
     char line[TOKEN_LINE_MAX] = "";
@@ -187,7 +187,8 @@ void api_tokens_post(struct exchange *x)
 
 /* --- Listing ----------------------------------------------------------------------- */
 
-/* The cursor is the hash of the last token on the previous page. c->token.digest holds it. */
+/* Responds with a page of tokens. The cursor is the hash of the last token on the previous page.
+ * c->token.digest holds it. */
 static void list(struct exchange *x)
 {
     const struct token_call *c = x->call->state;
@@ -247,7 +248,8 @@ static bool is_named(const struct exchange *x, const char *text)
     return strlen(text) == x->name_len && memcmp(text, x->name, x->name_len) == 0;
 }
 
-/* An invitation from before FEATURE_KEY_HOLDERS may have been made by any admin token. */
+/* Finds an invitation that has no known author and is not revoked. It dates from before
+ * FEATURE_KEY_HOLDERS, so any admin token may have made it. */
 static bool find_anonymous_invitation(const struct exchange *x, struct invitations_entry *ret_entry)
 {
     for (size_t at = 0; invitations_next(x, &at, ret_entry);) {

@@ -15,8 +15,8 @@ static bool has_id(const struct exchange *x)
     return id != NULL && id[0] != '\0';
 }
 
-/* Reads the revision after which the client wants to continue, if any; false: the request was
- * refused. */
+/* Reads the revision after which the client wants to continue, if any. Returns false if the request
+ * was refused. */
 static bool read_after(struct exchange *x)
 {
     struct service_request *r = &x->request;
@@ -32,10 +32,10 @@ static bool read_after(struct exchange *x)
         exchange_refuse(x, ERR_BAD_HEADER, "Last-Event-ID is not the id of an event");
         return false;
     }
-    /* 0: the stream of the client ended before `synced`. */
+    /* Revision 0 means that the client's previous stream ended before the event `synced`. */
     r->resumes = after.revision != 0;
     r->at_least = after.revision;
-    x->query.mark = after.mark; /* instead of the one in after= */
+    x->query.mark = after.mark; /* replaces the history mark from after= */
     return true;
 }
 

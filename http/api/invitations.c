@@ -31,7 +31,8 @@ bool invitations_find(const struct exchange *x, uint64_t id, struct invitations_
     return false;
 }
 
-/* Old records have no CA step. Such a record predates the CA if its version is lower. */
+/* Whether the CA has changed since the invitation was made. Old records have no CA step. Such a
+ * record predates the CA if its version is lower. */
 static bool has_ca_changed(const struct exchange *x, const struct invitations_entry *entry)
 {
     struct ca ca;

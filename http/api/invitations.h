@@ -18,7 +18,7 @@ struct exchange;
 
 struct invitations_entry {
     uint64_t id;
-    uint64_t version; /* of the record; 0: it is new */
+    uint64_t version; /* the version of the vault record, or 0 for a new record */
     uint64_t expires_s;
     struct invitation_record record;
     uint8_t key[VAULT_ID_BYTES];
@@ -33,9 +33,10 @@ enum invitations_end {
     INVITATIONS_EXPIRED,
 };
 
-/* Reads the next invitation from offset `*at`, at first 0. False: there is none. */
+/* Reads the next invitation from offset `*at`, which must be 0 in the first call. Returns false if
+ * there are no more invitations. */
 bool invitations_next(const struct exchange *x, size_t *at, struct invitations_entry *ret_entry);
-/* Finds the invitation with this id. False: there is none. */
+/* Finds the invitation with this id. Returns false if there is none. */
 bool invitations_find(const struct exchange *x, uint64_t id, struct invitations_entry *ret_entry);
 
 /* Returns why the invitation has ended, if it has. Does not check tokens from a file, because only
@@ -45,7 +46,8 @@ enum invitations_end invitations_find_end(const struct exchange *x,
 
 /* Marks the entry as revoked. The record stays, because it shows that its id was used. */
 void invitations_revoke(struct invitations_entry *entry);
-/* The command that stores the entry. It points to the entry, and to x->call->texts. */
+/* Returns the command that stores the entry. The command points to the entry and to
+ * x->call->texts. */
 struct vault_record invitations_change(struct exchange *x, struct invitations_entry *entry);
 
 #endif

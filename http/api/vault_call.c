@@ -135,7 +135,7 @@ bool vault_call_check_time(struct exchange *x)
 /* --- Changing -------------------------------------------------------------------- */
 
 /* This replica catches up before it responds, so that the client's next request sees the change.
- * The change is made whether that succeeds or not. */
+ * The change is made even if catching up fails. */
 static void on_changed(struct exchange *x)
 {
     if (x->request.err == ERR_PRECONDITION_FAILED) {

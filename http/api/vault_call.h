@@ -26,7 +26,7 @@ struct service_member;
 struct service_members;
 struct vault_record;
 
-/* The first member of the state of a route. */
+/* The common part of a route's state. It must be the first member of that state's struct. */
 struct vault_call {
     void (*decide)(struct exchange *x);
     /* Called instead of `decide` once a record is changed; x->request.cluster is NULL. May be NULL.
@@ -34,7 +34,8 @@ struct vault_call {
     void (*done)(struct exchange *x);
 };
 
-/* Reads the body, which may be empty. False: refused, also for a condition or unknown member. */
+/* Reads the body, which may be empty. Returns false if the request was refused, which also happens
+ * if it has a condition or an unknown member. */
 bool vault_call_read_body(struct exchange *x, const struct json_schema *schema, void *values,
                           uint32_t *ret_seen);
 
@@ -52,12 +53,12 @@ void vault_call_change_members(struct exchange *x, const struct service_members 
 bool vault_call_find_ca(struct exchange *x, struct ca *ret_ca);
 /* Returns the member with this id, or NULL. */
 const struct service_member *vault_call_find_member(const struct exchange *x, uint64_t id);
-/* Describes which members hold the key of the CA. The result borrows `ca`. False: the feature level
- * of the cluster is too low to track key holders. */
+/* Describes which members hold the key of the CA. The result borrows `ca`. Returns false if the
+ * feature level of the cluster is too low to track key holders. */
 bool vault_call_get_keyholders(const struct exchange *x, const struct ca *ca,
                                struct keyholders *ret_keyholders);
-/* Call it before a date is stored or compared. False: the clocks disagree, and the request is
- * refused. */
+/* Call it before a date is stored or compared. Returns false if the clocks disagree, and the
+ * request is refused. */
 bool vault_call_check_time(struct exchange *x);
 
 #endif

@@ -36,7 +36,7 @@ void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t
     }
 }
 
-/* libmicrohttpd notices the end of the stream and closes the connection. */
+/* Shuts the socket down. libmicrohttpd notices the end of the stream and closes the connection. */
 static void cut(struct conn_table *t, struct conn *c)
 {
     conn_enter(t, c, CONN_CUT);

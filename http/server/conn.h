@@ -55,25 +55,25 @@ struct conn {
     unsigned sweep;         /* the last sweep that checked this connection */
     struct list phase_link; /* connections in the same phase, oldest first */
     int fd; /* belongs to libmicrohttpd; valid until its CLOSED notification returns */
-    struct tls_link *tls; /* owned; NULL: plain HTTP */
+    struct tls_link *tls; /* owned; NULL for plain HTTP */
     enum conn_phase phase;
     uint64_t since_ms;         /* when the phase began */
     uint64_t large_ms;         /* REQUEST, SENDING: additional time for a large body or response */
     bool surplus;              /* accepted beyond the connection limit */
     bool sampled;              /* IDLE: bytes_seen is set */
     uint64_t bytes_seen;       /* IDLE: bytes received when the sweeper first looked */
-    uint64_t receiving_ms;     /* IDLE: since when bytes arrive; 0: none did */
+    uint64_t receiving_ms;     /* IDLE: when bytes began to arrive, or 0 if none have */
     struct exchange *exchange; /* its current request; NULL between requests */
 };
 
 struct conn_table {
     struct list conns;
     struct list phases[CONN_PHASE_N];
-    struct tls_links *tls; /* NULL: plain HTTP */
+    struct tls_links *tls; /* NULL for plain HTTP */
     unsigned count;
     unsigned sweep;         /* the number of the current sweep */
-    unsigned cut_count;     /* being closed */
-    unsigned streams_count; /* in STREAM: hub->watchers_max limits these */
+    unsigned cut_count;     /* connections that are being closed */
+    unsigned streams_count; /* connections in STREAM; hub->watchers_max limits them */
     unsigned max;
     bool may_accept_again; /* a surplus connection has closed: libmicrohttpd may accept again */
     uint32_t request_timeout_ms;
@@ -82,8 +82,8 @@ struct conn_table {
     struct clock_pause pause;
     uint64_t suspended_ms;  /* for how long the machine has been suspended in total */
     uint64_t suspension_ms; /* the part of the last pause in which the machine was suspended */
-    uint64_t cut_total;     /* cut by the sweeper */
-    uint64_t pushed_total;  /* closed to admit new connections */
+    uint64_t cut_total;     /* connections that the sweeper has cut */
+    uint64_t pushed_total;  /* connections closed to admit new ones */
     /* Called if a connection closes whose request was not completed. */
     void (*lost)(struct exchange *x);
 };
@@ -108,14 +108,14 @@ struct conn *conn_of(struct MHD_Connection *connection);
 
 void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase);
 
-/* libmicrohttpd has sent the response, or given up: the connection is IDLE. */
+/* Makes the connection IDLE. Call it when libmicrohttpd has sent the response or given up. */
 void conn_end_request(struct conn_table *t, struct conn *c);
 
 /* Begins to look for connections that have timed out. */
 void conn_sweep_begin(struct conn_table *t);
 
-/* Checks some connections, which takes about 0.1 ms, and cuts those that have timed out. True:
- * others are left for the next iteration. */
+/* Checks some connections, which takes about 0.1 ms, and cuts those that have timed out. Returns
+ * true if others are left for the next iteration. */
 bool conn_sweep(struct conn_table *t);
 
 #endif

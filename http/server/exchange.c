@@ -101,7 +101,7 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail)
     struct problem p = {.err = err, .detail = detail};
 
     if (x->removed > 0 && err_class(err) == ERR_CLASS_DEFINITE) {
-        /* A definite error says that nothing was changed. */
+        /* A definite error would tell the client that nothing was changed, which is not true. */
         err = ERR_OUTCOME_UNKNOWN;
         p = (struct problem){.err = err,
                              .detail = "some names were removed; retry the request for the rest"};

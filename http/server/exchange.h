@@ -68,21 +68,21 @@ struct exchange_host {
     char served_by[DECIMAL_MAX]; /* replica id */
     uint64_t started_ms;
     struct metrics_http metrics;
-    const struct metrics_http *const *all_metrics; /* of all threads */
+    const struct metrics_http *const *all_metrics; /* the metrics of all HTTP threads */
     unsigned threads;
     struct conn_table conns;
-    struct control_thread control;       /* for lunatic nodes */
+    struct control_thread control;       /* the thread's state for serving lunatic nodes */
     struct hub *hub;                     /* the thread's watches */
     struct disconnect_table *disconnect; /* the thread's clients that wait for a claim */
     const struct wakeup *wake;           /* borrowed: wakes this thread */
     struct list jobs;                    /* exchanges whose job runs, by job_link */
     struct exchange *backup;             /* the exchange that makes or restores a backup, or NULL */
-    struct tokens *tokens;               /* held; NULL: requests need no token */
-    struct vault vault;                  /* see exchange_refresh_vault() */
-    uint64_t vault_changes;              /* service_vault_changes() when `vault` was copied */
-    uint64_t tokens_changes;             /* `vault_changes` when `tokens` was built */
-    struct exchange_logged refusals;     /* log lines about refused admin requests */
-    struct exchange_logged failures;     /* log lines about 503 and 504 responses */
+    struct tokens *tokens;           /* a counted reference, or NULL if requests need no token */
+    struct vault vault;              /* see exchange_refresh_vault() */
+    uint64_t vault_changes;          /* service_vault_changes() when `vault` was copied */
+    uint64_t tokens_changes;         /* `vault_changes` when `tokens` was built */
+    struct exchange_logged refusals; /* log lines about refused admin requests */
+    struct exchange_logged failures; /* log lines about 503 and 504 responses */
     struct exchange_logged nodes_refused;
 
     size_t held_bytes;    /* reserved for bodies and responses (exchange_budget.h) */
@@ -95,12 +95,14 @@ struct exchange_host {
     unsigned in_core_max;
     uint64_t core_checked_ms; /* the last call of exchange_core_due_ms() */
     uint64_t core_ran_ms;     /* total time between those calls, without pauses */
-    uint64_t core_resumed_ms; /* core_ran_ms at the end of the last pause that it noticed */
-    struct list waiting;      /* in WAIT, oldest first */
-    struct list holding;      /* in WAIT, and may wait for long */
-    struct list unreserved;   /* in WAIT until memory for their responses is free, oldest first */
-    struct list pages;        /* lists that the core answered, to be formatted (exchange_core.h) */
-    struct list free;         /* kept for reuse */
+    /* core_ran_ms at the end of the last pause that exchange_core_due_ms() noticed. */
+    uint64_t core_resumed_ms;
+    struct list waiting; /* exchanges in WAIT, oldest first */
+    struct list holding; /* exchanges in WAIT whose requests may wait long (wait_ms) */
+    /* Exchanges that are in WAIT until memory for their responses is free, oldest first. */
+    struct list unreserved;
+    struct list pages; /* lists that the core answered, to be formatted (exchange_core.h) */
+    struct list free;  /* finished exchanges that are kept for reuse */
     unsigned free_count;
 };
 
@@ -117,20 +119,20 @@ enum exchange_state {
  * a module. While it runs, the exchange has `in_core` set. */
 struct exchange_job {
     bool (*is_done)(const struct exchange *x);
-    /* Called once it is done: sets the response, unless x is abandoned. */
+    /* Called once the job is done: sets the response, unless x is abandoned. */
     void (*finish)(struct exchange *x);
     /* The response is not needed any more: ends the work early. */
     void (*cancel)(struct exchange *x);
 };
 
-/* Whether the client of a claim that waits is still connected (disconnect.h); all zero: not
- * watched. */
+/* State for checking that a client that waits for a claim is still connected (disconnect.h). All
+ * members are zero if the client is not watched. */
 struct exchange_disconnect {
     struct list link; /* in disconnect_table.asked */
     bool watched;
     bool withholds;    /* the response is ready and waits for the client's acknowledgement */
     unsigned ahead;    /* bytes of the response that were sent ahead */
-    uint64_t asked_ms; /* when the last of them was sent */
+    uint64_t asked_ms; /* when the last of those bytes was sent */
 };
 
 struct exchange {
@@ -140,25 +142,25 @@ struct exchange {
 
     /* The fields from here up to `name_buffer` are cleared for each request. */
     struct exchange_host *host;
-    struct MHD_Connection *connection; /* NULL after libmicrohttpd completed it */
+    struct MHD_Connection *connection; /* NULL after libmicrohttpd completed the request */
     struct conn *conn;
     enum exchange_state state;
     bool in_core;
-    bool unsuspended;               /* WAIT, and its connection is not suspended */
+    bool unsuspended;               /* it is in WAIT, and its connection is not suspended */
     bool resumed;                   /* its connection was suspended and is not any more */
     bool is_head;                   /* HEAD: the response has no body */
     bool asked;                     /* the handler called exchange_ask() */
-    struct longpoll *poll;          /* WAIT: sets the response, instead of the core */
+    struct longpoll *poll;          /* WAIT: the long poll that responds instead of the core */
     struct node_call *call;         /* owned: a request to the control routes; or NULL */
-    const struct exchange_job *job; /* NULL: none is needed */
-    struct list job_link;           /* in host->jobs while it runs */
-    struct backup *backup;          /* owned: the response, once it is written */
+    const struct exchange_job *job; /* work for another thread, or NULL if there is none */
+    struct list job_link;           /* in host->jobs while the job runs */
+    struct backup *backup;          /* owned: the backup to send, once it is written */
     struct upload *upload;          /* owned: the body, a backup to restore */
-    struct modstore_job *module;    /* owned: a module, and the work with it */
+    struct modstore_job *module;    /* owned: the job that stores or finds a module */
     struct MHD_Response *response;  /* owned: sent instead of `out` */
-    bool abandoned;                 /* was answered before the core was done */
+    bool abandoned;                 /* the client stopped waiting before the core was done */
     struct exchange_disconnect disconnect;
-    uint64_t body_bytes;  /* received, kept or not */
+    uint64_t body_bytes;  /* bytes of the body received, including discarded ones */
     size_t held;          /* its part of the host's held_bytes */
     size_t answer_budget; /* WAIT: bytes to reserve for the response (exchange_budget.h) */
     uint64_t complete_ns; /* when the last byte of the request arrived */
@@ -168,10 +170,10 @@ struct exchange {
 
     /* The request. */
     enum route_id route;
-    const struct token *token; /* of the client; NULL: none is needed */
-    struct tokens *tokens;     /* held for `token` */
-    uint64_t caller_id;        /* the lunatic node whose token it is; 0: none */
-    bool caller_unsure;        /* its token has to be checked later (auth.h) */
+    const struct token *token; /* the client's token, or NULL if none is needed */
+    struct tokens *tokens;     /* a counted reference that keeps `token` valid */
+    uint64_t caller_id;        /* the lunatic node that the token belongs to, or 0 */
+    bool caller_unsure;        /* the node's token has to be checked later (auth.h) */
     struct head head;
     struct query query;
     const char *name; /* from the path or the query, or NULL */
@@ -179,26 +181,26 @@ struct exchange {
     const char *uri_end; /* the end of libmicrohttpd's copy of the target */
     size_t uri_len;
     struct service_request request;
-    char key[COMMAND_KEY_MAX]; /* of Idempotency-Key */
+    char key[COMMAND_KEY_MAX]; /* the value of Idempotency-Key */
     uint64_t removed;          /* names that this request has removed so far */
     uint8_t *ops;              /* owned: what request.command points to, or NULL */
 
-    /* The response; status 0: none yet. */
+    /* The response. `status` is 0 until there is one. */
     int status;
     const char *content_type;
     const void *document; /* sent instead of `out` */
     size_t document_len;
-    const char *allow;     /* Allow */
-    char *location;        /* owned: Location; or NULL */
+    const char *allow;     /* the value of the Allow header */
+    char *location;        /* owned: the value of the Location header, or NULL */
     char *node_refusal;    /* owned: why a lunatic node cannot register or start; or NULL */
     const char *challenge; /* WWW-Authenticate: a token or a role is missing */
-    bool has_revision;     /* Callsign-Revision */
-    bool has_etag;         /* ETag */
-    bool has_staleness;    /* Callsign-Staleness-Ms */
+    bool has_revision;     /* send Callsign-Revision */
+    bool has_etag;         /* send ETag */
+    bool has_staleness;    /* send Callsign-Staleness-Ms */
     bool replayed;         /* Idempotent-Replayed: the outcome of an earlier request */
-    bool no_cache;         /* Cache-Control: no-cache */
+    bool no_cache;         /* send Cache-Control: no-cache */
     bool page;             /* a console file: add security headers */
-    bool closes;           /* Connection: close */
+    bool closes;           /* send Connection: close */
     bool as_event;         /* `out` is an event, sent with status 200 instead of a 5xx */
     uint64_t revision;
     uint64_t etag;
@@ -206,7 +208,7 @@ struct exchange {
     struct stream *stream; /* sent instead of `out`; owned until it is queued */
 
     char name_buffer[COMMAND_NAME_MAX]; /* a name from a JSON body */
-    char author[COMMAND_AUTHOR_MAX];    /* of request.command */
+    char author[COMMAND_AUTHOR_MAX];    /* the author's name in request.command */
     char uri[EXCHANGE_LINE_MAX + 1];    /* the raw target, decoded in place */
 };
 
@@ -215,7 +217,7 @@ void exchange_host_init(struct exchange_host *h, struct service *service,
 /* Requires that neither libmicrohttpd nor the core still uses an exchange. */
 void exchange_host_fini(struct exchange_host *h);
 
-/* Updates h->vault; records of the earlier one are not valid any more. */
+/* Updates h->vault. Records that were read from the previous copy become invalid. */
 void exchange_refresh_vault(struct exchange_host *h);
 
 /* --- For the handlers (api.h) ------------------------------------------ */
@@ -228,15 +230,16 @@ void exchange_reply(struct exchange *x, int status, const char *content_type);
 void exchange_reply_document(struct exchange *x, const char *content_type, const void *bytes,
                              size_t len);
 
-/* Responds with a problem; `detail` is copied, NULL: the text of err.def. If the request for an
- * event stream comes from an EventSource, a temporary problem is sent as an event: after a response
- * other than 200 an EventSource never connects again (HTML standard, 9.2.3). */
+/* Responds with a problem. `detail` is copied; if it is NULL, the text in err.def is used. If the
+ * request for an event stream comes from an EventSource, a temporary problem is sent as an event:
+ * after a response other than 200 an EventSource never connects again (HTML standard, 9.2.3). */
 void exchange_refuse(struct exchange *x, enum err err, const char *detail);
 
 /* Like exchange_refuse(), and includes the entry that caused the refusal. */
 void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry *current);
 
-/* ERR_BATCH_REFUSED: operation `index` failed for `reason`; current may be NULL. */
+/* Responds with ERR_BATCH_REFUSED, because operation `index` failed for `reason`. `current` may be
+ * NULL. */
 void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
                            const struct entry *current);
 

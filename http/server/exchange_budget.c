@@ -17,13 +17,13 @@ enum {
     RESULT_BYTES = 64,
     MEMBER_BYTES = 256,
     ENVIRONMENT_BYTES = 64,
-    CHANGE_BYTES = 500, /* in the history of a name, with its author, host and pid */
-    TICKET_BYTES = 200, /* of a lock, in a list */
+    CHANGE_BYTES = 500, /* one change in a name's history, with its author, host and pid */
+    TICKET_BYTES = 200, /* one lock ticket in a list */
     FRAME_BYTES = 1024,
     HOLDER_BYTES = 64,
-    METRICS_BYTES = 64 * 1024, /* twice their usual size */
-    OPERATORS_PART = 16,       /* invariant 2 */
-    BODIES_PART = 4,           /* invariant 3 */
+    METRICS_BYTES = 64 * 1024, /* twice the usual size of the metrics page */
+    OPERATORS_PART = 16,       /* 1/16 of the budget is left to operators (invariant 2) */
+    BODIES_PART = 4,           /* 1/4 of the budget is left to bodies (invariant 3) */
 };
 
 /* Bytes of JSON for n bytes of text, at most. */

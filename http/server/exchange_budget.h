@@ -24,13 +24,13 @@
 
 struct exchange;
 
-/* Reserves memory for n more bytes in x->body; false: there is none. */
+/* Reserves memory for n more bytes in x->body. Returns false if the memory is not free. */
 bool exchange_budget_for_body(struct exchange *x, size_t n);
 
 /* Returns the bytes that the response to x->request may take; 0 if the small buffer is enough. */
 size_t exchange_budget_needed(const struct exchange *x);
 
-/* Reserves x->answer_budget bytes for the response; false: they are not free now. */
+/* Reserves x->answer_budget bytes for the response. Returns false if they are not free now. */
 bool exchange_budget_for_answer(struct exchange *x);
 
 /* Whether one more entry or node fits into the memory reserved for the text of a page. A full page

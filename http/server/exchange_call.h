@@ -16,7 +16,7 @@ struct exchange_host;
 /* Sets x->call. */
 void exchange_call_begin(struct exchange *x);
 
-/* Waits until `shown` is true or the time is over; `then` is the next step. */
+/* Waits until `shown` returns true or the call times out, and then calls `then`. */
 void exchange_call_wait(struct exchange *x, node_call_shown_cb shown,
                         void (*then)(struct exchange *x));
 

@@ -18,7 +18,7 @@ enum { BUDGET_WAIT_DIVISOR = 2 };
 
 enum {
     PAGES_MAX = 1,   /* long pages that are formatted at a time: about 0.3 ms */
-    LONG_PAGE = 100, /* entries or nodes */
+    LONG_PAGE = 100, /* the number of entries or nodes that makes a page long */
 };
 
 void exchange_core_enter(struct exchange *x)
@@ -138,7 +138,8 @@ void exchange_core_admit(struct exchange_host *h)
     while (!list_empty(&h->unreserved) && h->in_core < h->in_core_max) {
         struct exchange *x = LIST_ENTRY(h->unreserved.next, struct exchange, link);
 
-        /* After a pause of this process the client may have given up: request_expire() refuses. */
+        /* After a pause of this process the client may have given up. So an expired request is not
+         * submitted, and request_expire() refuses it. */
         if (x->expires_ms <= h->conns.now_ms || !exchange_budget_for_answer(x)) {
             return;
         }

@@ -22,7 +22,7 @@ void exchange_core_submit(struct exchange *x);
  * (exchange_budget.h), the exchange waits in h->unreserved, and the core is not asked. */
 void exchange_core_ask(struct exchange *x);
 
-/* The client does not wait any more. The memory is kept until the core is done. */
+/* Marks x as abandoned: its client no longer waits. Its memory is kept until the core is done. */
 void exchange_core_abandon(struct exchange *x);
 
 /* Returns a deadline: requests that expire at or before it are overdue in the core. Call it in each

@@ -321,7 +321,7 @@ void request_on_refusal(struct exchange_host *h, unsigned status)
     }
 }
 
-/* The first call: the headers have arrived. */
+/* Handles the first call from libmicrohttpd, when the headers have arrived. */
 static enum MHD_Result begin(struct exchange *x, const char *method, const char *version)
 {
     struct head *head = &x->head;
@@ -379,9 +379,10 @@ static enum MHD_Result ask_core(struct exchange *x)
     return MHD_YES;
 }
 
-/* libmicrohttpd asks for the response. Suspending earlier, in ask_core(), would be wrong: after a
- * resume libmicrohttpd would first read from the connection, and close it without a response if the
- * client has closed its sending side. */
+/* Called when libmicrohttpd asks for a response that is not ready. May suspend the connection.
+ * Suspending earlier, in ask_core(), would be wrong: after a resume libmicrohttpd would first read
+ * from the connection, and close it without a response if the client has closed its sending
+ * side. */
 static enum MHD_Result wait_unsuspended(struct exchange *x)
 {
     struct exchange_host *h = x->host;
@@ -407,7 +408,7 @@ static bool is_outdated(const struct exchange *x)
            conn_was_unread(&x->host->conns, x->conn, x->host->config->request_timeout_ms);
 }
 
-/* The last call: the request is complete. */
+/* Handles the last call from libmicrohttpd, when the request is complete. */
 static enum MHD_Result dispatch(struct exchange *x)
 {
     struct exchange_host *h = x->host;
@@ -439,7 +440,7 @@ static enum MHD_Result dispatch(struct exchange *x)
         } else {
             return ask_core(x);
         }
-        list_remove(&x->link); /* from the calls that wait */
+        list_remove(&x->link); /* x was in the list of waiting calls */
     }
     return send_answer(x);
 }

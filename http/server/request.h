@@ -66,7 +66,7 @@ void request_on_completed(void *cls, struct MHD_Connection *connection, void **c
  * two header sections, and 1.0 an HTML page. */
 void request_on_refusal(struct exchange_host *h, unsigned status);
 
-/* libmicrohttpd is done with the request; for connections that close without
+/* Ends a request that libmicrohttpd is done with. Call it for connections that close without
  * request_on_completed(). */
 void request_complete(struct exchange *x);
 
@@ -77,7 +77,7 @@ void request_collect(struct exchange_host *h);
 /* Answers the requests that have timed out at conns.now_ms; with `all`, all that wait. */
 void request_expire(struct exchange_host *h, bool all);
 
-/* The core answered x, and its client is connected: sets the response. */
+/* Sets the response of x. Call it when the core has answered and the client is connected. */
 void request_deliver(struct exchange *x);
 
 /* The client of x, which waits for a claim or a lock, has gone: closes the connection, and gives

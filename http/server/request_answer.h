@@ -11,9 +11,9 @@ struct exchange_host;
 
 /* Builds the response from the result of the core. */
 void request_answer_core(struct exchange *x);
-/* The core did not answer in time. The request still belongs to it. */
+/* Sets the response if the core did not answer in time. The core still owns the request. */
 void request_answer_late(struct exchange *x);
-/* There was no memory for the response in time. The core was not asked. */
+/* Refuses a request for whose response no memory became free in time. The core was not asked. */
 void request_answer_no_memory(struct exchange *x);
 
 /* Sets the response for headers that libmicrohttpd refuses with `status`. The cause is an invalid
@@ -25,9 +25,9 @@ void request_answer_refused(struct exchange *x, unsigned status);
  * request_on_access(); or NULL. */
 struct exchange *request_answer_unparsed(const struct exchange_host *h);
 
-/* Queues the response; x->out must stay until the request is completed. MHD_NO: it could not be
- * queued, and the connection closes. Before the first call of request_on_access(), and if a part of
- * the response was sent ahead (disconnect.h), writes it to the socket instead. */
+/* Queues the response; x->out must stay until the request is completed. Returns MHD_NO if it could
+ * not be queued, and the connection closes. Before the first call of request_on_access(), and if a
+ * part of the response was sent ahead (disconnect.h), writes it to the socket instead. */
 enum MHD_Result request_answer_queue(struct exchange *x);
 
 #endif

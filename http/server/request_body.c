@@ -25,7 +25,9 @@ void request_body_begin(struct exchange *x)
     }
     x->body.max = request_body_max(x);
     if (x->head.has_length && x->head.content_length < x->body.max) {
-        x->body.max = x->head.content_length; /* doubling the buffer could allocate twice that */
+        /* Limit the buffer to the announced length: by doubling, it could grow to twice that
+         * size. */
+        x->body.max = x->head.content_length;
     }
 }
 

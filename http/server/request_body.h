@@ -25,7 +25,8 @@ bool request_body_should_read(const struct exchange *x);
 /* Prepares for the body once the headers are checked. May refuse the request. */
 void request_body_begin(struct exchange *x);
 
-/* Takes a piece of the body. MHD_NO: the body is far too long, and the connection must close. */
+/* Takes a piece of the body. Returns MHD_NO if the body is far too long, and the connection must
+ * close. */
 enum MHD_Result request_body_receive(struct exchange *x, const char *bytes, size_t n);
 
 #endif

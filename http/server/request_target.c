@@ -81,8 +81,8 @@ static bool is_probe(enum route_id route)
     return route == ROUTE_LIVEZ || route == ROUTE_READYZ;
 }
 
-/* False: refused, because a page of another site may have sent the request. Probes are exempt: they
- * reveal and change nothing, and monitors send any Host. */
+/* Refuses the request and returns false if a page of another site may have sent it. Probes are
+ * exempt: they reveal and change nothing, and monitors send any Host. */
 static bool check_site(struct exchange *x, bool changes)
 {
     const struct http_config *config = x->host->config;

@@ -17,7 +17,7 @@ void request_target_hide_query(const char *uri);
 /* Fills x->head from the headers that libmicrohttpd has received. Errors are in x->head.err. */
 void request_target_read_headers(struct exchange *x);
 
-/* Whether request line and headers are within their limits: ERR_URI_TOO_LONG,
+/* Checks the sizes of the request line and the headers. Returns ERR_OK, ERR_URI_TOO_LONG or
  * ERR_HEADERS_TOO_LARGE. */
 enum err request_target_check_sizes(const struct exchange *x, const char *method,
                                     const char *version);

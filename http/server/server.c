@@ -15,7 +15,8 @@
 #include "http/auditlog.h"
 #include "http/server/server_thread.h"
 
-enum { BACKLOG = 4096 }; /* a connection beyond this is retried by its client a second later */
+/* The length of the listen queue. If it is full, a client retries its connection a second later. */
+enum { BACKLOG = 4096 };
 
 struct http_server {
     struct http_config config; /* a copy; listen_address is not kept */
@@ -25,7 +26,7 @@ struct http_server {
     void (*stopped)(void *data);
     void *stopped_data;
     const struct metrics_http **metrics;
-    struct auditlog *audit; /* NULL: none */
+    struct auditlog *audit; /* NULL if there is no audit log */
     struct server_thread threads[];
 };
 
@@ -41,7 +42,7 @@ static void on_ended(void *data)
     }
 }
 
-/* For a start that fails: nothing waits for the end of the threads. */
+/* The `stopped` callback after a failed start, when no caller needs to be notified. */
 static void nothing(void *data)
 {
     (void)data;

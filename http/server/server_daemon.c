@@ -15,7 +15,8 @@
 static void on_log(void *cls, const char *format, va_list args)
     __attribute__((format(printf, 2, 0)));
 
-/* The messages contain text from clients: it is escaped, and logged for debugging only. */
+/* Receives the messages of libmicrohttpd. They contain text from clients, so they are escaped, and
+ * logged for debugging only. */
 static void on_log(void *cls, const char *format, va_list args)
 {
     char text[512];

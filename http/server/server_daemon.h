@@ -8,7 +8,7 @@
 
 struct MHD_Daemon;
 
-/* `listen_fd` is taken over on success only. NULL: it could not start. */
+/* Starts the daemon. Returns NULL on failure. Takes ownership of `listen_fd` on success only. */
 struct MHD_Daemon *server_daemon_start(struct exchange_host *h, int listen_fd);
 
 #endif

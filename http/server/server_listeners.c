@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 
-enum { ACCEPTS_MAX = 16 }; /* in one iteration of the loop */
+enum { ACCEPTS_MAX = 16 }; /* connections that a socket accepts in one loop iteration */
 
 static void on_connection(uv_poll_t *poll, int status, int events)
 {

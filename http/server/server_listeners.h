@@ -24,7 +24,7 @@ struct server_listeners {
     uv_poll_t polls[LISTEN_MAX];
 };
 
-/* Takes over the sockets of `l` from the second one on. `d` is zero. */
+/* Takes ownership of all sockets of `l` except the first. `d` must be zeroed. */
 void server_listeners_open(struct server_listeners *d, uv_loop_t *loop, const struct listen *l);
 /* Accepts again after file descriptors or memory ran out. To be called regularly. */
 void server_listeners_resume(struct server_listeners *d);

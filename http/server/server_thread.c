@@ -27,7 +27,7 @@ enum {
      * limit is checked four times. */
     SWEEP_MAX_MS = 500,
     SWEEP_MIN_MS = 10,
-    SWEEP_DRAIN_MS = 20, /* the grace period is one of the limits */
+    SWEEP_DRAIN_MS = 20, /* the period during shutdown, which also checks the grace period */
 
     /* Limits on the number and the total time of MHD_run calls in one iteration. Requests to the
      * core and its responses wait during these calls. */
@@ -54,7 +54,7 @@ static bool has_more(struct server_thread *t)
 }
 
 /* Whether libmicrohttpd has work that no event announces. Its epoll set is edge-triggered, so its
- * own timeout has to be asked. That is always 0 while a request waits with an unsuspended
+ * own timeout has to be asked. That timeout is always 0 while a request waits with an unsuspended
  * connection. Then only `again` counts, and other work waits, at most REQUEST_SUSPEND_AFTER_MS. */
 static bool must_run(struct server_thread *t)
 {
@@ -237,7 +237,7 @@ static void on_prepare(uv_prepare_t *prepare)
         if (has_tls(t) && tls_links_turn(&t->links)) {
             t->runnable = true;
         }
-        run_daemon(t); /* responses before events */
+        run_daemon(t); /* send responses before watch events */
         flush(t);
         t->watches_more = watches_turn(&t->hub);
         if (t->host.again) {
@@ -276,7 +276,7 @@ static void on_wake(uv_poll_t *wake, int status, int events)
     }
 }
 
-/* Logs success once for all threads, and failures for each. */
+/* Reloads the files. Only the first thread logs success, but each thread logs its failures. */
 static void reload(struct server_thread *t)
 {
     char why[1024] = "";
@@ -297,7 +297,7 @@ static void reload(struct server_thread *t)
     }
 }
 
-/* Clients of streams hung up. */
+/* Called when clients of streams have closed their connections. */
 static void on_stream_hangup(uv_poll_t *gone, int status, int events)
 {
     struct server_thread *t = gone->data;
@@ -310,7 +310,7 @@ static void on_stream_hangup(uv_poll_t *gone, int status, int events)
     }
 }
 
-/* Clients that wait for a claim may have gone. */
+/* Called when clients that wait for a claim may have disconnected. */
 static void on_waiter_hangup(uv_poll_t *left, int status, int events)
 {
     struct server_thread *t = left->data;
@@ -392,8 +392,8 @@ static uint64_t sweep_ms(const struct http_config *config)
     return MAX(period_ms, (uint64_t)SWEEP_MIN_MS);
 }
 
-/* Opens the loop and the handles that need no daemon. False: no descriptor is free, and nothing was
- * opened. */
+/* Opens the loop and the handles that need no daemon. Returns false if no descriptor is free, and
+ * nothing was opened. */
 static bool open_loop(struct server_thread *t)
 {
     int rv;

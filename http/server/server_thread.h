@@ -54,9 +54,10 @@ struct server_thread {
     bool watches_more; /* watches_turn() has more to do */
     bool asks;         /* clients are being asked whether they are connected (disconnect.h) */
     struct tls_store tls;
-    struct tls_links links;            /* only with TLS, as is `handshakes` */
-    struct tokens *file_tokens;        /* held; host.tokens also has those of the vault */
-    struct token_period tokens_period; /* of host.tokens */
+    struct tls_links links; /* `links` and `handshakes` are used only with TLS */
+    /* A counted reference to the tokens from the file. host.tokens also has those of the vault. */
+    struct tokens *file_tokens;
+    struct token_period tokens_period; /* the period in which none of host.tokens expires */
 
     uv_thread_t id;
     bool started;
@@ -92,7 +93,8 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
 /* Reads the files that the configuration names. Each valid file replaces its previous content. Call
  * it on the thread, or before the thread runs. ERR_CONFIG: a file is invalid; errmsg says why. */
 enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len);
-/* Updates host.tokens if the vault has changed or a token has expired. Not during MHD_run(). */
+/* Updates host.tokens if the vault has changed or a token has expired. Do not call it during
+ * MHD_run(). */
 void server_thread_follow_tokens(struct server_thread *t);
 /* As server_thread_load(), without a thread. With ERR_OK, errmsg has tls_fault() or is empty. */
 enum err server_thread_check(const struct http_config *config, char *errmsg, size_t errmsg_len);

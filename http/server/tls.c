@@ -18,9 +18,9 @@
 enum { TICKET_KEY_BYTES = 64, TICKET_LIFE_S = 3600 };
 
 struct tls_identity {
-    struct tls_identity *next; /* retired earlier */
+    struct tls_identity *next; /* the identity that was retired before this one */
     uint64_t retired_ms;
-    int64_t not_before, not_after; /* of the first certificate */
+    int64_t not_before, not_after; /* the validity period of the first certificate */
     int64_t chain_end;
     bool is_weak; /* signed with an algorithm that clients refuse */
     gnutls_privkey_t key;
@@ -29,7 +29,8 @@ struct tls_identity {
     gnutls_pcert_st chain[TLS_CHAIN_MAX];
 };
 
-/* libmicrohttpd passes no data of ours to the callback. */
+/* The store of this thread. It is thread-local because libmicrohttpd passes no user data to the
+ * certificate callback. */
 static _Thread_local struct tls_store *entered;
 
 static enum err fail(const char *path, const char *what, int rv, char *errmsg, size_t errmsg_len)
@@ -45,7 +46,8 @@ static gnutls_datum_t datum(const struct file_content *f)
     return (gnutls_datum_t){(unsigned char *)f->bytes, (unsigned)f->len};
 }
 
-/* Clients do not check the signature of a certificate that signs itself. */
+/* Whether clients refuse the signature algorithm of the certificate. They do not check the
+ * signature of a self-signed certificate. */
 static bool is_weak(gnutls_x509_crt_t cert)
 {
     int algorithm = gnutls_x509_crt_get_signature_algorithm(cert);
@@ -156,7 +158,8 @@ static void draw_ticket_secret(void)
     CHECK(rv == 0);
 }
 
-/* All threads get the same key for a certificate, and no other process does. */
+/* Derives the key for session tickets. All threads get the same key for a certificate, and no other
+ * process does. */
 static void derive_ticket_key(struct tls_identity *id)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -250,7 +253,7 @@ enum err tls_check_policy(char *errmsg, size_t errmsg_len)
     return ERR_OK;
 }
 
-/* --- Showing ---------------------------------------------------------------- */
+/* --- Presenting the certificate --------------------------------------------- */
 
 enum err tls_store_judge(const struct tls_store *s, const struct tls_identity *identity,
                          char *errmsg, size_t errmsg_len)

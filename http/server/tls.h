@@ -29,11 +29,9 @@ enum { TLS_CHAIN_MAX = 8, TLS_RETIRED_MS = 60000 };
 
 struct tls_identity;
 
-/*
- * Reads a certificate with its chain, and its key, both PEM; key_file NULL: it is in the same file.
- * ERR_CONFIG: a file cannot be read, is open to others (that of the key, see file.h), contains no
- * certificate or key, or the two do not belong together; errmsg says which.
- */
+/* Reads a certificate with its chain, and its key, both PEM. If key_file is NULL, the key is in
+ * cert_file. ERR_CONFIG: a file cannot be read, is open to others (that of the key, see file.h),
+ * contains no certificate or key, or the two do not belong together; errmsg says which. */
 enum err tls_load(const char *cert_file, const char *key_file, char *errmsg, size_t errmsg_len,
                   struct tls_identity **ret_identity);
 
@@ -43,19 +41,21 @@ void tls_free(struct tls_identity *identity);
 /* The earliest time at which a certificate of the chain expires, in seconds since 1970. */
 int64_t tls_not_after(const struct tls_identity *identity);
 
-/* Why clients refuse the certificate now, as a sentence; NULL: they accept it, or there is none. */
+/* Returns a sentence that says why clients refuse the certificate now. Returns NULL if they accept
+ * it, or if there is no certificate. */
 const char *tls_fault(const struct tls_identity *identity);
 
-/* ERR_CONFIG: the system's policy for GnuTLS permits neither version of TLS_PRIORITIES. */
+/* Returns ERR_CONFIG if the system's policy for GnuTLS permits neither TLS version in
+ * TLS_PRIORITIES. */
 enum err tls_check_policy(char *errmsg, size_t errmsg_len);
 
 struct tls_store {
-    struct tls_identity *current; /* NULL: no TLS */
+    struct tls_identity *current; /* NULL without TLS */
     struct tls_identity *retired; /* newest first */
 };
 
-/* Whether `identity`, or none, may replace the current one. ERR_CONFIG: clients would refuse it,
- * and they accept the current one; errmsg says why. */
+/* Checks that `identity`, which may be NULL, may replace the current certificate. Returns
+ * ERR_CONFIG if clients would refuse it but accept the current one; errmsg says why. */
 enum err tls_store_judge(const struct tls_store *s, const struct tls_identity *identity,
                          char *errmsg, size_t errmsg_len);
 /* Uses `identity`, which the store owns from now on, for new handshakes of the calling thread. */

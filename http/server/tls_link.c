@@ -19,7 +19,9 @@ enum {
     AHEAD_BYTES = 1024,
     EVENTS_MAX = 64,
     HELD_BODY_MAX = 1024,
-    HEAD_BYTES = 512, /* of a response, roughly; direct_fits() has a wide margin */
+    /* The approximate size of a response's headers. An estimate is enough, because direct_fits()
+     * has a wide margin. */
+    HEAD_BYTES = 512,
     /* One check of the socket's free space covers this many bytes of held responses. */
     CREDIT_BYTES = DIRECT_BYTES_MAX,
 };
@@ -33,7 +35,7 @@ struct tls_link {
     gnutls_session_t session;
     int fd;
     enum state state;
-    bool has_step; /* RUNNING: it may read until the socket is empty */
+    bool has_step; /* RUNNING: the handshake may read until the socket is empty */
     bool holds;
     uint32_t window; /* see direct_window(); 0: not known yet */
     size_t credit;   /* bytes that definitely fit into the socket */
@@ -43,8 +45,9 @@ struct tls_link {
 
 /* --- Reading ------------------------------------------------------------------- */
 
-/* GnuTLS asks for the 5 bytes of a record's header first. libmicrohttpd reads until it gets EAGAIN,
- * so no data is left in `ahead`. */
+/* Reads through the buffer `ahead`, which saves a system call: GnuTLS asks for the 5 bytes of a
+ * record's header first. libmicrohttpd reads until it gets EAGAIN, so no data is left in
+ * `ahead`. */
 static ssize_t read_ahead(struct tls_link *l, void *to, size_t len)
 {
     if (l->ahead_len == 0) {
@@ -107,7 +110,8 @@ static int on_pull_timeout(gnutls_transport_ptr_t data, unsigned ms)
     return 1;
 }
 
-/* The client's Finished is the last message that a server reads in any handshake. */
+/* Marks the link as OPEN. The client's Finished is the last message that a server reads in any
+ * handshake. */
 static int on_finished(gnutls_session_t session, unsigned type, unsigned when, unsigned incoming,
                        const gnutls_datum_t *message)
 {
@@ -207,7 +211,8 @@ void tls_links_resume_all(struct tls_links *all)
 
 /* --- Responses ----------------------------------------------------------------- */
 
-/* A held response could not be completed later, so it has to fit (direct.h). */
+/* A held response must fit into the socket, because a remainder could not be sent later
+ * (direct.h). */
 void tls_link_hold(struct tls_link *l, size_t body_bytes)
 {
     size_t bytes;
@@ -276,7 +281,8 @@ struct tls_link *tls_link_new(struct tls_links *all, struct MHD_Connection *conn
     gnutls_handshake_set_hook_function(l->session, GNUTLS_HANDSHAKE_FINISHED, GNUTLS_HOOK_POST,
                                        on_finished);
     tls_allow_resumption(l->session);
-    /* GnuTLS writes a flight in several parts, and the second would wait for a round trip. */
+    /* GnuTLS sends a group of handshake messages in several writes. Without TCP_NODELAY, the second
+     * write would wait for a round trip. */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     return l;
 }

@@ -30,20 +30,20 @@ struct tls_link;
 
 struct tls_links {
     int fd;              /* an epoll set; readable if the socket of a WAITING link is */
-    struct list stopped; /* to be suspended after this run of libmicrohttpd */
+    struct list stopped; /* links to suspend after this run of libmicrohttpd */
     struct list waiting;
     struct list queued;
-    unsigned steps; /* left in this iteration */
+    unsigned steps; /* handshake steps that are left in this iteration */
 };
 
-/* False: no descriptor is free. */
+/* Returns false if no descriptor is free. */
 bool tls_links_init(struct tls_links *all);
 void tls_links_fini(struct tls_links *all);
 
 /* Call it when `fd` is readable. */
 void tls_links_on_event(struct tls_links *all);
-/* Resumes queued handshakes; call it at the start of each iteration. True: libmicrohttpd has to
- * run. */
+/* Resumes queued handshakes; call it at the start of each iteration. Returns true if libmicrohttpd
+ * has to run. */
 bool tls_links_turn(struct tls_links *all);
 /* Suspends the handshakes that cannot continue. Call it after each run of libmicrohttpd. */
 void tls_links_after_run(struct tls_links *all);
@@ -52,16 +52,16 @@ bool tls_links_have_work(const struct tls_links *all);
 /* Resumes all connections. libmicrohttpd cannot be stopped while one is suspended. */
 void tls_links_resume_all(struct tls_links *all);
 
-/* For a connection that has just been accepted. NULL: it has no TLS. */
+/* Creates the link for a newly accepted connection. Returns NULL if it does not use TLS. */
 struct tls_link *tls_link_new(struct tls_links *all, struct MHD_Connection *connection, int fd);
 /* Call when the connection is closed. This and the next two functions accept NULL. */
 void tls_link_free(struct tls_link *l);
 
-/* libmicrohttpd is about to send a response with a body of this size; SIZE_MAX: it is not in
- * memory. If it is small and the socket definitely has space, GnuTLS holds it until
+/* Call it before libmicrohttpd sends a response. `body_bytes` is SIZE_MAX if the body is not in
+ * memory. If the response is small and the socket definitely has space, GnuTLS holds it until
  * tls_link_flush(). */
 void tls_link_hold(struct tls_link *l, size_t body_bytes);
-/* Call it when the response is complete. False: the connection has to be cut. */
+/* Call it when the response is complete. Returns false if the connection has to be cut. */
 bool tls_link_flush(struct tls_link *l);
 
 #endif
