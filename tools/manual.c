@@ -258,7 +258,8 @@ static void put_words(FILE *out, const char *name)
     }
 }
 
-/* Whether a command with that first word takes the option; NULL: whether every command does. */
+/* Whether a command whose first word is `name` takes the option. If `name` is NULL, returns whether
+ * every command takes it. */
 static bool is_taken(const struct options_spec *spec, const char *name)
 {
     bool taken = spec->commands == OPTIONS_COMMANDS_ALL;
@@ -296,7 +297,7 @@ static void put_valued(FILE *out)
     }
 }
 
-/* The position of the file among the words of the command; 0: it takes no file. */
+/* Returns the position of the file among the words of the command, or 0 if it takes no file. */
 static int file_at(const char *name)
 {
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
@@ -331,7 +332,7 @@ static bool is_file(const struct options_spec *spec)
     return spec->argument != NULL && strcmp(spec->argument, "FILE") == 0;
 }
 
-/* Writes the words and files that may follow after a command with that first word. */
+/* Writes the words and files that may follow the first word of the command `spec`. */
 static void put_bash_command(FILE *out, const struct options_command_spec *spec)
 {
     bool helps = strcmp(spec->name, "help") == 0;

@@ -18,7 +18,7 @@ static enum err refuse_member(struct json_result *result, const char *key, const
     return ERR_BAD_JSON;
 }
 
-/* Copies a string of the body, with a NUL. False if it does not fit or contains a NUL. */
+/* Copies a string of the body, with a NUL. Returns false if it does not fit or contains a NUL. */
 static bool copy_text(const struct json_text *text, char *to, size_t to_bytes)
 {
     size_t len;

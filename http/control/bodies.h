@@ -21,7 +21,7 @@
 struct buf;
 
 enum {
-    BODIES_CSR_MAX = 4096, /* bytes with NUL; those of real nodes have 500 */
+    BODIES_CSR_MAX = 4096, /* bytes with NUL; a real node sends a request of 500 bytes */
     BODIES_URL_MAX = 512,  /* bytes with NUL */
 };
 
@@ -30,30 +30,30 @@ enum {
 struct bodies_registration {
     uint8_t name[NODE_NAME_BYTES];
     char name_text[NODE_NAME_DIGITS + 1];
-    char csr_pem[BODIES_CSR_MAX]; /* not checked: sign_node() does */
+    char csr_pem[BODIES_CSR_MAX]; /* checked later, by sign_node() */
 };
 
-/* ERR_BAD_JSON: the body is not a registration; ret_result, always set, says why. *ret is undefined
- * then. */
+/* Parses a registration, and always sets *ret_result. Returns ERR_BAD_JSON if the body is invalid.
+ * Then *ret_result has the reason, and *ret is undefined. */
 enum err bodies_read_registration(const char *body, size_t len, struct bodies_registration *ret,
                                   struct json_result *ret_result);
 
 /* How the node has reached this replica. */
 struct bodies_contact {
-    const char *advertised; /* the URL that --advertise-url gives; NULL: none */
+    const char *advertised; /* the URL that --advertise-url gives, or NULL */
     const char *host;       /* the header Host; NULL: absent */
     bool tls;
 };
 
 /* Writes the URL, with a slash at its end, that the node uses from now on: it never asks for
- * another one. False: there is no Host, or one that cannot be part of a URL. Call it before the
- * node is registered. */
+ * another one. Returns false if there is no Host, or one that cannot be part of a URL. Call it
+ * before the node is registered. */
 bool bodies_base_url(const struct bodies_contact *c, char ret_url[BODIES_URL_MAX]);
 
 struct bodies_registered {
     const char *name_text;
     const char *token;
-    const char *certificate;    /* of the node, in PEM */
+    const char *certificate;    /* the certificate of the node, in PEM */
     const char *ca_certificate; /* in PEM */
     const char *base_url;       /* from bodies_base_url() */
 };
@@ -64,13 +64,11 @@ void bodies_put_registered(struct buf *out, const struct bodies_registered *r);
 
 struct bodies_start {
     char address[ADDRESS_TEXT_MAX]; /* an IP address and a port */
-    struct json_map attributes;     /* within the body; what it contains is not checked */
+    struct json_map attributes;     /* points into the body; the content is not checked */
 };
 
-/*
- * As bodies_read_registration(). The address is checked because each node gets the addresses of all
- * others, and rejects the whole list if one is not an IP address with a port.
- */
+/* Reports errors like bodies_read_registration(). The address is checked because each node gets the
+ * addresses of all others, and rejects the whole list if one is not an IP address with a port. */
 enum err bodies_read_start(const char *body, size_t len, struct bodies_start *ret,
                            struct json_result *ret_result);
 

@@ -27,7 +27,8 @@ bool caller_is_node(const char *text, size_t len)
     return read_id(text, len, &ignored);
 }
 
-/* The node has registered after the roster was made. So it was not removed, as far as is known. */
+/* Checks the token of a node that registered after the roster was made. As far as this replica
+ * knows, such a node was not removed. */
 static enum err find_new(const struct roster *r, const char *text, size_t len, const char *name,
                          uint64_t *ret_node_id)
 {

@@ -16,7 +16,7 @@
 
 struct roster;
 
-/* Whether the text has the form of such a token: other tokens never have it. */
+/* Whether the string has the form of a node's token. No other token has that form. */
 bool caller_is_node(const char *text, size_t len);
 
 /*
@@ -29,7 +29,7 @@ bool caller_is_node(const char *text, size_t len);
 enum err caller_find(const struct roster *r, const char *text, size_t len, const char *name,
                      uint64_t *ret_node_id);
 
-/* False also if the node has registered after the roster was made. */
+/* Whether the node was removed. Returns false for a node that is newer than the roster. */
 bool caller_is_removed(const struct roster *r, uint64_t node_id);
 
 #endif

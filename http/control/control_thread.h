@@ -20,7 +20,7 @@ struct service_port;
 struct sign_authority;
 
 enum {
-    CONTROL_POLLS_MAX = 20, /* a node that polls more often per second polls rapidly */
+    CONTROL_POLLS_MAX = 20, /* more polls per second than this count as rapid polling */
     CONTROL_POLLERS = 256,
 };
 
@@ -32,10 +32,13 @@ struct control_poller {
 };
 
 struct control_thread {
-    struct roster *roster;            /* held; NULL: it was not needed yet */
-    struct nodelist *list;            /* held: the nodes of `roster`; NULL: not made yet */
-    struct sign_authority *authority; /* with the replicated key; NULL: not made yet */
-    struct sign_authority *file;      /* with the key of --node-ca-key; NULL: no such option */
+    struct roster *roster; /* holds a reference; NULL until first needed */
+    /* A reference to the node list of `roster`, or NULL if the list was not made yet. */
+    struct nodelist *list;
+    /* The CA with the replicated key, or NULL if it was not made yet. */
+    struct sign_authority *authority;
+    /* The CA with the key of --node-ca-key, or NULL without that option. */
+    struct sign_authority *file;
     struct list asking;  /* exchanges with a call (node_call.h) that wait for the core */
     struct list waiting; /* exchanges with a call that wait for a newer roster */
     /* Indexed by node id modulo CONTROL_POLLERS. A collision restarts the count. */
@@ -51,7 +54,7 @@ bool control_thread_refresh(struct control_thread *t, const struct service_port 
 /* Returns the node list of t->roster. The caller must release it. */
 struct nodelist *control_thread_list(struct control_thread *t);
 
-/* Counts a poll of this node. True: it has exceeded CONTROL_POLLS_MAX. */
+/* Counts a poll of this node. Returns true if the node has exceeded CONTROL_POLLS_MAX. */
 bool control_thread_count_poll(struct control_thread *t, uint64_t node_id, uint64_t now_ms);
 
 /* Reads the key of --node-ca-key. ERR_CONFIG: it cannot be used; errmsg says why, and names the

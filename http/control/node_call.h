@@ -23,7 +23,7 @@ struct nodelist;
 struct roster;
 
 enum {
-    NODE_CALL_MS = 900,       /* for all steps together */
+    NODE_CALL_MS = 900,       /* time limit for all steps together */
     NODE_CALL_SLACK_MS = 100, /* extra wait, in case the core thread is blocked */
 };
 
@@ -35,20 +35,21 @@ struct node_registration {
     struct bodies_registration body;
     char base_url[BODIES_URL_MAX];
     char *certificate;    /* owned; NULL: not signed yet */
-    char *ca_certificate; /* owned: of the authority that signed it */
+    char *ca_certificate; /* owned; the certificate of the CA that signed `certificate` */
 };
 
 struct node_call {
     /* The next step: sets the response, or calls exchange_ask() or exchange_call_wait().
      * x->request.err is what the core answered. */
     void (*then)(struct exchange *x);
-    node_call_shown_cb shown;               /* during a wait */
-    uint64_t end_ms;                        /* on the clock of host->conns.now_ms */
+    node_call_shown_cb shown;               /* the condition that ends the current wait */
+    uint64_t end_ms;                        /* the deadline, on the clock of host->conns.now_ms */
     struct node_registration *registration; /* owned, or NULL */
     struct buf texts;                       /* strings that the command points to */
-    struct roster *roster;                  /* held for the command, or as a poll saw it; or NULL */
-    struct nodelist *list;                  /* held: the response; or NULL */
-    void *state; /* owned, one allocation: see api/vault_call.h; or NULL */
+    /* A reference to the roster that the command uses or that a poll saw, or NULL. */
+    struct roster *roster;
+    struct nodelist *list; /* a reference to the list that is the response, or NULL */
+    void *state;           /* owned, one allocation: see api/vault_call.h; or NULL */
 };
 
 /* NULL-safe. */

@@ -34,8 +34,8 @@ static bool has_all(const struct roster_node *n, const struct command_attribute 
     return true;
 }
 
-/* Nodes reject the whole list if one address is not an IP address with a port. An operator may have
- * set another one with PUT /api/nodes/{id}. */
+/* Whether the address of the node is an IP address with a port. Nodes reject the whole list if it
+ * has any other address, which an operator may have set with PUT /api/nodes/{id}. */
 static bool has_address(const struct roster_node *n)
 {
     char text[ADDRESS_TEXT_MAX];

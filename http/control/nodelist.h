@@ -14,7 +14,7 @@
 
 struct roster;
 
-enum { NODELIST_NODE_BYTES_MAX = 160 }; /* of the text for one node */
+enum { NODELIST_NODE_BYTES_MAX = 160 }; /* the longest JSON text for one node */
 
 /* A list that several responses share. */
 struct nodelist {

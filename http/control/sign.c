@@ -29,7 +29,7 @@ _Static_assert(sizeof(ENVIRONMENTS) - 1 == 0x28, "the length in ENVIRONMENTS_DER
 struct sign_authority {
     gnutls_x509_privkey_t key;
     gnutls_x509_crt_t cert;
-    char *pem; /* of `cert` */
+    char *pem; /* `cert` in PEM */
     uint8_t fingerprint[SIGN_FINGERPRINT_BYTES];
 };
 

@@ -49,7 +49,7 @@ const char *sign_ca_certificate(const struct sign_authority *a);
 struct sign_request {
     const char *node_name; /* as text (node_name.h) */
     const char *pem;       /* PKCS #10, signed with the key of the node */
-    int64_t now_s;         /* seconds since 1970; the certificate ends ten years later */
+    int64_t now_s; /* the time in seconds since 1970; the certificate expires ten years later */
 };
 
 /*

@@ -21,7 +21,7 @@
 #include <stdint.h>
 
 enum {
-    DIRECT_BYTES_MAX = 8 * 1024, /* of one chunk's content */
+    DIRECT_BYTES_MAX = 8 * 1024, /* limit for the content of one chunk */
     DIRECT_HEAD_BYTES = sizeof("2000\r\n") - 1,
     DIRECT_END_BYTES = sizeof("\r\n") - 1,
 };
@@ -31,18 +31,19 @@ struct direct_chunk {
     char bytes[DIRECT_HEAD_BYTES + DIRECT_BYTES_MAX + DIRECT_END_BYTES];
 };
 
-/* How many bytes may be unacknowledged by the client of this socket; 0: none. */
+/* Returns how many bytes the client of this socket may leave unacknowledged. The result may be
+ * 0. */
 uint32_t direct_window(int fd);
 
 /* Whether `len` bytes of content can be written now. */
 bool direct_fits(int fd, uint32_t window, size_t len);
 
-/* Writes a chunk with `len` bytes of content, after direct_fits() returned true. False: it was not
- * written completely, and the connection has to be cut. */
+/* Writes a chunk with `len` bytes of content, after direct_fits() returned true. Returns false if
+ * it was not written completely, and the connection has to be cut. */
 bool direct_send(struct MHD_Connection *connection, int fd, struct direct_chunk *chunk, size_t len);
 
-/* Writes the bytes to a connection that is suspended or closes afterwards. False: they were not
- * written completely. */
+/* Writes the bytes to a connection that is suspended or closes afterwards. Returns false if they
+ * were not written completely. */
 bool direct_write(struct MHD_Connection *connection, int fd, const char *bytes, size_t len);
 
 /* Returns the whole pages of libmicrohttpd's send buffer to the kernel, and discards their content.

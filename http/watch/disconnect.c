@@ -19,7 +19,8 @@
 enum {
     EVENTS_MAX = 64,
     PROBE_EVERY_S = 1,
-    HEAD_BYTES_MAX = 4096, /* of the response to a claim; its longest header is the request id */
+    /* Limit for the head of the response to a claim. Its longest header is the request id. */
+    HEAD_BYTES_MAX = 4096,
 };
 
 /* The prefix of every response. */
@@ -78,7 +79,8 @@ void disconnect_forget(struct exchange *x)
     }
 }
 
-/* Sends the next byte of the response early, to test the connection. False: the client has gone. */
+/* Sends the next byte of the response early, to test the connection. Returns false if the client
+ * has gone. */
 static bool send_probe_byte(struct exchange *x)
 {
     struct exchange_disconnect *p = &x->disconnect;
@@ -159,8 +161,8 @@ bool disconnect_turn(struct disconnect_table *t)
         struct exchange *x = LIST_ENTRY(at, struct exchange, disconnect.link);
 
         next = at->next;
-        /* A reset also discards the unacknowledged bytes, so it has to be checked first. The time
-         * comes last: this process may have been suspended meanwhile. */
+        /* Check for a reset first, because a reset also discards the unacknowledged bytes. Check
+         * the timeout last, because this process may have been suspended meanwhile. */
         if (is_closed(poll_hangup(x))) {
             t->lose(x);
         } else if (is_acknowledged(x)) {

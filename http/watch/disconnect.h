@@ -39,33 +39,36 @@ enum {
 /* The clients of one HTTP thread. */
 struct disconnect_table {
     int fd;            /* an epoll set: readable when a client may have gone */
-    struct list asked; /* exchanges, by disconnect.link */
-    /* The client is still there: its response, which was withheld, can be sent. */
+    struct list asked; /* exchanges with an unacknowledged probe, linked by disconnect.link */
+    /* Called if the client is still connected, so that its withheld response can be sent. */
     void (*deliver)(struct exchange *x);
-    /* The client has gone. */
+    /* Called if the client has gone. */
     void (*lose)(struct exchange *x);
 };
 
 /* The caller sets `deliver` and `lose`. */
 void disconnect_table_init(struct disconnect_table *t);
-/* No client may be watched. */
+/* Requires that no client is still watched. */
 void disconnect_table_fini(struct disconnect_table *t);
 
 /* Whether a claim or a lock may be granted while the request waits. */
 bool disconnect_matters(const struct exchange *x);
 
-/* Call when the connection of such a request is suspended. Idempotent. */
+/* Starts to watch the client. Call it when the connection of a request is suspended and
+ * disconnect_matters() is true. Idempotent. */
 void disconnect_watch(struct exchange *x);
 /* Stops watching the client. Idempotent. */
 void disconnect_forget(struct exchange *x);
 
-/* The response grants a claim. True: it is withheld until it is known whether the client is
- * connected; then deliver() or lose() is called. The client need not be watched. */
+/* Call before sending a response that grants a claim. Returns true if the response is withheld
+ * until it is known whether the client is connected. Then deliver() or lose() is called. An earlier
+ * disconnect_watch() is not required. */
 bool disconnect_withhold(struct exchange *x);
 
 /* Call when t->fd is readable. */
 void disconnect_on_event(struct disconnect_table *t);
-/* Call once per iteration. True: a probe is unacknowledged, so the loop should run again soon. */
+/* Call once per iteration. Returns true if a probe is unacknowledged, so the loop should run again
+ * soon. */
 bool disconnect_turn(struct disconnect_table *t);
 /* Calls lose() for all withheld responses. */
 void disconnect_end(struct disconnect_table *t);

@@ -59,7 +59,7 @@ static void put_node_of_change(struct buf *out, const struct history_change *c)
         buf_put_char(out, ',');
         attributes_put_with_address(out, c->node);
         break;
-    case HISTORY_NODE_CHANGED: /* it always has the address */
+    case HISTORY_NODE_CHANGED: /* this kind of event always has the address */
         buf_put_string(out, ",\"attributes\":");
         attributes_put_object(out, c->node);
         break;

@@ -28,9 +28,9 @@ struct registry_view;
 
 struct event {
     unsigned holders;
-    uint64_t revision;    /* of the id */
-    uint64_t mark;        /* of the id; 0: none */
-    struct event *quoted; /* held: what event_quote_ids() returned; or NULL */
+    uint64_t revision;    /* the revision in the id of the event */
+    uint64_t mark;        /* the history mark in the id, or 0 if there is none */
+    struct event *quoted; /* a reference to the result of event_quote_ids(), or NULL */
     size_t len;
     char text[];
 };
@@ -43,16 +43,17 @@ struct event_forms {
 
 /* These return an event that the caller has to release, and overwrite `scratch`. */
 
-/* `with_node`: adds the address and the attributes of c->node, which must not be NULL. */
+/* Formats a change. If `with_node` is set, adds the address and the attributes of c->node, which
+ * then must not be NULL. */
 struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark,
                               bool with_node);
-/* An entry that exists when the stream begins. Unless `view` is NULL, the event has the address and
- * the attributes that the holder has in it. */
+/* Formats an entry that exists when the stream begins. Unless `view` is NULL, the event has the
+ * address and the attributes of the entry's node in that view. */
 struct event *event_of_entry(struct buf *scratch, const struct entry *e,
                              const struct registry_view *view);
 /* An event that reports the position of the stream; `type` is bookmark, reset or synced. */
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at);
-/* How long a client waits before it reconnects; for clients this is not an event. */
+/* Formats the time that a client waits before it reconnects. Clients do not see it as an event. */
 struct event *event_of_retry(struct buf *scratch, unsigned retry_ms);
 /* The event `unavailable`. */
 struct event *event_of_problem(struct buf *scratch, enum err err, const char *detail);

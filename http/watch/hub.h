@@ -23,7 +23,7 @@ struct hub {
     struct history *history;
     struct watchset set;   /* finds the watchers that a change concerns */
     unsigned watchers;     /* streams and polls in all states */
-    unsigned watchers_max; /* a limit for new ones */
+    unsigned watchers_max; /* new watchers are refused at this number */
     unsigned streams_count;
     struct list streams;
     struct list polls;
@@ -40,10 +40,10 @@ struct hub {
     uint64_t confirmed_ms; /* all changes committed before this time were delivered */
     unsigned slices;       /* slices that streams may still read in this iteration */
 
-    struct service_request request; /* for a view */
+    struct service_request request; /* asks the core for a view */
     bool asked;                     /* `request` is in the core */
     bool draining;
-    int gone_fd; /* epoll: readable when clients of streams hung up */
+    int gone_fd; /* an epoll set that is readable when the client of a stream has disconnected */
 };
 
 void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max);

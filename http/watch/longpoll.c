@@ -63,7 +63,8 @@ static bool is_wait_over(const struct exchange *x)
     return x->host->conns.now_ms >= x->poll_end_ms;
 }
 
-/* "No change" needs a linearizable read that began when the wait was over. */
+/* Ends a poll whose wait is over. The response "no change" needs a linearizable read that began
+ * after the end of the wait, so the poll may ask the core again first. */
 static void expire(struct longpoll *p)
 {
     struct exchange *x = p->exchange;
@@ -73,7 +74,7 @@ static void expire(struct longpoll *p)
         revision = p->watcher.hub->seen;
     }
     if (p->awaits || (x->query.wait > 0 && x->request.since_ms < x->poll_end_ms)) {
-        x->query.after_revision = revision; /* the history may have lost what came before */
+        x->query.after_revision = revision; /* the history may have dropped earlier changes */
         longpoll_restart(p);
         return;
     }

@@ -27,9 +27,9 @@ struct longpoll {
     struct exchange *exchange;
     longpoll_found_cb found;
     uint64_t found_at; /* the core looked the name up at this revision */
-    bool held;         /* the name is registered ... */
-    uint64_t held_by;  /* ... by this node */
-    bool awaits;       /* without after=: only a registration ends the wait */
+    bool held;         /* the name is registered */
+    uint64_t held_by;  /* the node that holds the name, if `held` is set */
+    bool awaits;       /* the request has no after=, so only a registration ends the wait */
     bool hit;
     struct history_change change; /* valid if `hit` is set, except for its name */
 };
@@ -54,7 +54,8 @@ void longpoll_sweep(struct longpoll *p, bool is_stale);
 /* Asks the core for the name again, for example because the history is gone. The exchange is
  * answered with the result, or continues to wait if the name did not change (longpoll_begin). */
 void longpoll_restart(struct longpoll *p);
-/* The host has new tokens. False: the token does not permit this any more; the poll is answered. */
+/* Checks the client's token after the tokens were replaced. If it no longer permits the poll,
+ * responds with a refusal and returns false. */
 bool longpoll_renew(struct longpoll *p);
 /* Responds that the replica stops. */
 void longpoll_refuse(struct longpoll *p);

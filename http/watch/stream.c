@@ -28,7 +28,7 @@
 
 enum {
     RETRY_MS = 1000,  /* how long a client waits before it reconnects */
-    COMMENT_MS = 900, /* in effect one second, because the sweep runs every 500 ms */
+    COMMENT_MS = 900, /* silence before a comment; in effect 1 s, as sweeps are 500 ms apart */
     /* Limits of one slice: the bytes that are queued, and the entries that are examined. */
     SLICE_BYTES = 32 * 1024,
     SLICE_ENTRIES = 5000,
@@ -169,7 +169,7 @@ static void on_change(struct watcher *w, const struct history_change *c, struct 
         *event = event_of_change(&h->scratch, c, history_mark(h->history), with_node);
     }
     if (w->state == WATCHER_LIVE && s->queue.unsent + (*event)->len > STREAM_UNSENT_MAX) {
-        s->overflowed = true; /* on_revision() cuts it: the set must not change now */
+        s->overflowed = true; /* on_revision() cuts the stream; the set must not change now */
         return;
     }
     event_hold(*event);
@@ -537,7 +537,7 @@ void stream_attach(struct stream *s, struct MHD_Connection *connection, struct c
     /* A machine that disappeared does not acknowledge bookmarks, but TCP alone would try for a
      * quarter of an hour. The sweep gives clients that do not read the same time. */
     (void)setsockopt(conn->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
-    /* If this fails, the end is noticed with the second bookmark. */
+    /* If this call fails, a disconnect is noticed when the second bookmark is sent. */
     (void)epoll_ctl(h->gone_fd, EPOLL_CTL_ADD, conn->fd, &event);
 }
 

@@ -47,23 +47,26 @@ struct stream {
     struct list link; /* in hub->streams */
     struct MHD_Connection *connection;
     struct conn *conn;
-    const struct token *token; /* one of the host's tokens; NULL: there are none */
-    uint64_t active_ms;        /* when the client last read something */
-    uint64_t event_ms;         /* when the last event was queued */
-    uint64_t caller_id;        /* the lunatic node whose token it is; 0: none */
-    uint32_t window;           /* see direct_window(); 0: libmicrohttpd sends everything */
-    struct list ready;         /* in hub->ready: suspended, and has something to send */
+    /* The client's entry among the host's tokens, or NULL if the host has no tokens. */
+    const struct token *token;
+    uint64_t active_ms; /* when the client last read something */
+    uint64_t event_ms;  /* when the last event was queued */
+    uint64_t caller_id; /* the lunatic node that owns the token, or 0 */
+    uint32_t window;    /* see direct_window(); 0: libmicrohttpd sends everything */
+    struct list ready;  /* in hub->ready: suspended, and has something to send */
     bool suspended;
     bool dirty;      /* libmicrohttpd's buffer has pages to return */
-    bool overflowed; /* too much is unsent: it will be cut */
+    bool overflowed; /* too much is unsent, so the stream will be cut */
     bool cut;        /* its connection is closing */
     bool ids_are_strings;
     bool with_nodes, accepts_stale, pings; /* see stream_start */
 
-    struct registry_view *view; /* ENTRIES; NULL: it was released, and a newer one is needed */
-    struct list viewing;        /* in hub->viewing while it holds a view */
-    uint64_t viewing_ms;        /* when the stream got the view */
-    char *after;                /* ENTRIES: the last name that was read; NULL: none yet */
+    /* The source of entries in state ENTRIES. NULL if it was released and a newer view is
+     * needed. */
+    struct registry_view *view;
+    struct list viewing; /* in hub->viewing while it holds a view */
+    uint64_t viewing_ms; /* when the stream got the view */
+    char *after;         /* in state ENTRIES, the last name read, or NULL */
     size_t after_len;
     bool paused;   /* its view was released before all entries were sent */
     bool unsynced; /* `synced` is sent after the changes up to `synced_at` */
@@ -73,19 +76,19 @@ struct stream {
 };
 
 /* The start of a stream. Without a view, it sends the changes after `revision`. With a view, which
- * it takes over, it sends the entries, the changes up to `revision`, and then `synced`. `is_reset`:
- * the client asked for a revision that is too old. */
+ * it takes over, it sends the entries, the changes up to `revision`, and then `synced`. `is_reset`
+ * means that the client asked for a revision that is too old. */
 struct stream_start {
     struct watch_filter filter;
     struct registry_view *view;
     uint64_t revision;
     bool is_reset;
-    bool ids_are_positions;    /* of the events; else revisions */
-    bool ids_are_strings;      /* in their data; else numbers */
+    bool ids_are_positions;    /* event ids are positions instead of revisions */
+    bool ids_are_strings;      /* ids in event data are strings instead of numbers */
     bool with_nodes;           /* events have addresses and attributes */
-    const struct token *token; /* of the client; one of the host's tokens, or NULL */
-    uint64_t caller_id;        /* the lunatic node whose token it is; 0: none */
-    bool accepts_stale;        /* it continues while the replica is not up to date */
+    const struct token *token; /* the client's entry among the host's tokens, or NULL */
+    uint64_t caller_id;        /* the lunatic node that owns the token, or 0 */
+    bool accepts_stale;        /* the stream continues while the replica is not up to date */
     bool pings;                /* the client wants at least a comment every second */
 };
 
@@ -106,13 +109,14 @@ void stream_attach(struct stream *s, struct MHD_Connection *connection, struct c
 
 /* Makes the stream wait for a new view, because its history or its view is gone. */
 void stream_await_view(struct stream *s);
-/* Takes over the view that it waited for, and continues after a release or begins again. */
+/* Gives a waiting stream its view, which the stream then owns. The stream continues where its
+ * previous view was released, or begins again. */
 void stream_begin(struct stream *s, struct registry_view *view, uint64_t revision);
 
 /* Releases the view of a stream whose client did not read all entries in time (invariant 3). */
 void stream_release_view(struct stream *s);
 
-/* Sends what is queued. Call after removing it from hub->ready. */
+/* Sends the queued events. Call it after removing the stream from hub->ready. */
 void stream_flush(struct stream *s);
 
 /* Sends a bookmark if one is due and confirmed (watches.h, invariant 3). Otherwise sends a comment
@@ -122,10 +126,11 @@ void stream_keep_alive(struct stream *s);
 void stream_finish(struct stream *s);
 /* Like stream_finish(), but sends the event `unavailable` last. */
 void stream_refuse(struct stream *s, enum err err, const char *detail);
-/* The client may not read any more. Completes an event that was sent in part, drops the rest of the
- * queue, and ends. */
+/* Ends a stream whose client has lost the permission to read. Completes an event that was sent in
+ * part, and drops the rest of the queue. */
 void stream_revoke(struct stream *s);
-/* The host has new tokens (invariant 4). False: the stream was revoked. */
+/* Checks the client's token after the tokens were replaced (invariant 4). Returns false if the
+ * stream was revoked. */
 bool stream_renew(struct stream *s);
 /* Closes the connection. */
 void stream_cut(struct stream *s);

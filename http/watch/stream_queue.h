@@ -20,7 +20,7 @@ struct event;
 enum { STREAM_QUEUE_END_MAX = sizeof("id: \n\n") - 1 + POSITION_MAX };
 
 struct stream_queued {
-    struct event *event; /* held */
+    struct event *event; /* holds a reference */
     bool with_id;
 };
 

@@ -3,7 +3,7 @@
 #include "http/watch/event.h"
 #include "http/watch/hub.h"
 
-/* Changes read at a time, most of which do not concern the watcher: 0.1 ms. */
+/* A watcher reads this many changes at a time. Most do not concern it, so this takes 0.1 ms. */
 enum { CATCH_UP_CHANGES = 20000 };
 
 void watcher_init(struct watcher *w, const struct watcher_type *type, struct hub *h,

@@ -39,8 +39,8 @@ enum watcher_state {
 };
 
 struct watcher_type {
-    /* A change that concerns the watcher. The first watcher that needs one of its `forms`
-     * formats it; the caller clears them. */
+    /* Called for each change that concerns the watcher. The first watcher that needs one of its
+     * `forms` formats it; the caller clears them. */
     void (*on_change)(struct watcher *w, const struct history_change *c, struct event_forms *forms);
     /* Called at the end of each revision that concerned the watcher. A poll may free itself
      * here. */
@@ -67,7 +67,7 @@ void watcher_fini(struct watcher *w);
 void watcher_end(struct watcher *w);
 /* Sets the state LIVE. */
 void watcher_go_live(struct watcher *w);
-/* read_more() is called in the next iteration. */
+/* Schedules a call of read_more() for the next iteration. */
 void watcher_schedule(struct watcher *w);
 
 enum catch_up {

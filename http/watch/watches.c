@@ -11,16 +11,19 @@
 #include "http/watch/stream.h"
 
 enum {
-    /* Limits for one iteration: changes read, and deliveries to watchers. They take a few
-     * milliseconds, unless a single revision concerns more watchers. */
+    /* One iteration reads up to SLICE_CHANGES changes and makes up to SLICE_HANDED deliveries to
+     * watchers. This takes a few milliseconds, unless a single revision concerns more watchers. */
     SLICE_CHANGES = 4096,
     SLICE_HANDED = 4096,
-    /* Watchers that continue reading in one iteration, and slices that streams read for
-     * libmicrohttpd before the next iteration: about 0.1 ms each. */
+    /* This many watchers may continue reading in one iteration. Until the next iteration, streams
+     * may also read this many slices when libmicrohttpd asks for bytes. Each read takes about 0.1
+     * ms. */
     SLICE_WATCHERS = 4,
-    VIEW_MS = 5000, /* limit for holding a view; fast clients read a million names in it */
+    /* A stream may hold a view this long. A fast client reads a million names in that time. */
+    VIEW_MS = 5000,
     GONE_MAX = 64,
-    RECONFIRM_MS = 400, /* after a pause of the process, the core has this long to confirm again */
+    /* After a pause of the process, the core has this long to confirm that it is up to date. */
+    RECONFIRM_MS = 400,
 };
 
 /* --- Following the history ----------------------------------------------------- */
@@ -29,7 +32,7 @@ enum {
 struct delivery {
     struct hub *hub;
     struct history_change change;
-    struct event_forms forms; /* of the change, shared by all streams */
+    struct event_forms forms; /* the events of the change, shared by all streams */
     unsigned handed;          /* how often a change was handed to a watcher */
 };
 
@@ -81,7 +84,7 @@ static void restart_all(struct hub *h)
     hub_seek_present(h);
 }
 
-/* Delivers a limited number of changes, always whole revisions. True: there are more. */
+/* Delivers a limited number of changes, always whole revisions. Returns true if there are more. */
 static bool deliver_changes(struct hub *h)
 {
     struct delivery d = {.hub = h};
@@ -89,8 +92,8 @@ static bool deliver_changes(struct hub *h)
     uint64_t revision;
 
     for (;;) {
-        /* Read before history_next(), so that all changes up to it can be read. It may be newer
-         * than the last change. */
+        /* Read the revision before history_next(), so that all changes up to this revision can be
+         * read. The revision may be newer than the last change. */
         revision = history_revision(h->history);
         switch (history_next(&h->cursor, &d.change)) {
         case HISTORY_CHANGE:
@@ -198,7 +201,8 @@ static void sweep_stream(struct hub *h, struct stream *s, bool is_stale)
     }
 }
 
-/* The confirmation is read first: the changes that it covers are then in the history. */
+/* Updates h->confirmed_ms. Reads the time of the core's confirmation before it delivers changes, so
+ * that all changes that the confirmation covers are in the history. */
 static void take_confirmation(struct hub *h)
 {
     const uint64_t confirmed_ms = service_confirmed_ms(h->host->service);
@@ -209,7 +213,8 @@ static void take_confirmation(struct hub *h)
     }
 }
 
-/* Views hold memory, and their number is limited (core_view.h). */
+/* Releases views after VIEW_MS, because they hold memory and their number is limited
+ * (core_view.h). */
 static void release_views(struct hub *h)
 {
     while (!list_empty(&h->viewing)) {

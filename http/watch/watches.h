@@ -22,8 +22,8 @@
 
 struct hub;
 
-/* Delivers a limited number of changes, and lets watchers that are behind continue reading. True:
- * there is more to do. */
+/* Delivers a limited number of changes, and lets watchers that are behind continue reading. Returns
+ * true if there is more to do. */
 bool watches_turn(struct hub *h);
 
 /* Whether a watcher continues reading in the next iteration. */
@@ -37,7 +37,7 @@ void watches_sweep(struct hub *h);
 /* Call when hub->gone_fd is readable. Closes the streams of disconnected clients. */
 void watches_on_gone(struct hub *h);
 
-/* The core answered hub->request. */
+/* Call when the core has responded to hub->request. */
 void watches_on_view(struct hub *h);
 
 /* Call after the tokens were replaced, and before the old ones are freed. Ends the streams and

@@ -27,7 +27,7 @@
  * by_node, only changes that concern `node_id`: names that it gets, holds or loses. */
 struct watch_filter {
     struct list members;
-    struct watch_filter *next; /* in its bucket */
+    struct watch_filter *next; /* the next filter in the same bucket */
     unsigned holders;
     uint64_t hash;
     uint64_t env_id;
@@ -39,7 +39,7 @@ struct watch_filter {
 };
 
 struct watch_member {
-    struct list link; /* in filter->members while changes find it */
+    struct list link; /* in filter->members while watchset_match() can find the member */
     struct watch_filter *filter;
 };
 
@@ -53,7 +53,7 @@ struct watchset {
 };
 
 void watchset_init(struct watchset *s);
-/* No filter may be held. */
+/* Requires that all filters were released. */
 void watchset_fini(struct watchset *s);
 
 /* Returns the filter of the set that equals `wanted`, with a new reference. */
@@ -68,7 +68,7 @@ bool watchset_has(const struct watch_filter *f, const struct entry *e);
 void watchset_add(struct watch_member *m);
 void watchset_remove(struct watch_member *m);
 
-/* Must not add or remove members. */
+/* Called for each member that a change concerns. It must not add or remove members. */
 typedef void (*watchset_visit_cb)(void *data, struct watch_member *m);
 
 void watchset_match(const struct watchset *s, const struct history_change *c,

@@ -22,7 +22,7 @@ enum { MODFILE_PATH_MAX = 1024 }; /* bytes with NUL */
 
 /* A file that is being received. */
 struct modfile {
-    int fd; /* -1: none */
+    int fd; /* -1 if there is no file */
     char path[MODFILE_PATH_MAX];
 };
 

@@ -37,7 +37,7 @@ struct net;
 struct wakeup;
 
 enum {
-    MODSTORE_JOB_MS = 50000, /* lunatic nodes and their proxies wait for 60 s */
+    MODSTORE_JOB_MS = 50000, /* time limit of a job; lunatic nodes and their proxies wait 60 s */
     MODSTORE_UNLISTED_S = 600,
     MODSTORE_FRAMES_MAX = 16 << 20,
     MODSTORE_WHY_MAX = 160,
@@ -47,9 +47,9 @@ struct modstore_config {
     struct service *service;
     const char *folder; /* copied */
     uint64_t replica_id;
-    uint64_t bytes_max;   /* of all modules */
+    uint64_t bytes_max;   /* limit for the total size of all modules */
     uint64_t spare_bytes; /* disk space that must stay free for the log */
-    /* Called from the thread when modstore_send() has something to do, and when it has ended. */
+    /* Called from the module thread when modstore_send() has work, and when that thread exits. */
     void (*wake_core)(void *data);
     void *data;
 };
@@ -62,11 +62,11 @@ struct modstore *modstore_start(const struct modstore_config *config);
 struct modstore_view {
     bool enabled;    /* all members understand FEATURE_CONTROL */
     bool up_to_date; /* this replica has caught up with the leader */
-    uint64_t newest; /* the id of the lunatic node that joined last; 0: none */
+    uint64_t newest; /* the id of the lunatic node that joined last, or 0 */
     unsigned members_count;
     uint64_t members[SERVICE_MEMBERS_MAX];
     bool voters[SERVICE_MEMBERS_MAX];
-    uint64_t bytes; /* of all modules */
+    uint64_t bytes; /* total size of all modules */
     unsigned count;
     struct module at[]; /* sorted by id */
 };
@@ -80,9 +80,9 @@ enum err modstore_on_frame(struct modstore *s, uint64_t from, const struct frame
 void modstore_send(struct modstore *s, const struct net *net);
 
 struct modstore_stats {
-    uint64_t modules, bytes; /* in the list */
-    uint64_t missing;        /* listed, but not on this replica's disk */
-    uint64_t fetched;        /* read from other replicas */
+    uint64_t modules, bytes; /* number and total size of the listed modules */
+    uint64_t missing;        /* listed modules that are not on this replica's disk */
+    uint64_t fetched;        /* modules read from other replicas */
     uint64_t damaged;        /* files that were removed because of their content */
 };
 void modstore_get_stats(const struct modstore *s, struct modstore_stats *ret);
@@ -105,15 +105,15 @@ struct modstore_ask {
 
 struct modstore_job {
     /* The caller sets these fields before it submits the job. */
-    bool adds;                 /* ADD; otherwise GET */
-    struct modfile file;       /* ADD: the content. GET: the open module, for the caller */
+    bool adds;                 /* true for ADD, false for GET */
+    struct modfile file;       /* the content to ADD, or the open file that GET returns */
     uint64_t id;               /* the module: input of GET, result of ADD */
     const struct wakeup *wake; /* signalled when the job is done */
     atomic_bool cancelled;     /* set at any time if the result is no longer needed */
 
     /* The result, valid once the job is done. */
     enum err err;
-    char why[MODSTORE_WHY_MAX]; /* details of `err`; "": the text of err.def */
+    char why[MODSTORE_WHY_MAX]; /* details of `err`, or "" to use the text of err.def */
     struct modfile_sum sum;
 
     /* Only the store uses the remaining fields. */
@@ -122,11 +122,12 @@ struct modstore_job {
     struct modstore_ask ask;
     uint64_t deadline_ms;
     uint64_t again_ms; /* ADD: when the other replicas are asked again */
-    bool begun;        /* ADD: its own file is on disk. GET: other replicas were asked */
+    /* For ADD, the file is on this replica's disk. For GET, other replicas were asked for it. */
+    bool begun;
     unsigned replies_count;
     struct {
         uint64_t from;
-        bool kept; /* it has the module on disk; false: it cannot write it */
+        bool kept; /* true if that replica has the module on disk, false if it cannot write it */
     } replies[SERVICE_MEMBERS_MAX];
 };
 

@@ -34,7 +34,7 @@ struct modstore_fetch {
     uint32_t received; /* bytes */
     uint64_t from;     /* the replica that is asked */
     uint64_t asked_ms;
-    uint64_t asker;      /* the replica that wants this one to have the module; 0: none */
+    uint64_t asker;      /* the replica that wants this one to have the module, or 0 */
     unsigned refusals;   /* replicas asked since the last part arrived */
     unsigned bad_hashes; /* complete downloads with a wrong hash */
 };
@@ -120,13 +120,14 @@ static void ask_part(struct modstore *s, struct modstore_fetch *t)
     modstore_queue(s, &f, NULL);
 }
 
-/* failure: 0, or an errno; ENOENT: no replica that can be reached has the module. */
+/* Ends a fetch. `failure` is 0 or an errno. ENOENT means that no reachable replica has the
+ * module. */
 static void finish_fetch(struct modstore *s, struct modstore_fetch *t, int failure)
 {
     modfile_drop(&t->file);
     if (failure == 0) {
         atomic_fetch_add_explicit(&s->fetched, 1, memory_order_relaxed);
-        s->upkeep_ms = 0; /* fewer are missing now */
+        s->upkeep_ms = 0; /* count the missing modules again */
     } else if (failure != ENOENT && log_due(&s->complained_ms, s->now_ms, COMPLAIN_MS)) {
         log_event(LOG_ERROR, "module_not_written", "module=%" PRIu64 " why=%s folder=%s",
                   modules_id(t->hash), LOG_Q(strerror(failure)), LOG_Q(s->folder));
@@ -150,7 +151,7 @@ static unsigned count_others(const struct modstore *s)
     return count;
 }
 
-/* The member after `id`, except for this replica; 0: there is no other. */
+/* Returns the member after `id`, skipping this replica, or 0 if there is no other member. */
 static uint64_t member_after(const struct modstore *s, uint64_t id)
 {
     const struct modstore_view *v = s->view;

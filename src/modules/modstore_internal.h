@@ -22,10 +22,12 @@ struct modstore_frame {
     uint64_t peer;
     enum frame_type type;
     uint8_t hash[MODULE_HASH_BYTES];
-    uint32_t size;   /* of the module */
-    uint32_t offset; /* READ, PART; KEPT: 1 if it could not be written, else 0 */
+    uint32_t size; /* size of the module */
+    /* In READ and PART, the position in the module. In KEPT, 1 if the module could not be written,
+     * otherwise 0. */
+    uint32_t offset;
     size_t len;
-    uint8_t data[]; /* PART: none if the sender does not have the module */
+    uint8_t data[]; /* the content of a PART; empty if the sender lacks the module */
 };
 
 /* The last use of a module that the log does not have yet. */
@@ -43,7 +45,7 @@ struct modstore {
     pthread_t thread;
     struct wakeup wake;
     atomic_bool ended;
-    atomic_uint_fast64_t modules, bytes, missing, fetched, damaged; /* struct modstore_stats */
+    atomic_uint_fast64_t modules, bytes, missing, fetched, damaged; /* see struct modstore_stats */
 
     pthread_mutex_t mutex;
     struct list new_jobs;          /* under mutex */
@@ -71,7 +73,7 @@ const struct module *modstore_find(const struct modstore *s, uint64_t id);
 void modstore_ask(struct modstore *s, struct modstore_ask *ask);
 /* Removes the job from its list and returns it to its HTTP thread. */
 void modstore_give_back(struct modstore *s, struct modstore_job *j);
-/* As modfile_open(). Logs and counts damage. */
+/* Like modfile_open(), but also logs and counts damaged files. */
 int modstore_open(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], int *ret_fd,
                   struct modfile_sum *ret_sum);
 /* Queues a frame for sending: a copy of `head` and head->len bytes of `data`, which may be NULL. */

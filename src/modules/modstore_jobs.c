@@ -145,7 +145,7 @@ void modstore_jobs_on_kept(struct modstore *s, const struct modstore_frame *f)
     }
 }
 
-/* Hashes the file and gives it its name. False: the job is finished. */
+/* Hashes the file and gives it its name. Returns false if the job is finished. */
 static bool begin_add(struct modstore *s, struct modstore_job *j)
 {
     const struct modstore_view *v = s->view;

@@ -47,7 +47,7 @@ enum frame_type {
     FRAME_TIMEOUT_NOW = 21,
     /* The messages of callsign itself. */
     FRAME_FORWARD = 32,        /* writes for the leader */
-    FRAME_FORWARD_RESULT = 33, /* their outcomes */
+    FRAME_FORWARD_RESULT = 33, /* the outcomes of forwarded writes */
     FRAME_READ_INDEX = 34,     /* "which commit index must my read wait for?" */
     FRAME_READ_INDEX_RESULT = 35,
     FRAME_TERM_QUESTION = 36, /* "is your current term still T?" */
@@ -60,7 +60,8 @@ enum frame_type {
     FRAME_DOUBT_RESULT = 43,
     FRAME_MEMBERS = 48, /* a change of the members, for the leader */
     FRAME_MEMBERS_RESULT = 49,
-    FRAME_CONSENT = 50, /* one of two voters permits commits without it (consent.h) */
+    /* One of two voters permits the other to commit alone (consent.h). */
+    FRAME_CONSENT = 50,
     FRAME_CONSENT_RESULT = 51,
     FRAME_CLOCK = 52, /* "what time is it?" (daemon/replica_clocks.c) */
     FRAME_CLOCK_RESULT = 53,
@@ -80,8 +81,8 @@ struct frame {
 /* Appends header and payload to `out`. */
 void frame_encode(struct buf *out, const struct frame *f);
 
-/* The same in two steps, for payloads that are written directly into `out`. frame_begin returns the
- * offset that frame_end needs. */
+/* These do the work of frame_encode() in two steps, for payloads that are written directly into
+ * `out`. frame_begin returns the offset that frame_end needs. */
 size_t frame_begin(struct buf *out, enum frame_type type, uint64_t id);
 void frame_end(struct buf *out, size_t offset);
 

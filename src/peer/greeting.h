@@ -27,7 +27,7 @@
 
 struct greeting {
     unsigned level; /* feature level that the program supports (feature.h) */
-    bool has_data;  /* it has more data than a new replica */
+    bool has_data;  /* the sender has more data than a new replica */
     bool founded;   /* `identity` is known */
     uint8_t identity[COMMAND_IDENTITY_BYTES];
 };

@@ -19,7 +19,7 @@ struct net {
     /* Copies and queues a frame, without calling any callback. After an error the frame is
      * definitely not sent. */
     enum err (*send)(void *impl, uint64_t to, const struct frame *f);
-    /* Bytes that wait for `to`. */
+    /* Returns the number of bytes that are queued for peer `to`. */
     size_t (*queued)(void *impl, uint64_t to);
 };
 

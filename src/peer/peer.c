@@ -18,7 +18,7 @@ enum {
     /* The connect timeout is below the 1 s after which TCP resends a lost SYN. Even with the
      * longest pause between attempts, a repaired network is detected within 1.2 s. */
     CONNECT_MS = 700,
-    CERTIFICATE_CHECK_MS = 60000, /* between two checks of the certificates of open links */
+    CERTIFICATE_CHECK_MS = 60000, /* interval for checking the certificates of open links */
     COMPLAIN_MS = 30000,          /* pause before the same warning is logged again */
 };
 
@@ -154,7 +154,7 @@ static void judge_certificate(const struct peers *p, struct peer_link *l)
     }
 }
 
-/* A link may last longer than its certificate is valid. */
+/* Checks the certificates of open links again, because a link may outlast its certificate. */
 static void judge_certificates(struct peers *p)
 {
     p->judged_ms = now(p);

@@ -77,35 +77,37 @@ struct peers_events {
     /* Index of the committed configuration. Replicas that are not members are told this index when
      * they are refused. */
     uint64_t (*configuration)(void *data);
-    /* The same index if that configuration has replica `id`, else 0. Sent to `id` when it is
-     * dialled. */
+    /* Returns the index of the committed configuration if replica `id` is in it, otherwise 0. The
+     * result is sent to `id` when it is dialled. */
     uint64_t (*member_at)(void *data, uint64_t id);
     /* A replica with the same cluster id has connected, and its committed configuration, at log
-     * index `index`, contains this replica. Called whether or not it is admitted. `apart`: it is
-     * refused, because it belongs to another cluster or its program is too old. */
+     * index `index`, contains this replica. Called whether or not the sender is admitted. `apart`
+     * means that the sender is refused, because it belongs to another cluster or its program is too
+     * old. */
     void (*on_member)(void *data, uint64_t from, uint64_t index, bool apart);
     /* Peer `by` of this cluster refused this replica as a non-member. `index` is the log index of
      * the peer's committed configuration. */
     void (*on_stranger)(void *data, uint64_t by, uint64_t index);
-    /* Fewer than PEER_DRAIN_BYTES wait for `id` again. */
+    /* The queue for peer `id` has fallen below PEER_DRAIN_BYTES. */
     void (*on_drain)(void *data, uint64_t id);
     void *data;
 };
 
 struct peers_config {
-    uint64_t id; /* of this replica */
+    uint64_t id; /* the id of this replica */
     uint8_t cluster_id[16];
     const char *listen_address; /* "127.0.0.1:7101", "[::1]:7101", "host:7101" */
     const char *http_address;   /* sent to the peers */
-    const char *peer_address; /* sent to the peers: where they reach this replica; NULL: unknown */
-    struct peertls *tls;      /* peer_tls.h; NULL: links are plain TCP */
-    bool fixed_addresses;     /* dial only the addresses from peers_add(), not announced ones */
+    /* The address at which the peers reach this replica, or NULL if unknown. It is sent to them. */
+    const char *peer_address;
+    struct peertls *tls;  /* see peer_tls.h; NULL for plain TCP */
+    bool fixed_addresses; /* dial only the addresses from peers_add(), not announced ones */
     bool keeps_links; /* a link stays when the certificate of its handshake is no longer accepted */
     struct peers_events events;
 };
 
-/* Errors as those of listen_start(); errmsg has the reason. After a failure the loop must run once
- * more to close the handles. */
+/* Starts to listen for peers. Returns the errors of listen_start(); errmsg has the reason. After a
+ * failure the loop must run once more to close the handles. */
 enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *errmsg,
                      size_t errmsg_len, struct peers **ret_peers);
 
@@ -139,21 +141,24 @@ void peers_set_tls(struct peers *p, struct peertls *tls);
  * ERR_OVERLOADED: the queue is full. After an error the frame is definitely not sent. */
 enum err peers_send(struct peers *p, uint64_t to, const struct frame *f);
 
-/* Bytes waiting for `to`. */
+/* Returns the number of bytes that are queued for peer `to`. */
 size_t peers_queued(const struct peers *p, uint64_t to);
 
-bool peers_connected(const struct peers *p, uint64_t id); /* both directions */
+/* Whether the links in both directions are up. */
+bool peers_connected(const struct peers *p, uint64_t id);
 /* Loop time (uv_now) of the last bytes from `id`; 0: none yet. */
 uint64_t peers_last_heard_ms(const struct peers *p, uint64_t id);
-const char *peers_http_address(const struct peers *p, uint64_t id); /* "" unknown */
-const char *peers_address(const struct peers *p, uint64_t id); /* where it is dialled; "" unknown */
-/* Why this replica could not connect to `id` the last time, as in the log; "": it could, or did not
- * try yet. */
+/* Returns the HTTP address of the peer, or "" if it is unknown. */
+const char *peers_http_address(const struct peers *p, uint64_t id);
+/* Returns the address at which the peer is dialled, or "" if it is unknown. */
+const char *peers_address(const struct peers *p, uint64_t id);
+/* Returns why the last attempt to connect to `id` failed, in the words of the log. Returns "" if
+ * the attempt succeeded or none was made yet. */
 const char *peers_trouble(const struct peers *p, uint64_t id);
 
-/* IP address and port of `id`, from the connection that this replica opened to it; for this
- * replica's own id, from one that a peer opened. False: there is no such connection. ret_address:
- * PEER_ADDRESS_MAX bytes. */
+/* Writes the IP address and port of `id` to `ret_address`, which has PEER_ADDRESS_MAX bytes. They
+ * come from the connection that this replica opened to `id` or, for this replica's own id, from a
+ * connection that a peer opened. Returns false if there is no such connection. */
 bool peers_numeric_address(const struct peers *p, uint64_t id, char *ret_address);
 
 struct peers_stats {

@@ -39,7 +39,7 @@ struct hello {
     uint64_t member_at;
     uint64_t life;
     char http_address[PEER_ADDRESS_MAX];
-    char peer_address[PEER_ADDRESS_MAX]; /* "" unknown */
+    char peer_address[PEER_ADDRESS_MAX]; /* "" if unknown */
 };
 
 struct hello_refusal {

@@ -71,8 +71,8 @@ static const struct peer *find_adopted(const struct peers *p)
     return NULL;
 }
 
-/* The configuration names replicas of two clusters, and only the operator knows which is right.
- * This replica does not start to serve while one of them is refused (census.h). */
+/* Logs that the configuration names replicas of two clusters. Only the operator knows which is
+ * right. This replica does not start to serve while one of them is refused (census.h). */
 static void complain_of_two(struct peer *q)
 {
     struct peers *p = q->peers;
@@ -169,8 +169,8 @@ void peers_introduce(struct peers *p, const struct greeting *own, unsigned clust
         if (q->out != NULL && q->out->phase == PEER_UP && !q->out->closing) {
             peer_identity_send(p, q->out);
         }
-        /* On incoming links as well: a peer without an identity adopts it only from replicas that
-         * it dialled, perhaps before they had one. */
+        /* Send the identity on incoming links too. A peer without an identity adopts one only from
+         * replicas that it dialled, and it may have dialled them before they had one. */
         if (q->in != NULL && !q->in->closing) {
             peer_identity_send(p, q->in);
         }

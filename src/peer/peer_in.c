@@ -53,7 +53,7 @@ struct introduction {
 static const char NOT_A_MEMBER[] = "you are not a member of this cluster";
 static const char ID_IN_USE[] = "another process with your id is connected";
 
-/* `h` may be NULL: the other side has not identified itself. */
+/* Sends REFUSED and closes the link. `h` is NULL if the other side has not identified itself. */
 static void refuse_link(struct peers *p, struct peer_link *l, const struct hello *h,
                         const char *reason)
 {
@@ -104,8 +104,8 @@ static const char *fault_of(const struct peer_link *l, const struct hello *h, co
     if (q == NULL) {
         return NOT_A_MEMBER;
     }
-    /* Both processes would vote, each without knowing the votes of the other. A dead process counts
-     * as connected for at most PEER_DEAD_MS. */
+    /* Two processes with the same id would both vote, each without knowing the votes of the other.
+     * A dead process counts as connected for at most PEER_DEAD_MS. */
     if (q->in != NULL && q->in_life != h->life) {
         return ID_IN_USE;
     }
@@ -428,7 +428,8 @@ void peer_in_stop(struct peers *p)
     }
 }
 
-/* The socket stays readable after an error, so the loop would spin if the port remained open. */
+/* Closes the port for a while. The socket stays readable after an error, so the loop would spin if
+ * the port remained open. */
 static void suspend_port(struct peer_port *port, int uv_error)
 {
     struct peers *p = port->peers;
@@ -441,7 +442,8 @@ static void suspend_port(struct peer_port *port, int uv_error)
     close_port(port);
 }
 
-/* Not uv_listen(): since 1.45, libuv does not report errors of accept(), and retries forever. */
+/* Accepts new connections. uv_listen() is not used because, since 1.45, libuv does not report
+ * errors of accept(), and retries forever. */
 static void on_connections(uv_poll_t *poll, int status, int events)
 {
     struct peer_port *port = poll->data;

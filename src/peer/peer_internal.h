@@ -16,7 +16,7 @@
 enum {
     PEER_REDIAL_MIN_MS = 100,
     PEER_REDIAL_MAX_MS = 500,
-    PEER_REDIAL_REFUSED_MS = 1000, /* after a refusal, whose reason rarely changes soon */
+    PEER_REDIAL_REFUSED_MS = 1000, /* pause after a refusal, whose reason rarely changes soon */
 };
 
 /* Values of a link's `phase`. */
@@ -30,20 +30,20 @@ struct peer {
     uint64_t id;
     char address[PEER_ADDRESS_MAX];
     char told[PEER_ADDRESS_MAX]; /* the address that the peer announced; "": unknown */
-    bool elsewhere;              /* it is dialled at `told`, not at `address` */
-    struct resolver
-        *resolvers[2]; /* of the host in `address` and in `told`; NULL: not needed yet */
+    bool elsewhere;              /* the peer is dialled at `told`, not at `address` */
+    /* The resolvers of the hosts in `address` and in `told`. Each is NULL until it is needed. */
+    struct resolver *resolvers[2];
     char http_address[PEER_ADDRESS_MAX];
-    bool removed;   /* freed once nothing refers to it */
-    unsigned users; /* links that refer to it */
+    bool removed;   /* the peer is freed once nothing refers to it */
+    unsigned users; /* links that refer to this peer */
     enum peer_dial dial;
     uint64_t dial_at_ms;
-    uint64_t asked_ms;          /* RESOLVING: since when */
-    struct sockaddr_storage to; /* LINKED: the address that was dialled */
+    uint64_t asked_ms;          /* in state RESOLVING, when the lookup began */
+    struct sockaddr_storage to; /* in state LINKED, the address that was dialled */
     unsigned redial_ms;
     struct peer_link *out, *in;
     char trouble[PEER_TROUBLE_MAX]; /* why the last attempt to connect failed; "" after success */
-    struct greeting greeting;       /* the newest that arrived on a link that is up */
+    struct greeting greeting;       /* the newest greeting from a link that is up */
     uint64_t in_life;               /* random number of the process that opened `in` */
     uv_connect_t connect;
     uint64_t last_heard_ms;
@@ -68,7 +68,7 @@ struct peers {
     char peer_address[PEER_ADDRESS_MAX];
     bool fixed_addresses, keeps_links;
     struct peers_events events;
-    struct greeting own, adopted; /* peer_identity.c */
+    struct greeting own, adopted; /* see peer_identity.c */
     unsigned cluster_level;
     struct peertls *tls; /* holds a reference; NULL: no TLS */
     uint64_t judged_ms;  /* last check of the certificates of open links */
@@ -95,20 +95,20 @@ struct peers {
 struct peer *peer_find(const struct peers *p, uint64_t id);
 /* Whether a warning may be logged: once per 30 seconds for each *complained_ms. */
 bool peer_may_complain(const struct peers *p, uint64_t *complained_ms);
-/* A handle of `p` was closed. The last one completes peers_stop. */
+/* Call when a handle of `p` was closed. The call for the last handle completes peers_stop(). */
 void peer_release(struct peers *p);
-/* The same for a link that refers to `q`. */
+/* Like peer_release(), for a closed link that referred to `q`. */
 void peer_unref(struct peer *q);
 /* Sends a frame of the handshake and releases its payload. */
 enum err peer_send_handshake(struct peer_link *l, enum frame_type type, struct buf *payload);
 
 /* Starts to connect. */
 void peer_out_dial(struct peer *q);
-/* RESOLVING: connects once an address is known, or gives up. */
+/* Call in state RESOLVING. Connects once an address is known, or gives up. */
 void peer_out_resolve(struct peer *q);
 /* Changes the address and gives up the connection to the old one. */
 void peer_out_set_address(struct peer *q, const char *address);
-/* The host in `address` was reached at `numeric` earlier. */
+/* Records that the host in `address` was reached at `numeric` earlier. */
 void peer_out_remember(struct peer *q, const char *address, const char *numeric);
 /* Frees what only the outgoing side uses. */
 void peer_out_fini(struct peer *q);
@@ -121,7 +121,7 @@ const char *peer_out_address(const struct peer *q);
 /* What this replica currently says about itself. */
 void peer_identity_own(const struct peers *p, struct greeting *ret_own);
 void peer_identity_send(struct peers *p, struct peer_link *l);
-/* As greeting_judge(). */
+/* Calls greeting_judge() with this replica's greeting and the feature level of its cluster. */
 const char *peer_identity_judge(const struct peers *p, const struct greeting *theirs);
 /* Whether this replica does not know its cluster yet. */
 bool peer_identity_unknown(const struct peers *p);
@@ -132,7 +132,7 @@ void peer_identity_lost(struct peers *p);
 /* Handles a new IDENTITY that `q` sent over an established link. */
 void peer_identity_changed(struct peer *q, struct peer_link *l, const struct frame *f);
 
-/* Accepts connections at this address. Errors as those of listen_start(); the reason is in
+/* Accepts connections at this address. Returns the errors of listen_start(); the reason is in
  * p->listen.why. */
 enum err peer_in_start(struct peers *p, const char *address);
 /* Closes the ports that are open. */

@@ -12,8 +12,8 @@
 #include "peer/peer_tls.h"
 
 enum {
-    READ_BYTES = 64 << 10,   /* read in one call */
-    GREET_BYTES = 4 << 10,   /* the same during a TLS handshake */
+    READ_BYTES = 64 << 10,   /* bytes read in one call */
+    GREET_BYTES = 4 << 10,   /* bytes read in one call during a TLS handshake */
     KEEP_BYTES = 1 << 20,    /* larger buffers are freed when they are empty */
     EARLY_BYTES = 256 << 10, /* a queue this long is sent before the loop iteration ends */
     /* The most bytes that libuv gets in one write. It reports only complete writes, and the queue
@@ -85,7 +85,7 @@ void peer_link_close(struct peer_link *l, const char *why)
 
 /* --- Writing ------------------------------------------------------------------ */
 
-/* Bytes count until the kernel has taken them. */
+/* Bytes count as queued until the kernel has taken them. */
 size_t peer_link_queued(const struct peer_link *l)
 {
     size_t unsent = l->written.len - l->written_from;
@@ -280,7 +280,7 @@ enum err peer_link_send(struct peer_link *l, const struct frame *f)
 
 /* --- Reading -------------------------------------------------------------------- */
 
-/* With a small frame limit, less is read in one call. */
+/* Returns how many bytes to read in one call. A small frame limit lowers this number. */
 static size_t read_bytes(const struct peer_link *l)
 {
     size_t frame_max = FRAME_HEADER_BYTES + l->limits.payload_max;
@@ -414,7 +414,7 @@ static void open_sealed(struct peer_link *l)
     if (e == ERR_MALFORMED) {
         peer_link_close(l, peertls_why(l->tls));
     } else if (peertls_out(l->tls)->len > 0) {
-        push(l); /* for example, a change of keys */
+        push(l); /* TLS has its own message to send, for example a change of keys */
     }
 }
 

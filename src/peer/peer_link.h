@@ -41,12 +41,12 @@ struct peertls_session;
 /* Limits for what is stored on behalf of the other end. */
 struct peer_link_limits {
     size_t queue_max;   /* bytes that wait to be written */
-    size_t payload_max; /* of a received frame */
+    size_t payload_max; /* limit for the payload of a received frame */
 };
 
 struct peer_link_events {
     void (*frame)(struct peer_link *l, const struct frame *f);
-    void (*drain)(struct peer_link *l); /* fewer than PEER_DRAIN_BYTES wait now */
+    void (*drain)(struct peer_link *l); /* the queue has fallen below PEER_DRAIN_BYTES */
     void (*closed)(struct peer_link *l);
 };
 
@@ -56,14 +56,14 @@ struct peer_link {
     uv_write_t write;
     const struct peer_link_events *events;
     void *data;        /* for use by the owner */
-    void *kept;        /* the owner's, from malloc(); freed with the link */
+    void *kept;        /* data of the owner, from malloc(); freed with the link */
     unsigned phase;    /* for use by the owner */
     uint64_t since_ms; /* for use by the owner */
     bool begun, closing, writing, was_full;
     const char *why; /* why the link was closed; a static string */
     struct peer_link_limits limits;
     struct buf out;      /* collected frames that are not being written yet */
-    struct buf written;  /* being written */
+    struct buf written;  /* frames that are being written */
     size_t written_from; /* bytes of `written` given to the kernel; of these, libuv may still hold
                             the last `piece` */
     size_t piece;
@@ -101,10 +101,11 @@ bool peer_link_has_more(const struct peer_link *l);
 /* Bytes that are queued or being written. */
 size_t peer_link_queued(const struct peer_link *l);
 
-/* `why`: static text for the log. If called again, the first reason stays. NULL-safe. */
+/* Closes the link. `why` is a static string for the log. A second call does not change the reason.
+ * NULL-safe. */
 void peer_link_close(struct peer_link *l, const char *why);
-/* The same, but first sends queued frames as far as the kernel takes them immediately. Calls no
- * event. NULL-safe. */
+/* Like peer_link_close(), but first sends queued frames as far as the kernel takes them
+ * immediately. Calls no event. NULL-safe. */
 void peer_link_finish(struct peer_link *l, const char *why);
 
 #endif

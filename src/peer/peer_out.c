@@ -372,7 +372,7 @@ void peer_out_set_address(struct peer *q, const char *address)
     snprintf(q->address, sizeof q->address, "%s", address);
     forget_resolver(q, false);
     if (q->dial == PEER_RESOLVING) {
-        q->dial = PEER_IDLE; /* the other address was looked up */
+        q->dial = PEER_IDLE; /* abandon the lookup of the announced address */
     }
     q->elsewhere = false;
     q->redial_ms = PEER_REDIAL_MIN_MS;

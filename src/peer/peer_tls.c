@@ -17,7 +17,7 @@
 
 enum { CHAIN_MAX = 8 }; /* certificates in a chain */
 
-/* The fastest secure cipher first, as replicas usually share a data centre. */
+/* The fastest secure cipher comes first, because replicas usually share a data centre. */
 #define PRIORITIES                                                                                 \
     "NORMAL:-VERS-ALL:+VERS-TLS1.3:-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305"
 
@@ -69,7 +69,7 @@ static uint64_t named_by(const struct peertls *t, gnutls_x509_crt_t cert)
 
         type = gnutls_x509_crt_get_subject_alt_name(cert, i, uri, &size, NULL);
         if (type < 0 && type != GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE) {
-            return 0; /* too long, or damaged */
+            return 0; /* the name is too long or damaged */
         }
         if (type != GNUTLS_SAN_URI) {
             continue;

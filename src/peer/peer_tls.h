@@ -31,22 +31,25 @@
 #include "base/err.h"
 
 struct peertls;         /* certificate and key of this replica, and the trusted CAs */
-struct peertls_session; /* of one link */
+struct peertls_session; /* the TLS session of one link */
 
 struct peertls_files {
     const char *cert; /* this replica's certificate and chain, PEM */
-    const char *key;  /* PEM, not readable by others (base/file.h); NULL: in `cert` */
-    const char *ca;   /* PEM, the trusted CAs */
+    /* The private key in PEM, or NULL if it is in `cert`. Other users must not be able to read the
+     * file (base/file.h). */
+    const char *key;
+    const char *ca; /* PEM, the trusted CAs */
     const char *cluster_name;
-    uint64_t id; /* of this replica */
-    /* Accepts certificates at any time. For replicas that all have the key of the CA: each can sign
-     * itself a new certificate, so checking dates would only let a wrong clock cut the links. */
+    uint64_t id; /* the id of this replica */
+    /* Accepts certificates at any time. This is for replicas that all have the key of the CA. Each
+     * can sign itself a new certificate, so checking dates would only let a wrong clock cut the
+     * links. */
     bool ignores_dates;
 };
 
-/* ERR_CONFIG: a file cannot be used, the key does not match, the other replicas would not accept
- * the certificate, or the system does not permit TLS 1.3; errmsg has the reason. The caller must
- * release the result. */
+/* Loads the files. Returns ERR_CONFIG if a file cannot be used, the key does not match, the other
+ * replicas would not accept the certificate, or the system does not permit TLS 1.3; errmsg has the
+ * reason. The caller must release the result. */
 enum err peertls_load(const struct peertls_files *files, char *errmsg, size_t errmsg_len,
                       struct peertls **ret_tls);
 /* Reference counting; sessions hold a reference as well. Both accept NULL. */
@@ -55,10 +58,11 @@ void peertls_release(struct peertls *t);
 /* When this replica's certificate expires, in seconds since 1970. */
 int64_t peertls_not_after(const struct peertls *t);
 /* Whether this replica's certificate is not valid yet: the clock of this machine is probably not
- * set. Until then, the certificates of the others are refused. */
+ * set. Until the clock is set, the certificates of the others are refused. */
 bool peertls_is_early(const struct peertls *t);
 
-/* `dialled`: the replica expected at the other end; 0: the other side connected. */
+/* Creates a session. `dialled` is the replica expected at the other end, or 0 if the other side
+ * opened the connection. */
 struct peertls_session *peertls_open(struct peertls *t, uint64_t dialled);
 /* NULL-safe. */
 void peertls_close(struct peertls_session *s);
@@ -77,7 +81,7 @@ uint64_t peertls_peer_id(const struct peertls_session *s);
 /* Reads up to n decrypted bytes. ERR_AGAIN: more must arrive; ERR_MALFORMED: the session is over,
  * see peertls_why(). */
 enum err peertls_read(struct peertls_session *s, void *to, size_t n, size_t *ret_n);
-/* Encrypts all bytes. ERR_MALFORMED as above. */
+/* Encrypts all bytes. Returns ERR_MALFORMED if the session is over; see peertls_why(). */
 enum err peertls_write(struct peertls_session *s, const void *bytes, size_t n);
 /* Tells the other side that no more bytes follow. */
 void peertls_bye(struct peertls_session *s);

@@ -15,7 +15,7 @@ struct peertls {
     unsigned holders;
     uint64_t id;
     int64_t not_before, not_after;
-    unsigned verify_flags; /* of GnuTLS */
+    unsigned verify_flags; /* flags for the certificate checks of GnuTLS */
     char prefix[URI_MAX];  /* common beginning of the URIs of all replicas */
     gnutls_priority_t priorities;
     gnutls_certificate_credentials_t credentials;

@@ -14,13 +14,13 @@
 #include "peer/peer_tls_internal.h"
 
 enum {
-    HANDSHAKE_BYTES_MAX = 16 << 10, /* of a message in the handshake */
+    HANDSHAKE_BYTES_MAX = 16 << 10, /* limit for one message of the handshake */
     OUT_BYTES_MAX = 4 << 20,        /* the link encrypts less than 1 MiB in one call */
     RECORD_BYTES = 16 << 10,        /* the longest record */
 };
 
 struct peertls_session {
-    struct peertls *tls; /* held */
+    struct peertls *tls; /* holds a reference */
     gnutls_session_t session;
     uint64_t dialled;
     uint64_t peer_id;
@@ -146,7 +146,7 @@ void peertls_feed(struct peertls_session *s, const void *bytes, size_t n)
     s->in_len = n;
 }
 
-/* Ends the session. The first reason stays. */
+/* Ends the session. If a reason was already recorded, it is kept. */
 static enum err end(struct peertls_session *s, int rv)
 {
     s->in_len = 0;

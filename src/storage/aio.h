@@ -27,15 +27,15 @@ struct aio {
 /* Sets fd to -1 if the kernel refuses: the system call is missing or forbidden, or there are too
  * many contexts (fs.aio-max-nr). */
 void aio_open(struct aio *a);
-/* No write may be under way. */
+/* Requires that no write is in progress. */
 void aio_close(struct aio *a);
 
-/* Begins a write. The caller must not change the bytes until its end. 0, or errno if nothing was
- * begun. */
+/* Begins a write. The caller must not change the bytes until the write has ended. Returns 0, or an
+ * errno if the write was not begun. */
 int aio_write(struct aio *a, int fd, const void *bytes, size_t n, uint64_t offset);
 
-/* To be called when fd is readable. True: the write has ended; the result is the number of written
- * bytes or a negative errno. */
+/* To be called when fd is readable. Returns true if the write has ended; the result is the number
+ * of written bytes or a negative errno. */
 bool aio_end(struct aio *a, int64_t *ret_result);
 
 #endif

@@ -110,8 +110,8 @@ int disk_sync(int fd)
     return 0;
 }
 
-/* Not posix_fallocate(): without support of the file system, that writes single bytes, which a file
- * opened with O_DIRECT refuses. */
+/* posix_fallocate() is not used. If the file system cannot reserve space, that function writes
+ * single bytes, which a file opened with O_DIRECT refuses. */
 int disk_reserve(int fd, uint64_t n)
 {
     while (fallocate(fd, 0, 0, (off_t)n) != 0) {

@@ -25,7 +25,7 @@ enum {
 /* If the file system refuses direct transfers of this size, for example because the sectors of the
  * disk have 16 KiB, disk_read() and disk_write() use the page cache from then on. */
 
-/* Reads `n` bytes, or fewer if the file ends; ret_got: how many. */
+/* Reads `n` bytes, or fewer if the file ends. Sets *ret_got to the number of bytes read. */
 int disk_read(int fd, void *bytes, size_t n, uint64_t offset, size_t *ret_got);
 
 int disk_write(int fd, const void *bytes, size_t n, uint64_t offset);
@@ -59,13 +59,13 @@ int disk_open_direct(int dir, const char *name, int flags, int *ret_fd);
 bool disk_is_direct(int fd);
 
 /* Whether the open file still has a name. If not, data written to it is lost. Takes less than a
- * microsecond and never contacts a file server. True if unknown. */
+ * microsecond and never contacts a file server. Returns true if unknown. */
 bool disk_has_links(int fd);
 /* Like disk_has_links(), for a file that was opened as `name`. This also works on file systems
  * without link counts. */
 bool disk_is_linked(int dir, const char *name, int fd);
 
-/* Bytes aligned for direct writes, not cleared; freed with free(). */
+/* Allocates uninitialized memory that is aligned for direct writes. Free it with free(). */
 void *disk_alloc(size_t n);
 
 bool disk_is_zero(const void *bytes, size_t n);

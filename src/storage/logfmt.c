@@ -42,7 +42,7 @@ uint64_t logfmt_batch_bytes(uint64_t records_bytes)
     return disk_blocks(LOGFMT_BATCH_HEAD_BYTES + records_bytes);
 }
 
-/* Moves `position` after `record`. False: the record cannot follow there. */
+/* Moves `position` after `record`. Returns false if the record cannot follow there. */
 static bool advance(struct logfmt_position *position, const struct logfmt_record *record)
 {
     if (record->type == LOGFMT_TRUNCATE) {

@@ -71,10 +71,10 @@ struct logfmt_segment {
 
 /* The position of the log between two batches. */
 struct logfmt_position {
-    uint64_t sequence; /* of the next batch */
+    uint64_t sequence; /* the number of the next batch */
     uint64_t generation;
-    uint64_t next_index; /* of the next entry */
-    uint64_t last_term;  /* of the last entry; 0: not known */
+    uint64_t next_index; /* the index of the next entry */
+    uint64_t last_term;  /* the term of the last entry, or 0 if unknown */
     uint32_t chain;
 };
 
@@ -120,13 +120,13 @@ size_t logfmt_record_encode(uint8_t *at, struct logfmt_position *position,
 void logfmt_batch_encode(uint8_t *at, const struct logfmt_position *before,
                          struct logfmt_position *after, struct logfmt_batch *batch);
 
-/* Reads the head only. False: no batch of a segment with this nonce begins here. */
+/* Reads the head only. Returns false if no batch of a segment with this nonce begins here. */
 bool logfmt_batch_decode(const uint8_t *at, size_t n, uint64_t nonce, struct logfmt_batch *ret);
 
 /* The result of checking a batch. */
 enum logfmt_verdict {
     LOGFMT_INTACT,
-    LOGFMT_NO_BATCH,   /* no head */
+    LOGFMT_NO_BATCH,   /* there is no intact head of a batch */
     LOGFMT_MISPLACED,  /* the head is intact, but does not follow `position` */
     LOGFMT_INCOMPLETE, /* the head is intact, but records are missing or damaged */
 };

@@ -29,7 +29,7 @@ struct logscan {
     const uint8_t *bytes; /* the whole segment, borrowed */
     size_t n;
     uint64_t nonce;
-    size_t offset; /* after the last intact batch */
+    size_t offset; /* the end of the last intact batch */
     struct logfmt_position position;
 };
 
@@ -37,13 +37,14 @@ struct logscan {
 void logscan_init(struct logscan *s, const uint8_t *bytes, size_t n, uint64_t nonce,
                   const struct logfmt_position *position);
 
-/* Reads the next intact batch; its records begin at *ret_records. False: there is none. */
+/* Reads the next intact batch; its records begin at *ret_records. Returns false if there is
+ * none. */
 bool logscan_next(struct logscan *s, struct logfmt_batch *ret, const uint8_t **ret_records);
 
 /* Classifies the bytes after the last intact batch. Call it after logscan_next() returned false. */
 enum logscan_end logscan_judge(const struct logscan *s);
 
-/* Reads the head of the first batch, if the position is not known. */
+/* Reads the head of the first batch. Use it when the position of the log is not known yet. */
 bool logscan_first(const uint8_t *bytes, size_t n, uint64_t nonce, struct logfmt_batch *ret);
 
 /* Whether there is an intact head of a batch at `offset` or later. */

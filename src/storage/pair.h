@@ -32,7 +32,7 @@ struct pair_file {
     int dir;
     const char *name;
     const char *magic;
-    const struct sector_owner *owner; /* NULL, only for loading: accept any */
+    const struct sector_owner *owner; /* pair_load() accepts any owner if this is NULL */
 };
 
 struct pair_value {
@@ -55,12 +55,12 @@ struct pair {
     const char *name;
     const char *magic;
     struct sector_owner owner;
-    struct pair_value value; /* as stored last */
+    struct pair_value value; /* the value that was stored last */
     int fd;
-    uint8_t *block; /* aligned */
+    uint8_t *block; /* a buffer that is aligned for direct writes */
 };
 
-/* Reads the file and changes nothing. 0, or errno if reading failed. */
+/* Reads the file and changes nothing. Returns 0, or an errno if reading failed. */
 int pair_load(const struct pair_file *file, struct pair_state *ret);
 
 /* Creates the file with two copies of `first`. It is renamed once it is on the disk, so it exists

@@ -38,7 +38,7 @@ struct listing {
     struct recovery_numbers logs;
     char (*snapshots)[DISK_NAME_MAX]; /* newest index first */
     size_t n_snapshots;
-    bool raft_uv; /* files of libraft's own format */
+    bool raft_uv; /* there are files in libraft's own format */
     char raft_uv_name[DISK_NAME_MAX];
 };
 
@@ -192,7 +192,7 @@ static void listing_fini(struct listing *l)
 /* --- Ballot and mark ------------------------------------------------------------- */
 
 /* Refuses a copy of another replica or a newer version even if the other copy can be read, because
- * that may be the older one and lack a vote. */
+ * that readable copy may be the older one and lack a vote. */
 static enum err judge_pair(struct recovery *r, const char *name, const struct pair_state *state)
 {
     for (unsigned i = 0; i < 2; i++) {

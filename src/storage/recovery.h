@@ -37,7 +37,7 @@
 enum { RECOVERY_BALLOT_TERM, RECOVERY_BALLOT_VOTE };
 enum {
     RECOVERY_MARK_SEQUENCE,   /* this batch and all before it are on the disk */
-    RECOVERY_MARK_GENERATION, /* of that batch, or of the snapshot after it */
+    RECOVERY_MARK_GENERATION, /* the generation of that batch, or of the snapshot after it */
     RECOVERY_MARK_BALLOT,     /* lower bound for the change counter of term and vote */
 };
 
@@ -52,9 +52,10 @@ struct recovery_segment {
     uint64_t nonce;
     uint64_t bytes;
     uint64_t generation;
-    uint64_t low; /* lowest index of the log in it: entries from this index on
-                     are in this segment or a later one */
-    bool blank;   /* prepared, nothing written */
+    /* The lowest log index in this segment. Entries from this index on are in this segment or a
+     * later one. */
+    uint64_t low;
+    bool blank; /* the segment is prepared, but has no batch yet */
 };
 
 struct recovery {
@@ -69,12 +70,13 @@ struct recovery {
     struct snapfile_head snapshot_head;
     struct raft_snapshot snapshot;
     unsigned n_snapshots_damaged;   /* newer snapshots that could not be used */
-    char damaged[SNAPFILE_WHY_MAX]; /* what is wrong with the newest of them, or "" */
+    char damaged[SNAPFILE_WHY_MAX]; /* the fault of the newest damaged snapshot, or "" */
 
-    struct recovery_segment *segments; /* in ascending order: those of the log, then blank ones */
+    /* The segments in ascending order: first those of the log, then blank ones. */
+    struct recovery_segment *segments;
     size_t n_segments;
     size_t n_obsolete;  /* files of the log that are not needed any more */
-    uint64_t *obsolete; /* their numbers */
+    uint64_t *obsolete; /* the segment numbers of those files */
     struct logfmt_position position;
     uint64_t ballot_seen; /* the highest counter of the ballot in the batches */
     uint64_t end_offset;  /* where the next batch goes in the last segment in use */
@@ -85,7 +87,7 @@ struct recovery {
     bool mark_lost;
     bool bootstrap_undone; /* the bootstrap was not finished and is undone */
 
-    uint64_t start_index; /* of the first entry */
+    uint64_t start_index; /* the index of the first entry */
     struct raft_entry *entries;
     size_t n_entries;
     size_t capacity;
@@ -112,14 +114,13 @@ void recovery_fini(struct recovery *r);
 /* Whether the replica must not vote or lead until it has caught up. */
 bool recovery_suspect(const struct recovery *r);
 
-/*
- * Repairs the directory as the result says: creates missing files in a fresh one, overwrites a
+/* Repairs the directory as the result says: creates missing files in a fresh one, overwrites a
  * dropped write with zeros, repairs copies, and removes files that are not needed. All of it is on
- * the disk on return. 0, or errno with the reason in `why`.
- */
+ * the disk on return. Returns 0, or an errno with the reason in `why`. */
 int recovery_settle(struct recovery *r);
 
-/* Index in r->segments of the last one with a batch; n_segments: there is none. */
+/* Returns the index in r->segments of the last segment with a batch, or n_segments if there is
+ * none. */
 size_t recovery_active(const struct recovery *r);
 
 void recovery_segment_name(uint64_t number, char *ret_name);

@@ -86,7 +86,7 @@ static enum err check_segment(struct recovery *r, struct loaded *seg, uint64_t n
     if (!seg->info.blank && logscan_first(seg->bytes, (size_t)bytes, head.nonce, &first)) {
         seg->info.generation = first.generation;
     } else if (!seg->info.blank) {
-        seg->info.generation = UINT64_MAX; /* not known */
+        seg->info.generation = UINT64_MAX; /* the generation is unknown */
     }
     return ERR_OK;
 }
@@ -147,7 +147,7 @@ static void truncate_entries(struct recovery *r, uint64_t index)
     }
 }
 
-/* `chunk` has room for the payload at `*used`. */
+/* Appends an entry and copies its payload to `chunk` at offset `*used`, where it must fit. */
 static void add_entry(struct recovery *r, const struct logfmt_record *record, uint8_t *chunk,
                       size_t *used)
 {

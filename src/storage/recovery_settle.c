@@ -44,8 +44,8 @@ static int settle_pairs(struct recovery *r)
     return rv;
 }
 
-/* If the process was killed during a write, the last batch may have been read from the cache
- * without being on the disk. */
+/* Syncs the last segment in use. If the process was killed during a write, the last batch may have
+ * been read from the cache without being on the disk. */
 static int sync_active(struct recovery *r)
 {
     size_t active = recovery_active(r);

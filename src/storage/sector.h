@@ -46,14 +46,15 @@ enum sector_state {
 void sector_encode(uint8_t *sector, const char *magic, const struct sector_owner *owner,
                    const uint64_t *fields, unsigned n);
 
-/* owner: NULL accepts any. The fields are set only with SECTOR_GOOD. */
+/* Checks a sector and reads its fields, which are set only if the result is SECTOR_GOOD. If `owner`
+ * is NULL, any owner is accepted. */
 enum sector_state sector_decode(const uint8_t *sector, const char *magic,
                                 const struct sector_owner *owner, uint64_t *ret_fields, unsigned n);
 
 /* Returns the error for a sector in this state; ERR_OK for SECTOR_GOOD. */
 enum err sector_state_err(enum sector_state state);
 
-/* For messages: "intact", "blank", ... */
+/* Returns the state in words for messages, such as "intact" or "blank". */
 const char *sector_state_text(enum sector_state state);
 
 #endif

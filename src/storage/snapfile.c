@@ -129,7 +129,7 @@ static int put(struct output *out, const void *bytes, size_t n)
     return rv;
 }
 
-/* `section` has room for the checksum after its `n` bytes. */
+/* Writes `n` bytes and their checksum. `section` must have space for the checksum after them. */
 static int put_section(struct output *out, uint8_t *section, size_t n)
 {
     out->crc = crc32c(out->crc, section, n);

@@ -42,8 +42,8 @@ enum {
 
 struct snapfile_head {
     uint64_t generation;
-    uint64_t sequence; /* of the first batch of that generation */
-    bool installed;    /* it came from the leader and begins a new generation */
+    uint64_t sequence; /* the number of the first batch of that generation */
+    bool installed;    /* the snapshot came from the leader and begins a new generation */
     uint64_t term;
     uint64_t index;
     uint64_t configuration_index;
@@ -55,15 +55,15 @@ struct snapfile_head {
 struct snapfile_source {
     int dir;
     const char *name;
-    const struct sector_owner *owner; /* NULL: accept any */
+    const struct sector_owner *owner; /* NULL accepts any owner */
     char why[SNAPFILE_WHY_MAX];
 };
 
 void snapfile_name(uint64_t term, uint64_t index, char *ret_name);
 bool snapfile_parse(const char *name, uint64_t *ret_term, uint64_t *ret_index);
 
-/* Writes `snapshot`; `head` gives generation, sequence and installed. 0 or errno. If there is too
- * little space, writes nothing, because the log needs the remaining space. */
+/* Writes `snapshot`; `head` gives generation, sequence and installed. Returns 0 or an errno. If
+ * there is too little space, writes nothing, because the log needs the remaining space. */
 int snapfile_write(int dir, const struct sector_owner *owner, const struct snapfile_head *head,
                    const struct raft_snapshot *snapshot);
 
@@ -83,7 +83,8 @@ enum err snapfile_load(struct snapfile_source *source, struct snapfile_head *ret
 /* Frees what snapfile_load put into `snapshot`. */
 void snapfile_free(struct raft_snapshot *snapshot);
 
-/* Reads a configuration in the format above. False: the bytes are not one; `ret` is then empty. */
+/* Decodes a configuration in the format above. If the bytes are malformed, returns false and leaves
+ * `ret` empty. */
 bool snapfile_configuration_decode(const uint8_t *bytes, size_t n, struct raft_configuration *ret);
 
 #endif

@@ -214,7 +214,7 @@ static int await(struct spare *s, uint64_t bytes_min)
 {
     for (;;) {
         if (s->state == SPARE_READY && s->ready.bytes < bytes_min) {
-            /* Too small for a very large batch: prepares it again with the same name. */
+            /* The segment is too small for this batch. Prepare a larger one with the same name. */
             s->wanted_bytes = bytes_min;
             s->state = SPARE_WANTED;
             (void)pthread_cond_broadcast(&s->changed);

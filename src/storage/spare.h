@@ -31,7 +31,7 @@
 #include "storage/logfmt.h"
 
 enum spare_state {
-    SPARE_WANTED, /* to be prepared */
+    SPARE_WANTED, /* the segment has to be prepared */
     SPARE_READY,
     SPARE_FAILED,
 };
@@ -39,7 +39,7 @@ enum spare_state {
 struct spare {
     int dir;
     struct sector_owner owner;
-    uint64_t segment_bytes; /* usual size */
+    uint64_t segment_bytes; /* the usual size of a segment */
 
     pthread_mutex_t mutex; /* protects the following fields */
     pthread_cond_t changed;
@@ -50,7 +50,7 @@ struct spare {
     bool awaited; /* spare_take waits: fill the segment without pauses */
     enum spare_state state;
     int error;       /* the errno in state SPARE_FAILED */
-    uint64_t number; /* of the segment wanted or ready */
+    uint64_t number; /* the number of the segment that is wanted or ready */
     uint64_t wanted_bytes;
     struct logfmt_segment ready;
     pthread_t thread;
@@ -67,11 +67,9 @@ void spare_start(struct spare *s);
 /* Ends the thread after its present work. */
 void spare_stop(struct spare *s);
 
-/*
- * Takes the next segment, of at least `bytes_min` bytes. Waits until it is prepared, or prepares it
- * if there is no thread. The file is open for direct, synchronous writes. 0, ECANCELED after
- * spare_cancel(), or another errno.
- */
+/* Takes the next segment, of at least `bytes_min` bytes. Waits until it is prepared, or prepares it
+ * if there is no thread. The file is open for direct, synchronous writes. Returns 0, ECANCELED
+ * after spare_cancel(), or another errno. */
 int spare_take(struct spare *s, uint64_t bytes_min, struct logfmt_segment *ret_segment,
                int *ret_fd);
 
@@ -79,8 +77,8 @@ int spare_take(struct spare *s, uint64_t bytes_min, struct logfmt_segment *ret_s
  * prepared again when there is space. Returns false if nothing was deleted. Any thread. */
 bool spare_give_back(struct spare *s);
 
-/* Like spare_give_back(), but waits briefly if there is nothing to delete. 0: the caller may try
- * again. ECANCELED after spare_cancel(); ENOSPC without a thread. */
+/* Like spare_give_back(), but waits briefly if there is nothing to delete. Returns 0 if the caller
+ * may retry, ECANCELED after spare_cancel(), or ENOSPC if the thread is not running. */
 int spare_await_space(struct spare *s);
 
 /* From now on spare_take and spare_await_space fail instead of waiting for space. */

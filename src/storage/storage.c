@@ -172,7 +172,8 @@ static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 
 /* --- Term and vote --------------------------------------------------------------------- */
 
-/* Deleted files may take a few seconds to become free space. */
+/* Writes term and vote. Retries on a full disk, because deleted files may take a few seconds to
+ * become free space. */
 static int write_ballot(struct storage *s, const uint64_t values[PAIR_VALUES])
 {
     int rv = pair_store(&s->ballot, values);

@@ -58,19 +58,21 @@ struct storage_config {
 struct storage_found {
     uint64_t term;
     uint64_t vote;
-    uint64_t snapshot_index; /* 0: none */
+    uint64_t snapshot_index; /* 0 if there is no snapshot */
     uint64_t first_index;
-    uint64_t last_index; /* first_index - 1: no entries */
+    uint64_t last_index; /* first_index - 1 if there are no entries */
     bool torn;      /* the last write was not finished and is dropped; it was never acknowledged */
     bool doubtful;  /* the last write is damaged and is dropped; it may have been acknowledged */
     bool mark_lost; /* the watermark is missing or damaged */
-    unsigned snapshots_damaged; /* newer than the one used; the log has their entries */
+    /* The number of damaged snapshots that are newer than the one used. The log has their
+     * entries. */
+    unsigned snapshots_damaged;
 };
 
 enum storage_space {
     STORAGE_SPACE_ENOUGH,
     STORAGE_SPACE_LOW,  /* less than low_space_bytes is free */
-    STORAGE_SPACE_FULL, /* less than two segments, or appends wait for space */
+    STORAGE_SPACE_FULL, /* the free space is less than two segments, or appends wait for space */
 };
 
 struct storage_stats {
@@ -79,12 +81,12 @@ struct storage_stats {
     uint64_t records;           /* records in all batches */
     uint64_t bytes;             /* bytes in all batches, padding included */
     uint64_t marks;             /* writes of the watermark */
-    uint64_t log_bytes;         /* of the files of the log */
+    uint64_t log_bytes;         /* total size of the files of the log */
     uint64_t segments;          /* number of these files */
     uint64_t write_us_max;      /* longest synced write */
     struct histogram write;     /* durations of all synced writes */
-    uint64_t busy_us;           /* how long the write under way has taken; 0: none */
-    uint64_t appends_in_flight; /* including truncations */
+    uint64_t busy_us;           /* how long the write under way has taken, or 0 */
+    uint64_t appends_in_flight; /* unfinished appends, including truncations */
 };
 
 struct storage;
@@ -99,10 +101,10 @@ struct storage;
 enum err storage_open(uv_loop_t *loop, const struct storage_config *config, char *errmsg,
                       size_t errmsg_len, struct storage **ret);
 
-/* Valid as long as the storage. */
+/* Returns the interface for libraft, which is valid until the storage is closed. */
 struct raft_io *storage_raft_io(struct storage *s);
 
-/* Frees; NULL-safe. After raft_io->init the close callback must have fired. */
+/* Frees the storage. NULL-safe. If raft_io->init was called, the close callback must have run. */
 void storage_close(struct storage *s);
 
 /*
@@ -112,10 +114,9 @@ void storage_close(struct storage *s);
  */
 bool storage_suspect(const struct storage *s);
 
-/*
- * The newest stored configuration: the last entry of type RAFT_CHANGE in the log, or that of the
- * snapshot if there is no such entry. NULL: none. Borrowed, until load is called.
- */
+/* These find the newest stored configuration. It is the last entry of type RAFT_CHANGE in the log
+ * or, without such an entry, the configuration of the snapshot. Each returns NULL if it finds none.
+ * The result is borrowed, and valid until load is called. */
 const struct raft_entry *storage_last_change(const struct storage *s);
 const struct raft_configuration *storage_snapshot_configuration(const struct storage *s);
 

@@ -26,10 +26,10 @@
 struct storage_put {
     struct storage *s;
     struct raft_io_snapshot_put *req;
-    const struct raft_snapshot *snapshot; /* libraft's, until the callback */
+    const struct raft_snapshot *snapshot; /* borrowed from libraft until the callback */
     unsigned trailing;
     struct snapfile_head head;
-    uint64_t kept_term; /* of the snapshot before, which is kept too */
+    uint64_t kept_term; /* the term of the previous snapshot, which is kept too */
     uint64_t kept_index;
     struct writer_job job;
     uv_work_t work;

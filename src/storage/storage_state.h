@@ -32,7 +32,7 @@ struct storage {
     bool suspect;
 
     bool has_handles; /* init was called */
-    unsigned handles; /* not closed yet */
+    unsigned handles; /* handles that are not closed yet */
     uv_timer_t timer;
     uv_async_t async; /* signalled by the writer's thread */
     uv_poll_t poll;   /* reports finished io_submit writes, after load */
@@ -49,12 +49,13 @@ struct storage {
     bool has_writer;
     struct writer writer;
     struct pair ballot;
-    uint64_t next_index; /* of the next append */
+    uint64_t next_index; /* the index of the next append */
     uint64_t generation;
-    uint64_t snapshot_term; /* newest snapshot; index 0: none */
+    /* Term and index of the newest snapshot. The index is 0 if there is none. */
+    uint64_t snapshot_term;
     uint64_t snapshot_index;
-    uint64_t snapshot_sequence; /* of the first batch of the generation */
-    unsigned in_flight;         /* jobs at the writer */
+    uint64_t snapshot_sequence; /* the number of the first batch of the generation */
+    unsigned in_flight;         /* jobs that the writer has not reported yet */
     unsigned works;             /* jobs in libuv's pool, not counting `put` */
     struct storage_put *put;    /* the snapshot being written, or NULL */
     bool installing;            /* `put` replaces the log: appends wait in `held` */
@@ -70,7 +71,7 @@ void storage_release_held(struct storage *s);
 
 /* --- storage_loop.c ------------------------------------------------------------- */
 
-/* Creates the timer and the wake-up. False: the wake-up could not be created. */
+/* Creates the timer and the wake-up. Returns false if the wake-up could not be created. */
 bool storage_loop_init(struct storage *s);
 void storage_loop_tick(struct storage *s, unsigned msecs);
 /* To be called once the writer runs: from now on submitted jobs are begun. */

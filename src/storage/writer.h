@@ -54,7 +54,8 @@ enum {
     WRITER_MARK_INTERVAL_MS = 200,
     /* Size up to which jobs are added to one batch. */
     WRITER_BATCH_BYTES = 1024 * 1024,
-    /* Largest records that the core thread encodes: checksums and copies take about 30 us. */
+    /* The core thread encodes at most this many bytes of records in one batch. Their checksums and
+     * copies take about 30 us. */
     WRITER_AIO_BYTES_MAX = 64 * 1024,
     /* An io_submit that takes longer was blocked: by the journal of the file system, by another
      * process on the same core, or because the file system has no asynchronous writes. */
@@ -64,7 +65,7 @@ enum {
 };
 
 enum writer_kind {
-    WRITER_APPEND,   /* entries */
+    WRITER_APPEND,   /* appends `entries` */
     WRITER_TRUNCATE, /* removes the entries from `index` on */
     WRITER_FENCE,    /* writes nothing; is reported after all earlier jobs */
     WRITER_RESET,    /* a snapshot replaces the log, which continues with `index` */
@@ -75,9 +76,9 @@ struct writer_job {
     enum writer_kind kind;
     const struct raft_entry *entries; /* borrowed until the job is reported */
     unsigned n;
-    uint64_t index;      /* of the first entry */
+    uint64_t index;      /* the index of the first entry */
     uint64_t generation; /* WRITER_RESET: the new generation */
-    uint64_t bytes;      /* set by writer_submit */
+    uint64_t bytes;      /* size of the records; set by writer_submit() */
     uint64_t sequence;   /* result of WRITER_FENCE: the number of the next batch */
     int status;          /* 0 or a code of libraft */
     void *data;
@@ -96,7 +97,7 @@ struct writer_pending {
     struct logfmt_position after; /* position of the log after the batch */
     uint64_t low;                 /* least index of any record */
     uint32_t records;
-    size_t bytes; /* padding included */
+    size_t bytes; /* size of the batch, padding included */
     size_t put;   /* bytes that are already on the disk */
     uint64_t began_us;
 };
@@ -108,7 +109,7 @@ struct writer {
     void (*wake)(void *data); /* see writer_config */
     void *wake_data;
 
-    /* Used only by the thread while it runs. */
+    /* Used only by the writer's thread while it runs. */
     struct pair mark;
 
     /* Used only by the core thread. */
@@ -117,9 +118,9 @@ struct writer {
     uint64_t aio_after_us; /* io_submit is not used before this time */
     uint64_t aio_pause_us; /* length of that pause; 0: the last io_submit was fast */
 
-    /* Used only by the thread that writes (`state`). */
+    /* Used only by the thread that is writing a batch. `state` says which thread that is. */
     struct logfmt_position position;
-    int fd; /* of the segment in use; -1: none */
+    int fd; /* the file of the segment in use, or -1 */
     bool fd_direct;
     struct logfmt_segment segment;
     uint64_t offset;
@@ -143,7 +144,7 @@ struct writer {
     uint64_t ballot; /* change counter of the stored term and vote */
     struct recovery_segment *segments;
     size_t n_segments;
-    uint64_t sequence; /* of the last batch on the disk */
+    uint64_t sequence; /* the number of the last batch on the disk */
     struct storage_stats stats;
     uint64_t busy_since_us;
     pthread_t thread;
@@ -156,7 +157,7 @@ struct writer_config {
     void *data;
 };
 
-/* Continues the log after recovery_settle(). 0 or errno. */
+/* Continues the log after recovery_settle(). Returns 0 or an errno. */
 int writer_init(struct writer *w, const struct recovery *r, const struct writer_config *config);
 /* Closes the files and frees the memory. The thread must not be running. */
 void writer_fini(struct writer *w);
@@ -172,7 +173,7 @@ void writer_stop(struct writer *w);
 /* writer_submit() queues a job, and writer_go() starts all queued jobs. */
 void writer_submit(struct writer *w, struct writer_job *job);
 void writer_go(struct writer *w);
-/* Does the job before it returns. The thread must not run. */
+/* Does the job before it returns. The writer's thread must not be running. */
 void writer_do(struct writer *w, struct writer_job *job);
 /* Moves the finished jobs to the end of `ret`. */
 void writer_collect(struct writer *w, struct list *ret);
@@ -187,12 +188,12 @@ void writer_fail(struct writer *w, int error);
  * record it, so that recovery detects an outdated `ballot` file. */
 void writer_note_ballot(struct writer *w, uint64_t counter);
 
-/* Removes the segments that only contain entries below `index`. 0 or errno. */
+/* Removes the segments that only contain entries below `index`. Returns 0 or an errno. */
 int writer_keep_from(struct writer *w, uint64_t index);
 
-/* Checks that the file of each segment exists. Returns 0, ENOENT if one was deleted, or another
- * errno if that is unknown; `ret_name`, of DISK_NAME_MAX bytes, is then its name. Any thread;
- * blocks. */
+/* Checks that the file of each segment exists. Returns 0, ENOENT if a file was deleted, or another
+ * errno if the check failed. After an error, `ret_name` (DISK_NAME_MAX bytes) has the name of the
+ * file. Blocks, and may be called from any thread. */
 int writer_find_missing(struct writer *w, char *ret_name);
 /* Whether a write found that the last segment was deleted or replaced. Any thread. */
 bool writer_is_unlinked(struct writer *w);

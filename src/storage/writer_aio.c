@@ -10,8 +10,8 @@
 #include "base/check.h"
 #include "storage/writer_batch.h"
 
-/* Called with the mutex held: whether io_submit may write all queued jobs. ret_bytes: size of their
- * records. */
+/* Called with the mutex held. Returns whether io_submit may write all queued jobs, and if so sets
+ * *ret_bytes to the size of their records. */
 static bool can_use_aio(const struct writer *w, uint64_t now_us, uint64_t *ret_bytes)
 {
     uint64_t bytes = 0;
@@ -51,8 +51,9 @@ static void pause_aio_if_slow(struct writer *w, uint64_t now_us, uint64_t took_u
     }
 }
 
-/* Called with the mutex held; releases it temporarily. That is safe, because `state` reserves the
- * log for this thread, and only this thread adds to the queue. False: nothing was begun. */
+/* Begins to write the queued jobs, and returns false if that fails. Called with the mutex held;
+ * releases it temporarily. That is safe, because `state` reserves the log for this thread, and only
+ * this thread adds to the queue. */
 static bool begin(struct writer *w, uint64_t bytes, uint64_t now_us)
 {
     uint64_t submit_us;

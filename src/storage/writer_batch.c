@@ -96,7 +96,7 @@ static bool is_listed(struct writer *w, uint64_t number)
     return listed;
 }
 
-/* The numbers of all segments; the caller frees. */
+/* Returns the numbers of all segments in an array that the caller frees. */
 static uint64_t *list_segments(struct writer *w, size_t *ret_n)
 {
     uint64_t *numbers;

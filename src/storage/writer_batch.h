@@ -24,7 +24,7 @@ int writer_batch_commit(struct writer *w);
 /* Begins a new generation. The snapshot that replaces the log must be on the disk. */
 int writer_batch_reset(struct writer *w, const struct writer_job *job);
 
-/* Writes the watermark. In the writer's thread, also while the core thread writes a batch. */
+/* Writes the watermark. Runs in the writer's thread, even while the core thread writes a batch. */
 int writer_batch_mark(struct writer *w);
 
 /* Called with the mutex held. */
@@ -38,7 +38,7 @@ void writer_note_dirty(struct writer *w);
 /* Reports `jobs` with this errno or 0. The writer is idle afterwards. */
 void writer_finish(struct writer *w, struct list *jobs, int error);
 
-/* In the core thread. If the writer is idle, begins the queued jobs, here or in the writer's
+/* Called in the core thread. If the writer is idle, begins the queued jobs, here or in the writer's
  * thread. The mutex is released meanwhile. */
 void writer_aio_go(struct writer *w);
 
