@@ -20,7 +20,8 @@
 #include "setup/setup.h"
 #include "storage/storage.h"
 
-/* Descriptors for links, log segments, snapshots and the loops. */
+/* FILES_BESIDE_HTTP file descriptors are reserved for links, log segments, snapshots and event
+ * loops. */
 enum { FILES_BESIDE_HTTP = 256, HTTP_CONNECTIONS_MIN = 16 };
 /* Limit for request bodies and answers, over all threads. It is far above normal use and protects
  * against clients that use up the memory. */
@@ -175,7 +176,7 @@ static int print_usage(const char *usage, bool asked)
     return asked ? EXIT_SUCCESS : REPLICA_EXIT_CONFIG;
 }
 
-/* callsignd inspect DIR: a data directory, or the log directory in one. */
+/* Runs `callsignd inspect DIR`. DIR is a data directory, or the log directory inside it. */
 static int inspect(char **words)
 {
     char log[DATADIR_PATH_BYTES_MAX + sizeof "/raft"];

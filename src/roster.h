@@ -25,10 +25,10 @@ struct registry;
 
 struct roster_node {
     struct runtime runtime;
-    bool up;             /* it has a lease */
-    uint32_t ttl_ms;     /* of its last lease; 0: it never had one */
-    uint64_t revision;   /* of that lease */
-    const char *address; /* not NUL-terminated; also of a lease that has ended */
+    bool up;             /* the node has a lease */
+    uint32_t ttl_ms;     /* TTL of the node's last lease, or 0 if it never had one */
+    uint64_t revision;   /* revision of that lease */
+    const char *address; /* not NUL-terminated; still set after the lease has ended */
     size_t address_len;
     const void *attributes; /* as in struct command_node */
     size_t attributes_len;
@@ -36,16 +36,16 @@ struct roster_node {
 
 struct roster {
     atomic_uint references;
-    uint64_t revision; /* of the registry when the roster was made */
+    uint64_t revision; /* revision of the registry when the roster was made */
     bool enabled;      /* all members understand FEATURE_CONTROL */
     struct authority_record authority;
     unsigned count;
-    struct roster_node at[]; /* rising by id; removed nodes are included */
+    struct roster_node at[]; /* sorted by id; removed nodes are included */
 };
 
 /* Copies the nodes from the registry. The caller gets the first reference. */
 struct roster *roster_new(const struct registry *r, bool enabled);
-/* For a replica that has not read its registry yet. */
+/* Returns an empty roster, for a replica that has not read its registry yet. */
 struct roster *roster_empty(void);
 
 struct roster *roster_hold(struct roster *r);

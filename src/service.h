@@ -49,7 +49,7 @@ enum service_op {
     SERVICE_WATCH,      /* begin a watch: returns a view of the registry, or only waits for a
                         * revision */
     SERVICE_HEARTBEAT,  /* renew the lease of command.node_id */
-    SERVICE_ENVS,       /* a page of environments, beginning with command.env_id; list.limit */
+    SERVICE_ENVS,       /* a page of up to list.limit environments, beginning with command.env_id */
     SERVICE_NODES,      /* node list.node_id; without list.by_node: a page that begins with this
                         * node */
     SERVICE_CLUSTER,    /* the state of the cluster as this replica sees it */
@@ -85,7 +85,7 @@ enum core_lane {
     CORE_LANE_NEW,    /* submitted, not begun yet */
     CORE_LANE_LOOKUP, /* one name or one node */
     CORE_LANE_PAGE,   /* a page of names or nodes, or a view for a watch */
-    CORE_LANE_SCAN,   /* a page of names by a filter, which may examine SERVICE_PAGE_SCAN_MAX */
+    CORE_LANE_SCAN,   /* a filtered page of names; examines up to SERVICE_PAGE_SCAN_MAX entries */
     CORE_LANES,
 };
 
@@ -104,25 +104,24 @@ enum core_claim_state {
 };
 
 struct core_claim_wait {
-    bool keyed;             /* the request has an idempotency key */
-    bool replayed;          /* it was sent before, with the same key */
-    uint64_t by;            /* number with which it takes a claim (claims_take()); 0: it has not
-                             * tried yet */
-    uint64_t take_after_ms; /* on the core's clock */
+    bool keyed;    /* the request has an idempotency key */
+    bool replayed; /* the request was sent before, with the same key */
+    uint64_t by;   /* identifies the request in claims_take(); 0 before its first attempt */
+    uint64_t take_after_ms; /* earliest time to take the claim, on the core's clock */
 };
 
 /* What a SERVICE_LOCKS_WAIT does after the read gate (core_locks.c). */
 enum core_lock_state {
     CORE_LOCK_NONE,
     CORE_LOCK_WAITING,
-    CORE_LOCK_TELLING, /* it has proposed that its client is away, or back */
+    CORE_LOCK_TELLING, /* the request has proposed to mark its client as away or as back */
 };
 
 /* A read that waits for the read gate (core/readgate.h). */
 struct readgate_waiter {
     struct list link;
     uint64_t from;  /* the replica that asks; 0: this replica */
-    uint64_t id;    /* of its request */
+    uint64_t id;    /* id of that replica's request */
     uint64_t round; /* the first round that began after the read was submitted */
     uint64_t index; /* the read may be answered when this index is applied */
 };
@@ -140,12 +139,12 @@ typedef void (*lease_ask_cb)(struct lease_ask *a, enum err err);
 /* A request to the leader about the lease of a node (core/leases.h). */
 struct lease_ask {
     uint64_t node_id;
-    uint64_t incarnation; /* that sends the heartbeat; 0: any */
-    bool renew;           /* a heartbeat; otherwise only asks how much time is left */
-    uint64_t arrived_ms;  /* on the clock of this replica */
+    uint64_t incarnation; /* the incarnation that sends the heartbeat; 0: any */
+    bool renew;           /* true for a heartbeat; false only queries the remaining time */
+    uint64_t arrived_ms;  /* when the request arrived, on the clock of this replica */
     lease_ask_cb done;
     uint64_t ttl_ms, left_ms; /* the response */
-    struct lock_proof locks;  /* of a heartbeat */
+    struct lock_proof locks;  /* summary of the node's locks, in the response to a heartbeat */
     uint64_t revision;        /* the leader's revision at the response; 0: none */
 
     /* For leases.c. */
@@ -180,7 +179,7 @@ struct service_list {
     size_t prefix_len;
     const char *after; /* only names after this one */
     size_t after_len;
-    bool by_node; /* only what `node_id` holds */
+    bool by_node; /* only the names that `node_id` holds */
     uint64_t node_id;
     bool unleased;       /* only names of nodes that never had a lease */
     bool with_addresses; /* LIST: the page includes the address of each entry's node */
@@ -222,12 +221,12 @@ struct service_node {
     struct service_nodes *page; /* for the core */
 };
 
-/* In one allocation, with the texts. It may have fewer nodes than the limit and still not be the
- * last page: see `more`. */
+/* A page of nodes, in one allocation with their strings. It may have fewer nodes than the limit and
+ * still not be the last page: see `more`. */
 struct service_nodes {
     unsigned count;
     bool more;
-    uint64_t next; /* with `more`: the node that comes next */
+    uint64_t next; /* first node of the next page, if `more` is true */
     unsigned open; /* for the core: requests to the leader without a response */
     struct service_request *request;
     struct service_node at[];
@@ -239,7 +238,7 @@ enum { SERVICE_LOCKS_NAMES_MAX = 32 * 1024 }; /* bytes of the names on a page of
 struct service_locks {
     unsigned count;
     bool more;
-    uint64_t after; /* of a node: the next page has what changed after this version */
+    uint64_t after; /* the next page of a node's tickets has the changes after this version */
     struct lock_info at[];
 };
 
@@ -254,12 +253,13 @@ enum service_trouble {
     SERVICE_MEMBER_UNREACHABLE,
     SERVICE_SHORT_OF_SPACE,
     SERVICE_CATCHING_UP,
-    SERVICE_WAITS_FOR_REPLICAS, /* it lost its data, and must reach all others before it may vote */
-    SERVICE_CLUSTER_UNKNOWN,    /* no replica that was asked belongs to a cluster */
-    SERVICE_DATA_LOST,          /* too many replicas lost data: an operator has to decide */
-    SERVICE_SECOND_CLUSTER, /* another cluster may own this replica: an operator has to decide */
-    SERVICE_STALE_STATE,    /* it knows a leader, but not whether it is up to date */
-    SERVICE_RESTORE_DUE,    /* it has the credentials of a lost cluster, and not yet its names */
+    /* This replica lost its data, and must reach all others before it may vote. */
+    SERVICE_WAITS_FOR_REPLICAS,
+    SERVICE_CLUSTER_UNKNOWN, /* no replica that was asked belongs to a cluster */
+    SERVICE_DATA_LOST,       /* too many replicas lost data: an operator has to decide */
+    SERVICE_SECOND_CLUSTER,  /* another cluster may own this replica: an operator has to decide */
+    SERVICE_STALE_STATE,     /* this replica knows a leader, but not whether it is up to date */
+    SERVICE_RESTORE_DUE, /* this replica has a lost cluster's credentials, but not yet its names */
     SERVICE_TROUBLES
 };
 
@@ -269,13 +269,13 @@ struct service_member {
     uint64_t id;
     enum service_role role;
     char peer_address[SERVICE_ADDRESS_MAX];
-    char http_address[SERVICE_ADDRESS_MAX]; /* "": this replica has never had contact with it */
+    char http_address[SERVICE_ADDRESS_MAX]; /* "" if there was never contact with the member */
     bool connected;                         /* there are links in both directions */
-    char why[SERVICE_TROUBLE_MAX];          /* why it cannot be reached; "": it can */
-    bool lag_known;                         /* only a leader knows */
+    char why[SERVICE_TROUBLE_MAX];          /* why the member is unreachable, or "" */
+    bool lag_known;                         /* whether `lag` is set; only the leader knows it */
     uint64_t lag;                           /* log entries behind the leader */
-    uint64_t last_contact_ms;               /* since it last sent anything; UINT64_MAX: never */
-    unsigned level; /* of the features that its program supports; 0: not known yet */
+    uint64_t last_contact_ms; /* time since the member's last message; UINT64_MAX: never */
+    unsigned level; /* feature level that the member supports, or 0 if it is not known yet */
     bool clock_known;
     int64_t clock_offset_ms; /* by how much its wall clock is ahead of this replica's */
 };
@@ -283,7 +283,7 @@ struct service_member {
 struct service_cluster {
     char cluster_id[33]; /* 32 hex digits */
     char identity[33];   /* 32 random hex digits, chosen at bootstrap; "": none */
-    unsigned level;      /* of features that the cluster uses, at `applied_index` */
+    unsigned level;      /* feature level of the cluster at `applied_index` */
     uint64_t replica_id;
     uint64_t leader_id; /* 0: unknown */
     const char *state;  /* static string, such as "leader", "follower" or "candidate" */
@@ -292,7 +292,7 @@ struct service_cluster {
     uint64_t applied_index;
     uint64_t revision;
     uint64_t names;
-    uint64_t digest; /* of the registry, at `applied_index` */
+    uint64_t digest; /* digest of the registry, at `applied_index` */
     bool ready;      /* caught up and knows a leader */
     enum service_health health;
     enum service_trouble trouble;
@@ -310,8 +310,8 @@ enum members_step { MEMBERS_WAITING, MEMBERS_ASKING, MEMBERS_CHANGING, MEMBERS_H
 struct service_members {
     enum service_members_op op;
     uint64_t id;                            /* TRANSFER: the new leader */
-    char peer_address[SERVICE_ADDRESS_MAX]; /* with ADD */
-    char http_address[SERVICE_ADDRESS_MAX]; /* with ADD */
+    char peer_address[SERVICE_ADDRESS_MAX]; /* used only by ADD */
+    char http_address[SERVICE_ADDRESS_MAX]; /* used only by ADD */
     char why[SERVICE_MEMBERS_WHY_MAX];      /* set with the response: why the change was refused, or
                                              * "" */
 
@@ -368,12 +368,13 @@ struct roster;
 struct service_port;
 
 struct service_request {
-    /* Set by the caller before it submits the request. */
+    /* The caller sets these fields before it submits the request. In the comments of this struct, a
+     * word like READ names an operation that uses the field (SERVICE_READ). */
     enum service_op op;
-    struct command command;               /* valid; READ uses env_id, name and name_len */
-    struct service_list list;             /* LIST: which names of command.env_id; NODES; READ
-                                           * with by_node: the response includes the node that has
-                                           * the name */
+    struct command command; /* must be valid; READ uses env_id, name and name_len */
+    /* LIST, NODES: selects the names of command.env_id, or the nodes. READ: if by_node is set, the
+     * response includes the node that has the name. */
+    struct service_list list;
     enum service_consistency consistency; /* READ, LIST, WATCH, NODES */
     struct service_members *members;      /* MEMBERS; owned by the caller */
     uint64_t at_least;    /* the response reflects at least this revision; not with SERVICE_STALE */
@@ -384,7 +385,7 @@ struct service_request {
     bool resumes;         /* WATCH: continues after `at_least` if the history still has the
                           * changes */
     uint32_t wait_ms;     /* how long a claim's WRITE or a LOCKS_WAIT may wait */
-    uint64_t locks_after; /* LOCKS, LOCKS_WAIT: a version (registry_locks_version()) */
+    uint64_t locks_after; /* LOCKS, LOCKS_WAIT: only changes after this registry_locks_version() */
     uint32_t timeout_ms;  /* time limit for the response, from submit on */
     uint64_t since_ms;    /* when the timeout began, in the time of clock.h; 0: when the core
                           * receives the request */
@@ -396,24 +397,29 @@ struct service_request {
     enum err err;
     struct verdict verdict; /* WRITE, if err comes from the state machine; the caller frees it with
                              * verdict_clear() */
-    struct owner found;     /* READ, LAST, ERR_OK */
-    uint64_t revision;      /* that the response reflects; 0: none */
+    struct owner found;     /* READ, LAST: the owner of the name, if err is ERR_OK */
+    uint64_t revision;      /* the revision that the response reflects; 0: none */
     bool is_foreign;        /* READ, LIST, WATCH, NODES: at_least belongs to the history of another
                              * cluster; the response is then as recent as a linearizable one */
     uint64_t staleness_ms;  /* READ, LIST, WATCH, NODES: how old the state may be
                              * (core_staleness_ms()); UINT64_MAX: unknown */
-    uint64_t proposed_ms;   /* WRITE: it was not applied before this time, of clock.h; 0: unknown */
-    uint64_t leader_id;     /* the leader that this replica knows; 0: none */
-    struct service_cluster *cluster; /* CLUSTER: heap, the caller frees with free() */
-    struct service_page *page;       /* LIST, ERR_OK: heap, the caller frees with free() */
-    struct service_nodes *nodes;     /* NODES, READ with by_node, ERR_OK: heap, the caller frees
-                                        with free() */
-    struct registry_environments *environments; /* ENVS, ERR_OK: freed like `page` */
-    struct registry_view *view;  /* WATCH, ERR_OK: owned by the caller; NULL: the watch can
-                                      * continue from the history */
-    struct service_locks *locks; /* LOCKS, LOCKS_WAIT with a name, ERR_OK: the same as `page`. After
-                                  * a wait it has that ticket, if it still exists */
-    struct service_metrics *metrics; /* METRICS: heap, the caller frees with free() */
+    /* WRITE: earliest time (clock.h) at which the command can have been applied, or 0 if
+     * unknown. */
+    uint64_t proposed_ms;
+    uint64_t leader_id;              /* the leader that this replica knows; 0: none */
+    struct service_cluster *cluster; /* result of CLUSTER; the caller calls free() */
+    struct service_page *page;       /* result of a successful LIST; the caller calls free() */
+    /* Result of a successful NODES, or READ with by_node. The caller calls free(). */
+    struct service_nodes *nodes;
+    /* Result of a successful ENVS. The caller calls free(). */
+    struct registry_environments *environments;
+    /* Result of a successful WATCH, owned by the caller. It is NULL if the watch can continue from
+     * the history. */
+    struct registry_view *view;
+    /* Result of a successful LOCKS, or LOCKS_WAIT with a name. The caller calls free(). After a
+     * wait, the page has the awaited ticket if that still exists. */
+    struct service_locks *locks;
+    struct service_metrics *metrics; /* result of METRICS; the caller calls free() */
 
     /* For the service and the core. */
     struct list link;
@@ -422,9 +428,9 @@ struct service_request {
     struct proposal proposal;      /* WRITE */
     struct readgate_waiter waiter; /* READ, LIST, WATCH, NODES */
     struct lease_ask ask;          /* HEARTBEAT; its ttl_ms and left_ms are the response */
-    enum core_lane lane;           /* the lane in which it waits, by waiter.link */
-    uint64_t deadline_ms;          /* on the core's clock */
-    uint64_t wait_end_ms;          /* of wait_ms, as deadline_ms */
+    enum core_lane lane;           /* the lane in which the request waits, linked by waiter.link */
+    uint64_t deadline_ms;          /* when timeout_ms is over, on the core's clock */
+    uint64_t wait_end_ms;          /* when wait_ms is over, on the core's clock */
     enum core_claim_state claim_state;
     struct core_claim_wait claim_wait;
     enum core_lock_state lock_state;
@@ -462,9 +468,10 @@ void service_follow(struct service_port *p, bool on);
 uint64_t service_replica_id(const struct service *s);
 /* When the core loop began its last iteration, in ms of CLOCK_MONOTONIC. For /livez. */
 uint64_t service_core_beat_ms(const struct service *s);
-/* The history has every change that was committed before this time, of clock.h. 0: unknown. */
+/* Returns a time (clock.h) such that the history has every change that was committed before it.
+ * Returns 0 if no such time is known. */
 uint64_t service_confirmed_ms(const struct service *s);
-/* From this time on, the replica cannot know whether it is up to date. */
+/* Returns the time from which the replica cannot know whether it is up to date. */
 uint64_t service_stale_from_ms(const struct service *s);
 /* The time of the cluster (trust/clocks.h), in seconds since 1970. Before service_set_time(), and
  * if `s` is NULL, it is that of this machine. */
@@ -510,7 +517,7 @@ void service_answer(struct service_request *r);
 /* Delivers all answers since the last call, with one wake-up for each port. */
 void service_publish(struct service *s);
 void service_beat(struct service *s, uint64_t now_ms);
-/* The time of the cluster is clock_now_ms() + base_ms. */
+/* Sets the time of the cluster to clock_now_ms() + base_ms. */
 void service_set_time(struct service *s, int64_t base_ms, bool is_agreed);
 void service_confirm(struct service *s, uint64_t confirmed_ms, uint64_t stale_from_ms);
 /* To be called before a port follows the history. The history is borrowed until the last port is

@@ -49,13 +49,14 @@ enum {
 
 struct consensus_config {
     uint64_t id;
-    unsigned election_timeout_ms; /* libraft draws from [1x, 2x) */
-    unsigned heartbeat_ms;        /* also libraft's tick */
+    unsigned election_timeout_ms; /* libraft picks a random timeout of 1 to 2 times this value */
+    unsigned heartbeat_ms;        /* also the interval between libraft's ticks */
     unsigned snapshot_threshold;  /* log entries between snapshots */
     unsigned snapshot_trailing;   /* log entries kept before a snapshot */
-    uint64_t log_bytes_max;       /* limits both numbers by the size of the entries (logbound.h) */
-    uint64_t names_bytes_max;     /* at most REGISTRY_ENTRIES_BYTES_MAX; 0 means that maximum */
-    bool require_leases;          /* names are registered only for nodes with a lease */
+    /* Limits the two numbers above by the size of the entries (logbound.h). */
+    uint64_t log_bytes_max;
+    uint64_t names_bytes_max; /* at most REGISTRY_ENTRIES_BYTES_MAX; 0 means that maximum */
+    bool require_leases;      /* names are registered only for nodes with a lease */
     uint8_t hash_key[16];
 };
 
@@ -63,9 +64,11 @@ struct consensus_config {
 struct consensus_flight {
     struct raft_apply apply;
     struct consensus *consensus;
-    uint64_t began_ns; /* when libraft got it; for the statistics only */
+    uint64_t began_ns; /* when libraft received the entry; used only for statistics */
     unsigned count;
-    struct proposal **slots; /* allocated at the first use. A NULL slot: withdrawn, or a mark */
+    /* The proposal of each command. The array is allocated at its first use. A slot is NULL if its
+     * proposal was withdrawn, or if the command is a history mark. */
+    struct proposal **slots;
 };
 
 /* A member of the cluster, as a configuration describes it. */
@@ -76,7 +79,7 @@ struct member {
 };
 
 struct member_set {
-    uint64_t index; /* of the configuration's entry in the log; 0: none */
+    uint64_t index; /* log index of the configuration, or 0 if there is none */
     unsigned count;
     struct member at[CONSENSUS_MEMBERS_MAX];
 };
@@ -96,23 +99,23 @@ bool consensus_ids_vote(const struct member_ids *ids, uint64_t id);
 
 struct consensus_stats {
     uint64_t entries_proposed, commands_proposed, outcomes_unknown, leader_changes, elections;
-    struct histogram commit;    /* of entries, from raft_apply() to their application */
-    struct histogram apply;     /* of entries, by the state machine */
-    struct histogram snapshots; /* of this replica, until they are on disk; includes failed ones */
-    uint64_t snapshot_began_ns; /* start of the current one; 0: none */
-    uint64_t changes;           /* of the configuration, started by this replica */
+    struct histogram commit;    /* time from raft_apply() until the entry is applied */
+    struct histogram apply;     /* time that the state machine takes to apply an entry */
+    struct histogram snapshots; /* time to take and store a local snapshot, even if it fails */
+    uint64_t snapshot_began_ns; /* when the current snapshot began, or 0 if there is none */
+    uint64_t changes;           /* configuration changes that this replica has started */
 };
 
 struct consensus {
     struct raft raft;
     struct raftio raftio;
     struct fsm fsm;
-    struct raft_fsm timed_fsm; /* given to libraft: `fsm` with its time measured */
+    struct raft_fsm timed_fsm; /* the wrapper that libraft calls; it times the calls of `fsm` */
     struct consensus_config config;
     struct list queue;
     unsigned queued;
     struct window window;
-    struct consensus_flight flights[WINDOW_ENTRIES_MAX]; /* by their place in the window */
+    struct consensus_flight flights[WINDOW_ENTRIES_MAX]; /* indexed like window.entries */
     bool draining_window; /* no entry is submitted until none is in flight */
     struct buf encoded;
     struct raft_transfer transfer;
@@ -150,16 +153,16 @@ enum err consensus_init(struct consensus *c, const struct consensus_config *conf
                         const struct consensus_env *env, char *errmsg, size_t errmsg_len);
 
 /* Writes the first configuration of a new cluster, in which these replicas vote. The log directory
- * must be new. ERR_STORAGE. */
+ * must be new. Returns ERR_STORAGE on failure. */
 enum err consensus_bootstrap(struct consensus *c, const uint64_t *ids, unsigned count, char *errmsg,
                              size_t errmsg_len);
 
 /* Makes this replica the only member by appending an entry to its log, which no process may be
- * using. ERR_STORAGE. */
+ * using. Returns ERR_STORAGE on failure. */
 enum err consensus_recover(struct consensus *c, char *errmsg, size_t errmsg_len);
 
-/* Loads snapshot and log. ERR_STORAGE with a reason; consensus_close is still required. Set
- * raftio.gate before. */
+/* Loads the snapshot and the log. Set raftio.gate before the call. On failure, returns ERR_STORAGE
+ * with a reason in errmsg, and the caller must still call consensus_close. */
 enum err consensus_start(struct consensus *c, char *errmsg, size_t errmsg_len);
 
 /* Proposals that are queued or in flight get their outcome first, then `closed` is called, which
@@ -167,11 +170,12 @@ enum err consensus_start(struct consensus *c, char *errmsg, size_t errmsg_len);
 void consensus_close(struct consensus *c, void (*closed)(void *data));
 void consensus_fini(struct consensus *c);
 
-/* ERR_OK: `done` will be called. ERR_NO_LEADER (this replica does not lead),
- * ERR_OVERLOADED or `refusal`: not taken. */
+/* Queues a proposal. After ERR_OK, its `done` will be called. The proposal is not queued after an
+ * error: ERR_NO_LEADER (this replica does not lead), ERR_OVERLOADED, ERR_SHUTTING_DOWN or
+ * c->refusal. */
 enum err consensus_propose(struct consensus *c, struct proposal *p);
-/* Withdraws a proposal because its caller no longer waits; `done` is not called. True: it was never
- * submitted. False: its outcome is unknown. */
+/* Withdraws a proposal because its caller no longer waits; `done` is not called. Returns true if
+ * the proposal was never submitted, and false if its outcome is unknown. */
 bool consensus_take_back(struct consensus *c, struct proposal *p);
 
 /* Completes sends and checks the state of libraft. Called first in each loop iteration. */
@@ -179,15 +183,15 @@ void consensus_observe(struct consensus *c);
 /* Sets when libraft takes its next snapshot and how many entries before it are kept: libraft counts
  * entries, callsign also counts their bytes (logbound.h). Once per loop iteration. */
 void consensus_bound_log(struct consensus *c);
-/* Submits the next batch if possible. Called last in each loop iteration. True: call it again in a
- * millisecond, even if nothing happens. */
+/* Submits the next batch if possible. Called last in each loop iteration. Returns true if it must
+ * be called again in a millisecond, even if nothing happens. */
 bool consensus_flush(struct consensus *c);
 /* When this replica no longer leads: moves the proposals that were never
  * submitted to `ret_queue` (linked by `link`). */
 void consensus_take_queue(struct consensus *c, struct list *ret_queue);
 
-/* Starts to transfer leadership to `to` (0: libraft chooses). ERR_NO_LEADER: this replica does not
- * lead, or no replica can take over. */
+/* Starts to transfer leadership to `to` (0: libraft chooses). Returns ERR_NO_LEADER if this replica
+ * does not lead, or no replica can take over. */
 enum err consensus_transfer(struct consensus *c, uint64_t to);
 
 /* These report that the connection from `id` was lost, and that the cluster was just
@@ -210,8 +214,8 @@ enum err consensus_promote(struct consensus *c, uint64_t id);
 enum err consensus_remove(struct consensus *c, uint64_t id);
 
 bool consensus_leads(const struct consensus *c);
-/* This replica leads and has applied the barrier of its term, so it knows everything that was
- * committed before. */
+/* Whether this replica leads and has applied the barrier of its term, so it knows everything that
+ * was committed before. */
 bool consensus_leads_for_sure(const struct consensus *c);
 /* The leader that this replica knows; 0: none. */
 uint64_t consensus_leader(struct consensus *c);
@@ -227,11 +231,11 @@ uint64_t consensus_stored_term(const struct consensus *c);
 /* Index of the last entry in the newest snapshot on disk; 0: there is none. */
 uint64_t consensus_snapshot_index(const struct consensus *c);
 const char *consensus_state(const struct consensus *c);
-/* This replica never voted or asked for votes, and its log has only the bootstrap entry. */
+/* Whether this replica never voted or asked for votes, and its log has only the bootstrap entry. */
 bool consensus_pristine(const struct consensus *c);
 
 /* The newest configuration in the log, committed or not, and the newest one known to be committed.
- * Index 0: none yet, because this replica has just joined. */
+ * The index is 0 if there is no configuration yet, because this replica has just joined. */
 uint64_t consensus_configuration_index(const struct consensus *c);
 uint64_t consensus_committed_configuration_index(const struct consensus *c);
 void consensus_get_members(const struct consensus *c, struct member_set *ret_set);

@@ -163,7 +163,7 @@ static void requeue_proposals(struct consensus *c, struct consensus_flight *f)
     list_splice_back(&c->queue, &back);
 }
 
-/* False: libraft did not take the entry. */
+/* Submits queued proposals as one log entry. Returns false if libraft refuses the entry. */
 static bool submit(struct consensus *c)
 {
     struct consensus_flight *f = &c->flights[window_next(&c->window)];
@@ -182,7 +182,7 @@ static bool submit(struct consensus *c)
         raft_free(entry.base);
         requeue_proposals(c, f);
         if (rv != RAFT_NOTLEADER) {
-            /* libraft keeps a pointer to the request that failed. */
+            /* The process must exit, because libraft keeps a pointer to the failed request. */
             c->fatal(c->data, ERR_STORAGE, raft_strerror(rv));
         }
         return false;

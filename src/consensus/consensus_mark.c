@@ -17,7 +17,7 @@ bool consensus_mark_settled(const struct consensus *c)
     return has_marks(c) || consensus_leads_for_sure(c);
 }
 
-/* A different mark for each replica, process start and term. */
+/* Returns a different history mark for each replica, process start and term. */
 static uint64_t derive_mark(const struct consensus *c)
 {
     const uint64_t words[] = {c->config.id, c->life, c->raft.current_term};
@@ -32,8 +32,8 @@ bool consensus_mark_due(struct consensus *c, const struct command *next, struct 
     const uint64_t term = c->raft.current_term;
 
     if (command_originates(next->op)) {
-        /* A replica that understands this command also understands the mark that follows, and
-         * applies it later. */
+        /* A replica that understands the LEVEL command also understands history marks. It applies
+         * the next mark after LEVEL, so the mark need not wait for the commit of LEVEL. */
         if (next->op == COMMAND_LEVEL && next->origin.level >= feature_level(FEATURE_MARKS)) {
             c->levelled_term = term;
         }

@@ -21,8 +21,8 @@ struct consensus;
  * the LEVEL command that enables them or the barrier of its term. */
 bool consensus_mark_settled(const struct consensus *c);
 
-/* Called before `next` is added to an entry. True: a mark must precede it; *ret_mark is that mark,
- * for the same entry. */
+/* Call it before `next` is added to an entry. Returns true if a history mark must precede `next`.
+ * The caller then adds *ret_mark to the same entry. */
 bool consensus_mark_due(struct consensus *c, const struct command *next, struct command *ret_mark);
 
 #endif

@@ -10,7 +10,8 @@
 
 struct consensus;
 
-/* Whether this replica can judge leases: a new leader first applies what was committed before. */
+/* Whether this replica may check proposals for a required lease. A new leader must first apply the
+ * entries of earlier terms. */
 bool consensus_quota_settled(const struct consensus *c);
 
 /* Refuses the queued proposals that the options exclude, with a command result like that of the

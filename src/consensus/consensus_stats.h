@@ -15,7 +15,7 @@ struct consensus;
 
 uint64_t consensus_stats_now_ns(void);
 
-/* After fsm_init(), before libraft is given the state machine. */
+/* Call it after fsm_init(), and before libraft is given the state machine. */
 void consensus_stats_init(struct consensus *c);
 
 /* Once per loop iteration: detects the start and end of snapshots. */

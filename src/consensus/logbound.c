@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-/* Size samples per `bytes_max`. */
+/* A size sample is taken whenever the log has grown by bytes_max / PARTS. */
 enum { PARTS = 32 };
 
 void logbound_init(struct logbound *l, uint64_t bytes_max)
@@ -28,7 +28,7 @@ void logbound_add(struct logbound *l, uint64_t index, uint64_t bytes)
     }
 }
 
-/* The bytes up to that entry, or slightly fewer. */
+/* Returns the total bytes of the entries up to `index`. The result may be slightly too low. */
 static uint64_t bytes_up_to(const struct logbound *l, uint64_t index)
 {
     const uint64_t oldest = l->marks_made - MIN(l->marks_made, LOGBOUND_MARKS);

@@ -22,7 +22,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Enough for 16 times `bytes_max`, which is more than a snapshot needs. */
+/* Number of size samples that are kept. They cover 16 times `bytes_max`, which is more than a
+ * snapshot needs. */
 enum { LOGBOUND_MARKS = 512 };
 
 /* Total bytes up to and including entry `index`. */
@@ -33,12 +34,12 @@ struct logbound_mark {
 
 struct logbound {
     uint64_t bytes_max;
-    uint64_t index;                             /* of the last entry that was counted */
+    uint64_t index;                             /* index of the last entry that was counted */
     uint64_t bytes;                             /* total of all counted entries */
     struct logbound_mark marks[LOGBOUND_MARKS]; /* a ring */
     uint64_t marks_made;
     uint64_t kept;                 /* oldest size sample within the last bytes_max / 2 bytes */
-    struct logbound_mark snapshot; /* the newest one given to logbound_is_due() */
+    struct logbound_mark snapshot; /* the newest snapshot passed to logbound_is_due() */
 };
 
 void logbound_init(struct logbound *l, uint64_t bytes_max);

@@ -8,7 +8,7 @@ enum {
     SLEW = 16,
 };
 
-/* Later times (292,000 years from 1970) are kept as they are. */
+/* A log time above this limit (292,000 years from 1970) is no longer advanced. */
 #define MS_MAX (INT64_MAX / US_PER_MS)
 
 /* The time `stretch_us` after `from_us`, corrected towards the wall clock. */

@@ -25,15 +25,15 @@
 #include <stdint.h>
 
 struct logclock {
-    uint64_t term; /* in which the other fields were set; 0: none */
+    uint64_t term; /* the term in which the other fields were set, or 0 */
     uint64_t at_ms;
     uint64_t time_us;
 };
 
 /* What the time of an entry is computed from. */
 struct logclock_sight {
-    uint64_t term;   /* of the leader */
-    uint64_t now_ms; /* its monotonic clock */
+    uint64_t term;   /* the leader's term */
+    uint64_t now_ms; /* the leader's monotonic clock */
     uint64_t wall_ms;
     uint64_t log_ms; /* log time of the applied state */
     bool free;       /* no idempotency key is stored or in flight */

@@ -25,14 +25,14 @@ typedef void (*proposal_done_cb)(struct proposal *p, enum err err, const struct 
 enum proposal_place { PROPOSAL_PARKED, PROPOSAL_CONSENSUS, PROPOSAL_FORWARD };
 
 struct proposal {
-    const struct command *command; /* valid; borrowed until done */
+    const struct command *command; /* a valid command, borrowed until `done` is called */
     proposal_done_cb done;
     bool forwarded;            /* came from another replica: must not be forwarded again */
     bool first;                /* is logged before all queued proposals */
     enum proposal_place place; /* kept by core.c */
-    struct list link;          /* in a queue, until it is sent */
+    struct list link;          /* links the proposal into a queue until it is sent */
     struct proposal **slot;    /* the pointer to this proposal in its batch; NULL: in no batch */
-    struct relay_item forward; /* of forward.c */
+    struct relay_item forward; /* used by forward.c */
 };
 
 #endif

@@ -57,8 +57,8 @@ void raftio_turn(struct raftio *x)
 
 /* --- Ticks ---------------------------------------------------------------- */
 
-/* This replica may vote but must not start an election yet: its log may be so old that it names
- * this replica as the only voter. */
+/* Whether this replica may vote but must not start an election yet: its log may be so old that it
+ * names this replica as the only voter. */
 static bool log_is_too_short(const struct raftio *x)
 {
     const struct raftio_gate *gate = &x->gate;
@@ -118,7 +118,8 @@ static int on_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, ra
 
 /* --- The disk half -------------------------------------------------------- */
 
-/* Rule R4. The disk's message names the file and the reason. */
+/* Exits the process if `status` is an error (R4). Adds the disk's message, which names the file and
+ * the reason. */
 static void stop_on_error(struct raftio *x, const char *what, int status)
 {
     char detail[2 * RAFT_ERRMSG_BUF_SIZE];
@@ -203,8 +204,8 @@ static int on_truncate(struct raft_io *io, raft_index index)
     return rv;
 }
 
-/* Rule R4, for a snapshot that the state machine cannot read. It has already replaced the log, and
- * libraft would continue without applying anything. */
+/* Exits the process if the state machine could not read the leader's snapshot (R4). The snapshot
+ * has already replaced the log, and libraft would continue without applying anything. */
 static void stop_without_state(struct raftio *x, raft_index index)
 {
     if (x->raft->state != RAFT_UNAVAILABLE && x->raft->last_applied < index) {
@@ -335,7 +336,8 @@ static void on_disk_closed(struct raft_io *disk)
 {
     struct raftio *x = of_disk(disk);
 
-    /* The requests belong to libraft's state, which close_cb releases. */
+    /* Complete the sends first: their requests are part of libraft's state, which close_cb
+     * releases. */
     raftio_net_complete(x, true);
     x->close_cb(&x->io);
 }

@@ -34,28 +34,28 @@ enum { RAFTIO_PEERS_MAX = 16, RAFTIO_ADDRESS_MAX = 32 };
 /* A snapshot in transfer to a peer, until the peer confirms that it has it. libraft owns the
  * data. */
 struct raftio_outgoing {
-    struct raft_io_send *req; /* NULL: none */
-    uint64_t id;              /* of the transfer */
+    struct raft_io_send *req; /* NULL if no snapshot is being sent */
+    uint64_t id;              /* identifies the transfer */
     uint64_t term, last_index, last_term, conf_index;
-    struct raft_buffer conf; /* encoded */
+    struct raft_buffer conf; /* the snapshot's configuration, encoded */
     struct raft_buffer data;
     uint64_t offset;
 };
 
 /* A snapshot that arrives from a peer. */
 struct raftio_incoming {
-    uint64_t id; /* 0: none */
+    uint64_t id; /* identifies the transfer; 0 if there is none */
     struct raft_message message;
     uint64_t received;
     bool held; /* complete, but waits until this replica's own snapshot is written */
 };
 
 struct raftio_peer {
-    raft_id id; /* 0: free */
+    raft_id id; /* 0 if the slot is free */
     struct raftio_outgoing outgoing;
     struct raftio_incoming incoming;
     raft_index commit_sent; /* highest commit index sent to this peer */
-    raft_index commit_owed; /* to be pushed after its next acknowledgement; 0: none */
+    raft_index commit_owed; /* commit index to send after the peer's next acknowledgement, or 0 */
 };
 
 /* Which Raft messages may pass. A replica that may have lost its data is restricted
@@ -86,19 +86,19 @@ struct raftio {
     raft_io_close_cb close_cb;
     struct list sent; /* sends that are complete, but not reported to libraft yet */
     struct buf frame;
-    raft_index next_index;     /* of the next entry that is written */
-    raft_term last_term;       /* of the last entry; 0: unknown after a truncation */
-    raft_index snapshot_index; /* of the newest snapshot on the disk; 0: none */
-    uint64_t transfers;        /* number of snapshot transfers started; their ids */
+    raft_index next_index;     /* index of the next entry that is written */
+    raft_term last_term;       /* term of the last entry; 0: unknown after a truncation */
+    raft_index snapshot_index; /* last index in the newest snapshot on disk, or 0 */
+    uint64_t transfers;        /* counts the snapshot transfers, and provides their ids */
     /* The highest entry acknowledged to the leader of `verified_term`. */
     raft_term verified_term;
     raft_index verified_index;
-    raft_term heard_term;      /* of the last message of a leader */
-    raft_time regular_from_ms; /* from then on, the messages of the leader count as regular */
+    raft_term heard_term;      /* term of the last message from a leader */
+    raft_time regular_from_ms; /* from this time on, the leader's messages count as regular */
     struct raftio_peer peers[RAFTIO_PEERS_MAX];
 };
 
-/* What a raftio uses; all borrowed. It sets `disk->data`. */
+/* The objects that a raftio borrows. raftio_init() sets `disk->data`. */
 struct raftio_env {
     struct raft_io *disk;
     const struct net *net;
@@ -112,11 +112,11 @@ void raftio_fini(struct raftio *x);
 /* Call this immediately after raft_start. */
 void raftio_started(struct raftio *x);
 
-/* Takes a frame with a Raft message. ERR_MALFORMED: it is invalid and was ignored. */
+/* Handles a frame with a Raft message. Ignores an invalid frame and returns ERR_MALFORMED. */
 enum err raftio_receive(struct raftio *x, uint64_t from, const struct frame *f);
-/* The connection to `id` was lost. */
+/* Call it when the connection to `id` was lost. */
 void raftio_link_down(struct raftio *x, uint64_t id);
-/* The peer in this slot is no longer a member. */
+/* Frees the slot of a peer that is no longer a member. */
 void raftio_forget(struct raftio *x, unsigned slot);
 void raftio_drained(struct raftio *x, uint64_t id);
 
@@ -129,7 +129,7 @@ void raftio_turn(struct raftio *x);
 void raftio_push_commit(struct raftio *x, uint64_t to);
 
 /* The address of replica `id` in libraft's messages. It is only a name, so that a replica can move
- * to another host. ret_address: RAFTIO_ADDRESS_MAX bytes. */
+ * to another host. ret_address must have room for RAFTIO_ADDRESS_MAX bytes. */
 void raftio_address(uint64_t id, char *ret_address);
 
 #endif

@@ -7,8 +7,9 @@
 enum {
     /* Time for an election before the next voter tries, in heartbeats (libraft's ticks). */
     TURN_HEARTBEATS = 3,
-    /* For how many election timeouts the messages of a leader must have been regular: after it was
-     * elected, and after one was late. */
+    /* An early election requires that the leader's messages have arrived on time for this many
+     * election timeouts. The first value applies after the leader's election, and the second after
+     * a late message. */
     REGULAR_WHEN_NEW = 10,
     REGULAR_AFTER_DELAY = 150,
 };
@@ -84,7 +85,7 @@ void raftio_election_tick(struct raftio *x, raft_time now_ms)
 
     if (r->state == RAFT_FOLLOWER && r->follower_state.current_leader.id != 0 &&
         heard_ms >= x->regular_from_ms && now_ms - heard_ms >= r->election_timeout) {
-        /* The others notice the silence with their next tick. */
+        /* Wait one tick, so that the other followers also notice the leader's silence. */
         give_up_leader(r, now_ms, r->heartbeat_timeout);
     }
 }

@@ -17,17 +17,20 @@
 
 struct raftio;
 
-/* The connection from `id` was lost. If that is the leader, it is given up now. */
+/* Call it when the connection from `id` was lost. If `id` is the leader, this replica forgets its
+ * leader immediately. */
 void raftio_election_link_lost(struct raftio *x, uint64_t id);
 
-/* A message of the leader has arrived. */
+/* Call it when a message of the leader has arrived. */
 void raftio_election_heard(struct raftio *x, raft_time now_ms);
 
-/* This replica did not run for some time, so the leader may be delayed in the same way. */
+/* Suspends early elections after a pause of this process, because the leader may be delayed in the
+ * same way. */
 void raftio_election_paused(struct raftio *x, raft_time now_ms);
 
-/* Before each tick. Gives a leader up after one election timeout of silence, if its messages had
- * been regular. On a busy machine or a network that loses packets, libraft's timer decides. */
+/* Call it before each tick. Forgets the leader after one election timeout of silence, if its
+ * messages had been regular. On a busy machine or a network that loses packets, libraft's timer
+ * decides. */
 void raftio_election_tick(struct raftio *x, raft_time now_ms);
 
 /* The cluster is new, so there is no leader to wait for: only the random part of the election

@@ -112,7 +112,7 @@ void guard_start_own_term(struct guard *g)
     if (!guard_on(g, 16) || guard_voters(r) != 1) {
         return;
     }
-    /* If one of these fails, the process exits (R4). */
+    /* If set_term or set_vote fails, the process exits (R4). */
     if (r->io->set_term(r->io, r->current_term + 1) != 0) {
         return;
     }

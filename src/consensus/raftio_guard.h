@@ -65,7 +65,7 @@
 
 enum { GUARD_RULES = 19, GUARD_PARKED_MAX = 16 };
 
-/* Must not return. */
+/* Reports a fatal error. The callback must not return. */
 typedef void (*guard_fatal_cb)(void *data, enum err err, const char *what);
 
 /* The event that libraft handles while it sends a message. */
@@ -79,7 +79,7 @@ struct guard {
     uint64_t hits[GUARD_RULES]; /* how often rule n acted */
 
     enum guard_context context;
-    raft_term context_term; /* of the request or of the write */
+    raft_term context_term; /* term of the request or disk write that libraft handles */
     raft_index context_max; /* highest index that a successful result may acknowledge */
 
     unsigned appends;  /* writes in progress */
@@ -87,13 +87,13 @@ struct guard {
     bool snapshotting; /* a local snapshot is being written */
     raft_time snapshot_started_ms;
 
-    raft_term barrier_term;   /* the barrier of this term was submitted */
-    raft_term durable_term;   /* an own entry of this term is on our disk */
-    raft_term committed_term; /* the barrier of this term was applied */
+    raft_term barrier_term;   /* last term whose barrier was submitted */
+    raft_term durable_term;   /* last term in which this leader stored an entry of its own */
+    raft_term committed_term; /* last term whose barrier was applied */
     struct raft_barrier barrier;
     bool barrier_busy;
     struct {
-        raft_id id; /* 0: free */
+        raft_id id; /* 0 if the slot is free */
         struct raft_append_entries_result result;
     } parked[GUARD_PARKED_MAX];
 
@@ -103,11 +103,11 @@ struct guard {
 
     struct raft_configuration committed; /* R9: the newest configuration known to be committed */
     raft_index committed_index;
-    raft_index uncommitted_index; /* of a newer one that is not committed; 0: none */
+    raft_index uncommitted_index; /* index of a newer, uncommitted configuration, or 0 */
     raft_index noted_index;       /* R9: configurations up to here are committed */
 };
 
-/* For the guard's own files. */
+/* Whether a rule is enabled. Only the guard's own files use this function and the next. */
 static inline bool guard_on(const struct guard *g, unsigned rule)
 {
     return (g->off & (1u << rule)) == 0;
@@ -129,9 +129,9 @@ struct guard_boot {
     raft_index newest;   /* index of the newest configuration entry in the log, or 0 */
     raft_index previous; /* index of the one before it; 0: the snapshot's configuration */
     raft_index snapshot_index;
-    struct raft_configuration configuration; /* the previous one */
+    struct raft_configuration configuration; /* the configuration before the newest one */
     bool known;                              /* `configuration` is set */
-    unsigned char *hidden_role;              /* own role in a loaded entry, or NULL */
+    unsigned char *hidden_role; /* points to this replica's role in a loaded entry, or is NULL */
     bool hidden;
 };
 void guard_note_loaded(struct guard_boot *boot, const struct raft_snapshot *snapshot,
@@ -154,20 +154,23 @@ void guard_watch_snapshot(struct guard *g, raft_time now_ms);
 
 /* Postpones the election and snapshot timeouts by `gap_ms`, the length of a process pause. */
 void guard_leave_out_pause(struct guard *g, raft_time gap_ms, raft_time now_ms);
-/* R6. Before each tick. */
+/* R6: restarts the election timer while a disk write is in progress. Call it before each tick. */
 void guard_hold_elections(struct guard *g, raft_time now_ms);
 /* R1. After each event: submits the barrier if this replica became leader. */
 void guard_start_leadership(struct guard *g);
-/* R16. Before a new leader does anything else. */
+/* R16: starts a new term if this replica is the only voter. Call it before a new leader does
+ * anything else. */
 void guard_start_own_term(struct guard *g);
-/* R1: true if the result was kept for later. */
+/* R1: holds back a result of AppendEntries until this leader has stored an entry of its own term.
+ * Returns true if the result must not reach libraft now. */
 bool guard_park_result(struct guard *g, const struct raft_message *m);
-/* R1: takes one kept result out; false if there is none. */
+/* R1: removes one result that was held back, for delivery. Returns false if none is ready. */
 bool guard_next_parked(struct guard *g, struct raft_message *ret_message);
-/* R14: if the follower's log ends before what it acknowledged, it lost its disk and came back
- * (probation.h). */
+/* R14: resets the progress of a follower whose log ends before an entry that it has acknowledged.
+ * Such a follower has lost its disk and rejoined (probation.h). */
 void guard_forget_follower(struct guard *g, const struct raft_message *m);
-/* R18: before a result of AppendEntries reaches libraft, which then applies what is committed. */
+/* R18: commits the acknowledged entry if a majority and the local disk have it. Call it before a
+ * result of AppendEntries reaches libraft, which then applies the committed entries. */
 void guard_advance_commit(struct guard *g, const struct raft_message *m);
 /* R5: whether this RequestVote must be dropped. */
 bool guard_refuse_second_vote(struct guard *g, const struct raft_message *m);
@@ -176,7 +179,8 @@ bool guard_refuse_second_vote(struct guard *g, const struct raft_message *m);
 bool guard_refuse_disruption(struct guard *g, const struct raft_message *m);
 /* R6: takes out the TimeoutNow that was kept; false if there is none, or it must still wait. */
 bool guard_next_held(struct guard *g, struct raft_message *ret_message);
-/* R15. Before each tick. `waits`: this replica must not start an election yet (raftio_gate). */
+/* R15: makes a member that cannot start an election forget a silent leader. Call it before each
+ * tick. `waits` is true if the gate does not permit an election yet (raftio_gate). */
 void guard_forget_leader(struct guard *g, raft_time now_ms, bool waits);
 /* As a follower: raises the current term to `term`. This replica may have voted in lower terms and
  * lost the record. */
@@ -195,7 +199,8 @@ void guard_restore_role(struct guard *g, const struct guard_role *real_role);
 bool guard_busy_with_snapshot(const struct guard *g);
 /* R8: whether an InstallSnapshot must wait. */
 bool guard_refuse_install(struct guard *g);
-/* R9: before AppendEntries reaches libraft. */
+/* R9: restores the committed configuration if `a` will overwrite the uncommitted one. Call it
+ * before the message reaches libraft. */
 void guard_rollback_configuration(struct guard *g, const struct raft_append_entries *a);
 void guard_track_configuration(struct guard *g);
 bool guard_may_snapshot(const struct guard *g);
@@ -208,7 +213,8 @@ void guard_trim_entries(struct guard *g, struct raft_append_entries *a);
 
 /* --- Messages from libraft --------------------------------------------- */
 
-/* R2, R3, R6, R11, R17: adjusts a message about to be sent; false: do not send. */
+/* R2, R3, R6, R11, R17: adjusts a message about to be sent. Returns false if the message must be
+ * dropped. */
 bool guard_adjust_outgoing(struct guard *g, struct raft_message *m);
 
 /* --- Reading libraft's structures ---------------------------------------- */
@@ -221,7 +227,8 @@ unsigned guard_voters(const struct raft *r);
 raft_index guard_match_index(const struct raft *r, raft_id id);
 /* Entry `index` of the log, NULL when it is not there. */
 const struct raft_entry *guard_entry_of(const struct raft *r, raft_index index);
-/* Its term, 0 if it is not there. Also known for the last entry of the snapshot. */
+/* Returns the term of entry `index`, or 0 if the log lacks that entry. The term of the snapshot's
+ * last entry is also known. */
 raft_term guard_term_of(const struct raft *r, raft_index index);
 
 #endif

@@ -232,7 +232,7 @@ static void acknowledge_snapshot(struct raftio *x, const struct raft_message *re
     m.append_entries_result.rejected = 0;
     m.append_entries_result.last_log_index = r->log.snapshot.last_index;
     note_verified(x, &m.append_entries_result);
-    /* If this fails, the next rejection repeats it. */
+    /* If the send fails, the acknowledgement is sent again with the next rejection. */
     (void)send_small(x, &m);
 }
 

@@ -23,7 +23,7 @@
 struct buf;
 
 enum {
-    WIRE_ENTRIES_BYTES = 1 << 20, /* entries of one AppendEntries frame */
+    WIRE_ENTRIES_BYTES = 1 << 20, /* limit for the entries in one AppendEntries frame */
     WIRE_ENTRIES_MAX = 1 << 16,
     WIRE_CHUNK_BYTES = 256 << 10, /* one piece of a snapshot */
 };
@@ -43,7 +43,7 @@ void wire_put_append_entries(struct buf *out, const struct raft_append_entries *
 enum frame_type wire_put_message(struct buf *out, const struct raft_message *m);
 
 /* Decodes all messages except InstallSnapshot into ret_message. Sets type and body, not server_id
- * and server_address. ERR_MALFORMED. */
+ * and server_address. Returns ERR_MALFORMED if the frame is invalid. */
 enum err wire_get_message(const struct frame *f, struct raft_message *ret_message);
 
 /* One piece of an InstallSnapshot. Only the first has the configuration. */
@@ -53,7 +53,7 @@ struct wire_chunk {
     uint64_t last_term;
     uint64_t conf_index;
     uint64_t total;      /* bytes of the whole snapshot */
-    uint64_t offset;     /* of this piece */
+    uint64_t offset;     /* position of this piece in the snapshot */
     const uint8_t *conf; /* in libraft's encoding; only in the first piece */
     uint32_t conf_len;
     const uint8_t *data;

@@ -110,7 +110,7 @@ static void release(struct relay_batch *b)
         buf_put_u8(&r->frame, outcome_to_wire(r->kind, job_at(b, i)->err));
         r->kind->put_answer(r->owner, job_at(b, i), &r->frame);
     }
-    /* If it cannot be sent, the other replica notices that its link is gone. */
+    /* If the response cannot be sent, the other replica notices that its link is gone. */
     (void)send_frame(r, b->from, r->kind->result, b->id);
     list_remove(&b->link);
     r->inbound_bytes -= b->memory;
@@ -250,7 +250,8 @@ static unsigned gather(struct relay *r)
     return count;
 }
 
-/* Sends one frame. False: it was certainly not sent, and all requests stay in the queue. */
+/* Sends one frame. Returns false if the frame was definitely not sent. All requests then stay in
+ * the queue. */
 static bool send_requests(struct relay *r, uint64_t leader)
 {
     unsigned count = gather(r);
@@ -327,7 +328,8 @@ void relay_flush(struct relay *r, uint64_t leader, uint64_t now_ms)
     }
 }
 
-/* The request at `place`, taken out of the flight; NULL: its caller does not wait any more. */
+/* Removes the request at `place` from the flight and returns it. Returns NULL if the request was
+ * withdrawn. */
 static struct relay_item *take_item(struct flight *t, unsigned place)
 {
     struct relay_item *i;

@@ -39,14 +39,14 @@ struct net;
 enum {
     RELAY_WINDOW = 8,
     RELAY_COUNT_MAX = 4096,              /* requests in a frame */
-    RELAY_BYTES_MAX = 512 * 1024,        /* of a frame with requests */
+    RELAY_BYTES_MAX = 512 * 1024,        /* size of a frame with requests */
     RELAY_INBOUND_BYTES_MAX = 256 << 20, /* memory for frames that are being answered */
 };
 
 /* A request of this replica, part of the caller's memory. */
 struct relay_item {
     struct list link; /* in the queue, or in the frame that carries it */
-    unsigned place;   /* in that frame, from 1; 0: it is not sent */
+    unsigned place;   /* position in that frame, counted from 1; 0 if the request is not sent */
 };
 
 /* A frame of another replica that is being answered. */
@@ -58,8 +58,8 @@ struct relay_batch {
     uint64_t life; /* random id of the sender's process start; only with has_life */
     size_t memory; /* bytes of this struct, `jobs` and `bytes` */
     unsigned count, left;
-    uint8_t *bytes;  /* owned; the requests may point into them */
-    uint64_t jobs[]; /* `count` times job_bytes */
+    uint8_t *bytes;  /* owned copy of the payload; the requests may point into it */
+    uint64_t jobs[]; /* `count` jobs of kind->job_bytes bytes each */
 };
 
 /* A request of another replica. Each kind embeds this as the first member of its own struct. */
@@ -73,7 +73,7 @@ struct relay_job {
 struct relay_kind {
     enum frame_type request, result;
     bool has_life; /* frames begin with the random id of the sender's process start */
-    bool single;   /* one request in a frame, which has no count then */
+    bool single;   /* each frame has exactly one request, and no count field */
     size_t job_bytes;
     /* Maps outcomes to their numbers on the wire. 0 is ERR_OK; an unlisted number is an unknown
      * outcome. */
@@ -90,7 +90,7 @@ struct relay_kind {
     /* Reports that the outcome is unknown. NULL for idempotent requests, which are retried. */
     void (*lost)(void *owner, struct relay_item *i);
 
-    /* Reads a request of another replica. False: malformed. */
+    /* Reads a request of another replica. Returns false if it is malformed. */
     bool (*take)(void *owner, struct relay_job *j, unsigned pos, struct cursor *in);
     /* Decides whether to execute a frame. Returns ERR_OK to execute it, ERR_AGAIN to drop a
      * duplicate, or an error that becomes the outcome of all its requests. May be NULL. */
@@ -107,13 +107,13 @@ struct relay {
     const struct consensus *consensus;
     const struct net *net;
     unsigned retry_ms; /* delay before asking a non-leader again; set by the owner */
-    struct list queue; /* of relay_item.link: not sent. The owner may take them out */
+    struct list queue; /* unsent requests (relay_item.link); the owner may remove them */
     struct list flights;
     uint64_t last_id;
     uint64_t sent; /* number of requests sent */
     uint64_t turn_ms;
     uint64_t refused_by, refused_ms; /* the last replica that refused as a non-leader, and when */
-    struct list inbound;             /* of relay_batch.link */
+    struct list inbound; /* frames of other replicas that await a response (relay_batch.link) */
     size_t inbound_bytes;
     struct buf frame;
 };
@@ -124,7 +124,7 @@ void relay_init(struct relay *r, const struct relay_kind *kind, void *owner,
 /* All local requests must have been completed or withdrawn. */
 void relay_fini(struct relay *r);
 
-/* `answered` or `lost` will be called, unless the request is taken back. */
+/* Queues a request. `answered` or `lost` will be called, unless the request is taken back. */
 void relay_submit(struct relay *r, struct relay_item *i);
 /* Withdraws a request. Returns true if it definitely had no effect. */
 bool relay_take_back(struct relay_item *i);
@@ -137,7 +137,7 @@ void relay_finish(struct relay_job *j, enum err err);
 
 /* Handles a frame of requests or responses. Returns ERR_MALFORMED if it is invalid. */
 enum err relay_on_frame(struct relay *r, uint64_t from, const struct frame *f);
-/* A link to or from `id` was lost. */
+/* Ends the wait for responses from `id`. Call it when a link to or from `id` was lost. */
 void relay_link_down(struct relay *r, uint64_t id);
 
 #endif

@@ -5,7 +5,7 @@
 
 enum {
     US_PER_MS = 1000,
-    /* Faster commits keep one entry in flight. */
+    /* If the average commit is faster than this, only one entry is in flight at a time. */
     SLOW_US = 2500,
     /* A commit changes the average by 1/WEIGHT of the difference. */
     WEIGHT = 4,

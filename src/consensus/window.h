@@ -33,15 +33,15 @@ struct window_entry {
 struct window {
     struct window_entry entries[WINDOW_ENTRIES_MAX]; /* a ring */
     unsigned first, count;
-    unsigned commands; /* of all entries */
+    unsigned commands; /* total number of commands in the entries in flight */
     size_t bytes;
     uint64_t commit_us; /* moving average of the time from submitting an entry to applying it */
 };
 
 enum window_state {
     WINDOW_OPEN,
-    WINDOW_SOON,   /* it opens in a few milliseconds, without any event */
-    WINDOW_CLOSED, /* until an entry leaves */
+    WINDOW_SOON,   /* the window opens in a few milliseconds, without any event */
+    WINDOW_CLOSED, /* the window stays closed until an entry is removed */
 };
 
 enum window_state window_state(const struct window *w, uint64_t now_ms);
@@ -52,7 +52,7 @@ bool window_fits(const struct window *w, unsigned commands, size_t bytes);
 /* The place in the ring that the next entry gets. */
 unsigned window_next(const struct window *w);
 void window_add(struct window *w, const struct window_entry *e);
-/* The oldest entry leaves: it was applied, or this replica does not lead any more. */
+/* Removes the oldest entry, because it was applied, or this replica does not lead any more. */
 void window_remove(struct window *w, bool applied, uint64_t now_ms);
 
 #endif

@@ -82,7 +82,7 @@ static void route(struct core *c, struct proposal *p)
         p->place = PROPOSAL_CONSENSUS;
         e = consensus_propose(&c->consensus, p);
     } else if (p->forwarded) {
-        e = ERR_NO_LEADER; /* one hop only */
+        e = ERR_NO_LEADER; /* a write is forwarded only once */
     } else if (leader != 0 && leader != c->id) {
         p->place = PROPOSAL_FORWARD;
         forward_submit(&c->forward, p);
@@ -274,7 +274,7 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
 
 /* --- Requests ----------------------------------------------------------------------- */
 
-/* The first step of a request. */
+/* Runs the first step of a request. */
 static void begin(struct core *c, struct service_request *r)
 {
     if (service_op_reports(r->op)) {
@@ -317,7 +317,7 @@ void core_submit(struct core *c, struct service_request *r)
     }
 }
 
-/* Answers a request whose time is over, with `why` if it had no effect. */
+/* Completes a request that has timed out. The error is `why` if the request had no effect. */
 static void expire(struct core *c, struct service_request *r, enum err why)
 {
     if (r->lane != CORE_LANE_NONE) {

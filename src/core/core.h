@@ -56,26 +56,27 @@ enum { CORE_REQUESTS_MAX = 65536 };
 
 struct core_config {
     struct consensus_config consensus;
-    const uint64_t *members; /* ids from the options; may include this replica */
+    const uint64_t *members; /* member ids from the options; may include this replica */
     unsigned members_count;
     bool joining;        /* this replica joins an existing cluster with an empty log */
     bool voter;          /* the data directory permits this replica to vote */
-    uint64_t vote_floor; /* it may vote only in terms above this one */
+    uint64_t vote_floor; /* this replica may vote only in terms above this one */
     struct doubt_config doubt;
     struct consent_note note;
-    uint64_t life;                            /* random number of this start */
-    uint8_t identity[COMMAND_IDENTITY_BYTES]; /* random; used if this replica is the first leader */
+    uint64_t life; /* random number that identifies this process start */
+    /* Random identity that the cluster gets if this replica is its first leader. */
+    uint8_t identity[COMMAND_IDENTITY_BYTES];
 };
 
 struct core_env {
     struct raft_io *disk;
     const struct net *net;
     uint64_t (*now_ms)(void *data);   /* monotonic, also runs while the machine is suspended */
-    uint64_t (*wall_ms)(void *data);  /* since 1970 */
-    uint64_t (*clock_us)(void *data); /* monotonic, also within an iteration */
+    uint64_t (*wall_ms)(void *data);  /* wall-clock time since 1970 */
+    uint64_t (*clock_us)(void *data); /* monotonic time that also advances within an iteration */
     guard_fatal_cb fatal;             /* does not return */
     enum err (*write_voter)(void *data, uint64_t vote_floor);
-    enum err (*write_note)(void *data, const struct consent_note *n); /* of consent.h */
+    enum err (*write_note)(void *data, const struct consent_note *n); /* see consent.h */
     void (*answer)(void *data, struct service_request *r);
     void (*roster)(void *data, struct roster *made); /* takes over the only reference */
     members_places_cb places;                        /* may be NULL */
@@ -91,7 +92,7 @@ struct core_stats {
 struct core_heard {
     uint64_t id; /* 0: the record is free */
     uint64_t ms;
-    bool broken; /* a connection with it has ended since */
+    bool broken; /* a connection with the voter was closed after that response */
 };
 
 /* The confirmations that this replica is up to date (core_confirm.c). */
@@ -99,8 +100,8 @@ struct core_confirm {
     struct readgate_waiter waiter;
     uint64_t asked_ms;
     uint64_t confirmed_ms;   /* all commits before this time are applied; 0: unknown */
-    uint64_t level_until_ms; /* after this time it is ready at any feature level */
-    bool has_level;          /* it does not wait for the feature level any more */
+    uint64_t level_until_ms; /* from this time on, readiness does not depend on the feature level */
+    bool has_level;          /* this replica does not wait for the feature level any more */
 };
 
 struct core {
@@ -117,22 +118,23 @@ struct core {
     struct core_env env;
     uint64_t id;
     unsigned election_timeout_ms;
-    struct list live; /* requests, by `link` */
+    struct list live; /* all unfinished requests, linked by `link` */
     unsigned live_count;
     struct list parked;   /* proposals that wait for a leader */
     struct list catching; /* reads with at_least that wait for a revision */
     uint64_t seen_revision;
     struct core_confirm confirm;
-    bool is_caught_up;  /* with the present leader */
-    bool was_caught_up; /* with any leader since the start: stale reads may be answered */
+    bool is_caught_up;  /* this replica has caught up with the current leader */
+    bool was_caught_up; /* this replica has caught up at least once, so it may serve stale reads */
     uint64_t seen_leader;
     struct core_heard heard[CONSENSUS_MEMBERS_MAX];
     uint64_t next_scan_ms;
     unsigned unscanned;         /* requests whose deadlines are still to be checked in this round */
     uint64_t leader_seen_ms;    /* when this replica last knew a leader */
-    uint64_t leader_contact_ms; /* when it last received something from a leader; 0: never */
+    uint64_t leader_contact_ms; /* when the last message from a leader arrived; 0: never */
     struct clock_pause pause;
-    uint64_t before_pause_ms; /* after a pause: the last iteration before it; otherwise 0 */
+    /* Time of the last iteration before a pause; 0 once a leader is confirmed again. */
+    uint64_t before_pause_ms;
     struct core_view view;
     struct core_lanes lanes;
     bool busy;    /* work is left: another iteration is needed soon */
@@ -141,7 +143,7 @@ struct core {
     struct core_locks locks;
     struct core_runtimes runtimes;
     bool draining;
-    bool short_of_space;   /* must not lead */
+    bool short_of_space;   /* the disk is almost full, so this replica must not lead */
     uint64_t hand_over_ms; /* time of the next offer to hand leadership over */
     uint64_t hand_over_wait_ms;
     uint64_t stall_stored; /* the last index on the disk */
@@ -160,16 +162,18 @@ enum err core_start(struct core *c, const struct core_config *config, char *errm
  * once, possibly within this call. */
 void core_submit(struct core *c, struct service_request *r);
 
-/* ERR_MALFORMED: the frame is invalid; close the link. */
+/* Handles a frame from a peer. Returns ERR_MALFORMED if the frame is invalid. The caller must then
+ * close the link. */
 enum err core_on_frame(struct core *c, uint64_t from, const struct frame *f);
 /* Replica `id` has sent a greeting. Also called for the local greeting, at the start and after each
  * change. */
 void core_on_greeting(struct core *c, uint64_t id, const struct greeting *g);
 /* Whether this replica has more data than a new one. Part of its greeting. */
 bool core_has_data(const struct core *c);
-/* A link to or from `id` was lost; outgoing tells which. */
+/* Call it when the link to `id` (`outgoing` is true) or from `id` was lost. */
 void core_on_link_down(struct core *c, uint64_t id, bool outgoing);
-/* A replica refuses links: this one is not in the committed configuration of entry `index`. */
+/* Call it when a peer refuses a link because its committed configuration, at log index `index`,
+ * does not contain this replica. */
 void core_on_refused(struct core *c, uint64_t index);
 /* Whether this replica has lost its data directory and bootstrapped a second cluster. `index`
  * is that of another replica's committed configuration that includes this one. A sole voter
@@ -179,7 +183,7 @@ bool core_is_second(const struct core *c, uint64_t index);
 bool core_admit(struct core *c, uint64_t id, const char *address);
 /* Whether to keep links with `id`. */
 bool core_knows(const struct core *c, uint64_t id);
-/* This replica was removed from its cluster, and its process should end. */
+/* Whether this replica was removed from its cluster, so that its process should exit. */
 bool core_removed(const struct core *c);
 /* Fewer than PEER_DRAIN_BYTES wait for replica `id` again, so more can be sent. */
 void core_on_drain(struct core *c, uint64_t id);

@@ -72,7 +72,8 @@ static void end_wait(struct core *c, struct service_request *r, enum err e)
     core_answer(c, r, e);
 }
 
-/* The ticket is gone: the name was registered, or the ticket or its node ended. */
+/* Completes a request whose ticket is gone: the name was registered, or the ticket or its node
+ * ended. */
 static void settle(struct core *c, struct service_request *r)
 {
     const struct command *k = &r->command;
@@ -127,8 +128,8 @@ static void take(struct core *c, struct service_request *r)
     propose(c, r, COMMAND_CLAIM_TAKE);
 }
 
-/* The ticket of a client that has gone must not get the claim. Other tickets take it, one after the
- * other. */
+/* Takes the claim once the retry delay is over, unless the client has disconnected. In that case
+ * the other tickets get the claim, one after the other. */
 static void take_if_due(struct core *c, struct service_request *r)
 {
     if (now(c) < r->claim_wait.take_after_ms) {
@@ -214,7 +215,7 @@ void core_claims_withdrawn(struct core *c, struct service_request *r)
     if (r->verdict.err == ERR_CLAIM_NOT_FOUND) {
         await_end(c, r);
     } else if (r->verdict.err == ERR_OK && has_offers(c) && !is_gone(r)) {
-        take(c, r); /* the same client took it before, through another replica */
+        take(c, r); /* the client already took the claim through another replica */
     } else {
         /* A wait that a shutdown cuts short has an unknown outcome. ERR_CLAIM_HELD would imply
          * that the client waited its full time, and 503 that the request never reached the log
@@ -265,8 +266,8 @@ static void check_all_tickets(struct core *c)
     }
 }
 
-/* The client has gone and will not return. A client with an idempotency key may return to its
- * ticket. */
+/* Whether the client has gone and will not return. A client with an idempotency key may return to
+ * its ticket. */
 static bool is_deserted(const struct service_request *r)
 {
     return is_gone(r) && !r->claim_wait.keyed;
@@ -297,7 +298,7 @@ static void withdraw_late(struct core *c)
 
 /* --- The leader's clock ---------------------------------------------------------- */
 
-/* Proposes a command about the ticket. False: this is not possible now. */
+/* Proposes a command about the ticket. Returns false if it cannot be proposed now. */
 static bool propose_for_ticket(struct core *c, const struct claim_info *i, enum command_op op)
 {
     const struct command command = {.op = op, .claim = {.id = i->id, .nonce = i->nonce}};
@@ -319,7 +320,7 @@ struct claim_scan {
     struct core *core;
     uint64_t now_ms;
     uint64_t term;
-    bool paused;     /* the leader may have missed messages: all times begin again */
+    bool paused;     /* the leader may have missed messages: all timers restart */
     bool look_nodes; /* a node that is down may still have tickets */
     bool found;      /* a node that is down still has a ticket */
 };

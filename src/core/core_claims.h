@@ -33,29 +33,32 @@ enum {
 };
 
 struct core_claims {
-    struct list waiting; /* requests, by waiter.link */
+    struct list waiting; /* requests that wait for a claim, linked by waiter.link */
     uint64_t seen_changes;
-    uint64_t seen_nodes; /* as leader: no ticket's node was down at this version; or UINT64_MAX */
+    /* The registry_nodes_version() at which this leader found no ticket of a dead node, or
+     * UINT64_MAX. */
+    uint64_t seen_nodes;
     uint64_t next_scan_ms;
     struct clock_pause pause;
     uint64_t expired; /* number of ticket expiries proposed */
     uint64_t last_by; /* last number used to take a claim; starts at a random value */
-    bool look_again;  /* some request may not have seen what changed */
+    bool look_again;  /* the next scan makes all waiting requests check their tickets again */
 };
 
 /* `life` is a random number that differs for each process start. */
 void core_claims_init(struct core_claims *k, uint64_t life);
 
-/* The request was refused a claim. True: it has a ticket and waits; it is answered later. */
+/* Lets a request wait if it was refused a claim and got a ticket. Returns true in that case, and
+ * the request is completed later. */
 bool core_claims_wait(struct core *c, struct service_request *r);
 
 /* Continues a request in state CORE_CLAIM_CATCHING_UP after it has passed the read gate. */
 void core_claims_caught_up(struct core *c, struct service_request *r);
 
-/* The result of the withdrawal of a ticket is in r->verdict. */
+/* Continues a request after the withdrawal of its ticket. r->verdict has the command result. */
 void core_claims_withdrawn(struct core *c, struct service_request *r);
 
-/* The result of taking a claim is in r->verdict. */
+/* Continues a request after its attempt to take the claim. r->verdict has the command result. */
 void core_claims_taken(struct core *c, struct service_request *r);
 
 /* Schedules another attempt to take the claim, after a refusal or an unknown outcome. */

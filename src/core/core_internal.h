@@ -37,7 +37,7 @@ enum { CORE_LEADER_PATIENCE = 5 };
 
 /* --- core.c --- */
 
-/* There has been no leader for CORE_LEADER_PATIENCE election timeouts. */
+/* Whether there has been no leader for CORE_LEADER_PATIENCE election timeouts. */
 bool core_leader_wait_expired(const struct core *c);
 /* Sends the request's command to the leader, or keeps it until there is one. */
 void core_propose(struct core *c, struct service_request *r);
@@ -48,7 +48,7 @@ void core_answer(struct core *c, struct service_request *r, enum err e);
 
 /* Notices a new leader, and asks for the next confirmation. Call it before readgate_turn(). */
 void core_confirm_turn(struct core *c);
-/* The read gate has let c->confirm.waiter through. */
+/* Records a confirmation. Call it when c->confirm.waiter has passed the read gate. */
 void core_confirm_passed(struct core *c);
 /* Whether the last confirmation is too old. False if there was none yet. */
 bool core_confirm_expired(const struct core *c);
@@ -60,7 +60,8 @@ uint64_t core_confirm_late_ms(const struct core *c);
 /* --- core_decree.c --- */
 
 /* Proposes a command that this leader has decided by its own clock. The command must borrow
- * nothing. The caller proposes it again if it has no effect. False: this is not possible now. */
+ * nothing. The caller proposes it again if it has no effect. Returns false if it cannot be proposed
+ * now. */
 bool core_decree(struct core *c, const struct command *command);
 
 /* --- core_fill.c --- */
@@ -70,17 +71,18 @@ void core_fill(struct core *c, struct service_request *r);
 
 /* --- core_heard.c --- */
 
-/* Time since a leader was heard; on a leader, since a majority was heard. If confirmations are
- * overdue, at least the age of the last one. */
+/* Returns the time since the last message from a leader. On the leader, returns the time since a
+ * majority responded. If confirmations are overdue, the result is at least the age of the last
+ * one. */
 uint64_t core_staleness_ms(const struct core *c);
 /* Records the leader's last contact with a majority, so that it knows the age of its state
  * after it is replaced. Call it regularly. */
 void core_note_leading(struct core *c);
 /* Returns the record of voter `id`, or NULL if that voter has never responded. */
 struct core_heard *core_find_heard(struct core *c, uint64_t id);
-/* The voter `from` has answered. */
+/* Records that voter `from` has responded. */
 void core_note_heard(struct core *c, uint64_t from);
-/* The leader has sent something. */
+/* Records that a message from the leader has arrived. */
 void core_note_leader(struct core *c);
 /* Call it at the start of each iteration. Returns true if the process was paused for an
  * election timeout. Received messages may then be old, until the next confirmation arrives. */
@@ -88,7 +90,7 @@ bool core_note_turn(struct core *c);
 
 /* --- core_links.c: frames, links and members --- */
 
-/* answer: called for each finished change of the members; r->err is set. */
+/* `answer` is called for each finished membership change, with the result in r->err. */
 void core_links_init(struct core *c, const struct core_config *config,
                      void (*answer)(void *data, struct service_request *r));
 /* Frees the records of removed members. Call it after members_turn(). */
@@ -98,7 +100,8 @@ void core_links_turn(struct core *c);
 
 /* Handles SERVICE_HEARTBEAT. */
 void core_nodes_beat(struct core *c, struct service_request *r);
-/* SERVICE_NODES, when this replica's state is new enough. Answers now, or after the leader did. */
+/* Handles SERVICE_NODES once this replica's state is new enough. Responds immediately, or after the
+ * leader has reported the remaining lease times. */
 void core_nodes_read(struct core *c, struct service_request *r);
 /* Stops waiting for the leader. Returns false if the request was not waiting for it. Otherwise
  * a page of nodes can be sent without the missing lease times, and a heartbeat has failed. */
@@ -107,7 +110,7 @@ bool core_nodes_take_back(struct service_request *r);
 /* --- core_reads.c --- */
 
 void core_reads_begin(struct core *c, struct service_request *r);
-/* The read may be answered from the state applied now, or from a later one. */
+/* Queues a read that may be answered from the state applied now, or from a later one. */
 void core_reads_open(struct core *c, struct service_request *r);
 /* Answers queued reads within the time of this iteration. Call it after readgate_turn(). */
 void core_reads_turn(struct core *c);

@@ -29,17 +29,18 @@ struct core;
 
 enum {
     CORE_LANE_US = 500,
-    CORE_LANE_UNSEEN = 8, /* short steps between two readings of the clock, which take 25 ns */
+    /* Number of short steps between two clock readings; a reading takes 25 ns. */
+    CORE_LANE_UNSEEN = 8,
 };
 
 struct core_lanes {
-    struct list waiting[CORE_LANES]; /* requests, by waiter.link */
+    struct list waiting[CORE_LANES]; /* the requests in each lane, linked by waiter.link */
     unsigned steps;                  /* short steps since the clock was read */
 };
 
 void core_lanes_init(struct core_lanes *l);
 
-/* The next step of `r` is due. */
+/* Queues `r` in `lane`, because its next step is due. */
 void core_lanes_add(struct core *c, struct service_request *r, enum core_lane lane);
 
 /* Takes `r` out of the lane it waits in. */

@@ -136,7 +136,7 @@ static void begin_wait(struct core *c, struct service_request *r)
 void core_locks_read(struct core *c, struct service_request *r)
 {
     list_init(&r->waiter.link);
-    /* Only another cluster can have given out a later version. */
+    /* A version above the current one comes from another cluster, so start from the beginning. */
     if (r->locks_after > registry_locks_version(registry(c))) {
         r->locks_after = 0;
     }

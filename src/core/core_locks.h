@@ -28,27 +28,28 @@ enum { CORE_LOCKS_BUCKET_BITS = 10 };
 
 struct core_locks {
     struct list waiting[1 << CORE_LOCKS_BUCKET_BITS]; /* requests, by the hash of their node */
-    uint64_t seen_news;                               /* registry_locks_news() */
-    uint64_t seen_sweeps;                             /* registry_locks_sweeps() */
+    uint64_t seen_news;                               /* registry_locks_news() at the last check */
+    uint64_t seen_sweeps;                             /* registry_locks_sweeps() at the last scan */
     uint64_t next_scan_ms;
 };
 
 void core_locks_init(struct core_locks *k);
 
-/* SERVICE_LOCKS and SERVICE_LOCKS_WAIT, when the state of this replica is new enough. */
+/* Handles SERVICE_LOCKS and SERVICE_LOCKS_WAIT once the state of this replica is new enough. */
 void core_locks_read(struct core *c, struct service_request *r);
 
 /* Ends the wait of a request in CORE_LOCK_WAITING if its time is over, its client has gone, or this
  * replica cannot continue. Call it regularly. */
 void core_locks_check_wait(struct core *c, struct service_request *r);
 
-/* The proposal of a request in CORE_LOCK_TELLING is done. */
+/* Continues a request in state CORE_LOCK_TELLING after its proposal has finished. */
 void core_locks_told(struct core *c, struct service_request *r, enum err err);
 
-/* Answers the requests for which there is news, and ends sessions. */
+/* Completes the requests whose tickets have changed. On the leader, also ends the lock sessions
+ * that are due. */
 void core_locks_turn(struct core *c);
 
-/* The page that answers the request, on the heap (core_locks_page.c). */
+/* Allocates and returns the page of tickets for the request (core_locks_page.c). */
 struct service_locks *core_locks_page(const struct registry *registry,
                                       const struct service_request *r);
 

@@ -10,7 +10,7 @@
 #include "service.h"
 
 struct filling {
-    struct service_locks *page; /* NULL: only counts */
+    struct service_locks *page; /* NULL in the first walk, which only counts */
     char *names;
     unsigned count;
     size_t names_bytes;

@@ -18,7 +18,7 @@ static const struct registry *registry(const struct core *c)
 
 /* --- Unused modules ---------------------------------------------------------------- */
 
-/* If this failed, the next iteration tries again. */
+/* If the removal failed, the next iteration tries again. */
 static void on_removed(struct proposal *p, enum err err, const struct verdict *v)
 {
     (void)err;
@@ -114,7 +114,7 @@ static void note_rivals(struct core *c, const struct roster *made)
     if (started > 0) {
         qsort(up, count, sizeof *up, compare);
         for (unsigned i = 1; i < count; i++) {
-            /* Those before up[i - 1] were noted when that one started. */
+            /* Older nodes with this address were already reported when up[i - 1] started. */
             if (up[i]->revision > since && is_same_address(up[i], up[i - 1])) {
                 leases_note_rival(&c->leases, up[i - 1]->runtime.id);
             }

@@ -29,23 +29,23 @@ enum {
 };
 
 struct core_runtimes {
-    uint64_t seen_version; /* of the last roster */
+    uint64_t seen_version; /* registry_control_version() when the last roster was made */
     bool seen_enabled;
     uint64_t made_ms; /* when the last roster was made */
 
-    /* As leader. */
-    uint64_t term;           /* in which this replica leads; 0: it does not lead */
+    /* Only the leader uses the fields below. */
+    uint64_t term;           /* the term in which this replica leads, or 0 if it does not lead */
     uint64_t seen_revision;  /* nodes whose leases are newer have started since the last roster */
-    uint64_t next_scan_ms;   /* of the modules */
+    uint64_t next_scan_ms;   /* time of the next scan for unused modules */
     uint64_t oldest;         /* lowest id of a node that ran at the last scan; 0: none did */
-    struct proposal removal; /* of a module */
+    struct proposal removal; /* the proposal that removes an unused module */
     struct command removes;
     bool removing;
 };
 
 void core_runtimes_init(struct core_runtimes *k);
 
-/* Call it once per iteration, after leases_turn(). True: a roster has to be made soon. */
+/* Call it once per iteration, after leases_turn(). Returns true if a roster has to be made soon. */
 bool core_runtimes_turn(struct core *c);
 
 #endif

@@ -11,7 +11,7 @@
 
 struct core;
 
-/* `is_short`: this disk is short of space. As leader the replica then refuses writes with
+/* Sets whether the local disk is short of space. As leader the replica then refuses writes with
  * ERR_DISK_LOW and offers its leadership to the others. */
 void core_space_set(struct core *c, bool is_short);
 

@@ -41,7 +41,7 @@ bool core_view_serve(struct core_view *c, struct registry *registry, struct hist
     }
     core_view_turn(c, registry, now_ms);
     if (c->view != NULL && !history_holds(history, registry_view_revision(c->view))) {
-        core_view_drop(c); /* it belongs to a registry that was replaced */
+        core_view_drop(c); /* the view belongs to a registry that was replaced */
     }
     if (c->view == NULL) {
         if (registry_views(registry) >= CORE_VIEWS_MAX) {

@@ -23,7 +23,7 @@ struct service_request;
 enum { CORE_VIEWS_MAX = 64, CORE_VIEWS_BACKUPS = 16, CORE_VIEW_SHARED_MS = 200 };
 
 struct core_view {
-    struct registry_view *view; /* the last one taken, while it may be shared */
+    struct registry_view *view; /* the newest view, as long as it may be shared */
     uint64_t taken_ms;
 };
 

@@ -17,13 +17,13 @@
 /* Indexes in the log of a leader. */
 struct disklag_sight {
     uint64_t now_ms;
-    uint64_t stored; /* of the newest entry on its disk */
-    uint64_t others; /* of the newest one that a majority without this replica has */
+    uint64_t stored; /* index of the newest entry on the leader's disk */
+    uint64_t others; /* index of the newest entry that a majority without this replica has */
 };
 
 /* A new disklag is all zeros. */
 struct disklag {
-    uint64_t index; /* of the entry that is being timed; 0: none */
+    uint64_t index; /* index of the entry that is being timed; 0: none */
     uint64_t began_ms;
     bool others_have;
     uint64_t others_ms; /* how long the other voters took to store it */
@@ -34,7 +34,7 @@ struct disklag {
 /* Starts timing an entry that was just submitted, unless another entry is being timed. */
 void disklag_follow(struct disklag *d, uint64_t index, uint64_t now_ms);
 
-/* Once per loop iteration. True: another replica should lead. */
+/* Call it once per loop iteration. Returns true if another replica should lead. */
 bool disklag_turn(struct disklag *d, const struct disklag_sight *s);
 
 #endif

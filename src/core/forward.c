@@ -18,8 +18,8 @@ enum {
     /* No outcome has more than twice the bytes of its command (with its length field) plus one. The
      * removal of a name of one byte comes closest: 18 and 37 bytes. Only the outcome of a confirm
      * may be longer. */
-    CONFIRM_BYTES_MAX = 1100, /* the outcome of a confirm, with its name */
-    CONFIRMS_MAX = RELAY_BYTES_MAX / CONFIRM_BYTES_MAX, /* in one frame */
+    CONFIRM_BYTES_MAX = 1100, /* size of the outcome of a confirm, including the name */
+    CONFIRMS_MAX = RELAY_BYTES_MAX / CONFIRM_BYTES_MAX, /* confirm commands in one frame */
 };
 
 _Static_assert(4 * RELAY_BYTES_MAX < (int)FRAME_PAYLOAD_MAX, "a result fits into a frame");
@@ -77,7 +77,8 @@ static bool take(void *owner, struct relay_job *job, unsigned pos, struct cursor
     return result_fits(owner, pos, &w->command);
 }
 
-/* Returns the record of the sender; from = 0: a free record. NULL: there is none. */
+/* Returns the record of sender `from`, or a free record if `from` is 0. Returns NULL if there is no
+ * such record. */
 static struct forward_sender *find_sender(struct forward *f, uint64_t from)
 {
     for (unsigned i = 0; i < FORWARD_SENDERS_MAX; i++) {
@@ -88,8 +89,8 @@ static struct forward_sender *find_sender(struct forward *f, uint64_t from)
     return NULL;
 }
 
-/* Returns a record for a new sender. NULL: there is none. Removed members keep their record until
- * another sender needs it, because a late frame of theirs must not be applied twice. */
+/* Returns a record for a new sender, or NULL if all are in use. Removed members keep their record
+ * until another sender needs it, because a late frame of theirs must not be applied twice. */
 static struct forward_sender *make_place(struct forward *f)
 {
     struct forward_sender *s = find_sender(f, 0);

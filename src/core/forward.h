@@ -40,9 +40,9 @@ struct forward_stats {
 
 struct forward {
     struct relay relay;
-    struct consensus *consensus; /* relay.consensus, to propose to */
+    struct consensus *consensus; /* same as relay.consensus, but not const, for proposals */
     const struct members *members;
-    unsigned confirms; /* in the frame that is being written or read */
+    unsigned confirms; /* confirm commands in the frame that is being written or read */
     struct forward_sender senders[FORWARD_SENDERS_MAX];
     struct forward_stats stats;
 };
@@ -51,9 +51,9 @@ void forward_init(struct forward *f, struct consensus *consensus, const struct m
                   const struct net *net);
 void forward_fini(struct forward *f);
 
-/* Calls `done` later, unless the proposal is taken back. */
+/* Queues the proposal for the leader. Calls `done` later, unless the proposal is taken back. */
 void forward_submit(struct forward *f, struct proposal *p);
-/* As consensus_take_back. */
+/* Withdraws a proposal. Returns true if it definitely had no effect, like consensus_take_back. */
 bool forward_take_back(struct forward *f, struct proposal *p);
 /* Moves proposals that were never sent to `ret_queue`, linked by `link`. */
 void forward_take_queue(struct forward *f, struct list *ret_queue);

@@ -97,7 +97,7 @@ static void begin_clock(const struct leases *l, struct node_clock *clock)
 }
 
 /* Returns the clock of the node's lease, and starts it if this leader sees the lease for the first
- * time. NULL: the node has no lease. */
+ * time. Returns NULL if the node has no lease. */
 static struct node_clock *find_clock(const struct leases *l, uint64_t node_id,
                                      struct node_info *ret_info)
 {

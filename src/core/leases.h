@@ -37,7 +37,7 @@ struct readgate;
 
 enum {
     LEASES_SCAN_MS = 25,    /* shortest time between two scans for expired leases */
-    LEASES_RIVAL_MS = 6000, /* lunatic nodes send a heartbeat every 5 s */
+    LEASES_RIVAL_MS = 6000, /* longer than the 5 s between heartbeats of a lunatic node */
 };
 
 struct leases_stats {
@@ -49,22 +49,22 @@ struct leases {
     struct readgate *readgate;
     struct relay relay; /* requests on their way to the leader */
     uint64_t (*now_ms)(void *data);
-    void *clock;       /* now_ms' data */
+    void *clock;       /* argument for now_ms() */
     unsigned pause_ms; /* a gap this long between two iterations is a pause */
     struct clock_pause pause;
 
-    /* As leader. */
-    uint64_t term;         /* in which this replica leads; 0: it does not */
+    /* Only the leader uses the next group of fields. */
+    uint64_t term;         /* the term in which this replica leads, or 0 if it does not lead */
     uint64_t seen_version; /* version of the leases in the state at the last scan */
     uint64_t next_end_ms;  /* earliest end of the leases seen at the last scan */
     uint64_t scanned_ms;
-    struct list ending;     /* proposed ends */
+    struct list ending;     /* lease expiries that were proposed and have no result yet */
     struct list waiting;    /* requests that wait for the next confirmation */
     struct list confirming; /* requests that wait for the current confirmation */
     struct list held;       /* requests about a lease whose end is proposed */
     struct readgate_waiter waiter;
-    uint64_t rivals; /* nodes that run although another one started with the same address */
-    uint64_t rival;  /* the last of them */
+    uint64_t rivals; /* counts nodes that still ran after another started with their address */
+    uint64_t rival;  /* id of the last such node */
     struct leases_stats stats;
 };
 
@@ -76,8 +76,8 @@ void leases_fini(struct leases *l);
 /* Call it when the read gate reports l->waiter as ready: this replica is confirmed as leader. */
 void leases_confirmed(struct leases *l);
 
-/* Proposes ends, and sends and answers requests. Call it once per loop iteration, before
- * consensus_flush. */
+/* Proposes the expiry of leases, and sends and answers requests. Call it once per loop iteration,
+ * before consensus_flush. */
 void leases_turn(struct leases *l, uint64_t leader);
 
 /* Calls `a->done` later, in leases_turn or when a frame arrives, unless the request is taken back.
@@ -85,8 +85,8 @@ void leases_turn(struct leases *l, uint64_t leader);
 void leases_submit(struct leases *l, struct lease_ask *a);
 void leases_take_back(struct lease_ask *a);
 
-/* Returns how much time is left of the node's lease. False: there is no lease, or this replica does
- * not lead and so does not know. */
+/* Writes the remaining time of the node's lease to *ret_left_ms. Returns false if there is no
+ * lease, or if this replica does not lead and so does not know the time. */
 bool leases_left(struct leases *l, uint64_t node_id, uint64_t *ret_left_ms);
 
 /* Whether this replica leads and measures the leases. */

@@ -108,7 +108,7 @@ static void answer_remote(struct readgate *g, struct readgate_waiter *w, bool ok
     buf_put_u8(&b, ok);
     buf_put_u64(&b, consensus_term(g->consensus));
     buf_put_u64(&b, w->index);
-    /* If it cannot be sent, the follower notices the lost link and asks again. */
+    /* If the response cannot be sent, the follower notices the lost link and asks again. */
     (void)send_to_peer(g, w->from, FRAME_READ_INDEX_RESULT, w->id, &b);
     buf_fini(&b);
     if (ok) {
@@ -265,7 +265,7 @@ static void turn_as_leader(struct readgate *g)
         g->round_term = consensus_term(c);
         begin_round(g, consensus_commit_index(c));
         ask_terms(g);
-        end_confirmed_rounds(g); /* if this replica is the only voter */
+        end_confirmed_rounds(g); /* the only voter confirms the round immediately */
     } else if (is_busy(g) && g->now_ms(g->clock) - g->round_asked_ms >= g->retry_ms) {
         ask_terms(g);
     }

@@ -30,32 +30,34 @@ struct readgate_stats {
 struct readgate {
     struct consensus *consensus;
     const struct net *net;
-    uint64_t id; /* of this replica */
+    uint64_t id; /* id of this replica */
     uint64_t (*now_ms)(void *data);
-    void *clock;                                          /* now_ms' data */
-    void (*ready)(void *data, struct readgate_waiter *w); /* must not submit */
-    void *data;                                           /* ready's data */
+    void *clock;                                          /* argument for now_ms() */
+    void (*ready)(void *data, struct readgate_waiter *w); /* must not submit a read */
+    void *data;                                           /* argument for ready() */
     unsigned retry_ms;
-    bool no_answers; /* on probation (probation.h): does not confirm its term to a leader */
+    bool no_answers; /* this replica is on probation (probation.h) and does not confirm its term */
 
     struct list pending;    /* waiters for the next round */
     struct list confirming; /* waiters for the open rounds, oldest first */
-    struct list applying;   /* confirmed; wait until `index` is applied */
+    struct list applying;   /* confirmed waiters whose `index` is not applied yet */
     unsigned remote;        /* waiters of other replicas */
 
     /* Rounds are requests to the voters or to the leader. Those after `ended` are open. */
-    uint64_t round; /* the newest; begins at random, to differ from those before a restart */
+    /* Number of the newest round. The first number is random, so that the numbers differ from those
+     * before a restart. */
+    uint64_t round;
     uint64_t ended;
-    uint64_t round_began_ms, round_asked_ms; /* of the newest */
+    uint64_t round_began_ms, round_asked_ms; /* when the newest round began, and was last sent */
 
-    /* As leader. */
+    /* State of a leader. */
     uint64_t round_term;
     struct {
-        uint64_t id; /* 0: free */
+        uint64_t id; /* 0 if the slot is free */
         uint64_t round;
     } yes[READGATE_VOTERS_MAX]; /* the newest round that a voter has confirmed */
 
-    /* As follower. */
+    /* State of a follower. */
     uint64_t asked;      /* the leader that was asked; 0: none */
     uint64_t refused_ms; /* when a replica last answered that it does not lead */
     struct readgate_stats stats;
@@ -68,11 +70,11 @@ void readgate_init(struct readgate *g, struct consensus *consensus, const struct
 void readgate_submit(struct readgate *g, struct readgate_waiter *w);
 
 enum err readgate_on_frame(struct readgate *g, uint64_t from, const struct frame *f);
-/* The link to or from `id` was lost. */
+/* Call it when the link to or from `id` was lost. */
 void readgate_link_down(struct readgate *g, uint64_t id);
 
 /* Begins rounds, and calls `ready` for reads that may be answered. Call it once per loop iteration.
- * True: call it again in a millisecond, even if nothing happens. */
+ * Returns true if it must be called again in a millisecond, even if nothing happens. */
 bool readgate_turn(struct readgate *g);
 
 /* Refuses the requests of other replicas. The waiters of this replica still belong to their

@@ -54,8 +54,8 @@ static struct census_row *find(struct census *c, uint64_t id)
     return NULL;
 }
 
-/* The row of `id`, which is added if it is missing. NULL: the table is full, or `id` is this
- * replica. */
+/* Returns the row of `id`, and adds it if it is missing. Returns NULL if the table is full or `id`
+ * is this replica. */
 static struct census_row *row_of(struct census *c, uint64_t id)
 {
     struct census_row *r = find(c, id);
@@ -218,7 +218,7 @@ static const struct census_row *find_intact(const struct census *c, uint64_t id)
             return c->rows[i].without_past ? NULL : &c->rows[i];
         }
     }
-    return NULL; /* this replica */
+    return NULL; /* `id` is this replica, which has no row */
 }
 
 /* Returns how many voters of `m` have persistent state; `ret_voters` is the number of all its

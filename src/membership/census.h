@@ -26,22 +26,25 @@
 
 #include "consensus/consensus.h"
 
-/* Configurations of one cluster differ by a few members. */
+/* Twice the maximum number of members is enough, because the configurations of one cluster differ
+ * by only a few members. */
 enum { CENSUS_MAX = 2 * CONSENSUS_MEMBERS_MAX };
 
 struct census_answer {
-    bool pristine;     /* its disk holds only what the bootstrap wrote */
-    bool without_past; /* it is in probation itself */
-    bool whole;        /* holds all that was committed while it was one of two voters (consent.h) */
+    bool pristine;     /* the sender's disk holds only what the bootstrap wrote */
+    bool without_past; /* the sender is on probation too */
+    /* The sender holds all that was committed while it was one of two voters (consent.h). */
+    bool whole;
     uint64_t term;
-    uint64_t stored_term, stored_index; /* of the last entry on its disk; 0: not reported */
-    struct member_set newest;           /* in its log; index 0: none */
-    struct member_set committed;        /* index 0: none */
+    /* Position of the sender's last stored entry; 0: not reported. */
+    uint64_t stored_term, stored_index;
+    struct member_set newest;    /* the sender's newest configuration; index 0: none */
+    struct member_set committed; /* the newest that it knows to be committed; index 0: none */
 };
 
 struct census_row {
     uint64_t id;
-    bool named; /* by the operator or this replica's own log: always asked */
+    bool named; /* the operator or the local log names this member, so it is always asked */
     char address[CONSENSUS_ADDRESS_MAX]; /* "": no response has named an address */
     bool counts;                         /* member of a configuration that counts */
     bool votes;                          /* voter of a configuration that counts */
@@ -71,19 +74,20 @@ void census_take(struct census *c, uint64_t from, const struct census_answer *a)
 
 /* Whether `r` has to answer and has not done so yet. */
 bool census_waits_for(const struct census *c, const struct census_row *r);
-/* All replicas that have to answer have done so, and one has reported a committed configuration. */
+/* Whether all replicas that have to answer have done so, and one has reported a committed
+ * configuration. */
 bool census_complete(const struct census *c);
-/* All asked replicas have answered, and none is or was in a cluster. */
+/* Whether all asked replicas have answered, and none is or was in a cluster. */
 bool census_finds_no_cluster(const struct census *c);
-/* In each configuration that counts, the voters with persistent state hold everything that was ever
- * committed. */
+/* Whether, in each configuration that counts, the voters with persistent state hold everything that
+ * was ever committed. */
 bool census_suffices(const struct census *c);
 /* Whether the census suffices, and a configuration that counts has only two voters, so that no
  * leader can be elected without this replica. */
 bool census_is_needed(const struct census *c);
 /* The last entry of the best log, in Raft's order, among the voters with persistent state. */
 void census_get_best(const struct census *c, uint64_t *ret_term, uint64_t *ret_index);
-/* The voter with that log; 0: none has persistent state. */
+/* Returns the voter with the best log, or 0 if no voter has persistent state. */
 uint64_t census_get_best_id(const struct census *c);
 
 /* Returns the other members according to the responses, with their addresses. */

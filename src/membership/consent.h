@@ -45,9 +45,9 @@ struct net;
 /* The note on the disk. */
 struct consent_note {
     bool found;
-    uint64_t configuration; /* index of the newest one known to be committed */
+    uint64_t configuration; /* index of the newest configuration known to be committed */
     bool agreed;            /* this replica agreed that it may lack entries */
-    uint64_t term, round;   /* of the leader's last request */
+    uint64_t term, round;   /* term and round of the leader's last request */
     uint64_t since;         /* index of the newest configuration in the log at that request */
 };
 
@@ -77,7 +77,7 @@ struct consent {
     /* The replica to answer after the note is written; 0: none. */
     uint64_t asker, asker_round;
 
-    /* As the leader. */
+    /* Only the leader uses the fields below. */
     uint64_t other; /* the replica that was asked; 0: none */
     uint64_t term, round;
     uint64_t configuration; /* index of the only configuration that the consent is valid for */

@@ -119,7 +119,7 @@ static void send_doubt_result(struct doubt *d, uint64_t to, uint64_t round)
     uint8_t flags = 0;
 
     if (consensus_last_term(c) == 0 && consensus_last_index(c) != 0) {
-        return; /* during a truncation; the other replica asks again */
+        return; /* the log is being truncated; the other replica asks again */
     }
     if (probation_over(d->probation)) {
         flags |= RESULT_VOTES;
@@ -306,8 +306,8 @@ static bool may_lead(const struct doubt_answer *a, const struct raftio_gate *bes
            a->last_index == best->log_floor_index && consensus_ids_vote(&a->members, a->id);
 }
 
-/* Sets the conditions under which this replica votes. False: no replica with the best log is a
- * voter. */
+/* Sets the conditions under which this replica votes. Returns false if no replica with the best log
+ * is a voter. */
 static bool find_best(const struct doubt *d, struct raftio_gate *ret)
 {
     const struct consensus *c = d->consensus;
@@ -370,7 +370,7 @@ enum err doubt_turn(struct doubt *d)
         return ERR_OK; /* the probation of a follower ends in probation_turn() */
     }
     if (p->state != PROBATION_FORMING) {
-        return ERR_OK; /* it rejoins without any loss */
+        return ERR_OK; /* this replica rejoins without any loss */
     }
     survey(d);
     if (all_ready(d) && consensus_last_term(d->consensus) != 0 && find_best(d, &gate)) {

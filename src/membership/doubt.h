@@ -25,7 +25,8 @@
 #include "base/err.h"
 #include "membership/probation.h"
 
-/* Configurations of one cluster differ by a few members. */
+/* Twice the maximum number of members is enough, because the configurations of one cluster differ
+ * by only a few members. */
 enum { DOUBT_OTHERS_MAX = 2 * CONSENSUS_MEMBERS_MAX };
 
 struct doubt_answer {
@@ -33,13 +34,13 @@ struct doubt_answer {
     bool counts;   /* member of a configuration that counts */
     bool elects;   /* voter of a configuration that counts */
     bool answered; /* the fields below are valid */
-    bool votes;    /* it has persistent state */
-    bool accepts;  /* it is in doubt, and its operator accepts the loss */
+    bool votes;    /* the sender has persistent state */
+    bool accepts;  /* the sender is in doubt, and its operator accepts the loss */
     uint64_t term;
-    uint64_t last_term; /* of its last entry */
+    uint64_t last_term; /* term of the sender's last entry */
     uint64_t last_index;
     struct member_ids members; /* the newest configuration in its log */
-    bool settled;              /* it knows that this configuration is committed */
+    bool settled;              /* the sender knows that this configuration is committed */
 };
 
 struct doubt {
@@ -47,7 +48,7 @@ struct doubt {
     struct probation *probation;
     const struct net *net;
     uint64_t id;
-    bool in_doubt;       /* according to the data directory */
+    bool in_doubt;       /* the data directory says that this replica is in doubt */
     bool accepts;        /* in doubt, and started with --accept-data-loss */
     bool accepted;       /* state ACCEPTED */
     uint64_t vote_floor; /* this replica may vote only in terms above this one */
@@ -73,7 +74,8 @@ enum err doubt_on_frame(struct doubt *d, uint64_t from, const struct frame *f);
  * (probation.h). */
 enum err doubt_turn(struct doubt *d);
 
-/* Writes what the operator has to know in addition to probation_why; "": nothing. */
+/* Writes what the operator has to know in addition to probation_why, or "" if there is nothing to
+ * add. */
 enum service_trouble doubt_why(const struct doubt *d, char *ret_why, unsigned n);
 
 #endif

@@ -285,8 +285,8 @@ static bool may_judge(const struct members *m)
     return m->leads_since_ms != 0 && (!is_new_leader(m) || now(m) - m->leads_since_ms >= SETTLE_MS);
 }
 
-/* Decides about a request as the leader. ERR_AGAIN: a change has begun, or the decision has to wait
- * for the next iteration. */
+/* Decides about a request as the leader. Returns ERR_AGAIN if a change has begun, or the decision
+ * has to wait for the next iteration. */
 static enum err judge(struct members *m, struct service_members *ask)
 {
     enum err e;

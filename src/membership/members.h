@@ -57,8 +57,8 @@ struct members_known {
     struct member at[MEMBERS_KNOWN_MAX];
 };
 
-/* Returns when the last message of a member arrived, on the clock now_ms. 0: none has arrived, or
- * the connection has ended since. */
+/* Returns when the last message of a member arrived, on the clock now_ms. Returns 0 if none has
+ * arrived, or the connection has ended since. */
 typedef uint64_t (*members_heard_cb)(void *data, uint64_t id);
 
 /* Adds the addresses of member `id` that the owner knows (members_address.h). */
@@ -70,7 +70,7 @@ struct members_config {
     uint64_t id;
     unsigned election_timeout_ms;
     uint64_t (*now_ms)(void *data);
-    void *clock; /* now_ms' data */
+    void *clock; /* argument for now_ms() */
     members_heard_cb heard;
     struct consent *consent;
     const struct probation *probation;
@@ -79,7 +79,7 @@ struct members_config {
     /* Called when a request is answered; r->err is set. The callback may only queue the
      * response. */
     void (*answer)(void *data, struct service_request *r);
-    void *data; /* of heard and answer */
+    void *data; /* argument for heard() and answer() */
 };
 
 struct members {
@@ -88,7 +88,7 @@ struct members {
     struct list waiting; /* requests, of this replica and of others */
     unsigned waiting_count;
     bool was_changing;
-    uint64_t leads_since_ms; /* since when consensus_leads_for_sure(); 0: it is false */
+    uint64_t leads_since_ms; /* when consensus_leads_for_sure() became true; 0 while it is false */
     uint64_t promote_at_ms;  /* earliest time of the next promotion */
 
     /* The replicas that this one keeps links with:
@@ -97,7 +97,7 @@ struct members {
      *     connect (`admitted`), because the log may be outdated;
      *   - during the probation, also those that the other replicas name as members. */
     struct members_known known;
-    uint64_t version; /* of `known`; begins at 0 and increases with each change */
+    uint64_t version; /* counts the changes of `known`, beginning at 0 */
     uint64_t seen_newest, seen_committed, seen_learned;
     bool learning, seen_learning;
     bool alone, seen_alone; /* there has been no leader for a while */
@@ -106,7 +106,7 @@ struct members {
     struct member_set learned;
     struct member_set admitted;
 
-    uint64_t refused_at; /* a committed configuration without this replica; 0: none known */
+    uint64_t refused_at; /* index of a committed configuration without this replica, or 0 */
     uint64_t refused_ms; /* when this replica first learned of such a configuration */
     bool removed;
 };
@@ -117,12 +117,12 @@ void members_fini(struct members *m);
 /* Sets the members that the operator named. The list may contain this replica. */
 void members_name(struct members *m, const uint64_t *ids, unsigned count);
 /* During the probation: sets the members that other replicas named. The index of `set` has to
- * change with its content. NULL: the probation is over. */
+ * change with its content. Pass NULL when the probation is over. */
 void members_learn(struct members *m, const struct member_set *set);
 
 /* Submits a request with op SERVICE_MEMBERS. config.answer is called with the result. */
 void members_submit(struct members *m, struct service_request *r);
-/* Cancels a request that has timed out. True: it had no effect. */
+/* Cancels a request that has timed out. Returns true if it had no effect. */
 bool members_take_back(struct members *m, struct service_request *r);
 
 /* Another replica reports that its committed configuration, at log index `index`, does not contain
@@ -136,8 +136,8 @@ void members_after_pause(struct members *m);
 /* Continues all requests and promotes members. Call it once per loop iteration. */
 void members_turn(struct members *m);
 
-/* Replica `id` connects. `address` is its peer address, or "" if unknown. True: links with `id` are
- * kept, because it was known or is admitted now. */
+/* Decides whether to accept a connection from replica `id`. `address` is its peer address, or "" if
+ * unknown. Returns true if links with `id` are kept, because it was known or is admitted now. */
 bool members_admit(struct members *m, uint64_t id, const char *address);
 /* Whether links with `id` are kept. */
 bool members_knows(const struct members *m, uint64_t id);

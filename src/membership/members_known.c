@@ -189,7 +189,7 @@ void members_split_address(const char *address, char *ret_peer, char *ret_http)
     }
 }
 
-/* Whether `other` has one of the two addresses. */
+/* Whether `other` has one of the two addresses in `ask`. */
 static bool has_taken(const struct members *m, const struct member *other,
                       struct service_members *ask)
 {

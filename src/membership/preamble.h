@@ -36,7 +36,7 @@ struct preamble_entry {
 };
 
 struct preamble_member {
-    uint64_t id; /* 0: free */
+    uint64_t id; /* 0 if the row is free */
     struct greeting greeting;
 };
 

@@ -58,11 +58,13 @@ struct probation {
     unsigned retry_ms;
     uint64_t round;
     uint64_t asked_ms;
-    bool joining; /* its cluster exists already */
+    bool joining; /* this replica joins an existing cluster */
     struct census census;
     struct member_set learned; /* the members that the responses name */
-    bool needed;    /* the others cannot elect a leader alone: it votes before it has caught up */
-    uint64_t floor; /* highest term that the others know */
+    /* This replica votes before it has caught up, because the others cannot elect a leader
+     * alone. */
+    bool needed;
+    uint64_t floor;        /* highest term that the others know */
     uint64_t target_term;  /* term of the leader to catch up with */
     uint64_t target_index; /* last index of that leader's log; 0: not known yet */
     /* As the leader: the members that reported the end of their probation since the last probe. */
@@ -84,7 +86,7 @@ struct probation_start {
 /* Sets the gate. Call it before consensus_start. */
 void probation_begin(struct probation *p, const struct probation_start *start);
 /* Call it after consensus_start, when the log is known. The only voter of a new cluster votes from
- * here on, unless it is in doubt (doubt.h). Errors as probation_turn. */
+ * here on, unless it is in doubt (doubt.h). Returns the same errors as probation_turn. */
 enum err probation_resume(struct probation *p, bool in_doubt);
 
 enum err probation_on_frame(struct probation *p, uint64_t from, const struct frame *f);
@@ -95,8 +97,8 @@ enum err probation_turn(struct probation *p);
 /* In FORMING, when the operator accepts a loss of data (doubt.h): continues as REJOINING, with the
  * gate `accepted`. */
 void probation_accept(struct probation *p, const struct raftio_gate *accepted);
-/* After probation_accept, when consensus_leads_for_sure(): ends the probation. Errors as
- * probation_turn. */
+/* Ends the probation. Call it after probation_accept, once consensus_leads_for_sure() is true.
+ * Returns the same errors as probation_turn. */
 enum err probation_lead(struct probation *p, uint64_t vote_floor);
 
 bool probation_over(const struct probation *p);
