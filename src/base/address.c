@@ -13,7 +13,7 @@ static bool is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-/* Decimal digits only, no sign, no leading blank. */
+/* Parses a port number. Accepts only decimal digits, without a sign or leading blank. */
 static bool parse_port(const char *text, uint16_t *ret_port)
 {
     size_t digits = strspn(text, "0123456789");

@@ -12,7 +12,7 @@
 /* The first allocation, in bytes: a small response or frame fits in it. */
 enum { CAPACITY_MIN = 256 };
 
-/* Digits of 2^64 - 1. */
+/* The number of decimal digits in 2^64 - 1. */
 enum { DECIMAL_MAX = 20 };
 
 void buf_init(struct buf *b, size_t bytes_max)

@@ -36,7 +36,7 @@ size_t buf_capacity_for(const struct buf *b, size_t n);
 /* Frees memory that the content does not need. */
 void buf_trim(struct buf *b);
 
-/* Appends n bytes that the caller sets. NULL on overflow. */
+/* Appends n bytes and returns them for the caller to fill. Returns NULL on overflow. */
 void *buf_extend(struct buf *b, size_t n);
 
 void buf_put(struct buf *b, const void *bytes, size_t n);

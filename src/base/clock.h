@@ -39,11 +39,11 @@ uint64_t clock_correct(struct clock *c, uint64_t loop_ms);
  * begin between two callers in one iteration. */
 struct clock_pause {
     uint64_t seen_ms;  /* time of the last call */
-    uint64_t woken_ms; /* the end of the last pause; 0: there was none */
+    uint64_t woken_ms; /* the end of the last pause, or 0 if there was none */
 };
 
-/* Call it in each iteration. Returns the time since the last call if that is a pause, at least
- * min_ms long; otherwise 0. */
+/* Call this in each iteration of the loop. If the last call was at least min_ms ago, returns the
+ * length of that pause. Otherwise returns 0. */
 uint64_t clock_note_pause(struct clock_pause *p, uint64_t now_ms, uint64_t min_ms);
 
 #endif

@@ -72,7 +72,7 @@ static inline uint64_t codec_u64(struct codec x, uint64_t value)
     return value;
 }
 
-/* A byte that is 0 or 1; any other one makes the cursor bad. */
+/* Reads or writes a byte that is 0 or 1. Reading another value marks the cursor as bad. */
 static inline bool codec_bool(struct codec x, bool value)
 {
     const uint8_t byte = codec_u8(x, value);

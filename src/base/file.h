@@ -21,34 +21,33 @@ struct file_content {
     size_t len;
 };
 
-/*
- * Reads a regular file. With `secret` it must belong to its owner alone, or
- * to its group for reading: a mode of 0600, 0640, 0400 or 0440. ERR_CONFIG:
- * it cannot be read, is too long, or others may read or change it; errmsg
- * says which, and names the file. *ret is the caller's, for file_free().
- */
+/* Reads a regular file. If `secret` is set, only the owner may change the file, and only the owner
+ * and the group may read it: mode 0600, 0640, 0400 or 0440. Returns ERR_CONFIG if the file cannot
+ * be read, is too long, or gives access to others; errmsg then names the file and the reason. The
+ * caller frees *ret with file_free(). */
 enum err file_read(const char *path, bool secret, struct file_content *ret, char *errmsg,
                    size_t errmsg_len);
 
 /* Wipes the content, which may be secret, and frees it. */
 void file_free(struct file_content *f);
 
-/* Reads `n` bytes, or fewer if the file ends before. Returns their number; -1 with errno after an
- * error, and then `bytes` is cleared. */
+/* Reads `n` bytes, or fewer at the end of the file, and returns their number. On failure, wipes the
+ * bytes that were read, sets errno and returns -1. */
 ssize_t file_read_up_to(int fd, void *bytes, size_t n);
 
-/* Writes all `n` bytes, if necessary with several calls. False with errno: an unknown number of
- * bytes was written. */
+/* Writes all `n` bytes, if necessary with several calls. On failure, returns false and sets errno;
+ * some of the bytes may have been written. */
 bool file_write_all(int fd, const void *bytes, size_t n);
 
-/* Syncs a file or a directory to the disk, and continues if a signal interrupts it. Some file
- * systems cannot sync directories, because names need no sync there: that is no error. False with
- * errno. */
+/* Syncs a file or a directory to the disk, and retries if a signal interrupts the call. It is not
+ * an error if the file system cannot sync directories, because names need no sync there. On
+ * failure, returns false and sets errno. */
 bool file_sync(int fd);
 
 /* Replaces the file `name` in the directory `dir_fd` by renaming NAME.new. Even after a power
- * failure, a reader finds the old content or the new. If root calls it, a secret (`mode` 0600) gets
- * the owner of the directory. False with errno: either content may be there. */
+ * failure, a reader finds the old content or the new. If the caller is root, a secret file (`mode`
+ * 0600) gets the owner of the directory. On failure, returns false and sets errno; the file may
+ * then have either content. */
 bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode);
 
 /* Like file_replace(), for an existing file. Follows a link, and preserves owner, group,
@@ -63,7 +62,8 @@ int file_open_parent(const char *path, const char **ret_name);
 /* Turns off copy-on-write for a new, empty file, so that overwriting it needs no free space. */
 void file_overwrite_in_place(int fd);
 
-/* Free bytes of the file system of `fd`. UINT64_MAX: it has no limit, or it is unknown. */
+/* Returns the free bytes in the file system of `fd`, or UINT64_MAX if they are unlimited or
+ * unknown. */
 uint64_t file_space(int fd);
 
 /* Like strerror(), for calls whose arguments are known to be valid. EINVAL and similar errors then

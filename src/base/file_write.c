@@ -168,7 +168,7 @@ bool file_rewrite(const char *path, const void *bytes, size_t n)
     if (dir_fd < 0) {
         return false;
     }
-    /* Two processes would otherwise rename each other's unfinished file. */
+    /* Without this lock, two processes could rename each other's unfinished file. */
     (void)flock(dir_fd, LOCK_EX);
     is_done = replace(dir_fd, name, bytes, n, &(struct file_access){old.st_mode & 0777, real});
     error = errno;

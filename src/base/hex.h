@@ -21,11 +21,12 @@ void hex_format_u64(uint64_t value, char ret_text[HEX_U64_DIGITS + 1]);
 /* The value of one digit, which may also be upper-case; -1 if it is not a digit. */
 int hex_digit(char c);
 
-/* Whether `text` begins with 2 * n digits; on false *ret_bytes is undefined. The bytes may
- * overwrite the text. */
+/* Parses the first 2 * n digits of `text`. If there are fewer, returns false and leaves *ret_bytes
+ * undefined. `ret_bytes` may point to `text`. */
 bool hex_parse(const char *text, size_t n, uint8_t *ret_bytes);
 
-/* Whether `text` is HEX_U64_DIGITS digits and no more; on false *ret_value is untouched. */
+/* Parses exactly HEX_U64_DIGITS digits. For any other string, returns false and leaves *ret_value
+ * unchanged. */
 bool hex_parse_u64(const char *text, size_t len, uint64_t *ret_value);
 
 #endif

@@ -9,7 +9,7 @@
 
 #include <stdint.h>
 
-enum { HISTOGRAM_BUCKETS = 17 }; /* the last has no upper bound */
+enum { HISTOGRAM_BUCKETS = 17 }; /* the last bucket has no upper bound */
 
 struct histogram {
     uint64_t counts[HISTOGRAM_BUCKETS];

@@ -171,7 +171,8 @@ static size_t decode_escape(const char **at, const char *end, char *to)
 {
     static const char letters[] = "\"\\/bfnrt";
     static const char meanings[] = "\"\\/\b\f\n\r\t";
-    static const uint8_t leads[] = {[2] = 0xc0, [3] = 0xe0, [4] = 0xf0}; /* by length */
+    /* The high bits of the first UTF-8 byte, indexed by the length of the sequence. */
+    static const uint8_t leads[] = {[2] = 0xc0, [3] = 0xe0, [4] = 0xf0};
     size_t bytes;
     uint32_t c;
 

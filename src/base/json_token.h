@@ -28,7 +28,7 @@ enum {
 struct json_text {
     const char *raw;
     size_t raw_len;
-    bool escaped; /* it has a backslash: json_text_copy() resolves the escapes */
+    bool escaped; /* `raw` contains escapes, which json_text_copy() decodes */
 };
 
 enum json_type {
@@ -50,7 +50,7 @@ struct json_scan {
     const char *at; /* on failure: where the fault is */
     const char *end;
     const char *why; /* on failure: what is wrong; static text */
-    unsigned depth;  /* of the objects and arrays around `at` */
+    unsigned depth;  /* the number of objects and arrays that enclose `at` */
 };
 
 /* Called before each element of an array and each value of an object. `name` is that of the member,
@@ -58,15 +58,15 @@ struct json_scan {
  */
 typedef bool (*json_item_cb)(struct json_scan *s, const struct json_text *name, void *data);
 
-/* Moves to the first value. False if the text is not UTF-8. */
+/* Moves to the first value. Returns false if the text is not UTF-8. */
 bool json_scan_start(struct json_scan *s, const char *text, size_t len);
 
-/* Reads one value. `on_item` is called for what the value contains, but not for deeper levels;
- * NULL: the contents are only checked. */
+/* Reads one value. Calls `on_item` for each of its elements or members, but not for deeper levels.
+ * If `on_item` is NULL, the contents are only validated. */
 bool json_scan_value(struct json_scan *s, json_item_cb on_item, void *data,
                      struct json_value *ret_value);
 
-/* False if text follows the value. */
+/* Ends the scan. Returns false if anything except white space follows the value. */
 bool json_scan_end(struct json_scan *s);
 
 /* Whether the next character, after white space, is `c`. */
@@ -82,7 +82,7 @@ bool json_scan_name(struct json_scan *s, struct json_text *ret_name);
 struct json_text_bytes {
     const char *at;
     const char *end;
-    char bytes[4]; /* of the current character */
+    char bytes[4]; /* the decoded bytes of the current character */
     size_t used;
     size_t count;
 };
@@ -94,8 +94,9 @@ int json_text_next(struct json_text_bytes *b);
 /* Whether two strings are equal after their escapes are decoded. */
 bool json_text_equal(const struct json_text *a, const struct json_text *b);
 
-/* Writes the decoded string, in UTF-8, without NUL. False, and `to` is undefined, if it is
- * longer than to_bytes. `to` may be the text itself, because the result is never longer. */
+/* Writes the decoded string in UTF-8, without a NUL. If it is longer than to_bytes, returns false
+ * and leaves `to` undefined. `to` may point to the input, because decoding never makes a string
+ * longer. */
 bool json_text_copy(const struct json_text *text, char *to, size_t to_bytes, size_t *ret_len);
 
 /* The member names of one object, kept to detect duplicates. They are sorted by hash, then by text,
@@ -111,8 +112,8 @@ struct json_names {
     struct json_name sorted[JSON_MEMBERS_MAX];
 };
 
-/* False if the name is there already, however it is escaped. The caller adds no more than
- * JSON_MEMBERS_MAX. */
+/* Adds a name. Returns false if it is already present, even with different escapes. The caller must
+ * not add more than JSON_MEMBERS_MAX names. */
 bool json_names_add(struct json_names *n, const struct json_text *name);
 
 #endif

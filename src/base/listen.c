@@ -10,8 +10,8 @@
 
 #include "base/address.h"
 
-/* Attempts to find a free port if port 0 is requested. The second attempt nearly always
- * succeeds. */
+/* The number of attempts to find a free port if port 0 is requested. The second attempt nearly
+ * always succeeds. */
 enum { PORT_TRIES = 8 };
 
 /* --- Addresses ------------------------------------------------------------------------ */

@@ -21,15 +21,16 @@ enum { LISTEN_MAX = 8, LISTEN_WHY_MAX = 384 };
 
 struct listen {
     unsigned count;
-    struct sockaddr_storage at[LISTEN_MAX]; /* with the port in use, also if 0 was given */
-    int fds[LISTEN_MAX];                    /* not blocking; the caller closes them */
-    bool absent;                            /* this machine has none of the addresses yet */
-    char why[LISTEN_WHY_MAX];               /* after an error */
+    /* The bound addresses. They contain the actual port, even if port 0 was requested. */
+    struct sockaddr_storage at[LISTEN_MAX];
+    int fds[LISTEN_MAX];      /* non-blocking sockets, which the caller closes */
+    bool absent;              /* this machine has none of the addresses yet */
+    char why[LISTEN_WHY_MAX]; /* the reason why listen_start() failed */
 };
 
-/* ERR_CONFIG: `address` is not valid, or this process may not use the port. ERR_SYSTEM: it may work
- * later, for example if the host is not known or the port is in use. After an error no socket is
- * open. */
+/* Opens the sockets. Returns ERR_CONFIG if `address` is invalid or this process may not use the
+ * port. Returns ERR_SYSTEM if a later attempt may succeed, for example if the host is unknown or
+ * the port is in use. After an error no socket is open. */
 enum err listen_start(struct listen *l, const char *address, int backlog);
 
 /* Opens another socket for address `i`, after the first one was closed. Returns it, or -1 with

@@ -44,7 +44,7 @@ enum {
     WRITE_BYTES_MAX = PIPE_BUF,
     STOP_WAIT_MS = 1000, /* the log's share of the 10 s that a shutdown may take */
     POLL_MS = 50,        /* how often a blocked writer checks for log_stop() */
-    QUOTE_BYTES = 1280,  /* a name of 1024 bytes, with some escapes */
+    QUOTE_BYTES = 1280,  /* fits a name of 1024 bytes with some escapes */
     QUOTE_BUFFERS = 4,
 };
 
@@ -57,7 +57,7 @@ struct line {
 
 static struct {
     pthread_mutex_t mutex;
-    pthread_cond_t wake; /* the ring is not empty, or mode is STOPPING */
+    pthread_cond_t wake; /* signalled when a line is queued or mode becomes STOPPING */
     pthread_t writer;
     enum mode mode;
     char ring[RING_BYTES];
@@ -215,7 +215,8 @@ static void put_line(const struct line *line)
     state.used += line->len;
 }
 
-/* Logs how many lines were dropped, before the next line. False: there is no room. */
+/* Queues a line with the number of dropped lines, if there are any. Returns false if the ring has
+ * no space for that line and `reserve_bytes` more. */
 static bool report_drops(size_t reserve_bytes)
 {
     struct line line;
@@ -247,8 +248,8 @@ static void enqueue(const struct line *line)
     }
 }
 
-/* Copies the oldest lines without removing them. Only whole lines, so that lines of other processes
- * that write to the same pipe cannot come between their parts. */
+/* Copies the oldest lines without removing them. It copies only whole lines, so that another
+ * process that writes to the same pipe cannot split a line. */
 static size_t peek(char *ret_bytes)
 {
     size_t n = MIN(state.used, WRITE_BYTES_MAX);
@@ -281,8 +282,8 @@ static bool may_write(void)
     return poll(&p, 1, POLL_MS) > 0;
 }
 
-/* Returns how many of the n bytes to remove: those written, or all if standard error is closed. 0:
- * try again later. */
+/* Writes to standard error. Returns how many of the n bytes to remove from the ring: those written,
+ * or all if standard error is closed. Returns 0 if the caller must retry. */
 static size_t write_some(const char *bytes, size_t n)
 {
     ssize_t written;
@@ -300,7 +301,7 @@ static size_t write_some(const char *bytes, size_t n)
     return (size_t)written;
 }
 
-/* Waits for something to write; false when the writer has to end. */
+/* Waits until a line is queued. Returns false when the writer thread must exit. */
 static bool await_lines(uint64_t *deadline_ms)
 {
     if (state.used == 0) {

@@ -10,13 +10,14 @@
 
 #include <stddef.h>
 
-/* At least `size` bytes, not cleared; freed with free(). */
+/* Allocates at least `size` uninitialized bytes. The caller frees them with free(). */
 void *mem_alloc(size_t size);
 
-/* `count` objects of `size` bytes, cleared, overflow checked; freed with free(). */
+/* Allocates `count` zeroed objects of `size` bytes, and aborts if the total size overflows. The
+ * caller frees them with free(). */
 void *mem_zalloc(size_t count, size_t size);
 
-/* As realloc, overflow checked; `old` may be NULL. */
+/* Like realloc(), but aborts if count * size overflows. `old` may be NULL. */
 void *mem_resize(void *old, size_t count, size_t size);
 
 /* A copy of the `size` bytes at `from`; freed with free(). */

@@ -13,7 +13,8 @@ struct buf;
 
 enum { RECENT_BYTES = 16 * 1024 }; /* about 100 lines */
 
-/* Keeps a line of that event, which ends with a newline, and drops old ones to make room. */
+/* Stores a log line, and drops the oldest lines if space is needed. `line` must end with a newline,
+ * and `event` is the name of its event. */
 void recent_keep(const char *event, const char *line, size_t len);
 
 /* Appends all lines that are kept, oldest first. */

@@ -11,7 +11,7 @@
 
 enum {
     TOKEN_PREFIX_LEN = sizeof(TOKEN_PREFIX) - 1,
-    TOKEN_SECRET_LEN = 43, /* of base64url: 256 bits */
+    TOKEN_SECRET_LEN = 43, /* base64url digits that encode 256 bits */
     MASK_LEN = sizeof(MASK) - 1,
 };
 

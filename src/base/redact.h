@@ -15,7 +15,7 @@
 
 #include <stddef.h>
 
-enum { REDACT_URL_MAX = 1280 }; /* as much as a log line shows of a value */
+enum { REDACT_URL_MAX = 1280 }; /* the longest value that a log line shows */
 
 /* Masks the secrets in a URL, endpoint or request target, which need not be well-formed. Returns
  * `ret_text`, which has `size` > 3 bytes. A longer result is truncated at a character boundary. */

@@ -15,7 +15,7 @@ struct resolver {
     char host[RESOLVER_HOST_MAX];
     char port[8];
     pthread_mutex_t lock; /* protects the following members */
-    pthread_cond_t ended; /* a lookup has ended */
+    pthread_cond_t ended; /* signalled when a lookup has ended */
     unsigned holders;     /* reference count: the owner and the running thread */
     bool asking;
     char why[RESOLVER_WHY_MAX];
@@ -45,7 +45,8 @@ struct resolver *resolver_new(const char *host, uint16_t port)
     return r;
 }
 
-/* To be called with the lock, which it releases. */
+/* Drops a reference, and frees `r` after the last one. The caller must hold r->lock, which this
+ * function unlocks. */
 static void release(struct resolver *r)
 {
     bool last = --r->holders == 0;

@@ -21,7 +21,7 @@ struct resolver;
 
 /* Returns NULL if memory runs out or the name is too long. */
 struct resolver *resolver_new(const char *host, uint16_t port);
-/* Returns immediately. NULL-safe. */
+/* Releases the resolver without waiting for a running lookup. `r` may be NULL. */
 void resolver_free(struct resolver *r);
 
 /* Starts a lookup, unless one is already running. */
@@ -35,7 +35,7 @@ void resolver_get_why(struct resolver *r, char ret_why[RESOLVER_WHY_MAX]);
 unsigned resolver_count(struct resolver *r);
 /* Gets address number i, counted from the preferred one. Returns false if i is out of range. */
 bool resolver_get(struct resolver *r, unsigned i, struct sockaddr_storage *ret_address);
-/* `address` did not work: prefers the next one. */
+/* Reports that `address` did not work. If it was preferred, the next address becomes preferred. */
 void resolver_avoid(struct resolver *r, const struct sockaddr_storage *address);
 /* Prefers `address`, if it is known. */
 void resolver_prefer(struct resolver *r, const struct sockaddr_storage *address);

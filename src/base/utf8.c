@@ -12,7 +12,7 @@ struct form {
     uint8_t lead_max;
     uint8_t second_min;
     uint8_t second_max;
-    uint8_t bytes; /* of the whole sequence */
+    uint8_t bytes; /* the length of the whole sequence */
 };
 
 static const struct form forms[] = {

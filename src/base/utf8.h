@@ -11,8 +11,8 @@
 
 bool utf8_valid(const void *bytes, size_t n);
 
-/* Bytes of the well-formed character at the beginning of n > 0 bytes; 0 when
- * there is none. */
+/* Returns the length in bytes of the first character, or 0 if it is malformed. `n` must not be
+ * 0. */
 size_t utf8_sequence(const void *bytes, size_t n);
 
 /* The code point of a well-formed character of n bytes. */

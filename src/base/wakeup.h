@@ -18,13 +18,14 @@ struct wakeup {
     int fd; /* readable after wakeup_send() */
 };
 
-/* False with errno: there is no descriptor left. */
+/* Creates the eventfd. Returns false and sets errno if no descriptor is available. */
 bool wakeup_open(struct wakeup *w);
-/* No thread may call wakeup_send() any more, and no loop may watch the descriptor. */
+/* Closes the descriptor. All threads must have stopped calling wakeup_send(), and no loop may still
+ * watch the descriptor. */
 void wakeup_close(struct wakeup *w);
 
 void wakeup_send(const struct wakeup *w);
-/* Resets the descriptor. To be called before the thread looks for its work. */
+/* Resets the descriptor. The woken thread must call this before it checks for work. */
 void wakeup_take(const struct wakeup *w);
 
 #endif

@@ -28,18 +28,18 @@ enum {
     GETOPT_BASE = 0x1000, /* greater than any character */
 };
 
-/* The text of an option from one source; NULL: not given. */
+/* The value of an option from one source. `text` is NULL if that source does not set it. */
 struct given {
     const char *text;
-    const char *literal; /* in the file: the text with its quotes and comment, if it has any */
+    const char *literal; /* the file's text with its quotes and comment; NULL if it has none */
     char *joined;        /* owned; the joined text of an option that was given several times */
-    unsigned line;       /* in the file; 0 elsewhere */
+    unsigned line;       /* the line number in the file, or 0 for other sources */
 };
 
 struct gather {
     struct given given[CONFIG_SOURCES_N][CONFIG_OPTIONS_N];
-    const char *path; /* of the configuration file, or NULL */
-    char *file;       /* owned; its content, cut into names and values */
+    const char *path; /* the path of the configuration file, or NULL */
+    char *file;       /* owned; the content of that file, split into names and values */
     char *values;     /* owned; a copy of `file`, in which the values are unquoted */
     struct config config;
     char *errmsg;

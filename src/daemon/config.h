@@ -43,7 +43,7 @@ enum {
     CONFIG_MEMBERS_MAX = 15,
     CONFIG_NAMES_MAX = 32,
     CONFIG_URL_BYTES_MAX = 500,
-    CONFIG_WHY_MAX = 1024, /* bytes with NUL that hold any message */
+    CONFIG_WHY_MAX = 1024, /* a buffer of this size holds any message and its NUL */
     CONFIG_FILE_BYTES_MAX = 64 << 10,
 };
 
@@ -57,7 +57,7 @@ enum config_option {
     CONFIG_OPTIONS_N
 };
 
-/* In rising order of precedence. */
+/* The sources of a value, from the lowest precedence to the highest. */
 enum config_source {
     CONFIG_DEFAULT,
     CONFIG_FILE,
@@ -78,30 +78,30 @@ struct config_members {
 
 struct config {
     uint64_t id;
-    char *data_dir;                        /* owned, as all strings here */
+    char *data_dir;                        /* owned, like all strings in this struct */
     char *peer;                            /* where to listen; see config_peer_address() */
     char *http;                            /* where to listen; see config_http_address() */
-    char *advertise_peer, *advertise_http; /* no wildcards; "" none */
+    char *advertise_peer, *advertise_http; /* "" if not set; never a wildcard address */
     struct config_members members;
-    struct config_members join; /* members of the cluster to join; none: bootstrap a new one */
+    struct config_members join; /* members of the cluster to join; empty to bootstrap a new one */
     bool fixed_peers;
     char *cluster_id; /* "" or 32 hexadecimal digits */
     char *cluster_name;
     bool managed;
     uint32_t certificate_lifetime_s;
-    char *peer_cert;  /* "" none: plain TCP */
-    char *peer_key;   /* "": in peer_cert */
-    char *peer_ca;    /* not "" with peer_cert */
-    char *http_names; /* such as "a.example,b"; "" none */
+    char *peer_cert;  /* "" if the links use plain TCP */
+    char *peer_key;   /* "" if the key is in the file peer_cert */
+    char *peer_ca;    /* required if peer_cert is set */
+    char *http_names; /* a list such as "a.example,b", or "" */
     uint32_t http_threads;
     uint32_t http_connections;
     uint32_t http_per_client; /* 0: no limit */
     uint32_t watch_streams;
-    char *http_cert;     /* "" none */
-    char *http_key;      /* "": in http_cert */
-    char *token_file;    /* "" none */
-    char *advertise_url; /* begins with http:// or https://; "" none */
-    char *node_ca_key;   /* "" none */
+    char *http_cert;     /* "" if clients use plain HTTP */
+    char *http_key;      /* "" if the key is in the file http_cert */
+    char *token_file;    /* "" if not set */
+    char *advertise_url; /* begins with http:// or https://; "" if not set */
+    char *node_ca_key;   /* "" if not set */
     uint32_t request_timeout_ms;
     uint32_t election_timeout_ms;
     uint32_t heartbeat_ms;
@@ -113,7 +113,7 @@ struct config {
     bool require_leases;
     uint32_t modules_max_mib;
     bool accept_data_loss;
-    char *audit_log; /* "" none */
+    char *audit_log; /* "" if not set */
     enum log_level log_level;
     bool insecure;
     enum config_source sources[CONFIG_VALUES_N]; /* the source of each value */
@@ -121,9 +121,10 @@ struct config {
 };
 
 enum config_action {
-    CONFIG_RUN,        /* *ret is filled; release it with config_fini() */
-    CONFIG_CHECK,      /* the same, and the configuration was written for --check-config: check the
-                          files that it names, and exit */
+    CONFIG_RUN, /* *ret is filled; release it with config_fini() */
+    /* *ret is filled as for CONFIG_RUN, and was printed for --check-config. The caller checks the
+     * files that it names, and exits. */
+    CONFIG_CHECK,
     CONFIG_EXIT_OK,    /* the requested output was written: exit 0 */
     CONFIG_EXIT_USAGE, /* errmsg has one line that says what is wrong, where, and what is allowed:
                           exit 2 */
@@ -156,8 +157,8 @@ const struct config_member *config_find_member(const struct config_members *m, u
 /* The members that this replica is configured to contact first: `join` or `members`. */
 const struct config_members *config_contacts(const struct config *c);
 
-/* Where the other replicas reach this one, according to its options. "": unknown, because it
- * listens on all interfaces and advertises no address. */
+/* Writes the address at which the other replicas reach this one, according to its options. Writes
+ * "" if this replica listens on all interfaces and advertises no address. */
 void config_peer_address(const struct config *c, char ret_address[ADDRESS_TEXT_MAX]);
 
 /* Where clients reach this replica. A wildcard stands for the host of its peer address. */

@@ -82,7 +82,7 @@ void config_peer_address(const struct config *c, char ret_address[ADDRESS_TEXT_M
 
 void config_cluster_id(const struct config *c, uint8_t ret_id[DATADIR_CLUSTER_ID_BYTES])
 {
-    static const char TITLE[] = "callsign cluster id 1"; /* with its NUL */
+    static const char TITLE[] = "callsign cluster id 1"; /* the hash includes the NUL */
     uint8_t digest[32];
     struct buf b;
     int rv;

@@ -47,7 +47,7 @@ char *config_file_read(const char *path, char *why, size_t why_len)
 
 bool config_file_is_typeset(const char *text)
 {
-    /* U+2018 to U+201F */
+    /* The no-break space is U+00A0. The typographic quotes are U+2018 to U+201F. */
     return strstr(text, "\xc2\xa0") != NULL ||
            (strncmp(text, "\xe2\x80", 2) == 0 && (unsigned char)text[2] >= 0x98 &&
             (unsigned char)text[2] <= 0x9f);

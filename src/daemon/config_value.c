@@ -49,7 +49,7 @@ static const struct {
 
 /* --- Reading ------------------------------------------------------------- */
 
-/* Only digits, and not more than 2^64-1. */
+/* Parses a number of at most 2^64 - 1 that consists only of digits. */
 static bool read_integer(const char *text, size_t len, uint64_t *ret)
 {
     while (len > 1 && *text == '0') {
@@ -77,7 +77,7 @@ static void trim(const char **text, size_t *len)
 }
 
 static const struct {
-    const char *arg; /* of options that take this unit */
+    const char *arg; /* the config_spec.arg of the options that accept this unit */
     const char *name;
     uint64_t factor;
 } UNITS[] = {{"MS", "ms", 1}, {"MS", "s", 1000},    {"MIB", "MiB", 1},   {"MIB", "MB", 1},
@@ -331,7 +331,7 @@ void config_value_clear_members(struct config_members *m)
     memset(m, 0, sizeof *m);
 }
 
-/* Reads one "ID=ADDRESS" of `len` bytes. If true, the caller owns the address. */
+/* Reads one "ID=ADDRESS" of `len` bytes. On success, the caller owns ret->address. */
 static bool read_member(const char *item, size_t len, struct config_member *ret)
 {
     const struct config_spec *id_spec = &config_specs[CONFIG_OPTION_id];

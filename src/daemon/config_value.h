@@ -27,23 +27,23 @@ enum config_type {
 struct config_spec {
     enum config_type type;
     const char *name;
-    const char *env; /* "" none */
+    const char *env; /* the environment variable, or "" if there is none */
     const char *fallback;
-    const char *arg; /* "" takes no argument */
+    const char *arg; /* the name of the argument in --help, or "" if there is none */
     const char *help;
     uint64_t min;
     uint64_t max;
-    size_t offset; /* in struct config */
+    size_t offset; /* the offset of the value in struct config */
 };
 
 extern const struct config_spec config_specs[CONFIG_OPTIONS_N];
 
-/* The option with this name in the file; also ID for id, and data_dir for data-dir.
- * CONFIG_VALUES_N: there is none. */
+/* Finds an option by its name in the configuration file. Ignores case, and accepts '_' for '-'.
+ * Returns CONFIG_VALUES_N if there is no such option. */
 enum config_option config_value_find(const char *name);
 
-/* Sets one value from its text. False: nothing was changed, and `why` says what is allowed ("must
- * be ..."). */
+/* Sets one value from its text. If the text is invalid, changes nothing, writes the requirement
+ * ("must be ...") to `why`, and returns false. */
 bool config_value_set(struct config *c, enum config_option option, const char *text, char *why,
                       size_t why_len);
 

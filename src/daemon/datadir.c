@@ -303,7 +303,7 @@ static char *join(const char *path, const char *name)
     return joined;
 }
 
-/* `path` has 1 to DATADIR_PATH_BYTES_MAX bytes. */
+/* Allocates the object without opening anything. `path` has 1 to DATADIR_PATH_BYTES_MAX bytes. */
 static struct datadir *new_datadir(const char *path, const struct datadir_identity *identity)
 {
     struct datadir *d = mem_zalloc(1, sizeof *d);

@@ -49,7 +49,7 @@ struct datadir_identity {
 };
 
 struct datadir_marker {
-    bool found; /* false: no such marker, and the rest is zero */
+    bool found; /* whether the marker exists; if not, the other fields are zero */
     size_t len;
     uint8_t bytes[DATADIR_MARKER_BYTES_MAX];
 };
@@ -114,10 +114,11 @@ enum err datadir_marker_remove(struct datadir *d, const char *name);
  * ignored. */
 void datadir_marker_reserve(struct datadir *d, const char *name);
 
-/* The text of the file `hosts`, "" if there is none. It is not synced, and errors are ignored:
- * nothing depends on it. */
+/* Reads the file `hosts`, or gives "" if it is missing. The file is only a cache, so it is never
+ * synced and errors are ignored. */
 void datadir_read_hosts(struct datadir *d, char ret_text[DATADIR_HOSTS_BYTES_MAX]);
-/* Where the replica at `address` (a name and a port) was reached, according to `text`. */
+/* Looks up `address` (a name and a port) in `text`, the content of `hosts`, and copies its last
+ * known numeric address. Returns false if there is none. */
 bool datadir_find_host(const char *text, const char *address, char *ret_numeric, size_t size);
 /* Records in `text` and in the file that the replica at `address` was reached at `numeric`. */
 void datadir_note_host(struct datadir *d, char text[DATADIR_HOSTS_BYTES_MAX], const char *address,

@@ -14,10 +14,10 @@ enum { DATADIR_FILE_NAME_MAX = DATADIR_MARKER_NAME_MAX + 16 }; /* "NAME.marker.n
 
 struct datadir {
     char *path;           /* owned, as are the next two */
-    char *log_path;       /* of raft/ */
-    char *bootstrap_path; /* of raft.new/ */
-    int fd;               /* of the directory; -1 while it is not open */
-    int lock_fd;          /* of LOCK, flock()ed; -1 while it is not open */
+    char *log_path;       /* the path of raft/ */
+    char *bootstrap_path; /* the path of raft.new/ */
+    int fd;               /* the open directory, or -1 */
+    int lock_fd;          /* the open file LOCK, locked with flock(), or -1 */
     bool fresh;           /* there is no raft/ */
     struct datadir_identity identity;
     char created[24]; /* date in the file `identity`; "" before it is written */
@@ -26,11 +26,12 @@ struct datadir {
     char why[DATADIR_WHY_MAX];
 };
 
-/* Stores the line and returns ERR_STORAGE. */
+/* Formats a message into d->why, and returns ERR_STORAGE. */
 enum err datadir_file_fail(struct datadir *d, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Stores "cannot WHAT PATH/NAME: " with the text for errno; name NULL: the directory itself. */
+/* Stores "cannot WHAT PATH/NAME: " and the text for errno. If `name` is NULL, the message names the
+ * directory itself. */
 enum err datadir_file_fail_errno(struct datadir *d, const char *what, const char *name);
 
 /* Reports a damaged or missing file: stores "PATH/NAME WHAT: " and advice on the repair. */

@@ -79,7 +79,7 @@ static bool has_valid_checksum(const char *text, size_t len)
     return memcmp(text + len - last_len, expected, last_len) == 0;
 }
 
-/* Advances *at past `label`; false: it does not begin with it. */
+/* Advances *at past `label`. Returns false if *at does not begin with `label`. */
 static bool skip(const char **at, const char *label)
 {
     size_t len = strlen(label);

@@ -10,7 +10,8 @@
 
 struct datadir;
 
-enum { DATADIR_IDENTITY_BYTES_MAX = 512 }; /* version 2 has at most 210; later ones may have more */
+/* A file of version 2 has at most 210 bytes. Later versions may be longer. */
+enum { DATADIR_IDENTITY_BYTES_MAX = 512 };
 
 /* Reads the file, compares it with d->identity, and reads the identity of the cluster. *ret_found
  * is false if there is no file. Errors as in datadir_open(). */

@@ -45,7 +45,7 @@ static void name_file(const char *name, char file[DATADIR_FILE_NAME_MAX])
     (void)snprintf(file, DATADIR_FILE_NAME_MAX, "%s.marker", name);
 }
 
-/* The checksum after the first `len` bytes of the file. */
+/* Computes the checksum that follows the first `len` bytes of a marker file. */
 static uint32_t checksum(const struct datadir *d, const char *name, const void *file, size_t len)
 {
     uint8_t replica_id[8];

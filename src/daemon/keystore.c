@@ -28,7 +28,7 @@
 enum {
     MAGIC_BYTES = sizeof MAGIC - 1,
     HEAD_BYTES = MAGIC_BYTES + 4,
-    PEM_BYTES_MAX = 32 << 10, /* with CONFIG_NAMES_MAX names */
+    PEM_BYTES_MAX = 32 << 10, /* enough for a certificate with CONFIG_NAMES_MAX names */
     PATH_BYTES_MAX = DATADIR_PATH_BYTES_MAX + 32,
 };
 
@@ -53,7 +53,7 @@ void keystore_name_files(struct config *c)
     }
 }
 
-/* Also wipes and frees the content. */
+/* Replaces the file `name` in `dir`. Always wipes and frees `content`. */
 static enum err write_file(const char *dir, const char *name, struct buf *content, char *why)
 {
     const int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

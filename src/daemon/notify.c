@@ -10,12 +10,12 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* The manager acts after WATCHDOG_USEC without a message. sd_watchdog_enabled(3) recommends half of
- * that; a third leaves time for a loop that is late. */
+/* Watchdog messages per WATCHDOG_USEC, the silence after which the service manager acts.
+ * sd_watchdog_enabled(3) recommends two; three leave time for a delayed loop. */
 enum { WATCHDOG_MARGIN = 3 };
 
-/* Connects to a path or, if it begins with @, to a name in the abstract namespace. -1: there is
- * none, or no process listens there. */
+/* Connects to a path or, if it begins with @, to a name in the abstract namespace. Returns the
+ * socket, or -1 if `path` is NULL or invalid, or no process listens there. */
 static int connect_to(const char *path)
 {
     struct sockaddr_un to = {.sun_family = AF_UNIX};

@@ -18,8 +18,8 @@
 enum { NOTIFY_STATE_MAX = 16, NOTIFY_STATUS_MAX = 128 }; /* bytes of a line with newline and NUL */
 
 struct notify {
-    int fd;               /* connected; -1: no manager listens */
-    uint64_t watchdog_ms; /* a message is due at least this often; 0: never */
+    int fd;               /* the socket to the service manager, or -1 if there is none */
+    uint64_t watchdog_ms; /* the interval of watchdog messages, or 0 without a watchdog */
     uint64_t last_ms;     /* when the last watchdog message was sent */
     /* Lines that were not delivered yet, or "". */
     char state[NOTIFY_STATE_MAX];
@@ -31,13 +31,14 @@ struct notify {
 void notify_init(struct notify *n, char *(*environment)(const char *name), int pid);
 void notify_fini(struct notify *n);
 
-/* "READY=1" or "STOPPING=1"; see sd_notify(3). */
+/* Sends `state`, which is "READY=1" or "STOPPING=1"; see sd_notify(3). */
 void notify_state(struct notify *n, const char *state);
-/* One line of text, which `systemctl status` shows. */
+/* Sends one line of text, which `systemctl status` shows. */
 void notify_status(struct notify *n, const char *text);
 
-/* Sends a watchdog message when it is due, and what was not delivered. Called several times a
- * second by the loop that the watchdog monitors. now_ms: any monotonic clock. */
+/* Sends a watchdog message if one is due, and retries undelivered messages. The loop that the
+ * watchdog monitors calls this several times a second. `now_ms` may come from any monotonic
+ * clock. */
 void notify_beat(struct notify *n, uint64_t now_ms);
 
 #endif

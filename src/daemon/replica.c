@@ -140,7 +140,7 @@ static void take_requests(struct replica *r)
     }
 }
 
-/* Shown by the service manager, for example by `systemctl status`. */
+/* Sends the status line that the service manager shows, for example in `systemctl status`. */
 static void report_status(struct replica *r)
 {
     const char *how = r->was_ready ? "ready" : "not ready";
@@ -285,7 +285,8 @@ static void on_prepare(uv_prepare_t *handle)
     maybe_close(r);
 }
 
-/* A replica with little disk space must not lead, and reports that. */
+/* Tells the core and logs when disk space becomes low or recovers. A replica with little space must
+ * not lead. */
 static void watch_space(struct replica *r)
 {
     static const char *const names[] = {"enough", "low", "full"};
@@ -389,8 +390,8 @@ static void on_front_stopped(uv_async_t *handle)
     r->linger_until_ms = uv_now(&r->loop) + LINGER_MAX_MS;
 }
 
-/* A leader stays until another replica leads. Otherwise the cluster waits for an election
- * timeout. */
+/* Closes the core once draining is complete. A leader first waits for a successor, because the
+ * cluster would otherwise have no leader for an election timeout. */
 static void maybe_close(struct replica *r)
 {
     if (r->state != DRAINING || !r->front_gone || !modstore_ended(r->modules)) {
@@ -525,7 +526,7 @@ static void undo_start(struct replica *r)
     uv_run(&r->loop, UV_RUN_DEFAULT);
 }
 
-/* Runs the replica once. *ret_again: it must be started again. */
+/* Runs the replica once. Sets *ret_again if it must be restarted. */
 static int run(const struct config *config, const struct replica_front *front, bool *ret_again)
 {
     struct replica *r = mem_zalloc(1, sizeof *r);

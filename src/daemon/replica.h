@@ -41,8 +41,8 @@ struct replica_front {
     void *front;
 };
 
-/* Runs until SIGTERM or SIGINT; returns the exit code. SIGHUP: reads the files with tokens,
- * certificates and keys again. */
+/* Runs the replica until SIGTERM or SIGINT, and returns the exit code. SIGHUP reloads the files
+ * with tokens, certificates and keys. */
 int replica_run(const struct config *config, const struct replica_front *front);
 
 /* Checks the certificates for the links, and whether the data directory belongs to this replica or

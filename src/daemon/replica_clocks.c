@@ -75,7 +75,8 @@ static struct replica_reading *choose_slot(struct replica *r, uint64_t id)
 
 /* --- The time of the cluster --------------------------------------------------------- */
 
-/* Until all members support CLOCK frames, each replica relies on its own clock. */
+/* Collects the clock readings of the voters. Until all members support CLOCK frames, the local
+ * clock replaces each missing reading. */
 static void collect_readings(const struct replica *r, struct clocks_readings *ret_readings)
 {
     const struct consensus *c = &r->core.consensus;

@@ -98,7 +98,8 @@ static bool store_first(struct replica *r)
     return false;
 }
 
-/* Clients would refuse the certificates of a CA that is not valid. */
+/* Whether the newest CA is valid now; logs an error if not. Clients would refuse the certificates
+ * of an invalid CA. */
 static bool can_use_newest(struct replica *r)
 {
     if (ca_newest_is_valid(&r->vault.ca, (int64_t)replica_time_s(r))) {
@@ -112,7 +113,8 @@ static bool can_use_newest(struct replica *r)
     return false;
 }
 
-/* A restart must not undo what is reported, so the vault has to be on disk. */
+/* Reports the rotation step that this replica has installed. Waits until the vault is on disk, so
+ * that a restart cannot undo a reported step. */
 static bool report_step(struct replica *r)
 {
     const struct replica_vault *v = &r->vault;
@@ -196,7 +198,8 @@ static bool is_obsolete(const struct replica *r, const struct vault_record *reco
            vault_next(&r->vault.known, VAULT_INVITATION, &next_at, &next);
 }
 
-/* A removal cannot be undone, so it waits until the cluster's time has been stable for a while. */
+/* Removes one expired token or invitation. This cannot be undone, so it waits until the cluster's
+ * time has been stable for a while. */
 static bool remove_obsolete(struct replica *r)
 {
     if (!clocks_is_settled(&r->clocks.time, clock_now_ms())) {

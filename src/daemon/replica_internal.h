@@ -27,8 +27,8 @@ struct peertls;
 
 /* replica_strangers.c */
 struct replica_refusal {
-    uint64_t by;    /* the member that refused this replica; 0: none */
-    uint64_t index; /* of its configuration, which does not have this replica */
+    uint64_t by;    /* the member that refused this replica, or 0 in a free slot */
+    uint64_t index; /* log index of that member's configuration, which lacks this replica */
 };
 
 struct replica_strangers {
@@ -48,7 +48,7 @@ struct replica_vault {
     struct vault known; /* the vault that the HTTP threads use */
     bool is_replicated; /* `known` came from the registry, not from the file */
     bool is_unsaved;
-    struct ca ca;         /* of `known`, if the replica is managed */
+    struct ca ca;         /* the CA in `known`, if the replica is managed */
     uint64_t issued_step; /* rotation step of the certificate files on disk */
     uint64_t loaded_step; /* rotation step of the certificates that the links use */
     int64_t issued_s;
@@ -56,8 +56,8 @@ struct replica_vault {
     struct {
         uv_work_t work;
         bool running;
-        struct vault vault; /* to save; version 0: none */
-        struct ca ca;       /* signs the new certificate; step 0: none */
+        struct vault vault; /* the vault to save; its version is 0 if there is none */
+        struct ca ca;       /* signs the new certificate; its step is 0 if none is due */
         int64_t now_s;
         enum err saved, issued;
         char why[KEYSTORE_WHY_MAX];
@@ -66,9 +66,9 @@ struct replica_vault {
 
 /* replica_clocks.c */
 struct replica_reading {
-    uint64_t id;       /* of a member; 0: none */
-    int64_t base_ms;   /* its wall clock minus clock_now_ms() */
-    uint64_t taken_ms; /* of clock_now_ms() */
+    uint64_t id;       /* the member whose clock was read, or 0 in a free slot */
+    int64_t base_ms;   /* the member's wall clock minus clock_now_ms() */
+    uint64_t taken_ms; /* clock_now_ms() when the reading arrived */
 };
 
 struct replica_clocks {
@@ -93,7 +93,8 @@ struct replica {
     const struct config *config;
     const struct replica_front *front;
     enum replica_state state;
-    bool core_open, handles_open; /* must be closed, also after a failed start */
+    /* Whether the core and the libuv handles need to be closed, even after a failed start. */
+    bool core_open, handles_open;
     uv_loop_t loop;
     struct clock clock;     /* corrects the time of `loop` for the core */
     struct wakeup requests; /* signals that requests wait */
@@ -106,20 +107,22 @@ struct replica {
     uv_signal_t sigterm, sigint, sighup;
     struct datadir *datadir;
     char hosts[DATADIR_HOSTS_BYTES_MAX];          /* where other replicas were reached */
-    uint8_t cluster_id[DATADIR_CLUSTER_ID_BYTES]; /* as used by the links and the API */
+    uint8_t cluster_id[DATADIR_CLUSTER_ID_BYTES]; /* the id that the links and the API use */
     struct storage *storage;
     enum storage_space space;
     uint64_t space_checked_ms;
     struct net net;
     struct peers *peers;
-    struct greeting greeting;   /* last sent to the other replicas */
+    struct greeting greeting;   /* the greeting last sent to the other replicas */
     uint64_t identity_again_ms; /* earliest time of the next attempt to write the identity */
     uint64_t started_ms;        /* when the log was opened */
-    uint64_t founded_ms;        /* when this process bootstrapped a cluster; 0: never */
-    uint64_t held_by;           /* the peer whose claim makes this replica hold off, or 0 */
-    uint64_t denied_ms;         /* when membership_denied was last logged */
-    bool begins_again;          /* the replica stops and is started again in this process */
-    bool stranger;              /* a peer refuses this replica, as it is not a member */
+    uint64_t founded_ms;        /* when this process bootstrapped a cluster, or 0 */
+    /* The peer that claims this replica for another cluster, or 0. While it is set, the replica
+     * "holds off": it serves no clients (replica_second.c). */
+    uint64_t held_by;
+    uint64_t denied_ms; /* when membership_denied was last logged */
+    bool begins_again;  /* the replica stops and is started again in this process */
+    bool stranger;      /* a peer refuses this replica as a non-member */
     struct replica_strangers strangers;
     uint64_t seen_members; /* version of the member list that the links match */
     int exit_code;
@@ -134,20 +137,20 @@ struct replica {
     bool was_ready;
     uint64_t seen_rivals;
     uint64_t told_revision, told_restores; /* last reported with service_changed() */
-    uint64_t told_offers;                  /* transfers already logged as disk_slow */
-    bool front_gone;                       /* DRAINING: all requests are answered */
-    uint64_t linger_until_ms;              /* DRAINING: wait until then for another leader */
+    uint64_t told_offers;                  /* leadership transfers logged as disk_slow */
+    bool front_gone;                       /* while DRAINING: the HTTP server has stopped */
+    uint64_t linger_until_ms;              /* while DRAINING: end of the wait for a new leader */
     uint64_t turn_end_us;                  /* end of the last iteration */
     uint64_t woken_ms;                     /* start of the current iteration */
     uint64_t stall_max_us;
     uint64_t cpu_us; /* CPU time of this thread at the end of the last iteration */
     uint64_t turn_cpu_max_us;
     uint64_t nonsense_logged_ms;
-    int64_t peer_cert_not_after; /* seconds since 1970; 0: no TLS */
+    int64_t peer_cert_not_after; /* certificate expiry in seconds since 1970; 0 without TLS */
     bool peer_reload_failed;     /* the last reload of the certificates failed */
     struct {
         uv_work_t work;
-        bool running, again; /* again: another reload follows the running one */
+        bool running, again; /* `again` requests another reload after the running one */
         enum err err;
         char why[512];
         struct peertls *tls;
@@ -155,15 +158,15 @@ struct replica {
     } reload;
     struct {
         struct raft_io_async_work work;
-        struct datadir_presence *datadir; /* not NULL: a check is running */
+        struct datadir_presence *datadir; /* NULL unless a check is running */
         bool off;          /* disabled: the check does not work on this file system */
         bool unknown;      /* the last check was logged as unknown */
         unsigned lost;     /* number of consecutive checks that reported a loss */
         uint64_t began_ms; /* start of the last check */
-        enum err err;      /* its result */
+        enum err err;      /* the result of the last check */
         char why[DATADIR_WHY_MAX];
     } presence;
-    struct notify notify; /* the service manager */
+    struct notify notify; /* the connection to the service manager */
 };
 
 /* Marker with the cluster id that the last `callsignd recover` chose. */
@@ -267,7 +270,8 @@ enum err replica_on_clock(struct replica *r, uint64_t from, const struct frame *
 void replica_update_time(struct replica *r);
 /* The time of the cluster, in seconds since 1970. */
 uint64_t replica_time_s(const struct replica *r);
-/* By how much the clock of member `id` is ahead of this replica's. False: that is not known. */
+/* Gets how far the clock of member `id` is ahead of this replica's. Returns false if there is no
+ * recent reading. */
 bool replica_clock_offset(const struct replica *r, uint64_t id, int64_t *ret_offset_ms);
 /* replica_duties.c: proposes the next change of the vault that needs no client. */
 void replica_duties_beat(struct replica *r);
@@ -281,7 +285,8 @@ void replica_presence_beat(struct replica *r);
 void replica_presence_explain(struct replica *r);
 /* For peers_events: decides whether to add a replica that connects and is no peer yet. */
 bool replica_admit(void *data, uint64_t id, const char *address);
-/* The addresses of replica `id`, "" if unknown; SERVICE_ADDRESS_MAX bytes each. */
+/* Copies the peer and HTTP addresses of replica `id`, or "" where unknown. Each buffer has
+ * SERVICE_ADDRESS_MAX bytes. */
 void replica_peer_address(const struct replica *r, uint64_t id, char *ret_peer, char *ret_http);
 /* For the core: reads and writes the note of consent.h in the data directory. */
 enum err replica_read_note(struct replica *r, struct consent_note *ret);

@@ -9,7 +9,7 @@
 #include "daemon/replica_internal.h"
 #include "membership/members_address.h"
 
-/* A marker: what this replica knows about changes of the voters (consent.h). */
+/* This marker stores what the replica knows about changes of the voters (consent.h). */
 static const char MARKER_CONSENT[] = "consent";
 
 static const char *configured_address(const struct config_members *members, uint64_t id)

@@ -20,7 +20,7 @@
 
 enum {
     CHECK_MS = 500,
-    CONFIRMATIONS = 3, /* 100 ms apart */
+    CONFIRMATIONS = 3, /* consecutive checks, 100 ms apart, that must report the loss */
     SILENCE_MS = 10000,
     EXPLAIN_S = 5,
 };
@@ -140,7 +140,8 @@ void replica_presence_start(struct replica *r)
 
 void replica_presence_explain(struct replica *r)
 {
-    char why[DATADIR_WHY_MAX]; /* a check in the pool may be writing r->presence.why */
+    /* Do not use r->presence.why here, because a check in the thread pool may be writing it. */
+    char why[DATADIR_WHY_MAX];
 
     if (r->state == STARTING || r->storage == NULL || r->presence.off) {
         return;

@@ -25,7 +25,8 @@ static enum err write_generation(struct replica *r)
                                 sizeof r->cluster_id);
 }
 
-/* The log was opened, so a damaged one was refused before anything is written. */
+/* Writes the new cluster id, and makes this replica the only member. The log is already open, so
+ * nothing is written if it is damaged. */
 static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len)
 {
     struct replica *r = k->data;

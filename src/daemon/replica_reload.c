@@ -40,7 +40,7 @@ enum err replica_load_tls(const struct config *config, char *errmsg, size_t errm
     return peertls_load(&files, errmsg, errmsg_len, ret_tls);
 }
 
-/* The start creates the data directory, but not the directory above it. */
+/* Checks that the parent of the data directory exists, because a replica does not create it. */
 static enum err check_parent(const struct config *config, char *errmsg, size_t errmsg_len)
 {
     char *path = mem_string(config->data_dir);

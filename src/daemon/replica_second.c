@@ -126,7 +126,7 @@ void replica_explain_held(const struct replica *r, struct service_cluster *k)
 
 struct claim_listener {
     struct peers *peers;
-    uint64_t member; /* a replica that knows this one as a member; 0: none */
+    uint64_t member; /* the peer that claims this replica as a member, or 0 */
     uv_timer_t timer;
 };
 
@@ -143,7 +143,8 @@ static void on_time(uv_timer_t *timer)
     finish(timer->data);
 }
 
-/* The links must not be closed inside their event, so the timer does it. */
+/* Records a claim that arrives before the bootstrap. The timer closes the links, because they must
+ * not be closed inside their own callback. */
 static void on_member_before(void *data, uint64_t from, uint64_t index, bool apart)
 {
     struct claim_listener *listener = data;
@@ -200,8 +201,8 @@ static bool is_young(const struct replica *r, uint64_t since_ms)
     return since_ms != 0 && uv_now(&r->loop) - since_ms < YOUNG_MS;
 }
 
-/* Whether the claim agrees with this replica's data. `apart`: the other replica has another
- * identity, or none. */
+/* Whether the claim agrees with this replica's data. `apart` means that the claiming replica has a
+ * different cluster identity, or none. */
 static bool is_claim_plausible(const struct replica *r, bool apart)
 {
     const struct consensus *c = &r->core.consensus;

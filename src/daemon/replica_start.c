@@ -18,7 +18,9 @@
 #include "daemon/replica_internal.h"
 #include "peer/peer_tls.h"
 
-#define MARKER_DOUBT "doubt" /* keeps the term of REPLICA_MARKER_VOTER while in doubt */
+/* This marker keeps the term of REPLICA_MARKER_VOTER while the replica is "in doubt": its log may
+ * have lost acknowledged writes. */
+#define MARKER_DOUBT "doubt"
 
 /* --- Environment of the core ---------------------------------------------------- */
 
@@ -103,7 +105,7 @@ static enum err net_send(void *impl, uint64_t to, const struct frame *f)
     struct replica *r = impl;
 
     if (r->peers == NULL) {
-        return ERR_AGAIN; /* starting or closing */
+        return ERR_AGAIN; /* the replica is starting or closing */
     }
     return peers_send(r->peers, to, f);
 }
@@ -164,7 +166,7 @@ static enum err open_storage(struct replica *r, const char *path, char *errmsg, 
     return storage_open(&r->loop, &config, errmsg, errmsg_len, ret_storage);
 }
 
-/* During the change, k->data is the replica, and its storage is open. */
+/* Calls `change` on the open storage. In that call, k->data points to the replica. */
 static enum err change_log(struct replica *r, replica_change_fn change, char *errmsg,
                            size_t errmsg_len)
 {
@@ -205,7 +207,7 @@ enum err replica_change_log(struct replica *r, const char *path, replica_change_
     return e;
 }
 
-/* The ids of the configured contacts; returns their number. */
+/* Copies the ids of the configured contacts, and returns their number. */
 static unsigned get_contacts(const struct config *config, uint64_t ret_ids[CONFIG_MEMBERS_MAX])
 {
     const struct config_members *contacts = config_contacts(config);
@@ -312,8 +314,8 @@ static enum err read_markers(struct replica *r, struct core_config *config)
     return e;
 }
 
-/* Writes the marker for doubt before it removes the one for the vote. A replica without either
- * would count as new. */
+/* Writes MARKER_DOUBT and then removes REPLICA_MARKER_VOTER. The order matters, because a replica
+ * with neither marker would count as new. */
 static enum err note_doubt(struct replica *r, struct core_config *config)
 {
     enum err e;
@@ -376,8 +378,8 @@ static enum err find_others(const struct replica *r, struct others *ret)
     return e;
 }
 
-/* The only voter has no other voter to catch up with, and leads as soon as it starts. It cannot
- * first ask the standbys what they have. */
+/* Refuses to start the only voter if its log is damaged. It has no other voter to catch up with,
+ * and would lead immediately, before it could ask the standbys for their entries. */
 static int refuse_alone(const struct replica *r, const struct others *others)
 {
     if (others->members > 0) {
@@ -455,7 +457,9 @@ int replica_start_core(struct replica *r)
     uint64_t ids[CONFIG_MEMBERS_MAX];
     char why[DATADIR_WHY_MAX] = "";
     enum err e;
-    int rc = replica_read_vault(r); /* runs first, so that a lost directory stays empty */
+    /* Read the vault first, so that a managed replica that lost its data leaves the directory
+     * empty. */
+    int rc = replica_read_vault(r);
 
     if (rc != REPLICA_EXIT_OK) {
         return rc;
@@ -475,7 +479,8 @@ int replica_start_core(struct replica *r)
         return rc;
     }
     if (!config.voter) {
-        datadir_marker_reserve(r->datadir, REPLICA_MARKER_VOTER); /* the disk may be full by then */
+        /* Reserve space now, because the disk may be full when this replica becomes a voter. */
+        datadir_marker_reserve(r->datadir, REPLICA_MARKER_VOTER);
     }
     env.disk = storage_raft_io(r->storage);
     e = core_init(&r->core, &config, &env, why, sizeof why);

@@ -37,7 +37,7 @@ int replica_read_vault(struct replica *r)
 
     if (!r->config->managed) {
         if (err != ERR_OK) {
-            log_failure(r, why); /* the log has the tokens too */
+            log_failure(r, why); /* not fatal, because the Raft log also has the tokens */
         }
         return REPLICA_EXIT_OK;
     }
@@ -167,8 +167,8 @@ static void on_written(uv_work_t *work, int status)
     ca_fini(&v->job.ca);
 }
 
-/* A certificate must be valid for the clients, and also by this machine's clock, which the HTTP
- * threads check it against. */
+/* Returns the later of the cluster's time and the local time. A certificate must be valid for the
+ * clients, and also for the HTTP threads, which check it against the local clock. */
 static int64_t time_of_issue(const struct replica *r)
 {
     const int64_t own_s = time(NULL), cluster_s = (int64_t)replica_time_s(r);

@@ -23,7 +23,7 @@
 #include "setup/setup_backup.h"
 #include "setup/setup_internal.h"
 
-/* A larger difference between two clocks is not explained by the time that a response takes. */
+/* `join` warns if the clocks differ by more than this, which a slow response cannot explain. */
 enum { CLOCK_TOLERANCE_S = 60 };
 
 static const char usage[] =
@@ -199,7 +199,7 @@ static bool read_invitation(struct setup *s, const char *word)
     return find_invitation(s, text);
 }
 
-/* Sets *ret_helps for --help. */
+/* Parses the command line into `s`. Sets *ret_helps if --help is given. */
 static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps)
 {
     struct setup_place outer = {NULL, "7101", "8101"}, inner = {NULL, NULL, NULL};

@@ -11,7 +11,7 @@
 
 struct setup_backup_file {
     int fd;
-    int failure; /* errno */
+    int failure; /* the errno of a failed read, or 0 */
 };
 
 static bool on_read(void *data, void *bytes, size_t n)

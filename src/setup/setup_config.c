@@ -16,9 +16,11 @@
 
 enum { SETTINGS_N = 12, FLAG_BYTES_MAX = 16 << 10, FILE_NAME_MAX = CERTIFY_CLUSTER_MAX + 8 };
 
-enum { FREE_BYTES_MIN = 256 << 10 }; /* for a configuration or the keys, with a margin */
+/* The free disk space needed to write the configuration or the keys, with a margin. */
+enum { FREE_BYTES_MIN = 256 << 10 };
 
-/* A value of "" removes the line of the configuration; NULL leaves it. */
+/* The settings to write to the configuration file. A value of "" removes the setting's line, and
+ * NULL leaves it unchanged. */
 struct setup_settings {
     struct {
         const char *name, *value;

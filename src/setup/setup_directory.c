@@ -249,7 +249,7 @@ bool setup_take_seed(struct setup *s)
         return fail_file(s, "read", SEED_FILE);
     }
     if (s->joins) {
-        s->membership = SETUP_PERHAPS_ADDED; /* by the earlier attempt */
+        s->membership = SETUP_PERHAPS_ADDED; /* an earlier attempt may have added this host */
     }
     is_read = file_read_up_to(fd, s->seed, sizeof s->seed) == (ssize_t)sizeof s->seed;
     (void)close(fd);

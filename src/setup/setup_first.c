@@ -102,7 +102,8 @@ static bool has_earlier_profile(struct setup *s, const struct buf *token)
     return is_other;
 }
 
-/* Keeps an existing profile of the cluster: if this restore is a test, that cluster still runs. */
+/* Writes a profile without replacing an existing one of the same cluster. If this restore is only a
+ * test, the original cluster still runs. */
 static bool write_further_profile(struct setup *s, const struct buf *token, const char *suffix)
 {
     char cluster[CERTIFY_CLUSTER_MAX], option[sizeof " --profile " + CERTIFY_CLUSTER_MAX] = "";

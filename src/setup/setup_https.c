@@ -134,7 +134,8 @@ static enum setup_outcome send_and_receive(struct setup *s, gnutls_session_t ses
             address);
         return SETUP_OTHER_CA;
     }
-    n = gnutls_record_send(session, request->data, request->len); /* one record */
+    /* The request fits into one TLS record, so one call sends all of it. */
+    n = gnutls_record_send(session, request->data, request->len);
     while ((n > 0 || n == GNUTLS_E_AGAIN || n == GNUTLS_E_INTERRUPTED) && !response->overflow &&
            clock_now_ms() < end_ms) {
         n = gnutls_record_recv(session, piece, sizeof piece);

@@ -22,7 +22,7 @@ enum {
     SETUP_SEED_BYTES = 32,
     SETUP_JOIN_MAX = CONFIG_MEMBERS_MAX * (DECIMAL_MAX + ADDRESS_TEXT_MAX + 1),
     SETUP_RESPONSE_MAX = 32 << 10,
-    SETUP_UNUSABLE = 1000, /* above all statuses of HTTP */
+    SETUP_UNUSABLE = 1000, /* stands for an unusable response; above all HTTP statuses */
 };
 
 /* What a replica is told when it joins. */
@@ -38,10 +38,10 @@ enum setup_membership { SETUP_NOT_ADDED, SETUP_PERHAPS_ADDED, SETUP_ADDED };
 
 struct setup {
     bool joins;
-    const char *dir;                                     /* of --dir, or NULL */
-    const char *names;                                   /* of --http-name, or NULL */
-    const char *lifetime;                                /* of --certificate-lifetime-s, or NULL */
-    const char *backup;                                  /* of --from-backup, or NULL */
+    const char *dir;      /* the value of --dir, or NULL */
+    const char *names;    /* the value of --http-name, or NULL */
+    const char *lifetime; /* the value of --certificate-lifetime-s, or NULL */
+    const char *backup;   /* the value of --from-backup, or NULL */
     char peer[ADDRESS_TEXT_MAX], http[ADDRESS_TEXT_MAX]; /* where others reach the replica */
     char listen_peer[ADDRESS_TEXT_MAX], listen_http[ADDRESS_TEXT_MAX];
     bool has_listen_host; /* --listen was given */
@@ -51,11 +51,11 @@ struct setup {
     char config_path[PATH_MAX], data_dir[DATADIR_PATH_BYTES_MAX + 1];
     bool is_service;  /* the paths are those of the systemd unit, whose user exists */
     bool is_prepared; /* an earlier attempt was completed */
-    int data_fd;      /* locked; -1: not open */
+    int data_fd;      /* the open and locked data directory, or -1 */
     uint8_t seed[SETUP_SEED_BYTES];
     char cluster[CERTIFY_CLUSTER_MAX];
     struct setup_welcome welcome; /* with `init` only the CA is set */
-    struct config config;         /* the settings of this command */
+    struct config config;         /* the settings that `init` or `join` will write */
     char profile[PATH_MAX];       /* path of the client's configuration; `init` only */
     bool is_default_profile;
     char advice[SETUP_ADVICE_MAX]; /* optional last lines of the report, without final newline */
@@ -87,7 +87,8 @@ bool setup_first(struct setup *s);
 bool setup_open_directory(struct setup *s);
 /* Reads the seed of an earlier attempt, or writes a new one. */
 bool setup_take_seed(struct setup *s);
-/* Writes the vault unless an earlier attempt did, the certificate, and an empty file of tokens. */
+/* Writes the vault and the certificate, and creates an empty token file if there is none. `init`
+ * keeps the vault of an earlier attempt. */
 bool setup_write_keys(struct setup *s, const struct vault *vault);
 bool setup_remove_seed(struct setup *s);
 /* Creates the directory $`variable`/`name`, or $HOME/`fallback`/`name` if the variable is not
@@ -99,12 +100,12 @@ bool setup_user_directory(struct setup *s, const char *variable, const char *fal
 
 /* Checks the settings that are known so far, and stores them in `config`. */
 bool setup_check_settings(struct setup *s);
-/* Reads the configuration, if there is one: its `data-dir` is used. Sets *ret_is_same if it is that
- * of a managed replica with the id and the addresses of this command. */
+/* Reads the configuration file, if it exists, and adopts its `data-dir`. Sets *ret_is_same if the
+ * file describes a managed replica with the id and the addresses in `s`. */
 bool setup_read_config(struct setup *s, bool *ret_is_same);
 /* Checks that the configuration and the keys can be written, as far as that is known in advance. */
 bool setup_check_writable(struct setup *s);
-/* Changes or adds the settings of this command, and keeps all other lines. */
+/* Writes the settings in `s` to the configuration file, and keeps all its other lines. */
 bool setup_write_config(struct setup *s);
 /* Writes the token, the CA and a profile for the command `callsign`. */
 bool setup_write_profile(struct setup *s, const struct buf *token);
@@ -114,8 +115,9 @@ bool setup_write_profile(struct setup *s, const struct buf *token);
 /* Asks the members in the invitation until one sends s->welcome. Sets `membership`, also after a
  * failure. */
 bool setup_join(struct setup *s);
-/* Reads a whole HTTP response, and returns its status; 0: it is malformed. 200 sets *ret_welcome,
- * others set `ret_why` (SETUP_WHY_MAX bytes). A 200 that cannot be used becomes SETUP_UNUSABLE. */
+/* Parses a whole HTTP response, and returns its status, or 0 if it is malformed. Sets *ret_welcome
+ * for status 200, and `ret_why` (SETUP_WHY_MAX bytes) for any other status. Returns SETUP_UNUSABLE
+ * if the status is 200 but the body cannot be used. */
 int setup_read_response(const char *bytes, size_t n, struct setup_welcome *ret_welcome,
                         char *ret_why);
 
@@ -134,7 +136,7 @@ enum setup_outcome {
 };
 
 /* Sends the request if the server has a certificate of the CA that the invitation pins, and reads
- * until it closes the connection. Sets `why` unless it has responded. */
+ * until the server closes the connection. Sets `why` unless the result is SETUP_RESPONDED. */
 enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
                                  struct buf *response);
 

@@ -15,7 +15,7 @@ enum {
     RETRY_FOR_MS = 60000, /* how long to retry while the cluster has no leader or changes members */
     PAUSE_MS = 250,
     REQUEST_BYTES_MAX = 8 << 10,
-    DATE_BYTES = 29, /* Sun, 06 Nov 1994 08:49:37 GMT */
+    DATE_BYTES = 29, /* the length of "Sun, 06 Nov 1994 08:49:37 GMT" */
 };
 
 struct setup_body {

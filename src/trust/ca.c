@@ -48,7 +48,7 @@ static gnutls_datum_t datum_of(const char *text)
     return (gnutls_datum_t){(unsigned char *)(uintptr_t)text, (unsigned)strlen(text)};
 }
 
-/* Call certify_fini() also after a failure. */
+/* Parses a key and its certificate. The caller must call certify_fini(), even after a failure. */
 static bool import_pair(const struct ca_pair *pair, struct certify_identity *ret)
 {
     const gnutls_datum_t key = datum_of(pair->key), certificate = datum_of(pair->certificate);
@@ -71,8 +71,9 @@ uint64_t ca_generation(uint64_t step)
     return (step + 1) / STEPS_OF_ROTATION + 1;
 }
 
-/* Both CAs of a rotation need different names: some clients try only the first with a name. A CA
- * does not expire, because clients cannot be relied on to fetch a new one. */
+/* Creates the key and certificate of a CA. The two CAs of a rotation get different names, because
+ * some clients try only the first CA whose name matches. A CA does not expire, because clients
+ * cannot be relied on to fetch a new one. */
 static void make_pair(const char *cluster, uint64_t step, struct ca_pair *ret_pair)
 {
     char name[NAME_BYTES_MAX];
@@ -348,7 +349,8 @@ bool ca_issue(const struct ca *ca, const struct ca_replica *replica, struct buf 
     if (is_done) {
         is_done = export_pair(&made, out, out);
     }
-    buf_put_string(out, ca->signer.certificate); /* a host that joins knows only its hash */
+    /* Include the CA's certificate, because a joining host knows only the hash of its key. */
+    buf_put_string(out, ca->signer.certificate);
     certify_fini(&made);
     certify_fini(&signer);
     return is_done && !out->overflow;

@@ -29,7 +29,7 @@
 
 enum { CA_PIN_BYTES = 32, CA_PEM_MAX = 1000 };
 
-/* The numbers are part of the format. */
+/* These values are stored in the vault, and must not change. */
 enum ca_phase { CA_STEADY = 0, CA_TRUSTING = 1, CA_SWITCHING = 2 };
 
 struct ca_pair {
@@ -41,8 +41,8 @@ struct ca {
     uint64_t step;     /* counts the changes of `phase`, from 1 */
     uint64_t switch_s; /* earliest end of CA_TRUSTING, in seconds since 1970; 0: no wait */
     struct ca_pair signer;
-    struct ca_pair other; /* empty with CA_STEADY */
-    uint64_t version;     /* of the record; not encoded */
+    struct ca_pair other; /* the trusted CA that does not sign; empty in CA_STEADY */
+    uint64_t version;     /* the version of the vault record; ca_encode() omits it */
 };
 
 /* Makes the CA of a new cluster. */
@@ -51,9 +51,10 @@ void ca_init(struct ca *ca, const char *cluster);
 void ca_fini(struct ca *ca);
 
 void ca_encode(const struct ca *ca, struct buf *out);
-/* False: the bytes are malformed, and *ret_ca is undefined. The keys are not checked. */
+/* Decodes a CA without validating its keys. If the bytes are malformed, returns false and leaves
+ * *ret_ca undefined. */
 bool ca_decode(const void *bytes, size_t n, struct ca *ret_ca);
-/* False: the vault has no CA. */
+/* Reads the CA from the vault. Returns false if there is none. */
 bool ca_find(const struct vault *v, struct ca *ret_ca);
 /* Returns the vault change that replaces version ca->version of the record with `ca`. The
  * result points into `value`, which is overwritten. */
@@ -66,18 +67,19 @@ bool ca_rotate(struct ca *ca);
 void ca_advance(struct ca *ca);
 /* Whether the replica has reported that it has installed the present step. */
 bool ca_is_installed(const struct ca *ca, const struct vault *v, uint64_t id);
-/* The number of the newest key at that step, from 1. */
+/* Returns the generation of the newest CA key at `step`. The first key is generation 1. */
 uint64_t ca_generation(uint64_t step);
-/* Whether there is a new key, or another signer, since that step. */
+/* Whether a key was added or the signer has changed since `step`. */
 bool ca_has_changed_since(const struct ca *ca, uint64_t step);
-/* Whether the certificate of the newest key is valid at that time. Release 0.3.0 made it valid from
- * the time on one replica's clock. */
+/* Whether the certificate of the newest key is valid at `now_s`. It may not be, because release
+ * 0.3.0 took the start of the validity from one replica's clock. */
 bool ca_newest_is_valid(const struct ca *ca, int64_t now_s);
 
 /* Appends the certificates that replicas and clients have to trust, in PEM. */
 void ca_put_trusted(const struct ca *ca, struct buf *out);
 
-/* These return false if the CA is damaged. */
+/* Gets the name of the cluster. This and the following functions return false if the CA is
+ * damaged. */
 bool ca_get_cluster(const struct ca *ca, char ret_cluster[CERTIFY_CLUSTER_MAX]);
 /* The SHA-256 of the public key that signs. */
 bool ca_get_pin(const struct ca *ca, uint8_t ret_pin[CA_PIN_BYTES]);
@@ -90,7 +92,8 @@ struct ca_replica {
     int64_t now_s, valid_s;
 };
 
-/* Appends a new key, its certificate for both ports, and that of the signer, in PEM. */
+/* Appends, in PEM, a new key for the replica, its certificate for the peer and HTTP ports, and the
+ * certificate of the signing CA. */
 bool ca_issue(const struct ca *ca, const struct ca_replica *replica, struct buf *out);
 
 #endif

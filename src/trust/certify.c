@@ -24,7 +24,7 @@ bool certify_set_period(gnutls_x509_crt_t certificate, int64_t expires_s)
     if (gnutls_rnd(GNUTLS_RND_NONCE, serial, sizeof(serial)) != 0) {
         return false;
     }
-    serial[0] = (serial[0] & 0x3f) | 0x40; /* a positive number of the full length */
+    serial[0] = (serial[0] & 0x3f) | 0x40; /* make the number positive, without a leading zero */
     if (gnutls_x509_crt_set_version(certificate, 3) != 0) {
         return false;
     }

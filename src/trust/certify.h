@@ -22,15 +22,15 @@ struct certify_identity {
 struct certify_subject {
     const char *cluster; /* the organization */
     const char *name;    /* the common name */
-    int64_t expires_s;   /* since 1970 */
+    int64_t expires_s;   /* the expiry, in seconds since 1970 */
 };
 
 /* The end of the year 9999, which means that there is no expiry (RFC 5280, 4.1.2.5). */
 #define CERTIFY_NEVER_S INT64_C(253402300799)
 
 bool certify_make_key(gnutls_x509_privkey_t key);
-/* Sets version, serial number and validity. That begins in January 1970: a start that depends on a
- * clock protects nothing here, and a wrong clock would make the certificate useless. */
+/* Sets the version, serial number and validity period. The period begins in January 1970: a later
+ * start would protect nothing here, and a wrong clock would make the certificate useless. */
 bool certify_set_period(gnutls_x509_crt_t certificate, int64_t expires_s);
 
 /* Makes a key, and a certificate without purposes and signature. Call certify_fini() also after a
@@ -58,7 +58,8 @@ bool certify_sign(gnutls_x509_crt_t certificate, const struct certify_identity *
 
 enum { CERTIFY_CLUSTER_MAX = 65 }; /* bytes with NUL */
 
-/* Reads the organization. False: there is none, or it is too long. */
+/* Reads the cluster name from the organization field. Returns false if it is missing or too
+ * long. */
 bool certify_get_cluster(gnutls_x509_crt_t certificate, char ret_cluster[CERTIFY_CLUSTER_MAX]);
 
 #endif

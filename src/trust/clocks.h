@@ -23,23 +23,25 @@
 
 enum {
     CLOCKS_MAX = 16,
-    CLOCKS_AGREE_MS = 5 * 60 * 1000, /* a larger step of the time is a jump */
-    CLOCKS_SETTLE_S = 86400,         /* the time is trusted again this long after a jump */
+    /* Clocks agree if they differ by at most this much. A larger change of the cluster's time
+     * counts as a jump. */
+    CLOCKS_AGREE_MS = 5 * 60 * 1000,
+    CLOCKS_SETTLE_S = 86400, /* the time is trusted again this long after a jump */
 };
 
-/* All zero at first. */
+/* The time of the cluster. The caller initializes the struct with zeros. */
 struct clocks {
     int64_t base_ms; /* the time is now_ms + base_ms */
     bool is_known;   /* clocks_update() was called */
     bool is_agreed;
-    uint64_t steady_since_ms; /* the first update, or the last jump */
+    uint64_t steady_since_ms; /* now_ms at the first update, or at the last jump */
 };
 
 /* The clocks of the voters, each as its wall_ms minus now_ms. */
 struct clocks_readings {
-    int64_t own_ms; /* of this replica; it is also in `bases_ms` if this replica votes */
+    int64_t own_ms; /* this replica's clock; also in `bases_ms` if this replica votes */
     int64_t bases_ms[CLOCKS_MAX];
-    unsigned count;  /* of `bases_ms` */
+    unsigned count;  /* the number of entries in `bases_ms` */
     unsigned voters; /* all voters, including those whose clock is unknown */
 };
 

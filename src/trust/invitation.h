@@ -35,36 +35,39 @@ struct invitation {
     uint64_t id;
     uint8_t secret[INVITATION_SECRET_BYTES];
     uint8_t pin[CA_PIN_BYTES];
-    unsigned count;                                             /* 1 or more */
-    char addresses[INVITATION_ADDRESSES_MAX][ADDRESS_TEXT_MAX]; /* of members, for HTTPS */
+    unsigned count; /* the number of addresses, at least 1 */
+    char addresses[INVITATION_ADDRESSES_MAX][ADDRESS_TEXT_MAX]; /* HTTPS addresses of members */
 };
 
-/* Appends one word that needs no quotes in a shell. */
+/* Appends the invitation as one word that needs no quotes in a shell. */
 void invitation_format(const struct invitation *i, struct buf *out);
-/* False: the text is incomplete or damaged, and *ret_invitation is undefined. */
+/* Parses an invitation. If it is incomplete or damaged, returns false and leaves *ret_invitation
+ * undefined. */
 bool invitation_parse(const char *text, struct invitation *ret_invitation);
 
-/* The numbers are part of the format. */
+/* These values are stored in the vault, and must not change. */
 enum invitation_state { INVITATION_OPEN = 0, INVITATION_TAKEN = 1, INVITATION_ADMITTED = 2 };
 
 enum invitation_author {
-    INVITATION_BY_UNKNOWN = 0, /* made below FEATURE_KEY_HOLDERS */
+    INVITATION_BY_UNKNOWN = 0, /* created before the cluster had FEATURE_KEY_HOLDERS */
     INVITATION_BY_CLUSTER_TOKEN = 1,
     INVITATION_BY_FILE_TOKEN = 2,
 };
 
 struct invitation_record {
     enum invitation_state state;
-    uint64_t replaces;                       /* the member to remove first; 0: none */
-    uint8_t secret[INVITATION_SECRET_BYTES]; /* its SHA-256 */
+    uint64_t replaces;                       /* the member to remove first, or 0 */
+    uint8_t secret[INVITATION_SECRET_BYTES]; /* SHA-256 of the invitation's secret */
     uint8_t host[INVITATION_SECRET_BYTES];   /* SHA-256 of the joining host's random number */
     enum invitation_author author;
-    uint8_t token[INVITATION_SECRET_BYTES]; /* with an author: the hash of its token */
-    uint64_t ca_step;                       /* with an author: the CA's step at creation */
+    /* The hash of the token that created the invitation. Set only if `author` is known. */
+    uint8_t token[INVITATION_SECRET_BYTES];
+    /* The CA's step when the invitation was created. Set only if `author` is known. */
+    uint64_t ca_step;
 };
 
 void invitation_encode(const struct invitation_record *record, struct buf *out);
-/* False: the bytes are malformed, and *ret_record is undefined. */
+/* Decodes a record. If the bytes are malformed, returns false and leaves *ret_record undefined. */
 bool invitation_decode(const void *bytes, size_t n, struct invitation_record *ret_record);
 
 #endif

@@ -45,7 +45,8 @@ static bool has_trusted_key(const struct keyholders *k, const struct vault_recor
 
 /* --- Changes ------------------------------------------------------------------------- */
 
-/* Replaces the record with that version. `left` is 0 for a member. */
+/* Builds the change that replaces `version` of the record of replica `id`. `left` is the CA step at
+ * which the replica left the cluster, or 0 if it is a member. */
 static void make_change(uint64_t id, uint64_t version, uint64_t left,
                         struct keyholders_change *ret_change)
 {

@@ -27,23 +27,24 @@ enum { KEYHOLDERS_MEMBERS_MAX = 16 };
 
 struct keyholders {
     const struct vault *vault; /* borrowed */
-    const struct ca *ca;       /* borrowed; that of `vault` */
+    const struct ca *ca;       /* borrowed; the CA stored in `vault` */
     uint64_t members[KEYHOLDERS_MEMBERS_MAX];
     unsigned count;
 };
 
-/* `record` points to the other fields. */
+/* A change of the vault with its buffers: `record` points into `key` and `value`. */
 struct keyholders_change {
     struct vault_record record;
     uint8_t key[VAULT_ID_BYTES];
     uint8_t value[2 * sizeof(uint64_t)];
 };
 
-/* The next change that makes the records match the members. False: they match. */
+/* Finds the next change that makes the records match the members. Returns false if they already
+ * match. */
 bool keyholders_find_change(const struct keyholders *k, struct keyholders_change *ret_change);
 
-/* Finds the next former member with a key that the cluster trusts, from offset `*at`, at first 0.
- * False: there is none. */
+/* Finds the next former member that has a key which the cluster trusts. Set *at to 0 before the
+ * first call. Returns false if there are no more. */
 bool keyholders_next_former(const struct keyholders *k, size_t *at, uint64_t *ret_id);
 /* Whether a former member has the newest key, so that completing a rotation would not help. */
 bool keyholders_former_has_newest(const struct keyholders *k);
