@@ -26,7 +26,8 @@ enum {
     AUTHORITY_SECRET_BYTES = 32,
     AUTHORITY_KEY_MAX = 256, /* bytes; a P-256 key has 138 */
     AUTHORITY_FINGERPRINT_BYTES = 32,
-    AUTHORITY_BYTES_MAX = 1 + AUTHORITY_SECRET_BYTES + 2 + AUTHORITY_KEY_MAX, /* in a snapshot */
+    /* Largest size of the authority in a snapshot. */
+    AUTHORITY_BYTES_MAX = 1 + AUTHORITY_SECRET_BYTES + 2 + AUTHORITY_KEY_MAX,
 };
 
 /* The numbers are part of the format. */
@@ -38,7 +39,7 @@ enum authority_kind {
 
 struct authority_record {
     uint8_t kind;
-    uint8_t secret[AUTHORITY_SECRET_BYTES]; /* for tokens; random */
+    uint8_t secret[AUTHORITY_SECRET_BYTES]; /* random bytes from which tokens are computed */
     uint16_t key_len;
     uint8_t key[AUTHORITY_KEY_MAX];
 };
@@ -61,7 +62,7 @@ bool authority_set(struct authority_record *a, const struct authority_terms *t);
 /* Returns the terms of an authority that is set. They point into `a`. */
 struct authority_terms authority_terms_of(const struct authority_record *a);
 
-/* Part of the digest of the registry; 0 if it is not set. */
+/* Returns the authority's part of the registry's digest, or 0 if the authority is not set. */
 uint64_t authority_digest(const struct authority_record *a);
 
 #endif

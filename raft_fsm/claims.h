@@ -41,9 +41,10 @@
 struct registry_heap;
 
 enum {
-    CLAIMS_MAX = 65536,     /* tickets in all */
-    CLAIMS_SHARE = 2,       /* an environment may have this many tickets per free one */
-    CLAIMS_QUEUE_MAX = 512, /* tickets on one name: one command may end all of them */
+    CLAIMS_MAX = 65536, /* limit on the total number of tickets */
+    CLAIMS_SHARE = 2,   /* an environment may have this many tickets per free one */
+    /* Limit on the tickets on one name, because one command may have to end all of them. */
+    CLAIMS_QUEUE_MAX = 512,
     CLAIMS_NODE_MAX = 1024, /* tickets of a node that end in the command that declares it down */
 };
 
@@ -58,7 +59,7 @@ enum claim_stage {
 struct claim_clock {
     uint64_t term; /* the Raft term in which the clock was set */
     uint64_t end_ms;
-    uint64_t offer_end_ms; /* end of CLAIM_OFFERED; 0: not offered */
+    uint64_t offer_end_ms; /* when the stage CLAIM_OFFERED ends; 0 if there is no offer */
     uint64_t taken_by;     /* copied from claim_info; the clock restarts when that changes */
     bool holds;
 };
@@ -73,16 +74,18 @@ struct claim_info {
     const char *name;
     size_t name_len;
     enum claim_stage stage;
-    uint64_t taken_by; /* HOLDS: `by` of claims_take(), negated if another replica had taken it
-                        * before; 0: it was not taken by claims_take() */
+    /* In stage CLAIM_HOLDS, the argument `by` of claims_take(). It is negated if another replica
+     * had taken the claim before, and 0 if the claim was not taken by claims_take(). */
+    uint64_t taken_by;
 };
 
 /* A turn as snapshots contain it. `name` is borrowed. */
 struct claim_turn {
     uint64_t env_id;
-    uint64_t holder;   /* number of the ticket that holds the claim; 0: it is offered to the lowest;
-                          CLAIM_TURN_OPEN: to all */
-    uint64_t taken_by; /* of the holder */
+    /* The number of the ticket that holds the claim. It is 0 if the claim is offered to the lowest
+     * ticket, and CLAIM_TURN_OPEN if it is offered to all tickets. */
+    uint64_t holder;
+    uint64_t taken_by; /* claim_info.taken_by of the holder */
     const char *name;
     size_t name_len;
 };
@@ -93,17 +96,19 @@ struct claim;
 
 struct claims {
     struct registry_heap *heap; /* borrowed */
-    struct registry_tree tree;  /* by (env_id, name, number) */
-    struct claim **buckets;     /* owned, by number; NULL until the first ticket */
-    struct list *by_node;       /* owned; buckets by node, in each the lowest number first */
-    struct list all;            /* the lowest number first */
-    struct shares shares;       /* of each environment */
+    struct registry_tree tree;  /* tickets and turns, sorted by (env_id, name, number) */
+    /* Owned hash table of the tickets by number. It is NULL until the first ticket is added. */
+    struct claim **buckets;
+    /* Owned hash table of the tickets by node. Each bucket is sorted by number. */
+    struct list *by_node;
+    struct list all;      /* all tickets, sorted by number */
+    struct shares shares; /* number of tickets in each environment */
     uint64_t count;
-    uint64_t made;    /* the highest number */
+    uint64_t made;    /* the highest ticket number so far */
     uint64_t changes; /* rises when a ticket is added or removed, or a turn changes */
     uint64_t digest;
     bool offers; /* FEATURE_CLAIM_OFFERS; set by the registry before each command */
-    const struct record *last_turn; /* while loading */
+    const struct record *last_turn; /* the last turn that was loaded from a snapshot */
 };
 
 struct claims_view {
@@ -111,9 +116,9 @@ struct claims_view {
     uint64_t made;
 };
 
-/* hash_key: as for shares_init(). */
+/* shares_init() describes `hash_key`. */
 void claims_init(struct claims *k, struct registry_heap *heap, const uint8_t hash_key[16]);
-/* The tickets themselves are freed with the heap. */
+/* Frees the indexes. The tickets themselves are freed with the heap. */
 void claims_fini(struct claims *k);
 
 /* Exchanges the contents of `a` and `b`, including their heaps. */
@@ -134,12 +139,12 @@ struct claim *claims_find(const struct claims *k, uint64_t id, uint64_t nonce);
 void claims_info(const struct claim *c, struct claim_info *ret_info);
 
 /* Adds a ticket at the end of the name's queue. It holds the claim if the name was not claimed.
- * i->id, stage and taken_by are ignored. birth: the revision of the registry. The caller has
+ * i->id, stage and taken_by are ignored. `birth` is the revision of the registry. The caller has
  * checked claims_fit(). */
 struct claim *claims_add(struct claims *k, const struct claim_info *i, uint64_t birth);
 
 /* Gives the claim to the ticket if it may take it. If it holds the claim already, the replica with
- * the number `by`, not 0, takes the ticket over. False: another ticket has the claim. */
+ * the number `by`, not 0, takes the ticket over. Returns false if another ticket has the claim. */
 bool claims_take(struct claims *k, struct claim *c, uint64_t by, uint64_t revision);
 
 /* Offers the claim to all tickets on the name, because the client of this ticket did not get it. If
@@ -170,18 +175,18 @@ struct claims_view claims_view(const struct claims *k);
 /* Return false to end the walk. */
 typedef bool (*claims_visit_cb)(void *data, const struct claim_info *i);
 
-/* In the order of (env_id, name, number), without stage and taken_by. */
+/* Visits the tickets in the order of (env_id, name, number). `stage` and `taken_by` are not set. */
 void claims_walk(const struct claims_view *v, claims_visit_cb visit, void *data);
 
 /* Return false to end the walk. */
 typedef bool (*claims_turn_cb)(void *data, const struct claim_turn *t);
 
-/* In the order of (env_id, name). */
+/* Visits the turns in the order of (env_id, name). */
 void claims_walk_turns(const struct claims_view *v, claims_turn_cb visit, void *data);
 
-/* For snapshots: first all tickets in the order of claims_walk(), then all turns in the order of
- * claims_walk_turns(), then claims_load_end(). ERR_MALFORMED: there are too many, the order is
- * wrong, or one is not valid. */
+/* These functions load a snapshot. Pass all tickets in the order of claims_walk(), then all turns
+ * in the order of claims_walk_turns(), then call claims_load_end(). They return ERR_MALFORMED if
+ * there are too many items, the order is wrong, or an item is not valid. */
 enum err claims_load(struct claims *k, const struct claim_info *i);
 enum err claims_load_turn(struct claims *k, const struct claim_turn *t);
 enum err claims_load_end(struct claims *k, uint64_t made);

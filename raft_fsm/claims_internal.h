@@ -10,22 +10,23 @@
 
 struct claim {
     uint64_t birth;     /* must be first (registry_heap.h) */
-    struct list link;   /* in all */
-    struct claim *next; /* in the bucket */
+    struct list link;   /* link in the list claims.all */
+    struct claim *next; /* next ticket in the same bucket */
     enum claim_stage stage;
     uint64_t taken_by;
     struct claim_clock clock;
     uint64_t nonce;
     uint32_t ttl_ms;
-    /* Last, because the name follows. node_id is that of the claim, process_id is the number, and
-     * link is in the bucket of the node. */
+    /* Must be last, because the name follows. node_id is that of the claim, process_id is the
+     * number, and link is in the bucket of the node. */
     struct record record;
 };
 
 struct turn {
     uint64_t birth; /* must be first (registry_heap.h) */
     uint64_t taken_by;
-    /* Last, because the name follows. node_id is `holder` of struct claim_turn; process_id is 0. */
+    /* Must be last, because the name follows. node_id is `holder` of struct claim_turn; process_id
+     * is 0. */
     struct record record;
 };
 

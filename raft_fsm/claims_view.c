@@ -120,7 +120,7 @@ struct turns_loaded {
 };
 
 /* Sets the stages of the tickets on the name of the turn; claims_load() has made the lowest one the
- * holder. False: the turn does not match the tickets. */
+ * holder. Returns false if the turn does not match the tickets. */
 static bool apply_loaded_turn(struct claims *k, const struct claim_turn *t)
 {
     const struct record_key name = {t->env_id, t->name, t->name_len};

@@ -49,7 +49,8 @@ _Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 1 +
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
-/* Public and part of the format. Each key gives one half of a 128-bit fingerprint. */
+/* These hash keys are public and part of the format. Each key gives one half of a 128-bit
+ * fingerprint. */
 static const uint8_t fingerprint_keys[2][16] = {"callsign print", "callsign PRINT"};
 
 static bool is_printable(const char *text, size_t len)

@@ -38,8 +38,9 @@ enum {
     COMMAND_KEY_MAX = 64,    /* bytes of an idempotency key */
     COMMAND_AUTHOR_MAX = 64, /* bytes of the name of a token */
     COMMAND_OPS_MAX = 128,   /* operations of one COMMAND_BATCH */
-    /* Bytes of one encoded command: COMMAND_OPS_MAX operations of 39 bytes with
-     * length and COMMAND_NAME_MAX bytes of name are 136,064; then the head. */
+    /* Limit on the bytes of one encoded command. An operation takes up to 39 bytes, including its
+     * length, plus COMMAND_NAME_MAX bytes of name. So COMMAND_OPS_MAX operations take 136,064
+     * bytes. The rest is for the head of the command. */
     COMMAND_ENCODED_MAX = 136 * 1024,
     COMMAND_BATCH_COUNT_MAX = 4096,       /* commands in one log entry */
     COMMAND_BATCH_BYTES_MAX = 512 * 1024, /* bytes of one log entry */
@@ -53,7 +54,7 @@ enum command_op {
     COMMAND_BATCH = 4,  /* several of the above, all or none */
     /* Claims: docs/decisions/0062-claims.md. */
     COMMAND_CLAIM = 8,           /* a node wants to start the process for the name */
-    COMMAND_CLAIM_CONFIRM = 9,   /* it has started the process: registers it */
+    COMMAND_CLAIM_CONFIRM = 9,   /* registers the process that the node has started */
     COMMAND_CLAIM_ABORT = 10,    /* the claim ends */
     COMMAND_CLAIM_WITHDRAW = 11, /* the ticket ends, unless it holds the claim by now */
     COMMAND_CLAIM_TAKE = 12,     /* FEATURE_CLAIM_OFFERS: the ticket takes the offered claim */
@@ -62,28 +63,28 @@ enum command_op {
     COMMAND_NODE_DOWN = 17,      /* its lease ends, and its names are removed */
     /* Restoring a backup: restore.h. */
     COMMAND_RESTORE_BEGIN = 24,  /* creates an empty table beside the registry */
-    COMMAND_RESTORE_PART = 25,   /* loads a part of the backup into it */
-    COMMAND_RESTORE_COMMIT = 26, /* replaces the registry by it; always with a key */
-    COMMAND_RESTORE_ABORT = 27,  /* drops it */
-    /* About the cluster itself, only from its leader: origin.h. */
+    COMMAND_RESTORE_PART = 25,   /* loads a part of the backup into that table */
+    COMMAND_RESTORE_COMMIT = 26, /* replaces the registry by that table; always has a key */
+    COMMAND_RESTORE_ABORT = 27,  /* drops that table */
+    /* Commands about the cluster itself, which only its leader proposes (origin.h). */
     COMMAND_LEVEL = 32, /* the cluster uses a new level of feature.def */
     COMMAND_FOUND = 33, /* the cluster gets its identity */
     COMMAND_MARK = 34,  /* further revisions are made by this leader: marks.h */
-    /* About lunatic nodes, with FEATURE_CONTROL: registry_control.h. */
+    /* Commands about lunatic nodes, with FEATURE_CONTROL: registry_control.h. */
     COMMAND_RUNTIME_JOIN = 40,   /* a lunatic node gets its id */
-    COMMAND_RUNTIME_REMOVE = 41, /* its token is no longer valid, and its lease ends */
-    COMMAND_AUTHORITY_SET = 42,  /* the key for certificates and tokens, if there is none yet */
-    COMMAND_MODULE_ADD = 43,     /* a majority of the replicas has the file */
-    COMMAND_MODULE_USE = 44,     /* a node loads the module */
-    COMMAND_MODULE_REMOVE = 45,  /* the files may be deleted */
-    COMMAND_VAULT_SET = 48,      /* with FEATURE_VAULT: changes one record of vault.h */
+    COMMAND_RUNTIME_REMOVE = 41, /* invalidates the node's token and ends its lease */
+    COMMAND_AUTHORITY_SET = 42, /* sets the key for certificates and tokens, if there is none yet */
+    COMMAND_MODULE_ADD = 43,    /* adds a module whose file a majority of the replicas has */
+    COMMAND_MODULE_USE = 44,    /* a node loads the module */
+    COMMAND_MODULE_REMOVE = 45, /* removes a module, so that its files may be deleted */
+    COMMAND_VAULT_SET = 48,     /* with FEATURE_VAULT: changes one record of vault.h */
     /* With FEATURE_LOCKS: registry_locks.h. */
     COMMAND_LOCKS = 56,      /* operations as in a batch, but each with its own result. A put
                                 acquires (IF_ABSENT: tries; IF_REVISION: replaces that token), a
                                 remove with IF_OWNER releases (IF_REVISION: only that token) */
     COMMAND_LOCKS_END = 57,  /* ends a session that is not live, and removes some of its tickets */
     COMMAND_LOCKS_AWAY = 58, /* the node's client has disconnected: its waiters are passed over */
-    COMMAND_LOCKS_BACK = 59, /* it is connected again */
+    COMMAND_LOCKS_BACK = 59, /* the node's client is connected again */
 };
 
 enum {
@@ -115,7 +116,7 @@ struct command_ops {
 /* Limits on the names that a COMMAND_LOCKS registers. The replica that takes the request sets them,
  * because the state machine does not know them. */
 struct command_limits {
-    uint64_t bytes_max; /* of registry_entries_bytes(); 0: none */
+    uint64_t bytes_max; /* limit on registry_entries_bytes(); 0 for no limit */
     /* Bit i is set if the environment of operation i has reached the token's limit of names. */
     uint8_t crowded[COMMAND_OPS_MAX / 8];
 };
@@ -126,11 +127,12 @@ static inline bool command_limits_crowd(const struct command_limits *l, unsigned
 }
 
 struct command_author {
-    const char *name;         /* of the token: printable bytes, not NUL-terminated; borrowed */
+    const char *name;         /* name of the token: printable bytes, not NUL-terminated; borrowed */
     uint8_t name_len;         /* 0 to COMMAND_AUTHOR_MAX */
     bool removes_environment; /* the command is part of removing an environment */
-    /* The wall clock of the leader, in ms since 1970, also for the rest of the log entry. The time
-     * of the entry itself lags behind after an outage. 0: none. */
+    /* The wall clock of the leader in ms since 1970, or 0 if it is not given. It also applies to
+     * the rest of the log entry. It is needed because the time of the entry lags behind after an
+     * outage. */
     uint64_t time_ms;
 };
 
@@ -138,24 +140,25 @@ struct command {
     enum command_op op;
     unsigned flags; /* COMMAND_IF_* and the others above */
 
-    /* With COMMAND_KEYED. */
+    /* The idempotency key, if COMMAND_KEYED is set. */
     const char *key; /* printable bytes, not NUL-terminated; borrowed */
     size_t key_len;  /* 1 to COMMAND_KEY_MAX */
 
     struct command_author author; /* with COMMAND_AUTHORED */
 
-    uint64_t incarnation; /* with COMMAND_INCARNATION; of a batch: of all nodes in it */
+    /* Used with COMMAND_INCARNATION. In a batch, it applies to all nodes. */
+    uint64_t incarnation;
 
-    /* Environment of the name, if there is one; without FEATURE_KEY_SCOPES also scope of the key.
-     */
+    /* The environment of the name, if the command has a name. Without FEATURE_KEY_SCOPES it is also
+     * the scope of the idempotency key. */
     uint64_t env_id;
 
-    /* PUT, REMOVE, GET; the name also CLAIM. */
+    /* PUT, REMOVE and GET use the following members. CLAIM also uses the name. */
     const char *name;     /* not NUL-terminated; borrowed */
     size_t name_len;      /* 1 to COMMAND_NAME_MAX */
     uint64_t node_id;     /* put: the new owner; remove, get: the owner with IF_OWNER, else
                              0; NODE_UP, NODE_DOWN, RUNTIME_REMOVE, CLAIM, LOCKS_*: the node */
-    uint64_t process_id;  /* CLAIM_CONFIRM: of the new owner */
+    uint64_t process_id;  /* the owner's process; CLAIM_CONFIRM uses it for the new owner */
     uint64_t if_revision; /* with COMMAND_IF_REVISION, else 0 */
 
     union {
@@ -163,7 +166,7 @@ struct command {
             struct command_ops ops;       /* BATCH, LOCKS */
             struct command_limits limits; /* LOCKS */
         };
-        uint64_t session;           /* LOCKS_END: its number */
+        uint64_t session;           /* LOCKS_END: the number of the session */
         struct command_node node;   /* NODE_UP */
         struct command_claim claim; /* commands about claims */
         struct command_restore restore;
@@ -219,8 +222,8 @@ enum err command_decode(const void *bytes, size_t n, struct command *ret_command
 /* Appends a valid PUT, REMOVE or GET without a key to the operations of a batch. */
 void command_ops_add(struct buf *out, const struct command *op);
 
-/* Reads the operation at offset `*at`, at first 0, of a valid command and moves `*at` to the next.
- */
+/* Reads the operation at offset `*at` of a valid command, and moves `*at` to the next operation.
+ * Start with offset 0. */
 void command_ops_next(const struct command_ops *ops, size_t *at, struct command *ret_op);
 
 /* A digest of the request without key and author. Two requests with the same digest count as equal.
@@ -247,8 +250,9 @@ bool command_batch_fits(const struct command_batch *b, size_t n);
 /* Appends one already encoded command; it must fit. */
 void command_batch_add(struct command_batch *b, const void *encoded, size_t n);
 
-/* now_ms: the time of the leader, about milliseconds since 1970 (src/consensus/logclock.h). The
- * state machine ignores a time that is lower than the one before. */
+/* Completes the entry. `now_ms` is the time of the leader, about milliseconds since 1970
+ * (src/consensus/logclock.h). The state machine ignores a time that is lower than the one
+ * before. */
 void command_batch_end(struct command_batch *b, uint64_t now_ms);
 
 /* Reads a log entry. Opening it checks the count, so `next` gives exactly `count` commands, or an

@@ -39,7 +39,7 @@ void command_binding_encode(const struct command_binding *b, struct buf *out)
     }
 }
 
-/* False: the bytes are not a binding, or they bind to nothing. */
+/* Returns false if the bytes are not a binding, or they bind to nothing. */
 static bool decode_binding(const struct command_claim *claim, struct command_binding *ret_binding)
 {
     struct command_binding b = {0};

@@ -24,16 +24,18 @@ enum {
 /* The node and environments to which the token of a request is bound (http/token.h). */
 struct command_binding {
     bool to_node;
-    uint64_t node_id;    /* with to_node */
+    uint64_t node_id;    /* valid only if to_node is true */
     unsigned envs_count; /* 0: all environments */
     uint64_t envs[COMMAND_BINDING_ENVS_MAX];
 };
 
 struct command_claim {
     uint64_t nonce; /* random, from the replica that proposes the claim */
-    uint64_t id;    /* all but CLAIM: identifies the claim, together with the nonce */
-    uint64_t by; /* TAKE: a number of the replica that takes the claim, not 0 and never used again;
-                    OPEN: that number, if the client was not told; 0: the claim was not taken */
+    uint64_t id;    /* identifies the claim together with the nonce; not used by CLAIM */
+    /* For TAKE, a number from the replica that takes the claim. It is not 0 and is never used
+     * again. For OPEN, that number if the client was not told of the claim, or 0 if the claim was
+     * not taken. */
+    uint64_t by;
     uint32_t ttl_ms; /* CLAIM: COMMAND_TTL_MIN_MS to COMMAND_TTL_MAX_MS */
     bool wait;       /* CLAIM: get a ticket if the name is claimed */
     /* With COMMAND_BOUND: a struct command_binding, encoded; borrowed. */

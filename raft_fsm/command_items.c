@@ -25,7 +25,7 @@ void command_code_entry(struct codec x, struct entry *e)
     e->name = codec_bytes(x, e->name, e->name_len);
 }
 
-/* Sets state and incarnation. */
+/* Writes or reads the state and the incarnation of a node. */
 static void code_node_state(struct codec x, struct node_info *i)
 {
     unsigned flags = 0;

@@ -26,20 +26,20 @@ enum snapshot_kind {
     SNAPSHOT_CLAIMS = 5,
     SNAPSHOT_CLAIM_TURNS = 6,
     SNAPSHOT_NODES = 16,
-    /* With FEATURE_LOCKS; backups have none. */
+    /* The next three kinds need FEATURE_LOCKS. Backups do not contain them. */
     SNAPSHOT_LOCKS_VERSION = 20,
     SNAPSHOT_LOCK_SESSIONS = 21,
     SNAPSHOT_LOCKS = 22,
     SNAPSHOT_ORIGIN = 32,
     SNAPSHOT_MARKS = 33,
-    /* With FEATURE_CONTROL; each has at most one section. */
+    /* The next three kinds need FEATURE_CONTROL. Each has at most one section. */
     SNAPSHOT_AUTHORITY = 48,
     SNAPSHOT_RUNTIMES = 49,
     SNAPSHOT_MODULES = 50,
     SNAPSHOT_VAULT = 64, /* with FEATURE_VAULT; at most one section */
 };
 
-enum { SNAPSHOT_ENTRY_HEAD_BYTES = 34 }; /* without the name */
+enum { SNAPSHOT_ENTRY_HEAD_BYTES = 34 }; /* size of an entry without its name */
 
 /* Write or read one item. */
 void command_code_entry(struct codec x, struct entry *e);
@@ -49,11 +49,12 @@ void command_code_node_info(struct codec x, struct node_info *i);
  * nodes. */
 bool command_carries_items(unsigned kind);
 
-/* Reads one item of such a kind. Sets `bad` if it is not complete or has a name that is not valid.
- */
+/* Skips one item of a kind that a restore brings back. Sets in->bad if the item is incomplete or
+ * its name is not valid. */
 void command_skip_item(unsigned kind, struct cursor *in);
 
-/* Whether the bytes are one or more complete items of such a kind, with valid names. */
+/* Whether the bytes are one or more complete items of a kind that a restore brings back, with valid
+ * names. */
 bool command_items_valid(unsigned kind, const uint8_t *items, size_t n);
 
 #endif

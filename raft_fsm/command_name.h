@@ -11,7 +11,7 @@
 
 enum { COMMAND_NAME_MAX = 1024 }; /* bytes */
 
-/* 1 to COMMAND_NAME_MAX bytes of well-formed UTF-8 without NUL. */
+/* Whether the name has 1 to COMMAND_NAME_MAX bytes of well-formed UTF-8 without NUL. */
 bool command_name_valid(const char *name, size_t len);
 
 #endif

@@ -46,13 +46,13 @@ bool command_node_valid(const struct command_node *n);
 /* Writes or reads the terms, without validating the input. */
 void command_node_code(struct codec x, struct command_node *n);
 
-/* Sorts the attributes and appends their bytes to `out`. False: two have the same key, one is not
- * valid, or there are too many bytes or attributes. */
+/* Sorts the attributes and appends their bytes to `out`. Returns false if two have the same key,
+ * one is not valid, or there are too many bytes or attributes. */
 bool command_node_put_attributes(struct command_attribute *attributes, unsigned count,
                                  struct buf *out);
 
-/* Reads the attribute at offset `*at`, at first 0, of valid attributes and moves `*at` to the next.
- * False at the end. */
+/* Reads the attribute at offset `*at` of valid attributes, and moves `*at` to the next one. Start
+ * with offset 0. Returns false at the end. */
 bool command_node_next_attribute(const void *attributes, size_t len, size_t *at,
                                  struct command_attribute *ret_attribute);
 

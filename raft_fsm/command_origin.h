@@ -22,7 +22,8 @@ struct command_origin {
     uint64_t mark;                            /* MARK: random, not zero */
 };
 
-/* ERR_MALFORMED; ERR_VERSION: a level that only a newer program understands. */
+/* Checks the members. Returns ERR_MALFORMED if they are not valid, and ERR_VERSION for a level that
+ * only a newer program understands. */
 enum err command_origin_check(const struct command *c);
 /* Writes or reads the members, without validating the input. */
 void command_origin_code(struct codec x, struct command *c);

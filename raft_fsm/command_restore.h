@@ -27,11 +27,13 @@ enum {
 };
 
 struct command_restore {
-    uint64_t id;     /* command_restore_id(); COMMIT: 0 only asks for the outcome (restore.h) */
-    uint32_t number; /* PART: from 0; COMMIT: number of parts */
+    /* The result of command_restore_id(). A COMMIT with id 0 only asks for the outcome
+     * (restore.h). */
+    uint64_t id;
+    uint32_t number; /* PART: index of the part, from 0; COMMIT: number of parts */
     uint8_t kind;    /* PART: enum snapshot_kind of the items */
     union {
-        struct {               /* BEGIN: of the backup */
+        struct {               /* BEGIN: the counters of the backup */
             uint64_t revision; /* the replica may choose a higher one (http/restore_floor.h) */
             uint64_t names;
             uint64_t claims_made; /* the highest number of a claim */
@@ -45,7 +47,7 @@ struct command_restore {
 };
 
 /* The id for the restore that the commit `c` completes. It is computed from the key and the backup,
- * so all replicas that got the same request compute the same id. Not 0. */
+ * so all replicas that got the same request compute the same id. It is never 0. */
 uint64_t command_restore_id(const struct command *c);
 
 /* Whether the members of `c`, a command of a restore, are valid. */

@@ -16,7 +16,7 @@
 
 struct control {
     struct authority_record authority;
-    struct runtimes runtimes; /* none without an authority */
+    struct runtimes runtimes; /* empty while no authority is set */
     struct modules modules;
 };
 
@@ -30,7 +30,7 @@ struct control_view {
     uint64_t secret_digest; /* the part of the registry's digest for authority and runtimes */
 };
 
-/* All zero is an empty state. */
+/* Frees the state. A struct of all zeros is a valid, empty state. */
 void control_fini(struct control *k);
 
 /* Part of the digest of the registry; 0 for an empty state. */

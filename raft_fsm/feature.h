@@ -8,8 +8,8 @@
 #define CALLSIGN_RAFT_FSM_FEATURE_H
 
 enum {
-    FEATURE_LEVEL_RELEASED = 1, /* a cluster that never raised its level */
-    FEATURE_LEVEL_MAX = 9,      /* the highest in feature.def, which this program understands */
+    FEATURE_LEVEL_RELEASED = 1, /* the level of a cluster that never raised it */
+    FEATURE_LEVEL_MAX = 9, /* the highest level in feature.def, which this program understands */
 };
 
 enum feature {

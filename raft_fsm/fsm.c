@@ -30,7 +30,7 @@
  * snapshot three times. */
 enum { SNAPSHOT_BYTES_MAX = 1 << 30 };
 
-/* Initial size of the array, for a snapshot of 16 MiB. */
+/* Initial size of the array of buffers. It is enough for a snapshot of 16 MiB. */
 enum { BUFFERS_MIN = 16 };
 
 /* Buffers that one call of fsm_reclaim() frees. Each takes about 30 microseconds. */
@@ -42,7 +42,7 @@ struct fsm_snapshot {
     unsigned count;
     unsigned capacity;
     size_t bytes;
-    int status; /* of the serialisation */
+    int status; /* error code of the serialisation */
     bool done;  /* the serialisation succeeded */
 };
 
@@ -272,7 +272,7 @@ static int finalize(struct raft_fsm *raft_fsm, struct raft_buffer *ret_buffers[]
         f->snapshots_taken++;
         f->snapshot_bytes = s->bytes;
     }
-    registry_view_free(s->view); /* if the work was never begun */
+    registry_view_free(s->view); /* the view still exists if serialise() never ran */
     s->view = NULL;
     f->snapshot = NULL;
     discard(f->written); /* usually NULL: reclaiming is faster than a snapshot */

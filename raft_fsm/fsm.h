@@ -36,7 +36,7 @@ struct fsm_result {
     unsigned count;
 };
 
-/* Must not return. */
+/* Reports a fatal error. The callback must not return. */
 typedef void (*fsm_fatal_cb)(void *data, enum err err, const char *what);
 typedef bool (*fsm_may_snapshot_cb)(void *data);
 
@@ -50,8 +50,8 @@ struct fsm {
     struct restore restore;    /* restores a backup, which also replaces the registry */
     struct fsm_result result;
     struct verdict *verdicts;      /* owned scratch, COMMAND_BATCH_COUNT_MAX long */
-    struct fsm_snapshot *snapshot; /* the one being written, or NULL */
-    struct fsm_snapshot *written;  /* the last one, while its buffers are being freed, or NULL */
+    struct fsm_snapshot *snapshot; /* the snapshot that is being written, or NULL */
+    struct fsm_snapshot *written; /* the last snapshot while its buffers are being freed, or NULL */
     uint8_t hash_key[16];
     fsm_fatal_cb fatal;
     fsm_may_snapshot_cb may_snapshot;
@@ -59,7 +59,7 @@ struct fsm {
     /* Statistics. */
     uint64_t commands_applied;
     uint64_t snapshots_taken;
-    uint64_t snapshot_bytes; /* of the last one written */
+    uint64_t snapshot_bytes; /* size of the last snapshot that was written */
     uint64_t restores;       /* snapshots that were loaded */
     uint64_t backups;        /* backups that were restored */
 };
@@ -69,8 +69,8 @@ void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,
 void fsm_fini(struct fsm *f);
 
 /* Frees some buffers of the last snapshot, in about 0.1 ms, and a part of the registries that a
- * backup replaced, in 0.3 ms. True: there is more to free. To be called in each iteration of the
- * event loop. */
+ * backup replaced, in 0.3 ms. Returns true if there is more to free. To be called in each iteration
+ * of the event loop. */
 bool fsm_reclaim(struct fsm *f);
 
 #endif

@@ -34,7 +34,7 @@ struct item {
     uint64_t revision;
     uint64_t env_id;
     uint64_t node_id;      /* PUT: the owner; changes of a node: that node */
-    uint64_t process_id;   /* of a departed name: ended_by */
+    uint64_t process_id;   /* for a departed name, this holds ended_by */
     struct owner previous; /* NODE_DOWN: its process_id is the number of names */
     uint64_t time_ms;
     const struct node_info *node; /* in a copy that the chunk holds, or NULL */
@@ -48,14 +48,14 @@ struct item {
     char name[]; /* the name, followed by the author */
 };
 
-/* Added to `published`, a multiple of 8: this chunk is complete, and the next one is published. */
+/* Flag in the low bits of `published`: the chunk is complete, and the next one is published. */
 enum { CHUNK_SEALED = 1 };
 
 struct history_chunk {
     atomic_size_t holders;
     atomic_size_t published;
     _Atomic(struct history_chunk *) next; /* holds a reference */
-    atomic_bool ended;                    /* nothing will follow it */
+    atomic_bool ended;                    /* no change will follow this chunk */
     uint64_t first_revision;
     uint64_t last_revision;       /* used only by the writer */
     uint64_t last_ms;             /* used only by the writer */
@@ -76,7 +76,7 @@ struct history {
     atomic_uint_fast64_t mark;
     atomic_uint_fast64_t count;
     struct item *open;                 /* the last item since the last commit, or NULL */
-    struct history_chunk *unpublished; /* the oldest one with bytes to publish */
+    struct history_chunk *unpublished; /* the oldest chunk with bytes to publish */
     struct history_chunk *newest;
     pthread_mutex_t mutex;
     struct history_chunk *oldest; /* under mutex; this reference keeps all chunks alive */
@@ -406,7 +406,7 @@ void history_depart(struct history *h, const struct entry *e)
     }
 }
 
-/* Relaxed: history_commit() or history_restart() follows with a release. */
+/* A relaxed store is enough, because history_commit() or history_restart() then releases it. */
 void history_set_mark(struct history *h, uint64_t mark)
 {
     atomic_store_explicit(&h->mark, mark, memory_order_relaxed);
@@ -428,8 +428,8 @@ void history_commit(struct history *h, uint64_t revision)
     if (h->open != NULL) {
         h->open->last = true;
         h->open = NULL;
-        /* The first chunk comes last: readers reach the others only through it, so they see all
-         * changes of the revision or none. */
+        /* The first chunk is published last: readers reach the others only through it, so they see
+         * all changes of the revision or none. */
         for (struct history_chunk *c = next_of(h->unpublished); c != NULL; c = next_of(c)) {
             publish(h, c);
         }

@@ -36,7 +36,7 @@ struct history_chunk;
 struct history_copy;
 
 enum {
-    HISTORY_CHANGES_MIN = 100000,     /* what the API promises to keep */
+    HISTORY_CHANGES_MIN = 100000,     /* number of changes that the API promises to keep */
     HISTORY_CHUNK_BYTES = 256 * 1024, /* used by the daemon; tests use smaller chunks */
     HISTORY_AUTHOR_MAX = 64,
     HISTORY_ITEM_MAX =
@@ -76,14 +76,15 @@ struct history_change {
     bool has_previous;
     bool is_quiet;       /* see history_make_quiet() */
     bool node_has_names; /* `node` holds names after this change, in any environment */
-    struct entry entry;  /* PUT; REMOVE: without an owner. The name lives as long as the
-                           cursor stays in place */
+    /* Set for PUT, and without an owner for REMOVE. The name is valid until the cursor moves. */
+    struct entry entry;
     struct owner previous;
-    uint64_t node_id;       /* of changes of a node */
+    uint64_t node_id;       /* the node, if the change is about a node */
     uint64_t names_removed; /* NODE_DOWN: number of removed names */
-    uint64_t ended_by;      /* of a departed name: its node went down at this revision or before */
+    uint64_t ended_by;      /* for a departed name: its node went down at this revision or before */
     /* The lease of the owner (PUT) or of the node (NODE_UP, NODE_CHANGED) after this change,
-     * without the number of its names. NULL: there is none. It lives as long as the name. */
+     * without the number of its names. It is NULL if there is no lease. It lives as long as the
+     * name. */
     const struct node_info *node;
 };
 
@@ -94,9 +95,9 @@ struct history_hint {
     uint64_t chunk; /* the number of the newest chunk that holds the copy */
 };
 
-/* chunk_bytes: at least HISTORY_ITEM_MAX. */
+/* Creates an empty history. `chunk_bytes` must be at least HISTORY_ITEM_MAX. */
 struct history *history_new(uint64_t changes_min, size_t chunk_bytes);
-/* NULL-safe. Cursors may be closed later. */
+/* Frees the history. NULL-safe. Cursors may be closed later. */
 void history_free(struct history *h);
 
 /* Whether the change is about a node and not about a name. */
@@ -115,9 +116,10 @@ void history_set_stamp(struct history *h, const struct history_stamp *stamp);
  * time stays. */
 void history_forget_cause(struct history *h);
 
-/* Readers see a change after history_commit(). previous: NULL if the name was free. */
+/* Records that `e` was registered. `previous` is the old owner, or NULL if the name was free.
+ * Readers see a change after history_commit(). */
 void history_put(struct history *h, const struct entry *e, const struct owner *previous);
-/* `e` is what was removed. */
+/* Records that the entry `e` was removed. */
 void history_remove(struct history *h, const struct entry *e, uint64_t revision);
 void history_node_down(struct history *h, uint64_t node_id, uint64_t names_removed,
                        uint64_t revision);
@@ -164,32 +166,32 @@ struct history_start {
     uint64_t revision; /* history_begin() */
     uint64_t time_ms;  /* all later changes are kept; 0: not known */
     bool is_restore;
-    char author[HISTORY_AUTHOR_MAX + 1]; /* of the restore */
+    char author[HISTORY_AUTHOR_MAX + 1]; /* the author of the restore, if is_restore */
 };
 
 void history_get_start(struct history *h, struct history_start *ret_start);
 
 /* A history with one HISTORY_REMOVE for each name that has ended with its node, numbered from 1
- * instead of by revision. It belongs to `h`. NULL: none is kept. */
+ * instead of by revision. It belongs to `h`. Returns NULL if none is kept. */
 struct history *history_departed(const struct history *h);
 
 /* Whether all changes after that revision are still kept. */
 bool history_holds(struct history *h, uint64_t after);
 
 struct history_cursor {
-    struct history_chunk *chunk; /* held; NULL: closed */
+    struct history_chunk *chunk; /* holds a reference; NULL if the cursor is closed */
     size_t at;
     uint64_t after;  /* changes up to this revision are skipped */
     bool with_quiet; /* the reader sets it after history_seek() to get quiet changes too */
 };
 
-/* Opens a cursor before the first change after that revision, which may be in the future. False:
- * some of these changes are no longer kept; the cursor is unchanged. */
+/* Opens a cursor before the first change after that revision, which may be in the future. Returns
+ * false if some of these changes are no longer kept; the cursor is unchanged. */
 bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_cursor);
 
 enum history_next {
-    HISTORY_CHANGE, /* *ret_change is the next one; the cursor moved past it */
-    HISTORY_END,    /* nothing yet */
+    HISTORY_CHANGE, /* *ret_change is the next change; the cursor moved past it */
+    HISTORY_END,    /* there is no further change yet */
     HISTORY_GONE,   /* the registry was replaced (history_restart) */
 };
 

@@ -24,16 +24,18 @@
 #include "verdict.h"
 
 enum {
-    /* Buckets at KEYS_MAX keys: chains of 0.8 on average. */
+    /* Size of the hash table. With KEYS_MAX keys, a bucket has 0.8 keys on average. */
     BUCKETS = 1 << 17,
-    /* Expired keys that one command retires at most. */
+    /* One command retires at most this many expired keys. */
     EXPIRE_MAX = 8,
 };
 
 struct key {
-    uint64_t birth;    /* must be first (registry_heap.h) */
-    struct key *next;  /* in the scope; views do not read that of their last key */
-    struct key *chain; /* in the bucket; views read neither this nor the next two */
+    uint64_t birth; /* must be first (registry_heap.h) */
+    /* The next key of the scope. A view does not read this member of its last key. */
+    struct key *next;
+    /* The next key in the bucket. Views do not read `chain`, `older` or `newer`. */
+    struct key *chain;
     struct key *older; /* in the list of all keys */
     struct key *newer;
     uint64_t number; /* rises in the order of addition */
@@ -150,7 +152,7 @@ static void link_key(struct keys *k, struct key *key)
     k->digest += mix(key);
 }
 
-/* `key` is the oldest one of its scope. */
+/* Retires `key`, which must be the oldest key of its scope. */
 static void retire(struct keys *k, struct key *key)
 {
     remove_from_share(k, key);

@@ -42,13 +42,14 @@ struct keys {
     struct registry_heap *heap; /* borrowed */
     uint8_t hash_key[16];
     struct key **buckets; /* owned; NULL until the first key */
-    struct key *first;    /* the oldest */
+    struct key *first;    /* the oldest key */
     struct key *last;
-    struct shares shares; /* of each scope */
+    struct shares shares; /* the keys of each scope */
     uint64_t count;
     uint64_t digest; /* the sum of the keys' hashes, modulo 2^64 */
-    bool scoped;     /* FEATURE_KEY_SCOPES; both are set by the registry before each command */
-    bool fair;       /* FEATURE_FAIR_SHARES */
+    /* FEATURE_KEY_SCOPES is in use. The registry sets this and `fair` before each command. */
+    bool scoped;
+    bool fair; /* FEATURE_FAIR_SHARES is in use */
 };
 
 /* The keys of one scope: the oldest, and how many. */
@@ -59,25 +60,25 @@ struct keys_run {
 
 /* The keys at one time. Valid while the pin of the heap is held. */
 struct keys_view {
-    const struct keys_run *runs; /* of each scope */
+    const struct keys_run *runs; /* one run for each scope */
     size_t scopes;
     uint64_t count;
 };
 
 /* A key as snapshots contain it. All pointers are borrowed. */
 struct keys_entry {
-    uint64_t at_ms; /* log time of its addition */
+    uint64_t at_ms; /* log time at which the key was added */
     uint64_t scope;
     const char *key;
     size_t key_len;
-    struct command_fingerprint print; /* of the request */
+    struct command_fingerprint print; /* fingerprint of the request */
     const uint8_t *verdict;           /* encoded (verdict.h) */
     size_t verdict_len;
 };
 
-/* hash_key: 16 random bytes of this process; affects only the speed. */
+/* `hash_key` is 16 random bytes of this process. It affects only the speed. */
 void keys_init(struct keys *k, struct registry_heap *heap, const uint8_t hash_key[16]);
-/* The keys themselves are freed with the heap. */
+/* Frees the indexes. The keys themselves are freed with the heap. */
 void keys_fini(struct keys *k);
 
 /* A command with a key that is being applied. */
@@ -89,20 +90,20 @@ struct keys_use {
 
 enum keys_find { KEYS_NEW, KEYS_SAME, KEYS_OTHER };
 
-/* Whether the key was used within the last KEYS_TTL_MS. KEYS_SAME: for the same request;
- * *ret_verdict is its result, marked as replayed, which the caller clears. KEYS_OTHER: for
- * another request. */
+/* Checks whether the key was used within the last KEYS_TTL_MS. Returns KEYS_SAME if the same
+ * request used it. Then *ret_verdict is the result of that request, marked as replayed, and the
+ * caller must clear it. Returns KEYS_OTHER if another request used the key. */
 enum keys_find keys_find(const struct keys *k, const struct keys_use *use,
                          struct verdict *ret_verdict);
 
-/* Adds the key, which keys_find() did not find, with the result of its
- * command. birth: the registry's revision. */
+/* Adds the key, which keys_find() did not find, with the result of its command. `birth` is the
+ * registry's revision. */
 void keys_add(struct keys *k, const struct keys_use *use, const struct verdict *v, uint64_t birth);
 
 /* Retires a few of the expired keys. */
 void keys_expire(struct keys *k, uint64_t now_ms);
 
-/* Bytes of memory for a view, which have to be valid as long as the view. */
+/* Returns the bytes of memory that a view needs. The memory must stay valid as long as the view. */
 size_t keys_view_bytes(const struct keys *k);
 void keys_view_init(const struct keys *k, struct keys_view *view, void *memory);
 
@@ -112,8 +113,8 @@ typedef bool (*keys_visit_cb)(void *data, const struct keys_entry *e);
 /* Visits all keys, the oldest first. */
 void keys_walk(const struct keys_view *v, keys_visit_cb visit, void *data);
 
-/* Adds a key from a snapshot, in the order of keys_walk(). ERR_MALFORMED: there are too many, the
- * order is wrong, or the key is not valid. */
+/* Adds a key from a snapshot, in the order of keys_walk(). Returns ERR_MALFORMED if there are too
+ * many keys, the order is wrong, or the key is not valid. */
 enum err keys_load(struct keys *k, const struct keys_entry *e, uint64_t log_time_ms);
 
 #endif

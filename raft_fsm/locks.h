@@ -41,18 +41,18 @@ enum {
     LOCKS_MAX = 200000,
     LOCKS_WEIGHT_BYTES = 128, /* a ticket weighs 1 + name_len / LOCKS_WEIGHT_BYTES */
     LOCKS_SHARE = 2,          /* an environment may have this many times the free weight */
-    LOCKS_QUEUE_MAX = 1000,   /* tickets on one name */
-    LOCKS_NODE_MAX = 65536,   /* tickets of one session */
+    LOCKS_QUEUE_MAX = 1000,   /* limit on the tickets on one name */
+    LOCKS_NODE_MAX = 65536,   /* limit on the tickets of one session */
 };
 
 /* The numbers are part of the format. */
 enum lock_stage {
     LOCK_WAITS = 0,
-    LOCK_PASSED = 1, /* it waits, but is passed over until its client is back */
+    LOCK_PASSED = 1, /* the ticket waits, but is passed over until its client is back */
     LOCK_HOLDS = 2,
     LOCK_LOST = 3,       /* its entry was taken away, and its holder may still work */
-    LOCK_PLAIN = 4,      /* it stands for an entry that is not a lock; no client knows it */
-    LOCK_PLAIN_LOST = 5, /* that entry was taken away */
+    LOCK_PLAIN = 4,      /* the ticket stands for an entry that is not a lock; no client knows it */
+    LOCK_PLAIN_LOST = 5, /* the entry of a LOCK_PLAIN ticket was taken away */
     LOCK_STAGES,
 };
 
@@ -95,9 +95,9 @@ struct lock_clock {
 
 struct lock_session {
     struct lock_session_terms terms;
-    struct list tickets; /* by record.link */
-    struct list passed;  /* those in LOCK_PASSED, by passed_link */
-    struct list link;    /* in locks.closing, unless it is live */
+    struct list tickets; /* all its tickets, linked by record.link */
+    struct list passed;  /* its tickets in LOCK_PASSED, linked by passed_link */
+    struct list link;    /* link in locks.closing, unless the session is live */
     uint32_t count;
     uint32_t counts[LOCK_STAGES];
     uint64_t tokens;   /* the sum of the tokens of the tickets in LOCK_HOLDS */
@@ -113,8 +113,8 @@ static inline uint32_t locks_count_waiters(const struct lock_session *s)
 
 struct lock {
     uint64_t birth;               /* must be first (registry_heap.h) */
-    struct lock_session *session; /* not for views */
-    struct list passed_link;      /* not for views */
+    struct lock_session *session; /* views must not read this */
+    struct list passed_link;      /* views must not read this */
     uint64_t lost_ms;             /* log time when its entry was taken away; only for metrics */
     uint64_t number;
     uint64_t version;
@@ -125,9 +125,11 @@ struct lock {
 };
 
 struct locks {
-    struct registry_heap *heap;     /* borrowed */
-    struct registry_tree tree;      /* by (env_id, name, number) */
-    struct lock_session **sessions; /* owned; by node, of each the live one first, then by number */
+    struct registry_heap *heap; /* borrowed */
+    struct registry_tree tree;  /* the tickets, sorted by (env_id, name, number) */
+    /* Owned. Sorted by node. The live session of a node comes first, and its other sessions follow
+     * by number. */
+    struct lock_session **sessions;
     unsigned sessions_count;
     unsigned sessions_capacity;
     struct list closing;  /* sessions that are not live, in any order */
@@ -135,10 +137,10 @@ struct locks {
     uint64_t weight;
     uint64_t counts[LOCK_STAGES];
     uint64_t version;
-    uint64_t digest; /* of tickets and sessions */
+    uint64_t digest; /* covers the tickets and the sessions */
 };
 
-/* hash_key: as for shares_init(). The tickets themselves are freed with the heap. */
+/* shares_init() describes `hash_key`. The tickets themselves are freed with the heap. */
 struct locks *locks_new(struct registry_heap *heap, const uint8_t hash_key[16]);
 void locks_free(struct locks *k);
 
@@ -182,7 +184,8 @@ void locks_remove(struct locks *k, struct lock *l, uint64_t birth);
 /* Return false to end the walk. The table must not change meanwhile. */
 typedef bool (*locks_visit_cb)(void *data, struct lock *l);
 
-/* Visits the tickets on a name in the order of the queue. `root`: of the tree, or of a view. */
+/* Visits the tickets on a name in the order of the queue. `root` is the root of the tree or of a
+ * view. */
 void locks_walk_name(const struct registry_node *root, const struct record_key *name,
                      locks_visit_cb visit, void *data);
 
@@ -203,14 +206,15 @@ void locks_view_init(const struct locks *k, struct locks_view *view, void *memor
 /* Return false to end the walk. */
 typedef bool (*locks_terms_cb)(void *data, const struct lock_terms *t);
 
-/* In the order of (env_id, name, number). */
+/* Visits the tickets in the order of (env_id, name, number). */
 void locks_view_walk(const struct locks_view *v, locks_terms_cb visit, void *data);
 
 /* Whether the entry with that name and revision is a lock. */
 bool locks_view_holds(const struct locks_view *v, const struct record_key *name, uint64_t token);
 
-/* For snapshots: the version, the sessions and the tickets, each in the order of a view, then
- * locks_load_end(). ERR_MALFORMED: the order is wrong, or an item is not valid. */
+/* To load a snapshot, pass the version, the sessions and the tickets, each in the order of a view.
+ * Then call locks_load_end(). Returns ERR_MALFORMED if the order is wrong, or an item is not
+ * valid. */
 enum err locks_load_version(struct locks *k, uint64_t version);
 enum err locks_load_session(struct locks *k, const struct lock_session_terms *terms);
 enum err locks_load(struct locks *k, const struct lock_terms *terms);

@@ -79,7 +79,7 @@ bool locks_view_holds(const struct locks_view *v, const struct record_key *name,
 
 /* --- Loading --------------------------------------------------------------------- */
 
-/* A forged snapshot must not use up the versions. */
+/* The version is limited, so that a forged snapshot cannot use up the versions. */
 enum err locks_load_version(struct locks *k, uint64_t version)
 {
     if (version == 0 || version > INT64_MAX || k->version != 0) {
@@ -157,7 +157,7 @@ static int compare_versions(const void *a, const void *b)
     return (*x)->version < (*y)->version ? -1 : 1;
 }
 
-/* The tickets are in the order of their versions. */
+/* Adds the tickets to their sessions. `all` must be sorted by version. */
 static enum err link_all(struct locks *k, const struct collection *all)
 {
     uint64_t version = 0;
@@ -188,7 +188,8 @@ enum err locks_load_end(struct locks *k)
             return ERR_MALFORMED;
         }
     }
-    all.at = mem_alloc((k->weight + 1) * sizeof(struct lock *)); /* each weighs at least 1 */
+    /* A ticket weighs at least 1, so the array is large enough. */
+    all.at = mem_alloc((k->weight + 1) * sizeof(struct lock *));
     registry_tree_walk(k->tree.root, NULL, on_loaded, &all);
     qsort(all.at, all.count, sizeof(struct lock *), compare_versions);
     err = link_all(k, &all);

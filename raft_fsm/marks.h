@@ -32,12 +32,12 @@ struct cursor;
 
 enum {
     MARKS_MAX = 64,   /* a position with an older mark counts as one of another history */
-    MARKS_BYTES = 32, /* in a snapshot */
+    MARKS_BYTES = 32, /* size of the marks in a snapshot */
 };
 
 /* Revisions above `after` are made under `mark`, up to the `after` of the next one. */
 struct marks_span {
-    uint64_t mark; /* 0: none was logged yet */
+    uint64_t mark; /* 0 if no mark was logged yet */
     uint64_t after;
 };
 
@@ -48,16 +48,18 @@ struct marks {
 
 /* What a snapshot keeps. */
 struct marks_kept {
-    struct marks_span current; /* in which its revision was made */
-    struct marks_span next;    /* a newer mark without a revision; mark 0: there is none */
+    struct marks_span current; /* the span that contains the snapshot's revision */
+    /* A newer span that has no revision yet; its mark is 0 if there is none. */
+    struct marks_span next;
 };
 
 void marks_init(struct marks *m);
 
-/* Begins a new mark, not 0, after `revision`, the current one. */
+/* Begins a new mark after the current revision, `revision`. `mark` must not be 0. */
 void marks_begin(struct marks *m, uint64_t mark, uint64_t revision);
 
-/* The mark under which `revision`, the current one, was made; 0: none. */
+/* Returns the mark under which the current revision, `revision`, was made, or 0 if there is
+ * none. */
 uint64_t marks_current(const struct marks *m, uint64_t revision);
 
 /* Whether a mark was ever logged. */

@@ -36,7 +36,7 @@ uint64_t modules_id(const uint8_t hash[MODULE_HASH_BYTES])
     return cursor_u64(&in) & INT64_MAX;
 }
 
-/* The first place whose id is not below `id`. */
+/* Returns the index of the first module whose id is not below `id`. */
 static unsigned locate(const struct modules *m, uint64_t id)
 {
     unsigned low = 0, high = m->count;

@@ -22,7 +22,7 @@ enum {
     MODULES_MAX = 4096,
     MODULE_HASH_BYTES = 32,
     MODULE_SIZE_MAX = 50 << 20, /* bytes; the limit of lunatic's own control server */
-    MODULE_BYTES = 44,          /* in a snapshot */
+    MODULE_BYTES = 44,          /* size of a module's record in a snapshot */
 };
 
 struct module {
@@ -33,23 +33,24 @@ struct module {
 };
 
 struct modules {
-    struct module *at; /* owned; rising by id */
+    struct module *at; /* owned array, sorted by id */
     unsigned count;
     unsigned capacity;
     uint64_t bytes;  /* the sum of their sizes */
     uint64_t digest; /* the sum of the records' hashes, modulo 2^64 */
 };
 
-/* All zero is an empty list. */
+/* Frees the list. A struct of all zeros is a valid, empty list. */
 void modules_fini(struct modules *m);
 
 /* The id of the module with that hash, below 2^63. */
 uint64_t modules_id(const uint8_t hash[MODULE_HASH_BYTES]);
 
-/* NULL if there is none. Valid until the next change. */
+/* Returns the module, or NULL if there is none. The pointer is valid until the next change. */
 const struct module *modules_find(const struct modules *m, uint64_t id);
 
-/* Adds the module, whose id is set here. False: there are MODULES_MAX, or one has this id. */
+/* Adds the module and computes its id. Returns false if there are already MODULES_MAX modules, or
+ * if one has the same id. */
 bool modules_add(struct modules *m, const struct module *made);
 /* Records that the module was used at `revision`. The module must exist. */
 void modules_use(struct modules *m, uint64_t id, uint64_t revision);

@@ -14,8 +14,8 @@ enum { SHARD_SHIFT = 54, CAPACITY_MIN = 4, LEASES_MIN = 64 };
 
 _Static_assert(NODES_SHARDS == 1 << (64 - SHARD_SHIFT), "the top bits name a shard");
 
-/* Public and part of the format, as in registry.c. It is not the key for entries, so that a lease
- * and an entry with the same bytes have different hashes. */
+/* This hash key is public and part of the format, as in registry.c. It is not the key for entries,
+ * so that a lease and an entry with the same bytes have different hashes. */
 static const uint8_t digest_key[16] = "callsign leases";
 
 void nodes_init(struct nodes *n, struct registry_heap *heap, const uint8_t key[16])
@@ -376,7 +376,7 @@ static void insert_lease(struct nodes *n, struct node_lease *lease)
 void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms)
 {
     struct node *node = find_or_make(n, terms->node_id);
-    /* Created first, because the terms may be borrowed from the present lease. */
+    /* The new lease is created first, because the terms may be borrowed from the present lease. */
     struct node_lease *made = make_lease(n, terms);
 
     if (node->lease != NULL) {

@@ -40,19 +40,20 @@
 struct registry_heap;
 
 enum {
-    /* Leases, including those that ended. At this limit, a new lease replaces the one that ended
-     * first. */
+    /* Limit on the number of leases, including those that ended. At this limit, a new lease
+     * replaces the one that ended first. */
     NODES_LEASES_MAX = 65536,
     NODES_SHARDS = 1024,
 };
 
 /* Measures the time of a lease, by the clock of the leader. Other replicas do not use it. */
 struct node_clock {
-    uint64_t term;       /* of the leader that has set it */
-    uint64_t granted_ms; /* the lease runs ttl_ms from here */
-    uint64_t rival_ms;   /* when another node with the same address started; 0: none has since the
-                            last heartbeat of this one */
-    bool ending;         /* the command that ends the lease was proposed */
+    uint64_t term;       /* the Raft term in which the clock was set */
+    uint64_t granted_ms; /* the lease expires ttl_ms after this time */
+    /* The time when another node with the same address started, or 0 if none has started since the
+     * last heartbeat of this node. */
+    uint64_t rival_ms;
+    bool ending; /* the command that ends the lease was proposed */
 };
 
 struct node_lease {
@@ -60,7 +61,7 @@ struct node_lease {
     struct node_clock clock;
     struct history_hint hint; /* for the registry's history; not part of the state */
     uint64_t node_id;
-    uint64_t incarnation; /* revision at which the incarnation began; 0: there was none */
+    uint64_t incarnation; /* revision at which the incarnation began; 0 if there was none */
     uint32_t ttl_ms;      /* 0: the node was declared down and never had a lease */
     bool up;
     uint8_t address_len;
@@ -70,16 +71,16 @@ struct node_lease {
 
 struct node {
     uint64_t id;
-    struct node *next;        /* in its bucket */
+    struct node *next;        /* next node in the same bucket */
     struct list records;      /* its entries, by record.link */
     uint64_t count;           /* number of these entries */
     uint64_t digest;          /* the sum of their hashes, modulo 2^64 */
     uint64_t names_bytes;     /* the sum of the lengths of their names */
-    struct node_lease *lease; /* NULL: it never had one, or the lease was forgotten */
+    struct node_lease *lease; /* NULL if the node never had a lease, or it was forgotten */
     struct list down;         /* in the list `down` of struct nodes, if the lease has ended */
     struct list gone;         /* records that ended with the node and are not freed yet */
-    uint64_t gone_revision;   /* at which the last of them ended */
-    struct list gone_link;    /* in nodes.gone_nodes, if there are such records */
+    uint64_t gone_revision;   /* revision at which the last record in `gone` ended */
+    struct list gone_link;    /* link in nodes.gone_nodes, unless `gone` is empty */
 };
 
 struct nodes_shard {
@@ -92,7 +93,7 @@ struct nodes {
     struct registry_heap *heap; /* borrowed */
     uint8_t key[16];
     uint64_t names_bytes; /* the sum of the lengths of all entries' names */
-    uint64_t unleased;    /* entries of nodes without a lease */
+    uint64_t unleased;    /* number of entries of nodes without a lease */
     struct node_lease **leases;
     unsigned leases_count;
     unsigned leases_capacity;
@@ -106,12 +107,13 @@ struct nodes {
     struct nodes_shard shards[NODES_SHARDS];
 };
 
-/* key: random bytes of this process, so that no client can choose node ids that collide. */
+/* `key` consists of random bytes of this process, so that no client can choose node ids that
+ * collide. */
 void nodes_init(struct nodes *n, struct registry_heap *heap, const uint8_t key[16]);
-/* The nodes themselves are freed with the heap. */
+/* Frees the indexes. The nodes themselves are freed with the heap. */
 void nodes_fini(struct nodes *n);
 
-/* NULL: there is no such node. */
+/* Returns NULL if there is no such node. */
 struct node *nodes_find(const struct nodes *n, uint64_t id);
 
 /* Returns the lease of the node, whether it runs or has ended, or NULL if there is none. */
@@ -141,9 +143,9 @@ static inline bool nodes_gone(const struct nodes *n, const struct record *r)
 /* Ends all entries of the node, at that revision. */
 void nodes_end_entries(struct nodes *n, struct node *node, uint64_t revision);
 
-/* Any record that ended with its node and is not freed yet; NULL: there is none. */
+/* Returns any record that ended with its node and is not freed yet, or NULL if there is none. */
 struct record *nodes_first_gone(const struct nodes *n);
-/* Removes such a record from its node. The caller frees it. */
+/* Removes a record from the list `gone` of its node. The caller frees the record. */
 void nodes_remove_gone(struct nodes *n, struct record *r);
 
 /* --- Leases ----------------------------------------------------------------- */
@@ -173,7 +175,8 @@ void nodes_load_end(struct nodes *n);
 
 struct nodes_terms nodes_terms_of(const struct node_lease *l);
 
-/* The first index in `leases` whose node_id is not below `id`; leases_count: there is none. */
+/* Returns the first index in `leases` whose node_id is not below `id`, or leases_count if there is
+ * none. */
 unsigned nodes_locate(const struct nodes *n, uint64_t id);
 
 /* --- What a view keeps --------------------------------------------------------- */
@@ -194,7 +197,7 @@ struct nodes_view {
 /* Bytes of memory for a view. The memory must be aligned to 8 bytes. */
 size_t nodes_view_bytes(const struct nodes *n);
 void nodes_view_init(const struct nodes *n, struct nodes_view *view, void *memory);
-/* NULL: the node had no lease, running or ended, when the view was taken. */
+/* Returns NULL if the node had no lease, running or ended, when the view was taken. */
 const struct node_lease *nodes_view_find(const struct nodes_view *view, uint64_t id);
 /* As nodes_gone(), at the time when the view was taken. */
 bool nodes_view_gone(const struct nodes_view *view, const struct record *r);

@@ -29,15 +29,16 @@ struct origin {
     uint8_t identity[COMMAND_IDENTITY_BYTES];
 };
 
-/* Bytes in a snapshot. */
+/* Size of the origin in a snapshot. */
 enum { ORIGIN_BYTES = 4 + COMMAND_IDENTITY_BYTES };
 
 void origin_init(struct origin *o);
 void origin_apply(struct origin *o, const struct command *c);
 uint64_t origin_digest(const struct origin *o);
 
-/* Writes or reads the item of a snapshot, which exists only above level 1. ERR_MALFORMED;
- * ERR_VERSION: the cluster uses a level that only newer programs know. */
+/* Writes or reads the item of a snapshot, which exists only above level 1. Reading returns
+ * ERR_MALFORMED if the item is not valid, and ERR_VERSION if the cluster uses a level that only
+ * newer programs know. */
 void origin_write(const struct origin *o, struct buf *out);
 enum err origin_read(struct cursor *in, struct origin *ret_origin);
 

@@ -19,7 +19,8 @@
 #include "table/siphash.h"
 #include "table/slab.h"
 
-/* Public and part of the format, because every replica has to get the same digest. */
+/* This hash key is public and part of the format, because every replica has to get the same
+ * digest. */
 static const uint8_t digest_key[16] = "callsign digest";
 
 uint64_t registry_mix_entry(const struct entry *e)
@@ -85,7 +86,7 @@ void registry_free(struct registry *r)
 /* Limits of one call of registry_free_some(). */
 enum { FREE_SHARDS = 32, FREE_CHUNKS = 4 };
 
-/* A heap that a view still reads is freed with the view. */
+/* Frees a part of the heap. A heap that a view still reads is freed with the view. */
 static bool shrink(struct registry_heap *h)
 {
     if (registry_heap_pinned(h) != 0) {
@@ -253,11 +254,11 @@ const struct command *registry_writable(const struct registry *r, const struct c
 
 /* A walk over the entries of a registry or of a view. */
 struct page_scan {
-    const struct nodes *nodes;     /* of the registry, or NULL */
-    const struct nodes_view *view; /* of the view, or NULL */
+    const struct nodes *nodes;     /* set for a walk over a registry, else NULL */
+    const struct nodes_view *view; /* set for a walk over a view, else NULL */
     bool gone_too;
     struct record_key prefix;
-    struct record_key after; /* name_len 0: from the beginning */
+    struct record_key after; /* if name_len is 0, the walk starts at the beginning */
     registry_visit_cb visit;
     void *data;
 };
@@ -314,7 +315,7 @@ static bool name_before(const char *a, size_t a_len, const char *b, size_t b_len
     return a_len < b_len;
 }
 
-/* `l` has the nodes, the visitor and its data. */
+/* Visits the range. The caller sets the nodes, the visitor and its data in `l`. */
 static void walk_range(const struct registry_node *root, const struct registry_range *range,
                        struct page_scan l)
 {

@@ -37,11 +37,11 @@ struct registry;
 struct registry_view;
 struct vault;
 
-/* hash_key: 16 random bytes of this process, so that no client can choose names that collide. They
- * affect only the speed. */
+/* `hash_key` is 16 random bytes of this process, so that no client can choose names that collide.
+ * They affect only the speed. */
 struct registry *registry_new(const uint8_t hash_key[16]);
 
-/* NULL-safe. Takes 0.1 s with 10 million names. */
+/* Frees the registry. NULL-safe. Takes 0.1 s with 10 million names. */
 void registry_free(struct registry *r);
 
 /* Frees a part of the registry in about 0.3 ms, for callers that must not block. Returns true if
@@ -53,16 +53,16 @@ bool registry_free_some(struct registry *r);
 void registry_apply(struct registry *r, const struct command *c, uint64_t now_ms,
                     struct verdict *ret_verdict);
 
-/* Appends each further change to `h` (history.h), which is borrowed; NULL: to no history. The
- * caller commits them. */
+/* Makes the registry append each further change to `h` (history.h), which is borrowed. If `h` is
+ * NULL, changes are not recorded. The caller commits the changes. */
 void registry_set_history(struct registry *r, struct history *h);
 
-/* Looks up a name. False: it is not registered. */
+/* Looks up a name. Returns false if it is not registered. */
 bool registry_find(const struct registry *r, uint64_t env_id, const char *name, size_t name_len,
                    struct owner *ret_owner);
 
-/* The same, but also finds a name of a dead node, until its record is freed. From then on the
- * history has it (history_depart()). */
+/* Like registry_find(), but also finds a name of a dead node, until its record is freed. From then
+ * on the history has it (history_depart()). */
 bool registry_find_last(const struct registry *r, const struct entry *name,
                         struct owner *ret_owner);
 
@@ -139,35 +139,34 @@ uint64_t registry_view_count(const struct registry_view *v);
 uint64_t registry_view_digest(const struct registry_view *v);
 const struct vault *registry_view_vault(const struct registry_view *v);
 
-/* All entries in order of (env_id, name). Any thread. */
+/* Visits all entries in the order of (env_id, name). Any thread may call this. */
 void registry_view_walk(const struct registry_view *v, registry_visit_cb visit, void *data);
 
-/* As registry_walk(). Any thread. */
+/* Like registry_walk(), but for a view. Any thread may call this. */
 void registry_view_walk_range(const struct registry_view *v, const struct registry_range *range,
                               registry_visit_cb visit, void *data);
 
-/* Finds the lease of a node; `names` is 0. False: none was running. The strings live as long as the
- * view. Any thread. */
+/* Finds the lease of a node, and sets `names` to 0. Returns false if no lease was running. The
+ * strings live as long as the view. Any thread may call this. */
 bool registry_view_find_node(const struct registry_view *v, uint64_t node_id,
                              struct node_info *ret_info);
 
-/* The idempotency keys, the oldest first. As registry_view_walk(). */
+/* Count or visit the idempotency keys, the oldest first. Any thread may call these functions. */
 uint64_t registry_view_keys(const struct registry_view *v);
 void registry_view_walk_keys(const struct registry_view *v, keys_visit_cb visit, void *data);
 
-/* Whether all members of the cluster can decode a command of a client. False: some have to be
- * upgraded first. */
+/* Whether all members of the cluster can decode a command of a client. Returns false if some have
+ * to be upgraded first. */
 bool registry_permits(const struct registry *r, const struct command *c);
 
-/* The command without flags that members cannot understand at the level of the cluster. To be
+/* Removes the flags of a command that members cannot understand at the level of the cluster. To be
  * called before a client's command is proposed. Returns `c`, or `copy` after filling it in. */
 const struct command *registry_writable(const struct registry *r, const struct command *c,
                                         struct command *copy);
 
-/*
- * Loading a snapshot: first all entries in rising order of (env_id, name), at the end the counters.
- * ERR_MALFORMED: the order is wrong, a name is not valid, or a revision is above `revision`.
- */
+/* To load a snapshot, pass all entries in rising order of (env_id, name), and finally the counters.
+ * Returns ERR_MALFORMED if the order is wrong, a name is not valid, or a revision is above
+ * `revision`. */
 enum err registry_load_entry(struct registry *r, const struct entry *e);
 enum err registry_load_end(struct registry *r, uint64_t revision, uint64_t log_time_ms);
 

@@ -387,7 +387,7 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     }
 }
 
-/* Applies any command, without regard to its key; the verdict is zero before. */
+/* Applies any command, without regard to its idempotency key. `v` must be all zero on entry. */
 static void apply(struct registry *r, const struct command *c, struct verdict *v)
 {
     if ((c->flags & COMMAND_INCARNATION) != 0 && !command_has_ops(c->op)) {

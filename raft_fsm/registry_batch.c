@@ -22,15 +22,15 @@ struct step {
     struct command op;
     struct registry_change change; /* `held` as it was before the batch */
     bool changes;
-    /* The name after this operation. */
+    /* The state of the name after this operation. */
     bool held;
-    bool ours; /* changed by the batch */
+    bool ours; /* the batch has changed the name */
     struct owner owner;
 };
 
 struct plan {
     struct registry *registry;
-    uint64_t incarnation; /* of the nodes that operations name; 0: any */
+    uint64_t incarnation; /* required incarnation of the operations' nodes; 0 accepts any */
     uint64_t bytes_max;   /* the registry is full once its entries take this much */
     struct step *steps;
     unsigned count;

@@ -25,7 +25,8 @@ uint64_t registry_claims(const struct registry *r);
 uint64_t registry_claims_made(const struct registry *r);
 /* Rises when a ticket is added or removed, or another one may hold a claim. */
 uint64_t registry_claims_changes(const struct registry *r);
-/* False: there is no such ticket. The name is valid until the next command. */
+/* Looks up a ticket. Returns false if there is no such ticket. The name is valid until the next
+ * command. */
 bool registry_claims_find(const struct registry *r, uint64_t id, uint64_t nonce,
                           struct claim_info *ret_info);
 void registry_claims_walk_clocks(struct registry *r, claims_clock_cb visit, void *data);

@@ -43,7 +43,7 @@ void registry_control_apply(struct registry *r, const struct command *c, struct 
 
 /* Returns the authority, the lunatic nodes and the modules. Valid until the next command. */
 const struct control *registry_control(const struct registry *r);
-/* NULL if there is none. Valid until the next command. */
+/* Each returns NULL if there is no such item. The pointer is valid until the next command. */
 const struct authority_record *registry_control_authority(const struct registry *r);
 const struct runtime *registry_control_runtime(const struct registry *r, uint64_t id);
 const struct module *registry_control_module(const struct registry *r, uint64_t id);
@@ -54,8 +54,8 @@ uint64_t registry_control_version(const struct registry *r);
 /* The lowest id of a lunatic node whose lease runs; UINT64_MAX if there is none. */
 uint64_t registry_control_oldest(const struct registry *r);
 
-/* For snapshots, each in rising order of the ids. ERR_MALFORMED: the order is wrong, there are too
- * many, or one is not valid. */
+/* These functions load the items of a snapshot, each kind in rising order of the ids. They return
+ * ERR_MALFORMED if the order is wrong, there are too many items, or an item is not valid. */
 enum err registry_control_load_authority(struct registry *r, const struct authority_terms *t);
 enum err registry_control_load_runtime(struct registry *r, const struct runtime *item);
 enum err registry_control_load_module(struct registry *r, const struct module *item);

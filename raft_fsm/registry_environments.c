@@ -62,7 +62,7 @@ static bool on_first(void *data, const struct record *r)
     return false;
 }
 
-/* Moves *id to the next environment that has records; false: there is none. */
+/* Moves *id to the next environment that has records. Returns false if there is none. */
 static bool find_from(const struct registry *r, uint64_t *id)
 {
     const struct record_key key = {*id, "", 0};

@@ -28,9 +28,9 @@ struct registry_environments {
     struct registry_environment at[REGISTRY_ENVIRONMENTS_PAGE];
 };
 
-/* The environments that have names, in rising order from `from` on. limit: 1 to
- * REGISTRY_ENVIRONMENTS_PAGE; the page may be shorter, even empty, and not the last. Names of a
- * dead node may be counted until their memory is freed, if they are more than 10,000. Takes a
+/* Lists the environments that have names, in rising order, starting at `from`. `limit` is 1 to
+ * REGISTRY_ENVIRONMENTS_PAGE. A page may be shorter or empty even if it is not the last one. Names
+ * of a dead node may be counted until their memory is freed, if they are more than 10,000. Takes a
  * millisecond at most. */
 void registry_environments_list(const struct registry *r, uint64_t from, unsigned limit,
                                 struct registry_environments *ret);
@@ -38,7 +38,7 @@ void registry_environments_list(const struct registry *r, uint64_t from, unsigne
 /* How many names the environment has. May be too low while memory of dead nodes is freed. */
 uint64_t registry_environments_names(const struct registry *r, uint64_t env_id);
 
-/* For the registry: a record was added (1) or removed (-1). */
+/* The registry calls this when it adds a record (`change` is 1) or removes one (-1). */
 void registry_environments_count(struct registry *r, uint64_t env_id, int change);
 
 #endif

@@ -26,11 +26,11 @@
  * command on one name retires fewer: a path of the tree, two neighbours and a record. */
 enum { REGISTRY_SWEEP_OBJECTS = 16 };
 
-/* Records of dead nodes that each command frees: more than it can add. */
+/* Each command frees this many records of dead nodes, which is more than it can add. */
 enum { REGISTRY_RECLAIM_RECORDS = 2 };
 
-/* Loaded entries that are not yet in the hash table. Their slots are prefetched meanwhile, because
- * cache misses took a third of the time. */
+/* Limit on the loaded entries that are not yet in the hash table. Their slots are prefetched
+ * meanwhile, because cache misses took a third of the time. */
 enum { REGISTRY_LOADING_MAX = 16 };
 
 struct registry_loading {
@@ -39,9 +39,10 @@ struct registry_loading {
 };
 
 struct registry {
-    struct registry_heap heap;  /* of the table */
-    struct registry_heap *kept; /* owned: of keys, claims and locks, which are kept when a
-                                   backup replaces the table */
+    struct registry_heap heap; /* the memory of the table */
+    /* Owned. The memory of keys, claims and locks, which are kept when a backup replaces the
+     * table. */
+    struct registry_heap *kept;
     struct registry_tree tree;
     struct registry_hash hash;
     struct nodes nodes;
@@ -53,24 +54,27 @@ struct registry {
     struct marks marks;
     struct vault vault;
     struct control control;
-    uint64_t control_version; /* counts the changes; not part of the state */
+    uint64_t control_version; /* counts the changes of `control`; not part of the state */
     struct history *history;  /* borrowed; NULL: none */
     struct registry *next;    /* in the list of registries that restore.h frees */
     uint64_t revision;
     uint64_t log_time_ms;
     uint64_t count;
-    struct shares environments; /* records of each, for registry_environments.c */
-    uint64_t counted_env;       /* the environment whose last changes are not in its share yet */
-    int64_t counted_change;     /* the sum of those pending changes */
-    uint64_t entries_digest;    /* the sum of the entries' hashes, modulo 2^64 */
-    uint64_t loaded_max;        /* the highest revision of anything loaded */
-    struct registry_loading loading[REGISTRY_LOADING_MAX]; /* a ring; not in the hash table yet */
-    unsigned loading_at;                                   /* the oldest */
+    /* Number of records in each environment, for registry_environments.c. */
+    struct shares environments;
+    uint64_t counted_env;    /* the environment whose last changes are not in its share yet */
+    int64_t counted_change;  /* the sum of those pending changes */
+    uint64_t entries_digest; /* the sum of the entries' hashes, modulo 2^64 */
+    uint64_t loaded_max;     /* the highest revision of anything loaded */
+    /* A ring of loaded entries that are not in the hash table yet. */
+    struct registry_loading loading[REGISTRY_LOADING_MAX];
+    unsigned loading_at; /* index of the oldest entry in `loading` */
 };
 
 struct registry_view {
-    struct registry_pin pin;   /* first, because the view is freed with it */
-    struct registry_pin *kept; /* of the heap `kept`; each owner of the view holds both */
+    struct registry_pin pin; /* first, because the view is freed with it */
+    /* The pin of the heap `kept`. Each owner of the view holds both pins. */
+    struct registry_pin *kept;
     const struct registry_node *root;
     struct keys_view keys;
     struct claims_view claims;
@@ -123,7 +127,8 @@ void registry_keep(struct registry *r, struct registry *old);
 void registry_change_init(const struct registry *r, const struct command *c,
                           struct registry_change *ret_change);
 
-/* Checks the conditions of `c` on a name with the owner `held`; NULL: the name is free. */
+/* Checks the conditions of `c` on a name with the owner `held`. `held` is NULL if the name is
+ * free. */
 enum err registry_judge(const struct registry *r, const struct command *c,
                         const struct owner *held);
 
@@ -149,8 +154,8 @@ void registry_free_gone(struct registry *r, struct record *record, uint64_t revi
 
 /* Applies a COMMAND_BATCH; sets all of the verdict except its revision. */
 void registry_apply_batch(struct registry *r, const struct command *c, struct verdict *v);
-/* Computes the result of a batch, except `changed`, without applying it. bytes_max: as for
- * registry_judge_with_limit(). */
+/* Computes the result of a batch, except `changed`, without applying it.
+ * registry_judge_with_limit() describes `bytes_max`. */
 void registry_judge_batch(struct registry *r, const struct command *c, uint64_t bytes_max,
                           struct verdict *v);
 

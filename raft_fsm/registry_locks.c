@@ -103,7 +103,8 @@ struct lock *registry_locks_find_own(const struct registry *r, const struct entr
 
 /* --- Changes of tickets -------------------------------------------------------------- */
 
-/* since_ms: the log time from which the name has had no working holder. */
+/* Notes that the name may be granted at the end of the command. `since_ms` is the log time from
+ * which the name has had no working holder. */
 static void add_due(struct registry *r, const struct record_key *name, uint64_t since_ms)
 {
     struct buf *due = &r->locking.due;

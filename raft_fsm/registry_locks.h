@@ -31,9 +31,10 @@ struct lock_session;
 struct registry;
 
 enum {
-    /* Tickets of a session that one command removes, or takes back into their queues. */
+    /* One command removes at most this many tickets of a session, or takes this many back into
+     * their queues. */
     REGISTRY_LOCKS_STEP = 256,
-    /* Nodes that registry_locks_news_node() remembers. */
+    /* registry_locks_news_node() remembers the nodes of this many changes. */
     REGISTRY_LOCKS_NEWS_MAX = 1024,
 };
 
@@ -57,7 +58,7 @@ struct lock_info {
 /* The tickets of a node's present lease. */
 struct lock_proof {
     uint32_t held, waiting, lost;
-    uint64_t tokens; /* the sum over those that are held, modulo 2^64 */
+    uint64_t tokens; /* the sum of the tokens of the held locks, modulo 2^64 */
 };
 
 static inline bool lock_proof_any(const struct lock_proof *p)
@@ -86,11 +87,12 @@ bool registry_locks_find(const struct registry *r, const struct entry *ticket,
 /* Return false to end the walk; `i` is valid during the call only. */
 typedef bool (*registry_locks_visit_cb)(void *data, const struct lock_info *i);
 
-/* The tickets of the node's present lease with a version above `after`, the lowest first. */
+/* Visits the tickets of the node's present lease with a version above `after`, the lowest first. */
 void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64_t after,
                               registry_locks_visit_cb visit, void *data);
 
-/* The tickets on the name of `name`: first those that block, then the waiters in their order. */
+/* Visits the tickets on the name of `name`: first those that block, then the waiters in their
+ * order. */
 void registry_locks_walk_name(const struct registry *r, const struct entry *name,
                               registry_locks_visit_cb visit, void *data);
 
@@ -101,7 +103,8 @@ void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb v
 /* --- Not part of the state ------------------------------------------------------- */
 
 struct lock_stats {
-    uint64_t held, waiting, blocking; /* tickets; `blocking`: of former holders */
+    /* Numbers of tickets; `blocking` counts those of former holders. */
+    uint64_t held, waiting, blocking;
     uint64_t granted, lost;
     uint64_t sweeps; /* rises when an ended session has tickets left */
     struct histogram handover;
@@ -114,7 +117,8 @@ uint64_t registry_locks_sweeps(const struct registry *r);
  * way that a request may wait for. It rises by more than REGISTRY_LOCKS_NEWS_MAX when the registry
  * is replaced. */
 uint64_t registry_locks_news(const struct registry *r);
-/* The node of change `number`, from 0. It must be one of the last REGISTRY_LOCKS_NEWS_MAX. */
+/* Returns the node of change `number`, as registry_locks_news() counts from 0. The change must be
+ * one of the last REGISTRY_LOCKS_NEWS_MAX. */
 uint64_t registry_locks_news_node(const struct registry *r, uint64_t number);
 
 /* Grants the names that a restore has freed. To be called when the new registry has its history. */

@@ -25,10 +25,10 @@
 struct locking {
     struct registry *registry;
     const struct command *command;
-    uint64_t incarnation; /* 0: any */
+    uint64_t incarnation; /* required incarnation of the nodes; 0 accepts any */
     bool changes;         /* an entry was changed in step 1 */
     bool releases;
-    unsigned index; /* of the present operation */
+    unsigned index; /* index of the current operation */
 };
 
 static struct record_key name_of(const struct command *op)
@@ -100,7 +100,8 @@ static void remove_entry(struct locking *k, const struct command *op)
     }
 }
 
-/* A node without incarnations can have the same ticket in several sessions. */
+/* Releases all matching tickets. A node without incarnations can have the same ticket in several
+ * sessions. */
 static enum err release(struct locking *k, const struct command *op)
 {
     enum err err = ERR_PROCESS_NOT_FOUND;
@@ -194,7 +195,8 @@ static bool replaces(const struct registry *r, const struct command *op, const s
            holder->token <= r->revision;
 }
 
-/* own: the waiting ticket of the new holder, or NULL. */
+/* Passes the lock from `holder` to the process of `op`. `own` is the waiting ticket of that
+ * process, or NULL. */
 static void pass_on(struct locking *k, const struct command *op, struct lock *holder,
                     struct lock *own)
 {
@@ -208,7 +210,7 @@ static void pass_on(struct locking *k, const struct command *op, struct lock *ho
     k->changes = true;
 }
 
-/* Sets `created` if a ticket was added. */
+/* Carries out step 1 of an acquire. Sets result->created if a ticket was added. */
 static void acquire(struct locking *k, const struct command *op, struct verdict_result *result)
 {
     struct registry *r = k->registry;
@@ -258,7 +260,7 @@ static void finish_acquire(struct registry *r, const struct command *op,
         return;
     }
     own = find_own(r, op);
-    if (own == NULL) { /* another operation of the command has removed it */
+    if (own == NULL) { /* another operation of the command has removed the ticket */
         refuse_try(r, op, result);
     } else if (!lock_is_waiter(own)) {
         result->err = own->stage == LOCK_HOLDS ? ERR_OK : ERR_NOT_OWNER;

@@ -26,13 +26,13 @@ struct registry_locking {
     struct buf due;    /* names that the present command has touched */
     uint64_t answered; /* the command's result reports tickets above this number */
     uint64_t news_count;
-    uint64_t news_nodes[REGISTRY_LOCKS_NEWS_MAX]; /* a ring */
+    uint64_t news_nodes[REGISTRY_LOCKS_NEWS_MAX]; /* a ring with the nodes of the last changes */
     struct lock_stats stats;
 };
 
 /* --- For the rest of the registry ---------------------------------------------- */
 
-/* Applies a command of command_locks(). */
+/* Applies a command for which command_locks() is true. */
 void registry_locks_apply(struct registry *r, const struct command *c, struct verdict *v);
 
 /* Call this before a command other than COMMAND_LOCKS puts or removes the name. */
@@ -44,7 +44,7 @@ bool registry_locks_await_former(const struct registry *r, const struct record_k
 bool registry_locks_want(const struct registry *r, const struct record_key *name);
 
 enum lock_end {
-    LOCK_END_DELETED, /* by a client, which thereby says that the work has stopped */
+    LOCK_END_DELETED, /* a client deleted the node, which implies that its work has stopped */
     LOCK_END_EXPIRED,
     LOCK_END_EARLY,
 };
@@ -52,11 +52,12 @@ enum lock_end {
 /* Call this before the node's names are removed and its lease, if any, ends. */
 void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end end);
 
-/* The node has got a lease. ttl_before_ms: of the lease that it continues; 0: there was none. */
+/* Call this after a node has got a lease. `ttl_before_ms` is the ttl_ms of the lease that it
+ * continues, or 0 if there was none. */
 void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,
                                uint32_t ttl_before_ms);
 
-/* `r` was loaded from a backup, and has taken over the table of locks from `old`. */
+/* Call this when `r` was loaded from a backup, and has taken over the table of locks from `old`. */
 void registry_locks_note_restore(struct registry *r, const struct registry *old);
 
 /* Whether the loaded sessions fit the loaded leases. */
@@ -69,9 +70,9 @@ bool registry_locks_are_loadable(const struct registry *r);
 struct lock_queue {
     unsigned count;
     unsigned formers;    /* former holders: tickets that block but do not own the entry */
-    bool has_waiters;    /* also if they are passed over */
-    struct lock *holder; /* the one that has the entry, in LOCK_HOLDS or LOCK_PLAIN */
-    struct lock *timer;  /* the last in LOCK_PLAIN_LOST whose session lingers */
+    bool has_waiters;    /* includes waiters that are passed over */
+    struct lock *holder; /* the ticket that has the entry, in LOCK_HOLDS or LOCK_PLAIN */
+    struct lock *timer;  /* the last ticket in LOCK_PLAIN_LOST whose session lingers */
     struct lock *stray;  /* a ticket in LOCK_PLAIN_LOST whose live session also has real locks */
 };
 

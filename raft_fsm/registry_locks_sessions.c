@@ -98,7 +98,7 @@ static bool has_blockers(const struct lock_session *s)
     return s->count > locks_count_waiters(s);
 }
 
-/* may_work: a holder may have time left. */
+/* Ends a live session, or lets it linger. `may_work` is true if a holder may have time left. */
 static void close_session(struct registry *r, struct lock_session *s, bool may_work)
 {
     add_news(r, s->terms.node_id);
@@ -215,7 +215,7 @@ void registry_locks_apply_to_session(struct registry *r, const struct command *c
 /* Closes the live sessions whose lease the backup has not brought back. */
 static void close_unleased(struct registry *r)
 {
-    /* Backwards, because a session that is closed may be removed. */
+    /* Iterates backwards, because a session that is closed may be removed. */
     for (unsigned i = r->locks->sessions_count; i > 0; i--) {
         struct lock_session *s = r->locks->sessions[i - 1];
         const struct node_lease *lease = nodes_find_running_lease(&r->nodes, s->terms.node_id);
@@ -233,7 +233,7 @@ static void close_unleased(struct registry *r)
 
 struct name_list {
     struct buf names;
-    struct record_key last; /* borrowed from a ticket; name_len 0: there was none */
+    struct record_key last; /* the last name, borrowed from a ticket; name_len is 0 at first */
 };
 
 static bool on_ticket(void *data, const struct record *record)

@@ -152,7 +152,7 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
     const uint32_t ttl_before_ms = was_up && !begins ? node->lease->ttl_ms : 0;
 
     if (runtime != NULL && runtime->state == RUNTIME_REMOVED) {
-        v->err = ERR_NODE_NOT_FOUND; /* it was sent before the node was removed */
+        v->err = ERR_NODE_NOT_FOUND; /* the command was sent before the node was removed */
         return;
     }
     if (has_incarnation && !begins && !was_up) {
@@ -183,7 +183,8 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
     v->changed = true;
 }
 
-/* `removes`: the command removes a lunatic node, which may never have had a lease. */
+/* Checks whether the node can be declared down. `removes` is true if the command removes a lunatic
+ * node, which may never have had a lease. */
 static enum err judge_down(const struct registry *r, const struct command *c,
                            const struct node *node, bool removes)
 {

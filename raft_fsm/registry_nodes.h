@@ -33,12 +33,12 @@ void registry_nodes_apply(struct registry *r, const struct command *c, struct ve
 /* Adds the lease of the node, if it has one, to the last change in the registry's history. */
 void registry_nodes_add_to_history(struct registry *r, const struct node *node);
 
-/* Checks that `incarnation` is the present incarnation of the node; 0 is always accepted.
- * INCARNATION_ENDED: a later one has begun. NODE_DOWN: this registry does not know it, because its
- * lease was forgotten or a backup from before it was restored. */
+/* Checks that `incarnation` is the present incarnation of the node; 0 is always accepted. Returns
+ * ERR_INCARNATION_ENDED if a later one has begun. Returns ERR_NODE_DOWN if this registry does not
+ * know the incarnation, because its lease was forgotten or an older backup was restored. */
 enum err registry_nodes_judge(const struct registry *r, uint64_t node_id, uint64_t incarnation);
 
-/* False: no lease of the node is known, and it holds no names. */
+/* Looks up a node. Returns false if no lease of the node is known, and it holds no names. */
 bool registry_nodes_find(const struct registry *r, uint64_t node_id, struct node_info *ret_info);
 
 /* Whether the node was declared down and has taken no lease since, or is a lunatic node that was
@@ -48,12 +48,12 @@ bool registry_nodes_is_down(const struct registry *r, uint64_t node_id);
 /* Return false to end the walk; `i` is valid during the call only. */
 typedef bool (*registry_nodes_visit_cb)(void *data, const struct node_info *i);
 
-/* The nodes that have or had a lease, rising by id, from `from` on. */
+/* Visits the nodes that have or had a lease, in rising order of their ids, starting at `from`. */
 void registry_nodes_walk(const struct registry *r, uint64_t from, registry_nodes_visit_cb visit,
                          void *data);
 
-/* The clock (nodes.h) of the running lease of a node, and the lease itself. NULL: no lease runs.
- * Valid until the next command. */
+/* Returns the clock (nodes.h) of the node's running lease, and writes the lease to *ret_info.
+ * Returns NULL if no lease is running. Both results are valid until the next command. */
 struct node_clock *registry_nodes_clock(const struct registry *r, uint64_t node_id,
                                         struct node_info *ret_info);
 
@@ -77,12 +77,14 @@ uint64_t registry_nodes_gone(const struct registry *r);
  * nodes of the tree. */
 unsigned registry_nodes_reclaim(struct registry *r, unsigned records_max);
 
-/* Visits the leases of a view, in rising order of the ids; `names` is 0. Any thread. */
+/* Visits the leases of a view, in rising order of the ids; `names` is 0. Any thread may call
+ * this. */
 void registry_nodes_view_walk(const struct registry_view *v, registry_nodes_visit_cb visit,
                               void *data);
 
-/* For loading a snapshot: after the entries, in rising order of the ids. ERR_MALFORMED: as for
- * registry_load_entry(), or a node that is down holds an entry. */
+/* Loads a lease from a snapshot. Call this after the entries, in rising order of the ids. Returns
+ * ERR_MALFORMED in the same cases as registry_load_entry(), or if a node that is down holds an
+ * entry. */
 enum err registry_nodes_load(struct registry *r, const struct node_info *i);
 
 /* Call this when `r`, which was loaded from a backup, replaces `old`. A node is marked down in `r`

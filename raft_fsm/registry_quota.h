@@ -26,7 +26,7 @@ bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_
                             struct verdict *ret_verdict);
 
 /* Whether `c` registers or claims a name for a node without a lease; then *ret_verdict is
- * NODE_DOWN. As above. */
+ * NODE_DOWN. No command may be pending, as for registry_quota_refuses(). */
 bool registry_quota_lacks_lease(const struct registry *r, const struct command *c,
                                 struct verdict *ret_verdict);
 
@@ -35,8 +35,9 @@ bool registry_quota_lacks_lease(const struct registry *r, const struct command *
 bool registry_quota_exceeds(const struct registry *r, const struct command *c, uint64_t names_max,
                             struct verdict *ret_verdict);
 
-/* Applies the same limit to each operation of a COMMAND_LOCKS, by setting its bit in
- * c->limits.crowded. The other operations are still carried out. Returns false if no bit is set. */
+/* Applies the limit of registry_quota_exceeds() to each operation of a COMMAND_LOCKS, by setting
+ * its bit in c->limits.crowded. The other operations are still carried out. Returns false if no bit
+ * is set. */
 bool registry_quota_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max);
 
 #endif

@@ -90,7 +90,7 @@ static enum err apply_begin(struct restore *s, const struct registry *r, const s
 
     if (s->table != NULL && s->id == c->restore.id) {
         s->drivers++;
-        return ERR_OK; /* repeated, or from a second replica */
+        return ERR_OK; /* the command is a retry, or comes from a second replica */
     }
     if (is_prevented(r, c) && !registry_has(r, FEATURE_KEYED_RESTORES)) {
         return ERR_NOT_EMPTY;
@@ -175,9 +175,10 @@ static enum err apply_part(struct restore *s, const struct command *c)
     enum err err = ERR_OK;
 
     if (part->number < s->next) {
-        return ERR_OK; /* repeated */
+        return ERR_OK; /* this part is already loaded */
     }
-    /* The limit for all names. The last batch before the backup may have exceeded it. */
+    /* Checks the limit for all names, with a margin, because the last batch before the backup may
+     * have exceeded it. */
     if (registry_entries_bytes(s->table) >= REGISTRY_ENTRIES_BYTES_MAX + COMMAND_ENCODED_MAX) {
         return ERR_REGISTRY_FULL;
     }
@@ -186,7 +187,7 @@ static enum err apply_part(struct restore *s, const struct command *c)
         err = load_item(s, part->kind, &in);
     }
     if (err != ERR_OK || part->number > s->next) {
-        restore_drop(s); /* cannot come from a backup that was checked */
+        restore_drop(s); /* a backup that was checked cannot cause this */
         return ERR_RESTORE_ENDED;
     }
     s->next++;
@@ -226,14 +227,15 @@ static struct registry *finish_table(struct restore *s, struct registry *old)
     r->origin = old->origin;
     vault_copy(&r->vault, &old->vault);
     vault_note_restore(&r->vault);
-    registry_nodes_end_runs(r, old); /* before claims end on names that are registered */
+    /* This must run before registry_keep(), which ends the claims on registered names. */
+    registry_nodes_end_runs(r, old);
     if (registry_has(old, FEATURE_KEYED_RESTORES)) {
         registry_keep(r, old);
         registry_nodes_end_claims(r);
     }
     r->marks = old->marks;
     registry_control_keep(r, old);
-    nodes_load_end(&r->nodes); /* nodes went down since the last call */
+    nodes_load_end(&r->nodes); /* sorts again, because more nodes may be down now */
     registry_locks_note_restore(r, old);
     s->table = NULL;
     return r;

@@ -47,19 +47,19 @@ struct registry;
 struct verdict;
 
 enum {
-    /* A restore without progress for this long, in log time, ends. */
+    /* A restore ends if it makes no progress for this long, in log time. */
     RESTORE_IDLE_MS = 30000,
 };
 
 struct restore {
     uint8_t hash_key[16];
-    struct registry *table; /* owned; NULL: none is open */
+    struct registry *table; /* owned; NULL if no restore is open */
     uint64_t id;
-    uint64_t revision; /* of all restored entries */
+    uint64_t revision; /* the revision that all restored entries get */
     uint64_t names;    /* number of names in the backup */
     uint64_t claims_made;
     uint32_t next;    /* number of the next part */
-    unsigned drivers; /* replicas that began it and did not abort */
+    unsigned drivers; /* number of replicas that began the restore and did not abort it */
     uint64_t end_ms;
     struct registry *dropped; /* owned; the list of registries that wait to be freed */
 };
@@ -67,12 +67,12 @@ struct restore {
 void restore_init(struct restore *s, const uint8_t hash_key[16]);
 void restore_fini(struct restore *s);
 
-/* Ends a restore without progress. To be called after each log entry; now_ms: the log time. */
+/* Ends a restore without progress. To be called after each log entry. `now_ms` is the log time. */
 void restore_pass(struct restore *s, uint64_t now_ms);
 
-/* Applies a command of a restore (command_restores()) at log time now_ms. True: *registry was
- * replaced by a new one, which has no history yet; then call registry_locks_settle(). The caller
- * frees ret_verdict with verdict_clear(). */
+/* Applies a command of a restore (command_restores()) at log time now_ms. Returns true if *registry
+ * was replaced by a new one, which has no history yet; then call registry_locks_settle(). The
+ * caller frees ret_verdict with verdict_clear(). */
 bool restore_apply(struct restore *s, struct registry **registry, const struct command *c,
                    uint64_t now_ms, struct verdict *ret_verdict);
 
@@ -85,8 +85,8 @@ uint64_t restore_entries_bytes(const struct restore *s);
 /* Drops the open restore, if any, because a snapshot replaces the whole state. */
 void restore_drop(struct restore *s);
 
-/* Frees a part of the registries that were replaced or dropped, in about 0.3 ms. True: there is
- * more to free. */
+/* Frees a part of the registries that were replaced or dropped, in about 0.3 ms. Returns true if
+ * there is more to free. */
 bool restore_reclaim(struct restore *s);
 
 #endif

@@ -23,14 +23,14 @@
 enum {
     RUNTIMES_MAX = 16384,
     RUNTIME_UUID_BYTES = 16,
-    RUNTIME_BYTES = 25, /* in a snapshot */
+    RUNTIME_BYTES = 25, /* size of a record in a snapshot */
 };
 
 /* The numbers are part of the format. */
 enum runtime_state {
-    RUNTIME_REGISTERED = 1, /* it has an id and a certificate */
-    RUNTIME_STARTED = 2,    /* it took a lease */
-    RUNTIME_REMOVED = 3,    /* it stopped, or was removed by an operator */
+    RUNTIME_REGISTERED = 1, /* the node has an id and a certificate */
+    RUNTIME_STARTED = 2,    /* the node took a lease */
+    RUNTIME_REMOVED = 3,    /* the node stopped, or was removed by an operator */
 };
 
 struct runtime {
@@ -40,20 +40,21 @@ struct runtime {
 };
 
 struct runtimes {
-    struct runtime *at; /* owned; rising by id */
+    struct runtime *at; /* owned array, sorted by id */
     unsigned count;
     unsigned capacity;
     uint64_t digest; /* the sum of the records' hashes, modulo 2^64 */
 };
 
-/* All zero is an empty list. */
+/* Frees the list. A struct of all zeros is a valid, empty list. */
 void runtimes_fini(struct runtimes *n);
 
-/* NULL if there is none. Valid until the next record is added or forgotten. */
+/* Returns the record, or NULL if there is none. The pointer is valid until the next record is added
+ * or forgotten. */
 const struct runtime *runtimes_find(const struct runtimes *n, uint64_t id);
 
-/* Adds a record. False: there are RUNTIMES_MAX, its id is not above that of the last one or not
- * below 2^63, or its state is unknown. */
+/* Adds a record. Returns false if there are already RUNTIMES_MAX records, if the id is not above
+ * the last id or not below 2^63, or if the state is unknown. */
 bool runtimes_add(struct runtimes *n, const struct runtime *made);
 
 /* Raises the state of the record to `state`; a higher state stays. The record must exist. */

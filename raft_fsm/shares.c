@@ -15,8 +15,8 @@
 enum { BUCKETS_MIN = 64 };
 
 struct share_place {
-    struct share_place *next; /* in the bucket */
-    size_t at;                /* in the rows */
+    struct share_place *next; /* next place in the same bucket */
+    size_t at;                /* index into shares.rows */
 };
 
 void shares_init(struct shares *s, const uint8_t hash_key[16])

@@ -19,9 +19,9 @@
 struct share {
     uint64_t user;
     uint64_t count;
-    /* For the module that owns the pool; 0 and NULL if it does not need them. */
+    /* The module that owns the pool may use the next members. Otherwise they are 0 and NULL. */
     uint64_t oldest; /* number of the oldest item of the user */
-    void *first;     /* that item */
+    void *first;     /* the oldest item */
     void *last;      /* the newest item */
 };
 
@@ -31,12 +31,12 @@ struct shares {
     uint8_t hash_key[16];
     struct share_place **buckets; /* owned; NULL until the first user */
     size_t buckets_count, buckets_capacity;
-    struct share *rows;          /* owned; a heap, the largest first */
-    struct share_place **places; /* owned; of each row */
+    struct share *rows;          /* owned; a binary heap with the largest share first */
+    struct share_place **places; /* owned; the hash table entry of each row */
     size_t count, capacity;
 };
 
-/* hash_key: 16 random bytes of this process; affects only the speed. */
+/* `hash_key` is 16 random bytes of this process. It affects only the speed. */
 void shares_init(struct shares *s, const uint8_t hash_key[16]);
 void shares_fini(struct shares *s);
 

@@ -110,7 +110,7 @@ static void end_section(struct snapshot_writer *w)
 }
 
 /* Makes sure that a section of that kind is open and has room for n bytes, and counts the item,
- * which the caller then writes. False: an error has ended the writing. */
+ * which the caller then writes. Returns false if an error has ended the writing. */
 static bool begin_item(struct snapshot_writer *w, uint32_t kind, size_t n)
 {
     if (w->kind != 0 && (w->kind != kind || w->section.len + n > SNAPSHOT_PIECE_MAX)) {

@@ -26,7 +26,7 @@ enum { SNAPSHOT_PIECE_MAX = 1 << 20 };
  * continue; any other code ends the writing. */
 typedef enum err (*snapshot_sink_cb)(void *data, const void *bytes, size_t n);
 
-/* Writes `v`. ERR_OK, or what the sink returned. */
+/* Writes a snapshot of `v`. Returns ERR_OK, or the error that the sink returned. */
 enum err snapshot_write(const struct registry_view *v, snapshot_sink_cb sink, void *data);
 
 /* The secrets that a backup has. */
@@ -34,16 +34,16 @@ enum {
     /* The authority and the lunatic nodes, whose tokens depend on it. Anyone who can read such a
      * backup can add nodes. */
     SNAPSHOT_WITH_AUTHORITY = 1 << 0,
-    SNAPSHOT_WITH_CREDENTIALS = 1 << 1, /* of the vault: vault_copy_credentials() */
+    /* The credentials in the vault; see vault_copy_credentials(). */
+    SNAPSHOT_WITH_CREDENTIALS = 1 << 1,
 };
 
 /* Writes `v` without the vault, the locks and their entries, and with the secrets in `with`. */
 enum err snapshot_write_backup(const struct registry_view *v, unsigned with, snapshot_sink_cb sink,
                                void *data);
 
-/* Reads a whole snapshot into a new registry, which the caller owns.
- * ERR_MALFORMED (damaged, with nothing else touched), ERR_VERSION (made by a
- * newer program). */
+/* Reads a whole snapshot into a new registry, which the caller owns. Returns ERR_MALFORMED and
+ * changes nothing if the snapshot is damaged. Returns ERR_VERSION if a newer program made it. */
 enum err snapshot_read(const void *bytes, size_t n, const uint8_t hash_key[16],
                        struct registry **ret_registry);
 

@@ -36,14 +36,15 @@ struct snapshot_head {
 struct snapshot_reader {
     struct registry *registry;
     struct snapshot_head head;
-    uint32_t kind; /* of the last section; 0: there was none */
+    uint32_t kind; /* kind of the last section; 0 before the first section */
     uint64_t claims_made;
 };
 
 /* Reads and checks the head of a snapshot. Errors: ERR_MALFORMED, ERR_VERSION. */
 enum err snapshot_read_head(struct cursor *in, struct snapshot_head *ret_head);
 
-/* Takes one section off the cursor and loads its items. ERR_MALFORMED. */
+/* Takes one section off the cursor and loads its items. Returns ERR_MALFORMED if the section is not
+ * valid. */
 enum err snapshot_read_section(struct snapshot_reader *r, struct cursor *in);
 
 #endif

@@ -17,9 +17,10 @@
 #include "snapshot.h"
 #include "snapshot_internal.h"
 
-enum { LENGTH_AT = 8 }; /* in the head of a section */
+enum { LENGTH_AT = 8 }; /* offset of the length in the head of a section */
 
-/* Affects only the places in hash tables that exist for one section, so it need not be random. */
+/* This key affects only the places in hash tables that exist for one section, so it need not be
+ * random. */
 static const uint8_t hash_key[16] = "snapshot scan";
 
 struct scan {
@@ -144,7 +145,7 @@ static enum err check_section(struct scan *s)
     return err;
 }
 
-/* Passes the items, which were checked, to the caller in runs. */
+/* Passes the checked items to the visitor, in groups of up to COMMAND_RESTORE_ITEMS_MAX bytes. */
 static enum err visit_section(struct scan *s)
 {
     const uint8_t *run = s->section + SNAPSHOT_SECTION_HEAD_BYTES;

@@ -19,10 +19,10 @@
 struct vault;
 
 struct snapshot_scan {
-    /* Reads the next n bytes. False: there are fewer, or they cannot be read. */
+    /* Reads the next n bytes. Returns false if there are fewer, or they cannot be read. */
     bool (*read)(void *data, void *ret_bytes, size_t n);
     /* Gets some complete items of a kind that a restore brings back, at most
-     * COMMAND_RESTORE_ITEMS_MAX bytes. False ends the scan. */
+     * COMMAND_RESTORE_ITEMS_MAX bytes. Return false to end the scan. */
     bool (*visit)(void *data, unsigned kind, const uint8_t *items, size_t n);
     void *data;
 };
@@ -34,18 +34,18 @@ struct snapshot_summary {
     uint64_t names;
     uint64_t digest;
     uint64_t claims_made; /* the highest number of a claim */
-    uint64_t bytes;       /* read, up to the section that is wrong */
+    uint64_t bytes;       /* number of bytes read; after an error, up to the faulty section */
     /* The lowest feature level at which the snapshot can be restored. Older replicas would exit,
      * because they cannot decode its lunatic nodes or incarnations. */
     unsigned level;
 };
 
-/* ERR_MALFORMED: damaged, too short or too long. ERR_VERSION: written by a newer program.
- * ERR_SYSTEM: `visit` returned false. */
+/* Scans a snapshot. Returns ERR_MALFORMED if it is damaged, too short or too long, ERR_VERSION if a
+ * newer program wrote it, and ERR_SYSTEM if `visit` returned false. */
 enum err snapshot_scan(const struct snapshot_scan *with, struct snapshot_summary *ret_summary);
 
-/* The same, and replaces the content of *ret_vault by the vault of the snapshot, which may be
- * empty. */
+/* Like snapshot_scan(), but also replaces the content of *ret_vault by the vault of the snapshot,
+ * which may be empty. */
 enum err snapshot_scan_vault(const struct snapshot_scan *with, struct vault *ret_vault);
 
 #endif

@@ -17,7 +17,7 @@
 #include "table/record.h"
 
 enum {
-    TICKET_KEY_SUFFIX_BYTES = 11, /* after the name */
+    TICKET_KEY_SUFFIX_BYTES = 11, /* bytes of a key after the name */
     TICKET_KEY_BYTES_MAX = COMMAND_NAME_MAX + TICKET_KEY_SUFFIX_BYTES,
 };
 

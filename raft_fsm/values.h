@@ -11,7 +11,7 @@
 struct owner {
     uint64_t node_id;
     uint64_t process_id;
-    uint64_t revision; /* of the last change of owner; a fencing token */
+    uint64_t revision; /* revision of the last change of owner; a fencing token */
 };
 
 /* A registered name. `name` is borrowed. */
@@ -23,18 +23,20 @@ struct entry {
 };
 
 enum registry_node_state {
-    REGISTRY_NODE_UP,       /* it has a lease */
+    REGISTRY_NODE_UP,       /* the node has a lease */
     REGISTRY_NODE_DOWN,     /* its lease has ended; it holds nothing and may not register */
-    REGISTRY_NODE_UNLEASED, /* no lease of it is known, but it holds names */
+    REGISTRY_NODE_UNLEASED, /* the node holds names, but has no known lease */
 };
 
 /* One node. The strings are borrowed. */
 struct node_info {
     uint64_t node_id;
     enum registry_node_state state;
-    uint64_t revision;    /* of the last change of the lease, which it identifies; UNLEASED: 0 */
-    uint64_t incarnation; /* revision at which the incarnation began; 0: there was none */
-    uint32_t ttl_ms;      /* 0: it never had a lease */
+    /* The revision of the last change of the lease. It identifies the lease, and is 0 in the state
+     * UNLEASED. */
+    uint64_t revision;
+    uint64_t incarnation; /* revision at which the incarnation began; 0 if there was none */
+    uint32_t ttl_ms;      /* 0 if the node never had a lease */
     const char *address;  /* not NUL-terminated */
     size_t address_len;
     const void *attributes; /* as in struct command_node */

@@ -99,7 +99,7 @@ bool vault_next(const struct vault *v, enum vault_kind kind, size_t *at,
 
 /* Where a record is, or belongs. */
 struct vault_place {
-    size_t from, to; /* equal: there is no such record */
+    size_t from, to; /* byte offsets, which are equal if there is no such record */
     struct vault_record record;
 };
 

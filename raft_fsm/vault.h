@@ -30,7 +30,8 @@ enum vault_kind {
     VAULT_INVITATION = 2,
     VAULT_CA = 3,
     VAULT_CA_STEP = 4, /* how far a replica has followed a rotation of the CA */
-    /* The cluster has the credentials of a lost one, but not yet its names. Without a key. */
+    /* The cluster has the credentials of a lost cluster, but not yet its names. This record has no
+     * key. */
     VAULT_RESTORE_DUE = 5,
 };
 
@@ -38,7 +39,8 @@ enum {
     VAULT_KEY_MAX = 32,
     VAULT_VALUE_MAX = 4096,
     VAULT_BYTES_MAX = 1000 << 10, /* fits one section of a snapshot */
-    /* Tokens leave room for the other records, so that hosts can always be replaced. */
+    /* The limit for tokens leaves room for the other records, so that hosts can always be
+     * replaced. */
     VAULT_TOKENS_BYTES_MAX = 768 << 10,
 };
 
@@ -48,9 +50,11 @@ struct vault_record {
     const uint8_t *key;
     size_t key_len;
     const uint8_t *value;
-    size_t value_len;   /* in a command, 0 removes the record */
-    uint64_t version;   /* in a command, the one that the record must have; 0: there is no record */
-    uint64_t expires_s; /* since 1970; 0: never */
+    size_t value_len; /* in a command, 0 removes the record */
+    /* In a command, this is the version that the record must have, or 0 if the record must not
+     * exist. */
+    uint64_t version;
+    uint64_t expires_s; /* seconds since 1970; 0 if the record never expires */
 };
 
 /* All zero is an empty vault that never changed. */
@@ -64,7 +68,7 @@ struct vault {
 
 /* Overwrites and frees the records; the vault is all zero afterwards. */
 void vault_fini(struct vault *v);
-/* Replaces the content of `to`. */
+/* Replaces the content of `to` by a copy of `from`. */
 void vault_copy(struct vault *to, const struct vault *from);
 /* Replaces the content of `to` by the tokens and the CA: what clients need of a cluster. */
 void vault_copy_credentials(struct vault *to, const struct vault *from);
@@ -73,31 +77,32 @@ void vault_copy_credentials(struct vault *to, const struct vault *from);
 void vault_code_record(struct codec x, struct vault_record *record);
 bool vault_record_valid(const struct vault_record *record);
 
-/* Applies a valid change. ERR_PRECONDITION_FAILED: the record has another version;
- * ERR_VAULT_FULL. */
+/* Applies a valid change. Returns ERR_PRECONDITION_FAILED if the record has another version, and
+ * ERR_VAULT_FULL if it does not fit. */
 enum err vault_set(struct vault *v, const struct vault_record *change);
 /* Removes the record VAULT_RESTORE_DUE, if there is one. */
 void vault_note_restore(struct vault *v);
 
-/* Reads the next record of that kind from offset `*at`, at first 0. False: there is none. The
- * record is valid until the vault changes. */
+/* Reads the next record of that kind from offset `*at`. Start with offset 0. Returns false if there
+ * is none. The record is valid until the vault changes. */
 bool vault_next(const struct vault *v, enum vault_kind kind, size_t *at,
                 struct vault_record *ret_record);
 /* Looks up a record by its kind and key, and fills in the other fields. Returns false and leaves it
  * unchanged if there is none. */
 bool vault_find(const struct vault *v, struct vault_record *record);
-/* Finds the first record of that kind in `v` whose key `other` lacks. False: there is none. */
+/* Finds the first record of that kind in `v` whose key `other` lacks. Returns false if there is
+ * none. */
 bool vault_find_missing(const struct vault *v, const struct vault *other, enum vault_kind kind,
                         struct vault_record *ret_record);
 
 /* Records about replicas have the id as their key, big-endian so that they rise by id. */
 enum { VAULT_ID_BYTES = 8 };
 void vault_put_id(uint64_t id, uint8_t ret_key[VAULT_ID_BYTES]);
-/* 0: the key is not an id. */
+/* Returns the id in the key of the record, or 0 if the key is not an id. */
 uint64_t vault_get_id(const struct vault_record *record);
 
-/* Writes the vault, or reads the rest of `in` into an empty one. ERR_MALFORMED, also for version 0.
- */
+/* Writes the vault, or reads the rest of `in` into an empty one. Reading returns ERR_MALFORMED if
+ * the bytes are not valid or have version 0. */
 void vault_write(const struct vault *v, struct buf *out);
 enum err vault_read(struct cursor *in, struct vault *ret_vault);
 

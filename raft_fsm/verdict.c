@@ -257,7 +257,7 @@ static enum err take_outcome(struct cursor *in)
     return ERR_OUTCOME_UNKNOWN;
 }
 
-/* NULL when the bytes are not valid results. */
+/* Reads the results. Returns NULL if the bytes are not valid results. */
 static struct verdict_results *take_results(struct cursor *in)
 {
     unsigned count = cursor_u8(in);
@@ -285,7 +285,7 @@ static struct verdict_results *take_results(struct cursor *in)
     return results;
 }
 
-/* NULL when the bytes are not a valid name. */
+/* Reads a name. Returns NULL if the bytes are not a valid name. */
 static struct verdict_name *take_name(struct cursor *in)
 {
     uint64_t env_id = cursor_u64(in);

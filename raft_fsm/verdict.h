@@ -23,7 +23,7 @@
 struct buf;
 struct cursor;
 
-/* For a full batch: 128 results of 26 bytes, and the head. */
+/* The largest verdict is that of a full batch: 128 results of 26 bytes, and the head. */
 enum { VERDICT_ENCODED_MAX = 3400 };
 
 /* The result of one operation of a batch that was carried out. For those of a COMMAND_LOCKS, see
@@ -61,7 +61,7 @@ struct verdict {
     bool replayed;      /* the result of an earlier request with the same idempotency key */
     struct owner owner; /* OK: the entry registered or removed;
                            otherwise the entry that caused the refusal, if any */
-    uint64_t revision;  /* of the registry after the command */
+    uint64_t revision;  /* revision of the registry after the command */
 
     /* NODE_DOWN: how many names were removed with the node. */
     uint64_t removed;
@@ -71,7 +71,8 @@ struct verdict {
     /* CLAIM_CONFIRM: the claimed name, owned; else NULL. */
     struct verdict_name *name;
 
-    /* BATCH_REFUSED: which operation, from 0, and why; `owner` is that of its name. */
+    /* With BATCH_REFUSED, the index of the refused operation, from 0, and the reason. `owner` is
+     * then the owner of that operation's name. */
     unsigned refused_at;
     enum err refused_by;
 
@@ -96,8 +97,8 @@ bool verdict_known(const struct verdict *v);
 
 void verdict_encode(const struct verdict *v, struct buf *out);
 
-/* Takes one verdict off the cursor. False: the bytes are not a verdict; ret_verdict is unchanged.
- */
+/* Takes one verdict off the cursor. Returns false if the bytes are not a verdict; ret_verdict is
+ * unchanged. */
 bool verdict_decode(struct cursor *in, struct verdict *ret_verdict);
 
 #endif

@@ -22,7 +22,7 @@ struct record {
     uint64_t env_id;
     uint64_t node_id;
     uint64_t process_id;
-    struct list link; /* in the list of its node (nodes.h, claims.c); not for views */
+    struct list link; /* in the list of its node (nodes.h, claims.c); views do not read it */
     uint16_t name_len;
     char name[];
 };

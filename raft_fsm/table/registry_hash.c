@@ -21,7 +21,7 @@ enum {
     TAG_SHIFT = 45,
     ADDRESS_SHIFT = 3,
     CAPACITY_MIN = 8,
-    /* Slots of a shard. All shards have room for 400 million names. */
+    /* Limit on the slots of a shard. All shards together can hold 400 million names. */
     CAPACITY_MAX = 1 << TAG_BITS,
 };
 

@@ -28,21 +28,22 @@ struct registry_hash {
     struct registry_shard shards[REGISTRY_HASH_SHARDS];
 };
 
-/* key: random bytes of this process, so that no client can choose names that collide. */
+/* `key` consists of random bytes of this process, so that no client can choose names that
+ * collide. */
 void registry_hash_init(struct registry_hash *h, const uint8_t key[16]);
 void registry_hash_fini(struct registry_hash *h);
 
-/* Frees up to `shards_max` shards of an index that is no longer used. False: there were none left.
- */
+/* Frees up to `shards_max` shards of an index that is no longer used. Returns false if there were
+ * none left. */
 bool registry_hash_drop(struct registry_hash *h, unsigned shards_max);
 
 /* The hash of the key, for the other functions. */
 uint64_t registry_hash_value(const struct registry_hash *h, const struct record_key *k);
 
-/* Loads the slot of the value into the cache. */
+/* Prefetches the slot for the hash `value` into the CPU cache. */
 void registry_hash_prefetch(const struct registry_hash *h, uint64_t value);
 
-/* Borrowed; NULL: the name is not in the table. */
+/* Returns the record, which is borrowed, or NULL if the name is not in the table. */
 struct record *registry_hash_find(const struct registry_hash *h, uint64_t value,
                                   const struct record_key *k);
 

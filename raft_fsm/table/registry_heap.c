@@ -62,8 +62,8 @@ void *registry_heap_alloc(struct registry_heap *h, size_t bytes)
     return slab_alloc(h->slab, bytes);
 }
 
-/* Whether all owners have released the pin. Acquire: their last reads of an object come before the
- * memory is used again. */
+/* Whether all owners have released the pin. The acquire load ensures that their last reads of an
+ * object come before the memory is used again. */
 static bool abandoned(struct registry_pin *pin)
 {
     return atomic_load_explicit(&pin->holders, memory_order_acquire) == 1;
@@ -146,7 +146,8 @@ unsigned registry_heap_pinned(const struct registry_heap *h)
     return count;
 }
 
-/* Moves or frees up to `left` objects of a released pin. Returns the rest of `left`. */
+/* Moves or frees up to `left` objects of a released pin. Returns `left` minus the number of these
+ * objects. */
 static unsigned drain(struct registry_heap *h, struct registry_pin *pin, unsigned left)
 {
     struct registry_pin *older = NULL;

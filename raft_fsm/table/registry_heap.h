@@ -34,8 +34,8 @@ struct slab;
  * reference to the pin. */
 struct registry_pin {
     struct list link;    /* in the heap's pins */
-    atomic_uint holders; /* the heap and the owners */
-    struct slab *slab;   /* referenced, because a view may exist longer than the registry */
+    atomic_uint holders; /* counts the references of the heap and of the pin's owners */
+    struct slab *slab;   /* holds a reference, because a view may exist longer than the registry */
     uint64_t revision;
     struct registry_retired *retired; /* unused objects that no newer pin can see */
 };
@@ -43,7 +43,7 @@ struct registry_pin {
 struct registry_heap {
     struct slab *slab;
     struct list pins;
-    uint64_t shared_end; /* objects born below this may be seen by a view */
+    uint64_t shared_end; /* a view may see objects whose birth is below this revision */
 };
 
 void registry_heap_init(struct registry_heap *h);

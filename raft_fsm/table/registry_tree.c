@@ -28,7 +28,7 @@ enum { COMMON_NONE = -1 };
 struct registry_node {
     uint64_t birth; /* must be first (registry_heap.h) */
     uint16_t count;
-    uint16_t height; /* 0: a leaf */
+    uint16_t height; /* 0 for a leaf */
     int32_t common;  /* number of bytes with which all names of the node begin; COMMON_NONE: there
                         are several environments */
     uint64_t hints[FANOUT];
@@ -147,7 +147,7 @@ static int compare_common(const struct registry_node *n, const struct record_key
     return k->name_len < common ? -1 : 0;
 }
 
-/* The first slot whose key is not below k. *ret_found: it is k. */
+/* Returns the first slot whose key is not below k. Sets *ret_found to whether that key is k. */
 static unsigned search(const struct registry_node *n, const struct record_key *k, bool *ret_found)
 {
     unsigned low = 0, high = n->count;
@@ -232,8 +232,8 @@ static struct registry_node *make_writable(struct registry_tree *t, struct regis
     return *where;
 }
 
-/* Finds the place of k in a leaf. All nodes on the path may then be changed. False: k is not in the
- * tree. */
+/* Finds the place of k in a leaf. All nodes on the path may then be changed. Returns false if k is
+ * not in the tree. */
 static bool descend(struct registry_tree *t, const struct record_key *k, uint64_t birth,
                     struct tree_path *ret_path)
 {
@@ -256,7 +256,7 @@ static bool descend(struct registry_tree *t, const struct record_key *k, uint64_
     }
 }
 
-/* The same for the place after the last record. */
+/* Like descend(), but finds the place after the last record. */
 static void descend_last(struct registry_tree *t, uint64_t birth, struct tree_path *ret_path)
 {
     struct registry_node **where = &t->root;
@@ -412,9 +412,8 @@ static void balance(struct registry_node *a, struct registry_node *b)
     renew_hints(b);
 }
 
-/* Merges the node at `level`, which has too few slots, with a neighbour, or moves slots from
- * there. True: a node was removed, and the caller has to remove its slot, to which the step
- * above points. */
+/* Merges the underfull node at `level` with a neighbour, or moves slots from there. Returns true if
+ * a node was removed. The caller must then remove its slot, to which the step above points. */
 static bool refill(struct registry_tree *t, struct tree_path *p, unsigned level, uint64_t birth)
 {
     struct tree_step *here = &p->steps[level];

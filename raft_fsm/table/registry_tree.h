@@ -41,7 +41,7 @@ void registry_tree_init(struct registry_tree *t, struct registry_heap *heap);
 /* Adds a record. Its key must not be in the tree. Its revision is the birth of new nodes. */
 void registry_tree_insert(struct registry_tree *t, struct record *r);
 
-/* The same for a key above all others, without a search. */
+/* Like registry_tree_insert(), but without a search. The key must be above all others. */
 void registry_tree_append(struct registry_tree *t, struct record *r);
 
 /* Replaces the record with the same key. */
@@ -50,7 +50,7 @@ void registry_tree_replace(struct registry_tree *t, struct record *r);
 /* Removes the record with that key, which must be in the tree. `revision` is that of the change. */
 void registry_tree_remove(struct registry_tree *t, const struct record_key *k, uint64_t revision);
 
-/* The last record in order; NULL: the tree is empty. */
+/* Returns the last record in order, or NULL if the tree is empty. */
 const struct record *registry_tree_last(const struct registry_tree *t);
 
 /* Visits the records in order, beginning with `from`, or all if that is NULL. */

@@ -33,14 +33,14 @@ struct hole {
     struct hole *next;
 };
 
-/* At the start of each chunk, which is aligned to its size: the chunk of an
- * object is found by masking its address. */
+/* The header at the start of each chunk. A chunk is aligned to its size, so masking the address of
+ * an object gives its chunk. */
 struct chunk {
     struct list link; /* in the class's partial or full list */
-    struct list all;  /* all chunks of the slab */
+    struct list all;  /* link in the list of all chunks of the slab */
     struct hole *holes;
     uint32_t class;
-    uint32_t size;  /* of an object, in bytes */
+    uint32_t size;  /* size of one object, in bytes */
     uint32_t used;  /* objects allocated */
     uint32_t fresh; /* offset after the last object ever allocated */
 };

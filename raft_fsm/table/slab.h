@@ -29,19 +29,19 @@ enum {
 
 struct slab;
 
-/* The caller has the first reference. */
+/* Creates a slab. The caller has the first reference. */
 struct slab *slab_new(void);
 
 void slab_hold(struct slab *s);
 
-/* NULL-safe. The last reference frees the slab and all its objects. */
+/* Drops a reference. NULL-safe. The last reference frees the slab and all its objects. */
 void slab_drop(struct slab *s);
 
 /* Frees up to `chunks_max` chunks with their objects, of a slab that is no longer used and has one
- * reference. False: there were none left. */
+ * reference. Returns false if there were none left. */
 bool slab_shrink(struct slab *s, unsigned chunks_max);
 
-/* 1 to SLAB_OBJECT_MAX bytes, not cleared, aligned to SLAB_ALIGN. */
+/* Allocates 1 to SLAB_OBJECT_MAX bytes. They are not cleared, and are aligned to SLAB_ALIGN. */
 void *slab_alloc(struct slab *s, size_t size);
 
 /* Frees an object, which must come from slab_alloc() of the same slab. */
