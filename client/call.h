@@ -36,11 +36,11 @@ struct callsign {
     uint32_t timeout_ms;
     bool is_inner;         /* for internal requests, whose results the program never sees */
     bool is_branch;        /* does not own `transport`, `local` and `troubles` */
-    struct cancel *cancel; /* NULL: its calls cannot be cancelled */
-    uint64_t until_ms;     /* no request lasts longer; 0: no such limit */
+    struct cancel *cancel; /* NULL if the calls of this handle cannot be cancelled */
+    uint64_t until_ms;     /* the latest deadline of any request, or 0 for no limit */
     /* Ids of the nodes that callsign_lead() could not remove; 0: unused. Shared with branches. */
     _Atomic(uint64_t) *leftovers;
-    unsigned forks; /* call_count_forks() when it was made */
+    unsigned forks; /* call_count_forks() when the handle was created */
 };
 
 /* Returns the number of forks between the process that first called this and the current one. */
@@ -58,15 +58,15 @@ atomic_uint_fast64_t *call_seen(const struct callsign *c);
 
 struct call;
 
-/* Reads the results of the call from a response with status DONE. False: they are missing or do not
- * fit the request. May be called again for another response. */
+/* Reads the results of the call from a response with status DONE. Returns false if the results are
+ * missing or do not fit the request. May be called again for another response. */
 typedef bool (*call_take_cb)(struct call *call, const void *data);
 
 struct call {
     struct callsign *c;
     struct channel *channel;
-    struct text_buf *target; /* path and query, to be built */
-    struct text_buf *body;   /* JSON, to be built; unused: no body */
+    struct text_buf *target; /* the caller writes the path and query here */
+    struct text_buf *body;   /* the caller writes JSON here, if the request has a body */
     const struct channel_answer *from;
     struct callsign_answer *answer;
     struct transport_request request;
@@ -76,17 +76,17 @@ struct call {
     char condition[64]; /* buffer for a header line */
 };
 
-/* Clears the response. False, with the response filled in, if the handle is inherited or cancelled,
- * or one of the n words of `reserved` is not zero. */
+/* Clears the response. Returns false, with the response filled in, if the handle is inherited or
+ * cancelled, or one of the n words of `reserved` is not zero. */
 bool call_check(const struct callsign *c, struct callsign_answer *a, const uint64_t *reserved,
                 unsigned n);
 bool call_check_timeout(struct callsign_answer *a, uint32_t timeout_ms);
 
-/* False, with the response filled in as INVALID, if `name` is not a valid name. */
+/* Returns false, with the response filled in as INVALID, if `name` is not a valid name. */
 bool call_check_name(struct callsign_answer *a, const char *name);
 
-/* False, with the response filled in, if the timeout is out of range, there is no memory, or the
- * handle is in local mode. Otherwise the caller must call call_end(). */
+/* Returns false, with the response filled in, if the timeout is out of range, there is no memory,
+ * or the handle is in local mode. Otherwise the caller must call call_end(). */
 bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
                 struct callsign_answer *a);
 
@@ -99,7 +99,7 @@ void call_wait(struct call *call, uint32_t wait_ms);
 enum callsign_result call_send(struct call *call, const char *method, enum transport_kind kind,
                                call_take_cb take, const void *data);
 
-/* Copies the entry to the response. False if it has another environment or name. */
+/* Copies the entry to the response. Returns false if it has another environment or name. */
 bool call_take_entry(struct call *call, uint64_t env_id, const char *name);
 
 /* Returns the result of the call. */
@@ -114,7 +114,7 @@ enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result
 enum callsign_result call_finish_cancelled(struct callsign_answer *a);
 
 bool call_parse_entry(const struct json_doc *doc, unsigned node, struct callsign_entry *ret_entry);
-/* The same. False if the object has another environment or name. */
+/* The same. Returns false if the object has another environment or name. */
 bool call_parse_named(const struct json_doc *doc, unsigned node, uint64_t env_id, const char *name,
                       struct callsign_entry *ret_entry);
 /* Reads /api/cluster. *ret_cluster is changed even on failure. */
@@ -122,13 +122,13 @@ bool call_parse_cluster(const struct json_doc *doc, struct callsign_cluster *ret
 
 /* Members of /api/cluster that are not in the public struct callsign_cluster. */
 struct call_levels {
-    char identity[33];                      /* of the cluster; "": not known yet */
-    uint64_t cluster;                       /* its feature level */
+    char identity[33]; /* the identity of the cluster, or "" if it is not known yet */
+    uint64_t cluster;  /* the feature level of the cluster */
     uint64_t members[CALLSIGN_MEMBERS_MAX]; /* highest level that each member supports,
                                                in the order of callsign_cluster; 0: not known */
 };
 
-/* Release 0.1.0 does not send these members, and supports level 1. */
+/* Reads the levels from /api/cluster. Release 0.1.0 does not send them, and supports level 1. */
 void call_parse_levels(const struct json_doc *doc, struct call_levels *ret_levels);
 
 /* As callsign_status(); *ret_levels is zero in local mode. */
@@ -142,7 +142,7 @@ void call_put_text(struct text_buf *target, const char *key, const char *value);
 void call_put_consistency(struct text_buf *target, enum callsign_consistency consistency,
                           uint64_t at_least);
 void call_if_match(struct call *call, uint64_t revision);
-/* Appends incarnation= to the query of the target; 0: nothing. */
+/* Appends incarnation= to the query of the target, unless `incarnation` is 0. */
 void call_put_incarnation(struct text_buf *target, uint64_t incarnation);
 /* Sends the history mark in a header, unless it is 0. The request must not have a condition. */
 void call_put_mark(struct call *call, uint64_t mark);

@@ -87,7 +87,7 @@ static bool read_config(const struct callsign_config *config, struct callsign_co
     return true;
 }
 
-/* False if there is no memory. */
+/* Returns false if there is no memory. */
 static bool copy(const char *from, char **ret_copy)
 {
     *ret_copy = NULL;
@@ -110,7 +110,8 @@ static bool is_readable(const char *path, char *ret_why)
     return false;
 }
 
-/* Sets *ret_token to the initial token, or NULL. False: the token is unreadable or invalid. */
+/* Sets *ret_token to the initial token, or NULL. Returns false if the token is unreadable or
+ * invalid. */
 static bool find_token(const struct callsign_config *config, char from_file[TOKEN_FILE_MAX],
                        const char **ret_token, char *ret_why)
 {
@@ -187,7 +188,7 @@ struct handle {
     _Atomic(uint64_t) leftovers[CALL_LEFTOVERS_MAX]; /* not used in a branch */
 };
 
-/* NULL if out of memory. */
+/* Returns NULL if out of memory. */
 static struct callsign *new_handle(const struct callsign *like)
 {
     struct handle *h = calloc(1, sizeof(*h));

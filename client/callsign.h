@@ -76,7 +76,7 @@ enum {
     CALLSIGN_ATTRIBUTES_MAX = 1032, /* bytes in callsign_node_info */
 };
 
-/* For callsign_node.incarnation. */
+/* As the value of callsign_node.incarnation, begins a new incarnation. */
 #define CALLSIGN_INCARNATION_NEW UINT64_MAX
 
 /* Also the exit status of the callsign command, whose help has the same texts. */
@@ -131,7 +131,8 @@ enum callsign_trouble_state {
 struct callsign_trouble {
     enum callsign_trouble_source source;
     enum callsign_trouble_state state;
-    const char *code;    /* of the cause, such as "unauthorized" or "unreachable"; RECOVERED: "" */
+    /* The error code of the cause, such as "unauthorized" or "unreachable". "" with RECOVERED. */
+    const char *code;
     const char *message; /* in English: the node or name, the state and the cause */
 };
 
@@ -176,17 +177,19 @@ struct callsign_entry {
 
 struct callsign_answer {
     enum callsign_result result;
-    bool created;      /* put: the name was free */
-    bool has_entry;    /* DONE: the entry; REFUSED: the entry that prevents it */
+    bool created; /* put: the name was free */
+    /* `entry` is set. With REFUSED, it is the entry that caused the refusal. */
+    bool has_entry;
     bool has_revision; /* `revision` is set */
     struct callsign_entry entry;
     uint64_t revision;
     uint64_t served_by;                  /* id of the replica that answered; 0: none did */
-    char endpoint[CALLSIGN_ADDRESS_MAX]; /* the last one that was tried; "": none */
+    char endpoint[CALLSIGN_ADDRESS_MAX]; /* the last endpoint that was tried, or "" */
     char code[CALLSIGN_CODE_MAX];        /* stable, such as "name_taken"; "" when done */
     char message[CALLSIGN_MESSAGE_MAX];  /* in English; "" when done */
     uint64_t mark;                       /* reads: history mark for `revision`; 0: none */
-    uint64_t incarnation; /* callsign_node_register(): the current one, if the request named one */
+    /* Callsign_node_register() sets the current incarnation here, if the request named one. */
+    uint64_t incarnation;
     uint64_t reserved[6];
 };
 
@@ -199,7 +202,7 @@ struct callsign_put {
     bool if_absent;       /* only if the name is free; not with has_if_revision */
     bool has_if_revision; /* only if the entry has that revision */
     uint32_t timeout_ms;
-    uint64_t incarnation; /* only if it is the node's current one; 0: any */
+    uint64_t incarnation; /* if not 0, it must be the node's current incarnation */
     uint64_t reserved[3];
 };
 
@@ -255,7 +258,7 @@ struct callsign_remove {
     bool has_if_owner;    /* only if this process has the name */
     bool has_if_revision; /* only the entry of that revision */
     uint32_t timeout_ms;
-    uint64_t incarnation; /* with has_if_owner: only if it is the current one; 0: any */
+    uint64_t incarnation; /* if not 0, it must be the current one; needs has_if_owner */
     uint64_t reserved[3];
 };
 
@@ -293,7 +296,7 @@ struct callsign_batch {
 struct callsign_op_result {
     enum callsign_result result;
     bool created;
-    bool has_entry; /* the new state; remove: the old entry */
+    bool has_entry; /* `entry` has the new state or, after a remove, the old one */
     struct callsign_entry entry;
 };
 
@@ -329,9 +332,9 @@ struct callsign_node_info {
     bool has_lease_left; /* lease_left_ms is known */
     uint32_t ttl_ms;     /* TTL of its last lease; 0: it never had one */
     uint64_t lease_left_ms;
-    uint64_t names;                     /* how many it has, in all environments */
+    uint64_t names;                     /* number of its names in all environments */
     uint64_t revision;                  /* when its lease last changed; 0: it never had one */
-    uint64_t incarnation;               /* the current one; 0: it never began one */
+    uint64_t incarnation;               /* its current incarnation, or 0 if it never began one */
     char address[CALLSIGN_ADDRESS_MAX]; /* "": none */
     /* A name, NUL, a value, NUL, and so on, with an empty name at the end. */
     char attributes[CALLSIGN_ATTRIBUTES_MAX];
@@ -343,9 +346,10 @@ struct callsign_claim {
     const char *name;
     uint64_t node_id; /* the node that will start the process */
     uint32_t ttl_ms;  /* claim TTL */
-    uint32_t wait_ms; /* wait for another caller's claim to end; added to the timeout */
+    /* How long to wait for another caller's claim to end. It is added to the timeout. */
+    uint32_t wait_ms;
     uint32_t timeout_ms;
-    uint64_t incarnation; /* only if it is the node's current one; 0: any */
+    uint64_t incarnation; /* if not 0, it must be the node's current incarnation */
     uint64_t reserved[3];
 };
 
@@ -644,8 +648,8 @@ typedef void (*callsign_grant_cb)(void *data, struct callsign_lock *lock,
 struct callsign_locking {
     uint64_t env_id;
     const char *name;
-    /* callsign_keeper_lock(): wait for the lock; 0: no limit. The first request is always
-     * completed */
+    /* How long callsign_keeper_lock() waits for the lock, or 0 for no limit. The first request is
+     * always completed. */
     uint32_t wait_ms;
     /* A branch of the keeper's handle, whose callsign_cancel() ends only this call; NULL: none */
     struct callsign *branch;
@@ -713,10 +717,11 @@ struct callsign_leadership;
 struct callsign_lead {
     uint64_t env_id;
     const char *name;
-    uint32_t ttl_ms;     /* lease TTL: time without a leader after a crash; CALLSIGN_TTL_MIN_MS
+    uint32_t ttl_ms; /* lease TTL: time without a leader after a crash; CALLSIGN_TTL_MIN_MS
                           * to CALLSIGN_TTL_MAX_MS */
-    uint32_t wait_ms;    /* wait for the name; 0: no limit. The first attempt is always
-                          * completed, so 1 tries once */
+    /* How long to wait for the name, or 0 for no limit. The first attempt is always completed, so 1
+     * tries once. */
+    uint32_t wait_ms;
     uint32_t timeout_ms; /* timeout of each request */
     const char *address; /* shown to other clients; NULL: none */
     /* Called once, by another thread, if the leadership is lost while `work` runs; NULL: no
@@ -773,14 +778,14 @@ struct callsign_event {
     bool has_previous;           /* PUT, REMOVE: the name had an owner before */
     bool is_last;                /* after SYNCED: no other event of this revision follows */
     uint64_t revision;           /* resume after this revision */
-    struct callsign_entry entry; /* PUT; REMOVE: without an owner */
+    struct callsign_entry entry; /* set for PUT, and without an owner for REMOVE */
     uint64_t previous_node_id;
     uint64_t previous_process_id;
     uint64_t previous_revision;
     uint64_t node_id;                   /* NODE_DOWN, NODE_UP, NODE_CHANGED */
     uint64_t removed;                   /* NODE_DOWN: how many names */
     uint64_t mark;                      /* history mark for `revision`; 0: none */
-    char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the current one; "": none */
+    char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the current address, or "" */
     /* When, why and by which client the change was made; "" if the cluster does not report it. */
     char time[32];  /* as in 2026-12-17T20:00:00.000Z */
     char cause[32]; /* request, lease_expired, new_incarnation or environment_removed */
@@ -789,7 +794,7 @@ struct callsign_event {
 
 struct callsign_watch {
     uint64_t env_id;
-    const char *name;   /* this name; NULL: those of the prefix */
+    const char *name;   /* the name to watch, or NULL to watch `prefix` */
     const char *prefix; /* NULL: all names */
     uint64_t node_id;
     uint64_t after;
@@ -819,8 +824,8 @@ enum callsign_result callsign_watch(struct callsign *c, const struct callsign_wa
 
 struct callsign_watcher;
 
-/* The same in a new thread. INVALID FAILED: there is no watcher. The callback may
- * use the handle, but must not stop the watcher. */
+/* Runs callsign_watch() in a new thread. After INVALID or FAILED there is no watcher. The callback
+ * may use the handle, but must not stop the watcher. */
 enum callsign_result callsign_watcher_start(struct callsign *c, const struct callsign_watch *watch,
                                             callsign_event_cb on_event, void *data,
                                             struct callsign_watcher **ret_watcher);
@@ -956,7 +961,7 @@ struct callsign_restore {
     callsign_source_cb source; /* the backup, as GET /api/snapshot gave it */
     void *data;
     uint64_t bytes;
-    bool replace; /* also if names are registered; they are removed */
+    bool replace; /* restore even if names are registered, and remove them */
 };
 
 /*

@@ -31,7 +31,7 @@
 #include "client/locker.h"
 
 enum {
-    HEARTBEATS_N = 3, /* per lease TTL */
+    HEARTBEATS_N = 3, /* heartbeats per lease TTL */
     RETRY_MS = 500,
     /* Condition variables do not count the time in which the machine is suspended, but leases do.
      * So the lease clock is read at this interval. */
@@ -53,7 +53,7 @@ static void tell(struct callsign_keeper *k, enum callsign_node_event event)
     }
 }
 
-/* `failure` NULL: a heartbeat has succeeded. */
+/* Reports a failed heartbeat or, if `failure` is NULL, a successful one. */
 static void report_health(struct callsign_keeper *k, const struct callsign_answer *failure)
 {
     if (k->owner.on_health != NULL) {
@@ -90,7 +90,7 @@ static bool has_lease(const struct callsign_keeper *k)
     return k->phase == KEEPER_HELD || k->phase == KEEPER_RETURNING;
 }
 
-/* When the next event is due if no heartbeat is answered; UINT64_MAX: none is. */
+/* Returns when the next event is due if no heartbeat is answered, or UINT64_MAX for never. */
 static uint64_t next_event_ms(const struct callsign_keeper *k)
 {
     if (!has_lease(k) || k->expired) {
@@ -121,7 +121,7 @@ static uint64_t next_ms(const struct callsign_keeper *k)
     return MIN(event_ms, work_ms);
 }
 
-/* Waits until something is due. False if the keeper has to stop. */
+/* Waits until something is due. Returns false if the keeper has to stop. */
 static bool pause_keeper(struct callsign_keeper *k)
 {
     const uint64_t until_ms = next_ms(k);
@@ -217,7 +217,7 @@ static uint64_t lose(struct callsign_keeper *k)
     return 0;
 }
 
-/* The pause counts from the beginning of the request, which may have waited for an election. */
+/* Handles a failed request. The pause counts from its start, as an election may have delayed it. */
 static uint64_t fail(struct callsign_keeper *k)
 {
     const uint32_t period_ms = k->node.ttl_ms / k->owner.heartbeats;
@@ -333,11 +333,11 @@ static bool may_begin(struct callsign_keeper *k)
         return true;
     }
     k->hurried.timeout_ms = patience_ms(k, now_ms);
-    /* Later the cluster may have forgotten the key, and the request has been lost. */
+    /* After TRANSPORT_REPEAT_MS the key may be forgotten, and the request counts as lost. */
     if (k->key[0] != '\0' && now_ms - k->begun_ms < TRANSPORT_REPEAT_MS) {
         result = settle_key(k);
         if (strcmp(k->answer.code, "idempotency_mismatch") == 0) {
-            return true; /* the lost request began one; a retry returns its number */
+            return true; /* the lost request began an incarnation; a retry returns its number */
         }
         if (result != CALLSIGN_DONE && result != CALLSIGN_REFUSED) {
             return false;
@@ -441,7 +441,7 @@ static const char *copy_text(char **to, const char *from)
     return copy;
 }
 
-/* Copies the address and the attributes. False if out of memory. */
+/* Copies the address and the attributes. Returns false if out of memory. */
 static bool copy_texts(struct callsign_keeper *k, const struct callsign_node *from)
 {
     size_t bytes = 0;
@@ -497,7 +497,7 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     return k;
 }
 
-/* Starts the thread after the lease was taken. False: the thread cannot be created. */
+/* Starts the thread after the lease was taken. Returns false if the thread cannot be created. */
 static bool start(struct callsign_keeper *k, struct callsign_keeper **ret_keeper)
 {
     bool started;

@@ -42,8 +42,8 @@ struct locker *keeper_new_locker(struct callsign_keeper *k)
     return locker_new(&k->steady, &k->node, &owner);
 }
 
-/* This is done only for a node with an incarnation. Otherwise the request could renew a lease that
- * has just expired, and the keeper would not notice that its names are gone. */
+/* The host and pid are added only for a node with an incarnation. Otherwise the request could renew
+ * a lease that has just expired, and the keeper would not notice that its names are gone. */
 void keeper_add_origin(struct callsign_keeper *k)
 {
     struct callsign_node node = k->node;
@@ -58,7 +58,7 @@ void keeper_add_origin(struct callsign_keeper *k)
     if (lease_take(&k->hurried, &node, NULL, &a) == CALLSIGN_DONE) {
         k->node.attributes = node.attributes;
     }
-    if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_INVALID) { /* INVALID: they do not fit */
+    if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_INVALID) { /* INVALID: too large */
         atomic_store(&k->needs_origin, false);
     }
 }

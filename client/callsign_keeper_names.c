@@ -112,7 +112,8 @@ enum callsign_result callsign_keeper_remove(struct callsign_keeper *k,
     return ret_answer->result;
 }
 
-/* Removes the name if its process still has it. False: the removal failed, and `a` says why. */
+/* Removes the name if its process still has it. Returns false after an error, which it writes to
+ * `a`. */
 static bool remove_ended(struct callsign_keeper *k, struct callsign *c, struct holding *i,
                          struct callsign_answer *a)
 {
@@ -218,8 +219,9 @@ static enum keeper_progress register_one(struct callsign_keeper *k, struct holdi
     return KEEPER_TAKEN;
 }
 
-/* Sends an operation like `model` for each of the names, in one batch. *ret_passed: how many come
- * before the one that was refused; all if none was, 0 if that is not known. */
+/* Sends an operation like `model` for each of the names, in one batch. Sets *ret_passed to the
+ * number of names before the refused one: `count` if none was refused, and 0 if the number is not
+ * known. */
 static enum callsign_result ask_together(struct callsign_keeper *k, struct holding *const *lost,
                                          size_t count, const struct callsign_op *model,
                                          size_t *ret_passed)
@@ -244,7 +246,7 @@ static enum callsign_result ask_together(struct callsign_keeper *k, struct holdi
     return result;
 }
 
-/* The first `kept` names are registered, and the others are still lost. */
+/* Gives the names back to the holdings: the first `kept` as KEPT, and the others as LOST. */
 static void give_together(struct callsign_keeper *k, struct holding **lost, size_t count,
                           size_t kept)
 {

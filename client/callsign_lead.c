@@ -49,7 +49,7 @@ static void on_lock_answer(void *data, const struct callsign_answer *a)
     }
 }
 
-/* False: this node cannot lead, and the response says why. */
+/* Waits for the lock. Returns false if this node cannot lead, and writes the reason to `a`. */
 static bool take_lock(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct candidate *k = l->candidate;

@@ -31,7 +31,8 @@ static void put_target(struct text_buf *target, const struct callsign_list *list
 /* The position in a list. */
 struct place {
     const struct callsign_list *list;
-    char cursor[CURSOR_MAX];          /* of the next page; "": the first page, or no more */
+    /* The cursor of the next page. It is "" before the first page and after the last. */
+    char cursor[CURSOR_MAX];
     char last[CALLSIGN_NAME_MAX + 1]; /* the last name that was visited; "": none */
     bool has_items;                   /* the last page had names */
 };
@@ -74,7 +75,7 @@ static bool take_page(struct call *call, const void *data)
     return true;
 }
 
-/* Visits the names of a page. False if it was the last page. */
+/* Visits the names of a page. Returns false if it was the last page. */
 static bool visit_page(const struct json_doc *doc, callsign_entry_cb visit, void *data,
                        struct place *place)
 {

@@ -83,8 +83,9 @@ enum callsign_result callsign_node_get(struct callsign *c, uint64_t node_id,
 /* The position in the list of nodes. */
 struct node_place {
     bool begun;
-    uint64_t last;           /* the last node that was visited, if `begun` */
-    char cursor[CURSOR_MAX]; /* of the next page; "": the first page, or no more */
+    uint64_t last; /* the last node that was visited, if `begun` */
+    /* The cursor of the next page. It is "" before the first page and after the last. */
+    char cursor[CURSOR_MAX];
 };
 
 /* Checks a page before its nodes are visited: the ids must rise, so that a faulty server cannot
@@ -114,7 +115,7 @@ static bool take_nodes(struct call *call, const void *data)
     return has_items && json_doc_string(doc, 0, "next", place.cursor, CURSOR_MAX);
 }
 
-/* Visits the nodes of a page. False if it was the last page. */
+/* Visits the nodes of a page. Returns false if it was the last page. */
 static bool visit_nodes(const struct json_doc *doc, callsign_node_info_cb visit, void *data,
                         struct node_place *place)
 {

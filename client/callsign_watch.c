@@ -63,7 +63,7 @@ static void free_watcher(struct callsign_watcher *w)
     free(w);
 }
 
-/* Copies the request with its name or prefix. False if out of memory. */
+/* Copies the request with its name or prefix. Returns false if out of memory. */
 static bool keep(struct callsign_watcher *w, const struct callsign_watch *watch)
 {
     w->wanted = *watch;

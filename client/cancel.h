@@ -44,7 +44,7 @@ bool cancel_is_set(const struct cancel *c);
 void cancel_enter(struct cancel *c, struct cancel_waiter *w, void (*wake)(void *data), void *data);
 void cancel_leave(struct cancel_waiter *w);
 
-/* Sleeps for `ms`. False: `c` was cancelled. */
+/* Sleeps for `ms`. Returns false if `c` was cancelled. */
 bool cancel_sleep(struct cancel *c, uint64_t ms);
 
 #endif

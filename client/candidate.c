@@ -151,7 +151,8 @@ bool candidate_give_up(struct callsign_answer *a, const char *why)
     return false;
 }
 
-/* While the candidate waits, its own requests report the same failures. */
+/* Reports failed heartbeats only during the work. While the candidate waits, its own requests
+ * report the same failures. */
 static void on_health(void *data, const struct callsign_answer *failure)
 {
     struct callsign_leadership *l = data;
@@ -212,7 +213,8 @@ void candidate_work(struct callsign_leadership *l, struct callsign_answer *a)
     atomic_store(&l->stage, CANDIDATE_LOST); /* on_lost is not called any more */
 }
 
-/* Removing the node does not end a ticket that has outlasted its lease. */
+/* Releases the lock explicitly, because removing the node does not end a ticket that has outlasted
+ * its lease. */
 static void release_ticket(struct callsign *c, const struct callsign_leadership *l)
 {
     const struct callsign_lead *lead = &l->candidate->lead;

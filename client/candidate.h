@@ -41,8 +41,8 @@ struct candidate {
     void *data;
     uint64_t until_ms;
     struct tickets_past past;
-    struct trouble trouble;           /* while it waits */
-    char cause[CALLSIGN_MESSAGE_MAX]; /* of the last request, if it failed; otherwise "" */
+    struct trouble trouble;           /* reports failures while the candidate waits */
+    char cause[CALLSIGN_MESSAGE_MAX]; /* the error of the last request, or "" */
     bool is_lockless;                 /* the cluster has no locks */
     bool was_admitted;                /* a replica has accepted a token of this candidate */
 };
@@ -53,14 +53,15 @@ struct callsign_leadership {
     uint64_t node_id;
     uint64_t process_id;
     struct callsign_keeper *keeper;
-    struct callsign_lock *lock; /* NULL: there is none; then the keeper has the deadline */
+    struct callsign_lock *lock; /* NULL without a lock; the keeper then has the deadline */
     struct cancel ending;       /* cancels the keeper's requests */
-    _Atomic(uint64_t) token;    /* 0: the name is not won yet */
+    _Atomic(uint64_t) token;    /* the fencing token, or 0 until the name is won */
     _Atomic(enum candidate_stage) stage;
-    struct trouble trouble; /* for the keeper's thread, while `work` runs */
+    struct trouble trouble; /* reports failed heartbeats while `work` runs */
 };
 
-/* Tries to lead with a new node. Returns whether the name was won; DONE: `work` has run. */
+/* Tries to lead with a new node. Returns whether the name was won. The result in `a` is DONE if
+ * `work` has run. */
 typedef bool (*candidate_try_cb)(struct candidate *k, void *data, struct callsign_answer *a);
 
 /* Tries again until `work` has run, the wait is over, or the cluster turns out to have no locks. */
@@ -77,16 +78,16 @@ bool candidate_history_changed(struct candidate *k, const struct callsign_answer
 
 /* Whether the candidate may continue to wait. From now on, its requests end with its wait. */
 bool candidate_may_wait(struct candidate *k);
-/* False: the wait is over. */
+/* Sleeps for up to `ms`. Returns false if the candidate's wait has timed out or was cancelled. */
 bool candidate_pause(struct candidate *k, uint64_t ms);
 
-/* Takes a node. The callbacks in `owner` get `l`. False: the response says why. Otherwise call
- * candidate_release(). */
+/* Registers a new node and starts its keeper. The callbacks in `owner` get `l`. Returns false after
+ * an error, which it writes to `a`. Otherwise call candidate_release(). */
 bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
                          struct callsign_leadership *l, struct callsign_answer *a);
 /* Calls `work`, unless the leadership is already lost; then the response says so. */
 void candidate_work(struct callsign_leadership *l, struct callsign_answer *a);
-/* Ends the leadership, and calls on_lost if `work` runs. Any thread. */
+/* Ends the leadership, and calls on_lost if `work` runs. Any thread may call it. */
 void candidate_lose(struct callsign_leadership *l);
 /* Fills in the response for a node that cannot lead. Returns false. */
 bool candidate_give_up(struct callsign_answer *a, const char *why);

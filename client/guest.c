@@ -92,7 +92,7 @@ enum callsign_trap callsign_guest_put(struct callsign_guest *g, const uint8_t *m
     return trap_of(callsign_put(g->registry, &put, &g->answer));
 }
 
-/* Byte by byte, for any byte order and alignment of the host. */
+/* Stores a little-endian value byte by byte, which works with any byte order and alignment. */
 static void store_u64(uint8_t *at, uint64_t value)
 {
     for (unsigned i = 0; i < 8; i++) {

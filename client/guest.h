@@ -41,13 +41,13 @@ enum callsign_trap {
     CALLSIGN_TRAP_NONE = 0,
     CALLSIGN_TRAP_MEMORY = 1,      /* a pointer or length is outside the memory of the guest */
     CALLSIGN_TRAP_UTF8 = 2,        /* the name is not UTF-8 */
-    CALLSIGN_TRAP_NAME = 3,        /* empty, longer than CALLSIGN_NAME_MAX, or with a NUL */
+    CALLSIGN_TRAP_NAME = 3,        /* the name is empty, exceeds CALLSIGN_NAME_MAX, or has a NUL */
     CALLSIGN_TRAP_REFUSED = 4,     /* for example, the lease of the node has expired */
     CALLSIGN_TRAP_UNAVAILABLE = 5, /* the registry cannot be reached; nothing was changed */
     CALLSIGN_TRAP_UNKNOWN = 6,     /* the write may have been applied, or may still be */
 };
 
-/* One sentence; static memory. */
+/* Describes the trap in one sentence. The string is static. */
 const char *callsign_trap_text(enum callsign_trap trap);
 
 struct callsign_guest {
@@ -57,13 +57,13 @@ struct callsign_guest {
     struct callsign_answer answer; /* result of the last call to the registry */
 };
 
-/* MEMORY UTF8 NAME REFUSED UNAVAILABLE UNKNOWN */
+/* Registers a name. Possible traps: MEMORY UTF8 NAME REFUSED UNAVAILABLE UNKNOWN */
 enum callsign_trap callsign_guest_put(struct callsign_guest *g, const uint8_t *memory,
                                       uint64_t memory_bytes, uint32_t name_ptr, uint32_t name_len,
                                       uint64_t node_id, uint64_t process_id);
 
-/* *ret_result: 0 found, both ids are written; 1 not registered, nothing is
- * written. MEMORY UTF8 NAME REFUSED UNAVAILABLE */
+/* Sets *ret_result to 0 and writes both ids if the name is registered. Otherwise sets it to 1 and
+ * writes nothing. Possible traps: MEMORY UTF8 NAME REFUSED UNAVAILABLE */
 enum callsign_trap callsign_guest_get(struct callsign_guest *g, uint8_t *memory,
                                       uint64_t memory_bytes, uint32_t name_ptr, uint32_t name_len,
                                       uint32_t node_id_ptr, uint32_t process_id_ptr,
@@ -109,16 +109,16 @@ struct callsign_guest_spawn {
     struct callsign_claimed claimed;
 };
 
-/* *ret_result: 2 found, the ids are written; 0 start it. REFUSED: another runtime
- * still has the claim after wait_ms. MEMORY UTF8 NAME REFUSED UNAVAILABLE UNKNOWN;
- * a claim that was made before a trap expires. */
+/* Sets *ret_result to 2 and writes the ids if a process is registered, or to 0 if the caller must
+ * start it. REFUSED means that another runtime still has the claim after wait_ms. A claim that was
+ * made before a trap expires. Possible traps: MEMORY UTF8 NAME REFUSED UNAVAILABLE UNKNOWN */
 enum callsign_trap callsign_guest_spawn_begin(struct callsign_guest *g, uint8_t *memory,
                                               uint64_t memory_bytes, struct callsign_guest_spawn *s,
                                               uint32_t *ret_result);
 
-/* Registers the process. *ret_result: 0 it is registered, its ids are written; 2 the
- * claim had expired and another process is registered, whose ids are written: kill the
- * new process. Kill it after a trap too. MEMORY REFUSED UNAVAILABLE UNKNOWN */
+/* Registers the process, writes its ids and sets *ret_result to 0. If the claim has expired and
+ * another process is registered, writes the ids of that process and sets *ret_result to 2. Kill the
+ * new process in that case, and after a trap. Possible traps: MEMORY REFUSED UNAVAILABLE UNKNOWN */
 enum callsign_trap callsign_guest_spawn_confirm(struct callsign_guest *g, uint8_t *memory,
                                                 uint64_t memory_bytes,
                                                 const struct callsign_guest_spawn *s,

@@ -38,13 +38,13 @@ enum holding_state {
 struct holding {
     struct list by_name;
     struct list by_process; /* in no list before its process is known */
-    struct list by_state;   /* or in the list of taken names */
+    struct list by_state;   /* link in holdings.states or holdings.taken */
     uint64_t env_id;
     uint64_t process_id;
-    enum holding_state state; /* before it was taken */
+    enum holding_state state; /* does not change while the name is taken */
     bool taken;
-    /* Since it was taken: */
-    uint64_t next_id;       /* the process that may get it; otherwise process_id */
+    /* The next members record what has happened since the name was taken. */
+    uint64_t next_id;       /* the process that may get the name; otherwise process_id */
     bool ended, next_ended; /* process_id has ended, next_id has ended */
     uint64_t losses;        /* holdings.losses when the name was taken */
     char name[];
@@ -61,15 +61,15 @@ struct holdings {
 };
 
 void holdings_init(struct holdings *h);
-/* No name may be taken. */
+/* Frees all names. Threads must have given back the names that they took. */
 void holdings_fini(struct holdings *h);
 
 /* Takes a name, which may be a new one with the state FORGOTTEN. Waits while another thread has it.
- * NULL: no memory. */
+ * Returns NULL if out of memory. */
 struct holding *holdings_take(struct holdings *h, uint64_t env_id, const char *name);
 
-/* Takes the first name with that state that no thread has; NULL: there is none, or it is one of a
- * process that is being ended. */
+/* Takes the first name with that state that no thread has. Returns NULL if there is none. For
+ * ENDED, it also returns NULL between holdings_end() and holdings_finish_end(). */
 struct holding *holdings_take_next(struct holdings *h, enum holding_state state);
 
 /* Records that a request in progress may register the taken name for this process. */
@@ -83,13 +83,13 @@ void holdings_give(struct holdings *h, struct holding *i, uint64_t process_id,
 /* Marks all KEPT names as LOST, because the lease has ended. */
 void holdings_lose(struct holdings *h);
 
-/* The process has ended. Until holdings_finish_end(), ENDED names are taken only by
- * holdings_take_ended(), so that its caller can count them. */
+/* Marks the names of the process as ENDED. Until holdings_finish_end(), ENDED names are taken only
+ * by holdings_take_ended(), so that its caller can count them. */
 void holdings_end(struct holdings *h, uint64_t process_id);
 void holdings_finish_end(struct holdings *h);
 
-/* Takes an ENDED name of the process. Waits for names that other threads have. NULL: there is none
- * left. */
+/* Takes an ENDED name of the process. Waits for names that other threads have. Returns NULL if
+ * there is none left. */
 struct holding *holdings_take_ended(struct holdings *h, uint64_t process_id);
 
 #endif

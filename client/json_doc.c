@@ -9,7 +9,7 @@
 
 enum { NODES_MIN = 64 };
 
-/* Adds a node. False if there are too many, or no memory. */
+/* Adds a node. Returns false if there are too many, or no memory. */
 static bool add(struct json_doc *doc, enum json_type type, const struct json_text *text)
 {
     if (doc->count == doc->cap) {
@@ -152,7 +152,7 @@ bool json_doc_string(const struct json_doc *doc, unsigned object, const char *na
         return memchr(text->raw, '\0', text->raw_len) == NULL &&
                text_copy(ret_string, size, text->raw, text->raw_len);
     }
-    /* Checked first, because the result is unchanged on failure. */
+    /* Check the string before copying it, because a failure must leave the result unchanged. */
     bytes = json_text_bytes(text);
     for (int byte = json_text_next(&bytes); byte >= 0; byte = json_text_next(&bytes)) {
         if (byte == 0 || n + 1 >= size) {

@@ -31,14 +31,14 @@ struct json_doc_node {
     struct json_text text; /* without the quotes or brackets */
 };
 
-/* Initialised with zeros: no document. */
+/* A struct that is initialised with zeros is an empty document. */
 struct json_doc {
     unsigned count;
     unsigned cap;
     struct json_doc_node *nodes;
 };
 
-/* False, and the document has no nodes, if the text is not valid or there is no memory. */
+/* Parses the text. If it is invalid or memory runs out, returns false and leaves no nodes. */
 bool json_doc_read(struct json_doc *doc, const char *text, size_t len);
 void json_doc_fini(struct json_doc *doc);
 
@@ -52,11 +52,10 @@ unsigned json_doc_member(const struct json_doc *doc, unsigned object, const char
 unsigned json_doc_first(const struct json_doc *doc, unsigned array);
 unsigned json_doc_after(const struct json_doc *doc, unsigned array, unsigned element);
 
-/*
- * Read the value of a member. False, and the result is unchanged, if `object` has no such member or
- * the value does not fit: it has another type; an integer is not within 0 to 2^64-1, or has a sign,
- * a fraction or an exponent; a string is longer than size - 1 bytes or contains a NUL.
- */
+/* Read the value of a member. Returns false, and the result is unchanged, if `object` has no such
+ * member or the value does not fit: it has another type; an integer is not within 0 to 2^64-1, or
+ * has a sign, a fraction or an exponent; a string is longer than size - 1 bytes or contains a
+ * NUL. */
 bool json_doc_u64(const struct json_doc *doc, unsigned object, const char *name,
                   uint64_t *ret_value);
 bool json_doc_bool(const struct json_doc *doc, unsigned object, const char *name, bool *ret_value);

@@ -35,10 +35,10 @@ struct keeper_owner {
      * heartbeat counts only if it returns true. NULL: each one counts. */
     bool (*on_heartbeat)(void *data, struct callsign *c);
     void *data;
-    unsigned heartbeats;   /* per lease TTL */
+    unsigned heartbeats;   /* heartbeats per lease TTL */
     struct cancel *cancel; /* ends the requests of the thread; may be NULL */
-    /* Gets the cause when heartbeats fail, and NULL when one has succeeded. NULL: the keeper
-     * reports that itself. */
+    /* Gets the cause when heartbeats fail, and NULL when one has succeeded. Without this callback,
+     * the keeper reports both itself. */
     void (*on_health)(void *data, const struct callsign_answer *failure);
     /* As on_answer of a locker. May be NULL. */
     void (*on_lock_answer)(void *data, const struct callsign_answer *a);
@@ -46,7 +46,7 @@ struct keeper_owner {
 
 struct callsign_keeper {
     struct callsign *c;        /* for calls of the program */
-    struct callsign steady;    /* the same, but callsign_cancel() has no effect */
+    struct callsign steady;    /* a copy of `c` that callsign_cancel() does not affect */
     struct callsign hurried;   /* `steady`, with the timeout of a heartbeat */
     struct callsign_node node; /* `incarnation`: 0 or CALLSIGN_INCARNATION_NEW */
     void *texts;               /* copies that `node` points to */
@@ -59,23 +59,25 @@ struct callsign_keeper {
     uint64_t renewed_ms;           /* send time of the last successful heartbeat */
     uint64_t asked_ms;             /* send time of the last heartbeat */
     uint64_t send_ms;              /* when the next heartbeat is due; UINT64_MAX: never */
-    uint64_t tend_ms;              /* when to continue with names; UINT64_MAX: after a heartbeat */
-    size_t together;               /* how many lost names the next request registers */
-    uint64_t revision;             /* of the registry, in the last response about the lease */
-    bool rolled_back;              /* a backup was restored, and RESTORED was not reported yet */
-    bool expects_names;            /* the next lost names are probably still registered */
+    /* When the next request about names is due. UINT64_MAX means after the next heartbeat. */
+    uint64_t tend_ms;
+    size_t together;    /* how many lost names the next request registers */
+    uint64_t revision;  /* the registry's revision in the last response about the lease */
+    bool rolled_back;   /* a backup was restored, and RESTORED was not reported yet */
+    bool expects_names; /* the next lost names are probably still registered */
 
     /* The request that begins an incarnation, until its outcome is known. */
-    char key[CHANNEL_KEY_MAX]; /* "": there is none */
+    char key[CHANNEL_KEY_MAX]; /* its Idempotency-Key, or "" if there is no such request */
     uint64_t begun_ms;         /* when it was sent first */
 
-    struct lease_origin origin; /* `node` points to it once the cluster has it */
+    /* Attributes with host and pid. `node` points to them once the cluster has accepted them. */
+    struct lease_origin origin;
     atomic_bool needs_origin;
 
     struct holdings holdings;
     struct locker *locker;
     atomic_uint_fast64_t end_ms;      /* the lease lasts at least until then; 0: it was lost */
-    atomic_uint_fast64_t incarnation; /* the current one; 0: none */
+    atomic_uint_fast64_t incarnation; /* the current incarnation, or 0 */
 
     pthread_t thread;
     pthread_mutex_t lock;
@@ -93,9 +95,9 @@ enum callsign_result keeper_start(struct callsign *c, const struct callsign_node
 /* As callsign_keeper_stop(), but sends no releases: the caller removes the node. */
 void keeper_abandon(struct callsign_keeper *k);
 
-/* The next heartbeat is sent immediately. Any thread. */
+/* The next heartbeat is sent immediately. Any thread may call it. */
 void keeper_hurry(struct callsign_keeper *k);
-/* The same if the response says that there is no lease. Any thread. */
+/* Calls keeper_hurry() if the response says that there is no lease. Any thread may call it. */
 void keeper_note(struct callsign_keeper *k, const struct callsign_answer *a);
 
 enum keeper_progress {
@@ -111,7 +113,7 @@ enum keeper_progress keeper_register_lost(struct callsign_keeper *k);
 /* Removes a name whose process has ended. */
 enum keeper_progress keeper_remove_ended(struct callsign_keeper *k);
 
-/* Makes the locker of a new keeper. NULL if out of memory. */
+/* Makes the locker of a new keeper. Returns NULL if out of memory. */
 struct locker *keeper_new_locker(struct callsign_keeper *k);
 
 /* Adds the host and the process to the attributes of the node, once it uses locks. */

@@ -41,7 +41,8 @@ const char *const *lease_add_origin(struct lease_origin *o, const char *const *a
 /* An id for a node or process that is not 0, and that JavaScript reads exactly. */
 uint64_t lease_random_id(void);
 
-/* Whether the cluster was restored or rebuilt between two revisions. `before` 0: not known. */
+/* Whether the cluster was restored or rebuilt between two revisions. Returns false if `before` is
+ * 0, which means unknown. */
 bool lease_is_break(uint64_t before, uint64_t revision);
 
 /* Whether a backup was restored between *revision and the revision of `a`, which is then stored in
@@ -51,21 +52,21 @@ bool lease_is_break(uint64_t before, uint64_t revision);
 bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision);
 
 /* As callsign_node_register(). `key` is the Idempotency-Key (transport_make_key()): requests with
- * the same key begin an incarnation only once. NULL: a new key. */
+ * the same key begin an incarnation only once. If `key` is NULL, a new one is made. */
 enum callsign_result lease_take(struct callsign *c, const struct callsign_node *node,
                                 const char *key, struct callsign_answer *ret_answer);
 
-/* The same as callsign_node_heartbeat(), but REFUSED if a later incarnation has begun. incarnation
- * 0: the request names none. */
+/* The same as callsign_node_heartbeat(), but REFUSED if a later incarnation has begun. If
+ * `incarnation` is 0, the request names none. */
 enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct callsign_answer *ret_answer);
 
-/* The same. *ret_tally is valid with DONE. */
+/* Like lease_renew(). With DONE, *ret_tally also has the counts of the node's tickets. */
 enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct lease_tally *ret_tally, struct callsign_answer *ret_answer);
 
-/* The same as callsign_node_remove(), but REFUSED if a later incarnation has begun. incarnation 0:
- * the request names none. */
+/* The same as callsign_node_remove(), but REFUSED if a later incarnation has begun. If
+ * `incarnation` is 0, the request names none. */
 enum callsign_result lease_drop(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                 uint64_t *ret_removed, struct callsign_answer *ret_answer);
 

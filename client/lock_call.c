@@ -34,7 +34,7 @@ bool lock_call_lacks_lease(const struct callsign_answer *a)
            strcmp(a->code, "incarnation_ended") == 0;
 }
 
-/* False: the ticket has no state, or is held without a token. */
+/* Returns false if the ticket has no state, or is held without a token. */
 static bool read_state(const struct json_doc *doc, unsigned node, struct lock_call_report *r)
 {
     static const char *const names[] = {[LOCK_CALL_WAITING] = "waiting",

@@ -21,7 +21,7 @@ enum lock_call_state {
     LOCK_CALL_WAITING,
     LOCK_CALL_HELD,
     LOCK_CALL_LOST,
-    LOCK_CALL_REFUSED, /* of an acquire */
+    LOCK_CALL_REFUSED, /* the acquire was refused */
     LOCK_CALL_OTHER,   /* a state that this version does not know */
 };
 
@@ -30,9 +30,9 @@ struct lock_call_report {
     enum lock_call_state state;
     uint64_t process_id;
     uint64_t token;
-    uint64_t incarnation;                  /* in a list */
-    uint64_t env_id;                       /* in a list */
-    const char *name;                      /* in a list; otherwise NULL */
+    uint64_t incarnation;                  /* set only by lock_call_list() */
+    uint64_t env_id;                       /* set only by lock_call_list() */
+    const char *name;                      /* set only by lock_call_list(); otherwise NULL */
     const struct callsign_answer *refusal; /* with LOCK_CALL_REFUSED */
 };
 
@@ -42,7 +42,7 @@ struct lock_call_item {
     uint64_t env_id;
     const char *name;
     uint64_t process_id;
-    uint64_t incarnation; /* of its acquire; a release has to name the same */
+    uint64_t incarnation; /* a release must name the same incarnation as its acquire */
     bool is_try;
 };
 
@@ -52,13 +52,14 @@ struct lock_call_batch {
     uint64_t incarnation; /* 0: any */
     struct text_buf releases, acquires;
     size_t releases_count, acquires_count;
-    uint64_t process_ids[LOCK_CALL_ITEMS_MAX]; /* of the acquires */
+    uint64_t process_ids[LOCK_CALL_ITEMS_MAX]; /* the process id of each acquire */
 };
 
 void lock_call_init(struct lock_call_batch *b, uint64_t node_id, uint64_t incarnation);
 void lock_call_fini(struct lock_call_batch *b);
 
-/* Copy the item. The batch must have its incarnation, and fewer than LOCK_CALL_ITEMS_MAX. */
+/* These functions copy the item into the batch. The batch must have the same incarnation as the
+ * item, and fewer than LOCK_CALL_ITEMS_MAX items. */
 void lock_call_add_release(struct lock_call_batch *b, const struct lock_call_item *item);
 void lock_call_add_acquire(struct lock_call_batch *b, const struct lock_call_item *item);
 

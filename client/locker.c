@@ -16,10 +16,11 @@ enum { CLOCK_POLL_INTERVAL_MS = 500 };
 struct callsign_lock {
     struct ticket ticket;
     struct locker *locker;
-    callsign_grant_cb on_grant; /* NULL: it was called, or the call that takes the lock waits */
-    callsign_lock_cb on_lost;   /* NULL: it was called, or there is none */
+    /* NULL after it was called, or if locker_take() waits for the grant itself. */
+    callsign_grant_cb on_grant;
+    callsign_lock_cb on_lost; /* NULL: it was called, or there is none */
     void *data;
-    _Atomic(uint64_t) token; /* 0: the work has not begun */
+    _Atomic(uint64_t) token; /* the fencing token, or 0 until the work begins */
     pthread_cond_t *waiter;  /* wakes the call that takes the lock; NULL: it has returned */
     struct list news;        /* link in locker.news */
     char name[];
@@ -327,7 +328,7 @@ static bool start_threads(struct locker *l)
     return true;
 }
 
-/* NULL: `a` has the reason. */
+/* Creates a lock and queues its acquire. Returns NULL after an error, which it writes to `a`. */
 static struct callsign_lock *add_lock(struct locker *l, const struct locker_options *options,
                                       struct callsign_answer *a)
 {

@@ -26,7 +26,7 @@
 /* These are called with the mutex held, and not after locker_close(). */
 struct locker_owner {
     void (*hurry)(void *data);   /* asks for a heartbeat now */
-    void (*on_used)(void *data); /* the cluster has the first ticket */
+    void (*on_used)(void *data); /* called when the cluster has accepted the first ticket */
     /* Gets the response to each request of the locker. May be NULL. */
     void (*on_answer)(void *data, const struct callsign_answer *a);
     void *data;
@@ -35,7 +35,7 @@ struct locker_owner {
 enum { LOCKER_SENDER, LOCKER_LISTENER, LOCKER_NOTIFIER, LOCKER_THREADS_N };
 
 struct locker {
-    struct callsign c; /* its requests end with `cancel` */
+    struct callsign c; /* a handle whose requests `cancel` cancels */
     struct cancel cancel;
     struct locker_owner owner;
     uint64_t node_id;
@@ -45,24 +45,24 @@ struct locker {
     pthread_cond_t progress; /* a callback has returned, or releases were answered */
     pthread_t threads[LOCKER_THREADS_N];
     unsigned threads_count;
-    size_t users; /* the keeper, and each lock */
+    size_t users; /* reference count: the keeper, and each lock */
 
     struct tickets tickets;
-    struct list news;               /* locks for the notifier */
-    struct callsign_lock *calling;  /* its callback runs */
-    uint64_t notifier_ms;           /* when it wakes up */
+    struct list news;               /* locks for which a callback may be due */
+    struct callsign_lock *calling;  /* the lock whose callback is running, or NULL */
+    uint64_t notifier_ms;           /* when the notifier wakes up next */
     struct list releasing;          /* releases that are being sent */
-    struct callsign_answer failure; /* of the sender's last request; DONE: it has not failed */
+    struct callsign_answer failure; /* the error of the sender's last request, or DONE */
     struct callsign_answer end;     /* why new locks are refused; DONE: they are accepted */
     bool is_used;                   /* a ticket was created, so the listener is needed */
-    bool is_closed;                 /* the notifier ends */
-    bool is_stopped;                /* the other threads end */
+    bool is_closed;                 /* tells the notifier to exit */
+    bool is_stopped;                /* tells the sender and the listener to exit */
 };
 
 /* A call that waits for a release. */
 struct locker_waiter {
     pthread_cond_t wake;
-    struct tickets_release *release; /* NULL: it was answered */
+    struct tickets_release *release; /* NULL once the release was answered */
     struct callsign_answer *answer;
 };
 
@@ -71,7 +71,7 @@ struct locker_options {
     const struct callsign_locking *locking;
     bool is_try;
     bool is_single;             /* as in struct ticket */
-    callsign_grant_cb on_grant; /* NULL: the call waits */
+    callsign_grant_cb on_grant; /* if NULL, locker_take() waits for the grant */
     struct cancel *cancel;      /* ends the wait; may be NULL */
     uint64_t until_ms;          /* ends the wait; UINT64_MAX: never */
     uint64_t first_ms;          /* deadline of the first acquire, even if after until_ms */
@@ -79,28 +79,28 @@ struct locker_options {
 
 /* --- For the keeper ---------------------------------------------------------------------- */
 
-/* NULL if out of memory. */
+/* Returns NULL if out of memory. */
 struct locker *locker_new(const struct callsign *c, const struct callsign_node *node,
                           const struct locker_owner *owner);
 
-/* A request about the lease has succeeded. */
+/* Reports that a request about the lease has succeeded. */
 void locker_renew(struct locker *l, const struct lease_beat *beat);
 /* Reports that the lease has ended. `end` is NULL if the keeper will take a new lease, and
  * otherwise the reason why it will not. */
 void locker_lose(struct locker *l, const struct callsign_answer *end);
 
 struct tickets_past locker_past(struct locker *l);
-/* No work begins before this time. */
+/* Delays all grants to the program until `until_ms`. */
 void locker_keep_quiet(struct locker *l, uint64_t until_ms);
 
-/* Refuses the locks that wait, loses those that are held, and waits for their callbacks. Returns
+/* Refuses the locks that wait, marks the held ones as lost, and waits for their callbacks. Returns
  * whether the work of a lock may still run, because it is not released. */
 bool locker_close(struct locker *l);
 /* After locker_close(): waits until all releases are answered, or one has failed. */
 void locker_flush(struct locker *l);
 /* After locker_close(): ends the threads. Locks can still be released, which only frees them. */
 void locker_stop(struct locker *l);
-/* After locker_stop(), or without any lock. NULL-safe. */
+/* Drops a reference. If a lock was ever requested, call locker_stop() first. NULL-safe. */
 void locker_free(struct locker *l);
 
 /* --- For the program --------------------------------------------------------------------- */

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "client/locker.h"
 
-enum { POLLS_N = 3 }; /* per lease TTL */
+enum { POLLS_N = 3 }; /* long polls per lease TTL */
 
 /* The context of on_report() for one request. */
 struct lock_request {
@@ -285,7 +285,7 @@ static void send_batch(struct lock_sender *sender)
     (void)pthread_cond_broadcast(&l->progress);
 }
 
-/* When the next request of each kind is due; UINT64_MAX: none is. */
+/* These two functions return when the next list or batch is due, or UINT64_MAX for never. */
 static uint64_t list_due_ms(const struct lock_sender *sender)
 {
     if (!sender->locker->tickets.needs_list) {

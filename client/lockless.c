@@ -31,7 +31,7 @@
 
 enum {
     BEGIN_POLL_INTERVAL_MS = 50, /* between checks whether the work can begin */
-    POLLS_N = 3,                 /* per lease TTL */
+    POLLS_N = 3,                 /* long polls per lease TTL */
     RIVALS_MAX = 16,             /* only the last ones are remembered */
 };
 
@@ -60,7 +60,7 @@ static struct lockless_node *node_of(struct callsign_leadership *l)
 
 /* --- Rivals ------------------------------------------------------------------------------ */
 
-/* `gone_ms`: how long the rival has been without the name, at least. */
+/* Whether the rival has stopped working. It has been without the name for at least `gone_ms`. */
 static bool has_ended(struct rival *v, struct callsign *c, uint64_t gone_ms, uint64_t *ret_mark)
 {
     struct callsign_node_info node;
@@ -84,7 +84,8 @@ static void forget_rival(struct rivals *r, size_t i)
     memmove(&r->at[i], &r->at[i + 1], (r->count - i) * sizeof(r->at[0]));
 }
 
-/* `won_ms` is when this candidate won the name. Also false if the cluster does not respond. */
+/* Whether all rivals have stopped working. Returns false if the cluster does not respond. `won_ms`
+ * is when this candidate won the name. */
 static bool rivals_have_ended(struct rivals *r, struct callsign *c, uint64_t won_ms)
 {
     const uint64_t gone_ms = clock_now_ms() - won_ms;
@@ -98,7 +99,7 @@ static bool rivals_have_ended(struct rivals *r, struct callsign *c, uint64_t won
     return r->count == 0;
 }
 
-/* Notes a holder, and reads its node. Returns the mark of that answer; 0: there is none. */
+/* Records a holder, and reads its node. Returns the history mark of that response, or 0. */
 static uint64_t rivals_note(struct rivals *r, struct callsign *c, uint64_t node_id)
 {
     uint64_t mark;
@@ -129,7 +130,7 @@ static bool is_ours(const struct callsign_leadership *l, const struct callsign_e
     return e->node_id == l->node_id && e->process_id == l->process_id;
 }
 
-/* Reads the name, and ends the leadership if it is not ours. False: that is not known. */
+/* Reads the name, and ends the leadership if it is not ours. Returns false if the read fails. */
 static bool confirm_name(struct callsign_leadership *l, struct callsign *c,
                          struct callsign_answer *a)
 {
@@ -204,7 +205,7 @@ static bool await_free(struct candidate *k, struct rivals *rivals, struct callsi
     return a.result == CALLSIGN_NOT_FOUND && candidate_may_wait(k);
 }
 
-/* Registers the name. False: this node cannot lead, and the response says why. */
+/* Registers the name. Returns false if this node cannot lead, and the response says why. */
 static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct candidate *k = l->candidate;
@@ -236,8 +237,9 @@ static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
     }
 }
 
-/* The name is won. Waits until it is confirmed, no earlier holder works, and at least half of the
- * lease is left, which it may not be after an outage. False: as for compete(). */
+/* Called after the name is won. Waits until it is confirmed, no earlier holder works, and at least
+ * half of the lease is left, which may not be so after an outage. Returns false if this node cannot
+ * lead, and writes the reason to `a`. */
 static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct candidate *k = l->candidate;

@@ -10,7 +10,7 @@
 struct callsign_answer;
 struct candidate;
 
-/* As candidate_repeat(). */
+/* Runs candidate_repeat() with attempts that register the name instead of locking it. */
 void lockless_lead(struct candidate *k, struct callsign_answer *a);
 
 #endif

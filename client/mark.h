@@ -23,7 +23,8 @@ void mark_format(uint64_t mark, char ret_text[MARK_MAX]);
 /* The header that sends a mark; old replicas ignore it. */
 void mark_format_header(uint64_t mark, char ret_line[MARK_HEADER_MAX]);
 
-/* "1042", or "1042-9f86d081884c7d65"; without a mark it is 0. On false both are unchanged. */
+/* Parses a revision with an optional mark: "1042" or "1042-9f86d081884c7d65". A missing mark is 0.
+ * Returns false for invalid text, and leaves both results unchanged. */
 bool mark_parse_position(const char *s, uint64_t *ret_revision, uint64_t *ret_mark);
 
 #endif

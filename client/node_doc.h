@@ -12,7 +12,7 @@
 
 struct json_doc;
 
-/* False if the value is not a node. *ret_info is changed even then. */
+/* Returns false if the value is not a node. *ret_info is changed even then. */
 bool node_doc_read(const struct json_doc *doc, unsigned node, struct callsign_node_info *ret_info);
 
 #endif

@@ -97,7 +97,7 @@ static void put_hex(struct text_buf *t, const char *prefix, unsigned char byte)
     text_put(t, pair, sizeof(pair));
 }
 
-/* isalnum() depends on the locale. */
+/* Does not use isalnum(), which depends on the locale. */
 static bool is_unreserved(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||

@@ -49,8 +49,8 @@ void text_put_json(struct text_buf *t, const char *s);
  */
 void text_put_visible(struct text_buf *t, const char *s);
 
-/* Copies n bytes and a NUL to `to`, which has `size` bytes. False, and `to` is unchanged, if that
- * is too small. */
+/* Copies n bytes and a NUL to `to`, which has `size` bytes. Returns false, and `to` is unchanged,
+ * if that is too small. */
 bool text_copy(char *to, size_t size, const char *bytes, size_t n);
 
 /* Whether `s` has no control characters, such as line feeds. */

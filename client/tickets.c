@@ -8,7 +8,7 @@
 
 enum {
     BUCKETS_MIN = 16,
-    CLAIM_PAUSE_MS = 250, /* before a name that is claimed is acquired again */
+    CLAIM_PAUSE_MS = 250, /* pause before retrying the acquire of a claimed name */
     TOKENS_BITS = 53,     /* width of the sum of tokens in a heartbeat */
 };
 
@@ -142,7 +142,8 @@ static void refuse_ticket(struct tickets *s, struct ticket *t, const struct call
     s->on_news(s->data, t);
 }
 
-/* The cluster has lost the ticket, or its name. */
+/* Handles a ticket that can no longer be relied on. A HELD ticket becomes LOST. Any other is
+ * acquired again, or refused if `is_single` is set. */
 static void lose_ticket(struct tickets *s, struct ticket *t)
 {
     if (t->state == TICKET_HELD) {
@@ -170,7 +171,8 @@ static void begin_quiet(struct tickets *s, uint64_t now_ms)
     s->past.quiet_ms = now_ms + s->ttl_ms;
 }
 
-/* A token can show a rebuilt cluster before the next heartbeat does. */
+/* Marks the ticket as GRANTED. Also checks the fencing token, which can reveal a rebuilt cluster
+ * before the next heartbeat does. */
 static void grant_ticket(struct tickets *s, struct ticket *t, uint64_t token, uint64_t now_ms)
 {
     const bool has_jumped = token > s->past.revision && lease_is_break(s->past.revision, token);
@@ -347,7 +349,7 @@ static void take_refusal(struct tickets *s, struct ticket *t, const struct calls
                          uint64_t now_ms)
 {
     if (t->state != TICKET_SENT) {
-        return; /* a long poll has shown the ticket of an earlier copy */
+        return; /* a long poll has shown that an earlier attempt created the ticket */
     }
     t->state = TICKET_UNSENT;
     if (t->item.is_try || strcmp(why->code, "name_claimed") != 0) {

@@ -54,8 +54,8 @@ struct ticket {
     bool may_have_arrived;    /* an earlier attempt of this acquire may have arrived */
     uint64_t token;
     uint64_t deadline_ms;
-    uint64_t revision;               /* of the cluster, before the acquire */
-    struct callsign_answer *refusal; /* REFUSED: the reason; NULL: there was no memory */
+    uint64_t revision;               /* the cluster's revision before the acquire */
+    struct callsign_answer *refusal; /* why the ticket is REFUSED; NULL if out of memory */
     struct list link;                /* in `all` */
     struct list queue;               /* in `acquires` or `paused` */
     struct ticket *next;             /* in its bucket */
@@ -71,8 +71,10 @@ struct tickets_release {
 
 /* What a client has seen of the history of the cluster. */
 struct tickets_past {
-    uint64_t revision; /* in the last response about the lease; 0: there was none */
-    uint64_t quiet_ms; /* no work begins earlier: the cluster may not know running holders */
+    uint64_t revision; /* the revision in the last response about the lease, or 0 */
+    /* No work begins before this time, because a restored or rebuilt cluster may have forgotten
+     * holders that still run. */
+    uint64_t quiet_ms;
 };
 
 /* Called when a ticket is first answered, when it may be able to begin, and when it is LOST or
@@ -85,20 +87,21 @@ struct tickets {
     void *data;
 
     struct list all;
-    struct ticket **buckets; /* by process id; without REFUSED tickets */
+    struct ticket **buckets; /* hash table by process id; omits REFUSED tickets */
     size_t buckets_count, count;
     uint64_t last_id;
 
-    struct list acquires; /* to be sent */
-    struct list paused;   /* to be sent at resume_ms */
+    struct list acquires; /* tickets whose acquire is to be sent */
+    struct list paused;   /* tickets of claimed names, acquired again at resume_ms */
     struct list releases;
     uint64_t resume_ms;
 
-    uint64_t lease_end_ms; /* after the last successful heartbeat; 0: there is no lease */
-    uint64_t incarnation;  /* of the lease; 0: none */
-    uint64_t leases;       /* number of leases that have ended */
+    /* When the lease ends according to the last successful heartbeat, or 0 without a lease. */
+    uint64_t lease_end_ms;
+    uint64_t incarnation; /* the incarnation of the lease, or 0 */
+    uint64_t leases;      /* number of leases that have ended */
     struct tickets_past past;
-    uint64_t due_ms;      /* tickets_tick() has nothing to do earlier */
+    uint64_t due_ms;      /* when tickets_tick() must be called next */
     bool needs_list;      /* the last heartbeat did not prove the tickets */
     bool needs_heartbeat; /* a grant has too little time left; the caller resets it */
 };
@@ -107,29 +110,32 @@ void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, v
 /* No ticket may be left. */
 void tickets_fini(struct tickets *s);
 
-/* Queues the acquire. False if out of memory. */
+/* Queues the acquire. Returns false if out of memory. */
 bool tickets_add(struct tickets *s, struct ticket *t);
-/* Forgets the ticket. Returns its queued release. NULL: it needs none, or there is no memory; then
- * the next list releases it. */
+/* Forgets the ticket, and returns its queued release. Returns NULL if no release is needed, or if
+ * out of memory. In the second case the ticket is released when the next list shows it. */
 struct tickets_release *tickets_remove(struct tickets *s, struct ticket *t);
 /* Whether the cluster may have the ticket. */
 bool tickets_may_exist(const struct ticket *t);
 
 /* Makes a GRANTED ticket HELD, if its work may begin now. */
 bool tickets_begin(struct tickets *s, struct ticket *t, uint64_t now_ms);
-/* Loses the tickets whose deadline has passed, and ends pauses. Call it at `due_ms`. */
+/* Marks HELD tickets whose deadline has passed as LOST, queues the acquires in `paused` if they are
+ * due, and reports GRANTED tickets again. Call it at `due_ms`. */
 void tickets_tick(struct tickets *s, uint64_t now_ms);
 
-/* The next acquire to send, which becomes SENT; NULL: there is none, or no lease. */
+/* Returns the next ticket to acquire, and marks it as SENT. Returns NULL if there is none, or if
+ * the node has no lease. */
 struct ticket *tickets_take_acquire(struct tickets *s);
 /* Queues an acquire that was not answered, ahead of the others. */
 void tickets_repeat(struct tickets *s, uint64_t process_id, bool may_have_arrived);
 /* Takes the result of an acquire, or a ticket from a long poll. */
 void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t now_ms);
 
-/* A request about the lease has succeeded. `beat->tally` is zero unless it was a heartbeat. */
+/* Records that a request about the lease has succeeded. `beat->tally` is zero unless it was a
+ * heartbeat. */
 void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t now_ms);
-/* The lease has ended, and all tickets with it. */
+/* Records that the lease has ended, and all tickets with it. */
 void tickets_lose_lease(struct tickets *s);
 
 /* These functions process a list of all tickets. No acquire may be answered meanwhile.
@@ -142,7 +148,7 @@ void tickets_end_list(struct tickets *s);
 
 /* Refuses all tickets whose work has not begun. */
 void tickets_refuse_all(struct tickets *s, const struct callsign_answer *why);
-/* Loses all HELD tickets. */
+/* Marks all HELD tickets as LOST. */
 void tickets_lose_all(struct tickets *s);
 
 #endif

@@ -29,7 +29,7 @@ static const char *find_token(char *text)
     while (rest != NULL && (line[0] == '\0' || line[0] == '#')) {
         line = plaintext_trim(strsep(&rest, "\n"));
     }
-    line = skip_word(skip_word(line, "authorization:"), "bearer "); /* a file for curl */
+    line = skip_word(skip_word(line, "authorization:"), "bearer "); /* a header file for curl */
     wrong = plaintext_unquote(line, true);
     if (wrong != NULL) {
         return wrong;

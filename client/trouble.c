@@ -12,7 +12,7 @@
 
 enum {
     REPORT_BYTES_MAX = TROUBLE_SUBJECT_MAX + CALLSIGN_MESSAGE_MAX + 64,
-    ESCAPE_BYTES_MAX = 4, /* for one byte of a control character */
+    ESCAPE_BYTES_MAX = 4, /* length of the escape for one byte of a control character */
 };
 
 struct trouble_report {
@@ -62,7 +62,7 @@ void trouble_print(void *data, const struct callsign_trouble *report)
     text_fini(&line);
 }
 
-/* Waits for the next report. NULL: none is left, and the queue has to stop. */
+/* Waits for the next report. Returns NULL if none is left, and the queue has to stop. */
 static struct trouble_report *take_report(struct trouble_queue *q)
 {
     struct trouble_report *r;

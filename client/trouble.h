@@ -21,7 +21,7 @@ enum { TROUBLE_WAITING_MAX = 1024, TROUBLE_SUBJECT_MAX = 160 };
 
 struct trouble_queue;
 
-/* on_trouble NULL: trouble_print(). Returns NULL if out of memory. */
+/* If `on_trouble` is NULL, the queue uses trouble_print(). Returns NULL if out of memory. */
 struct trouble_queue *trouble_queue_new(callsign_trouble_cb on_trouble, void *data);
 /* Delivers the waiting reports first. NULL-safe. */
 void trouble_queue_free(struct trouble_queue *q);
@@ -42,11 +42,11 @@ void trouble_init(struct trouble *t, struct trouble_queue *queue,
                   enum callsign_trouble_source source, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* An attempt has failed, and there will be another one. */
+/* Reports that an attempt has failed, and there will be another one. */
 void trouble_fail(struct trouble *t, const char *code, const char *cause);
-/* An attempt has succeeded. */
+/* Reports that an attempt has succeeded. */
 void trouble_recover(struct trouble *t);
-/* There will be no other attempt. */
+/* Reports that there will be no other attempt. */
 void trouble_end(struct trouble *t, const char *code, const char *cause);
 
 #endif

@@ -43,7 +43,7 @@ enum {
 struct event_stream {
     struct watch *watch;
     struct sse sse;
-    struct callsign_event event; /* the current one */
+    struct callsign_event event; /* the event that is being processed */
     struct json_doc doc;
     bool has_place;
     uint64_t place;    /* revision to continue after */
@@ -104,7 +104,7 @@ bool watch_tell(const struct watch *w, const struct callsign_event *event)
 {
     const struct callsign *c = w->c;
 
-    /* Mirrors of the handle must not show less. RESET and DISCONNECTED repeat an old revision. */
+    /* Mirrors must not lag behind this event. RESET and DISCONNECTED repeat an old revision. */
     if (!c->is_inner && event->kind != CALLSIGN_EVENT_RESET &&
         event->kind != CALLSIGN_EVENT_DISCONNECTED) {
         mirror_raise(call_seen(c), event->revision);
@@ -307,7 +307,7 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
         s->malformed = !s->ended;
         return false;
     }
-    /* Other bytes than events do not keep the connection open. */
+    /* Only events count against the idle timeout; other bytes do not. */
     return clock_now_ms() - s->event_ms <= s->watch->idle_ms;
 }
 
@@ -330,7 +330,7 @@ static void put_target(const struct event_stream *s, struct text_buf *target)
     }
 }
 
-/* False if the watch has to stop. */
+/* Returns false if the watch has to stop. */
 static bool pause_ms(struct watch *w, uint64_t ms)
 {
     uint64_t until_ms = clock_now_ms() + ms;
@@ -360,7 +360,7 @@ static enum callsign_result refuse(struct callsign_answer *a, const struct chann
     return call_finish(a, CALLSIGN_INVALID, from->code, message);
 }
 
-/* The name of an endpoint may have an address for each replica. */
+/* Counts the addresses of all endpoints. A host name may have one address for each replica. */
 static size_t count_addresses(const struct transport *t, struct channel *ch)
 {
     size_t all = transport_addresses(t, ch, 0);
@@ -484,7 +484,7 @@ static void report_loss(const struct event_stream *s, const struct channel *ch, 
 }
 
 /* Counts a finished attempt, which found `failed` addresses unusable. Reports DISCONNECTED once all
- * addresses have failed. False: the callback has ended the watch. */
+ * addresses have failed. Returns false if the callback has ended the watch. */
 static bool note_end(struct event_stream *s, size_t failed, size_t addresses)
 {
     if (s->connected && !s->malformed) {
@@ -544,7 +544,7 @@ static void follow(struct event_stream *s, struct channel *ch)
         }
         if (s->failures < addresses && begin_ms < BEGIN_MAX_MS &&
             clock_now_ms() - begun_ms >= begin_ms) {
-            failed = 0; /* it may only be slow */
+            failed = 0; /* the replica may only be slow */
         }
         continues = note_end(s, failed, addresses);
         if (continues && s->loss_told) {

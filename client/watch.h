@@ -36,7 +36,7 @@ void watch_init(struct watch *w, struct callsign *c, const struct callsign_watch
                 struct callsign_answer *answer);
 void watch_fini(struct watch *w);
 
-/* False, with the response filled in, if the request is not valid. */
+/* Returns false, with the response filled in, if the request is not valid. */
 bool watch_check(const struct callsign *c, const struct callsign_watch *wanted,
                  struct callsign_answer *answer);
 
@@ -55,7 +55,8 @@ enum callsign_result watch_run(struct watch *w);
 struct watch_owner {
     callsign_event_cb on_event;
     void *data;
-    /* Borrowed from an owner that starts another watcher if this one ends. NULL: it has its own. */
+    /* Borrowed from an owner that starts another watcher if this one ends. If NULL, the watcher has
+     * its own. */
     struct trouble *trouble;
 };
 

@@ -19,7 +19,7 @@
 #include "feature.h"
 
 enum {
-    CHANGES_MIN = 4096,              /* stored for watches */
+    CHANGES_MIN = 4096,              /* minimum number of changes stored for watches */
     CHANGES_CHUNK_BYTES = 15 * 1024, /* with its header a little less than 16 KiB */
     /* Memory of one change: a path of new tree nodes of 1.6 KiB, for 2^32 names in nodes that are a
      * quarter full, and one of each other object, with the longest name. */
@@ -27,7 +27,8 @@ enum {
     /* Enough for each of: an empty registry with its history; the index of claims, which is made
      * for the first claim; the encoded operations of a batch. */
     ONCE_BYTES = 640 * 1024,
-    RETRY_MS = 100, /* if there was no memory to end a lease or claim */
+    /* Delay before retrying to end a lease or claim after memory ran out. */
+    RETRY_MS = 100,
 };
 
 static bool make_registry(struct local *l)

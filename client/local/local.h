@@ -22,13 +22,13 @@ struct cancel;
 struct local;
 struct watch;
 
-/* NULL if out of memory. */
+/* Returns NULL if out of memory. */
 struct local *local_new(void);
 void local_free(struct local *l);
 
 enum callsign_result local_put(struct local *l, const struct callsign_put *put,
                                struct callsign_answer *a);
-/* ret_node: as for callsign_locate(), or NULL. */
+/* If `ret_node` is not NULL, it is set as by callsign_locate(). */
 enum callsign_result local_get(struct local *l, struct cancel *cancel,
                                const struct callsign_get *get, struct callsign_node_info *ret_node,
                                struct callsign_answer *a);
@@ -50,7 +50,7 @@ enum callsign_result local_claim_abort(struct local *l, const struct callsign_cl
 
 enum callsign_result local_node_register(struct local *l, const struct callsign_node *node,
                                          struct callsign_answer *a);
-/* incarnation: as for lease.h. */
+/* `incarnation` has the same meaning as in lease_renew() and lease_drop(). */
 enum callsign_result local_node_heartbeat(struct local *l, uint64_t node_id, uint64_t incarnation,
                                           struct callsign_answer *a);
 enum callsign_result local_node_remove(struct local *l, uint64_t node_id, uint64_t incarnation,

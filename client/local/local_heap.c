@@ -69,7 +69,7 @@ bool local_heap_reserve(size_t bytes)
     return heap->left >= bytes || has_spare(bytes);
 }
 
-/* The rest of the previous segment is not used. */
+/* Makes the spare segment the current one. The rest of the previous segment stays unused. */
 static void use_spare(void)
 {
     heap->at = heap->spare->bytes;

@@ -23,14 +23,14 @@ struct local_segment;
 
 enum {
     LOCAL_HEAP_SMALL_MAX = 2048, /* bytes; sizes above are rounded up to a power of two */
-    LOCAL_HEAP_STEP = 8,         /* bytes; other sizes are rounded up to a multiple */
+    LOCAL_HEAP_STEP = 8,         /* smaller sizes are rounded up to a multiple of this */
     LOCAL_HEAP_SMALL_CLASSES = LOCAL_HEAP_SMALL_MAX / LOCAL_HEAP_STEP + 1,
     LOCAL_HEAP_CLASSES = LOCAL_HEAP_SMALL_CLASSES + 64,
 };
 
 /* Initialised with zeros. */
 struct local_heap {
-    struct local_segment *segments; /* in use */
+    struct local_segment *segments; /* list of the segments in use */
     char *at;                       /* new blocks are cut from here */
     size_t left;                    /* bytes left at `at` */
     struct local_segment *spare;    /* used when `left` is not enough; or NULL */
@@ -42,7 +42,7 @@ struct local_heap {
 /* The calling thread allocates from this heap, until it enters another one. */
 void local_heap_enter(struct local_heap *h);
 
-/* False: the system has no memory. */
+/* Reserves memory for later allocations (invariant 1). Returns false if out of memory. */
 bool local_heap_reserve(size_t bytes);
 
 /* free() for the blocks of mem.h. The files of raft_fsm/ are compiled with -Dfree=local_heap_free.

@@ -12,7 +12,7 @@
 #include "client/local/local_state.h"
 #include "registry_nodes.h"
 
-enum { ATTRIBUTES_BYTES_MAX = 8192 }; /* before they are checked */
+enum { ATTRIBUTES_BYTES_MAX = 8192 }; /* limit of encoded attributes before validation */
 
 struct local_lease {
     struct local_lease *next;
@@ -69,7 +69,7 @@ static void renew(struct local *l, struct local_lease *lease)
     (void)local_lasts(l, lease->end_ms, now);
 }
 
-/* Appends the encoded attributes to `out`. False: they are not valid. */
+/* Appends the encoded attributes to `out`. Returns false if they are not valid. */
 static bool put_attributes(const char *const *from, struct buf *out)
 {
     struct command_attribute attributes[COMMAND_ATTRIBUTES_COUNT_MAX];

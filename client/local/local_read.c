@@ -58,7 +58,7 @@ bool local_walk_changes(struct local *l, struct local_place *place, local_change
 struct awaited {
     const struct callsign_get *get;
     struct local_place place;
-    struct owner owner; /* if the name is registered */
+    struct owner owner; /* valid if `held` is set */
     bool held;
     bool changed;
 };
@@ -153,7 +153,7 @@ enum callsign_result local_get(struct local *l, struct cancel *cancel,
 
 struct local_listing {
     const struct callsign_list *list;
-    struct callsign_entry entry; /* the last one */
+    struct callsign_entry entry; /* the entry that was found last */
     bool found;
 };
 

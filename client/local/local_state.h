@@ -29,12 +29,12 @@ struct local {
     struct local_heap heap; /* memory of the next three members */
     struct registry *registry;
     struct history *history;
-    struct local_lease *leases; /* not expired */
+    struct local_lease *leases; /* list of the leases that have not expired */
     struct list waiters;        /* calls that wait for a claim */
     pthread_mutex_t lock;
     pthread_cond_t wake;       /* something changed; for transport_wait() */
     atomic_uint_fast64_t seen; /* the last revision that was returned; any thread may read it */
-    uint64_t expires_ms;       /* no lease or claim expires before; UINT64_MAX: there is none */
+    uint64_t expires_ms;       /* earliest possible expiry of a lease or claim, or UINT64_MAX */
 };
 
 void local_lock(struct local *l);
@@ -48,11 +48,11 @@ enum callsign_result local_end(struct local *l, struct callsign_answer *a, enum 
 /* Waits for `wake`, until until_ms at most, or until a lease or claim expires. */
 void local_wait(struct local *l, uint64_t until_ms);
 
-/* ERR_SYSTEM: there is no memory, and nothing was changed. */
+/* Applies a command. If out of memory, changes nothing and returns ERR_SYSTEM. */
 struct verdict local_apply(struct local *l, const struct command *c);
 
 bool local_find(const struct local *l, uint64_t env_id, const char *name, struct owner *ret_owner);
-/* False: the node never had a lease, and has no names. */
+/* Returns false if the node never had a lease, and has no names. */
 bool local_find_node(struct local *l, uint64_t node_id, struct callsign_node_info *ret_info);
 void local_copy_entry(const struct entry *from, struct callsign_entry *ret_entry);
 /* Sets the entry of the response. */
@@ -68,16 +68,17 @@ struct local_place {
 /* Returns false to end the walk. `c` is valid only during the call. */
 typedef bool (*local_change_cb)(void *data, const struct history_change *c);
 
-/* Visits the changes after the position, and moves it. False: some of them are no longer stored. */
+/* Visits the changes after the position, and moves it. Returns false if some of them are no longer
+ * stored. */
 bool local_walk_changes(struct local *l, struct local_place *place, local_change_cb visit,
                         void *data);
 
 /* End the leases and claims that have expired at `now`. */
 void local_node_expire(struct local *l, uint64_t now);
 void local_claim_expire(struct local *l, uint64_t now);
-/* Notes that a lease or claim expires at end_ms. False: it has expired at `now`. */
+/* Notes that a lease or claim expires at end_ms. Returns false if it has expired at `now`. */
 bool local_lasts(struct local *l, uint64_t end_ms, uint64_t now);
-/* The command is valid only for that incarnation; 0: for any. */
+/* Makes the command valid only for that incarnation. Does nothing if `incarnation` is 0. */
 void local_name_incarnation(struct command *c, uint64_t incarnation);
 
 #endif

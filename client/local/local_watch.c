@@ -14,10 +14,10 @@ enum { VIEW_BYTES = 64 * 1024 };
  * the registry changes while they are reported. The view keeps replaced entries until then. */
 struct following {
     struct watch *watch;
-    struct callsign_event event; /* the current one */
+    struct callsign_event event; /* the event that is being processed */
     struct local_place place;
     bool found; /* `event` is to be reported */
-    bool ended; /* while the names at the beginning were reported */
+    bool ended; /* the watch ended while its initial names were reported */
 };
 
 /* --- The beginning ---------------------------------------------------------------- */
@@ -35,13 +35,13 @@ static bool tell_kind(struct following *f, enum callsign_event_kind kind)
     return tell(f);
 }
 
-/* NULL if out of memory. */
+/* Returns NULL if out of memory. */
 static struct registry_view *take_view(struct local *l)
 {
     struct registry_view *view = NULL;
 
     local_lock(l);
-    /* For a node, a view has up to 24 bytes, and the registry more than 170. */
+    /* A quarter is enough: a node takes up to 24 bytes in a view, and over 170 in the registry. */
     if (local_heap_reserve(VIEW_BYTES + l->heap.taken / 4)) {
         view = registry_view_new(l->registry);
     }
@@ -76,7 +76,7 @@ static bool on_entry(void *data, const struct entry *from)
     return !f->ended;
 }
 
-/* Reports all current names, between RESET and SYNCED. False if the watch has to end. */
+/* Reports all current names, between RESET and SYNCED. Returns false if the watch has to end. */
 static bool begin(struct local *l, struct following *f, bool is_reset)
 {
     const struct callsign_watch *w = f->watch->wanted;
@@ -178,8 +178,8 @@ static bool is_last(struct local *l, const struct following *f)
     return !next.found || next.event.revision != f->event.revision;
 }
 
-/* Waits for the next change of a watched name, and copies it. False: the watch has to end or, with
- * *ret_lost, has missed changes. */
+/* Waits for the next change of a watched name, and copies it. Returns false if the watch has to end
+ * or, with *ret_lost, has missed changes. */
 static bool next_change(struct local *l, struct following *f, bool *ret_lost)
 {
     f->found = false;

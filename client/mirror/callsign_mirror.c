@@ -37,15 +37,15 @@ enum {
     PAUSE_MIN_MS = 2,
     LATE_MS = 100,      /* lookups do not wait for a stream that is this late */
     LATE_MAX_MS = 3000, /* a stream that is this late is replaced */
-    PLAIN_N = 5,        /* probes without after= when one with it was not answered */
+    PLAIN_N = 5,        /* number of probes without after= that follow a failed probe */
 };
 
 struct callsign_mirror {
-    struct callsign inner;       /* for the threads of the mirror */
-    struct callsign for_callers; /* the same, but callsign_cancel() ends its calls */
+    struct callsign inner;       /* the handle for the threads of the mirror */
+    struct callsign for_callers; /* a copy of `inner` that callsign_cancel() cancels */
     struct cancel ending;        /* cancels the requests of `inner` */
     struct mirror mirror;        /* changed with `changing` held */
-    atomic_bool is_used;         /* since the last probe */
+    atomic_bool is_used;         /* there was a lookup since the last probe */
 
     struct callsign_watch watch;
     char *prefix; /* the copy that watch.prefix points to, or NULL */
@@ -64,10 +64,10 @@ struct callsign_mirror {
     unsigned waiting;         /* threads that wait for `moved` */
     bool stopping;
     bool hurried;        /* a thread waits for the next probe */
-    unsigned plain_left; /* probes without after= */
-    uint64_t sent_ms;    /* the last probe */
+    unsigned plain_left; /* how many more probes are sent without after= */
+    uint64_t sent_ms;    /* when the last probe was sent */
     uint64_t pause_ms;   /* grows while probes do not show that the copy is fresh */
-    uint64_t soon_ms;    /* no probe is sent before */
+    uint64_t soon_ms;    /* the earliest time for the next probe */
     uint64_t late_ms;    /* since when the stream is late; 0: it is not */
 };
 
@@ -135,7 +135,7 @@ static enum callsign_result start_watch(struct callsign_mirror *m)
     return watch_start(&m->inner, &watch, &owner, &m->watcher);
 }
 
-/* Called without a lock. If it fails, the next probe tries again. */
+/* Replaces the watcher. Call it without a lock. If it fails, the next probe tries again. */
 static void restart_watch(struct callsign_mirror *m)
 {
     const struct callsign_event reset = {.kind = CALLSIGN_EVENT_RESET};
@@ -156,7 +156,7 @@ static void restart_watch(struct callsign_mirror *m)
 
 /* --- The prober ------------------------------------------------------------------------- */
 
-/* Waits until a probe is needed. False if the mirror has to stop. */
+/* Waits until a probe is needed. Returns false if the mirror has to stop. */
 static bool await_probe_due(struct callsign_mirror *m)
 {
     while (!m->stopping) {
@@ -201,8 +201,8 @@ static uint64_t delay_ms(const struct callsign_mirror *m)
     return clock_now_ms() - m->late_ms;
 }
 
-/* The next event often shows that the copy is fresh, so the pause grows only if that did not happen
- * after the last probe either. */
+/* Sets the pause before the next probe. Often only the event after a probe shows that the copy is
+ * fresh. So the pause grows only if the copy has not caught up with the previous probe either. */
 static void set_pause(struct callsign_mirror *m, const struct mirror_probe *p)
 {
     const uint64_t fresh_ms = mirror_store_fresh_ms(&m->mirror.store);
@@ -221,7 +221,7 @@ static void set_pause(struct callsign_mirror *m, const struct mirror_probe *p)
     m->soon_ms = clock_now_ms() + m->pause_ms;
 }
 
-/* False: another watch has to begin. */
+/* Processes the result of a probe. Returns false if the watch must be restarted. */
 static bool take_answer(struct callsign_mirror *m, const struct mirror_probe *p, bool is_answered)
 {
     bool is_usable;
@@ -293,7 +293,7 @@ static void free_mirror(struct callsign_mirror *m)
     free(m);
 }
 
-/* NULL if out of memory. */
+/* Returns NULL if out of memory. */
 static struct callsign_mirror *new_mirror(struct callsign *c,
                                           const struct callsign_mirroring *mirroring)
 {
@@ -354,7 +354,7 @@ enum callsign_result callsign_mirror_start(struct callsign *c,
         return CALLSIGN_FAILED;
     }
     m->data = data;
-    (void)pthread_mutex_lock(&m->changing); /* the first event waits */
+    (void)pthread_mutex_lock(&m->changing); /* delays the first event until *ret_mirror is set */
     result = start_watch(m);
     if (result == CALLSIGN_DONE && thread_create(&m->prober, NULL, run, m) != 0) {
         result = CALLSIGN_FAILED;
@@ -475,7 +475,7 @@ static uint64_t age_of(uint64_t fresh_ms, uint64_t now_ms)
 enum use {
     USE_COPY,
     USE_LATER,   /* the copy is older than what the handle has returned */
-    USE_CLUSTER, /* it does not have the name, or is too old */
+    USE_CLUSTER, /* the copy does not have the name, or is too old */
 };
 
 static enum use find(const struct callsign_mirror *m, const char *name, uint32_t age_max_ms,
@@ -491,7 +491,7 @@ static enum use find(const struct callsign_mirror *m, const char *name, uint32_t
     if (age_ms > age_max_ms && age_max_ms != UINT32_MAX) {
         return USE_CLUSTER;
     }
-    /* Read after the table, which may have replaced a newer one (mirror.h, invariant 3). */
+    /* Read `seen` after the table, which may have replaced a newer one (mirror.h, invariant 3). */
     if (f.revision < atomic_load(m->mirror.seen)) {
         return USE_LATER;
     }

@@ -62,7 +62,7 @@ static void compare(struct mirror *m)
     m->awaited.sent_ms = 0;
 }
 
-/* Shows the changes up to this revision. */
+/* Makes the changes up to this revision visible to readers. */
 static void reach(struct mirror *m, uint64_t revision, uint64_t mark)
 {
     m->mark = mark;

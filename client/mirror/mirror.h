@@ -38,11 +38,13 @@
 struct callsign_event;
 
 struct mirror_probe {
-    uint64_t sent_ms; /* it was sent after this time */
-    bool has_copy;    /* names were shown, as of `after` and its mark */
+    uint64_t sent_ms; /* the probe was sent after this time */
+    bool has_copy;    /* readers had a copy, at revision `after` */
     uint64_t after;
-    uint64_t after_mark; /* 0: not known */
-    uint64_t seen;       /* a linearizable response of the same history is not older */
+    uint64_t after_mark; /* the history mark of `after`, or 0 if unknown */
+    /* Mirror.seen when the probe began. A linearizable response of the same history cannot have a
+     * lower revision. */
+    uint64_t seen;
     uint64_t generation;
 
     /* The response: */
@@ -56,26 +58,28 @@ struct mirror {
     atomic_uint_fast64_t *seen; /* the highest revision that the handle has returned; borrowed */
     bool has_node;              /* only the names of `node_id` */
     uint64_t node_id;
-    uint64_t mark;               /* of the revision that is shown; 0: not known */
-    uint64_t generation;         /* how often another table was completed or dropped */
-    struct mirror_probe awaited; /* its revision was not reached yet; sent_ms 0: none */
+    uint64_t mark;       /* the history mark of the visible revision, or 0 if unknown */
+    uint64_t generation; /* how often another table was completed or dropped */
+    /* The probe whose revision the copy has not reached yet. Its sent_ms is 0 if there is none. */
+    struct mirror_probe awaited;
 };
 
 void mirror_init(struct mirror *m, atomic_uint_fast64_t *seen);
 /* Call it only when no reader is left. */
 void mirror_fini(struct mirror *m);
 
-/* A new copy begins: all names follow, and then SYNCED. Until then readers see the old one. False:
- * there is no memory. */
+/* A new copy begins: all names follow, and then SYNCED. Until then readers see the old one. Returns
+ * false if there is no memory. */
 bool mirror_begin(struct mirror *m);
 /* Whether SYNCED is still to come. Any thread may call it. */
 bool mirror_is_filling(const struct mirror *m);
-/* False if out of memory, or for a revision of 2^63 or more: readers find nothing until
- * mirror_begin() and SYNCED. */
+/* Applies an event. Returns false if out of memory, or for a revision of 2^63 or more. Readers then
+ * find nothing until mirror_begin() and SYNCED. */
 bool mirror_on_event(struct mirror *m, const struct callsign_event *event);
 
 void mirror_begin_probe(const struct mirror *m, uint64_t now_ms, struct mirror_probe *ret_probe);
-/* False: the copy was of another history, and was dropped. Call mirror_begin(). */
+/* Processes the response to a probe. Returns false if the copy belonged to another history and was
+ * dropped. Call mirror_begin() in that case. */
 bool mirror_end_probe(struct mirror *m, const struct mirror_probe *probe);
 
 /* Notes that the handle has returned this revision. Any thread may call it. */

@@ -15,8 +15,8 @@ struct callsign;
 struct callsign_watch;
 struct mirror_probe;
 
-/* Sends the probe and sets its response. `watch` is that of the mirror. `is_plain`: without after=.
- * False: there is no response. */
+/* Sends the probe and sets its response. `watch` is that of the mirror. With `is_plain`, after= is
+ * omitted. Returns false if there is no response. */
 bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch, bool is_plain,
                       struct mirror_probe *p);
 

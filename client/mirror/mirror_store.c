@@ -13,7 +13,7 @@ void mirror_store_init(struct mirror_store *s)
 
     *s = (struct mirror_store){.hidden = NULL};
     if (getrandom(s->secret, sizeof(s->secret), 0) != sizeof(s->secret)) {
-        (void)clock_gettime(CLOCK_MONOTONIC, &now); /* the machine is just starting */
+        (void)clock_gettime(CLOCK_MONOTONIC, &now); /* early in boot there are no random bytes */
         memcpy(s->secret, &now, sizeof(s->secret));
     }
 }
@@ -55,7 +55,7 @@ enum mirror_look mirror_store_find(const struct mirror_store *s, const char *nam
     if (t != NULL) {
         mirror_table_prefetch(t, &key);
     }
-    ret_found->now_ms = clock_now_ms(); /* takes a third of the time of the prefetch */
+    ret_found->now_ms = clock_now_ms(); /* overlaps the prefetch, which takes three times as long */
     do {
         steps = atomic_load_explicit(&s->steps, memory_order_acquire);
         t = shown_table(s);
@@ -78,7 +78,7 @@ static void make_step(struct mirror_store *s)
     (void)atomic_fetch_add(&s->steps, 1);
 }
 
-/* NULL if out of memory. */
+/* Returns NULL if out of memory. */
 static struct mirror_table *take_table(struct mirror_store *s, size_t slots_count)
 {
     struct mirror_table *t = s->tables;
@@ -98,7 +98,7 @@ static struct mirror_table *take_table(struct mirror_store *s, size_t slots_coun
     return t;
 }
 
-/* NULL-safe. */
+/* Clears the table and keeps it as a spare. NULL-safe. */
 static void give_table(struct mirror_table *t)
 {
     if (t != NULL) {
@@ -107,7 +107,7 @@ static void give_table(struct mirror_table *t)
     }
 }
 
-/* NULL: shows nothing. */
+/* Makes `t` the table that readers use. If it is NULL, they find nothing. */
 static void show(struct mirror_store *s, struct mirror_table *t)
 {
     struct mirror_table *old = shown_table(s);
@@ -117,8 +117,8 @@ static void show(struct mirror_store *s, struct mirror_table *t)
     give_table(old);
 }
 
-/* Makes room for one more change. *ret_table is the table for it; NULL: there is none. False
- * without memory. */
+/* Makes space for one more change. Sets *ret_table to the table that takes the change, or to NULL
+ * if the store has no table. Returns false if out of memory. */
 static bool reserve_slot(struct mirror_store *s, struct mirror_table **ret_table)
 {
     struct mirror_table *t = s->hidden;

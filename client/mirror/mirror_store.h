@@ -28,7 +28,7 @@
 #include "client/mirror/mirror_table.h"
 
 struct mirror_store {
-    _Atomic(struct mirror_table *) shown; /* NULL: there is none */
+    _Atomic(struct mirror_table *) shown; /* the table that readers use, or NULL */
     _Atomic(uint64_t) steps;
     uint8_t secret[16]; /* SipHash key for the names */
     _Atomic(struct mirror_table *) hidden;
@@ -42,12 +42,12 @@ void mirror_store_fini(struct mirror_store *s);
 enum mirror_look {
     MIRROR_HIT,
     MIRROR_MISS, /* the name is not registered at that revision */
-    MIRROR_NONE, /* nothing is shown */
+    MIRROR_NONE, /* there is no table for readers */
 };
 
 struct mirror_found {
-    uint64_t now_ms;           /* when the search began, unless there is NONE */
-    struct mirror_owner owner; /* HIT */
+    uint64_t now_ms;           /* when the search began; not valid with MIRROR_NONE */
+    struct mirror_owner owner; /* valid with MIRROR_HIT */
     uint64_t revision;         /* HIT, MISS: the state that was read */
     uint64_t fresh_ms;         /* HIT, MISS: see mirror.h */
 };
@@ -57,7 +57,7 @@ enum mirror_look mirror_store_find(const struct mirror_store *s, const char *nam
 
 /* --- The thread that writes ------------------------------------------------------ */
 
-/* False if out of memory; then nothing was changed. */
+/* Returns false if out of memory; then nothing was changed. */
 bool mirror_store_begin(struct mirror_store *s);
 bool mirror_store_put(struct mirror_store *s, const char *name, const struct mirror_owner *owner);
 bool mirror_store_remove(struct mirror_store *s, const char *name, uint64_t revision);

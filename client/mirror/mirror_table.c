@@ -5,12 +5,13 @@
 #include <sys/param.h>
 
 enum {
-    UNIT_MIN = 16, /* slots; a table has 4 to 8 units, and the unit is a power of two */
+    /* The smallest unit, in slots. A table has 4 to 8 units, and a unit is a power of two. */
+    UNIT_MIN = 16,
     UNITS_MIN = 4,
     UNITS_MAX = 8,
-    DOWNS = 1024, /* a power of two; half of them are used */
+    DOWNS = 1024, /* entries for ended nodes; a power of two, at most half used */
     DOWNS_BITS = 10,
-    GONE = 1, /* flag in a stamp */
+    GONE = 1, /* flag in a stamp: the name was removed */
 };
 
 /* One version of a name: its owner, or its removal. */
@@ -21,14 +22,14 @@ struct version {
 };
 
 struct mirror_slot {
-    _Atomic(uint64_t) key[2]; /* 0 0: unused */
+    _Atomic(uint64_t) key[2]; /* both words are 0 in an unused slot */
     struct version versions[2];
 };
 
 /* The last two revisions at which a node went down. */
 struct mirror_down {
     _Atomic(uint64_t) node_id;
-    _Atomic(uint64_t) revisions[2]; /* the first is 0: unused */
+    _Atomic(uint64_t) revisions[2]; /* revisions[0] is 0 in an unused entry */
 };
 
 _Static_assert(sizeof(struct mirror_slot) == 64, "a slot is one cache line");
@@ -49,7 +50,7 @@ static inline void store(_Atomic(uint64_t) *to, uint64_t value)
 
 size_t mirror_table_size(size_t names)
 {
-    size_t wanted = names / 11 * 20 + 20; /* 55 % are used at first */
+    size_t wanted = names / 11 * 20 + 20; /* a new table is 55 % full */
     size_t unit = UNIT_MIN;
     size_t units;
 
@@ -79,8 +80,8 @@ struct mirror_table *mirror_table_new(size_t slots_count)
         free(t);
         return NULL;
     }
-    /* A lookup reads one random cache line: with small pages, a large table also needs an entry of
-     * the page table for each. */
+    /* Use huge pages. A lookup reads one random cache line, and with small pages each lookup in a
+     * large table would also have to load a page table entry. */
     (void)madvise(memory, bytes_of(t), MADV_HUGEPAGE);
     t->slots = memory;
     t->downs = (struct mirror_down *)(t->slots + slots_count);
@@ -97,7 +98,7 @@ void mirror_table_free(struct mirror_table *t)
 
 void mirror_table_clear(struct mirror_table *t)
 {
-    /* Readers that are late read zeros. It fails if the program has locked its memory. */
+    /* Late readers read zeros. madvise() fails if the program has locked its memory. */
     if (madvise(t->slots, bytes_of(t), MADV_DONTNEED) != 0) {
         _Atomic(uint64_t) *words = (_Atomic(uint64_t) *)t->slots;
 
@@ -124,7 +125,7 @@ static struct mirror_down *seek_down(const struct mirror_table *t, uint64_t node
     return &t->downs[i];
 }
 
-/* Whether the node of the owner has ended since, up to revision `at`. */
+/* Whether the owner's node went down after the owner's revision, and not after revision `at`. */
 static bool has_ended(const struct mirror_table *t, const struct mirror_owner *owner, uint64_t at)
 {
     const struct mirror_down *d;
@@ -139,7 +140,7 @@ static bool has_ended(const struct mirror_table *t, const struct mirror_owner *o
     return (first <= at && first > owner->revision) || (second <= at && second > owner->revision);
 }
 
-/* Replaces a revision as change() does below. */
+/* Chooses which of the two revisions to overwrite by the same rule as change() below. */
 void mirror_table_end_node(struct mirror_table *t, uint64_t node_id, uint64_t revision)
 {
     struct mirror_down *d = seek_down(t, node_id);
@@ -179,12 +180,12 @@ void mirror_table_prefetch(const struct mirror_table *t, const struct mirror_key
     __builtin_prefetch(&t->slots[first_slot(t, key)]);
 }
 
-/* NULL: the table does not have the key. */
+/* Returns NULL if the table does not have the key. */
 static struct mirror_slot *seek(const struct mirror_table *t, const struct mirror_key *key)
 {
     size_t i = first_slot(t, key);
 
-    /* A reader that is late may find a table that is being filled again. */
+    /* The loop is bounded because a late reader may see a table that is being filled again. */
     for (size_t n = 0; n < t->slots_count && load(&t->slots[i].key[0]) != 0; n++) {
         if (has_key(&t->slots[i], key)) {
             return &t->slots[i];

@@ -30,7 +30,7 @@
 #include <stdint.h>
 
 struct mirror_key {
-    uint64_t words[2]; /* the first is not 0 */
+    uint64_t words[2]; /* words[0] is never 0 */
 };
 
 struct mirror_owner {
@@ -59,9 +59,9 @@ struct mirror_table {
  */
 size_t mirror_table_size(size_t names);
 
-/* NULL if out of memory. */
+/* Returns NULL if out of memory. */
 struct mirror_table *mirror_table_new(size_t slots_count);
-/* NULL-safe. No reader is left. */
+/* NULL-safe. Call it only when no reader is left. */
 void mirror_table_free(struct mirror_table *t);
 /* Removes everything and returns the memory to the system. */
 void mirror_table_clear(struct mirror_table *t);

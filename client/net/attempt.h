@@ -15,7 +15,7 @@
 #include "client/text.h"
 
 enum {
-    CHANNEL_BODY_MAX = 4 << 20,  /* a batch of 128 names that all need escapes */
+    CHANNEL_BODY_MAX = 4 << 20,  /* enough for a batch of 128 names that all need escapes */
     CHANNEL_KEEP_MAX = 64 << 10, /* larger buffers are freed after use */
     CHANNEL_WHY_MAX = 1024,
     CHANNEL_CODE_MAX = 64,
@@ -35,11 +35,11 @@ struct channel_config {
     char *token; /* bearer token */
     /* File with the current token, read for each connection. `token` is the initial token. */
     char *token_file;
-    char *ca_file;   /* PEM; NULL: those of the system */
-    char *cert_file; /* PEM, of the client */
+    char *ca_file;   /* trusted CAs in PEM, or NULL for those of the system */
+    char *cert_file; /* the client's certificate in PEM */
     char *key_file;
-    bool insecure_token;             /* may go over http to other machines */
-    struct credentials *credentials; /* follows the files; needed with `token_file` */
+    bool insecure_token;             /* the token may be sent over http to other machines */
+    struct credentials *credentials; /* tracks changes of the files; needed with `token_file` */
     /* Called before each TLS connection, by any thread, to update `ca_file`; may be NULL. */
     void (*update_ca)(const char *path);
 };
@@ -66,11 +66,13 @@ struct channel_request {
     const char *body;      /* JSON; NULL: none */
     const char *condition; /* a complete header line, or NULL */
     const char *key;       /* Idempotency-Key, or NULL */
-    bool fresh;            /* sent once, on a new connection; otherwise it is sent again
-                            * if a kept connection turns out to be closed */
-    bool is_optional;      /* the cluster may lack the route: 503 upgrade_in_progress is final */
-    /* Takes the body of a response with status 200, in pieces; NULL: it is stored in the response.
-     * Each attempt begins with a call with NULL, 0. False ends the transfer. */
+    /* If set, the request is sent once, on a new connection. Otherwise it is sent again if a kept
+     * connection turns out to be closed. */
+    bool fresh;
+    bool is_optional; /* the cluster may lack the route: 503 upgrade_in_progress is final */
+    /* Receives the body of a response with status 200, in pieces, and returns false to end the
+     * transfer. Each attempt begins with a call with NULL, 0. Without a sink, the body is stored in
+     * the response. */
     bool (*sink)(void *data, const char *bytes, size_t n);
     void *data; /* for `sink` or `source` */
     /* Supplies a body of source_bytes that is not JSON; NULL: `body` is sent. Writes up to n
@@ -87,21 +89,21 @@ struct channel_request {
 
 /* Owned by the channel; valid until its next attempt. */
 struct channel_answer {
-    long status; /* 0: there is none */
+    long status; /* the HTTP status, or 0 without a response */
     struct text_buf body;
     struct json_doc doc;         /* the body; no nodes if it is not JSON */
-    char code[CHANNEL_CODE_MAX]; /* of an error, otherwise "" */
+    char code[CHANNEL_CODE_MAX]; /* the error code, or "" */
     bool has_revision;
     char type[CHANNEL_TYPE_MAX]; /* Content-Type, "" if there is none */
     uint64_t revision;           /* Callsign-Revision */
     uint64_t mark;               /* Callsign-Mark; 0: the header is missing */
     uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
-    uint64_t leader;             /* from an error; 0: not known */
+    uint64_t leader;             /* the leader that an error response names, or 0 */
     uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
     char date[CHANNEL_DATE_MAX]; /* Date, "" if there is none */
     bool denied;                 /* this replica does not accept the token; others may */
     bool unauthorized;           /* `denied`, because the token is not valid at all */
-    bool pings;                  /* Callsign-Ping */
+    bool pings;                  /* Callsign-Ping: the replica promises pings */
     bool unwanted;               /* the sink ended the transfer */
     bool stalled;                /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */
     bool untrusted;              /* CHANNEL_UNREACHABLE: TLS failed, or a certificate was refused */

@@ -49,7 +49,7 @@ char *attempt_normalize_url(const char *endpoint, const struct channel_config *c
         (strncmp(text, "http://", 7) == 0 || strncmp(text, "https://", 8) == 0)) {
         copy = strdup(text);
         if (copy != NULL) {
-            copy[strlen(copy) - 1] = '\0'; /* the "/" of the empty path */
+            copy[strlen(copy) - 1] = '\0'; /* removes the "/" of the empty path */
         }
     }
     curl_free(text);

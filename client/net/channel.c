@@ -15,7 +15,7 @@
 #include "client/net/roundtrip.h"
 
 enum {
-    REQUEST_MAX = 1 << 20, /* a batch */
+    REQUEST_MAX = 1 << 20, /* enough for the largest batch */
     HEADERS_MAX = 16 << 10,
     STATUS_UNAUTHORIZED = 401,
     STATUS_FORBIDDEN = 403,
@@ -33,7 +33,7 @@ struct channel {
     struct text_buf common; /* headers of each request over the connection */
     struct text_buf out;    /* the request as it is sent */
     struct channel_answer answer;
-    char token[TOKEN_FILE_MAX]; /* in `common`, if it is from a file */
+    char token[TOKEN_FILE_MAX]; /* the token in `common`, if it was read from a file */
 };
 
 static pthread_once_t library_once = PTHREAD_ONCE_INIT;
@@ -200,7 +200,7 @@ static void set_common(struct channel *ch, const char *endpoint)
     put_token(ch);
 }
 
-/* False if out of memory, or if a value is not valid in a header. */
+/* Returns false if out of memory, or if a value is not valid in a header. */
 static bool set_out(struct channel *ch, const struct channel_request *request)
 {
     struct text_buf *t = &ch->out;
@@ -223,7 +223,7 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
         text_put(t, "\r\n\r\n", 4);
         text_put(t, request->body, n);
     } else if (request->source != NULL) {
-        /* Otherwise an early refusal may be lost while the body is sent. */
+        /* Without "Expect", an early refusal may be lost while the body is sent. */
         text_put_string(t, "Expect: 100-continue\r\nContent-Length: ");
         text_put_u64(t, request->source_bytes);
         text_put(t, "\r\n\r\n", 4);
@@ -285,7 +285,8 @@ static bool is_temporary(long status)
            status == CHANNEL_STATUS_LIMITED || status == STATUS_UNAVAILABLE;
 }
 
-/* A load balancer may send a 5xx after it has forwarded the request. */
+/* Classifies a status. A 5xx of a load balancer counts as lost, because the load balancer may have
+ * forwarded the request. */
 static enum channel_attempt judge_status(const struct channel_request *request,
                                          const struct channel_answer *a)
 {

@@ -25,9 +25,9 @@
 
 struct channel;
 
-/* `config` is borrowed until channel_free(). NULL if out of memory. */
+/* `config` is borrowed until channel_free(). Returns NULL if out of memory. */
 struct channel *channel_new(const struct channel_config *config);
-/* The same, with the configuration of another one. */
+/* Like channel_new(), with the configuration of `ch`. */
 struct channel *channel_new_like(const struct channel *ch);
 void channel_free(struct channel *ch);
 
@@ -37,8 +37,8 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
                                  const struct channel_request *request, uint64_t timeout_ms,
                                  char *ret_why);
 
-/* The number of addresses of an endpoint, at least 1; attempts that fail go to one after the other.
- * Looks up a name that is not known yet, for at most timeout_ms. */
+/* Returns the number of addresses of an endpoint, at least 1. After a failure, the next attempt
+ * uses the next address. Looks up a name that is not known yet, for at most timeout_ms. */
 unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t timeout_ms);
 
 /* The same without a lookup. */
@@ -78,7 +78,7 @@ void channel_resume(struct channel *ch);
 struct text_buf *channel_target(struct channel *ch);
 struct text_buf *channel_body(struct channel *ch);
 
-/* Initialises libcurl on the first call. False if that failed. */
+/* Initialises libcurl on the first call. Returns false if that failed. */
 bool channel_start_library(void);
 
 #endif

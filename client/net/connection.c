@@ -24,11 +24,11 @@ enum {
     CONNECT_TIMEOUT_MS = 1300,     /* for one address; a lost SYN is repeated after 1 s */
     TLS_CONNECT_TIMEOUT_MS = 3000, /* a busy server may need seconds for the handshake */
     PATIENCE_MS = 300,             /* wait for a name server if older addresses are known */
-    STEP_MS = 100,                 /* until an interrupt is noticed while a name is looked up */
+    STEP_MS = 100,                 /* interval of checks for an interrupt while connecting */
     /* Firewalls and load balancers may silently drop a connection that is idle for longer. */
     REST_MAX_MS = 118000,
     RECORD_MAX = 16 << 10, /* one TLS record per call, so a failed call has sent nothing */
-    BLOCK_MIN_MS = 32,     /* the kernel counts in steps of up to 10 ms */
+    BLOCK_MIN_MS = 32,     /* shortest socket timeout; kernel ticks are up to 10 ms */
 };
 
 void connection_init(struct connection *c, const struct channel_config *config)
@@ -108,7 +108,7 @@ bool connection_ring(struct connection *c, uint64_t now_ms, uint64_t *wait_ms)
     return true;
 }
 
-/* Sets the socket for connection_interrupt(). False if that was called before. */
+/* Sets the socket for connection_interrupt(). Returns false if that was called before. */
 static bool adopt(struct connection *c, int fd)
 {
     bool interrupted;
@@ -160,7 +160,7 @@ static int on_close(void *data, curl_socket_t fd)
 
 /* --- Certificates --------------------------------------------------------------------- */
 
-/* The formats of libcurl with GnuTLS and with OpenSSL. */
+/* Parses an expiry date as libcurl formats it with GnuTLS or OpenSSL. Returns 0 on failure. */
 static int64_t parse_end(const char *text)
 {
     static const char *const formats[] = {"%Y-%m-%d %H:%M:%S GMT", "%b %d %H:%M:%S %Y GMT"};
@@ -263,7 +263,7 @@ static bool set_options(struct connection *c, const char *endpoint, uint64_t tim
     (void)curl_easy_setopt(curl, CURLOPT_CLOSESOCKETFUNCTION, on_close);
     (void)curl_easy_setopt(curl, CURLOPT_CLOSESOCKETDATA, c);
     if (c->config->ca_file != NULL) {
-        /* Otherwise the system's CAs are trusted as well, and some TLS libraries read
+        /* With the default path, the system's CAs are trusted as well, and some TLS libraries read
          * all of them for each connection. */
         (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }
@@ -281,7 +281,7 @@ static bool is_trouble_with_tls(CURLcode code)
            code == CURLE_SSL_CACERT_BADFILE || code == CURLE_SSL_CERTPROBLEM;
 }
 
-/* The socket that libcurl connected; it may have tried several addresses in parallel. */
+/* Adopts the socket that libcurl connected. It may have tried several addresses in parallel. */
 static CURLcode take_socket(struct connection *c)
 {
     curl_socket_t fd = CURL_SOCKET_BAD;

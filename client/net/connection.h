@@ -37,28 +37,30 @@ enum {
 
 struct connection {
     const struct channel_config *config;
-    CURL *curl;                   /* owns the connection; NULL: there is none */
-    CURLM *multi;                 /* runs `curl` */
-    struct channel_alarm *alarm;  /* of the current attempt, until a byte arrives; or NULL */
+    CURL *curl;   /* owns the connection; NULL: there is none */
+    CURLM *multi; /* runs `curl` */
+    /* The alarm of the current attempt, or NULL. It is cleared when the first byte arrives. */
+    struct channel_alarm *alarm;
     char *endpoint;               /* URL of the connected endpoint */
     struct host *hosts;           /* resolvers of all endpoints used so far */
-    struct resolver *host;        /* of the last endpoint; NULL: its host is an IP address */
+    struct resolver *host;        /* resolver of the last endpoint; NULL for an IP address */
     struct sockaddr_storage to;   /* the last address that was tried, if `host` is set */
-    struct sockaddr_storage hint; /* for the next connection; family 0: none */
-    bool skips_hint;              /* it begins with the address after `hint`, not with `hint` */
+    struct sockaddr_storage hint; /* address to try first next time; unset if its family is 0 */
+    bool skips_hint;              /* begin with the address after `hint` instead */
     uint64_t used_ms;             /* when the last request began */
     bool is_tls;                  /* libcurl has to read and write */
     uint64_t block_ms;            /* receive timeout of the socket; 0: none */
     bool untrusted;               /* the last attempt failed because of TLS */
     bool guarded;                 /* the last attempt failed because of the token */
-    bool accepted;           /* a socket of the last attempt was connected when it was closed */
-    bool stalled;            /* the last attempt timed out in the TLS handshake */
-    bool tried;              /* an address of the last attempt may receive the token */
-    bool keeps_certificate;  /* sets certificate_end of later connections */
-    int64_t certificate_end; /* earliest in the chain, in seconds since 1970; 0: not known */
-    char *last_certificate;  /* of that chain, PEM; NULL: not known */
-    pthread_mutex_t lock;    /* protects the next two members */
-    int fd;                  /* -1: there is none */
+    bool accepted;          /* a socket of the last attempt was connected when it was closed */
+    bool stalled;           /* the last attempt timed out in the TLS handshake */
+    bool tried;             /* an address of the last attempt may receive the token */
+    bool keeps_certificate; /* later connections record certificate_end */
+    /* The earliest expiry in the certificate chain, in seconds since 1970, or 0 if unknown. */
+    int64_t certificate_end;
+    char *last_certificate; /* the last certificate of that chain in PEM, or NULL */
+    pthread_mutex_t lock;   /* protects the next two members */
+    int fd;                 /* the socket, or -1 */
     bool interrupted;
     char error[CURL_ERROR_SIZE]; /* why the last attempt failed */
 };
@@ -67,7 +69,7 @@ struct connection {
 void connection_init(struct connection *c, const struct channel_config *config);
 void connection_fini(struct connection *c);
 
-/* Closes the connection and opens a new one. False: there is none. */
+/* Closes the connection and opens a new one. Returns false if connecting fails. */
 bool connection_open(struct connection *c, const char *endpoint, uint64_t timeout_ms);
 void connection_close(struct connection *c);
 /* The last address was connected, but is of no use now. If its host has others, closes the
@@ -81,8 +83,8 @@ unsigned connection_addresses(struct connection *c, const char *endpoint, uint64
  * nothing since the last response. */
 bool connection_is_idle(struct connection *c, const char *endpoint, uint64_t now_ms);
 
-/* Return the number of bytes, or one of the three values above. Sending never blocks; receiving
- * blocks for up to timeout_ms. */
+/* These functions return the number of bytes, CONNECTION_END, CONNECTION_LATER or
+ * CONNECTION_BROKEN. Sending never blocks; receiving blocks for up to timeout_ms. */
 ssize_t connection_send(struct connection *c, const char *bytes, size_t n);
 ssize_t connection_receive(struct connection *c, char *ret_bytes, size_t size, uint64_t timeout_ms);
 
@@ -94,8 +96,8 @@ void connection_interrupt(struct connection *c);
 /* Allows connections again after an interrupt. */
 void connection_resume(struct connection *c);
 
-/* Rings the alarm if it is due, and shortens *wait_ms to the time until it is due again. False: the
- * attempt has to end. */
+/* Rings the alarm if it is due, and shortens *wait_ms to the time until it is due again. Returns
+ * false if the attempt has to end. */
 bool connection_ring(struct connection *c, uint64_t now_ms, uint64_t *wait_ms);
 
 #endif

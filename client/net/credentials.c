@@ -24,7 +24,7 @@ static int64_t to_ns(struct timespec t)
     return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
 }
 
-/* -1: the file is missing. */
+/* Returns when the file was last changed, or -1 if it is missing. */
 static int64_t read_change_ns(const char *path)
 {
     struct stat status;

@@ -21,7 +21,7 @@ struct credentials;
 /* A file that was changed within this time may still be incomplete. */
 enum { CREDENTIALS_SETTLE_MS = 5000 };
 
-/* `config` is borrowed. NULL if out of memory. */
+/* `config` is borrowed. Returns NULL if out of memory. */
 struct credentials *credentials_new(const struct channel_config *config);
 void credentials_free(struct credentials *k);
 

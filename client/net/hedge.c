@@ -13,7 +13,7 @@ enum { PROBE_MS = 1500 };
 
 /* An attempt in progress, made by the caller or by a helper thread. */
 struct hedge_flight {
-    struct list link; /* of a helper: in hedge.helpers */
+    struct list link; /* link in hedge.helpers; used only by helpers */
     struct hedge *hedge;
     struct channel *channel;
     struct hedge_result result;
@@ -79,7 +79,7 @@ void hedge_interrupt(void *data)
 static void *run_helper(void *data);
 
 /* With the lock held. Chooses the next endpoint or, if none is left, the next address of the host
- * name of `before`. False: there is neither. */
+ * name of `before`. Returns false if there is neither. */
 static bool choose_target(struct hedge *h, const struct hedge_flight *before,
                           struct hedge_flight *f)
 {
@@ -240,7 +240,7 @@ void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge
     *ret = f.result;
 }
 
-/* Waits for the oldest helper, which the caller frees. NULL: there is none. */
+/* Waits for the oldest helper, which the caller frees. Returns NULL if there is none. */
 static struct helper *join_helper(struct hedge *h)
 {
     struct helper *helper = NULL;

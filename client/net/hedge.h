@@ -38,7 +38,7 @@ struct hedge {
     const struct channel_request *request; /* must not change while helpers run */
     char *const *urls;
     size_t count;
-    uint64_t patience_ms; /* HEDGE_OTHERS: of one attempt, until the next one begins */
+    uint64_t patience_ms; /* HEDGE_OTHERS: the next attempt begins after this much silence */
     uint64_t deadline_ms;
 
     uint64_t attempt_ms;  /* time limit of each helper */
@@ -47,13 +47,13 @@ struct hedge {
     unsigned helped;      /* helpers in this round */
     bool trying;          /* the caller makes an attempt */
     bool over;            /* no more helpers begin in this round */
-    struct list helpers;  /* not collected yet */
+    struct list helpers;  /* helpers whose results are not collected yet */
     struct channel *probe;
 };
 
 struct hedge_result {
     enum channel_attempt attempt;
-    size_t index; /* of the endpoint */
+    size_t index; /* index of the endpoint in `urls` */
     uint64_t begun_ms, took_ms;
 };
 
@@ -67,7 +67,8 @@ size_t hedge_next(const struct hedge *h, size_t *ret_left);
 
 /* Makes an attempt at the next endpoint. For ret_why see channel_try(). */
 void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge_result *ret);
-/* Waits for the oldest helper, and moves its response to the channel. False: there is none. */
+/* Waits for the oldest helper, and moves its response to the channel. Returns false if there is
+ * none. */
 bool hedge_collect(struct hedge *h, char *ret_why, struct hedge_result *ret);
 
 /* Stops the helpers. Returns the start time of the first whose request may have arrived, or 0. */

@@ -8,7 +8,7 @@
 
 enum { HTTP_PORT = 80, HTTPS_PORT = 443 };
 
-/* NULL for an IP address. */
+/* Creates a resolver for the host of the endpoint. Returns NULL for an IP address. */
 static struct resolver *make_resolver(const char *endpoint)
 {
     const char *start = strstr(endpoint, "://") + 3;

@@ -14,8 +14,8 @@ struct host {
     char endpoint[]; /* a result of attempt_normalize_url() */
 };
 
-/* The resolver of an endpoint; it is added to *hosts if it is new. NULL: the host is an IP address,
- * or there is no memory. */
+/* The resolver of an endpoint; it is added to *hosts if it is new. Returns NULL if the host is an
+ * IP address, or there is no memory. */
 struct resolver *host_find(struct host **hosts, const char *endpoint);
 
 void host_free_all(struct host **hosts);

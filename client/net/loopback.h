@@ -15,9 +15,9 @@ bool loopback_has_address(const struct sockaddr *address);
 
 /* The result for a URL, without resolving its host name. */
 enum loopback {
-    LOOPBACK_NO,      /* another address */
+    LOOPBACK_NO,      /* an IP address that is not loopback */
     LOOPBACK_YES,     /* a loopback address, or "localhost" (RFC 6761, 6.3) */
-    LOOPBACK_UNKNOWN, /* a name */
+    LOOPBACK_UNKNOWN, /* a host name that would have to be resolved */
 };
 
 /* `url` is a result of attempt_normalize_url(). */

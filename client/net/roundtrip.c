@@ -14,13 +14,13 @@
 enum {
     RECEIVE_BYTES = 16 << 10,
     SOURCE_BYTES = 16 << 10,
-    HEADERS_MAX = 64 << 10, /* of a response; a replica sends about 300 bytes */
+    HEADERS_MAX = 64 << 10, /* limit for response headers; a replica sends about 300 bytes */
     CONTINUE_MS = 1000,     /* wait for "100 Continue" before the body is sent anyway */
     PINGS_MISSED_MS = 3000, /* a replica that promises pings sends one every second */
     /* Longer names and values are cut, because no header that is used is longer. */
     NAME_BYTES = 24,
     VALUE_BYTES = CHANNEL_TYPE_MAX - 1,
-    DELAY_MAX_S = 24 * 3600, /* longer than any call */
+    DELAY_MAX_S = 24 * 3600, /* limit for Retry-After; longer than any call */
 };
 
 /* The state of a round trip. */
@@ -39,7 +39,7 @@ struct talk {
     size_t value_len;
     bool has_value;
     size_t header_bytes;
-    bool has_headers; /* of the response itself, not of a 100 before it */
+    bool has_headers; /* the final headers are complete; those of a 100 do not count */
     bool done;
 };
 
@@ -144,7 +144,7 @@ static int on_value(http_parser *parser, const char *bytes, size_t n)
     return 0;
 }
 
-/* 1: no body follows, despite the headers; -1: this is not a response. */
+/* Returns 0 normally, 1 if no body follows despite the headers, and -1 for an invalid response. */
 static int on_headers(http_parser *parser)
 {
     struct talk *t = parser->data;
@@ -207,7 +207,8 @@ static const http_parser_settings callbacks = {
     .on_message_complete = on_end,
 };
 
-/* Parses n bytes; 0: the connection was closed. False: there is no valid response. */
+/* Parses n bytes; n is 0 if the connection was closed. Returns false if there is no valid
+ * response. */
 static bool read_bytes(struct talk *t, const char *bytes, size_t n)
 {
     struct roundtrip *x = t->x;
@@ -223,7 +224,7 @@ static bool read_bytes(struct talk *t, const char *bytes, size_t n)
         t->header_bytes += n;
     }
     if (x->why != NULL) {
-        return false; /* set by a callback */
+        return false; /* a callback has set the error */
     }
     if (error != HPE_OK) {
         x->why = http_errno_description(error);
@@ -283,7 +284,7 @@ static bool send_some(struct talk *t)
         x->why = NULL;
         return true;
     }
-    x->sent = true; /* CONNECTION_LATER: TLS may have sent half a record */
+    x->sent = true; /* even after CONNECTION_LATER, TLS may have sent half a record */
     if (n > 0) {
         t->out_sent += (size_t)n;
         t->moved = true;

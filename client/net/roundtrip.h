@@ -22,7 +22,7 @@ struct roundtrip {
     struct connection *connection;
     const struct channel_request *request;
     struct text_buf *out;          /* headers and body; reused for the bytes of a source */
-    struct channel_answer *answer; /* set while the response arrives; its status at the end */
+    struct channel_answer *answer; /* filled in as the response arrives; `status` is set last */
     uint64_t until_ms;             /* deadline; extended for a stream that sends */
     /* Results */
     bool sent;       /* a part of the request may have been sent */

@@ -49,7 +49,7 @@ void sse_fini(struct sse *s);
 /* Drops an incomplete event, for a new connection. */
 void sse_restart(struct sse *s);
 
-/* False: the callback returned false, a line is too long, or there is no memory. */
+/* Returns false if the callback returned false, a line is too long, or there is no memory. */
 bool sse_feed(struct sse *s, const char *bytes, size_t n);
 
 #endif

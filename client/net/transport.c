@@ -46,7 +46,7 @@ struct transport {
     atomic_uint_fast64_t seen;
 };
 
-/* Conditions cannot use CLOCK_BOOTTIME, which differs after the machine has slept. */
+/* Converts the deadline: condition variables cannot use CLOCK_BOOTTIME, which counts suspension. */
 bool transport_wait(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t until_ms)
 {
     uint64_t now_ms = clock_now_ms();
@@ -293,14 +293,14 @@ struct attempts {
     const struct transport_request *wanted;
     struct transport_result *result;
     uint64_t begun_ms;
-    uint64_t hold_ms;       /* of the next attempt */
-    struct text_buf target; /* with the wait of the next attempt */
+    uint64_t hold_ms;       /* how long a replica may hold the next attempt */
+    struct text_buf target; /* path and query with the "wait=" of the next attempt */
     uint64_t lost_since_ms; /* time of the first lost attempt; 0: none */
     size_t guarded;         /* endpoints of this round that may not receive the token */
     uint64_t limited_ms;    /* shortest Retry-After of this round */
     struct hedge hedge;
     struct channel *denial; /* has the last 401 or 403; NULL: there was none */
-    size_t denied_by;       /* its endpoint */
+    size_t denied_by;       /* the endpoint that sent `denial` */
     unsigned denials[TRANSPORT_ENDPOINTS_MAX];
     bool admitted; /* a replica has accepted the token */
 };
@@ -318,7 +318,7 @@ static void add_wait(struct attempts *j)
     const struct transport_request *wanted = j->wanted;
     const uint64_t spent_s =
         j->result->endpoint[0] != '\0' ? (clock_now_ms() - j->begun_ms) / 1000 : 0;
-    /* Without a wait, a claim would be another request with the same key. */
+    /* A retried claim must keep a wait, or it would be a different request with the same key. */
     const uint64_t least_s = wanted->kind == TRANSPORT_READ ? 0 : 1;
     const uint64_t rest_s = wanted->wait_s > spent_s ? wanted->wait_s - spent_s : least_s;
 
@@ -447,7 +447,7 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
     return attempt != CHANNEL_UNREACHABLE || is_changing ? ROUND_REFUSED : ROUND_NO_REPLICA;
 }
 
-/* Gets the result of the next attempt of the round. False: there is none. */
+/* Gets the result of the next attempt of the round. Returns false if there is none. */
 static bool next_attempt(struct attempts *j, char *why, struct hedge_result *ret)
 {
     uint64_t now_ms;
@@ -482,7 +482,7 @@ static enum round try_round(struct attempts *j)
 
     j->guarded = 0;
     j->limited_ms = UINT64_MAX;
-    why[0] = '\0'; /* clearing all of it would take time in each call */
+    why[0] = '\0'; /* clearing the whole buffer would slow down each call */
     hedge_begin_round(&j->hedge, transport_first(j->transport));
     while (round != ROUND_OVER && next_attempt(j, why, &r)) {
         const enum round of_attempt = judge_attempt(j, &r, why);

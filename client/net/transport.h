@@ -50,8 +50,8 @@ struct cancel;
 enum {
     TRANSPORT_ENDPOINTS_MAX = 16,
     TRANSPORT_IDLE_MAX = 64,
-    /* The cluster remembers a key for ten minutes. The other half allows for different clocks and
-     * for requests that are still on their way. */
+    /* The cluster remembers a key for ten minutes, and the client retries for five. The difference
+     * allows for different clocks and for requests that are still on their way. */
     TRANSPORT_REPEAT_MS = 300000,
 };
 
@@ -74,7 +74,8 @@ struct transport_request {
     struct cancel *cancel;       /* may be NULL */
     uint64_t deadline_ms;        /* in the time of clock_now_ms() */
     uint64_t hold_ms; /* how long the replica may hold the request; part of deadline_ms */
-    uint32_t wait_s;  /* not 0: each attempt has "wait=" with the rest of it; part of hold_ms */
+    /* If not 0, each attempt sends the rest of this time as "wait=". It is part of hold_ms. */
+    uint32_t wait_s;
     /* Whether the response is a valid callsign response to this request: another HTTP server must
      * not be taken for a replica. NULL: every response is accepted. */
     bool (*accept)(void *data);
@@ -83,20 +84,18 @@ struct transport_request {
 
 struct transport_result {
     enum transport_outcome outcome;
-    const char *endpoint;      /* the last one that was tried; owned by the transport */
+    const char *endpoint;      /* the last endpoint tried; owned by the transport */
     bool strange;              /* the last response was not from callsign */
     bool guarded;              /* the token may not be sent to any endpoint (channel.h) */
-    char why[CHANNEL_WHY_MAX]; /* ANSWERED: "" */
+    char why[CHANNEL_WHY_MAX]; /* why the attempts failed; "" with ANSWERED */
 };
 
 struct transport;
 
-/*
- * Endpoints are "http://host:port", "https://host:port" or "host:port" (attempt_normalize_url()).
- * The transport takes the strings of `config`, which are on the heap, even on failure.
- * False: an endpoint is malformed or may not receive the token, there are too many, or
- * libcurl or memory failed; `ret_why` (CHANNEL_WHY_MAX bytes) has the reason.
- */
+/* Endpoints are "http://host:port", "https://host:port" or "host:port" (attempt_normalize_url()).
+ * The transport takes the strings of `config`, which are on the heap, even on failure. Returns
+ * false if an endpoint is malformed or may not receive the token, there are too many, or libcurl or
+ * memory failed; `ret_why` (CHANNEL_WHY_MAX bytes) has the reason. */
 bool transport_new(const char *const *endpoints, size_t count, struct channel_config *config,
                    char *ret_why, struct transport **ret_transport);
 void transport_free(struct transport *t);
@@ -110,7 +109,7 @@ bool transport_follows_token(const struct transport *t);
 /* As credentials_are_changing(), for the last attempt of `ch`. */
 bool transport_awaits_files(const struct transport *t, const struct channel *ch);
 
-/* Takes a channel, to be returned with transport_give(). NULL if out of memory. */
+/* Takes a channel, to be returned with transport_give(). Returns NULL if out of memory. */
 struct channel *transport_take(struct transport *t);
 void transport_give(struct transport *t, struct channel *ch);
 
@@ -131,14 +130,14 @@ size_t transport_endpoints(const struct transport *t);
  * that is CHANNEL_UNREACHABLE has tried all of them, and every other attempt has tried one. */
 size_t transport_addresses(const struct transport *t, struct channel *ch, size_t index);
 
-/* Later requests begin with replica `id`, which leads. 0: no change. */
+/* Makes later requests begin with replica `id`, the leader. Does nothing if `id` is 0. */
 void transport_note_leader(struct transport *t, uint64_t id);
 
 /* The highest revision that the handle has returned. Mirrors use nothing older. */
 atomic_uint_fast64_t *transport_seen(struct transport *t);
 
 /* Waits for a condition from thread_cond_init(), with `lock` held, until clock_now_ms() is
- * until_ms; UINT64_MAX: without a limit. False: the time is over. */
+ * until_ms; UINT64_MAX: without a limit. Returns false if the time is over. */
 bool transport_wait(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t until_ms);
 
 /* Writes a random Idempotency-Key of CHANNEL_KEY_MAX bytes or less, for requests that are repeated
@@ -148,7 +147,7 @@ void transport_make_key(char *ret_key);
 /* A random time from ms/2 to ms. */
 uint64_t transport_jitter_ms(uint64_t ms);
 
-/* A pause that grows with the number of failures, up to a second, at random. */
+/* Returns a random pause that grows with the number of failures, up to a second. */
 uint64_t transport_pause_ms(size_t failures);
 
 #endif
