@@ -21,7 +21,7 @@ enum {
     KIND_KEYS = 3,
     KIND_CLAIMS = 5,
     KIND_NODES = 16,
-    KIND_CLUSTER = 32, /* missing at level 1 */
+    KIND_CLUSTER = 32, /* backups of feature level 1 lack this section */
     KIND_VAULT = 64,
     CLUSTER_BYTES = 20,
     LEVEL_RELEASED = 1,
@@ -31,7 +31,7 @@ static const char truncated[] = "the file ends too early";
 
 struct backup_reader {
     int fd;
-    uint8_t *piece; /* SECTION_MAX bytes, owned */
+    uint8_t *piece; /* an owned buffer of SECTION_MAX bytes */
     struct backup_file file;
     char *why;
     size_t why_size;
@@ -53,7 +53,8 @@ static uint64_t number(const uint8_t *bytes, unsigned n)
     return value;
 }
 
-/* Returns the number of bytes that were read, less than n only at the end; -1 with errno. */
+/* Returns the number of bytes read, which is less than `n` only at the end of the file. After an
+ * error, returns -1 and sets errno. */
 static ssize_t read_some(struct backup_reader *in, uint8_t *bytes, size_t n)
 {
     size_t have = 0;

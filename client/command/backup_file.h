@@ -17,19 +17,19 @@
 struct backup_file {
     uint64_t bytes;
     uint64_t revision;
-    uint64_t log_time_ms; /* of the last change in it, since 1970 */
+    uint64_t log_time_ms; /* the time of the last change in the backup, since 1970 */
     uint64_t names;
     uint64_t keys; /* idempotency keys */
     uint64_t claims;
-    uint64_t nodes; /* leases */
+    uint64_t nodes; /* the number of node leases */
     uint64_t digest;
     uint64_t level;       /* feature level of its cluster */
-    char identity[33];    /* of its cluster, 32 hex digits; "": it had none */
-    bool has_credentials; /* the CA and the tokens of its cluster */
+    char identity[33];    /* the cluster's identity as 32 hex digits, or "" if it had none */
+    bool has_credentials; /* the backup contains the CA and the tokens of its cluster */
 };
 
-/* Reads `fd` to its end. False: it is not a complete backup, or cannot be read; `ret_why` has the
- * reason. */
+/* Reads `fd` to its end. Returns false if the file cannot be read or is not a complete backup, and
+ * writes the reason to `ret_why`. */
 bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_t why_size);
 
 #endif

@@ -23,9 +23,9 @@ enum { PIECE_BYTES = 8192, NAME_BYTES_MAX = 64 };
 
 /* A certificate in a text. */
 struct ca_file_item {
-    const char *begin, *end;           /* with the line breaks after it */
-    char cluster[CERTIFY_CLUSTER_MAX]; /* "": it has none */
-    uint64_t generation;               /* 0: it is not the CA of a managed cluster */
+    const char *begin, *end; /* the range includes the line breaks after the certificate */
+    char cluster[CERTIFY_CLUSTER_MAX]; /* the cluster that the certificate names, or "" */
+    uint64_t generation;               /* 0 if the certificate is not the CA of a managed cluster */
 };
 
 static uint64_t read_generation(gnutls_x509_crt_t certificate)
@@ -63,7 +63,7 @@ static void read_names(struct ca_file_item *item)
     gnutls_x509_crt_deinit(certificate);
 }
 
-/* Finds the first certificate in the text. False: there is none. */
+/* Finds the first certificate in the text. Returns false if there is none. */
 static bool find_item(const char *text, struct ca_file_item *ret_item)
 {
     const char *begin = strstr(text, PEM_BEGIN);
@@ -105,7 +105,7 @@ static bool read_text(const char *path, struct text_buf *text)
 
 /* --- Updating ------------------------------------------------------------------------ */
 
-/* Copies all but the certificates of this cluster. */
+/* Copies `old` to `out`, except for the certificates of `cluster`. */
 static void keep_others(const char *old, const char *cluster, struct text_buf *out)
 {
     struct ca_file_item item;
@@ -122,7 +122,8 @@ static void keep_others(const char *old, const char *cluster, struct text_buf *o
     }
 }
 
-/* Rewrites the file with `pem` as the certificates of `cluster`. False: errno has the reason. */
+/* Rewrites the file with `pem` as the certificates of `cluster`. On failure, returns false and sets
+ * errno. */
 static bool replace_certificates(const char *path, const char *old, const char *cluster,
                                  const char *pem)
 {
@@ -203,7 +204,7 @@ static void find_source(const char *text, char ret_path[PATH_MAX])
     }
 }
 
-/* `callsignd init` begins the name of the file with that of the cluster. */
+/* Whether the file name begins with `cluster`. `callsignd init` names its files in this way. */
 static bool is_named_after(const char *path, const char *cluster)
 {
     const char *slash = strrchr(path, '/');

@@ -10,7 +10,7 @@
 #define CALLSIGN_CLIENT_COMMAND_CA_FILE_H
 
 /* Replaces the certificates of the cluster that `pem` belongs to. A link is followed; owner and
- * permissions stay. Returns what is wrong, or NULL. */
+ * permissions stay. Returns an error message, or NULL. */
 const char *ca_file_update(const char *path, const char *pem);
 
 /* If `callsignd init` has written the file, and the replica on this host has newer CAs, copies

@@ -14,7 +14,7 @@
 
 /* --- Failures --------------------------------------------------------------------- */
 
-/* Advice that is added to the message. */
+/* Returns advice to append to the error message, or "". */
 static const char *advise(const struct options *o, const struct callsign_answer *a)
 {
     if (a->result == CALLSIGN_UNAVAILABLE) {
@@ -76,7 +76,7 @@ static void explain(const struct options *o, const struct callsign_answer *a)
         (void)fprintf(stderr, "unavailable, nothing was changed: ");
         break;
     case CALLSIGN_UNKNOWN:
-        if (!o->chunk) { /* its message says which lines were applied */
+        if (!o->chunk) { /* with --chunk, the message says which lines were applied */
             (void)fprintf(stderr,
                           "the outcome is unknown: the write may have taken effect, or may "
                           "still. Check with 'callsign %s': ",
@@ -218,7 +218,7 @@ static enum callsign_result put(struct command_state *r)
                                 r->answer.created ? "registered" : "replaced the previous process");
 }
 
-/* Sets *ret_node only with --locate. */
+/* Looks up a name. Sets *ret_node only with --locate. */
 static void look_up(struct command_state *r, const struct callsign_get *g,
                     struct callsign_node_info *ret_node)
 {
@@ -237,7 +237,7 @@ static void await_name(struct command_state *r, uint64_t until_ms,
     struct callsign_answer missing = r->answer;
     uint64_t now_ms = clock_now_ms();
 
-    (void)fflush(stdout); /* names that were found before */
+    (void)fflush(stdout); /* show the names found so far before waiting */
     while ((r->answer.result == CALLSIGN_NOT_FOUND || r->answer.result == CALLSIGN_UNCHANGED) &&
            missing.has_revision && now_ms < until_ms) {
         const uint64_t left_ms = until_ms - now_ms;
@@ -294,7 +294,7 @@ static enum callsign_result get_one(struct command_state *r, uint64_t until_ms)
  * others, but sets the result. --wait is for all of them together. */
 static enum callsign_result get(struct command_state *r)
 {
-    static struct options one; /* r->o points to it */
+    static struct options one; /* static, because r->o keeps pointing to it */
     const uint64_t until_ms = clock_now_ms() + r->o->wait_ms;
     enum callsign_result worst = CALLSIGN_DONE;
 
@@ -437,7 +437,7 @@ static enum callsign_result claim(struct command_state *r)
     return CALLSIGN_DONE;
 }
 
-/* Reads the id of the claim from the command line. False: it is too long. */
+/* Reads the id of the claim from the command line. Returns false if it is too long. */
 static bool read_claimed(struct command_state *r, struct callsign_claimed *ret_claimed)
 {
     if (strlen(r->o->name) >= sizeof(ret_claimed->id)) {
@@ -517,7 +517,7 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_HEALTH] = command_health,
         [OPTIONS_DOCTOR] = command_doctor,
         [OPTIONS_VERSION_COMMAND] = command_version,
-        [OPTIONS_HELP_COMMAND] = NULL, /* options_parse() answers it */
+        [OPTIONS_HELP_COMMAND] = NULL, /* options_parse() handles this command */
     };
     static struct command_state r;
 

@@ -22,20 +22,20 @@
 #include "client/command/command_state.h"
 
 enum {
-    WORDS_MAX = 16, /* of a line; an operation with all its options has 11 */
+    WORDS_MAX = 16, /* words in a line; an operation with all its options has 11 */
     TEXT_BYTES_MAX = 1 << 30,
 };
 
 struct lines {
-    struct text_buf text; /* the operations point to it */
+    struct text_buf text; /* the input; the names in `ops` point into it */
     struct callsign_op *ops;
-    unsigned *numbers; /* of the lines of the operations */
+    unsigned *numbers; /* the line number of each operation */
     size_t count;
     size_t cap;
 };
 
-/* Returns the next word at *at, and changes the text. NULL: there is none. *ret_whole is false if a
- * quote is not closed. */
+/* Returns the next word at *at, or NULL if there is none. Removes the quotes in place. *ret_whole
+ * is false if a quote is not closed. */
 static char *next_word(char **at, bool *ret_whole)
 {
     char *from = *at + strspn(*at, " \t\r\n");
@@ -121,7 +121,8 @@ static const char *split(char *line, char *words[WORDS_MAX], int *ret_count)
     return NULL;
 }
 
-/* The first word that may begin a comment at the end of the line; `count`: none. */
+/* Returns the index of the first word that may begin a trailing comment, or `count` if none
+ * does. */
 static int find_comment(char *const words[WORDS_MAX], int count)
 {
     int at = 2;
@@ -132,7 +133,7 @@ static int find_comment(char *const words[WORDS_MAX], int count)
     return MIN(at, count);
 }
 
-/* Parses one line, and changes it. Returns NULL or what is wrong. *ret_is_op is false for empty
+/* Parses one line, and changes it. Returns NULL or an error message. *ret_is_op is false for empty
  * lines and comments. */
 static const char *parse_line(char *line, uint64_t env_id, struct callsign_op *ret_op,
                               bool *ret_is_op)
@@ -164,7 +165,7 @@ static const char *parse_line(char *line, uint64_t env_id, struct callsign_op *r
     return NULL;
 }
 
-/* Sets the result and its message, which is about a line unless its number is 0. */
+/* Sets r->answer to a failure, and returns false. The message names `line`, unless that is 0. */
 static bool refuse(struct command_state *r, enum callsign_result result, unsigned line,
                    const char *what)
 {
@@ -266,8 +267,8 @@ static bool read_lines(struct command_state *r, FILE *file, struct lines *lines)
     return true;
 }
 
-/* Reports a group of operations that failed. Those before it were applied, so this must not end
- * like a command that changed nothing. */
+/* Reports a group of operations that failed. If earlier groups were applied, the exit status must
+ * not say that nothing was changed. */
 static enum callsign_result fail_group(struct command_state *r, const struct lines *lines,
                                        size_t from, size_t to)
 {
@@ -379,7 +380,7 @@ enum callsign_result command_remove_names(struct command_state *r)
 {
     static struct callsign_op ops[CALLSIGN_BATCH_MAX];
     static struct callsign_op_result results[CALLSIGN_BATCH_MAX];
-    static struct options one; /* r->o points to it */
+    static struct options one; /* static, because r->o keeps pointing to it */
     const struct callsign_batch batch = {
         .ops = ops, .ops_count = (size_t)r->o->names_count, .incarnation = r->o->incarnation};
     enum callsign_result result = CALLSIGN_DONE;

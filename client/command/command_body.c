@@ -5,11 +5,12 @@
 #include "client/command/command_state.h"
 
 enum {
-    CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* base64 of a name and some numbers */
-    TARGET_BYTES_MAX = 16 << 10,            /* with a prefix and a cursor, percent-encoded */
+    CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a cursor is a name and some numbers in base64 */
+    TARGET_BYTES_MAX = 16 << 10,            /* enough for a percent-encoded prefix and cursor */
 };
 
-/* The response is buffered, not streamed, so that a silent endpoint can be left for another. */
+/* The response is buffered, not streamed, so that the client can switch to another endpoint if one
+ * stops responding. */
 bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
                     struct command_body *ret_body)
 {

@@ -10,7 +10,8 @@
 
 enum { PEM_BYTES_MAX = 8192, WORD_MAX = 32, REQUEST_BYTES_MAX = 128 };
 
-/* Returns what is wrong, or NULL. */
+/* Writes the certificates of the response to the file of --ca. Returns an error message, or
+ * NULL. */
 static const char *store_certificates(const struct command_state *r, const struct json_doc *doc)
 {
     char pem[PEM_BYTES_MAX];
@@ -24,7 +25,7 @@ static const char *store_certificates(const struct command_state *r, const struc
     return ca_file_update(r->o->ca_file, pem);
 }
 
-/* Scripts compare standard output with "steady", so this goes to standard error. */
+/* Warns on standard error, because scripts compare standard output with "steady". */
 static void warn_of_former_members(const struct json_doc *doc)
 {
     const unsigned list = json_doc_member(doc, 0, "former_members");
@@ -108,7 +109,8 @@ static void put_rotation(const struct options *o, struct text_buf *request)
     text_put_string(request, "}");
 }
 
-/* The rotation has begun even if the file cannot be written, so that is only a warning. */
+/* The rotation has begun even if the CA file cannot be written, so that failure is only a
+ * warning. */
 static void finish_rotation(struct command_state *r, const struct command_body *body)
 {
     const char *why = store_certificates(r, &body->doc);

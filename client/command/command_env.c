@@ -8,7 +8,7 @@
 
 enum { PATH_BYTES_MAX = 8192 };
 
-/* A page must fit into a print_table. */
+/* The limit ensures that a page fits into a print_table. */
 static const char environments[] = "/api/environments?limit=100";
 
 /* --- Environments --------------------------------------------------------------------------- */
@@ -43,7 +43,7 @@ static void print_environments(struct command_state *r, const struct command_bod
         print_table_row(&t);
     }
     if (r->form != PRINT_JSON) {
-        print_use_headers(r->o->headers && first); /* not on each page */
+        print_use_headers(r->o->headers && first); /* only the first page has headings */
         print_rows_of(stdout, r->form, &t);
     }
     if (r->form == PRINT_TABLE && json_doc_member(doc, 0, "next") == JSON_DOC_NONE &&

@@ -13,10 +13,11 @@
 
 enum {
     IDS_MAX = 2 * sizeof("18446744073709551615"),
-    TEXT_MAX = CALLSIGN_NAME_MAX + IDS_MAX + 1, /* a group that does not fit is too long anyway */
+    /* A group name that does not fit is too long for the registry anyway. */
+    TEXT_MAX = CALLSIGN_NAME_MAX + IDS_MAX + 1,
 };
 
-/* Writes "GROUP/". False: the group has no name, and the answer says so. */
+/* Writes "GROUP/". Returns false if the group name is empty, and writes that error to r->answer. */
 static bool put_prefix(struct command_state *r, char ret_prefix[TEXT_MAX])
 {
     const char *group = r->o->name;
@@ -31,7 +32,7 @@ static bool put_prefix(struct command_state *r, char ret_prefix[TEXT_MAX])
     return true;
 }
 
-/* Replaces the options by a copy with other names. Borrows both. */
+/* Replaces r->o by a copy that has this `name` and `prefix`. Both strings are borrowed. */
 static void use_names(struct command_state *r, const char *name, const char *prefix)
 {
     static struct options one;
@@ -42,7 +43,7 @@ static void use_names(struct command_state *r, const char *name, const char *pre
     r->o = &one;
 }
 
-/* Writes the name of the member. False: as put_prefix(). */
+/* Writes the name of the member. Returns false if put_prefix() fails. */
 static bool put_member(struct command_state *r, char ret_name[TEXT_MAX])
 {
     size_t len;
@@ -53,7 +54,7 @@ static bool put_member(struct command_state *r, char ret_name[TEXT_MAX])
     len = strlen(ret_name);
     (void)snprintf(ret_name + len, TEXT_MAX - len, "%" PRIu64 "/%" PRIu64, r->o->node_id,
                    r->o->process_id);
-    use_names(r, ret_name, NULL); /* for messages */
+    use_names(r, ret_name, NULL); /* error messages show this name */
     return true;
 }
 

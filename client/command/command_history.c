@@ -75,7 +75,7 @@ static bool has_origins(const struct json_doc *doc, unsigned list)
 
 static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list)
 {
-    /* Scripts rely on the number of columns. */
+    /* Only a terminal gets extra columns, because scripts rely on the number of columns. */
     const bool wide = r->form == PRINT_TABLE && has_origins(doc, list);
     const char *const headings[] = {"TIME",    "REVISION", "EVENT", "NODE",
                                     "PROCESS", "CAUSE",    "BY",    wide ? "HOST" : NULL,

@@ -10,12 +10,12 @@
 enum {
     PATH_BYTES_MAX = 8192,
     EXPLAIN_MS = 3000,  /* total timeout of the extra requests about one name */
-    WAITERS_SHOWN = 20, /* each of them takes a request */
-    VALUE_BYTES = 257,  /* of an attribute, with its NUL */
+    WAITERS_SHOWN = 20, /* limited, because each waiter that is shown costs a request */
+    VALUE_BYTES = 257,  /* the size of an attribute value, with its NUL */
     STATE_BYTES = 32,
 };
 
-/* Where a node runs; "": not known. */
+/* Where a node runs. A string is empty if its value is not known. */
 struct holder_origin {
     char host[VALUE_BYTES];
     char pid[VALUE_BYTES];
@@ -102,7 +102,7 @@ static void print_blocker(struct command_state *r, const struct json_doc *doc, u
                      node_id);
     } else if (has_state(doc, ticket, "expiring")) {
         if (origin.is_up) {
-            origin.pid[0] = origin.host[0] = '\0'; /* they may be those of a later run */
+            origin.pid[0] = origin.host[0] = '\0'; /* both may belong to a later run of the node */
         }
         (void)json_doc_u64(doc, ticket, "ttl_ms", &ttl_ms);
         print_node("the lock is not granted yet: ", node_id, &origin);
@@ -178,7 +178,7 @@ static void print_tickets(struct command_state *r, const struct json_doc *doc, u
     }
 }
 
-/* Returns whether the name has tickets. */
+/* Prints the holder and the waiters of the lock. Returns whether the name has tickets. */
 static bool explain_lock(struct command_state *r)
 {
     struct command_body body;
@@ -205,7 +205,8 @@ static bool explain_lock(struct command_state *r)
 
 void command_holder_explain(const struct command_state *r, const struct callsign_entry *entry)
 {
-    struct command_state own; /* its answers must not become the result of the command */
+    /* A separate state, so that the extra responses do not become the result of the command. */
+    struct command_state own;
     struct callsign hurried;
     struct holder_origin origin;
 

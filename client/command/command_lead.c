@@ -43,8 +43,8 @@ enum {
 struct job {
     const struct options *o;
     struct reaper reaper;
-    pid_t pid;             /* of the command; 0: it was not started */
-    int status;            /* as waitpid() gives it */
+    pid_t pid;             /* the command's process id, or 0 if it was not started */
+    int status;            /* the command's status from waitpid() */
     bool has_ended;        /* the command has exited; descendants may be left */
     uint64_t grace_end_ms; /* when the remaining descendants are killed */
     bool has_terminated;   /* SIGTERM was sent to all descendants */
@@ -52,7 +52,7 @@ struct job {
     bool has_killed;
     bool is_interrupted; /* this program has got a signal that asks it to end */
     bool is_lost;        /* the command was ended because of the lease */
-    int terminal;        /* -1: there is none */
+    int terminal;        /* a descriptor of /dev/tty, or -1 without a terminal */
     bool wants_terminal;
     bool has_terminal;
     bool continues; /* this program was resumed, and has to resume the command */
@@ -92,7 +92,7 @@ static void terminate_all(struct job *j)
 }
 
 /* SIGTERM goes to all descendants, as with systemd. The signals of a terminal go to the process
- * group, and the others only to the command: they would end its children. */
+ * group. Other signals go only to the command, because they would kill its children. */
 static void forward_signal(struct job *j, int number)
 {
     const bool of_terminal =
@@ -238,7 +238,7 @@ static void kill_all(struct job *j, const char *why)
 /* Ends the command in time. Returns after how many milliseconds to call this again. */
 static uint64_t enforce(struct job *j, const struct callsign_leadership *l)
 {
-    const uint64_t now_ms = clock_now_ms(); /* first, so that the deadline is not late */
+    const uint64_t now_ms = clock_now_ms(); /* read first, so that the deadline is not late */
     const uint64_t left_ms = callsign_lead_left_ms(l);
     const uint64_t ask_ms = j->o->ttl_ms / ASK_AT;
     const uint64_t kill_ms = j->o->ttl_ms / KILL_AT;
@@ -285,8 +285,8 @@ static void on_status(struct job *j, int status)
     }
 }
 
-/* Reaps the orphans that process 1 of a container gets, and continues the reaper if it was stopped.
- * Its end is left to reaper_finish(). */
+/* Reaps the orphans that this program inherits as process 1 of a container, and continues the
+ * reaper if it was stopped. The reaper itself is reaped by reaper_finish(). */
 static void tend_children(const struct job *j)
 {
     siginfo_t child = {.si_pid = 0};
@@ -302,7 +302,7 @@ static void tend_children(const struct job *j)
     }
 }
 
-/* False: the reaper has ended. */
+/* Handles the reports of the reaper. Returns false if the reaper has exited. */
 static bool take_reports(struct job *j)
 {
     struct reaper_message m;
@@ -320,7 +320,7 @@ static bool take_reports(struct job *j)
     return j->reaper.fd >= 0;
 }
 
-/* The command begins with the next resume(). */
+/* Tells the reaper to fork the command, which then waits until the next resume(). */
 static bool start(struct job *j, const struct callsign_leadership *l)
 {
     struct reaper_message m;
@@ -339,7 +339,8 @@ static bool start(struct job *j, const struct callsign_leadership *l)
     return true;
 }
 
-/* The other programs of a pipeline should not wait for the end of the hold. */
+/* Releases standard input and output, so that the other programs of a pipeline do not wait for the
+ * end of --hold. */
 static void leave_pipeline(void)
 {
     const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -359,7 +360,9 @@ static void hold_name(struct job *j, const struct callsign_leadership *l, uint64
     if (now_ms >= until_ms || j->is_lost) {
         return;
     }
-    j->has_ended = true; /* also if the reaper was killed: its process id gets no more signals */
+    /* Stop sending signals to the command's process id, even if the reaper was killed before it
+     * could report the exit. */
+    j->has_ended = true;
     leave_pipeline();
     for (; now_ms < until_ms && !j->is_interrupted; now_ms = clock_now_ms()) {
         if (callsign_lead_left_ms(l) == 0) {

@@ -28,7 +28,7 @@ static void print_nodes(struct command_state *r, const struct command_body *page
         print_foreign_json(stdout, text_string(&page->text));
         return;
     }
-    print_use_headers(r->o->headers && first); /* not on each page */
+    print_use_headers(r->o->headers && first); /* only the first page has headings */
     if (json_doc_first(doc, nodes) == JSON_DOC_NONE && r->form == PRINT_TABLE) {
         (void)printf("no node has a lease\n");
         return;
@@ -113,7 +113,7 @@ static void print_incarnation(enum print_form form, uint64_t incarnation)
     (void)fflush(stdout);
 }
 
-/* Prints that the node is up, or the failure. `incarnation`: 0 if there is none. */
+/* Prints that the node is up, or the failure. `incarnation` is 0 if the node has none. */
 static enum callsign_result finish_up(const struct command_state *r, uint64_t incarnation,
                                       const char *how_long)
 {
@@ -144,11 +144,10 @@ struct keeping {
     bool refused; /* heartbeats are refused */
 };
 
-/* If the lease ends because heartbeats are refused, the command ends, as only the operator can
- * correct this. It also ends after a later incarnation has begun, because no name can be registered
- * for this one any more.
- *
- * No heartbeat is sent while this runs. */
+/* Prints an event of the keeper. `node keep` exits if the lease expires because heartbeats are
+ * refused, as only the operator can correct that. It also exits after a later incarnation has
+ * begun, because no name can be registered for the old incarnation any more. No heartbeat is sent
+ * while this callback runs. */
 static void on_node(void *data, enum callsign_node_event event)
 {
     static const char *const texts[] = {
@@ -165,7 +164,7 @@ static void on_node(void *data, enum callsign_node_event event)
     struct callsign_answer a = {.message = ""};
 
     if (event == CALLSIGN_NODE_SILENT && k->refused) {
-        return; /* the cause was printed */
+        return; /* the refusal that causes the silence was already printed */
     }
     if (event == CALLSIGN_NODE_SILENT || event == CALLSIGN_NODE_REFUSED) {
         callsign_keeper_answer(k->keeper, &a);

@@ -24,8 +24,9 @@ enum {
     WHY_MAX = 256,
     WHEN_MAX = 32,
     US_PER_S = 1000000,
-    RESTORE_BEGIN_MS = 10000, /* to find a replica that accepts the backup */
-    /* Allows for the duration of a restore, and for the revision jumps of a few in a row. */
+    RESTORE_BEGIN_MS = 10000, /* the timeout for finding a replica that accepts the backup */
+    /* The restored revision may differ this much from the clock without a warning. This allows for
+     * the duration of a restore, and for the revision jumps of a few restores in a row. */
     CLOCK_SLACK_S = 3 * 3600,
 };
 
@@ -33,9 +34,9 @@ enum {
 
 struct backup_target {
     int fd;
-    bool once;   /* it is a pipe, which cannot be rewritten */
+    bool once;   /* the target may be a pipe, which cannot be rewritten */
     bool begun;  /* bytes were written */
-    int failure; /* errno */
+    int failure; /* the errno of a failed operation, or 0 */
     struct progress *progress;
 };
 
@@ -85,7 +86,7 @@ static const char *choose_path(const struct options *o)
     return "/api/snapshot";
 }
 
-/* An older replica only says that it does not know a parameter. */
+/* Adds the required release to the message. An older replica only reports an unknown parameter. */
 static void explain_old_replica(struct command_state *r, const char *option)
 {
     struct callsign_answer *a = &r->answer;
@@ -141,7 +142,7 @@ static bool sync_parent(const char *path)
     return done;
 }
 
-/* Checks and syncs the backup, and gives it its name. */
+/* Checks and syncs the backup, and renames it from `part` to its final name. */
 static enum callsign_result keep(struct command_state *r, int fd, const char *part)
 {
     struct backup_file file = {.bytes = 0};
@@ -157,7 +158,7 @@ static enum callsign_result keep(struct command_state *r, int fd, const char *pa
                           file.names, file.revision, file.bytes);
 }
 
-/* The file has another name until it is complete and synced. */
+/* Saves a backup. The file has the suffix ".part" until it is complete and synced. */
 static enum callsign_result save_file(struct command_state *r)
 {
     struct backup_target out = {.fd = -1};
@@ -167,7 +168,8 @@ static enum callsign_result save_file(struct command_state *r)
     text_init(&part, PATH_BYTES_MAX);
     text_put_string(&part, r->o->name);
     text_put_string(&part, ".part");
-    (void)unlink(text_string(&part)); /* others may be able to read one that is left over */
+    /* Do not reuse a leftover file, because other users may be able to read it. */
+    (void)unlink(text_string(&part));
     out.fd = open(text_string(&part), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (out.fd < 0) {
         result = command_fail_here(r, text_string(&part), strerror(errno));
@@ -186,7 +188,7 @@ static enum callsign_result save_file(struct command_state *r)
     return result;
 }
 
-/* False: see errno. */
+/* Copies the file to standard output. On failure, returns false and sets errno. */
 static bool copy_to_output(int fd)
 {
     char bytes[COPY_BYTES];
@@ -234,8 +236,8 @@ static int is_of_series(const struct dirent *e)
     return fnmatch(SERIES, e->d_name, 0) == 0 || fnmatch(SERIES ".part", e->d_name, 0) == 0;
 }
 
-/* Also removes what interrupted commands have left. The new backup stays even if the clock was set
- * back. */
+/* Removes all backups except the newest `keep`, and the partial files of interrupted commands. The
+ * backup `newest` stays even if the clock was set back. */
 static void remove_old(const char *dir, int dir_fd, const char *newest, uint64_t keep)
 {
     struct dirent **found = NULL;
@@ -271,7 +273,8 @@ static enum callsign_result save_in_series(struct command_state *r)
     if (fd < 0) {
         return command_fail_here(r, given->name, strerror(errno));
     }
-    (void)flock(fd, LOCK_EX); /* another command would remove the file that this one writes */
+    /* Without the lock, a concurrent `snapshot save` would remove our partial file. */
+    (void)flock(fd, LOCK_EX);
     (void)clock_gettime(CLOCK_REALTIME, &now);
     len = strftime(name, sizeof(name), "callsign-%Y%m%dT%H%M%S", gmtime_r(&now.tv_sec, &tm));
     (void)snprintf(name + len, sizeof(name) - len, ".%03dZ.backup", (int)(now.tv_nsec / 1000000));
@@ -307,7 +310,7 @@ enum callsign_result command_snapshot_save(struct command_state *r)
 
 struct backup_source {
     int fd;
-    int failure; /* errno */
+    int failure; /* the errno of a failed read, or 0 */
     struct progress *progress;
 };
 

@@ -16,7 +16,7 @@
 
 struct command_state {
     struct callsign *c;
-    const struct callsign_config *config; /* of `c` */
+    const struct callsign_config *config; /* the configuration that `c` was created from */
     const struct options *o;
     enum print_form form;
     struct progress progress;
@@ -33,8 +33,7 @@ enum callsign_result command_finish_quietly(const struct command_state *r);
 /* Prints a warning; `why` may be empty. The warning is dropped if standard error would block,
  * because waiting could let a lease expire. */
 void command_warn(const char *what, const char *why);
-/* Prints the entry, or the failure. `done` is what a terminal shows below the entry; NULL: nothing.
- */
+/* Prints the entry, or the failure. A terminal shows `done` below the entry, unless it is NULL. */
 enum callsign_result command_finish_entry(struct command_state *r, const char *done);
 /* Prints how many names were removed, or the failure. */
 enum callsign_result command_finish_removed(const struct command_state *r, uint64_t removed);
@@ -43,15 +42,15 @@ enum callsign_result command_finish_removed(const struct command_state *r, uint6
 enum callsign_result command_finish(const struct command_state *r, const char *done, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* The answer of a route, as text and parsed. */
+/* The body of a response, both as text and parsed. */
 struct command_body {
     struct text_buf text;
     struct json_doc doc;
 };
 
-/* False: the request failed. Always call command_free_body() afterwards. */
+/* Sends a GET request. Returns false if it fails. Always call command_free_body() afterwards. */
 bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body);
-/* The same for a change, which is sent once; `json` is its body, or "". */
+/* Like command_fetch(), but for a write, which is sent only once. `json` is its body, or "". */
 bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
                     struct command_body *ret_body);
 void command_free_body(struct command_body *body);
@@ -60,11 +59,11 @@ void command_pass_warning(const struct command_body *body);
 /* Sets r->answer to a failure, for a malformed response. */
 void command_refuse_body(struct command_state *r);
 
-/* Gets a page of a list. May fail by changing r->answer, which ends the list. */
+/* Handles one page of a list. It may set r->answer to a failure; then no more pages are read. */
 typedef void (*command_page_cb)(struct command_state *r, const struct command_body *page,
                                 bool first);
-/* Reads all pages of a list, which is the member `name` of the answers. `path` has a query. Prints
- * no failure. */
+/* Reads all pages of a list, which is the member `name` of each response. `path` must already
+ * contain a query string. Does not print failures. */
 enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,
                                         command_page_cb take);
 

@@ -13,7 +13,7 @@ enum { TEXT_BYTES_MAX = 8192, SECRET_BYTES_MAX = 4096, TIME_BYTES_MAX = 32, TOKE
 /* A list in a response, and the members of its objects that a table shows. */
 struct command_columns {
     const char *list;
-    const char *const *members, *const *headings; /* NULL follows the last one */
+    const char *const *members, *const *headings; /* both arrays end with NULL */
 };
 
 static void put_cell(struct print_table *t, unsigned column, const struct json_doc *doc,
@@ -48,7 +48,7 @@ static void print_page(struct command_state *r, const struct command_body *page,
         }
     }
     if (r->form != PRINT_JSON) {
-        print_use_headers(r->o->headers && first); /* not on each page */
+        print_use_headers(r->o->headers && first); /* only the first page has headings */
         print_rows_of(stdout, r->form, &t);
     }
 }
@@ -56,11 +56,11 @@ static void print_page(struct command_state *r, const struct command_body *page,
 /* A secret that the cluster has made. */
 struct command_secret {
     char text[SECRET_BYTES_MAX];
-    char expires[TIME_BYTES_MAX]; /* "": never */
+    char expires[TIME_BYTES_MAX]; /* "" if the secret never expires */
 };
 
-/* Completes and frees the request, and sends it. With --json it prints the response. True: the
- * caller has to print the secret, which is the member `name`. */
+/* Completes, sends and frees the request. With --json, prints the response. Returns true if the
+ * caller has to print the secret, which is the member `name` of the response. */
 static bool make_secret(struct command_state *r, const char *path, struct text_buf *request,
                         const char *name, struct command_secret *ret_secret)
 {
@@ -197,7 +197,7 @@ static void print_tokens(struct command_state *r, const struct command_body *pag
 
 enum callsign_result command_token_list(struct command_state *r)
 {
-    /* A page must fit into a print_table. */
+    /* The limit ensures that a page fits into a print_table. */
     (void)command_fetch_list(r, "/api/tokens?limit=100", "tokens", print_tokens);
     return command_finish_quietly(r);
 }

@@ -24,12 +24,12 @@ struct process {
 struct process_table {
     DIR *proc;
     pid_t self;
-    struct process *at; /* by rising id */
+    struct process *at; /* sorted by ascending process id */
     size_t count, capacity;
 };
 
-/* The parent in a file /proc/PID/stat; 0: the process has ended. The name before it may have any
- * characters. */
+/* Returns the parent's id from a file /proc/PID/stat, or 0 if the process has exited. The program
+ * name, which comes before that field, may contain any character. */
 static pid_t read_parent(int dir_fd, const char *path)
 {
     const int fd = openat(dir_fd, path, O_RDONLY | O_CLOEXEC);
@@ -96,7 +96,7 @@ static bool read_table(struct process_table *t)
     return t->count > 0;
 }
 
-/* Whether a child of that process is a descendant, as far as is known yet. */
+/* Whether `pid` is this process, or one of the descendants found so far. */
 static bool is_in_family(const struct process_table *t, pid_t pid)
 {
     const struct process key = {.pid = pid};
@@ -118,7 +118,8 @@ static void mark_descendants(struct process_table *t)
     }
 }
 
-/* Signals through /proc/PID, which is safe even if the pid is reused. False: permission denied. */
+/* Signals through /proc/PID, which is safe even if the pid is reused. Returns false if permission
+ * is denied. */
 static bool signal_one(const struct process_table *t, pid_t pid, int number)
 {
     char name[16];

@@ -12,7 +12,8 @@
 
 enum descendants_result {
     DESCENDANTS_SIGNALLED,
-    DESCENDANTS_DENIED, /* one belongs to another user, and this process is not privileged */
+    /* A descendant belongs to another user, and this process is not privileged. */
+    DESCENDANTS_DENIED,
     DESCENDANTS_HIDDEN, /* /proc cannot be read; no signal was sent */
 };
 

@@ -113,7 +113,7 @@ static int run(const struct options *o)
     enum callsign_result result;
 
     if (o->command == OPTIONS_SNAPSHOT_INSPECT) {
-        config.endpoints_count = 0; /* it needs no replica */
+        config.endpoints_count = 0; /* `snapshot inspect` needs no replica */
     }
     if (o->ca_file != NULL) {
         ca_file_follow_replica(o->ca_file);
@@ -151,8 +151,9 @@ static bool has_no_reader(void)
     return poll(&out, 1, 0) == 1 && (out.revents & POLLERR) != 0;
 }
 
-/* Lost output is a failure, for example if the disk is full. What was written to the cluster stays,
- * so this must not end like a command that changed nothing. */
+/* Flushes standard output, and returns the exit status. Lost output is a failure, for example if
+ * the disk is full. After a write to the cluster, the status must not say that nothing was
+ * changed. */
 static int flush(int status, bool has_written)
 {
     if (fflush(stdout) == 0 && ferror(stdout) == 0) {

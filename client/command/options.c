@@ -15,7 +15,7 @@ enum {
     TIMEOUT_DEFAULT_MS = 5000,
     SAVE_TIMEOUT_DEFAULT_MS = 600000, /* enough for millions of names over a slow network */
     TTL_DEFAULT_MS = 10000,
-    OPTION_FIRST = 256, /* values of getopt_long(), greater than any letter */
+    OPTION_FIRST = 256, /* the first value for long options in getopt_long(), above all letters */
 };
 
 /* Bits of the commands that take an option. */
@@ -60,7 +60,7 @@ static void fill_long_options(struct option *longs)
     *next = (struct option){.name = NULL};
 }
 
-/* Returns the number of words in the name of the command; 0: there is no such command. */
+/* Returns the number of words in the name of the command, or 0 if there is no such command. */
 static int find_command(int count, char **words, enum options_command *ret)
 {
     for (int i = 0; count > 0 && i < OPTIONS_COMMANDS_N; i++) {
@@ -328,7 +328,7 @@ static enum options_action parse_options(int argc, char **argv, struct options *
 
     fill_long_options(longs);
     opterr = 0;
-    optind = 0; /* glibc: reset, for a second command line */
+    optind = 0; /* makes glibc reset its state, so that it can parse another command line */
     while ((at = getopt_long(argc, argv, ":hV", longs, NULL)) != -1) {
         const struct options_spec *spec;
 
@@ -406,7 +406,7 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
     return check(o, 0, ret_why);
 }
 
-/* The bits of the commands that the words name; 0: they name none. */
+/* Returns the set of the commands that the words name, or 0 if they name none. */
 static uint64_t find_named(int count, char **words)
 {
     uint64_t first = 0;

@@ -78,20 +78,23 @@ enum { OPTIONS_ARGUMENTS_ANY = 1 << 20 };
 /* A command has a name and, for some, a second word: "claim confirm". */
 struct options_command_spec {
     const char *name;
-    const char *sub; /* NULL: there is no second word */
+    const char *sub; /* NULL if there is no second word */
     const char *arguments;
-    int count_min; /* number of arguments */
+    int count_min; /* the minimum number of arguments */
     int count_max;
     const char *help;
 };
 
 struct options_spec {
     const char *name;
-    const char *argument; /* name of the value in --help; NULL: there is none */
+    const char *argument; /* the name of the value in --help, or NULL if it takes none */
     uint64_t commands;    /* bits of the commands that take it */
-    /* May change the value, which must live as long as the options. False: it is wrong. */
+    /* Parses and stores the value. May modify the string, which must live as long as the options.
+     * Returns false if the value is invalid. */
     bool (*set)(struct options *o, char *value);
-    size_t offset;    /* without `set`: the bool or text in struct options; 0: an action */
+    /* If `set` is NULL, the offset of the bool or string in struct options that gets the value. It
+     * is 0 for the actions --help and --version. */
+    size_t offset;
     const char *help; /* may have several lines */
 };
 
@@ -113,7 +116,7 @@ extern const char options_run_statuses[];
 /* Whether the command changes something in the cluster. */
 bool options_writes(enum options_command command);
 
-enum { OPTIONS_SPECS_MAX = 64 }; /* the bits of a set */
+enum { OPTIONS_SPECS_MAX = 64 }; /* a set of options must fit into a uint64_t */
 
 enum options_action {
     OPTIONS_RUN,
@@ -126,11 +129,11 @@ enum { OPTIONS_WHY_MAX = 512, OPTIONS_ATTRIBUTES_MAX = 16 };
 
 struct options {
     enum options_command command;
-    const char *name; /* of a process, claim or file */
+    const char *name; /* the first argument, which names a process, claim or file */
     char **names;     /* all arguments; `name` is the first */
     int names_count;
-    uint64_t shown;   /* with OPTIONS_HELP: bits of the commands */
-    uint64_t node_id; /* or the id of a member */
+    uint64_t shown;   /* with OPTIONS_HELP, the set of commands to show help for */
+    uint64_t node_id; /* the id of a node, or of a member */
     uint64_t process_id;
     const char *peer_address;
     const char *http_address;
@@ -143,7 +146,7 @@ struct options {
     uint64_t at_least;
     bool has_after;
     uint64_t after;
-    uint64_t mark; /* of `after`; 0: not given */
+    uint64_t mark; /* the history mark given with --after, or 0 */
     uint32_t wait_ms;
     bool has_wait;
     uint32_t ttl_ms;
@@ -154,9 +157,9 @@ struct options {
     bool replace;
     bool without_authority;
     bool with_credentials;
-    uint64_t above;     /* a revision; 0: not given */
-    uint64_t keep;      /* backups; 0: not given */
-    uint64_t expires_s; /* 0: not given */
+    uint64_t above;     /* the revision given with --above, or 0 */
+    uint64_t keep;      /* the number of backups to keep, or 0 without --keep */
+    uint64_t expires_s; /* 0 without --expires */
     bool fresh;
     bool has_grace;
     uint64_t grace_s;
@@ -165,14 +168,14 @@ struct options {
     bool has_if_owner;
     uint64_t if_node_id;
     uint64_t if_process_id;
-    const char *prefix; /* NULL: all names */
+    const char *prefix; /* NULL selects all names */
     bool has_node;
     bool unleased;
-    const char *address; /* of a node; NULL: none */
+    const char *address; /* the node's address from --address, or NULL */
                          /* The attributes of a node: pairs of name and value, followed by NULL. */
     const char *attributes[2 * OPTIONS_ATTRIBUTES_MAX + 1];
     unsigned attributes_count;
-    uint64_t incarnation; /* of a node, or CALLSIGN_INCARNATION_NEW; 0: any */
+    uint64_t incarnation; /* a node's incarnation, CALLSIGN_INCARNATION_NEW, or 0 for any */
     bool locate;
     bool chunk;
     bool headers;
@@ -181,21 +184,23 @@ struct options {
     uint32_t timeout_ms;
     const char *endpoints[CALLSIGN_ENDPOINTS_MAX];
     size_t endpoints_count;
-    const char *profile;    /* NULL: not given */
+    const char *profile;    /* NULL without --profile */
     uint64_t given;         /* bits of the options on the command line */
-    const char *token_file; /* NULL: none */
+    const char *token_file; /* NULL if no token is used */
     const char *ca_file;
     const char *cert_file;
     const char *key_file;
     bool insecure_token;
 };
 
-/* With OPTIONS_USAGE `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
+/* Parses the command line. If the result is OPTIONS_USAGE, `ret_why` (OPTIONS_WHY_MAX bytes) has
+ * the reason. */
 enum options_action options_parse(int argc, char **argv, struct options *ret_options,
                                   char *ret_why);
 
 /* Sets an option that says how to reach the cluster, unless it was on the command line. The value
- * may be changed, and must live as long as the options. False: `ret_why` has the reason. */
+ * may be changed, and must live as long as the options. On failure, returns false, and `ret_why`
+ * has the reason. */
 bool options_configure(struct options *o, const char *name, char *value, char *ret_why);
 
 /* Parses an operation of a batch: put, get or remove, with the options for the environment and the

@@ -58,13 +58,14 @@ static const struct other_word other_options[] = {
     {"output", "json"},     {"format", "json"},        {NULL, NULL},
 };
 
-/* Users of Redis may write capital letters. */
+/* Compares without regard to case, because users of Redis may type capital letters. */
 static bool is_letter(char typed, char name)
 {
     return tolower((unsigned char)typed) == name;
 }
 
-/* How many letters to insert, remove, replace or exchange with their neighbour. */
+/* Returns the edit distance: the number of letters to insert, remove, replace or swap with their
+ * neighbour. */
 static unsigned count_edits(const char *from, size_t from_len, const char *to)
 {
     unsigned rows[WORD_MAX + 1][WORD_MAX + 1];
@@ -111,7 +112,7 @@ static void compare(struct nearest *n, const char *word, size_t len, const char 
     }
 }
 
-/* Up to a third of the letters may be wrong. */
+/* Starts a search in which up to a third of the letters may be wrong. A match in `others` wins. */
 static struct nearest begin(const struct other_word *others, const char *word, size_t len)
 {
     struct nearest n = {.edits = (unsigned)(len + 2) / 3 + 1};

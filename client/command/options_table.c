@@ -144,7 +144,7 @@ static bool set_attribute(struct options *o, char *value)
         return false;
     }
     *equals = '\0';
-    /* Of several texts for one name, the last one is used, as with other options. */
+    /* If an attribute is given several times, the last value is used, as with other options. */
     while (i < o->attributes_count && strcmp(o->attributes[2 * i], value) != 0) {
         i++;
     }
@@ -195,7 +195,7 @@ static bool set_endpoint(struct options *o, char *value)
     return o->endpoints_count > before;
 }
 
-/* The milliseconds in one of this unit; 0: there is no such unit. */
+/* Returns the length of the unit in milliseconds, or 0 if there is no such unit. */
 static uint64_t ms_of_unit(const char *unit)
 {
     static const struct {
@@ -211,7 +211,7 @@ static uint64_t ms_of_unit(const char *unit)
     return 0;
 }
 
-/* Seconds with up to three decimals, or another unit: "5", "0.25", "10s", "500ms", "2m". */
+/* Parses seconds with up to three decimals, or another unit: "5", "0.25", "10s", "500ms", "2m". */
 static bool to_ms(const char *value, uint32_t *ret_ms)
 {
     const char *unit = value + strspn(value, "0123456789.");
@@ -262,7 +262,7 @@ static bool set_ttl(struct options *o, char *value)
            o->ttl_ms <= CALLSIGN_TTL_MAX_MS;
 }
 
-/* Whole seconds, or another unit: "90", "30m", "12h", "7d". */
+/* Parses whole seconds, or a number with another unit: "90", "30m", "12h", "7d". */
 static bool to_s(const char *value, uint64_t *ret_s)
 {
     const size_t len = strspn(value, "0123456789");

@@ -102,9 +102,9 @@ static void print_entry_json(FILE *out, const struct callsign_entry *e)
 enum { CELLS_N = 4 }; /* columns before the name, which is the last because it may be long */
 
 struct print_row {
-    const char *const *headings; /* of the cells */
+    const char *const *headings; /* one heading for each cell */
     char cells[CELLS_N][24];
-    const char *color; /* of the first cell */
+    const char *color; /* the color of the first cell, or NULL */
     const char *name;
     const struct callsign_node_info *node; /* printed after the name, unless NULL */
 };
@@ -230,7 +230,7 @@ void print_entry(FILE *out, enum print_form form, const struct callsign_entry *e
     print_entry_row(out, form, &rows, entry);
 }
 
-/* The members are those of the HTTP API. */
+/* The JSON object has the same members as in the HTTP API. */
 static void print_location_json(FILE *out, const struct callsign_entry *entry,
                                 const struct callsign_node_info *node)
 {

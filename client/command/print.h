@@ -26,14 +26,14 @@ struct text_buf;
 
 enum print_form { PRINT_TABLE, PRINT_PLAIN, PRINT_JSON };
 
-/* Applies to all later output; the default is false. */
+/* Switches colors on or off for all later output. They are off by default. */
 void print_use_colors(bool use);
 
 /* Makes later PRINT_PLAIN output include the headings and details of PRINT_TABLE. The default is
  * false, because scripts rely on the number of columns. */
 void print_use_headers(bool use);
 
-/* Columns: node, process, revision, environment, name. */
+/* Prints an entry in the columns node, process, revision, environment and name. */
 void print_entry(FILE *out, enum print_form form, const struct callsign_entry *entry);
 
 /* State of a table that is printed row by row, with one line of headings. Zero at first. */
@@ -44,7 +44,7 @@ struct print_rows {
 
 void print_entry_row(FILE *out, enum print_form form, struct print_rows *rows,
                      const struct callsign_entry *entry);
-/* Call it below a list. If it has no entries, prints the headings that --headers asks for. */
+/* Ends a list. If the list had no entries, prints the headings that --headers asks for. */
 void print_no_entry(FILE *out, enum print_form form, struct print_rows *rows);
 
 /* Prints an entry, followed by the address of its node and the attributes, as NAME=TEXT.
@@ -60,7 +60,8 @@ void print_result(FILE *out, enum print_form form, struct print_rows *rows,
 /* Prints a table. Not for PRINT_JSON. */
 void print_rows_of(FILE *out, enum print_form form, const struct print_table *t);
 
-/* Not for PRINT_JSON, which prints the JSON of the replica. */
+/* Prints the state of the cluster. `form` must not be PRINT_JSON: for that form, the caller prints
+ * the replica's response. */
 void print_cluster(FILE *out, enum print_form form, const struct callsign_cluster *cluster,
                    const struct call_levels *levels);
 
@@ -70,11 +71,11 @@ void print_members(FILE *out, enum print_form form, const struct callsign_cluste
 /* Prints "ok", or what is wrong. */
 void print_health(FILE *out, const struct callsign_cluster *cluster);
 
-/* Columns: event, revision, node, process, name. */
+/* Prints an event in the columns event, revision, node, process and name. */
 void print_event(FILE *out, enum print_form form, struct print_rows *rows,
                  const struct callsign_event *event);
 
-/* {"outcome":...,"code":...,"message":...[,"current":entry]} */
+/* Prints {"outcome":...,"code":...,"message":...[,"current":entry]}. */
 void print_failure_json(FILE *out, const struct callsign_answer *answer);
 
 /* Appends a member of a JSON object, whose value may come from a server: bytes that are not UTF-8
@@ -84,7 +85,7 @@ void print_put_member(struct text_buf *t, const char *key, const char *value);
 /* Prints valid JSON of a server. Control characters above ASCII become \uNNNN. */
 void print_foreign_json(FILE *out, const char *json);
 
-/* Prints a text from outside with control characters as \xNN. */
+/* Prints an untrusted string, with control characters as \xNN. */
 void print_visible(FILE *out, const char *message);
 
 #endif

@@ -13,7 +13,7 @@
 struct progress {
     bool shown;
     bool drawn;       /* the line is on the screen */
-    const char *unit; /* "names", "bytes" */
+    const char *unit; /* what is counted, such as "names" or "bytes" */
     uint64_t count;
     uint64_t next_ms; /* time of the next update */
 };
@@ -21,7 +21,7 @@ struct progress {
 /* Shows nothing if `wanted` is false. */
 void progress_begin(struct progress *p, const char *unit, bool wanted);
 void progress_add(struct progress *p, uint64_t count);
-/* Removes the line, until more is added. */
+/* Erases the progress line. A later progress_add() draws it again. */
 void progress_end(struct progress *p);
 
 #endif

@@ -22,19 +22,21 @@ enum {
     /* The timeout of poll() pauses while the machine is suspended, but the deadline does not. So
      * the clock is read at this interval. */
     POLL_INTERVAL_MS = 100,
-    KILL_AGAIN_MS = 10, /* doubled up to KILL_AGAIN_MAX_MS while descendants are left */
+    /* The pause before SIGKILL is sent again. It doubles up to KILL_AGAIN_MAX_MS while descendants
+     * are left. */
+    KILL_AGAIN_MS = 10,
     KILL_AGAIN_MAX_MS = 1000,
 };
 
 /* The state of the reaper itself. */
 struct reaping {
-    struct reaper owner; /* callsign run */
+    struct reaper owner; /* the process `callsign run`, and the socket to it */
     char **words;
     sigset_t mask; /* the signals that the command blocks */
     int signals;   /* a signalfd */
-    pid_t command; /* 0: not started yet */
+    pid_t command; /* 0 until the command is started */
     uint64_t deadline_ms;
-    int kill_again_ms; /* 0: it does not kill yet */
+    int kill_again_ms; /* the pause before the next SIGKILL, or 0 until killing begins */
     bool denied;
 };
 
@@ -42,7 +44,7 @@ void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value)
 {
     const struct reaper_message m = {.word = word, .value = value};
 
-    /* Neither side waits for the other one, which may be stopped. */
+    /* Never block, because the receiving process may be stopped. */
     (void)send(r->fd, &m, sizeof(m), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
@@ -53,7 +55,8 @@ bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret)
     if (r->fd < 0) {
         return false;
     }
-    /* ECONNRESET means that the other side exited with unread messages. What it sent follows. */
+    /* ECONNRESET means that the other side exited with unread messages. The next recv() still
+     * returns the messages that it sent. */
     do {
         n = recv(r->fd, ret, sizeof(*ret), waits ? 0 : MSG_DONTWAIT);
     } while (n < 0 && (errno == EINTR || errno == ECONNRESET));
@@ -66,8 +69,8 @@ bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret)
 
 /* --- In the command ------------------------------------------------------------------ */
 
-/* With all signals blocked: waits for SIGCONT, which `callsign run` sends when the terminal is lent
- * and the lease still lasts. */
+/* Waits for SIGCONT, and executes the command. All signals must be blocked. `callsign run` sends
+ * SIGCONT after it has handed over the terminal, if the lease is still valid. */
 static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
 {
     sigset_t begin;
@@ -80,7 +83,7 @@ static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
     }
     (void)sigemptyset(&begin);
     (void)sigaddset(&begin, SIGCONT);
-    (void)sigaddset(&begin, SIGTSTP); /* it removes a SIGCONT that is still pending */
+    (void)sigaddset(&begin, SIGTSTP); /* because SIGTSTP discards a pending SIGCONT */
     (void)sigwait(&begin, &number);
     if (number == SIGTSTP) {
         (void)raise(SIGTSTP); /* takes effect when it is no longer blocked */
@@ -111,7 +114,8 @@ static void start_command(struct reaping *r, uint64_t token)
     if (r->command == 0) {
         exec_command(r, self);
     }
-    (void)setpgid(r->command, r->command); /* the child does it too: either may be the first */
+    /* The child sets its process group too, because either process may run first. */
+    (void)setpgid(r->command, r->command);
     reaper_send(&r->owner, REAPER_STARTED, (uint64_t)r->command);
 }
 
@@ -159,7 +163,7 @@ static void take_signals(const struct reaping *r)
     }
 }
 
-/* False: no descendant is left. */
+/* Reaps children, and reports the command's status. Returns false if no descendant is left. */
 static bool reap(const struct reaping *r)
 {
     int status;
@@ -193,7 +197,8 @@ static int enforce_deadline(struct reaping *r)
     return r->kill_again_ms;
 }
 
-/* Reaps children. False: all descendants have exited, or the owner has exited before the start. */
+/* Reaps children. Returns false if all descendants have exited, or the owner has exited before the
+ * start. */
 static bool keep_serving(const struct reaping *r)
 {
     if (r->command == 0) {
@@ -207,7 +212,7 @@ static _Noreturn void serve_owner(struct reaping *r, const sigset_t *all)
 {
     (void)setpgid(0, 0);
     (void)prctl(PR_SET_NAME, "run-reaper");
-    (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, there is no status */
+    (void)signal(SIGCHLD, SIG_DFL); /* if SIGCHLD is ignored, waitpid() gets no status */
     r->signals = signalfd(-1, all, SFD_NONBLOCK | SFD_CLOEXEC);
     if (r->signals < 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
         perror("callsign: the command cannot be supervised");
@@ -239,7 +244,7 @@ bool reaper_start(struct reaper *r, char **words)
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
         return false;
     }
-    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* for reaper_finish() */
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* reaper_finish() must be able to find orphans */
     (void)fflush(stdout);
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, &own.mask);

@@ -22,9 +22,10 @@
 
 enum reaper_word {
     /* Orders */
-    REAPER_DEADLINE, /* kill all at this time of clock_now_ms(), unless another follows */
-    REAPER_START,    /* start the command with this fencing token; it begins with SIGCONT */
-    REAPER_SIGNAL,   /* send this signal to all descendants */
+    /* Kill all descendants at this time of clock_now_ms(), unless a new deadline replaces it. */
+    REAPER_DEADLINE,
+    REAPER_START,  /* fork the command with this fencing token; it waits for SIGCONT */
+    REAPER_SIGNAL, /* send this signal to all descendants */
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
     REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */
@@ -39,15 +40,16 @@ struct reaper_message {
 
 struct reaper {
     pid_t pid;
-    int fd; /* a socket to it */
+    int fd; /* a socket to the process `pid` */
 };
 
-/* `words` is the command. The process must have one thread. False: errno has the reason. */
+/* Forks the reaper for the command in `words`. The calling process must have only one thread. On
+ * failure, returns false and sets errno. */
 bool reaper_start(struct reaper *r, char **words);
 
 void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value);
-/* Takes the next report; with `waits`, waits for it. False: there is none. Then r->fd is -1 if the
- * reaper has ended. */
+/* Takes the next report; with `waits`, waits for it. Returns false if there is none. Then r->fd is
+ * -1 if the reaper has ended. */
 bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret);
 
 /* Returns when the reaper and all descendants of the command have ended. If the reaper was killed,

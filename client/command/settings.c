@@ -91,13 +91,13 @@ static bool use_variables(struct options *o, char *ret_why)
 struct settings_file {
     char path[PATH_MAX];
     char text[FILE_BYTES_MAX + 1];
-    const char *wanted;  /* section */
-    const char *current; /* section */
+    const char *wanted;  /* the name of the section to use */
+    const char *current; /* the name of the section that is being read */
     bool found;
     bool has_other_case; /* a section differs from the wanted one only in its case */
 };
 
-/* Returns errno; 0: the file was read. */
+/* Reads the configuration file. Returns 0, or an errno value on failure. */
 static int load(struct settings_file *f, size_t *ret_len)
 {
     const char *base = get_variable("XDG_CONFIG_HOME");
@@ -158,7 +158,8 @@ static char *resolve_path(const struct settings_file *f, const char *option, cha
     return value;
 }
 
-/* Such a semicolon would begin a comment, and the endpoints behind it would be lost. */
+/* Detects endpoints that are separated by a semicolon. The semicolon would begin a comment, and the
+ * endpoints after it would be lost. */
 static bool has_semicolon_before_address(const char *value)
 {
     const char *end = value + strcspn(value, "#");
@@ -171,7 +172,7 @@ static bool has_semicolon_before_address(const char *value)
     return false;
 }
 
-/* Reads a line, without blanks at its ends. Returns NULL, or what is wrong. */
+/* Reads a line, without blanks at its ends. Returns NULL or an error message. */
 static const char *read_line(struct settings_file *f, struct options *o, char *line)
 {
     static char why[OPTIONS_WHY_MAX];
@@ -221,7 +222,7 @@ static bool use_section(struct settings_file *f, struct options *o, char *ret_wh
 
     f->found = strcmp(f->wanted, "default") == 0;
     f->has_other_case = false;
-    f->current = "default"; /* before the first section */
+    f->current = "default"; /* lines before the first section belong to [default] */
     for (unsigned line = 1; rest != NULL; line++) {
         const char *wrong = read_line(f, o, plaintext_trim(strsep(&rest, "\n")));
 
@@ -232,7 +233,7 @@ static bool use_section(struct settings_file *f, struct options *o, char *ret_wh
     return true;
 }
 
-/* `name` is NULL for the default, which need not exist. */
+/* Applies a profile. `name` is NULL for the default profile, which need not exist. */
 static bool use_profile(struct options *o, const char *name, char *ret_why)
 {
     static struct settings_file f;
@@ -280,10 +281,11 @@ static bool uses_tls(const struct options *o)
     return false;
 }
 
-/* Returns NULL, or what is wrong. */
+/* Checks that `text` contains certificates. Returns an error message, or NULL. */
 static const char *judge_certificates(const gnutls_datum_t *text)
 {
-    static const char OF_OPENSSL[] = "BEGIN TRUSTED CERTIFICATE"; /* libcurl may know it */
+    /* OpenSSL's own format is accepted, because libcurl may support it. */
+    static const char OF_OPENSSL[] = "BEGIN TRUSTED CERTIFICATE";
     gnutls_x509_trust_list_t list;
     int count;
 

@@ -29,8 +29,8 @@
 
 #include "client/command/options.h"
 
-/* Completes the options of a command, and checks its CA file. False: `ret_why` (OPTIONS_WHY_MAX
- * bytes) has the reason. */
+/* Completes the options of a command, and checks its CA file. On failure, returns false, and
+ * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
 bool settings_complete(struct options *o, char *ret_why);
 
 #endif

@@ -9,7 +9,7 @@
 /* For a command that a signal has ended, a shell adds the signal to SHELL_SIGNALED. */
 enum { SHELL_NOT_EXECUTABLE = 126, SHELL_NOT_FOUND = 127, SHELL_SIGNALED = 128 };
 
-/* `status` is that of waitpid(2). */
+/* Converts a status of waitpid(2) to the exit status that a shell reports. */
 static inline int shell_status(int status)
 {
     if (WIFSIGNALED(status)) {

@@ -11,7 +11,7 @@
 #include "client/command/doctor/doctor.h"
 
 enum {
-    BETWEEN_MS = 1000, /* between the two states, so that changes can be seen */
+    BETWEEN_MS = 1000, /* the pause between two readings of the state, to see changes */
     FINDING_BYTES_MAX = 4 * DOCTOR_TEXT_MAX,
 };
 
@@ -88,7 +88,7 @@ static enum callsign_result print_all(const struct doctor *d, enum print_form fo
     if (form == PRINT_JSON) {
         print_json(d, verdict);
     } else {
-        /* The worst first. */
+        /* Print the most severe findings first. */
         for (int s = DOCTOR_BROKEN; s >= DOCTOR_NOTE; s--) {
             for (unsigned i = 0; i < d->findings_count; i++) {
                 if ((int)d->findings[i].severity == s) {
@@ -124,7 +124,7 @@ static bool is_known(const struct doctor *d, bool led)
     return false;
 }
 
-/* False: see r->answer. */
+/* Reads the state of all endpoints and members. On failure, returns false and sets r->answer. */
 static bool look_at_all(struct command_state *r, struct doctor *d,
                         const struct channel_config *config)
 {

@@ -34,7 +34,7 @@ enum {
     DOCTOR_FINDINGS_MAX = 96,
     DOCTOR_URL_MAX = CALLSIGN_ADDRESS_MAX + 16,
     DOCTOR_WHY_MAX = 512,
-    DOCTOR_TEXT_MAX = 4096, /* a command with many endpoints and long paths */
+    DOCTOR_TEXT_MAX = 4096, /* enough for a command with many endpoints and long paths */
     DOCTOR_LIST_MAX = 256,
     DOCTOR_LOCALS_MAX = 2,
 };
@@ -43,11 +43,11 @@ enum {
 enum doctor_reach {
     DOCTOR_ANSWERS,
     DOCTOR_SILENT,    /* no connection */
-    DOCTOR_STUCK,     /* it accepts connections but does not answer */
+    DOCTOR_STUCK,     /* the server accepts connections but does not respond */
     DOCTOR_UNTRUSTED, /* TLS fails */
     DOCTOR_GUARDED,   /* the token would be sent unencrypted */
-    DOCTOR_STRANGER,  /* it is another server */
-    DOCTOR_SCHEME,    /* it uses https, and the URL http, or the other way round */
+    DOCTOR_STRANGER,  /* the server is not the HTTP server of a replica */
+    DOCTOR_SCHEME,    /* the server uses https and the URL has http, or the reverse */
 };
 
 /* The metrics that are used. */
@@ -77,24 +77,25 @@ struct doctor_offset {
 
 struct doctor_ids {
     unsigned count;
-    uint64_t at[CALLSIGN_MEMBERS_MAX]; /* further ones are left out */
+    uint64_t at[CALLSIGN_MEMBERS_MAX]; /* ids that do not fit are left out */
 };
 
-/* The CA of a managed cluster. Empty if the replica did not tell. */
+/* The CA of a managed cluster. All zero if the replica did not report it. */
 struct doctor_ca {
     bool is_rotating;
     struct doctor_ids waits_for; /* members that have not installed the step of the rotation */
     struct doctor_ids former;    /* removed members that have a key which the cluster trusts */
 };
 
-/* The state that changes. It is read twice. */
+/* The part of a replica's state that changes over time. It is read twice. */
 struct doctor_state {
     bool known; /* `cluster`, `levels` and `digest` are set */
     struct callsign_cluster cluster;
     struct call_levels levels;
     char digest[32];
-    char trouble[CALLSIGN_CODE_MAX]; /* code of the problem; "": none */
-    /* Why it has no connection to each member, in the order of `cluster`; "": not known. */
+    char trouble[CALLSIGN_CODE_MAX]; /* the code of the replica's problem, or "" */
+    /* For each member, in the order of `cluster`: why this replica has no connection to it, or ""
+     * if no reason is known. */
     char links[CALLSIGN_MEMBERS_MAX][CALLSIGN_ADDRESS_MAX];
     /* The clock of each member minus that of this replica, in the order of `cluster`. */
     struct doctor_offset clocks[CALLSIGN_MEMBERS_MAX];
@@ -105,21 +106,23 @@ struct doctor_state {
 /* A look: everything that was read from one endpoint. */
 struct doctor_look {
     char url[DOCTOR_URL_MAX];
-    uint64_t id; /* of the replica at this URL; 0: not known */
+    uint64_t id; /* the id of the replica at this URL, or 0 if it is not known */
     enum doctor_reach reach;
-    char why[DOCTOR_WHY_MAX]; /* unless DOCTOR_ANSWERS: the reason */
+    char why[DOCTOR_WHY_MAX]; /* the reason, if `reach` is not DOCTOR_ANSWERS */
     char version[32];
-    char refused[CALLSIGN_CODE_MAX]; /* code if the state was refused, or "" */
-    bool ready_known, ready;         /* from /readyz, which needs no token */
+    /* The error code if the replica refused to report its state, or "". */
+    char refused[CALLSIGN_CODE_MAX];
+    bool ready_known, ready; /* from /readyz, which needs no token */
     char ready_why[256];
-    bool open;               /* the state can be read without a token */
-    int64_t certificate_end; /* earliest in its chain, in seconds since 1970; 0: there is none */
-    uint64_t unleased;       /* names without a lease; 0 if not reported */
-    bool managed;            /* its cluster was created by callsignd init */
+    bool open; /* the state can be read without a token */
+    /* The earliest expiry in the certificate chain, in seconds since 1970, or 0 without one. */
+    int64_t certificate_end;
+    uint64_t unleased; /* names without a lease; 0 if not reported */
+    bool managed;      /* its cluster was created by callsignd init */
     struct doctor_ca ca;
-    struct doctor_offset clock; /* relative to this machine */
+    struct doctor_offset clock; /* the replica's clock, relative to that of this machine */
     struct doctor_state first, last;
-    /* A replica of the cluster that it should be in, but is not; or NULL. */
+    /* If this replica is in the wrong cluster, a replica of the right cluster. Otherwise NULL. */
     const struct doctor_look *home;
 };
 
@@ -128,14 +131,14 @@ enum doctor_severity { DOCTOR_NOTE, DOCTOR_WARNING, DOCTOR_BROKEN };
 
 struct doctor_finding {
     enum doctor_severity severity;
-    const char *code; /* stable, for programs */
+    const char *code; /* a stable identifier for programs */
     char what[DOCTOR_TEXT_MAX];
     char why[DOCTOR_TEXT_MAX];
     char advice[DOCTOR_TEXT_MAX];  /* what to do, and what `command` is for */
-    char command[DOCTOR_TEXT_MAX]; /* for a shell */
+    char command[DOCTOR_TEXT_MAX]; /* a command that the user can paste into a shell */
 };
 
-/* The options with which replicas are reached. Borrowed; NULL: not given. */
+/* The options for connecting to replicas. The strings are borrowed, and NULL if not given. */
 struct doctor_access {
     const char *ca_file, *cert_file, *key_file, *token_file;
     bool insecure_token;
@@ -153,15 +156,15 @@ struct doctor {
     struct doctor_local locals[DOCTOR_LOCALS_MAX];
     unsigned locals_count;
     bool sudo;             /* commands for this machine need sudo */
-    const char *certifier; /* path of make-certificates here; NULL: not found */
+    const char *certifier; /* the path of make-certificates on this machine, or NULL */
     unsigned looks_count, findings_count;
     struct doctor_look looks[DOCTOR_LOOKS_MAX];
     struct doctor_finding findings[DOCTOR_FINDINGS_MAX];
-    int64_t now_s; /* since 1970 */
+    int64_t now_s; /* the current time, in seconds since 1970 */
 };
 
-/* Reads the state of the endpoint `url`, and adds it to d->looks. False: the URL is malformed, or
- * there is no memory. */
+/* Reads the state of the endpoint `url`, and adds it to d->looks. Returns false if the URL is
+ * malformed, or there is no memory. */
 bool doctor_look(struct doctor *d, const char *url, const struct channel_config *config,
                  uint64_t timeout_ms);
 void doctor_follow(struct doctor *d, const struct channel_config *config, uint64_t timeout_ms);
@@ -176,7 +179,7 @@ int64_t doctor_authority_end(const char *ca_file, const char *pem);
 bool doctor_is_managed_certificate(const char *pem);
 /* The same URL with http in place of https, and the other way round. */
 void doctor_other_scheme(const char *url, char ret_url[DOCTOR_URL_MAX]);
-/* The URL of a member, with the scheme of `via`. False: its address is not known. */
+/* Writes the URL of a member, with the scheme of `via`. Returns false if its address is unknown. */
 bool doctor_member_url(const struct callsign_member *m, const char *via,
                        char ret_url[DOCTOR_URL_MAX]);
 
@@ -186,7 +189,7 @@ bool doctor_same_cluster(const struct doctor *d, const struct doctor_look *a,
                          const struct doctor_look *b);
 /* Whether `l` belongs to a managed cluster. If its state is unknown, any managed replica counts. */
 bool doctor_is_managed(const struct doctor *d, const struct doctor_look *l);
-/* The identity of the cluster of `l`; "": not known. Borrowed. */
+/* Returns the identity of the cluster of `l`, or "" if it is not known. The string is borrowed. */
 const char *doctor_identity(const struct doctor *d, const struct doctor_look *l);
 /* The member with this id, or NULL. Borrowed. */
 const struct callsign_member *doctor_member(const struct callsign_cluster *c, uint64_t id);
@@ -194,7 +197,7 @@ const struct callsign_member *doctor_member(const struct callsign_cluster *c, ui
 const struct callsign_member *doctor_peer_port(const struct doctor *d, const char *url);
 /* Lists the voters in the form of --initial-cluster and --join. */
 void doctor_list_voters(const struct callsign_cluster *c, char ret_list[DOCTOR_TEXT_MAX]);
-/* The number of peer addresses that are in both. */
+/* Returns the number of peer addresses that both clusters have. */
 unsigned doctor_shared_addresses(const struct callsign_cluster *a,
                                  const struct callsign_cluster *b);
 
@@ -205,14 +208,14 @@ struct doctor_view {
     unsigned voters, needed, answering;
     bool led;
     bool managed;
-    char missing[DOCTOR_LIST_MAX]; /* "2, 3": voters that do not answer */
+    char missing[DOCTOR_LIST_MAX]; /* the ids of voters that do not respond, as in "2, 3" */
     bool many;                     /* `missing` has more than one */
 };
 
-/* `first` is any replica of the cluster. */
+/* Computes the view of the cluster that the replica `first` belongs to. */
 void doctor_fill_view(const struct doctor *d, const struct doctor_look *first,
                       struct doctor_view *ret);
-/* The look at a member, or NULL. Borrowed. */
+/* Returns what was read from member `id`, or NULL. The result is borrowed. */
 const struct doctor_look *doctor_look_of(const struct doctor *d, const struct doctor_view *v,
                                          uint64_t id);
 /* The address of a member, for doctor_add_job(). Borrowed. */
@@ -220,12 +223,14 @@ const char *doctor_place(const struct doctor *d, const struct doctor_view *v,
                          const struct callsign_member *m);
 
 void doctor_judge(struct doctor *d);
-/* Finds out why there is no leader. `links`: members run, but have no connection to the others. */
+/* Finds out why there is no leader. `links` is true if some members run, but have no connection to
+ * the others. */
 void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool links);
-/* Reports a replica that wants to join and is no member. `led`: the cluster works without it. */
+/* Reports a replica that wants to join but is not a member. `led` is true if the cluster works
+ * without that replica. */
 void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool led);
-/* Like doctor_judge_outsider(), for a replica whose state is unknown because it never received
- * the tokens of the cluster. False: the replica does not report that it waits to be added. */
+/* Like doctor_judge_outsider(), for a replica whose state is unknown because it never received the
+ * tokens of the cluster. Returns false if the replica does not report that it waits to be added. */
 bool doctor_judge_mute_outsider(struct doctor *d, const struct doctor_look *l);
 /* Finds members that prevent a higher feature level, or can be confused with another cluster.
  * `source` is the leader, if there is one. */
@@ -237,7 +242,8 @@ void doctor_judge_strays(struct doctor *d);
  * means any member. */
 bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint64_t id);
 /* Reports members that run, but have no connection to the others. Without a leader, reports only
- * the member that lacks most links. Returns a bit for each, in the order of v->cluster. */
+ * the member that lacks most links. Returns one bit for each reported member, in the order of
+ * v->cluster. */
 unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v);
 /* Finds problems of one replica. */
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
@@ -274,7 +280,7 @@ void doctor_add_word(char text[DOCTOR_TEXT_MAX], const char *word);
 /* What can be done on the machine of a replica. */
 enum doctor_job {
     DOCTOR_START,  /* start it, or restart it */
-    DOCTOR_AFRESH, /* the same with an empty data directory; the old one is kept */
+    DOCTOR_AFRESH, /* restart it with an empty data directory, and keep the old one */
     DOCTOR_RELOAD, /* read certificates and tokens again */
     DOCTOR_LOG,
     DOCTOR_INSPECT,
@@ -293,11 +299,11 @@ enum doctor_job {
     DOCTOR_JOBS_N,
 };
 
-/* The strings are borrowed. */
+/* The parameters of doctor_add_rejoin(). The strings are borrowed. */
 struct doctor_rejoin {
-    const char *peer_address, *http_address; /* of the host, with ports */
-    const char *cluster_url;                 /* NULL: the endpoints of the environment */
-    uint64_t replaces;                       /* the id of a member; 0: none */
+    const char *peer_address, *http_address; /* the addresses of the joining host, with ports */
+    const char *cluster_url;                 /* NULL to use the endpoints from the environment */
+    uint64_t replaces;                       /* the id of the member to replace, or 0 */
 };
 
 /* Finds out what commands can use here: the clusters of deploy/local-cluster in the current folder,
@@ -305,31 +311,33 @@ struct doctor_rejoin {
 void doctor_look_around(struct doctor *d);
 /* The functions below add a command to `command`, after " && " if it is not the first one. */
 
-/* `address` is a URL, or an address with a port. */
+/* Adds the command that does `job` on the machine at `address`, which is a URL or HOST:PORT. */
 void doctor_add_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], enum doctor_job job,
                     const char *address);
-/* The same for each voter that answers, or that does not answer. */
+/* Adds the job for each voter that responds or, if `answers` is false, that does not respond. */
 void doctor_add_jobs(const struct doctor *d, const struct doctor_view *v, enum doctor_job job,
                      bool answers, char command[DOCTOR_TEXT_MAX]);
-/* "callsign WORDS --endpoint URL" with the options of this call. */
+/* Adds "callsign WORDS --endpoint URL", with the connection options that doctor was given. */
 void doctor_add_call(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *words,
                      const char *url);
-/* Lets a host join a managed cluster with an empty data directory; the old one is kept. */
+/* Adds a command that makes a host join a managed cluster with an empty data directory. The old
+ * directory is kept. */
 void doctor_add_rejoin(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
                        const struct doctor_rejoin *rejoin);
-/* Prints a new token with the role read, from the cluster at `url`. The user names the file of an
- * admin token in a variable. */
+/* Adds a command that prints a new token with the role read, from the cluster at `url`. The user
+ * names the file of an admin token in the variable ADMIN_TOKEN_FILE. */
 void doctor_add_new_token(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *url);
-/* Copies the file of tokens to another replica. */
+/* Adds a command that copies the token file to another replica. */
 void doctor_add_tokens(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *from,
                        const char *to);
-/* This call of doctor, but with `access`, and with the right scheme for each endpoint. */
+/* Adds a command that runs doctor again, with `access` and the right scheme for each endpoint. */
 void doctor_add_retry(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
                       const struct doctor_access *access);
 
-/* "replica 3 (http://h:1)", or the URL if the id is not known. Valid for three more calls. */
+/* Returns a name such as "replica 3 (http://h:1)", or the URL if the id is not known. The string
+ * stays valid for three more calls. */
 const char *doctor_name(const struct doctor_look *l);
-/* The host of a URL. Valid for three more calls. */
+/* Returns the host of a URL. The string stays valid for three more calls. */
 const char *doctor_host(const char *url);
 
 #endif

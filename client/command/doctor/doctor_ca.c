@@ -35,7 +35,8 @@ static void judge_former_members(struct doctor *d, const struct doctor_look *l)
     doctor_add_call(d, f->command, "ca rotate", l->url);
 }
 
-/* A member that is connected installs the step within seconds. */
+/* Reports a member that the rotation waits for, unless it is connected: a connected member installs
+ * the step within seconds. */
 static void judge_awaited(struct doctor *d, const struct doctor_view *v, uint64_t id)
 {
     const struct callsign_member *m = doctor_member(v->cluster, id);

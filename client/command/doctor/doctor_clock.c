@@ -10,15 +10,17 @@
 #include "client/command/doctor/doctor.h"
 
 enum {
-    TOLERANCE_S = 5, /* the same as in the alert; well above the error of the measurement */
+    /* Clocks may differ by this much. The monitoring alert uses the same limit, which is well above
+     * the error of the measurement. */
+    TOLERANCE_S = 5,
     READINGS_MAX = DOCTOR_LOOKS_MAX + CALLSIGN_MEMBERS_MAX,
 };
 
 /* The clock of one replica. */
 struct clock_reading {
     uint64_t id;
-    const char *place; /* for doctor_add_job(); borrowed */
-    int64_t ahead_s;   /* relative to this machine */
+    const char *place; /* the borrowed address of the replica, for doctor_add_job() */
+    int64_t ahead_s;   /* how far the clock is ahead of that of this machine */
 };
 
 struct clock_readings {

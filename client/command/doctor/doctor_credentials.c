@@ -59,7 +59,7 @@ bool doctor_is_managed_certificate(const char *pem)
     return strncmp(name, prefix, strlen(prefix)) == 0;
 }
 
-/* A wrong clock of this machine looks the same as a certificate that expires. */
+/* Adds this machine's time, because a wrong clock looks the same as an expiring certificate. */
 static void add_own_time(const struct doctor *d, char text[DOCTOR_TEXT_MAX])
 {
     const time_t now = (time_t)d->now_s;
@@ -139,7 +139,7 @@ static uint64_t tokens_of(const struct doctor_look *l)
     return l->first.counted ? l->first.metrics[DOCTOR_TOKENS_DIGEST] : 0;
 }
 
-/* How many replicas of its cluster have the same tokens. */
+/* Counts the replicas in the cluster of `l` that have the same tokens as `l`. */
 static unsigned count_alike(const struct doctor *d, const struct doctor_look *l)
 {
     unsigned count = 0;

@@ -6,7 +6,7 @@
 #include "client/command/doctor/doctor.h"
 
 enum {
-    LAG_MAX = 1000, /* entries; a healthy follower only lacks those in flight */
+    LAG_MAX = 1000, /* in log entries; a healthy follower lacks only those in flight */
 };
 
 /* --- Each member ----------------------------------------------------------------- */
@@ -56,7 +56,7 @@ static void judge_silent(struct doctor *d, const struct doctor_look *l, const st
     doctor_add_job(d, f->command, DOCTOR_START, l->url);
 }
 
-/* For a member that was added, but does not run. */
+/* Writes the advice for a member that was added, but does not run. */
 static void advise_start(const struct doctor *d, const struct doctor_view *v,
                          const struct callsign_member *m, struct doctor_finding *f)
 {
@@ -180,7 +180,7 @@ static void judge_restore_due(struct doctor *d, const struct doctor_look *l)
     doctor_add_call(d, f->command, "snapshot restore FILE", l->url);
 }
 
-/* A replica that is not ready, although there is a leader. */
+/* Reports a replica that is not ready, although there is a leader. */
 static void judge_readiness(struct doctor *d, const struct doctor_view *v,
                             const struct doctor_look *l)
 {
@@ -301,7 +301,7 @@ static void judge_unleased(struct doctor *d, const struct doctor_look *l)
     doctor_add_call(d, f->command, "list --unleased", l->url);
 }
 
-/* What distinguishes its cluster from others with the same cluster id. */
+/* Returns a string that distinguishes the cluster of `l` from others with the same cluster id. */
 static const char *name_cluster(const struct doctor *d, const struct doctor_look *l)
 {
     const char *identity = doctor_identity(d, l);
@@ -312,7 +312,7 @@ static const char *name_cluster(const struct doctor *d, const struct doctor_look
     return identity;
 }
 
-/* The endpoints belong to different clusters. */
+/* Reports that two endpoints belong to different clusters. */
 static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
                                const struct doctor_look *b)
 {
@@ -378,7 +378,7 @@ static void judge_cluster(struct doctor *d, const struct doctor_look *first)
     doctor_judge_ca(d, &v);
 }
 
-/* Whether it is a member of a known cluster. */
+/* Whether the replica `l` is a member of a known cluster. */
 static bool is_member(const struct doctor *d, const struct doctor_look *l)
 {
     for (unsigned i = 0; l->id != 0 && i < d->looks_count; i++) {

@@ -11,10 +11,11 @@ enum {
     LIST_MAX = 256,
 };
 
-/* The level of a member, as reported by itself and by the leader; 0: not known. */
+/* The feature level of a member, as reported by itself (`own`) and by the leader (`heard`). An
+ * unknown level is 0. */
 struct standing {
     const struct callsign_member *member;
-    const struct doctor_look *look; /* NULL: its state is not known */
+    const struct doctor_look *look; /* NULL if the member's state is not known */
     uint64_t own, heard;
 };
 

@@ -11,7 +11,8 @@ static bool is_led(const struct doctor_look *l)
     return l->first.cluster.leader_id != 0;
 }
 
-/* The larger group is more likely to have the right options. */
+/* Rates the cluster of `l` by its size. A larger cluster is more likely to have the right
+ * options. */
 static unsigned weight(const struct doctor *d, const struct doctor_look *l)
 {
     unsigned alike = 0;
@@ -56,7 +57,7 @@ static bool has_same_ids(const struct callsign_cluster *a, const struct callsign
     return same;
 }
 
-/* The id that the replica at `l` has in the cluster of `home`, by its address; 0: none. */
+/* Returns the id of the member of the cluster of `home` that has the peer address of `l`, or 0. */
 static uint64_t id_at(const struct doctor_look *home, const struct doctor_look *l)
 {
     const struct callsign_member *own = doctor_member(&l->first.cluster, l->id);
@@ -164,8 +165,8 @@ bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint6
 /* Fragments of the errors that src/peer and GnuTLS report when the other replica is running. */
 static const struct link_cause {
     const char *part, *cause, *advice;
-    /* In a managed cluster, this replaces `cause`, and the advice is to replace the replica.
-     * NULL: `cause` and `advice` apply to managed clusters too. */
+    /* In a managed cluster, this replaces `cause`, and the advice is to replace the replica. If it
+     * is NULL, `cause` and `advice` apply to managed clusters too. */
     const char *managed_cause;
 } causes[] = {
     {"another cluster",
@@ -176,7 +177,8 @@ static const struct link_cause {
      "correct the address, or give it the data directory of this cluster", FOREIGN_FILES},
     {"data of another cluster", "its data directory is that of another cluster, or too old",
      "give it the right data directory, or an empty one", FOREIGN_FILES},
-    {OTHER_ID, "the replica at this address has another id", NULL, /* advise_id() */
+    /* Advise_id() writes the advice. */
+    {OTHER_ID, "the replica at this address has another id", NULL,
      "the replica at this address has another id"},
     {"claim the id", "both have the same id", "give each replica an id of its own", COPIED_FILES},
     {"with your id", "another process with the same id is connected",
@@ -204,7 +206,7 @@ static const struct link_cause {
 
 enum {
     CAUSES_N = sizeof(causes) / sizeof(causes[0]),
-    OTHER_ID_WEIGHT = 1000, /* more than there are connections */
+    OTHER_ID_WEIGHT = 1000, /* greater than any possible number of connections */
 };
 
 static bool lacks_in(const struct doctor_state *s, uint64_t id, const char **ret_why)
@@ -240,8 +242,8 @@ static const struct doctor_look *find_source(const struct doctor *d, const struc
     return NULL;
 }
 
-/* The configuration was copied from another machine, and `id` was not changed. A data directory
- * belongs to one id; at the first start nothing is in it. */
+/* Writes the advice for a configuration that was copied from another machine without changing `id`.
+ * A data directory belongs to one id, but in a new cluster it has no data and can be replaced. */
 static void advise_id(const struct doctor *d, const struct doctor_view *v,
                       const struct callsign_member *m, struct doctor_finding *f)
 {
@@ -296,7 +298,8 @@ static void advise_address(const struct doctor *d, const struct doctor_view *v,
     doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
 }
 
-/* False: it is not known that the member runs. */
+/* Reports a missing connection to the member. Returns false without a report if no connection is
+ * missing, or if the member is not known to run. */
 static bool judge_link(struct doctor *d, const struct doctor_view *v,
                        const struct callsign_member *m)
 {

@@ -52,7 +52,8 @@ void doctor_read_metrics(const char *page, uint64_t ret_metrics[DOCTOR_METRICS_N
     }
 }
 
-/* The end of the host: the last colon. Those of an IPv6 address are in brackets. */
+/* Returns the end of the host, which is the last colon. IPv6 hosts have their colons in
+ * brackets. */
 static const char *end_of_host(const char *address)
 {
     const char *colon = strrchr(address, ':');
@@ -98,7 +99,8 @@ struct asking {
     uint64_t timeout_ms;
 };
 
-/* Returns the status of the answer; 0: there is none, and `ret_why` has the reason. */
+/* Sends a GET request, and returns the HTTP status. Without a response, returns 0 and writes the
+ * reason to `ret_why`. */
 static long ask(const struct asking *a, const char *path, char *ret_why,
                 enum channel_attempt *ret_attempt)
 {
@@ -109,7 +111,7 @@ static long ask(const struct asking *a, const char *path, char *ret_why,
 
     *ret_attempt = channel_try(a->channel, a->look->url, &request, a->timeout_ms, why);
     if (strncmp(text, a->look->url, url_len) == 0) {
-        text += url_len + 2; /* "endpoint: " */
+        text += url_len + 2; /* skip the prefix "URL: " */
     }
     if (ret_why != NULL) {
         (void)snprintf(ret_why, DOCTOR_WHY_MAX, "%.*s", DOCTOR_WHY_MAX - 1, text);
@@ -117,7 +119,7 @@ static long ask(const struct asking *a, const char *path, char *ret_why,
     return channel_answer(a->channel)->status;
 }
 
-/* Whether the status is 200. */
+/* Sends a GET request, and returns whether the status is 200. */
 static bool got(const struct asking *a, const char *path)
 {
     enum channel_attempt attempt;
@@ -125,8 +127,9 @@ static bool got(const struct asking *a, const char *path)
     return ask(a, path, NULL, &attempt) == 200;
 }
 
-/* A replica that accepts only https closes a connection with http. An answer in plain HTTP is not
- * valid in TLS. In both cases the other scheme shows the reason; no token is sent. */
+/* Whether the server responds to the other scheme; no token is sent. A wrong scheme gives no clear
+ * error: an https server just closes an http connection, and a plain HTTP response is invalid
+ * TLS. */
 static bool has_other_scheme(const struct asking *a, const struct channel_config *config)
 {
     struct channel_config anonymous = {.ca_file = config->ca_file};
@@ -149,7 +152,7 @@ static bool has_other_scheme(const struct asking *a, const struct channel_config
     return has;
 }
 
-/* Classifies a missing response. `early`: the connection was closed before the timeout. */
+/* Classifies a missing response. `early` is true if the connection closed before the timeout. */
 static enum doctor_reach explain_silence(const struct asking *a,
                                          const struct channel_config *config,
                                          enum channel_attempt attempt, bool early)
@@ -328,7 +331,8 @@ static void read_ids(const struct json_doc *doc, const char *name, struct doctor
     }
 }
 
-/* A replica that is not ready would let the request wait. Only managed clusters have a CA. */
+/* Reads the state of the CA, which only managed clusters have. Skips a replica that is not ready,
+ * because the request would have to wait. */
 static void ask_ca(const struct asking *a)
 {
     const struct json_doc *doc = &channel_answer(a->channel)->doc;
@@ -396,7 +400,7 @@ bool doctor_look(struct doctor *d, const char *url, const struct channel_config 
 
 /* --- All replicas ------------------------------------------------------------------- */
 
-/* Finds the look at member `id` of the cluster of `from`, or at its URL. */
+/* Finds the entry of d->looks for member `id` of the cluster of `from`, or for `url`. */
 static struct doctor_look *find_look(struct doctor *d, const struct doctor_look *from, uint64_t id,
                                      const char *url)
 {
@@ -446,7 +450,7 @@ void doctor_follow(struct doctor *d, const struct channel_config *config, uint64
             }
         }
     }
-    /* With TLS, the port for replicas looks like one for HTTPS. */
+    /* Recognize peer ports by their address, because with TLS they look like HTTPS ports. */
     for (unsigned i = 0; i < d->looks_count; i++) {
         struct doctor_look *l = &d->looks[i];
 

@@ -163,7 +163,7 @@ static void judge_waiting(struct doctor *d, const struct doctor_view *v,
     }
 }
 
-/* A majority answers, but there is no leader. */
+/* Reports that there is no leader, although a majority responds. */
 static void judge_leaderless(struct doctor *d, const struct doctor_view *v)
 {
     const char *why = v->cluster->why;
@@ -256,7 +256,7 @@ void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool lin
         return;
     }
     if (doctor_has_stray(d, v->source, 0)) {
-        return; /* the other replicas wait for it */
+        return; /* the other replicas wait for the stray, which is already reported */
     }
     if (!v->led && !links) {
         judge_no_leader(d, v);

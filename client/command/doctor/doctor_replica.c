@@ -8,9 +8,10 @@
 
 enum {
     NAMES_N = 4,
-    /* The same as in the alert: about twelve missing snapshots. */
+    /* A snapshot is overdue after this many log entries, which is about twelve missed snapshots.
+     * The monitoring alert uses the same limit. */
     SNAPSHOT_OVERDUE = 200000,
-    WRITES_MIN = 100, /* fewer are not significant */
+    WRITES_MIN = 100, /* fewer writes are not enough to judge the speed of the disk */
 };
 
 struct doctor_finding *doctor_find(struct doctor *d, enum doctor_severity severity,
@@ -78,7 +79,7 @@ static void advise_name(const struct doctor *d, const struct doctor_look *l,
 
 static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
 {
-    /* OpenSSL and GnuTLS, as libcurl reports them. */
+    /* libcurl reports a wrong host name with these words of OpenSSL and GnuTLS. */
     bool named = strstr(l->why, "subject name") == NULL && strstr(l->why, "does not match") == NULL;
     struct doctor_access access = d->access;
     struct doctor_finding *f;
@@ -88,7 +89,7 @@ static void judge_untrusted(struct doctor *d, const struct doctor_look *l)
     }
     for (const struct doctor_look *o = d->looks; o < l; o++) {
         if (o->reach == DOCTOR_UNTRUSTED && strcmp(o->why, l->why) == 0) {
-            return; /* the same cause, and the same command */
+            return; /* an earlier finding has the same cause and the same command */
         }
     }
     f = doctor_find(d, DOCTOR_WARNING, "certificate_refused");
@@ -167,13 +168,13 @@ static void judge_reach(struct doctor *d, const struct doctor_look *l)
         judge_other_server(d, l);
         break;
     case DOCTOR_ANSWERS:
-    case DOCTOR_SILENT: /* doctor_judge() uses the other replicas too */
-    case DOCTOR_SCHEME: /* doctor_judge_scheme() */
+    case DOCTOR_SILENT: /* doctor_judge() reports it, with what other replicas know */
+    case DOCTOR_SCHEME: /* doctor_judge_scheme() reports it */
         break;
     }
 }
 
-/* Makes one finding for all such endpoints, because they usually come from one list. */
+/* All endpoints with a wrong scheme share one finding, because they usually come from one list. */
 void doctor_judge_scheme(struct doctor *d)
 {
     struct doctor_access access = d->access;
@@ -290,7 +291,7 @@ void doctor_judge_tokens(struct doctor *d)
         from = l;
     }
     if (f != NULL) {
-        doctor_add(f->command, " && sleep 1"); /* until all replicas have the token */
+        doctor_add(f->command, " && sleep 1"); /* wait until all replicas have the token */
         doctor_add_retry(d, f->command, &access);
     }
 }

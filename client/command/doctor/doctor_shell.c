@@ -16,7 +16,8 @@
 #include "client/command/doctor/doctor.h"
 #include "client/net/loopback.h"
 
-/* "@" is the folder of a local cluster, "#" the id of the replica. */
+/* The commands of each job. "@" stands for the directory of a local cluster, and "#" for the id of
+ * the replica. */
 static const struct {
     const char *service, *local;
 } jobs[DOCTOR_JOBS_N] = {
@@ -39,7 +40,7 @@ static const struct {
                       "cat @/admin.token"},
     [DOCTOR_TOKENS] = {"cat /etc/callsignd/tokens", "cat @/tokens"},
     [DOCTOR_TAKE_TOKENS] = {"cat >/etc/callsignd/tokens && systemctl reload callsignd",
-                            "kill -HUP \"$(cat @/replica-#.pid)\""}, /* they share the file */
+                            "kill -HUP \"$(cat @/replica-#.pid)\""}, /* the token file is shared */
     [DOCTOR_LOAD] = {"grep . /proc/loadavg /proc/pressure/*",
                      "grep . /proc/loadavg /proc/pressure/*"},
     [DOCTOR_CLIENTS] = {"ss -Htn state established", "ss -Htn state established"},
@@ -163,7 +164,7 @@ static void find_locals(struct doctor *d)
 
 void doctor_look_around(struct doctor *d)
 {
-    /* In the sources, and where the package and `make install` put it. */
+    /* The script's path in the source tree, in the package, and after `make install`. */
     static const char *const certifiers[] = {"deploy/make-certificates",
                                              "/usr/share/callsignd/make-certificates",
                                              "/usr/local/share/callsignd/make-certificates"};
@@ -229,7 +230,8 @@ static void add_local(char command[DOCTOR_TEXT_MAX], const char *job, const char
     }
 }
 
-/* Runs `script` as root on the machine at `address`. `grouped`: it has a redirection. */
+/* Adds a command that runs `script` as root on the machine at `address`. `grouped` is true if a
+ * redirection or pipe must apply to the whole script. */
 static void add_script(const struct doctor *d, char command[DOCTOR_TEXT_MAX], const char *script,
                        const char *address, bool grouped)
 {

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Return a socket, or -1. */
+/* Both functions return a socket, or -1 on failure. */
 int port_new_socket(void);
 int port_listen(uint16_t port);
 
@@ -19,8 +19,8 @@ bool port_connect(int fd, uint16_t port);
 /* Closes the descriptor unless it is -1, and returns -1. Keeps errno. */
 int port_close(int fd);
 
-/* Returns a free port, which stays reserved for sockets with SO_REUSEADDR as long as *ret_fd is
- * open; or 0. */
+/* Returns a free port, or 0 on failure. The port stays reserved for sockets with SO_REUSEADDR as
+ * long as *ret_fd is open. */
 uint16_t port_reserve(int *ret_fd);
 
 #endif

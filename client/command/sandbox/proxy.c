@@ -18,7 +18,7 @@
 
 enum {
     READ_BYTES = 64 << 10,
-    ACCEPT_PAUSE_MS = 100, /* when there are no file descriptors left */
+    ACCEPT_PAUSE_MS = 100, /* the pause in accepting when no file descriptors are left */
     LINE_BYTES = 128,      /* the prefix of a request line that is examined */
     EVENTS_MAX = 256,      /* events handled in one iteration */
 };
@@ -43,16 +43,16 @@ struct proxy_flow {
 
 /* What an event of epoll points to. */
 struct proxy_socket {
-    int fd;                              /* -1: closed */
-    uint32_t watched;                    /* events; 0: it is not in the epoll set */
-    bool has_event;                      /* in this iteration */
-    struct proxy_connection *connection; /* NULL: it is a listener */
+    int fd;                              /* -1 if the socket is closed */
+    uint32_t watched;                    /* the epoll events, or 0 if not in the epoll set */
+    bool has_event;                      /* epoll reported an event in this iteration */
+    struct proxy_connection *connection; /* NULL if the socket is a listener */
 };
 
 struct proxy_connection {
     struct list link;      /* in proxy.connections */
     struct list work_link; /* in proxy.ready or proxy.delayed; in neither while it is idle */
-    uint64_t due_ms;       /* in proxy.delayed: when its next chunk is due */
+    uint64_t due_ms;       /* when the next chunk is due; valid while in proxy.delayed */
     unsigned route;
     struct proxy_socket ends[ENDS];
     struct proxy_flow flows[ENDS];
@@ -62,23 +62,23 @@ struct proxy_connection {
 struct proxy {
     pthread_t thread;
     int epoll, wake;
-    int fd_max;           /* connections get no descriptors above it */
+    int fd_max;           /* the highest descriptor that a connection may get */
     pthread_mutex_t lock; /* protects all below; the thread releases it only to wait */
     bool stops;
-    bool has_new_routes;   /* the thread has not applied them to its connections yet */
+    bool has_new_routes;   /* routes have changed, and the thread has not applied that yet */
     bool has_warned;       /* the warning about descriptors was printed */
     uint64_t losing;       /* the routes given to proxy_lose_response() */
-    uint64_t accept_at_ms; /* the end of a pause in accepting; 0: there is none */
+    uint64_t accept_at_ms; /* the end of the pause in accepting, or 0 without a pause */
     struct proxy_route routes[PROXY_ROUTES_MAX];
     struct proxy_socket listeners[PROXY_ROUTES_MAX];
     struct list connections;
-    struct list ready;   /* to be served in this iteration */
-    struct list delayed; /* with a chunk that is not due yet */
+    struct list ready;   /* connections to serve in this iteration */
+    struct list delayed; /* connections with a chunk that is not due yet */
 };
 
 /* --- Sockets ------------------------------------------------------------------------ */
 
-/* Without events, the socket leaves the epoll set: a hangup would be reported again and again. */
+/* If `events` is 0, removes the socket from epoll, which would otherwise repeat a hangup event. */
 static bool watch_socket(struct proxy *p, struct proxy_socket *s, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = s};
@@ -132,7 +132,7 @@ static bool is_write(const char *line)
 }
 
 /* Applies the HTTP faults. Clients send a request only after the previous response, so each request
- * starts a chunk. False: the connection has to be closed. */
+ * starts a chunk. Returns false if the connection has to be closed. */
 static bool examine(struct proxy *p, struct proxy_connection *c, int from, const char *bytes,
                     size_t n)
 {
@@ -167,7 +167,7 @@ static bool may_receive(const struct proxy_flow *flow)
     return !flow->ended && flow->size < PROXY_QUEUE_MAX;
 }
 
-/* False: the connection has to be closed. */
+/* Reads and queues bytes from one end. Returns false if the connection has to be closed. */
 static bool receive(struct proxy *p, struct proxy_connection *c, int from)
 {
     struct proxy_flow *flow = &c->flows[from];
@@ -209,7 +209,7 @@ static void drop_first(struct proxy_flow *flow)
     free(chunk);
 }
 
-/* Sends what is due. False: the connection has to be closed. */
+/* Sends what is due. Returns false if the connection has to be closed. */
 static bool forward(struct proxy_connection *c, int from, uint64_t now_ms)
 {
     struct proxy_flow *flow = &c->flows[from];
@@ -258,7 +258,7 @@ static void make_ready(struct proxy *p, struct proxy_connection *c)
     list_push_back(&p->ready, &c->work_link);
 }
 
-/* Arranges that the connection is served when it can continue. False: it has to be closed. */
+/* Schedules the next work of the connection. Returns false if it has to be closed. */
 static bool await_work(struct proxy *p, struct proxy_connection *c, uint64_t now_ms)
 {
     c->due_ms = UINT64_MAX;
@@ -285,7 +285,7 @@ static bool await_work(struct proxy *p, struct proxy_connection *c, uint64_t now
     return true;
 }
 
-/* False: the connection has to be closed. */
+/* Relays bytes in both directions. Returns false if the connection has to be closed. */
 static bool relay(struct proxy *p, struct proxy_connection *c)
 {
     for (int end = 0; end < ENDS; end++) {
@@ -304,7 +304,7 @@ static bool relay(struct proxy *p, struct proxy_connection *c)
 
 /* --- Listeners ---------------------------------------------------------------------- */
 
-/* False: epoll has refused one of them. */
+/* Sets the epoll events of all listeners. Returns false if that fails for one of them. */
 static bool watch_listeners(struct proxy *p, uint32_t events)
 {
     bool is_done = true;
@@ -343,7 +343,7 @@ static void warn_of_descriptors(struct proxy *p)
     }
 }
 
-/* Takes both descriptors. */
+/* Takes ownership of both descriptors. */
 static void add_connection(struct proxy *p, unsigned route, int near, int far)
 {
     struct proxy_connection *c = calloc(1, sizeof(*c));
@@ -361,7 +361,7 @@ static void add_connection(struct proxy *p, unsigned route, int near, int far)
     make_ready(p, c);
 }
 
-/* The socket for the target comes first, so that no client is accepted only to be closed. */
+/* Creates the socket for the target first, so that no client is accepted only to be closed. */
 static void accept_one(struct proxy *p, unsigned route)
 {
     const int far = port_new_socket();
@@ -489,7 +489,7 @@ static void *run(void *data)
 
 /* --- The other thread --------------------------------------------------------------- */
 
-/* False: errno has the reason. */
+/* On failure, returns false and sets errno. */
 static bool start_thread(struct proxy *p)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = NULL};
@@ -506,7 +506,7 @@ static bool start_thread(struct proxy *p)
     return errno == 0;
 }
 
-/* Keeps errno. */
+/* Frees the proxy without changing errno. */
 static void free_proxy(struct proxy *p)
 {
     (void)port_close(p->epoll);
@@ -537,7 +537,7 @@ struct proxy *proxy_start(void)
     return p;
 }
 
-/* False: errno has the reason. */
+/* On failure, returns false and sets errno. */
 static bool open_listener(struct proxy *p, struct proxy_socket *listener, uint16_t port)
 {
     listener->fd = port_listen(port);

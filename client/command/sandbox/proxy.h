@@ -32,20 +32,20 @@ struct proxy_route {
     uint16_t port, target;
     bool open;
     bool cut;
-    uint32_t delay_ms; /* in each direction */
-    /* Only for plain HTTP: */
+    uint32_t delay_ms; /* the delay that is added in each direction */
+    /* The following members work only with plain HTTP. */
     bool has_muted_node; /* requests that renew the lease of muted_node do not arrive */
     uint64_t muted_node;
 };
 
 struct proxy;
 
-/* NULL: errno has the reason. */
+/* Starts the proxy and its thread. On failure, returns NULL and sets errno. */
 struct proxy *proxy_start(void);
-/* NULL-safe. */
+/* Stops and frees the proxy. `p` may be NULL. */
 void proxy_stop(struct proxy *p);
 
-/* Adds or changes route `index`. False: it cannot be opened, and errno has the reason. */
+/* Adds or changes route `index`. Returns false if it cannot be opened, and errno has the reason. */
 bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route);
 
 /* Closes the connection of the next write instead of forwarding its response. `routes` has a bit

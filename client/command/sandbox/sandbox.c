@@ -84,7 +84,7 @@ static bool read_within(const char *word, uint64_t max, uint64_t *ret)
     return decimal_parse(word, strlen(word), ret) && *ret >= 1 && *ret <= max;
 }
 
-/* False: the value is wrong. */
+/* Returns false if the value is wrong. */
 static bool set_option(struct sandbox_options *o, int letter, const char *value)
 {
     switch (letter) {
@@ -168,7 +168,8 @@ static int send_command(const struct sandbox_options *o, const char *given, int 
     return status;
 }
 
-/* `given` has the letters of the options. */
+/* Checks the options, and runs the command. `given` has the letter of each option that was
+ * given. */
 static int dispatch(struct sandbox_options *o, const char *given, int count, char **words)
 {
     const bool starts = strcmp(words[0], "start") == 0;

@@ -34,7 +34,8 @@ static bool has_daemon(struct sandbox *s, const char *directory, size_t len, con
     return len > 0 && (size_t)n < sizeof(s->daemon) && access(s->daemon, X_OK) == 0;
 }
 
-/* The daemon of the same build or installation comes first. PATH of users often lacks sbin. */
+/* Finds callsignd, preferably in the same build or installation. Also searches the sbin
+ * directories, which a user's PATH often lacks. */
 static bool find_daemon(struct sandbox *s)
 {
     const char *path = getenv("PATH");
@@ -107,14 +108,14 @@ void sandbox_endpoint(const struct sandbox *s, unsigned id, char ret_url[SANDBOX
     format_url(s, s->routes[0][id], ret_url);
 }
 
-/* The sandbox causes outages on purpose. */
+/* Outages are not reported, because the sandbox causes them on purpose. */
 static void ignore_trouble(void *data, const struct callsign_trouble *trouble)
 {
     (void)data;
     (void)trouble;
 }
 
-/* A client of the replicas `first` to `last`. */
+/* Creates a client for the replicas `first` to `last`. */
 static bool new_client(struct sandbox *s, unsigned first, unsigned last, struct callsign **ret)
 {
     char urls[SANDBOX_REPLICAS_MAX][SANDBOX_URL_MAX], why[CALLSIGN_MESSAGE_MAX];
@@ -159,7 +160,7 @@ bool sandbox_route(struct sandbox *s)
                 .port = s->routes[from][to],
                 .target = from == 0 ? target->http : target->peer,
                 .open = from != to && target->pid != 0,
-                /* With TLS, heartbeats look like all other requests. */
+                /* With TLS, the proxy cannot recognize heartbeats, so it cuts the whole route. */
                 .cut = s->cut[from][to] || (mutes && s->o->secure),
                 .delay_ms = s->replicas[from].delay_ms + target->delay_ms,
                 .has_muted_node = mutes,
@@ -450,8 +451,9 @@ bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_vi
            callsign_status(s->replicas[id].client, ret_view, &answer) == CALLSIGN_DONE;
 }
 
-/* An isolated leader still reports itself as the leader for a short time. Always true in a local
- * cluster, which has no cut links, and whose members may have changed. */
+/* Whether the replica reaches a majority. This check is needed because an isolated leader still
+ * reports itself as the leader for a short time. Always true in a local cluster, which has no cut
+ * links, and whose members may have changed. */
 static bool reaches_majority(const struct sandbox *s, unsigned id)
 {
     unsigned reached = 0;

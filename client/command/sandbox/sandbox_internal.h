@@ -28,7 +28,7 @@ enum {
     SANDBOX_PATH_MAX = SANDBOX_DIR_MAX + 64,
     SANDBOX_URL_MAX = 32,
     SANDBOX_TEXT_MAX = 4096,
-    SANDBOX_WORDS_MAX = 8, /* of a command to the supervisor */
+    SANDBOX_WORDS_MAX = 8, /* words in a command to the supervisor */
 };
 
 /* Exit statuses. `run` normally exits with the status of its command instead. */
@@ -36,16 +36,17 @@ enum { SANDBOX_DONE = 0, SANDBOX_FAILED = 1, SANDBOX_USAGE = 2, SANDBOX_RUN_FAIL
 
 struct sandbox_options {
     uint64_t replicas, seed, timeout_s;
-    const char *dir;    /* NULL: a temporary one */
-    const char *daemon; /* NULL: it is searched for */
-    const char *faults; /* the value of --faults; NULL: none */
+    const char *dir;    /* NULL to use a temporary directory */
+    const char *daemon; /* the path of callsignd, or NULL to search for it */
+    const char *faults; /* the value of --faults, or NULL */
     bool has_seed, secure, json, until_eof, detach, one_way;
-    char **rest; /* after "--": options of the daemon, or the command of `run`; ends with NULL */
+    /* The words after "--", followed by NULL: options of the daemon, or the command of `run`. */
+    char **rest;
     bool runs;
 };
 
 struct sandbox_replica {
-    pid_t pid; /* 0: it does not run */
+    pid_t pid; /* 0 if the replica does not run */
     bool paused;
     uint32_t delay_ms;
     off_t log_start;         /* the size of its log when it was started */
@@ -55,7 +56,7 @@ struct sandbox_replica {
 
 struct sandbox {
     const struct sandbox_options *o;
-    bool is_local; /* see sandbox_local.c */
+    bool is_local; /* the cluster is one of deploy/local-cluster; see sandbox_local.c */
     unsigned count;
     char dir[SANDBOX_DIR_MAX];
     char daemon[PATH_MAX];
@@ -70,14 +71,15 @@ struct sandbox {
     uint64_t muted_node;
 
     struct rlimit files; /* the caller's limit, restored for the command of `run` */
-    fd_set inherited;    /* the caller's descriptors, passed to that command */
+    fd_set inherited;    /* the caller's descriptors, passed to the command of `run` */
 
-    int signals;   /* a signalfd */
-    int parent;    /* a socket that closes when the first process exits; -1: not watched */
-    bool ends;     /* the sandbox is shutting down, so all waits fail */
-    pid_t command; /* the command of `run`; 0: it does not run */
-    int status;    /* the exit status */
-    struct sandbox_timeline *timeline; /* of `run`, or NULL */
+    int signals; /* a signalfd */
+    /* A socket that closes when the supervisor's parent exits, or -1 if no parent is watched. */
+    int parent;
+    bool ends;                         /* the sandbox is shutting down, so all waits fail */
+    pid_t command;                     /* the command of `sandbox run`, or 0 if it does not run */
+    int status;                        /* the exit status */
+    struct sandbox_timeline *timeline; /* the timeline that `sandbox run` records, or NULL */
     char text[SANDBOX_TEXT_MAX];       /* the output of a command, or why it failed */
 };
 
@@ -85,8 +87,8 @@ struct sandbox {
 
 /* Forks the supervisor, and returns the exit status. */
 int sandbox_supervise(const struct sandbox_options *o);
-/* Handles signals and ended children for a moment. False: deadline_ms has passed, with `what` as
- * the reason, or the sandbox ends. */
+/* Waits briefly, and handles signals and exited children. Returns false if the sandbox is shutting
+ * down, or if `deadline_ms` has passed. In the second case, `what` becomes the error message. */
 bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what);
 uint64_t sandbox_deadline(const struct sandbox *s);
 /* Sets s->dir to the absolute path of a directory. */
@@ -102,9 +104,9 @@ bool sandbox_fail(struct sandbox *s, const char *format, ...) __attribute__((for
 /* Prepares ports, routes and clients in s->dir, and starts all replicas. */
 bool sandbox_open(struct sandbox *s);
 void sandbox_close(struct sandbox *s);
-/* Makes the clients. */
+/* Creates one client for each replica, and one for the whole cluster. */
 bool sandbox_connect(struct sandbox *s);
-/* DIR/replica-ID, followed by `suffix`. */
+/* Writes the path DIR/replica-ID, followed by `suffix`. */
 void sandbox_path(const struct sandbox *s, unsigned id, const char *suffix,
                   char ret_path[SANDBOX_PATH_MAX]);
 /* Applies the state of replicas and links to the proxy. */
@@ -116,9 +118,11 @@ bool sandbox_start(struct sandbox *s, unsigned id, bool waits);
 void sandbox_signal(const struct sandbox *s, unsigned id, int number);
 /* Like sandbox_signal(), but waits until the replica has exited. */
 bool sandbox_end(struct sandbox *s, unsigned id, int number);
-/* Reads the status of a replica. False: it is down, paused or silent; `text` is not set. */
+/* Reads the status of a replica. Returns false if it is down, paused or silent; `text` is not
+ * set. */
 bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_view);
-/* Wait until the cluster has a leader that reaches a majority, or until all replicas are ready. */
+/* sandbox_leader() waits for a leader that reaches a majority. sandbox_ready() waits until all
+ * replicas are ready. */
 bool sandbox_leader(struct sandbox *s, unsigned *ret_id);
 bool sandbox_ready(struct sandbox *s);
 /* Removes a directory with its contents. */
@@ -134,16 +138,16 @@ bool sandbox_make_secrets(struct sandbox *s);
 struct sandbox_command {
     const char *name, *arguments;
     int count_min, count_max;
-    /* `words` are its arguments, and NULL. Leaves its output in s->text. */
+    /* Runs the command. `words` has its arguments, followed by NULL. The output goes to s->text. */
     bool (*run)(struct sandbox *s, char **words);
     const char *help;
     bool needs_proxy;
 };
 
-/* Ends with an entry without a name. */
+/* All commands. The name of the last entry is NULL. */
 extern const struct sandbox_command sandbox_commands[];
 
-/* NULL: there is no such command. */
+/* Returns the command with this name, or NULL. */
 const struct sandbox_command *sandbox_find_command(const char *name);
 /* Carries out the command in `line`, whose words are separated by blanks. */
 bool sandbox_do(struct sandbox *s, const char *line);
@@ -152,8 +156,8 @@ bool sandbox_do(struct sandbox *s, const char *line);
 
 /* Opens the control socket in s->dir. On failure, returns -1 and sets `text`. */
 int sandbox_listen(struct sandbox *s);
-/* Carries out the command of one connection. If the sandbox ends, the connection stays open until
- * the process does, and its client waits for that. */
+/* Runs the command of one connection. If the sandbox is shutting down, the connection stays open
+ * until the supervisor exits, so that the client can wait for the exit. */
 void sandbox_serve(struct sandbox *s, int listener);
 /* Sends a command to the supervisor of `dir`, prints its output, and returns the exit status. */
 int sandbox_request(const char *dir, const char *line);
@@ -179,12 +183,12 @@ bool sandbox_local_has_started(const struct sandbox *s, unsigned id);
 struct sandbox_schedule {
     uint64_t random;
     unsigned kinds;   /* bits of the faults to choose from */
-    uint64_t next_ms; /* when sandbox_step() is due; UINT64_MAX: never */
+    uint64_t next_ms; /* when sandbox_step() is due, or UINT64_MAX for never */
     bool is_faulty;
 };
 
-/* False: --faults has an unknown word, or one that does not work with the other options. Then the
- * reason was printed. */
+/* Creates the schedule. Prints the reason and returns false if --faults has an unknown fault, or
+ * one that does not work with the other options. */
 bool sandbox_plan(const struct sandbox_options *o, struct sandbox_schedule *ret_schedule);
 /* Causes the next fault, or heals the last one. */
 void sandbox_step(struct sandbox *s, struct sandbox_schedule *schedule);
@@ -193,7 +197,7 @@ void sandbox_step(struct sandbox *s, struct sandbox_schedule *schedule);
 
 /* Begins to record outages and changes of holders, in threads of its own. */
 bool sandbox_record(struct sandbox *s);
-/* Adds a line, if there is a timeline. Any thread. */
+/* Adds a line to the timeline, if there is one. Any thread may call this function. */
 void sandbox_note(struct sandbox *s, uint64_t at_ms, const char *kind, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* Ends the recording, and prints the timeline to standard error. */

@@ -19,7 +19,7 @@ enum {
     CONF_MAX = 1 << 16,
     FLAGS_MAX = 100,
     STAT_MAX = 1024,
-    FIELDS_BEFORE_THREADS = 17, /* in /proc/PID/stat, from the state on */
+    FIELDS_BEFORE_THREADS = 17, /* fields of /proc/PID/stat from the state to the thread count */
 };
 
 /* The strings point into `text`. */
@@ -30,7 +30,7 @@ struct sandbox_conf {
     struct sandbox_options options;
 };
 
-/* The beginning of a file, as a string. Returns its length, or 0. */
+/* Reads the beginning of a file into a string. Returns its length, or 0 on failure. */
 static size_t read_text(const char *path, char *text, size_t size)
 {
     FILE *file = fopen(path, "re");
@@ -79,8 +79,8 @@ static pid_t read_pid(const struct sandbox *s, unsigned id)
     return 0;
 }
 
-/* The letter of ps(1), or 0 if the process has ended. A zombie holds its sockets and locks until
- * its last thread has ended. */
+/* Returns the state letter that ps(1) shows, or 0 if the process has exited. A zombie counts as
+ * alive until its last thread has exited, because it holds its sockets and locks until then. */
 static char read_state(pid_t pid)
 {
     char path[SANDBOX_PATH_MAX], line[STAT_MAX];
@@ -133,7 +133,8 @@ bool sandbox_local_remember(struct sandbox *s, unsigned id)
         }
     }
     (void)sandbox_fail(s, "%s: %s", path, strerror(errno));
-    (void)kill(s->replicas[id].pid, SIGKILL); /* later commands could not find it */
+    /* Kill the replica, because later commands could not find it without the pid file. */
+    (void)kill(s->replicas[id].pid, SIGKILL);
     return false;
 }
 
@@ -176,7 +177,7 @@ static bool stop_replicas(struct sandbox *s)
 
 /* --- Settings ----------------------------------------------------------------------- */
 
-/* False: the value is wrong. */
+/* Returns false if the value is wrong. */
 static bool read_setting(struct sandbox_conf *conf, const char *key, char *value)
 {
     if (strcmp(key, "replicas") == 0) {
@@ -263,7 +264,8 @@ static bool open_local(struct sandbox *s, const char *dir, struct sandbox_conf *
         }
     }
     sandbox_local_refresh(s);
-    /* With a bad token or certificate, replicas can still be stopped and started. */
+    /* Ignore a failure, so that replicas can be stopped and started even with a bad token or
+     * certificate. */
     (void)sandbox_connect(s);
     return true;
 }

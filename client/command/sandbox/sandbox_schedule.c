@@ -45,7 +45,7 @@ struct sandbox_nodes {
     unsigned count;
 };
 
-/* SplitMix64; from min to max. */
+/* Returns a pseudo-random number from `min` to `max`, inclusive. The generator is SplitMix64. */
 static unsigned draw(struct sandbox_schedule *schedule, unsigned min, unsigned max)
 {
     uint64_t z = schedule->random += UINT64_C(0x9e3779b97f4a7c15);
@@ -55,7 +55,8 @@ static unsigned draw(struct sandbox_schedule *schedule, unsigned min, unsigned m
     return min + (unsigned)((z ^ (z >> 31)) % (max - min + 1));
 }
 
-/* A wipe loses data unless two other replicas have it. */
+/* Returns the set of faults that work with the options. A wipe needs three replicas, because it
+ * loses data unless two others have a copy. */
 static unsigned possible_kinds(const struct sandbox_options *o)
 {
     unsigned kinds = (1U << KINDS) - 1;
@@ -72,7 +73,7 @@ static unsigned possible_kinds(const struct sandbox_options *o)
     return kinds;
 }
 
-/* 0: the word is not a fault. */
+/* Returns the set of faults that the word names, or 0 if it names none. */
 static unsigned kinds_of(const struct sandbox_options *o, const char *word, size_t len)
 {
     for (unsigned kind = 0; kind < KINDS; kind++) {
@@ -106,7 +107,7 @@ bool sandbox_plan(const struct sandbox_options *o, struct sandbox_schedule *ret_
             return false;
         }
         schedule.kinds |= kinds;
-        schedule.is_faulty = true; /* the first step begins a calm time */
+        schedule.is_faulty = true; /* so that the first step begins a period without faults */
         schedule.next_ms = 0;
         if (at[len] == '\0') {
             break;

@@ -40,7 +40,8 @@ static bool write_secret(struct sandbox *s, const char *name, const void *bytes,
     return is_written;
 }
 
-/* `exported` is what GnuTLS returned for `pem`, which is freed. */
+/* Writes `pem` to a file, and frees it. `exported` is the result of the GnuTLS call that made
+ * it. */
 static bool write_pem(struct sandbox *s, const char *name, const char *suffix, int exported,
                       gnutls_datum_t *pem)
 {

@@ -28,7 +28,7 @@
 
 enum {
     WAIT_MS = 5,
-    FILES_MAX = 1 << 20, /* Linux refuses more by default */
+    FILES_MAX = 1 << 20, /* by default, Linux refuses a higher limit of open files */
 };
 
 /* The signals that both processes read. */
@@ -340,7 +340,8 @@ static void close_own_descriptors(const struct sandbox *s)
     }
 }
 
-/* The command joins `group`, that of the first process, and so gets its terminal. */
+/* The command joins `group`, the process group of the supervisor's parent, to share its
+ * terminal. */
 static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
 {
     const pid_t supervisor = getpid(), pid = fork();
@@ -367,7 +368,8 @@ static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
     return true;
 }
 
-/* Lets the first process exit. Closes the output too, because the caller may wait for its end. */
+/* Lets the supervisor's parent exit. Also closes the output, because the caller may wait for
+ * EOF. */
 static void detach(struct sandbox *s)
 {
     const int nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -401,7 +403,8 @@ static void serve(struct sandbox *s, int listener, struct sandbox_schedule *sche
     }
 }
 
-/* Replicas lose nothing by SIGKILL, and a command that still runs is not wanted any more. */
+/* Kills all descendants. Replicas lose no data through SIGKILL, and a command that still runs is no
+ * longer needed. */
 static void end_descendants(struct sandbox *s)
 {
     for (unsigned id = 1; id <= s->count; id++) {
@@ -496,7 +499,7 @@ static int await_supervisor(const struct sandbox_options *o, pid_t supervisor, i
         if (fds[1].revents == 0 || read(fds[1].fd, &info, sizeof(info)) != sizeof(info)) {
             continue;
         }
-        /* The terminal sends its signals to the command of `run` itself. */
+        /* Do not forward signals of the terminal: the command of `run` gets them directly. */
         if (info.ssi_signo != SIGCHLD && !(o->runs && info.ssi_code == SI_KERNEL)) {
             (void)kill(supervisor, (int)info.ssi_signo);
         }

@@ -18,10 +18,11 @@
 
 enum {
     LINES_MAX = 10000,
-    CHANGES_MAX = 1000, /* the other lines are reserved for faults and outages */
+    CHANGES_MAX = 1000, /* lines for changes of holders; the rest is for faults and outages */
     LINE_BYTES = 200,
     PROBE_MS = 20,
-    OUTAGE_MIN_MS = 300, /* a client needs 200 ms to leave a silent replica */
+    /* A shorter gap is not an outage, because a client needs 200 ms to leave a silent replica. */
+    OUTAGE_MIN_MS = 300,
 };
 
 struct sandbox_line {
