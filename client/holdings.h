@@ -52,7 +52,7 @@ struct holding {
 
 struct holdings {
     pthread_mutex_t lock;
-    pthread_cond_t given; /* a name was given back */
+    pthread_cond_t given; /* signalled when a name is given back */
     struct list *names;   /* hash buckets by name, then by process; NULL until first use */
     struct list states[HOLDING_STATES_N];
     struct list taken;

@@ -60,7 +60,7 @@ struct conn {
     uint64_t since_ms;         /* when the phase began */
     uint64_t large_ms;         /* REQUEST, SENDING: additional time for a large body or response */
     bool surplus;              /* accepted beyond the connection limit */
-    bool sampled;              /* IDLE: bytes_seen is set */
+    bool sampled;              /* an idle connection has a value in bytes_seen */
     uint64_t bytes_seen;       /* IDLE: bytes received when the sweeper first looked */
     uint64_t receiving_ms;     /* IDLE: when bytes began to arrive, or 0 if none have */
     struct exchange *exchange; /* its current request; NULL between requests */

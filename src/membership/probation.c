@@ -466,8 +466,7 @@ static void why_not_enough(const struct probation *p, char *ret_why, unsigned n)
     } else {
         snprintf(ret_why, n,
                  "too many replicas lost their data, so the committed state is unknown; callsignd "
-                 "recover "
-                 "on replica %" PRIu64 " continues with that replica's data",
+                 "recover on replica %" PRIu64 " continues with that replica's data",
                  best_id);
     }
 }

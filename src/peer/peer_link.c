@@ -27,9 +27,11 @@ struct peer_link *peer_link_new(uv_loop_t *loop, const struct peer_link_events *
                                 const struct peer_link_limits *limits)
 {
     struct peer_link *l = mem_zalloc(1, sizeof *l);
+    int rv;
 
     list_init(&l->list);
-    CHECK(uv_tcp_init(loop, &l->tcp) == 0);
+    rv = uv_tcp_init(loop, &l->tcp);
+    CHECK(rv == 0);
     l->tcp.data = l;
     l->write.data = l;
     l->events = events;

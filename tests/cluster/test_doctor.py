@@ -133,7 +133,8 @@ def test_a_replica_with_the_wrong_cluster_name(cluster):
     stray.start()
     clusters.eventually("it answers", lambda: stray.state().get("health") == "no_quorum")
     found = expect(BROKEN, ["stray_replica"], *cluster)
-    assert f"replica {stray.id} ({url(stray)}) is in no cluster" in found["stray_replica"]["what"]
+    what = found["stray_replica"]["what"]
+    assert f"replica {stray.id} ({url(stray)}) is not in one cluster" in what
     assert "cluster-name" in found["stray_replica"]["why"]
 
 

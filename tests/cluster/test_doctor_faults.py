@@ -348,7 +348,7 @@ def test_certificates_that_do_not_fit(desk):
     certs.make(d.data / "certs", "http", "other.example")
     d.start(3)
     assert "other.example" in d.paste(d.expect(
-        BROKEN, "certificate_refused", f"not made for {api.HOST}", endpoints=[3]))
+        BROKEN, "certificate_refused", f"not valid for {api.HOST}", endpoints=[3]))
     certs.make(d.data / "certs", "http", "localhost", api.HOST, days=3)
     d.start(3)
     certs.make(d.data / "certs", "http", "localhost", api.HOST)

@@ -93,7 +93,7 @@ static void judge_stray(struct doctor *d, const struct doctor_look *l)
     struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "stray_replica");
     char has[DOCTOR_TEXT_MAX], needs[DOCTOR_TEXT_MAX];
 
-    doctor_say(f->what, "%s is in no cluster with %s, but should be", doctor_name(l),
+    doctor_say(f->what, "%s is not in one cluster with %s, but should be", doctor_name(l),
                doctor_name(l->home));
     if (doctor_is_managed(d, l->home)) {
         advise_managed_stray(d, l, f);

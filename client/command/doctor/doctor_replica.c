@@ -62,7 +62,7 @@ const char *doctor_host(const char *url)
 static void advise_name(const struct doctor *d, const struct doctor_look *l,
                         struct doctor_finding *f)
 {
-    doctor_say(f->why, "it is not made for %s: %s", doctor_host(l->url), l->why);
+    doctor_say(f->why, "its certificate is not valid for %s: %s", doctor_host(l->url), l->why);
     if (doctor_is_managed(d, l)) {
         doctor_say(f->advice,
                    "use a name of the certificate in --endpoint, or add this one to "
