@@ -407,6 +407,19 @@ static bool caught_up(const struct probation *p)
            consensus_term(p->consensus) == p->target_term && x->verified_index >= p->target_index;
 }
 
+/* Tells the leader, so that it can promote a standby without waiting for its next probe. */
+static enum err end_after_catching_up(struct probation *p)
+{
+    const struct frame probe = {.type = FRAME_PROBE};
+    const uint64_t leader = consensus_leader(p->consensus);
+    const enum err e = end_probation(p, p->target_term);
+
+    if (e == ERR_OK && leader != 0 && leader != p->id) {
+        send_probe_result(p, leader, &probe);
+    }
+    return e;
+}
+
 enum err probation_turn(struct probation *p)
 {
     if (p->state == PROBATION_VOTING) {
@@ -425,7 +438,7 @@ enum err probation_turn(struct probation *p)
         }
     }
     if (p->state == PROBATION_REJOINING && caught_up(p)) {
-        return end_probation(p, p->target_term);
+        return end_after_catching_up(p);
     }
     if (p->state == PROBATION_REJOINING && p->needed && consensus_leads_for_sure(p->consensus)) {
         return end_probation(p, p->floor);

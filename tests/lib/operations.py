@@ -20,6 +20,7 @@ BOOTSTRAP = [
     "Bootstrap a cluster",
     "Get access from your machine",
     READY,
+    "until [ $(ssh root@10.0.0.1 callsign member list | grep -c voter) = 3 ]; do sleep 0.1; done\n",
     "Run commands against the cluster",
     "callsign put kept 3 42\n",
 ]
