@@ -139,11 +139,12 @@ def test_one_response_is_lost(sandbox):
 @pytest.mark.parametrize("options", [[], ["--secure"]])
 def test_a_lease_expires_although_it_is_renewed(folder, options):
     with sandboxes.Sandbox(folder, *options) as sandbox:
-        assert sandbox.callsign("node", "up", 1, "--ttl", 3).returncode == 0
         with subprocess.Popen([clusters.COMMAND, "node", "keep", "1", "--ttl", "3"],
                               env=sandbox.env,
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as keeper:
             try:
+                clusters.eventually("the keeper has its lease",
+                                    lambda: sandbox.callsign("node", "list").stdout)
                 put(sandbox)
                 sandbox("expire", 1)
                 assert sandbox.callsign("get", "a").returncode == 1
