@@ -135,8 +135,8 @@ static enum options_action no_command(int count, char **words, char *ret_why)
         return wrong(ret_why, "%s needs one of these words: %s", words[0], list);
     }
     similar = suggest_command(words[0]);
-    return wrong(ret_why, "'%.100s' is not a command: %s",
-                 redact_url(words[0], shown, sizeof(shown)), similar != NULL ? similar : list);
+    return wrong(ret_why, "'%.100s' is no command: %s", redact_url(words[0], shown, sizeof(shown)),
+                 similar != NULL ? similar : list);
 }
 
 /* Parses the arguments that are numbers. */

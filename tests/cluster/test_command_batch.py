@@ -54,7 +54,7 @@ def test_from_a_file(shared, folder):
 
 
 @pytest.mark.parametrize("line, why", [
-    ("frob n", "is not a command"),
+    ("frob n", "is no command"),
     ("list", "put, get and remove"),
     ("put n 1", "takes exactly"),
     ("put n 1 x", "PROCESS_ID 'x'"),

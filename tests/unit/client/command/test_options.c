@@ -103,7 +103,7 @@ static void hides_secrets_in_errors(void **state)
     assert_int_equal(parse("get n --env https://u:s3cret@h"), OPTIONS_USAGE);
     assert_non_null(strstr(why, "--env takes N, not 'https://***@h'"));
     assert_int_equal(parse(TOKEN), OPTIONS_USAGE);
-    assert_non_null(strstr(why, "'***' is not a command"));
+    assert_non_null(strstr(why, "'***' is no command"));
 }
 
 /* As in release 0.1, also where new options begin alike. */
@@ -226,7 +226,7 @@ static void suggests_what_was_meant(void **state)
         {"help ptu", "did you mean 'put'?"},
         {"list --prefx w/", "'--prefx' is not an option: did you mean '--prefix'?"},
         {"list --endpoints=a:1", "did you mean '--endpoint'?"},
-        {"frobnicate", "is not a command: put, get"},
+        {"frobnicate", "is no command: put, get"},
         {"get n --json=1", "--json takes no value"},
         {"get -n", "'-n' is not an option: write -- before"},
     };
