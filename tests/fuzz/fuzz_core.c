@@ -118,6 +118,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     g.frame.id = cursor_u64(&c);
     g.frame.payload_len = cursor_left(&c);
     g.frame.payload = cursor_bytes(&c, g.frame.payload_len);
+    n->world->has_forged_frames = true;
     node_run(n, give, &g);
     if (n->fatals > 0) {
         fprintf(stderr, "replica %u ended itself: %s\n", n->index + 1, n->fatal_what);

@@ -303,7 +303,7 @@ void history_check_state(struct history *h, struct node *n, uint64_t index)
     uint64_t at = index < h->entries.count ? index : h->entries.count;
     uint64_t revision = 0;
 
-    if (h->entries.count == 0) {
+    if (h->entries.count == 0 || h->world->has_forged_frames) {
         return;
     }
     at = at < h->entries.count ? at : h->entries.count - 1;

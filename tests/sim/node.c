@@ -137,6 +137,9 @@ static int on_apply(struct raft_fsm *f, const struct raft_buffer *b, void **resu
     struct node *n = running;
     int rv = fsm_apply(f, b, result);
 
+    if (n->world->has_forged_frames) {
+        return rv;
+    }
     history_applied(&n->world->history, n, n->core->consensus.raft.last_applied + 1, b->base,
                     b->len);
     return rv;

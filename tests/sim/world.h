@@ -109,6 +109,8 @@ struct world {
     uint64_t healed_us; /* when the faults ended; 0: not yet */
     uint64_t whole_us;  /* time from healed_us until everything worked again */
     bool failed;
+    /* Log entries may have ids that the model cannot store, so it does not follow them. */
+    bool has_forged_frames;
     char why[WORLD_WHY_MAX];
 };
 
