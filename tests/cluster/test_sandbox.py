@@ -203,14 +203,25 @@ def test_idle_connections_cost_nothing(folder):
 
 
 def test_without_descriptors_connections_wait(folder):
+    """The replica has the same low limit, at which it closes connections that it has not read yet.
+    So the test opens a connection only after the previous one has got its response."""
     with limited_sandbox(folder, "-n 512") as (box, path, port), contextlib.ExitStack() as stack:
-        connections = [send_livez(stack, port) for _ in range(260)]
-        assert select.select([box.stderr], [], [], clusters.WAIT_S)[0]
+        served = []
+        while True:
+            waiting = send_livez(stack, port)
+            ready, _, _ = select.select([waiting, box.stderr], [], [], clusters.WAIT_S)
+            if box.stderr in ready:
+                break
+            assert waiting.recv(4096).startswith(b"HTTP/1.1 200")
+            served.append(waiting)
+            assert len(served) < 256
         assert b"no file descriptors left" in box.stderr.readline()
+        later = [send_livez(stack, port) for _ in range(5)]
         assert run(folder, "status", "--dir", path).returncode == 0
-        for connection in connections:
-            assert connection.recv(4096).startswith(b"HTTP/1.1 200")
+        for connection in served:
             connection.close()
+        for connection in waiting, *later:
+            assert connection.recv(4096).startswith(b"HTTP/1.1 200")
 
 
 def test_the_command_keeps_its_limit_of_files(folder):
