@@ -47,7 +47,11 @@ def page(browser, shared):
     browser.get_log("browser")
     browser.get(f"http://{api.HOST}:{shared[2].http_port}/")
     yield browser
-    complaints = [e for e in browser.get_log("browser") if e["level"] in ("SEVERE", "WARNING")]
+    # The page of the test before may have tried to reach its stopped cluster until the last moment.
+    ports = "|".join(str(replica.http_port) for replica in shared)
+    from_before = re.compile(rf"https?://[^/:]+:(?!{ports})\d+/\S* - Failed to load")
+    complaints = [e for e in browser.get_log("browser")
+                  if e["level"] in ("SEVERE", "WARNING") and not from_before.match(e["message"])]
     assert complaints == [], "errors or violations of the policy in the browser"
 
 
