@@ -30,6 +30,7 @@ prints failed for all errors.
 """
 
 import importlib.util
+import os
 import pathlib
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
@@ -37,6 +38,9 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 _spec = importlib.util.spec_from_file_location("cluster_fixtures", TESTS / "cluster/conftest.py")
 _fixtures = importlib.util.module_from_spec(_spec)
 _spec.loader.exec_module(_fixtures)  # also adds tests/lib to the path
+
+# Otherwise OpenSSL parses the CAs of the system at each start of a driver.
+os.environ["SSL_CERT_FILE"] = os.devnull
 
 pytest_configure = _fixtures.pytest_configure
 pytest_runtest_makereport = _fixtures.pytest_runtest_makereport

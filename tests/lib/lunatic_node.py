@@ -74,7 +74,8 @@ class Node:
         self.port = port or clusters.free_port()
         address = f"{api.HOST}:{self.port}"  # UDP for the node, and TCP for a guest that listens
         command = [program(), "node", control_url, "--bind-socket", address, "--wasm", wasm, *flags]
-        env = {**os.environ, "ADDRESS": address, **dict(env)}
+        # Without the CAs of the system: OpenSSL 3.0 needs most of a node's CPU time to parse them.
+        env = {**os.environ, "ADDRESS": address, "SSL_CERT_FILE": os.devnull, **dict(env)}
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=log, env=env, cwd=folder, start_new_session=True)
