@@ -6,8 +6,7 @@
 step_limit_s=5400 # ends a step that hangs; no step needs half of it on a busy machine
 log_tail_lines=40
 # Linux may divide the CPU among sessions first (autogroups), so the session needs a priority too.
-low_priority=(setsid --wait nice -n 19
-    sh -c 'echo 15 2>/dev/null >/proc/self/autogroup; exec "$@"' sh)
+low_priority=(nice -n 19 sh -c 'echo 15 2>/dev/null >/proc/self/autogroup; exec "$@"' sh)
 
 wrapper=()
 declare -A once_status=() background_pids=()
@@ -26,17 +25,23 @@ begin_steps() { # LOG-DIRECTORY
     mkdir -p "$logs"
 }
 
-# Starts FUNCTION at a low priority, so that it uses the CPU time that other steps leave.
-# `once FUNCTION` waits for it, prints its output and counts its results.
-in_background() { # FUNCTION
+# Starts FUNCTION concurrently with the following steps. `once FUNCTION` waits for it, prints its
+# output and counts its results. The caller must have finished the builds that FUNCTION needs.
+concurrently() { # FUNCTION
     rm -f "$logs/$1.totals"
-    local wrapper=("${low_priority[@]}")
+    local wrapper=(setsid --wait "${wrapper[@]}")
     (
         reset_totals
         "$1"
         echo "$? $passed $failed $skipped $unexpected_skips ${failed_steps[*]}" >"$logs/$1.totals"
     ) >"$logs/$1.log" 2>&1 &
     background_pids[$1]=$!
+}
+
+# The same at a low priority, so that FUNCTION uses the CPU time that other steps leave.
+in_background() { # FUNCTION
+    local wrapper=("${low_priority[@]}")
+    concurrently "$1"
 }
 
 collect() { # FUNCTION

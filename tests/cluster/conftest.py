@@ -25,6 +25,10 @@ from managed import Managed  # noqa: E402
 # In the environment, because the processes of pytest-xdist must have the same seed.
 SEED = os.environ.setdefault("CALLSIGN_SEED", str(time.time_ns() % 2**32))
 
+# Files with long tests, or with a long series on one cluster. They run first, so that all processes
+# of pytest-xdist finish at about the same time.
+FIRST = ("test_console", "test_hostile", "test_lunatic", "test_openapi", "test_sequences",
+         "test_strangers", "test_tutorial", "test_upgrade", "test_watch")
 
 _name_numbers = itertools.count()
 
@@ -34,6 +38,10 @@ def pytest_report_header():
 
 
 def pytest_configure(config):
+    # Linux may divide the CPU among sessions first, and each daemon has its own. In one common
+    # session, all workers together would get only as much CPU time as one daemon.
+    if hasattr(config, "workerinput") and os.getsid(0) != os.getpid():
+        os.setsid()
     config.addinivalue_line("markers", "alone: measures how soon something happens, or uses "
                                        "all cores, so that nothing else may run beside it")
     config.addinivalue_line("markers", "smoke: one of the quick tests that ./check fast runs")
@@ -65,6 +73,7 @@ def pytest_collection_modifyitems(config, items):
     others = [item for item in items if not _fits_release(item)]
     config.hook.pytest_deselected(items=others)
     items[:] = [item for item in items if item not in others]
+    items.sort(key=lambda item: not item.path.stem.startswith(FIRST))
     for item in items:
         if "released" in item.fixturenames:
             item.add_marker(pytest.mark.released)

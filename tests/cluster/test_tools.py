@@ -76,7 +76,7 @@ def test_only_new_files_are_linted(folder, name, text, linter):
 def run_steps(folder, steps, ci):
     write(folder / "tests/expected-skips", "# a comment\n\n^SKIPPED .*: expected$\n")
     # At a low priority, other tests could starve the steps in the background.
-    steps = "low_priority=(setsid --wait); " + steps
+    steps = "low_priority=(); " + steps
     script = f'. "$0"/tools/check-steps.sh; begin_steps logs; {steps}; end_steps'
     env = {k: v for k, v in os.environ.items() if not k.startswith("PYTEST_")}
     return clusters.run("bash", "-uc", script, TOP, cwd=folder, env={**env, "CI": ci})
