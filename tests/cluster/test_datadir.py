@@ -7,7 +7,6 @@ import re
 
 import pytest
 
-import api
 import cluster as clusters
 import writers
 from faults import EXIT_BROKEN, refuses
@@ -150,13 +149,11 @@ def test_on_a_disk_that_fills_up(new_cluster, role):
         clusters.eventually("the full disk is noticed", lambda: "event=disk_space" in victim.log)
         clusters.eventually("another leads", lambda: cluster.leader() is not victim)
         # More than the space that the log has reserved, with names of 1 KiB.
-        padding = "x" * 1000
-        writers.bulk([cluster[1], cluster[2]],
-                     [api.post_bytes(f"fill/{i}/{padding}", 1, i) for i in range(20000)])
+        writers.fill_log([cluster[1], cluster[2]], 20000)
         assert victim.running, victim.log[-800:]
         assert not victim.is_ready()
         with victim.api() as a:
-            assert a.get(f"fill/1/{padding}", "consistency=stale").status in (200, 404)
+            assert a.get(f"fill/1/{writers.PADDING}", "consistency=stale").status in (200, 404)
         with cluster.leader().api() as a:
             assert a.put("goes on", 1, 1).status == 201
         os.unlink(pathlib.Path(mount, "balloon"))

@@ -7,7 +7,6 @@ import threading
 
 import pytest
 
-import api
 import cluster as clusters
 import writers
 
@@ -102,12 +101,6 @@ def file_system(kind, folder, target):
         yield mount
 
 
-def fill_segments(replicas, name):
-    """Writes 24 MiB to the log. A segment has 8 MiB."""
-    padding = "x" * 1000
-    writers.bulk(replicas, [api.post_bytes(f"{name}/{i}/{padding}", 1, i) for i in range(24000)])
-
-
 @pytest.mark.parametrize("kind", [*IMAGES, *MEMORY, "overlay", "16-kib-sectors"])
 def test_starts_and_restarts(folder, kind):
     replica = clusters.Replica(folder, 1, FLAGS)
@@ -115,7 +108,8 @@ def test_starts_and_restarts(folder, kind):
         try:
             replica.start()
             replica.wait_ready()
-            fill_segments([replica], "fill")
+            answers = writers.fill_log([replica], 24000)  # three segments of 8 MiB
+            assert {answer.status for answer in answers} == {200}
             with replica.api() as a:
                 assert a.put("last", 1, 1).status == 201
             replica.restart()

@@ -44,22 +44,29 @@ def hosts(tmp_path_factory):
     includes = [f"-I{d}" for d in (folder, clusters.TOP, clusters.TOP / "src", GUEST, RUNTIME)]
     libraries = ["-lhttp_parser", *clusters.run("pkg-config", "--libs", "libcurl").stdout.split()]
 
-    def build(*command):
-        done = clusters.run(*command, cwd=folder, timeout=120)
+    def build(*command, cwd=folder):
+        done = clusters.run(*command, cwd=cwd, timeout=120)
         assert done.returncode == 0, done.stderr
+
+    def compiled(compiler, source, *flags):
+        """One file at a time and from the same directory, so that ccache can keep the result."""
+        target = folder / f"{source.stem}.o"
+        build(compiler, "-c", *sanitized, *includes, *flags, source, "-o", target, cwd=clusters.TOP)
+        return target
 
     build("clang", "--target=wasm32", "-O2", "-ffreestanding", "-nostdlib", "-Wl,--no-entry",
           "-Wall", "-Wextra", "-Werror", GUEST / "guest.c", "-o", wasm)
     build("wasm2c", wasm, "-n", "guest", "-o", "guest_wasm.c")
     ours = [clusters.TOP / "client" / "guest.c", clusters.TOP / "client" / "text.c",
             clusters.TOP / "src" / "base" / "utf8.c", GUEST / "host.c"]
-    build("gcc", "-c", *sanitized, *includes, *ours)
-    objects = [folder / f"{source.stem}.o" for source in ours]
-    build("gcc", *sanitized, *includes, f"-DWABT_{wabt_version().replace('.', '_')}",
-          "guest_wasm.c", GUEST / "engine_wasm2c.c", *RUNTIME.glob("wasm-rt*-impl.c"), *objects,
-          LIBRARY, *libraries, "-lm", "-o", "host-wasm2c")
-    build("g++", "-std=c++17", *sanitized, *includes, GUEST / "engine_wabt.cc", *objects, LIBRARY,
-          *libraries, "-lwabt", "-lcrypto", "-o", "host-wabt")
+    objects = [compiled("gcc", source) for source in ours]
+    version = f"-DWABT_{wabt_version().replace('.', '_')}"
+    sources = [folder / "guest_wasm.c", GUEST / "engine_wasm2c.c", *RUNTIME.glob("wasm-rt*-impl.c")]
+    engine = [compiled("gcc", source, version) for source in sources]
+    build("gcc", *sanitized, *engine, *objects, LIBRARY, *libraries, "-lm", "-o", "host-wasm2c")
+    engine = [compiled("g++", GUEST / "engine_wabt.cc", "-std=c++17")]
+    build("g++", *sanitized, *engine, *objects, LIBRARY, *libraries, "-lwabt", "-lcrypto",
+          "-o", "host-wabt")
     return {"wasm2c": folder / "host-wasm2c", "wabt": folder / "host-wabt", "guest": wasm}
 
 

@@ -105,8 +105,11 @@ def test_every_byte_and_every_length(cluster):
 def test_a_large_module(cluster):
     module = content(45 << 20)
     module_id = add(cluster.leader(), module)
-    for replica in cluster:
-        assert loads(replica, module_id, module)
+    first, *others = [get(replica, module_id) for replica in cluster]
+    assert first.status == 200, first
+    is_intact = bytes(first.json()["bytes"]) == module  # pytest must not print the difference
+    assert is_intact
+    assert all((other.status, other.body) == (200, first.body) for other in others)
 
 
 def test_what_is_refused(cluster):

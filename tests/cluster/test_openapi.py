@@ -6,6 +6,7 @@ CALLSIGN_API_EXAMPLES is the number of requests for each operation (default 100)
 repeats a run.
 """
 
+import functools
 import json
 import os
 import pathlib
@@ -91,6 +92,12 @@ def values(schema):
     return names
 
 
+@functools.cache
+def cached_values(schema_json):
+    """Hypothesis takes longer to build a strategy than to draw from it."""
+    return values(json.loads(schema_json))
+
+
 @st.composite
 def requests(draw, operation_id):
     """Generates a method, target, headers and body, and whether the request is valid according to
@@ -104,7 +111,7 @@ def requests(draw, operation_id):
         if spoil and draw(st.booleans()):
             sound = False
             return draw(st.sampled_from(JUNK))
-        return draw(values(schema))
+        return draw(cached_values(json.dumps(schema)))
     for p in map(resolve, parameters):
         if not p.get("required") and draw(st.integers(0, 2)) > 0:
             continue
@@ -188,9 +195,13 @@ def contradicts_itself(request):
             or (path.startswith("/api/registry/") and body.get("name", named) != named))
 
 
+@functools.cache
+def resolver():
+    return jsonschema.RefResolver("", DOCUMENT)
+
+
 def validate(instance, schema):
-    resolver = jsonschema.RefResolver("", DOCUMENT)
-    jsonschema.Draft202012Validator(schema, resolver=resolver).validate(instance)
+    jsonschema.Draft202012Validator(schema, resolver=resolver()).validate(instance)
 
 
 def with_numbers(value):

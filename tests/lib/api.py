@@ -1,12 +1,16 @@
 """Sends HTTP requests to one replica. Requests are never repeated."""
 
+import functools
 import http.client
+import io
 import json
+import re
 import socket
 import urllib.parse
 
 HOST = "127.0.0.1"
 TIMEOUT_S = 10
+CONTENT_LENGTH = re.compile(rb"^content-length: *([0-9]+)", re.I | re.M)
 
 
 class Answer:
@@ -14,8 +18,15 @@ class Answer:
 
     def __init__(self, status, headers, body):
         self.status = status
-        self.headers = headers  # case-insensitive get(), as http.client gives them
+        self._headers = headers  # parsed by http.client, or still bytes
         self.body = body
+
+    @functools.cached_property
+    def headers(self):
+        """Parsed on demand, because that costs more CPU time than the rest of a request."""
+        if isinstance(self._headers, bytes):
+            return http.client.parse_headers(io.BytesIO(self._headers))
+        return self._headers
 
     def json(self):
         return json.loads(self.body)
@@ -162,8 +173,11 @@ def read_answer(stream, head=False):
     status_line = stream.readline()
     if not status_line:
         return None
-    headers = http.client.parse_headers(stream)
-    length = 0 if head else int(headers.get("Content-Length", "0"))
+    headers = b""
+    while (line := stream.readline()) not in (b"\r\n", b""):
+        headers += line
+    found = CONTENT_LENGTH.search(headers)
+    length = int(found[1]) if found and not head else 0
     return Answer(int(status_line.split()[1]), headers, stream.read(length))
 
 
@@ -192,8 +206,13 @@ def pipeline(port, requests, window=64, access=Access()):
                 yield read_answer(stream)
 
 
+def post_json(target, value):
+    """The bytes of a request with a JSON body, for pipeline()."""
+    body = json.dumps(value).encode()
+    return (b"POST %s HTTP/1.1\r\nHost: localhost\r\n"
+            b"Content-Length: %d\r\n\r\n%s" % (target.encode(), len(body), body))
+
+
 def post_bytes(name, node_id, process_id):
     """The bytes of a request that registers a name, for pipeline()."""
-    body = json.dumps({"name": name, "node_id": node_id, "process_id": process_id}).encode()
-    return (b"POST /api/registry HTTP/1.1\r\nHost: localhost\r\n"
-            b"Content-Length: %d\r\n\r\n%s" % (len(body), body))
+    return post_json("/api/registry", {"name": name, "node_id": node_id, "process_id": process_id})

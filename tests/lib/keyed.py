@@ -5,6 +5,7 @@ import threading
 import uuid
 
 import api
+import pace
 
 _numbers = itertools.count(1)
 
@@ -28,7 +29,7 @@ class KeyedWriter(threading.Thread):
     def run(self):
         try:
             for serial in itertools.count():
-                if self._stopping.is_set():
+                if self._stopping.wait(pace.PAUSE_S):
                     return
                 self._step(f"{self.prefix}-{serial}", serial)
         except Exception as error:  # for stop(), which raises it

@@ -9,17 +9,20 @@ import threading
 
 import api
 import cluster as clusters
+from pace import Pace
 
 
+PADDING = "x" * 1000
 _numbers = itertools.count(1)  # each writer uses other names
 
 
 class Writer(threading.Thread):
     """Registers name after name through one replica, each name once."""
 
-    def __init__(self, replica):
+    def __init__(self, replica, pace=None):
         super().__init__(daemon=True)
         self.replica = replica
+        self.pace = pace or Pace()
         self.number = next(_numbers)
         self.acked = {}  # name -> (process_id, revision)
         self.refused = {}
@@ -30,7 +33,7 @@ class Writer(threading.Thread):
     def run(self):
         connection = self.replica.api(timeout=10)
         serial = 0
-        while not self._stopping.is_set():
+        while self.pace.wait(self._stopping):
             serial += 1
             name = f"writer-{self.number}/{serial}"
             process_id = self.number << 32 | serial
@@ -62,7 +65,8 @@ class Writers:
     """Some writers at each replica of a cluster; a context manager."""
 
     def __init__(self, cluster, per_replica=2):
-        self.all = [Writer(replica) for replica in cluster for _ in range(per_replica)]
+        self.pace = Pace()
+        self.all = [Writer(replica, self.pace) for replica in cluster for _ in range(per_replica)]
 
     def __enter__(self):
         for writer in self.all:
@@ -85,10 +89,15 @@ class Writers:
     def wait_progress(self, count, replicas=None, timeout=clusters.WAIT_S):
         """Waits until each of these replicas has acknowledged `count` more writes."""
         for replica in replicas or {w.replica for w in self.all}:
-            mine = self.through(replica)
-            target = sum(len(w.acked) for w in mine) + count
-            clusters.eventually(f"{count} more writes through replica {replica.id}",
-                                lambda: sum(len(w.acked) for w in mine) >= target, timeout)
+            self._wait_replica(replica, count, timeout)
+
+    def _wait_replica(self, replica, count, timeout):
+        def acked():
+            self.pace.hurry()
+            return sum(len(w.acked) for w in self.through(replica))
+        target = acked() + count
+        clusters.eventually(f"{count} more writes through replica {replica.id}",
+                            lambda: acked() >= target, timeout)
 
     def acked_count(self):
         return sum(len(w.acked) for w in self.all)
@@ -149,6 +158,7 @@ class Register:
         self.acked = 0
         self.reads = 0
         self.violations = []
+        self._pace = Pace()
         self._stopping = threading.Event()
         self._threads = [threading.Thread(target=self._write, daemon=True)]
         self._threads += [threading.Thread(target=self._read, args=(r,), daemon=True)
@@ -165,14 +175,17 @@ class Register:
             thread.join(clusters.LONG_WAIT_S)
 
     def wait_progress(self, count):
-        target = self.acked + count
-        clusters.eventually(f"{count} more writes", lambda: self.acked >= target)
+        def acked():
+            self._pace.hurry()
+            return self.acked
+        target = acked() + count
+        clusters.eventually(f"{count} more writes", lambda: acked() >= target)
 
     def _write(self):
         epoch = value = turn = 0
         name = "register/0"
         connections = [r.api(timeout=5) for r in self.cluster]
-        while not self._stopping.is_set():
+        while self._pace.wait(self._stopping):
             try:
                 answer = connections[turn % len(connections)].put(name, 1, value + 1)
                 status = answer.status
@@ -193,9 +206,10 @@ class Register:
 
     def _read(self, replica):
         connection = replica.api(timeout=20)
-        while not self._stopping.is_set():
+        while self._pace.wait(self._stopping):
             name, value, revision = self.latest
             if value == 0:
+                self._stopping.wait(0.01)
                 continue
             try:
                 answer = connection.get(name)
@@ -230,6 +244,14 @@ def bulk(replicas, requests, lanes=16, until=lambda: False):
     for thread in threads:
         thread.join()
     return answers
+
+
+def fill_log(replicas, count):
+    """Registers `count` names of 1 KB, in batches of ten."""
+    ops = [{"op": "put", "name": f"fill/{i}/{PADDING}", "node_id": 1, "process_id": i}
+           for i in range(count)]
+    batches = [api.post_json("/api/batch", {"ops": ops[i:i + 10]}) for i in range(0, count, 10)]
+    return bulk(replicas, batches, lanes=4)
 
 
 def look_up(replica, name):
