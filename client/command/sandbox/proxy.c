@@ -1,7 +1,6 @@
 #include "client/command/sandbox/proxy.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,11 +14,11 @@
 #include "base/list.h"
 #include "base/thread.h"
 #include "client/command/sandbox/port.h"
+#include "client/command/sandbox/proxy_http.h"
 
 enum {
     READ_BYTES = 64 << 10,
     ACCEPT_PAUSE_MS = 100, /* the pause in accepting when no file descriptors are left */
-    LINE_BYTES = 128,      /* the prefix of a request line that is examined */
     EVENTS_MAX = 256,      /* events handled in one iteration */
 };
 
@@ -56,7 +55,7 @@ struct proxy_connection {
     unsigned route;
     struct proxy_socket ends[ENDS];
     struct proxy_flow flows[ENDS];
-    bool loses_response;
+    struct proxy_http_connection http;
 };
 
 struct proxy {
@@ -67,8 +66,8 @@ struct proxy {
     bool stops;
     bool has_new_routes;   /* routes have changed, and the thread has not applied that yet */
     bool has_warned;       /* the warning about descriptors was printed */
-    uint64_t losing;       /* the routes given to proxy_lose_response() */
     uint64_t accept_at_ms; /* the end of the pause in accepting, or 0 without a pause */
+    struct proxy_http http;
     struct proxy_route routes[PROXY_ROUTES_MAX];
     struct proxy_socket listeners[PROXY_ROUTES_MAX];
     struct list connections;
@@ -106,65 +105,21 @@ static void close_socket(struct proxy *p, struct proxy_socket *s)
     s->fd = port_close(s->fd);
 }
 
-/* --- Faults of HTTP ----------------------------------------------------------------- */
-
-static bool begins_with(const char *line, const char *text)
-{
-    return strncmp(line, text, strlen(text)) == 0;
-}
-
-/* Whether the line begins with this request for the node, and not for one with a longer id. */
-static bool is_about_node(const char *line, const char *method, uint64_t node)
-{
-    char start[LINE_BYTES];
-    const int len = snprintf(start, sizeof(start), "%s /api/nodes/%" PRIu64, method, node);
-
-    return begins_with(line, start) && strchr("/? ", line[len]) != NULL;
-}
-
-static bool is_write(const char *line)
-{
-    if (strstr(line, "/heartbeat") != NULL) {
-        return false;
-    }
-    return begins_with(line, "POST /") || begins_with(line, "PUT /") ||
-           begins_with(line, "DELETE /");
-}
-
-/* Applies the HTTP faults. Clients send a request only after the previous response, so each request
- * starts a chunk. Returns false if the connection has to be closed. */
-static bool examine(struct proxy *p, struct proxy_connection *c, int from, const char *bytes,
-                    size_t n)
-{
-    const struct proxy_route *route = &p->routes[c->route];
-    const uint64_t bit = c->route < 64 ? UINT64_C(1) << c->route : 0;
-    char line[LINE_BYTES] = "";
-
-    memcpy(line, bytes, MIN(n, sizeof(line) - 1));
-    line[strcspn(line, "\r\n")] = '\0';
-    if (from == FAR) {
-        if (c->loses_response && begins_with(line, "HTTP/1.1 503")) {
-            c->loses_response = false;
-            p->losing |= bit;
-        }
-        return !c->loses_response || begins_with(line, "HTTP/1.1 100");
-    }
-    if (route->has_muted_node && (is_about_node(line, "POST", route->muted_node) ||
-                                  is_about_node(line, "PUT", route->muted_node))) {
-        return false;
-    }
-    if ((p->losing & bit) != 0 && is_write(line)) {
-        c->loses_response = true;
-        p->losing = 0;
-    }
-    return true;
-}
-
 /* --- Connections -------------------------------------------------------------------- */
 
 static bool may_receive(const struct proxy_flow *flow)
 {
     return !flow->ended && flow->size < PROXY_QUEUE_MAX;
+}
+
+/* Applies the HTTP faults. Returns false if the connection has to be closed. */
+static bool examine(struct proxy *p, struct proxy_connection *c, int from, const char *bytes,
+                    size_t n)
+{
+    if (from == FAR) {
+        return proxy_http_pass_response(&p->http, &c->http, bytes, n);
+    }
+    return proxy_http_pass_request(&p->http, &c->http, &p->routes[c->route], bytes, n);
 }
 
 /* Reads and queues bytes from one end. Returns false if the connection has to be closed. */
@@ -354,6 +309,7 @@ static void add_connection(struct proxy *p, unsigned route, int near, int far)
         return;
     }
     c->route = route;
+    proxy_http_connection_init(&c->http, route);
     c->ends[NEAR] = (struct proxy_socket){.fd = near, .connection = c};
     c->ends[FAR] = (struct proxy_socket){.fd = far, .connection = c};
     list_init(&c->work_link);
@@ -574,7 +530,7 @@ bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route)
 void proxy_lose_response(struct proxy *p, uint64_t routes)
 {
     (void)pthread_mutex_lock(&p->lock);
-    p->losing = routes;
+    proxy_http_lose_response(&p->http, routes);
     (void)pthread_mutex_unlock(&p->lock);
 }
 

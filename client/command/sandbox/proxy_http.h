@@ -1,0 +1,42 @@
+/*
+ * proxy_http.h - the faults of the proxy that depend on HTTP: lost responses and muted nodes.
+ *
+ * Clients send a request only after the previous response, so each request starts a chunk. Only the
+ * first line of a chunk is examined.
+ *
+ * Threads: the caller holds the lock of the proxy. Memory: none.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_HTTP_H
+#define CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_HTTP_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct proxy_route;
+
+/* The state that all connections share. It begins as zeros. */
+struct proxy_http {
+    uint64_t losing; /* the routes given to proxy_http_lose_response() */
+};
+
+struct proxy_http_connection {
+    uint64_t route_bit; /* its bit in proxy_http.losing, or 0 if the route has none */
+    bool loses_response;
+};
+
+/* Prepares a new connection on the route with this index. */
+void proxy_http_connection_init(struct proxy_http_connection *c, unsigned route);
+
+/* See proxy_lose_response(). */
+void proxy_http_lose_response(struct proxy_http *h, uint64_t routes);
+
+/* Examines a chunk from the client. Returns false if the connection has to be closed. */
+bool proxy_http_pass_request(struct proxy_http *h, struct proxy_http_connection *c,
+                             const struct proxy_route *route, const char *bytes, size_t n);
+
+/* Examines a chunk from the replica. Returns false if the connection has to be closed. */
+bool proxy_http_pass_response(struct proxy_http *h, struct proxy_http_connection *c,
+                              const char *bytes, size_t n);
+
+#endif
