@@ -50,6 +50,7 @@ void proxy_http_connection_init(struct proxy_http_connection *c, unsigned route)
 void proxy_http_lose_response(struct proxy_http *h, uint64_t routes)
 {
     h->losing = routes;
+    h->is_armed = true;
 }
 
 bool proxy_http_pass_request(struct proxy_http *h, struct proxy_http_connection *c,
@@ -62,9 +63,9 @@ bool proxy_http_pass_request(struct proxy_http *h, struct proxy_http_connection 
                                   is_about_node(line, "PUT", route->muted_node))) {
         return false;
     }
-    if ((h->losing & c->route_bit) != 0 && is_write(line)) {
+    if (h->is_armed && (h->losing & c->route_bit) != 0 && is_write(line)) {
         c->loses_response = true;
-        h->losing = 0;
+        h->is_armed = false;
     }
     return true;
 }
@@ -77,7 +78,7 @@ bool proxy_http_pass_response(struct proxy_http *h, struct proxy_http_connection
     copy_first_line(bytes, n, line);
     if (c->loses_response && begins_with(line, "HTTP/1.1 503")) {
         c->loses_response = false;
-        h->losing |= c->route_bit;
+        h->is_armed = true;
     }
     return !c->loses_response || begins_with(line, "HTTP/1.1 100");
 }

@@ -18,6 +18,7 @@ struct proxy_route;
 /* The state that all connections share. It begins as zeros. */
 struct proxy_http {
     uint64_t losing; /* the routes given to proxy_http_lose_response() */
+    bool is_armed;   /* the next write on one of them loses its response */
 };
 
 struct proxy_http_connection {

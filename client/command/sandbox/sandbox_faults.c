@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/decimal.h"
@@ -222,7 +223,8 @@ static bool do_expire(struct sandbox *s, char **words)
 {
     struct callsign_node_info node;
     struct callsign_answer answer;
-    uint64_t id = 0, deadline_ms, revision;
+    uint64_t id = 0, deadline_ms;
+    uint32_t ttl_ms;
     bool is_over = false;
 
     if (!read_number(words[0], &id)) {
@@ -234,14 +236,17 @@ static bool do_expire(struct sandbox *s, char **words)
     if (node.state != CALLSIGN_STATE_UP) {
         return sandbox_fail(s, "node %" PRIu64 " has no lease", id);
     }
-    deadline_ms = sandbox_deadline(s) + node.ttl_ms;
-    revision = node.revision;
+    deadline_ms = sandbox_deadline(s);
+    ttl_ms = node.ttl_ms;
     s->has_muted_node = true;
     s->muted_node = id;
     (void)sandbox_route(s);
-    while (!is_over && sandbox_wait(s, deadline_ms, "the lease has not expired")) {
-        is_over = callsign_node_get(s->client, id, &node, &answer) == CALLSIGN_DONE &&
-                  (node.state != CALLSIGN_STATE_UP || node.revision != revision);
+    while (!is_over && sandbox_wait(s, deadline_ms + ttl_ms, "the lease has not expired")) {
+        if (callsign_node_get(s->client, id, &node, &answer) == CALLSIGN_DONE) {
+            is_over = node.state != CALLSIGN_STATE_UP;
+            /* A request that had passed the proxy may have replaced the lease by a longer one. */
+            ttl_ms = MAX(ttl_ms, node.ttl_ms);
+        }
     }
     s->has_muted_node = false;
     return sandbox_route(s) && is_over;

@@ -254,8 +254,15 @@ static void put_json(const struct sandbox *s, struct text_buf *t)
     text_put_string(t, "}\n");
 }
 
-static void put_export(struct text_buf *t, const char *name, const char *value)
+/* Appends the shell command that does the same as set_variable(). */
+static void put_variable(struct text_buf *t, const char *name, const char *value)
 {
+    if (value[0] == '\0') {
+        text_put_string(t, "unset ");
+        text_put_string(t, name);
+        text_put_string(t, "\n");
+        return;
+    }
     text_put_string(t, "export ");
     text_put_string(t, name);
     text_put_string(t, "='");
@@ -290,7 +297,8 @@ static bool announce(struct sandbox *s)
     const char *const variables[][2] = {{"CALLSIGN_ENDPOINTS", text_string(&endpoints)},
                                         {"CALLSIGN_SANDBOX", s->dir},
                                         {"CALLSIGN_CA", s->o->secure ? s->ca_file : ""},
-                                        {"CALLSIGN_TOKEN_FILE", s->o->secure ? s->token_file : ""}};
+                                        {"CALLSIGN_TOKEN_FILE", s->o->secure ? s->token_file : ""},
+                                        {"CALLSIGN_PROFILE", ""}};
 
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++) {
         const char *name = variables[i][0], *value = variables[i][1];
@@ -299,13 +307,11 @@ static bool announce(struct sandbox *s)
             if (!set_variable(name, value)) {
                 is_done = false;
             }
-        } else if (!s->o->json && value[0] != '\0') {
-            put_export(&out, name, value);
+        } else if (!s->o->json) {
+            put_variable(&out, name, value);
         }
     }
-    if (s->o->runs) {
-        (void)unsetenv("CALLSIGN_PROFILE");
-    } else if (s->o->json) {
+    if (s->o->json) {
         put_json(s, &out);
     }
     if (fputs(text_string(&out), stdout) < 0 || fflush(stdout) != 0) {

@@ -1,0 +1,83 @@
+"""callsign sandbox: faults that coincide with other events, and inherited settings."""
+
+import concurrent.futures
+import pathlib
+import re
+import subprocess
+
+import api
+import cluster as clusters
+import sandboxes
+
+ENTRY = {"name": "a", "node_id": 1, "process_id": 1}
+LOST = "lost"
+
+
+def post(sandbox, replica, target, body=None):
+    """Returns the status, or LOST."""
+    try:
+        return sandbox.ask(replica, "POST", target, body).status
+    except api.Lost:
+        return LOST
+
+
+def write(sandbox, replica):
+    return post(sandbox, replica, "/api/registry", ENTRY)
+
+
+def port_behind_proxy(sandbox):
+    """The HTTP port of replica 1 itself."""
+    pid = sandbox("status").split("\t")[2]
+    arguments = pathlib.Path(f"/proc/{pid}/cmdline").read_text()
+    return int(re.search(r"--http=127\.0\.0\.1:(\d+)", arguments)[1])
+
+
+def test_expire_waits_for_a_lease_that_is_replaced(folder):
+    with (concurrent.futures.ThreadPoolExecutor() as pool,
+          sandboxes.Sandbox(folder, "--replicas", "1") as sandbox,
+          api.Api(port_behind_proxy(sandbox), clusters.WAIT_S) as direct):
+        assert sandbox.callsign("node", "up", 1, "--ttl", 600).returncode == 0
+        assert sandbox.callsign("put", "a", 1, 1).returncode == 0
+        expiry = pool.submit(sandbox, "expire", 1)
+        clusters.eventually("heartbeats are dropped",
+                            lambda: post(sandbox, 1, "/api/nodes/1/heartbeat") == LOST)
+
+        # This stands for a request that had passed the proxy before the fault began.
+        def replace():
+            return direct.request("PUT", "/api/nodes/1", {"ttl_ms": 2000}).status == 200
+        clusters.eventually("the lease is replaced", replace)
+        expiry.result()
+        assert sandbox.callsign("get", "a").returncode == 1
+
+
+def test_after_a_503_any_replica_loses_the_response(folder):
+    with sandboxes.Sandbox(folder) as sandbox:
+        sandbox("isolate", 1)
+        clusters.eventually("replica 1 refuses writes", lambda: write(sandbox, 1) == 503,
+                            clusters.LONG_WAIT_S)
+        sandbox("lose-response")
+        assert write(sandbox, 1) == 503
+
+        def is_lost():
+            status = write(sandbox, 2)
+            assert status in (503, LOST)
+            return status == LOST
+        clusters.eventually("replica 2 loses the response", is_lost, clusters.LONG_WAIT_S)
+        assert write(sandbox, 2) != LOST
+
+
+def test_start_unsets_the_settings_of_another_cluster(folder):
+    inherited = {"CALLSIGN_PROFILE": "other", "CALLSIGN_CA": str(folder / "other.crt"),
+                 "CALLSIGN_TOKEN_FILE": str(folder / "other.token")}
+    script = f"""
+        variables=$(callsign sandbox start --detach --replicas 1)
+        eval "$variables"
+        trap 'callsign sandbox stop' EXIT
+        callsign put a 1 1 --timeout {clusters.WAIT_S}
+        env | grep ^CALLSIGN_
+    """
+    done = subprocess.run(["sh", "-e", "-c", script], env=sandboxes.environment(folder) | inherited,
+                          capture_output=True, text=True, check=False,
+                          timeout=2 * clusters.LONG_WAIT_S)
+    assert done.returncode == 0, done.stderr
+    assert not [name for name in inherited if name in done.stdout]
