@@ -287,13 +287,22 @@ static void test_hello_in_pieces(void **state)
 
 /* --- Floods ----------------------------------------------------------------------------- */
 
+static unsigned count_ended(struct raw *connections, unsigned n)
+{
+    unsigned ended = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        ended += !raw_read(&connections[i], 1);
+    }
+    return ended;
+}
+
 /* 200 connections that say nothing: no more than PEER_STRANGERS_MAX stay, and
  * a peer that comes with or after them is let in at once. */
 static void test_flood_of_strangers(void **state)
 {
     enum { FLOOD = 200 };
     struct raw flood[FLOOD];
-    unsigned ended = 0;
     uint64_t began_ms;
     struct raw peer;
     struct rig r;
@@ -310,11 +319,9 @@ static void test_flood_of_strangers(void **state)
     raw_join(&peer, &r, 3, 1);
     assert_true(r.ends[0].inbound[3]);
     assert_true(r.running_ms - began_ms < 2500); /* SYN may have to be sent again */
-    rig_run_ms(&r, 200);
-    for (unsigned i = 0; i < FLOOD; i++) {
-        ended += !raw_read(&flood[i], 1);
-    }
-    assert_true(ended >= FLOOD - PEER_STRANGERS_MAX - 8); /* a few are not accepted yet */
+    /* A few are not accepted yet. The others must end before the handshake would time out. */
+    RIG_WAIT(&r, count_ended(flood, FLOOD) >= FLOOD - PEER_STRANGERS_MAX - 8);
+    assert_true(r.running_ms - began_ms < 2700);
     for (unsigned i = 0; i < FLOOD; i++) {
         raw_close(&flood[i]);
     }
@@ -330,7 +337,6 @@ static void test_flood_is_taken_in_portions(void **state)
 {
     enum { FLOOD = 60 }; /* fits the backlog */
     struct raw flood[FLOOD];
-    unsigned ended = 0;
     struct rig r;
 
     (void)state;
@@ -339,17 +345,13 @@ static void test_flood_is_taken_in_portions(void **state)
         raw_dial(&flood[i], &r, rig_address(1));
     }
     uv_run(&r.loop, UV_RUN_NOWAIT);
-    for (unsigned i = 0; i < FLOOD; i++) {
-        ended += !raw_read(&flood[i], 1);
-    }
-    assert_int_equal(ended, 0);
+    assert_int_equal(count_ended(flood, FLOOD), 0);
     RIG_WAIT(&r, refused(&r.ends[0]) >= FLOOD - PEER_STRANGERS_MAX);
-    rig_run_ms(&r, 100);
+    rig_run_ms(&r, 100); /* no others are closed */
+    assert_int_equal(count_ended(flood, FLOOD), FLOOD - PEER_STRANGERS_MAX);
     for (unsigned i = 0; i < FLOOD; i++) {
-        ended += !raw_read(&flood[i], 1);
         raw_close(&flood[i]);
     }
-    assert_int_equal(ended, FLOOD - PEER_STRANGERS_MAX);
     tear_down(&r);
 }
 
@@ -594,14 +596,15 @@ static void test_hello_with_frames_behind(void **state)
  * sent meanwhile waits in the socket, so nobody is given up. */
 static void test_slept_too_long(void **state)
 {
-    uint64_t until_ms;
+    uint64_t joined_ms, until_ms;
     struct raw w;
     struct rig r;
 
     (void)state;
     set_up(&r);
     raw_join(&w, &r, 3, 1);
-    rig_run_ms(&r, 100);
+    joined_ms = uv_now(&r.loop);
+    RIG_WAIT(&r, r.ends[0].peers->pause.seen_ms > joined_ms); /* a pause is measured from a tick */
     raw_send_frame(&w, FRAME_PING, 0, NULL, 0);
     for (until_ms = rig_now_ms() + PEER_DEAD_MS + 200; rig_now_ms() < until_ms;) {
         usleep(10000); /* nobody runs the loop: that is the case under test */

@@ -217,15 +217,15 @@ static void test_hurries_after_a_long_link(void **state)
     struct rig_end *e = set_up(&r, &listener);
 
     (void)state;
-    rig_run_ms(&r, 20);
     for (unsigned i = 0; i < 3; i++) {
         raw_accept(&w, &r, listener); /* raises the pause */
         raw_close(&w);
     }
     raw_welcome(&w, &r, listener);
-    rig_run_ms(&r, 1200);
-    assert_true(e->link[2]);
+    RIG_WAIT(&r, e->link[2]);
     q = peer_find(e->peers, 2);
+    RIG_WAIT(&r, !e->link[2] || uv_now(&r.loop) - q->out->since_ms >= PEER_REDIAL_MAX_MS);
+    assert_true(e->link[2]);
     assert_true(q->redial_ms > 2 * PEER_REDIAL_MIN_MS);
     raw_close(&w);
     RIG_WAIT(&r, !e->link[2]);
@@ -313,7 +313,9 @@ static void test_connecting_times_out(void **state)
     }
     e = rig_start(&r, 0);
     assert_int_equal(peers_add(e->peers, 2, rig_address(2)), ERR_OK);
-    rig_run_ms(&r, 1700);
+    began_ms = r.running_ms;
+    RIG_WAIT(&r, strcmp(peers_trouble(e->peers, 2), "connecting timed out") == 0);
+    assert_true(r.running_ms - began_ms < 1700);
     assert_int_equal(listen(listener, 16), 0);
     for (unsigned i = 0; i < FILLERS; i++) {
         raw_close(&fill[i]);

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "peer/peer_internal.h"
 #include "peer/peer_link.h"
 #include "tests/unit/peer/peer_fixture.h"
 
@@ -270,7 +271,7 @@ static void test_dials_back(void **state)
     buf_fini(&reason);
     raw_expect_end(&out);
     raw_close(&out);
-    rig_run_ms(&r, 20);
+    RIG_WAIT(&r, peer_find(e->peers, 2)->dial == PEER_IDLE);
     since_ms = r.running_ms;
     raw_join(&in, &r, 2, 1);
     raw_welcome(&out, &r, listener);
