@@ -18,10 +18,12 @@
 
 struct rawhttp *rawhttp_try_open(uint16_t port)
 {
-    struct rawhttp *c = mem_zalloc(1, sizeof(*c));
+    struct rawhttp *c = mem_alloc(sizeof(*c)); /* most of its large buffer is never touched */
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     int on = 1;
 
+    c->len = 0;
+    c->interim = 0;
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     c->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     CHECK(c->fd >= 0);

@@ -426,9 +426,11 @@ static void takes_no_page_for_a_replica(void **state)
 
 /* --- Bodies that are costly to read -------------------------------------------------- */
 
-/* Repeats `unit`, in which %06u counts, until there are JSON_BYTES. */
+/* Repeats `unit`, in which # stands for a counter, until there are JSON_BYTES. */
 static char *make_json(const char *begin, const char *unit, const char *end)
 {
+    const char *hole = strchr(unit, '#');
+    const size_t unit_len = strlen(unit);
     size_t size = JSON_BYTES + 4096;
     char *text = malloc(size);
     size_t len;
@@ -436,13 +438,13 @@ static char *make_json(const char *begin, const char *unit, const char *end)
     assert_non_null(text);
     len = (size_t)snprintf(text, size, CLOSED "%s", begin);
     for (unsigned i = 0; len < JSON_BYTES; i++) {
-        char digits[16];
-        const char *hole = strchr(unit, '#');
-
-        (void)snprintf(digits, sizeof(digits), "%06u", i);
-        len += (size_t)snprintf(text + len, size - len, "%.*s%s%s",
-                                hole != NULL ? (int)(hole - unit) : 0, unit,
-                                hole != NULL ? digits : "", hole != NULL ? hole + 1 : unit);
+        if (hole != NULL) {
+            len += (size_t)snprintf(text + len, size - len, "%.*s%06u%s", (int)(hole - unit), unit,
+                                    i, hole + 1);
+        } else {
+            memcpy(text + len, unit, unit_len + 1);
+            len += unit_len;
+        }
     }
     (void)snprintf(text + len, size - len, "%s", end);
     return text;

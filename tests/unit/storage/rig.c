@@ -1,6 +1,7 @@
 #include "rig.h"
 
 #include <dirent.h>
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <setjmp.h>
@@ -9,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -136,23 +138,44 @@ void rig_stop(struct rig *r)
 
 /* --- The log ------------------------------------------------------------------------ */
 
-uint8_t rig_byte(uint64_t index, uint64_t term, size_t at)
+/* Payloads are made in words, because sanitizers check each access. */
+static uint64_t payload_word(uint64_t index, uint64_t term, size_t nth)
 {
-    uint64_t x = (index * 31 + term) * UINT64_C(0x9e3779b97f4a7c15) + at / 8;
+    uint64_t x = (index * 31 + term) * UINT64_C(0x9e3779b97f4a7c15) + nth;
 
     x ^= x >> 29;
     x *= UINT64_C(0xbf58476d1ce4e5b9);
-    return (uint8_t)(x >> (8 * (at % 8)));
+    return htole64(x);
 }
 
-static void *make_payload(uint64_t index, uint64_t term, size_t len)
+void *rig_payload(uint64_t index, uint64_t term, size_t len)
 {
-    uint8_t *p = mem_alloc(len);
+    const size_t count = len / sizeof(uint64_t);
+    const uint64_t rest = payload_word(index, term, count);
+    uint64_t *words = mem_alloc(len);
 
-    for (size_t i = 0; i < len; i++) {
-        p[i] = rig_byte(index, term, i);
+    for (size_t i = 0; i < count; i++) {
+        words[i] = payload_word(index, term, i);
     }
-    return p;
+    memcpy(words + count, &rest, len % sizeof(uint64_t));
+    return words;
+}
+
+static void expect_bytes(const char *what, const struct raft_buffer *b, uint64_t index,
+                         uint64_t term)
+{
+    const uint8_t *found = b->base;
+    uint8_t *expected = rig_payload(index, term, b->len);
+
+    if (b->len > 0 && memcmp(found, expected, b->len) != 0) {
+        size_t at = 0;
+
+        while (found[at] == expected[at]) {
+            at++;
+        }
+        fail_msg("%s %llu differs at byte %zu", what, (unsigned long long)index, at);
+    }
+    free(expected);
 }
 
 static void on_append(struct raft_io_append *req, int status)
@@ -186,7 +209,7 @@ void rig_append(struct rig *r, uint64_t index, unsigned n, uint64_t term, size_t
     for (unsigned i = 0; i < n; i++) {
         a->entries[i].term = term;
         a->entries[i].type = RAFT_COMMAND;
-        a->entries[i].buf = (struct raft_buffer){make_payload(index + i, term, len), len};
+        a->entries[i].buf = (struct raft_buffer){rig_payload(index + i, term, len), len};
     }
     r->in_flight++;
     assert_int_equal(r->io->append(r->io, &a->req, a->entries, n, on_append), 0);
@@ -213,11 +236,7 @@ void rig_expect_entry(struct rig *r, uint64_t index, uint64_t term, size_t len)
     assert_int_equal(e->term, term);
     assert_int_equal(e->type, RAFT_COMMAND);
     assert_int_equal(e->buf.len, len);
-    for (size_t i = 0; i < len; i++) {
-        if (((const uint8_t *)e->buf.base)[i] != rig_byte(index, term, i)) {
-            fail_msg("entry %llu differs at byte %zu", (unsigned long long)index, i);
-        }
-    }
+    expect_bytes("entry", &e->buf, index, term);
 }
 
 /* --- Snapshots ------------------------------------------------------------------------- */
@@ -241,7 +260,7 @@ int rig_snapshot(struct rig *r, uint64_t index, uint64_t term, unsigned trailing
     struct raft_snapshot snapshot = {.index = index, .term = term, .configuration_index = 1};
     struct put put = {.done = false};
     struct raft_buffer bufs[2];
-    uint8_t *payload = make_payload(index, term, len);
+    uint8_t *payload = rig_payload(index, term, len);
     int rv;
 
     /* Two buffers, as a state machine may give. */
@@ -267,11 +286,7 @@ static void expect_payload(const struct raft_snapshot *s, size_t len)
 {
     assert_int_equal(s->n_bufs, 1);
     assert_int_equal(s->bufs[0].len, len);
-    for (size_t i = 0; i < len; i++) {
-        if (((const uint8_t *)s->bufs[0].base)[i] != rig_byte(s->index, s->term, i)) {
-            fail_msg("snapshot differs at byte %zu", i);
-        }
-    }
+    expect_bytes("snapshot", &s->bufs[0], s->index, s->term);
     assert_int_equal(s->configuration.n, 2);
     assert_int_equal(s->configuration.servers[1].id, 2);
     assert_int_equal(s->configuration.servers[1].role, RAFT_SPARE);
@@ -410,13 +425,13 @@ uint64_t rig_bytes(const char *path)
 void rig_copy(const char *from, const char *to)
 {
     size_t n = (size_t)rig_bytes(from);
-    void *bytes = mem_alloc(n);
     int in = open(from, O_RDONLY | O_CLOEXEC);
     int out = open(to, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 
-    CHECK(in >= 0 && out >= 0 && read(in, bytes, n) == (ssize_t)n);
-    CHECK(write(out, bytes, n) == (ssize_t)n && close(in) == 0 && close(out) == 0);
-    free(bytes);
+    assert_true(in >= 0 && out >= 0);
+    assert_int_equal(sendfile(out, in, NULL, n), n);
+    assert_int_equal(close(in), 0);
+    assert_int_equal(close(out), 0);
 }
 
 void rig_copy_dir(const char *from, const char *to)
@@ -433,6 +448,58 @@ void rig_copy_dir(const char *from, const char *to)
         /* A segment that is being prepared may be renamed at this moment. */
         if (strncmp(names[i]->d_name, "tmp-", 4) != 0) {
             rig_copy(a, b);
+        }
+    }
+    free_list(names, n);
+}
+
+/* Whether both files exist and have the same bytes. */
+static bool is_copy(const char *original, const char *copy)
+{
+    static uint8_t bytes[2][64 * 1024];
+    const int fds[2] = {open(original, O_RDONLY | O_CLOEXEC), open(copy, O_RDONLY | O_CLOEXEC)};
+    bool is_equal = fds[0] >= 0 && fds[1] >= 0;
+    ssize_t n = 1;
+
+    while (is_equal && n > 0) {
+        const ssize_t n_copy = read(fds[1], bytes[1], sizeof bytes[1]);
+
+        n = read(fds[0], bytes[0], sizeof bytes[0]);
+        assert_true(n >= 0);
+        is_equal = n == n_copy && memcmp(bytes[0], bytes[1], (size_t)n) == 0;
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        if (fds[i] >= 0) {
+            (void)close(fds[i]);
+        }
+    }
+    return is_equal;
+}
+
+void rig_restore_dir(const char *from, const char *to)
+{
+    char original[2 * RIG_PATH_MAX];
+    char copy[2 * RIG_PATH_MAX];
+    struct dirent **names;
+    int n = list(to, "", &names);
+
+    /* Remove the files that are new or have changed. */
+    for (int i = 0; i < n; i++) {
+        (void)snprintf(original, sizeof original, "%s/%s", from, names[i]->d_name);
+        (void)snprintf(copy, sizeof copy, "%s/%s", to, names[i]->d_name);
+        if (!is_copy(original, copy)) {
+            assert_int_equal(unlink(copy), 0);
+        }
+    }
+    free_list(names, n);
+
+    /* Copy those that are missing. */
+    n = list(from, "", &names);
+    for (int i = 0; i < n; i++) {
+        (void)snprintf(original, sizeof original, "%s/%s", from, names[i]->d_name);
+        (void)snprintf(copy, sizeof copy, "%s/%s", to, names[i]->d_name);
+        if (access(copy, F_OK) != 0) {
+            rig_copy(original, copy);
         }
     }
     free_list(names, n);

@@ -76,8 +76,8 @@ int rig_snapshot(struct rig *r, uint64_t index, uint64_t term, unsigned trailing
 /* snapshot_get, until the callback; frees what came. Returns its status. */
 int rig_get(struct rig *r, uint64_t *ret_index);
 
-/* The byte at `at` of the payload. */
-uint8_t rig_byte(uint64_t index, uint64_t term, size_t at);
+/* The payload of an entry or a snapshot. The caller frees it. */
+void *rig_payload(uint64_t index, uint64_t term, size_t len);
 /* The test fails unless the entry loaded for `index` is this one. */
 void rig_expect_entry(struct rig *r, uint64_t index, uint64_t term, size_t len);
 void rig_expect_snapshot(struct rig *r, uint64_t index, uint64_t term, size_t len);
@@ -96,6 +96,8 @@ void rig_copy(const char *from, const char *to);
 /* The whole directory; `to` must exist. */
 void rig_copy_dir(const char *from, const char *to);
 void rig_clear_dir(const char *path);
+/* Makes `to` equal to `from`. Equal files stay, so that the next sync need not write them. */
+void rig_restore_dir(const char *from, const char *to);
 
 /* --- Chance ------------------------------------------------------------------------ */
 

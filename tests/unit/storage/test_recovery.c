@@ -100,8 +100,7 @@ static int tear_down(void **state)
 
 static void restore(struct world *w)
 {
-    rig_clear_dir(w->rig.dir);
-    rig_copy_dir(w->good, w->rig.dir);
+    rig_restore_dir(w->good, w->rig.dir);
 }
 
 static bool is_whole(struct rig *r)

@@ -332,14 +332,10 @@ static void test_install_holds_appends(void **state)
 {
     struct rig *r = *state;
     struct held_put put = {.r = r};
-    uint8_t payload[16];
-    struct raft_buffer buf = {payload, sizeof payload};
+    struct raft_buffer buf = {rig_payload(30, 2, 16), 16};
     struct raft_snapshot snapshot = {
         .index = 30, .term = 2, .configuration_index = 1, .bufs = &buf, .n_bufs = 1};
 
-    for (size_t i = 0; i < sizeof payload; i++) {
-        payload[i] = rig_byte(30, 2, i);
-    }
     raft_configuration_init(&snapshot.configuration);
     assert_int_equal(raft_configuration_add(&snapshot.configuration, 1, "a", RAFT_VOTER), 0);
     assert_int_equal(raft_configuration_add(&snapshot.configuration, 2, "bb", RAFT_SPARE), 0);
@@ -354,10 +350,11 @@ static void test_install_holds_appends(void **state)
     restart(r);
     assert_true(put.done);
     assert_int_equal(r->failed, 0);
-    rig_expect_snapshot(r, 30, 2, sizeof payload);
+    rig_expect_snapshot(r, 30, 2, buf.len);
     assert_int_equal(r->n_entries, 2);
     rig_expect_entry(r, 32, 2, 100);
     raft_configuration_close(&snapshot.configuration);
+    free(buf.base);
 }
 
 static void test_close_with_appends_in_flight(void **state)

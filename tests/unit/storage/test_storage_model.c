@@ -146,8 +146,7 @@ static void crash(struct rig *r)
     assert_non_null(mkdtemp(image));
     rig_copy_dir(r->dir, image);
     rig_stop(r);
-    rig_clear_dir(r->dir);
-    rig_copy_dir(image, r->dir);
+    rig_restore_dir(image, r->dir);
     rig_clear_dir(image);
     (void)rmdir(image);
     rig_start(r);

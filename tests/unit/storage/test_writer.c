@@ -17,11 +17,13 @@
 #include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -82,17 +84,14 @@ static void on_child_append(struct raft_io_append *req, int status)
 static void child_append(struct child *c)
 {
     struct child_append *a = calloc(1, sizeof *a);
-    uint8_t *payload = malloc(len_of(c->last + 1) + 1);
+    uint8_t *payload = rig_payload(c->last + 1, c->term, len_of(c->last + 1));
 
-    CHECK(a != NULL && payload != NULL);
+    CHECK(a != NULL);
     a->index = ++c->last;
     c->terms[a->index] = c->term;
     a->child = c;
     c->appends[a->index] = a;
     a->req.data = a;
-    for (size_t i = 0; i < len_of(a->index); i++) {
-        payload[i] = rig_byte(a->index, c->term, i);
-    }
     a->entry = (struct raft_entry){
         .term = c->term, .type = RAFT_COMMAND, .buf = {payload, len_of(a->index)}};
     CHECK(c->rig.io->append(c->rig.io, &a->req, &a->entry, 1, on_child_append) == 0);
@@ -194,8 +193,39 @@ struct parent {
     uint64_t vote;
     uint64_t base;             /* entries up to here are in a snapshot that replaced the log */
     uint64_t snapshot;         /* acknowledged */
+    uint64_t end;              /* terms[] is 0 from here on */
     uint64_t terms[INDEX_MAX]; /* of acknowledged entries; 0: none, or taken back */
 };
+
+/* Starts a program that writes to `out`. fork() would copy the page tables of a sanitizer. */
+static pid_t start_program(const char *const *words, int out)
+{
+    posix_spawn_file_actions_t actions;
+    char *const *argv;
+    pid_t pid;
+
+    memcpy(&argv, &words, sizeof argv); /* posix_spawnp() does not change the words */
+    assert_int_equal(posix_spawn_file_actions_init(&actions), 0);
+    assert_int_equal(posix_spawn_file_actions_adddup2(&actions, out, STDOUT_FILENO), 0);
+    assert_int_equal(posix_spawnp(&pid, argv[0], &actions, NULL, argv, environ), 0);
+    (void)posix_spawn_file_actions_destroy(&actions);
+    return pid;
+}
+
+/* Traces only the call in `inject`. --seccomp-bpf would be faster still, but with it strace 6.1
+ * injects no signals. The search for leaks is off, because it needs ptrace for itself. */
+static pid_t start_traced(const struct parent *p, const char *inject, const char *seed, int out)
+{
+    const char *call = inject + strlen("inject=");
+    char trace[64];
+    const char *const words[] = {
+        "strace", "-f",  "-qq", "-o",   "/dev/null", "-E",    "ASAN_OPTIONS=detect_leaks=0",
+        "-e",     trace, "-e",  inject, p->self,     "child", p->rig.dir,
+        seed,     NULL};
+
+    (void)snprintf(trace, sizeof trace, "trace=%.*s", (int)strcspn(call, ":"), call);
+    return start_program(words, out);
+}
 
 static pid_t spawn(struct parent *p, const char *inject, int *ret_fd)
 {
@@ -204,26 +234,17 @@ static pid_t spawn(struct parent *p, const char *inject, int *ret_fd)
     int fds[2];
     pid_t pid;
 
-    CHECK(pipe(fds) == 0);
+    assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
     if (inject != NULL && strncmp(inject, "inject=io_", 10) == 0) {
         chance &= ~1ULL;
     }
     (void)snprintf(seed, sizeof seed, "%llu", chance);
-    pid = fork();
-    CHECK(pid >= 0);
-    if (pid == 0) {
-        (void)dup2(fds[1], STDOUT_FILENO);
-        (void)close(fds[0]);
-        (void)close(fds[1]);
-        if (inject == NULL) {
-            execl(p->self, p->self, "child", p->rig.dir, seed, (char *)NULL);
-        } else {
-            /* The search for leaks needs ptrace for itself. */
-            (void)setenv("ASAN_OPTIONS", "detect_leaks=0", 1);
-            execlp("strace", "strace", "-f", "-qq", "-o", "/dev/null", "-e", inject, p->self,
-                   "child", p->rig.dir, seed, (char *)NULL);
-        }
-        _exit(127);
+    if (inject == NULL) {
+        const char *const words[] = {p->self, "child", p->rig.dir, seed, NULL};
+
+        pid = start_program(words, fds[1]);
+    } else {
+        pid = start_traced(p, inject, seed, fds[1]);
     }
     (void)close(fds[1]);
     *ret_fd = fds[0];
@@ -245,9 +266,13 @@ static void take_line(struct parent *p, const char *line)
         break;
     case 'A':
         p->terms[a] = b;
+        p->end = MAX(p->end, a + 1);
         break;
     case 'X':
-        memset(&p->terms[a], 0, (INDEX_MAX - a) * sizeof p->terms[0]);
+        while (p->end > a) {
+            p->end--;
+            p->terms[p->end] = 0;
+        }
         break;
     case 'S':
         p->snapshot = a;
@@ -291,7 +316,7 @@ static void check(struct parent *p)
     snapshot = r->snapshot != NULL ? r->snapshot->index : 0;
     assert_true(snapshot >= p->snapshot);
     assert_true(r->start_index <= snapshot + 1);
-    for (uint64_t i = r->start_index; i < INDEX_MAX; i++) {
+    for (uint64_t i = r->start_index; i < p->end; i++) {
         if (p->terms[i] != 0 && i > p->base) {
             rig_expect_entry(r, i, p->terms[i], len_of(i));
         }

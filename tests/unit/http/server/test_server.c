@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 #include <pthread.h>
@@ -237,7 +238,7 @@ static void idle_connections_stay_until_the_idle_timeout(void **state)
 /* Asks for a lot and reads nothing: the answers fill the socket and stop. */
 static void clients_that_do_not_read_are_cut(void **state)
 {
-    enum { ASKED = 2000 };
+    enum { ASKED = 2000, POLL_INTERVAL_US = 20000 };
     static const char ask[] = "GET /metrics HTTP/1.1\r\n" H "\r\n";
     struct http_config config = httpfixture_config();
     struct rawhttp *c;
@@ -253,6 +254,7 @@ static void clients_that_do_not_read_are_cut(void **state)
     }
     begin = now_ms();
     do {
+        usleep(POLL_INTERVAL_US);
         rawhttp_once(f.port, ask, &answer);
         assert_int_equal(answer.status, 200);
         assert_in_range(now_ms() - begin, 0, WAIT_MS);
