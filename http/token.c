@@ -19,6 +19,7 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/plaintext.h"
+#include "trust/base64url.h"
 
 enum {
     WORDS_MAX = 7, /* name, role, hash, four bindings */
@@ -425,18 +426,8 @@ const struct token *tokens_find_again(const struct tokens *t, const struct token
 /* Makes TEXT_PREFIX and 43 characters of base64url (RFC 4648, 5). */
 void token_put_text(const uint8_t secret[TOKEN_SECRET_BYTES], struct buf *out)
 {
-    static const char alphabet[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
     buf_put_string(out, TEXT_PREFIX);
-    for (unsigned bit = 0; bit < TOKEN_SECRET_BYTES * 8; bit += 6) {
-        unsigned pair = (unsigned)secret[bit / 8] << 8;
-
-        if (bit / 8 + 1 < TOKEN_SECRET_BYTES) {
-            pair |= secret[bit / 8 + 1];
-        }
-        buf_put_char(out, alphabet[pair >> (10 - bit % 8) & 63]);
-    }
+    base64url_encode(secret, TOKEN_SECRET_BYTES, out);
 }
 
 static void make_line(char *const *words, const struct buf *text, struct buf *out)

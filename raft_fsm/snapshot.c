@@ -56,9 +56,6 @@
 #include "snapshot.h"
 
 enum {
-    SECTION_COUNT_AT = 4,
-    SECTION_LENGTH_AT = 8,
-    SECTION_CRC_AT = 12,
     SECTION_HEAD_BYTES = SNAPSHOT_SECTION_HEAD_BYTES,
     NODE_BYTES_MAX = 25 + 4 + 1 + COMMAND_ADDRESS_MAX + 2 + COMMAND_ATTRIBUTES_MAX,
 };
@@ -67,8 +64,6 @@ _Static_assert(SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= RUNTIMES_MAX * RUNTIME
                    SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= MODULES_MAX * MODULE_BYTES &&
                    SNAPSHOT_PIECE_MAX - SECTION_HEAD_BYTES >= sizeof(uint64_t) + VAULT_BYTES_MAX,
                "lunatic nodes, modules and the vault each fit one section");
-
-const char snapshot_magic[SNAPSHOT_MAGIC_BYTES] = {'C', 'S', 'R', 'E', 'G', 'S', 'N', 'P'};
 
 struct snapshot_writer {
     struct buf section; /* the open section with its head */
@@ -93,7 +88,7 @@ static void begin_section(struct snapshot_writer *w, uint32_t kind)
 
 uint32_t snapshot_section_crc(const uint8_t *section, size_t n)
 {
-    return crc32c(crc32c(0, section, SECTION_CRC_AT), section + SECTION_HEAD_BYTES,
+    return crc32c(crc32c(0, section, SNAPSHOT_SECTION_CRC_AT), section + SECTION_HEAD_BYTES,
                   n - SECTION_HEAD_BYTES);
 }
 
@@ -102,9 +97,9 @@ static void end_section(struct snapshot_writer *w)
     struct buf *s = &w->section;
 
     CHECK(!s->overflow);
-    buf_patch_u32(s, SECTION_COUNT_AT, w->count);
-    buf_patch_u32(s, SECTION_LENGTH_AT, (uint32_t)(s->len - SECTION_HEAD_BYTES));
-    buf_patch_u32(s, SECTION_CRC_AT, snapshot_section_crc(s->data, s->len));
+    buf_patch_u32(s, SNAPSHOT_SECTION_COUNT_AT, w->count);
+    buf_patch_u32(s, SNAPSHOT_SECTION_LENGTH_AT, (uint32_t)(s->len - SECTION_HEAD_BYTES));
+    buf_patch_u32(s, SNAPSHOT_SECTION_CRC_AT, snapshot_section_crc(s->data, s->len));
     w->err = w->sink(w->data, s->data, s->len);
     w->kind = 0;
 }
@@ -130,7 +125,7 @@ static void write_head(struct snapshot_writer *w, const struct snapshot_head *he
 {
     struct buf *s = &w->section;
 
-    buf_put(s, snapshot_magic, sizeof snapshot_magic);
+    buf_put(s, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES);
     buf_put_u32(s, SNAPSHOT_VERSION);
     buf_put_u32(s, 0);
     buf_put_u64(s, head->revision);

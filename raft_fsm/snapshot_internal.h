@@ -9,18 +9,10 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "snapshot_format.h"
 
 struct cursor;
 struct registry;
-
-enum {
-    SNAPSHOT_VERSION = 2,
-    SNAPSHOT_MAGIC_BYTES = 8,
-    SNAPSHOT_HEAD_BYTES = 56,
-    SNAPSHOT_SECTION_HEAD_BYTES = 16,
-};
-
-extern const char snapshot_magic[SNAPSHOT_MAGIC_BYTES];
 
 /* The checksum of a section of n bytes, with its head. */
 uint32_t snapshot_section_crc(const uint8_t *section, size_t n);

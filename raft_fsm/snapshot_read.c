@@ -24,7 +24,7 @@ enum err snapshot_read_head(struct cursor *in, struct snapshot_head *ret_head)
     struct snapshot_head h;
     uint32_t crc;
 
-    if (in->bad || memcmp(found, snapshot_magic, SNAPSHOT_MAGIC_BYTES) != 0) {
+    if (in->bad || memcmp(found, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES) != 0) {
         return ERR_MALFORMED;
     }
     if (version != SNAPSHOT_VERSION) {
@@ -36,7 +36,7 @@ enum err snapshot_read_head(struct cursor *in, struct snapshot_head *ret_head)
     h.digest = cursor_u64(in);
     zeros |= cursor_u32(in);
     crc = cursor_u32(in);
-    if (in->bad || zeros != 0 || crc != crc32c(0, start, SNAPSHOT_HEAD_BYTES - sizeof crc)) {
+    if (in->bad || zeros != 0 || crc != crc32c(0, start, SNAPSHOT_HEAD_CRC_AT)) {
         return ERR_MALFORMED;
     }
     *ret_head = h;

@@ -17,8 +17,6 @@
 #include "snapshot.h"
 #include "snapshot_internal.h"
 
-enum { LENGTH_AT = 8 }; /* offset of the length in the head of a section */
-
 /* This key affects only the places in hash tables that exist for one section, so it need not be
  * random. */
 static const uint8_t hash_key[16] = "snapshot scan";
@@ -55,7 +53,7 @@ static enum err fetch_section(struct scan *s)
     if (!read_bytes(s, s->section, SNAPSHOT_SECTION_HEAD_BYTES)) {
         return ERR_MALFORMED;
     }
-    cursor_init(&in, s->section + LENGTH_AT, sizeof n);
+    cursor_init(&in, s->section + SNAPSHOT_SECTION_LENGTH_AT, sizeof n);
     n = cursor_u32(&in);
     if (n > SNAPSHOT_PIECE_MAX - SNAPSHOT_SECTION_HEAD_BYTES ||
         !read_bytes(s, s->section + SNAPSHOT_SECTION_HEAD_BYTES, n)) {

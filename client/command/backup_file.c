@@ -8,30 +8,18 @@
 
 #include "base/crc32c.h"
 #include "base/hex.h"
+#include "raft_fsm/snapshot_format.h"
 
 enum {
-    HEAD_BYTES = 56,
-    HEAD_CRC_AT = 52,
-    VERSION = 2,
-    SECTION_HEAD_BYTES = 16,
-    SECTION_CRC_AT = 12,
-    SECTION_MAX = 1 << 20,
-    KIND_NAMES = 1,
-    KIND_END = 2,
-    KIND_KEYS = 3,
-    KIND_CLAIMS = 5,
-    KIND_NODES = 16,
-    KIND_CLUSTER = 32, /* backups of feature level 1 lack this section */
-    KIND_VAULT = 64,
     CLUSTER_BYTES = 20,
-    LEVEL_RELEASED = 1,
+    LEVEL_RELEASED = 1, /* backups of this level lack the section SNAPSHOT_ORIGIN */
 };
 
 static const char truncated[] = "the file ends too early";
 
 struct backup_reader {
     int fd;
-    uint8_t *piece; /* an owned buffer of SECTION_MAX bytes */
+    uint8_t *piece; /* an owned buffer of SNAPSHOT_PIECE_MAX bytes */
     struct backup_file file;
     char *why;
     size_t why_size;
@@ -91,18 +79,18 @@ static bool read_all(struct backup_reader *in, uint8_t *bytes, size_t n)
 
 static bool read_head(struct backup_reader *in)
 {
-    uint8_t head[HEAD_BYTES];
+    uint8_t head[SNAPSHOT_HEAD_BYTES];
 
     if (!read_all(in, head, sizeof(head))) {
         return false;
     }
-    if (memcmp(head, "CSREGSNP", 8) != 0) {
+    if (memcmp(head, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES) != 0) {
         return fail(in, "this is not a backup of callsign");
     }
-    if (number(head + 8, 4) != VERSION) {
+    if (number(head + 8, 4) != SNAPSHOT_VERSION) {
         return fail(in, "another version of callsign made this backup");
     }
-    if (number(head + HEAD_CRC_AT, 4) != crc32c(0, head, HEAD_CRC_AT)) {
+    if (number(head + SNAPSHOT_HEAD_CRC_AT, 4) != crc32c(0, head, SNAPSHOT_HEAD_CRC_AT)) {
         return fail(in, "the header is damaged");
     }
     in->file.revision = number(head + 16, 8);
@@ -131,7 +119,7 @@ static void take_cluster(struct backup_reader *in, uint64_t bytes)
 /* Reads one section. */
 static bool read_section(struct backup_reader *in, uint32_t *ret_kind, uint64_t *ret_count)
 {
-    uint8_t head[SECTION_HEAD_BYTES];
+    uint8_t head[SNAPSHOT_SECTION_HEAD_BYTES];
     uint64_t bytes;
     char why[64];
     uint64_t at = in->file.bytes;
@@ -139,21 +127,22 @@ static bool read_section(struct backup_reader *in, uint32_t *ret_kind, uint64_t 
     if (!read_all(in, head, sizeof(head))) {
         return false;
     }
-    bytes = number(head + 8, 4);
-    if (bytes <= SECTION_MAX && !read_all(in, in->piece, bytes)) {
+    bytes = number(head + SNAPSHOT_SECTION_LENGTH_AT, 4);
+    if (bytes <= SNAPSHOT_PIECE_MAX && !read_all(in, in->piece, bytes)) {
         return false;
     }
-    if (bytes > SECTION_MAX || number(head + SECTION_CRC_AT, 4) !=
-                                   crc32c(crc32c(0, head, SECTION_CRC_AT), in->piece, bytes)) {
+    if (bytes > SNAPSHOT_PIECE_MAX ||
+        number(head + SNAPSHOT_SECTION_CRC_AT, 4) !=
+            crc32c(crc32c(0, head, SNAPSHOT_SECTION_CRC_AT), in->piece, bytes)) {
         (void)snprintf(why, sizeof(why), "the section at byte %llu is damaged",
                        (unsigned long long)at);
         return fail(in, why);
     }
     *ret_kind = (uint32_t)number(head, 4);
-    *ret_count = number(head + 4, 4);
-    if (*ret_kind == KIND_CLUSTER) {
+    *ret_count = number(head + SNAPSHOT_SECTION_COUNT_AT, 4);
+    if (*ret_kind == SNAPSHOT_ORIGIN) {
         take_cluster(in, bytes);
-    } else if (*ret_kind == KIND_VAULT) {
+    } else if (*ret_kind == SNAPSHOT_VAULT) {
         in->file.has_credentials = true;
     }
     return true;
@@ -165,25 +154,25 @@ static bool read_sections(struct backup_reader *in)
     uint64_t count = 0, names = 0;
     uint8_t more;
 
-    while (kind != KIND_END) {
+    while (kind != SNAPSHOT_END) {
         if (!read_section(in, &kind, &count)) {
             return false;
         }
-        if ((kind == KIND_END) != (count == 0) || (kind != KIND_END && kind < last)) {
+        if ((kind == SNAPSHOT_END) != (count == 0) || (kind != SNAPSHOT_END && kind < last)) {
             return fail(in, "the sections are out of order");
         }
         last = kind;
         switch (kind) {
-        case KIND_NAMES:
+        case SNAPSHOT_ENTRIES:
             names += count;
             break;
-        case KIND_KEYS:
+        case SNAPSHOT_KEYS:
             in->file.keys += count;
             break;
-        case KIND_CLAIMS:
+        case SNAPSHOT_CLAIMS:
             in->file.claims += count;
             break;
-        case KIND_NODES:
+        case SNAPSHOT_NODES:
             in->file.nodes += count;
             break;
         default:
@@ -205,7 +194,7 @@ bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_
     bool whole;
 
     in.why = ret_why;
-    in.piece = malloc(SECTION_MAX);
+    in.piece = malloc(SNAPSHOT_PIECE_MAX);
     if (in.piece == NULL) {
         return fail(&in, "out of memory");
     }

@@ -8,45 +8,18 @@
  */
 #include "trust/invitation.h"
 
-#include <gnutls/gnutls.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "base/crc32c.h"
+#include "trust/base64url.h"
 
 enum { VERSION = 1, CRC_BYTES = 4 };
 
 /* --- The text ---------------------------------------------------------------------- */
 
-static char to_url_digit(char c)
-{
-    switch (c) {
-    case '+':
-        return '-';
-    case '/':
-        return '_';
-    default:
-        return c;
-    }
-}
-
-static char from_url_digit(char c)
-{
-    switch (c) {
-    case '-':
-        return '+';
-    case '_':
-        return '/';
-    default:
-        return c;
-    }
-}
-
 void invitation_format(const struct invitation *i, struct buf *out)
 {
-    gnutls_datum_t text;
     struct buf bytes;
-    int rv;
 
     buf_init(&bytes, INVITATION_TEXT_MAX);
     buf_put_u8(&bytes, VERSION);
@@ -57,13 +30,8 @@ void invitation_format(const struct invitation *i, struct buf *out)
         buf_put_text(&bytes, i->addresses[n]);
     }
     buf_put_u32(&bytes, crc32c(0, bytes.data, bytes.len));
-    rv = gnutls_base64_encode2(&(gnutls_datum_t){bytes.data, (unsigned)bytes.len}, &text);
-    CHECK(rv == 0);
     buf_put_string(out, INVITATION_PREFIX);
-    for (unsigned n = 0; n < text.size && text.data[n] != '='; n++) {
-        buf_put_char(out, to_url_digit((char)text.data[n]));
-    }
-    gnutls_free(text.data);
+    base64url_encode(bytes.data, bytes.len, out);
     buf_fini(&bytes);
 }
 
@@ -112,28 +80,19 @@ static bool read_bytes(const uint8_t *bytes, size_t n, struct invitation *i)
 
 bool invitation_parse(const char *text, struct invitation *ret_invitation)
 {
-    static const char alphabet[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    unsigned char padded[INVITATION_TEXT_MAX + 4];
-    gnutls_datum_t bytes;
-    unsigned len = 0;
+    struct buf bytes;
     bool is_valid;
 
     if (strncmp(text, INVITATION_PREFIX, strlen(INVITATION_PREFIX)) != 0 ||
-        strlen(text) > INVITATION_TEXT_MAX || text[strspn(text, alphabet)] != '\0') {
+        strlen(text) > INVITATION_TEXT_MAX) {
         return false;
     }
-    for (const char *at = text + strlen(INVITATION_PREFIX); *at != '\0'; at++) {
-        padded[len++] = (unsigned char)from_url_digit(*at);
+    buf_init(&bytes, INVITATION_TEXT_MAX);
+    is_valid = base64url_decode(text + strlen(INVITATION_PREFIX), &bytes);
+    if (is_valid) {
+        is_valid = read_bytes(bytes.data, bytes.len, ret_invitation);
     }
-    while (len % 4 != 0) {
-        padded[len++] = '=';
-    }
-    if (len == 0 || gnutls_base64_decode2(&(gnutls_datum_t){padded, len}, &bytes) != 0) {
-        return false;
-    }
-    is_valid = read_bytes(bytes.data, bytes.size, ret_invitation);
-    gnutls_free(bytes.data);
+    buf_fini(&bytes);
     return is_valid;
 }
 
