@@ -257,6 +257,9 @@ static void put_json(const struct sandbox *s, struct text_buf *t)
 /* Appends the shell command that does the same as set_variable(). */
 static void put_variable(struct text_buf *t, const char *name, const char *value)
 {
+    if (value[0] == '\0' && getenv(name) == NULL) {
+        return; /* scripts may expect only lines with "export" */
+    }
     if (value[0] == '\0') {
         text_put_string(t, "unset ");
         text_put_string(t, name);
