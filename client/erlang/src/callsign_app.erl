@@ -1,0 +1,42 @@
+%% @private
+%% The application and its supervisors.
+%%
+%% The process that calls start/2 owns the table of names, and calls stop/1 however the supervisor
+%% ends. So no holder outlives the processes that watch its lease.
+-module(callsign_app).
+-behaviour(application).
+-behaviour(supervisor).
+
+-export([start/2, stop/1, init/1]).
+
+-spec start(application:start_type(), []) -> {ok, pid()} | {error, term()}.
+start(_Type, []) ->
+    case callsign_config:load() of
+        ok ->
+            callsign_codec:init(),
+            callsign_table:init(),
+            {ok, _} = supervisor:start_link({local, callsign_sup}, ?MODULE, top);
+        {error, Message} ->
+            {error, {bad_config, Message}}
+    end.
+
+-spec stop(term()) -> ok.
+stop(_State) ->
+    callsign_table:kill_holders(),
+    callsign_lease:revoke(),
+    callsign_config:unload().
+
+-spec init(top | [module()]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+init(top) ->
+    Session = group(session, [callsign_holders, callsign_lease]),
+    Mirror = group(mirror, [callsign_mirror, callsign_stream]),
+    Children = [worker(callsign_log)] ++ callsign_lookup:child_specs() ++ [Session, Mirror],
+    {ok, {#{strategy => one_for_one, intensity => 10}, Children}};
+init(Modules) ->
+    {ok, {#{strategy => one_for_all, intensity => 3}, [worker(Module) || Module <- Modules]}}.
+
+group(Id, Modules) ->
+    #{id => Id, start => {supervisor, start_link, [?MODULE, Modules]}, type => supervisor}.
+
+worker(Module) ->
+    #{id => Module, start => {Module, start_link, []}}.

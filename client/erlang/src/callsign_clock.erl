@@ -1,0 +1,16 @@
+%% @private
+%% Times and deadlines, in milliseconds of Erlang's monotonic clock.
+-module(callsign_clock).
+
+-export([now/0, left/1]).
+-export_type([time/0]).
+
+-type time() :: integer().
+
+-spec now() -> time().
+now() ->
+    erlang:monotonic_time(millisecond).
+
+-spec left(time()) -> non_neg_integer().
+left(Deadline) ->
+    max(0, Deadline - erlang:monotonic_time(millisecond)).

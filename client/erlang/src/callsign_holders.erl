@@ -1,0 +1,277 @@
+%% @private
+%% The names of this node and their processes. Kills a holder when its lock is lost, or before the
+%% proven time of the lease ends. This process never waits for the network.
+%%
+%% A name passes through these stages:
+%%   asked     the acquire is queued, or waits in the cluster
+%%   granted   the cluster has granted it, but work may not begin yet
+%%   held      a process has it
+%%   reserved  a singleton is starting a process for it
+%%   vacant    its process has exited, and a supervisor may restart it
+%% A registration takes a reserved or vacant name over, ahead of the waiters on other nodes.
+-module(callsign_holders).
+-behaviour(gen_server).
+
+-export([start_link/0, register/3, unregister/1, token/1, reserve/1, holder/1]).
+-export([update/1, proven/1, failing/1, hold_off/0]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-define(NO_CAUSE, {unavailable, <<"no replica has granted the name in time">>}).
+
+-type time() :: callsign_clock:time().
+-type ref() :: callsign_tickets:ref().
+-type result(Value) :: {ok, Value} | {error, callsign:reason()}.
+
+-record(name, {
+    term :: callsign:name(),
+    key :: callsign_codec:key(),
+    stage = asked :: asked | granted | held | reserved | vacant,
+    goal :: held | reserved,
+    pid :: pid(),
+    monitor :: reference() | undefined,
+    from :: gen_server:from() | undefined,
+    token :: callsign:token() | undefined
+}).
+
+-record(state, {
+    names = #{} :: #{ref() => #name{}},
+    refs = #{} :: #{callsign_codec:key() => ref()},
+    %% Holders are killed at this time. It is a tenth of the ttl before the proven time ends.
+    stop_at :: time(),
+    %% Work may begin between these times.
+    begin_from :: time(),
+    begin_until :: time(),
+    cause = ?NO_CAUSE :: callsign:reason()
+}).
+
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+
+%% `taken' is also the result if another attempt may succeed soon.
+-spec register(callsign:name(), pid(), time()) -> result(granted | taken).
+register(Term, Pid, Deadline) ->
+    Name = #name{term = Term, key = callsign_codec:key(Term), goal = held, pid = Pid},
+    call({ask, Name, Deadline}).
+
+%% Queues the caller for the name. The response is like the result of register/3.
+-spec reserve(callsign:name()) -> gen_server:request_id().
+reserve(Term) ->
+    Name = #name{term = Term, key = callsign_codec:key(Term), goal = reserved, pid = self()},
+    gen_server:send_request(?MODULE, {ask, Name, infinity}).
+
+%% Returns when the cluster has released the name.
+-spec unregister(callsign:name()) -> ok | {error, callsign:reason()}.
+unregister(Term) ->
+    case call({unregister, callsign_codec:key(Term)}) of
+        ok -> callsign_lease:await_releases();
+        {error, Reason} -> {error, Reason}
+    end.
+
+-spec token(callsign:name()) -> result(callsign:token()).
+token(Term) ->
+    call({token, callsign_codec:key(Term)}).
+
+%% The process for which this node has the lock, even if it has just exited.
+-spec holder(callsign:name()) -> result(pid() | none).
+holder(Term) ->
+    call({holder, callsign_codec:key(Term)}).
+
+call(Request) ->
+    try
+        gen_server:call(?MODULE, Request, infinity)
+    catch
+        exit:_ -> {error, not_started}
+    end.
+
+%% Returns when the holders of lost locks have stopped.
+-spec update([callsign_tickets:event()]) -> ok.
+update(Events) ->
+    gen_server:call(?MODULE, {update, Events}, infinity).
+
+%% All locks that were not reported as lost are valid until this time.
+-spec proven(time()) -> ok.
+proven(Deadline) ->
+    gen_server:cast(?MODULE, {proven, Deadline}).
+
+%% Sets the reason for registrations that time out.
+-spec failing(callsign:reason()) -> ok.
+failing(Reason) ->
+    gen_server:cast(?MODULE, {failing, Reason}).
+
+%% No work begins for one ttl.
+-spec hold_off() -> ok.
+hold_off() ->
+    gen_server:cast(?MODULE, hold_off).
+
+-spec init([]) -> {ok, #state{}}.
+init([]) ->
+    process_flag(priority, high),
+    callsign_table:kill_holders(),
+    Now = callsign_clock:now(),
+    {ok, #state{stop_at = Now, begin_from = Now, begin_until = Now}}.
+
+-spec handle_call(tuple(), gen_server:from(), #state{}) ->
+    {reply, term(), #state{}} | {noreply, #state{}}.
+handle_call({ask, #name{key = Key, pid = Pid} = Asked, Deadline}, From, State) ->
+    Name = Asked#name{from = From},
+    case find(Key, State) of
+        none when Name#name.goal =:= reserved -> {noreply, ask(Name, queue, Deadline, State)};
+        none -> {noreply, ask(Name, once, Deadline, State)};
+        {Ref, Old} ->
+            case is_free_for(Name#name.goal, Pid, Old) of
+                true -> {noreply, ask(Name, {replace, Ref}, Deadline, forget(Ref, State))};
+                false -> {reply, {ok, taken}, State}
+            end
+    end;
+handle_call({unregister, Key}, _From, State) ->
+    case find(Key, State) of
+        {Ref, #name{stage = held}} -> {reply, ok, release(Ref, State)};
+        _ -> {reply, ok, State}
+    end;
+handle_call({token, Key}, {Pid, _}, State) ->
+    HasTime = callsign_clock:left(State#state.stop_at) > 0,
+    case find(Key, State) of
+        {_, #name{stage = held, pid = Pid}} when not HasTime -> {noreply, expire(State)};
+        {_, #name{stage = held, pid = Pid, token = Token}} -> {reply, {ok, Token}, State};
+        _ -> {reply, {error, not_holder}, State}
+    end;
+handle_call({holder, Key}, _From, State) ->
+    case find(Key, State) of
+        {_, #name{pid = Pid}} -> {reply, {ok, Pid}, State};
+        none -> {reply, {ok, none}, State}
+    end;
+handle_call({update, Events}, _From, #state{names = Names} = State) ->
+    Current = [Event || {Ref, _} = Event <- Events, is_map_key(Ref, Names)],
+    {reply, ok, lists:foldl(fun on_event/2, State, Current)}.
+
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast({proven, Deadline}, State0) ->
+    Ttl = callsign_config:get(ttl_ms),
+    StopAt = Deadline - Ttl div 10,
+    send_at(StopAt, expire),
+    State = (expire(State0))#state{stop_at = StopAt, begin_until = Deadline - Ttl div 2},
+    {noreply, lists:foldl(fun hand_out/2, State, refs_in(granted, State))};
+handle_cast({failing, Reason}, State) ->
+    {noreply, State#state{cause = Reason}};
+handle_cast(hold_off, State) ->
+    From = callsign_clock:now() + callsign_config:get(ttl_ms),
+    Cause = {unavailable, <<"the cluster was restored or rebuilt less than one ttl ago">>},
+    {noreply, State#state{begin_from = From, cause = Cause}}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info(expire, State) ->
+    {noreply, expire(State)};
+handle_info({{down, Ref}, _, process, _, _}, #state{names = Names} = State) ->
+    case Names of
+        #{Ref := #name{from = undefined} = Name} ->
+            send_at(callsign_clock:now() + callsign_config:get(restart_ms), {unused, Ref}),
+            {noreply, store(Ref, Name#name{stage = vacant}, State)};
+        #{Ref := _} ->
+            %% As with global, a dead process can be registered, and the name ends immediately.
+            {noreply, drop(Ref, {ok, granted}, State)};
+        #{} ->
+            {noreply, State}
+    end;
+handle_info({unused, Ref}, #state{names = Names} = State) when is_map_key(Ref, Names) ->
+    {noreply, release(Ref, State)};
+handle_info({late, Ref}, #state{names = Names, cause = Cause} = State) ->
+    case Names of
+        #{Ref := #name{from = {_, _}}} -> {noreply, drop(Ref, {error, Cause}, State)};
+        #{} -> {noreply, State}
+    end;
+handle_info(_Other, State) ->
+    {noreply, State}.
+
+is_free_for(_Goal, _Pid, #name{from = {_, _}}) -> false;
+is_free_for(held, _Pid, #name{stage = reserved}) -> true;
+is_free_for(reserved, Pid, #name{stage = reserved, pid = Pid}) -> true;
+is_free_for(_Goal, _Pid, #name{pid = Holder}) -> not is_process_alive(Holder).
+
+ask(#name{key = Key, pid = Pid} = Name, Mode, Deadline, #state{refs = Refs} = State) ->
+    Ref = erlang:unique_integer([monotonic]),
+    callsign_lease:acquire(Ref, {Key, process_id(Name)}, Mode),
+    send_at(Deadline, {late, Ref}),
+    Monitor = monitor(process, Pid, [{tag, {down, Ref}}]),
+    store(Ref, Name#name{monitor = Monitor}, State#state{refs = Refs#{Key => Ref}}).
+
+process_id(#name{goal = held, pid = Pid}) -> callsign_codec:process_id(Pid);
+process_id(#name{goal = reserved}) -> callsign_codec:reservation_id().
+
+on_event({Ref, {granted, Token}}, #state{names = Names} = State) ->
+    #{Ref := Name} = Names,
+    hand_out(Ref, store(Ref, Name#name{stage = granted, token = Token}, State));
+on_event({Ref, lost}, State) ->
+    lose(Ref, "the name or the lease was taken away", State);
+on_event({Ref, taken}, State) ->
+    drop(Ref, {ok, taken}, State);
+on_event({Ref, {error, Reason}}, State) ->
+    drop(Ref, {error, Reason}, State).
+
+hand_out(Ref, #state{names = Names, begin_from = From, begin_until = Until} = State) ->
+    #{Ref := #name{goal = Goal} = Name} = Names,
+    case callsign_clock:now() of
+        Now when Now >= From, Now < Until ->
+            publish(Name),
+            gen_server:reply(Name#name.from, {ok, granted}),
+            store(Ref, Name#name{stage = Goal, from = undefined}, State#state{cause = ?NO_CAUSE});
+        _ ->
+            State
+    end.
+
+publish(#name{goal = held, term = Term, pid = Pid}) -> callsign_table:put_local(Term, Pid);
+publish(#name{goal = reserved}) -> true.
+
+expire(#state{stop_at = StopAt} = State) ->
+    Lose = fun(Ref, Acc) -> lose(Ref, "the lease could not be renewed", Acc) end,
+    case callsign_clock:left(StopAt) of
+        0 -> lists:foldl(Lose, State, refs_in(held, State));
+        _ -> State
+    end.
+
+lose(Ref, Why, #state{names = Names} = State) ->
+    case Names of
+        #{Ref := #name{stage = held, pid = Pid, key = Key}} ->
+            callsign_table:kill(Pid),
+            callsign_log:killed(Pid, Key, Why),
+            release(Ref, State);
+        #{Ref := #name{from = undefined}} ->
+            release(Ref, State);
+        #{} ->
+            drop(Ref, {ok, taken}, State)
+    end.
+
+%% Ends an attempt whose caller still waits.
+drop(Ref, Reply, #state{names = Names} = State) ->
+    #{Ref := #name{from = From}} = Names,
+    gen_server:reply(From, Reply),
+    release(Ref, State).
+
+release(Ref, State0) ->
+    State = forget(Ref, State0),
+    callsign_lease:release(Ref),
+    State.
+
+forget(Ref, #state{names = Names0, refs = Refs} = State) ->
+    {#name{term = Term, key = Key, pid = Pid} = Name, Names} = maps:take(Ref, Names0),
+    demonitor(Name#name.monitor),
+    callsign_table:delete(Term, Pid),
+    State#state{names = Names, refs = maps:remove(Key, Refs)}.
+
+store(Ref, Name, #state{names = Names} = State) ->
+    State#state{names = Names#{Ref => Name}}.
+
+find(Key, #state{names = Names, refs = Refs}) ->
+    case Refs of
+        #{Key := Ref} -> {Ref, map_get(Ref, Names)};
+        #{} -> none
+    end.
+
+refs_in(Wanted, #state{names = Names}) ->
+    [Ref || {Ref, #name{stage = Stage}} <- maps:to_list(Names), Stage =:= Wanted].
+
+send_at(infinity, _Message) ->
+    ok;
+send_at(Time, Message) ->
+    _ = erlang:send_after(callsign_clock:left(Time), self(), Message),
+    ok.

@@ -1,0 +1,173 @@
+%% @private
+%% One HTTP/1.1 connection, on OTP's parser. Failures are thrown as {http, Reason}; the caller then
+%% closes the connection. Decision 0117 says why this is not httpc.
+-module(callsign_http).
+
+-export([connect/2, close/1, exchange/5, read_part/2, read_body/2]).
+-export_type([connection/0]).
+
+-define(BODY_BYTES_MAX, (8 bsl 20)).
+-define(LINE_BYTES_MAX, 16384).
+
+-record(connection, {
+    transport :: gen_tcp | ssl,
+    socket :: term(),
+    %% The headers of all requests. In a fun, so that a crash report does not show the token.
+    headers :: fun(() -> iolist()),
+    buffer = <<>> :: binary(),
+    %% How the rest of the current body is framed: by a number of bytes, or otherwise.
+    rest = 0 :: non_neg_integer() | chunks | until_close
+}).
+
+-opaque connection() :: #connection{}.
+-type time() :: callsign_clock:time().
+
+-spec connect(callsign_config:endpoint(), time()) -> connection().
+connect(#{transport := Transport, host := Host, authority := Authority} = Endpoint, Deadline) ->
+    Headers = ["Host: ", Authority, "\r\nCallsign-Ping: 1\r\n" | callsign_credentials:headers()],
+    Socket = connect_any(resolve(Host, Deadline), Endpoint, Deadline),
+    #connection{transport = Transport, socket = Socket, headers = fun() -> Headers end}.
+
+%% If the name server fails or is slow, the last addresses are used.
+resolve(Address, _Deadline) when is_tuple(Address) ->
+    [Address];
+resolve(Host, Deadline) ->
+    Timeout = callsign_clock:left(Deadline) div 3,
+    Results = [inet:getaddrs(Host, Family, Timeout) || Family <- [inet, inet6]],
+    case [Address || {ok, Addresses} <- Results, Address <- lists:sort(Addresses)] of
+        [] ->
+            value(persistent_term:get({?MODULE, Host}, hd(Results)));
+        Found ->
+            persistent_term:put({?MODULE, Host}, {ok, Found}),
+            Found
+    end.
+
+connect_any([Address | Others], #{transport := Transport, port := Port} = Endpoint, Deadline) ->
+    %% With this linger, closing never waits for a replica that does not read.
+    Common = [binary, {active, false}, {nodelay, true}, {buffer, 65536}, {linger, {true, 0}}],
+    Options = Common ++ [{send_timeout, 1000} | tls_options(Endpoint)],
+    Timeout = callsign_clock:left(Deadline) div min(2, 1 + length(Others)),
+    case Transport:connect(Address, Port, Options, Timeout) of
+        {ok, Socket} ->
+            Socket;
+        {error, Reason} when Others =:= [] ->
+            throw({http, Reason});
+        {error, Reason} ->
+            try
+                connect_any(Others, Endpoint, Deadline)
+            catch
+                throw:{http, _} -> throw({http, Reason})
+            end
+    end.
+
+tls_options(#{transport := gen_tcp}) ->
+    [];
+tls_options(#{host := Address}) when is_tuple(Address) ->
+    callsign_credentials:tls_options();
+tls_options(#{host := Host}) ->
+    [{server_name_indication, Host} | callsign_credentials:tls_options()].
+
+-spec close(connection()) -> ok.
+close(#connection{transport = gen_tcp, socket = Socket}) ->
+    gen_tcp:close(Socket);
+close(#connection{transport = ssl, socket = Socket}) ->
+    %% ssl:close/1 may wait for a silent replica.
+    _ = spawn(ssl, close, [Socket]),
+    ok.
+
+%% Sends a request, and reads the head of the response. Header names are in lower case.
+-spec exchange(connection(), string(), iodata(), iodata(), time()) ->
+    {Status :: integer(), Headers :: #{binary() => binary()}, connection()}.
+exchange(C0, Method, Target, Body, Deadline) ->
+    #connection{transport = Transport, socket = Socket, headers = Common} = C0,
+    Length = ["Content-Length: ", integer_to_binary(iolist_size(Body)), "\r\n"],
+    Request = [Method, " ", Target, " HTTP/1.1\r\n", Common(), Length, "\r\n", Body],
+    ok = value(Transport:send(Socket, Request)),
+    case read_packet(C0, http_bin, Deadline) of
+        {{http_response, _Version, Status, _Phrase}, C1} ->
+            {Headers, C2} = read_headers(C1, #{}, Deadline),
+            {Status, Headers, C2#connection{rest = framing(Status, Headers)}};
+        _ ->
+            throw({http, malformed})
+    end.
+
+read_headers(C0, Headers, Deadline) ->
+    case read_packet(C0, httph_bin, Deadline) of
+        {{http_header, _, _, Name, Value}, C1} when map_size(Headers) < 100 ->
+            LowerCase = <<<<(Byte bor 32)>> || <<Byte>> <= Name>>,
+            read_headers(C1, Headers#{LowerCase => Value}, Deadline);
+        {http_eoh, C1} ->
+            {Headers, C1};
+        _ ->
+            throw({http, malformed})
+    end.
+
+framing(Status, _Headers) when Status =:= 204; Status =:= 304 -> 0;
+framing(_Status, #{<<"transfer-encoding">> := _}) -> chunks;
+framing(_Status, #{<<"content-length">> := Digits}) -> parse_size(Digits, 10);
+framing(_Status, #{}) -> until_close.
+
+-spec read_body(connection(), time()) -> {binary(), connection()}.
+read_body(C, Deadline) ->
+    read_body(C, <<>>, Deadline).
+
+read_body(_C, Body, _Deadline) when byte_size(Body) > ?BODY_BYTES_MAX ->
+    throw({http, malformed});
+read_body(C0, Body, Deadline) ->
+    case read_part(C0, Deadline) of
+        {done, C1} -> {Body, C1};
+        {Part, C1} -> read_body(C1, <<Body/binary, Part/binary>>, Deadline)
+    end.
+
+%% Reads the next part of a body.
+-spec read_part(connection(), time()) -> {binary() | done, connection()}.
+read_part(#connection{rest = 0} = C, _Deadline) ->
+    {done, C};
+read_part(#connection{rest = chunks} = C0, Deadline) ->
+    {Line, C1} = read_packet(C0, line, Deadline),
+    [Digits | _] = binary:split(Line, [<<";">>, <<"\r">>]),
+    case parse_size(Digits, 16) of
+        0 ->
+            {_Trailers, C2} = read_headers(C1, #{}, Deadline),
+            {done, C2#connection{rest = 0}};
+        Size ->
+            {<<Part:Size/binary, _LineEnd/binary>>, C2} = read_bytes(C1, Size + 2, Deadline),
+            {Part, C2}
+    end;
+read_part(#connection{rest = until_close, buffer = Buffer} = C, Deadline) ->
+    try
+        read_bytes(C, max(1, byte_size(Buffer)), Deadline)
+    catch
+        throw:{http, closed} -> {done, C}
+    end;
+read_part(#connection{rest = Size} = C, Deadline) ->
+    read_bytes(C#connection{rest = 0}, Size, Deadline).
+
+read_bytes(#connection{buffer = Buffer} = C, Size, Deadline) ->
+    case Buffer of
+        <<Bytes:Size/binary, Rest/binary>> -> {Bytes, C#connection{buffer = Rest}};
+        _ -> read_bytes(fill(C, Deadline), Size, Deadline)
+    end.
+
+read_packet(#connection{buffer = Buffer} = C, Type, Deadline) ->
+    case erlang:decode_packet(Type, Buffer, [{packet_size, ?LINE_BYTES_MAX}]) of
+        {ok, Packet, Rest} -> {Packet, C#connection{buffer = Rest}};
+        {more, _} -> read_packet(fill(C, Deadline), Type, Deadline);
+        {error, _} -> throw({http, malformed})
+    end.
+
+fill(#connection{transport = Transport, socket = Socket, buffer = Buffer} = C, Deadline) ->
+    Bytes = value(Transport:recv(Socket, 0, callsign_clock:left(Deadline))),
+    C#connection{buffer = <<Buffer/binary, Bytes/binary>>}.
+
+parse_size(Digits, Base) ->
+    try binary_to_integer(Digits, Base) of
+        Size when Size >= 0, Size =< ?BODY_BYTES_MAX -> Size;
+        _ -> throw({http, malformed})
+    catch
+        error:badarg -> throw({http, malformed})
+    end.
+
+value(ok) -> ok;
+value({ok, Value}) -> Value;
+value({error, Reason}) -> throw({http, Reason}).

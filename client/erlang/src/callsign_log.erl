@@ -1,0 +1,62 @@
+%% @private
+%% Logs one warning for each outage, and one line when it is over. This is a process of its own,
+%% because a log handler may block its caller.
+-module(callsign_log).
+-behaviour(gen_server).
+
+-export([start_link/0, report/2, killed/3]).
+-export([init/1, handle_call/3, handle_cast/2]).
+
+-include_lib("kernel/include/logger.hrl").
+
+%% An election among the replicas is shorter, and is not worth a warning.
+-define(OUTAGE_MS, 1000).
+
+-type duty() :: heartbeat | locks | watch.
+-type state() :: {FailingSince :: #{duty() => callsign_clock:time()}, HasWarned :: boolean()}.
+
+-spec start_link() -> gen_server:start_ret().
+start_link() ->
+    gen_server:start_link({local, ?MODULE}, ?MODULE, [], []).
+
+-spec report(duty(), ok | {error, callsign:reason()}) -> ok.
+report(Duty, Result) ->
+    gen_server:cast(?MODULE, {Duty, Result}).
+
+-spec killed(pid(), callsign_codec:key(), string()) -> ok.
+killed(Pid, Key, Why) ->
+    gen_server:cast(?MODULE, {killed, Pid, Key, Why}).
+
+-spec init([]) -> {ok, state()}.
+init([]) ->
+    {ok, {#{}, false}}.
+
+-spec handle_call(term(), gen_server:from(), state()) -> {reply, ok, state()}.
+handle_call(_Request, _From, State) ->
+    {reply, ok, State}.
+
+-spec handle_cast(tuple(), state()) -> {noreply, state()}.
+handle_cast({killed, Pid, Key, Why}, State) ->
+    ?LOG_WARNING("callsign: killed ~p, the holder of ~ts: ~s", [Pid, Key, Why]),
+    {noreply, State};
+handle_cast({Duty, ok}, {Failing0, HasWarned}) ->
+    case maps:remove(Duty, Failing0) of
+        Failing when HasWarned, map_size(Failing) =:= 0 ->
+            ?LOG_NOTICE("callsign: the registry works again"),
+            {noreply, {Failing, false}};
+        Failing ->
+            {noreply, {Failing, HasWarned}}
+    end;
+handle_cast({Duty, {error, Reason}}, {Failing0, HasWarned}) ->
+    Since = maps:get(Duty, Failing0, callsign_clock:now()),
+    Failing = Failing0#{Duty => Since},
+    case callsign_clock:left(Since + ?OUTAGE_MS) of
+        0 when not HasWarned ->
+            ?LOG_WARNING("callsign: the registry cannot be used: ~ts", [describe(Reason)]),
+            {noreply, {Failing, true}};
+        _ ->
+            {noreply, {Failing, HasWarned}}
+    end.
+
+describe({unavailable, Cause}) -> Cause;
+describe({refused, Code, Detail}) -> [Code, " (", Detail, ")"].
