@@ -28,6 +28,7 @@ begin_steps() { # LOG-DIRECTORY
 # Starts FUNCTION concurrently with the following steps. `once FUNCTION` waits for it, prints its
 # output and counts its results. The caller must have finished the builds that FUNCTION needs.
 concurrently() { # FUNCTION
+    [ -z "${once_status[$1]-}${background_pids[$1]-}" ] || return 0
     rm -f "$logs/$1.totals"
     local wrapper=(setsid --wait "${wrapper[@]}")
     (
