@@ -20,6 +20,7 @@ Modes, up to million by default:
     crowd         a writer and a reader under all loads that another tenant can produce
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
     mirror        lookups from memory, next to Erlang's ETS and global, and a table with a lock
+    erlang        lookups and registrations of the Erlang client, next to global, on 3 and 10 nodes
     memory        four million names, written three times, next to the sizing rule
     scale         ten million names, ten thousand nodes and event streams
     backup        saving and restoring a million names, and the latency meanwhile
@@ -46,6 +47,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 import compare  # noqa: E402
 import crowd  # noqa: E402
 import distance  # noqa: E402
+import erlang  # noqa: E402
 import gaps  # noqa: E402
 import handshakes  # noqa: E402
 import jobs  # noqa: E402
@@ -78,12 +80,13 @@ MODES = {
     "crowd": crowd.run,
     "lunatic": nodes.run,
     "mirror": mirror.run,
+    "erlang": erlang.run,
     "memory": memory.run,
     "scale": scale.run,
 }
 BY_DEFAULT = list(MODES)[:list(MODES).index("compare")]
 # Runs and their seconds, for the modes that do not have the usual 5 of 4 s.
-LENGTHS = {"jobs": (3, 2), "compare": (30, 1)}
+LENGTHS = {"jobs": (3, 2), "compare": (30, 1), "erlang": (3, 0.5)}
 QUICK = ("floor", "side-by-side")
 
 
