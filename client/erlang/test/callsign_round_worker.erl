@@ -1,0 +1,58 @@
+%% The singleton of tests/erlang/test_rounds.py. It appends a line for each step of its work to the
+%% file NODE.steps: checked|unchecked TOKEN NANOSECONDS PROCESS. It never stops by itself.
+-module(callsign_round_worker).
+-behaviour(gen_server).
+
+-export([start_link/0, set_checking/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-define(STEP_MS, 20).
+
+start_link() ->
+    gen_server:start_link({via, callsign, worker}, ?MODULE, [], []).
+
+%% callsign:token/1 also kills a holder whose time is over. So only a worker that does not call it
+%% shows that the kill comes without its help.
+set_checking(IsChecking) ->
+    persistent_term:put(?MODULE, IsChecking).
+
+init([]) ->
+    process_flag(trap_exit, true),
+    {ok, File} = file:open(lists:concat([node(), ".steps"]), [append, raw]),
+    self() ! unchecked,
+    {ok, {File, callsign:token(worker)}}.
+
+handle_call(token, _From, {_File, Token} = State) ->
+    {reply, {node(), Token}, State}.
+
+handle_cast(_Message, State) ->
+    {noreply, State}.
+
+handle_info(unchecked, {File, Token} = State) ->
+    log(File, unchecked, Token, os_time()),
+    erlang:send_after(?STEP_MS div 2, self(), checked),
+    {noreply, State};
+handle_info(checked, {File, _Token} = State) ->
+    case persistent_term:get(?MODULE, true) of
+        true -> checked_step(File);
+        false -> ok
+    end,
+    erlang:send_after(?STEP_MS div 2, self(), unchecked),
+    {noreply, State}.
+
+checked_step(File) ->
+    Time = os_time(),
+    try callsign:token(worker) of
+        Token -> log(File, checked, Token, Time)
+    catch
+        exit:{callsign, not_holder} -> ok
+    end.
+
+log(File, Kind, Token, Time) ->
+    Line = io_lib:format("~s ~b ~b ~s~w~n", [Kind, Token, Time, os:getpid(), self()]),
+    ok = file:write(File, iolist_to_binary(Line)).
+
+%% Unlike Erlang's monotonic time, this is the same on all nodes of a machine.
+os_time() ->
+    {time, Time} = lists:keyfind(time, 1, erlang:system_info(os_monotonic_time_source)),
+    erlang:convert_time_unit(Time, native, nanosecond).

@@ -1,0 +1,213 @@
+"""A singleton on three nodes, in seeded rounds of one or two faults.
+
+CALLSIGN_ERLANG_ROUNDS is the number of rounds (5). The number of a round selects its first fault.
+Together with CALLSIGN_SEED, it seeds the second fault, the targets and the durations.
+"""
+
+import contextlib
+import json
+import os
+import random
+import signal
+import time
+
+import pytest
+
+import erlang_nodes
+import overlaps
+from cluster import LONG_WAIT_S, eventually
+from sandboxes import Sandbox
+
+TTL_S = 2
+ROUNDS = range(int(os.environ.get("CALLSIGN_ERLANG_ROUNDS", "5")))
+ROUNDS_PER_TEST = 6
+KINDS = [
+    ["expire", "lose_quorum", "lose_response", "kill_replica", "pause_replica", "isolate_replica"],
+    ["long_freeze", "short_freeze"],
+    ["netsplit"],
+    ["kill_node"],
+    ["remove_name"],
+]
+# In this order, no fault needs a node or a quorum that an earlier one has taken away.
+ORDER = ["netsplit", "lose_response", "long_freeze", "kill_node", "kill_replica", "pause_replica",
+         "isolate_replica", "remove_name", "expire", "lose_quorum", "short_freeze"]
+
+
+class Round:
+    """Each fault is a method, which leaves its repair in `repairs`."""
+
+    def __init__(self, number, folder, sandbox, nodes):
+        self.number, self.folder, self.sandbox, self.nodes = number, folder, sandbox, nodes
+        self.rng = random.Random(f"{os.environ['CALLSIGN_SEED']} {number}")
+        self.running = list(nodes)
+        self.repairs = contextlib.ExitStack()
+        self.duration_s = 0
+        self.expects_successor = False
+        self.holder, self.token = self.wait("the singleton runs", self.only_singleton)
+
+    def run(self):
+        faults = self.choose_faults()
+        print(f"round {self.number}: {' and '.join(faults)}; {self.holder.name} has {self.token}")
+        for node in self.nodes:
+            node.ask("checking false" if self.number % 4 == 0 else "checking true")
+        with self.repairs:
+            for fault in faults:
+                getattr(self, fault)()
+            time.sleep(self.duration_s)
+            if "lose_quorum" in faults:
+                self.wait("the outage stops the singleton", lambda: not self.workers())
+            elif self.expects_successor:
+                self.wait("a successor works during the fault", self.has_successor)
+            self.sandbox("heal")
+        self.running = list(self.nodes)
+        self.wait("one singleton responds to all nodes", self.only_singleton)
+        for node in self.nodes:
+            assert node.ask("crashes") == [], node.name
+
+    def choose_faults(self):
+        cycle, index = divmod(self.number, len(KINDS))
+        kind = KINDS[index]
+        faults = [kind[cycle % len(kind)]]
+        if self.rng.random() < 0.5:
+            faults.append(self.rng.choice([fault for fault in ORDER if fault not in kind]))
+        return sorted(faults, key=ORDER.index)
+
+    def choose_node(self):
+        """Mostly the holder's node, and always in the first round of each kind."""
+        wants_holder = self.rng.random() < 0.75 or self.number < len(KINDS)
+        other = self.rng.choice([node for node in self.running if node is not self.holder])
+        return self.holder if wants_holder and self.holder in self.running else other
+
+    def last_for(self, ttls_min, ttls_max):
+        self.duration_s = max(self.duration_s, TTL_S * self.rng.uniform(ttls_min, ttls_max))
+
+    def wait(self, what, condition):
+        """Also fails as soon as there is an overlap."""
+        def judged():
+            result = condition()
+            late = overlaps.violations(overlaps.read_steps(self.folder), TTL_S / 10)
+            assert not late, f"round {self.number}: {len(late)} steps overlap, first {late[0]}"
+            return result
+
+        return eventually(f"round {self.number}: {what}", judged, LONG_WAIT_S)
+
+    def workers(self):
+        return [node for node in self.running for _ in node.ask("workers")]
+
+    def has_successor(self):
+        return any(step.token > self.token for step in overlaps.read_steps(self.folder))
+
+    def only_singleton(self):
+        """Its node and token, if there is exactly one, which works and responds to all nodes."""
+        first, *others = [node.ask("call") for node in self.nodes]
+        if not first or others != [first, first]:
+            return None
+        name, token = first[0], int(first[1])
+        workers = self.workers()
+        has_worked = any(step.token == token for step in overlaps.read_steps(self.folder))
+        if has_worked and [node.name for node in workers] == [name]:
+            return workers[0], token
+        return None
+
+    def netsplit(self):
+        alone = self.choose_node()
+        for other in self.nodes:
+            if other is not alone:
+                self.split(alone, other)
+        self.last_for(0.5, 1.5)
+
+    def split(self, one, other):
+        self.wait("the nodes are split", lambda: one.ask(f"split {other.name}") == ["pang"])
+        self.repairs.callback(one.ask, f"join {other.name}")
+
+    def take_node_out(self):
+        node = self.choose_node()
+        self.running.remove(node)
+        self.expects_successor |= node is self.holder
+        return node
+
+    def kill_node(self):
+        node = self.take_node_out()
+        assert node.ask("crashes") == [], node.name
+        node.kill()
+        if self.rng.random() < 0.5:
+            self.repairs.callback(node.start)
+        else:
+            node.start()  # while the lease of its former run is still valid
+
+    def long_freeze(self):
+        process = self.take_node_out().process
+        process.send_signal(signal.SIGSTOP)
+        self.repairs.callback(process.send_signal, signal.SIGCONT)
+        self.last_for(1.1, 1.5)
+
+    def short_freeze(self):
+        process = self.choose_node().process
+        process.send_signal(signal.SIGSTOP)
+        time.sleep(TTL_S * self.rng.uniform(0.2, 0.95))
+        process.send_signal(signal.SIGCONT)
+        self.last_for(0.3, 0.5)
+
+    def remove_name(self):
+        self.wait("the name is removed",
+                  lambda: self.sandbox.callsign("remove", ":worker").returncode == 0)
+        self.expects_successor = True
+
+    def expire(self):
+        def expire_holder():
+            entry = self.sandbox.callsign("get", ":worker", "--json")
+            if entry.returncode != 0:
+                return False
+            node_id = json.loads(entry.stdout)["node_id"]
+            return self.sandbox.callsign("sandbox", "expire", node_id).returncode == 0
+
+        self.wait("the holder's lease expires", expire_holder)
+        self.expects_successor = True
+
+    def lose_response(self):
+        self.sandbox("lose-response")
+        self.holder.ask("restart")  # causes the write
+        self.expects_successor = True
+
+    def lose_quorum(self):
+        self.sandbox("lose-quorum")
+        self.last_for(1.1, 1.5)
+
+    def kill_replica(self):
+        self.disturb_replica("kill")
+
+    def pause_replica(self):
+        self.disturb_replica("pause")
+
+    def isolate_replica(self):
+        self.disturb_replica("isolate")
+
+    def disturb_replica(self, fault):
+        self.sandbox(fault, self.rng.choice(["leader", "leader", "follower"]))
+        self.last_for(0.5, 1.5)
+
+
+@pytest.mark.parametrize("first", ROUNDS[::ROUNDS_PER_TEST])
+def test_singleton_never_overlaps_and_recovers_from_faults(folder, first):
+    command = ["erl", "-noshell", "-pa", erlang_nodes.BUILD / "ebin",
+               "-callsign", "ttl_ms", str(1000 * TTL_S), "-s", "callsign_round_node", "main"]
+    with Sandbox(folder) as sandbox, contextlib.ExitStack() as stack:
+        env = erlang_nodes.environment(folder)
+        env["CALLSIGN_ENDPOINTS"] = ",".join(sandbox.endpoints)
+        nodes = [stack.enter_context(erlang_nodes.Node(folder, command, env)) for _ in range(3)]
+        for number in ROUNDS[first:first + ROUNDS_PER_TEST]:
+            Round(number, folder, sandbox, nodes).run()
+
+
+@pytest.mark.parametrize(("kind", "times_s", "expected_s"), [
+    pytest.param("unchecked", [8, 9], [], id="stopped in time"),
+    pytest.param("unchecked", [9, 11], [11], id="stopped late"),
+    pytest.param("unchecked", [1, 11, 12], [], id="a moment after a freeze"),
+    pytest.param("unchecked", [1, 11, 12, 13, 20], [13, 20], id="more than a moment"),
+    pytest.param("unchecked", [1, 8, 9, 11], [11], id="an earlier freeze"),
+    pytest.param("checked", [1, 11], [11], id="checked after a freeze"),
+])
+def test_judge_allows_only_the_stated_overlap(kind, times_s, expected_s):
+    steps = [overlaps.Step(time_s, 1, kind, "former") for time_s in times_s]
+    steps.append(overlaps.Step(10, 2, "unchecked", "successor"))
+    assert [step.time_s for step in overlaps.violations(sorted(steps), 5)] == expected_s
