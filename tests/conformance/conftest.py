@@ -1,5 +1,5 @@
-"""One suite for the clients in C, Go, Python and Rust. tests/conformance/build makes a driver for
-each, which reads the usual variables and DRIVER_TIMEOUT_MS:
+"""One suite for the clients in C, Go, Python, Rust and Erlang. tests/conformance/build makes a
+driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
 
     put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
         prints one of: ok NODE PROCESS REVISION (remove: ok; list: ok COUNT), not_found,
@@ -27,6 +27,12 @@ Standard error has what the client logs by default.
 
 The Rust client is that of lunatic nodes: it has one endpoint and only put, get and remove, and
 prints failed for all errors.
+
+The Erlang client registers processes, and has get, put, session, elect and settings. put ignores
+the ids, never replaces a holder, and prints ok without them. A session prints no node and has no
+callbacks. Its lines are put NAME, remove NAME and get NAME, with percent-encoded names; get prints
+ok PROCESS, or foreign NODE for the name of another client. settings prints the endpoints as
+SCHEME://HOST:PORT, and the four files.
 """
 
 import importlib.util

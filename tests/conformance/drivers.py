@@ -7,6 +7,7 @@ import cluster as clusters
 
 COMPLETE = ("c", "go", "python")
 ALL = (*COMPLETE, "rust")
+WITH_LEASES = (*COMPLETE, "erlang")
 GO_AND_PYTHON = ("go", "python")
 
 

@@ -1,4 +1,4 @@
-"""Profiles, variables and files, and what the command, Go and Python make of them.
+"""Profiles, variables and files, and what the command, Go, Python and Erlang make of them.
 
 The home directory has .config/callsign with the files of `FILES`, and is the current directory.
 In all strings, <home> and <dir> stand for these two directories. <ca> is the CA of the test's
@@ -212,7 +212,7 @@ ENDPOINTS = {
                     "http://a:1#b", "http://user:secret@a:1", "a:1;b:2", "a:1,;", '"a:1"',
                     "'a'", "$HOST:1", "<host>:1", "1=a:1", "a:1,b:x")},
     "17 endpoints": Vector(None, NO_ENDPOINT, {"ENDPOINTS": SEVENTEEN},
-                           but=dict.fromkeys(LIBRARIES, Settings(SEVENTEEN))),
+                           but=dict.fromkeys((*LIBRARIES, "erlang"), Settings(SEVENTEEN))),
     **{f"token to {text}": Vector(None, Settings(text, "token"), {"ENDPOINTS": text, **GUARDED})
        for text in ("LocalHost:1", "127.1.2.3:1", "[::1]:1", "0.0.0.0:1", "[::ffff:127.0.0.1]:1",
                     "https://192.0.2.1:1")},

@@ -5,6 +5,7 @@ import itertools
 import os
 import subprocess
 import time
+import urllib.parse
 
 import drivers
 import pytest
@@ -15,6 +16,9 @@ import sandboxes
 ROUNDS = int(os.environ.get("CALLSIGN_CONFORMANCE_ROUNDS", "3"))
 ROUND_S = 8  # of faults
 TTL_MS = 2000
+LONG_TTL_MS = 60000  # outlasts a fault on a busy machine
+NAMES = ["a/../b", "x y+z%2F&=#?", "Result<(), [u8; 4]>/ä€\"\\"]
+FAULTS = ["kill 1", "pause 1", "isolate 1", "kill leader", "wipe leader", "lose-response"]
 
 
 @pytest.fixture
@@ -25,7 +29,7 @@ def sandbox(folder):
 
 @pytest.mark.parametrize("client", drivers.ALL)
 def test_names_arrive_unchanged(sandbox, client):
-    for name in "a/../b", "x y+z%2F&=#?", "Result<(), [u8; 4]>/ä€\"\\":
+    for name in NAMES:
         assert drivers.call(client, sandbox.env, "get", name) == "not_found"
         assert drivers.call(client, sandbox.env, "put", name, 2**64 - 1, 0).startswith("ok ")
         assert sandbox.callsign("get", name).stdout.startswith(f"{2**64 - 1}\t0\t")
@@ -36,8 +40,7 @@ def test_names_arrive_unchanged(sandbox, client):
 @pytest.mark.parametrize("client", drivers.COMPLETE)
 def test_calls_survive_each_fault_of_one_replica(sandbox, client):
     """Replica 1 is the first endpoint. A write that was carried out twice would be refused."""
-    faults = ["kill 1", "pause 1", "isolate 1", "kill leader", "wipe leader", "lose-response"]
-    for number, fault in enumerate(faults, 1):
+    for number, fault in enumerate(FAULTS, 1):
         sandbox(*fault.split())
         name = f"name/{number}"
         first = drivers.call(client, sandbox.env, "put", name, 1, 1, "if-absent")
@@ -76,6 +79,59 @@ def test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client):
         clusters.eventually("it has one", lambda: watcher.names() == {"w/b": (6, 1)})
 
 
+def erlang_session(env, path):
+    return drivers.Session("erlang", env, path, LONG_TTL_MS)
+
+
+def test_erlang_names_arrive_unchanged(sandbox, folder):
+    with erlang_session(sandbox.env, folder / "session") as session:
+        for name in NAMES:
+            word = urllib.parse.quote(name)
+            assert session.call("get", word) == "not_found"
+            assert session.call("put", word) == "ok"
+            process = sandbox.callsign("get", name).stdout.split()[1]
+            assert session.call("get", word) == f"ok {process}"
+            assert session.call("remove", word) == "ok"
+            assert sandbox.callsign("get", name).returncode == 1
+            sandbox.callsign("put", name, 2**64 - 1, 0)
+            assert session.call("get", word) == f"foreign {2**64 - 1}"
+
+
+def test_erlang_registrations_survive_each_fault_of_one_replica(sandbox, folder):
+    """The leases begin before the faults, so that the lost response is that of a registration."""
+    with (erlang_session(sandbox.env, folder / "first") as first,
+          erlang_session(sandbox.env, folder / "second") as second):
+        assert first.call("put", "first") == second.call("put", "second") == "ok"
+        for number, fault in enumerate(FAULTS, 1):
+            sandbox(*fault.split())
+            assert first.call("put", f"name/{number}") == "ok"
+            assert second.call("put", f"name/{number}") == "refused name_taken"
+            assert drivers.call("c", sandbox.env, "list", "name/") == f"ok {number}"
+            sandbox("heal")
+        assert not any("killed" in line for line in first.log())
+
+
+def test_erlang_takes_an_outage_for_neither_a_free_nor_a_taken_name(sandbox, folder):
+    with erlang_session({**sandbox.env, "DRIVER_TIMEOUT_MS": "2000"}, folder / "one") as session:
+        def is_free():
+            return session.call("get", "absent") == "not_found"
+        clusters.eventually("the name is free", is_free)
+        sandbox("lose-quorum")
+        assert session.call("get", "absent") == "unavailable"
+        assert session.call("put", "other") == "unavailable"
+        sandbox("heal")
+        clusters.eventually("the name is free again", is_free)
+
+
+def test_erlang_tls_and_tokens(folder):
+    with sandboxes.Sandbox(folder, "--secure") as sandbox:
+        assert drivers.call("erlang", sandbox.env, "put", "a") == "ok"
+        del sandbox.env["CALLSIGN_TOKEN_FILE"]
+        with erlang_session(sandbox.env, folder / "session") as session:
+            assert session.call("get", "a") == "refused unauthorized"
+            assert session.call("put", "b") == "refused unauthorized"
+
+
 @contextlib.contextmanager
 def scheduled_faults(folder, seed):
     """Yields the environment of a sandbox that causes the faults of this seed. Its timeline is
@@ -97,7 +153,7 @@ class Election:
         self.start = lambda client: self.candidates.append(stack.enter_context(drivers.Running(
             client, env, folder / f"elect-{next(self.numbers)}", "elect", "leader", TTL_MS)))
         self.resigned = set()
-        for client in drivers.COMPLETE:
+        for client in drivers.WITH_LEASES:
             self.start(client)
 
     def turn(self):
@@ -106,6 +162,9 @@ class Election:
                 candidate.process.terminate()
                 self.resigned.add(candidate)
                 self.start(candidate.client)
+
+    def have_all_led(self):
+        return {one.client for one in self.candidates if one.work()} == set(drivers.WITH_LEASES)
 
     def tokens(self):
         """In the order of time."""
@@ -165,8 +224,8 @@ def test_no_overlap_and_no_missed_change(folder, seed):
         def is_over():
             changes.make()
             election.turn()
-            return time.monotonic() > end and len(set(election.tokens())) >= 3
-        clusters.eventually("three leaders have worked", is_over, 3 * clusters.LONG_WAIT_S)
+            return time.monotonic() > end and election.have_all_led()
+        clusters.eventually("each client has led", is_over, 3 * clusters.LONG_WAIT_S)
         clusters.eventually("the watchers have all changes", have_seen_all, clusters.LONG_WAIT_S)
     tokens = election.tokens()
     assert tokens == sorted(tokens)

@@ -21,9 +21,15 @@ def replace(path, text):
     path.with_suffix(".new").replace(path)
 
 
+def outage_lines(program):
+    """The Erlang client also logs each holder that it kills when an outage outlasts the lease."""
+    return [line for line in program.log() if "callsign: killed" not in line]
+
+
 class Programs:
     """A session and a watch in each language, on a managed cluster of one replica. They run
-    together, because most of the time of a test is spent waiting."""
+    together, because most of the time of a test is spent waiting. In Erlang, the watch is part of
+    the session."""
 
     def __init__(self, stack, cluster, folder):
         self.cluster, self.token_file, self.ca_file = cluster, folder / "app", folder / "app-ca"
@@ -33,9 +39,10 @@ class Programs:
                "CALLSIGN_TOKEN_FILE": str(self.token_file),
                "CALLSIGN_ENDPOINTS": f"{api.HOST}:{cluster[1].http_port}"}
         self.sessions, self.watchers = [], []
-        for client in drivers.COMPLETE:
+        for client in drivers.WITH_LEASES:
             self.sessions.append(stack.enter_context(
                 drivers.Session(client, env, folder / f"session-{client}", TTL_MS)))
+        for client in drivers.COMPLETE:
             self.watchers.append(stack.enter_context(
                 drivers.Running(client, env, folder / f"watch-{client}", "watch", "w/")))
         self.check_work("before")
@@ -55,12 +62,12 @@ class Programs:
         for session in self.sessions:
             assert session.call("put", f"w/{word}/{session.client}", 1) == "ok"
         for watcher in self.watchers:
-            for client in drivers.COMPLETE:
+            for client in drivers.WITH_LEASES:
                 watcher.wait_for("put", f"w/{word}/{client}")
 
     def wait_lines(self, count):
         clusters.eventually(f"each program logs {count} lines",
-                            lambda: all(len(one.log()) >= count for one in self.all))
+                            lambda: all(len(outage_lines(one)) >= count for one in self.all))
 
 
 @pytest.fixture
@@ -136,7 +143,7 @@ def test_an_outage_is_one_warning_with_its_cause_and_one_line_of_recovery(progra
     programs.wait_lines(2)
     programs.check_work("after")
     for one in programs.all:
-        warning, recovery = one.log()
+        warning, recovery = outage_lines(one)
         assert re.search(cause, warning, re.IGNORECASE), one.client
         assert re.search("works again|has recovered", recovery), one.client
     for session in programs.sessions:
@@ -144,7 +151,7 @@ def test_an_outage_is_one_warning_with_its_cause_and_one_line_of_recovery(progra
             assert re.search(cause, session.told("error")[0], re.IGNORECASE)
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@pytest.mark.parametrize("client", drivers.WITH_LEASES)
 def test_a_timeout_names_the_last_cause(folder, client):
     """The deadline passes during a request that follows the failure."""
     script = test_responses.Script([test_responses.NO_LEADER, test_responses.SILENCE])
@@ -152,7 +159,7 @@ def test_a_timeout_names_the_last_cause(folder, client):
     assert done.stdout == "unavailable\n" and "no_leader" in done.stderr
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@pytest.mark.parametrize("client", drivers.WITH_LEASES)
 def test_a_timeout_names_the_endpoint_that_refuses_connections(folder, client):
     with socket.socket() as closed:
         closed.bind((api.HOST, 0))

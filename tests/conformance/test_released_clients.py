@@ -28,4 +28,5 @@ def test_calls_and_watches(folder, client):
 
 def test_clients_of_both_versions_elect_and_watch_under_faults(folder, monkeypatch):
     monkeypatch.setattr(drivers, "COMPLETE", (*RELEASED, "c"))
+    monkeypatch.setattr(drivers, "WITH_LEASES", drivers.COMPLETE)
     test_faults.test_no_overlap_and_no_missed_change(folder, seed=1)

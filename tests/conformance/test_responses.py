@@ -135,7 +135,12 @@ def test_responses(folder, client, case):
         assert len(keys) == 1 and None not in keys
 
 
-@pytest.mark.parametrize("client", drivers.ALL)
+@pytest.mark.parametrize("case", [case for case in CASES if CASES[case][0] == GET])
+def test_responses_to_erlang(folder, case):
+    test_responses(folder, "erlang", case)
+
+
+@pytest.mark.parametrize("client", [*drivers.ALL, "erlang"])
 def test_retry_after_is_honoured(folder, client):
     script = Script([page(429, Retry_After="2"), entry()])
     assert script.call(client, folder, GET).startswith("ok 3 42")

@@ -1,4 +1,5 @@
-"""The command, Go and Python read the vectors of settings_vectors.py alike.
+"""The command, Go and Python read the vectors of settings_vectors.py alike. Erlang reads no
+profiles, and gets the vectors of `ERLANG_GROUPS` as variables.
 
 A client first prints its settings, without connecting. It makes a request only if all its
 endpoints are servers of this test.
@@ -14,6 +15,7 @@ import socket
 import ssl
 import subprocess
 import threading
+import urllib.parse
 
 import pytest
 import settings_vectors as vectors
@@ -24,6 +26,7 @@ import certs
 import cluster as clusters
 
 CLIENTS = ("command", *vectors.LIBRARIES)
+ERLANG_GROUPS = ("endpoint:", "scheme:", "token:", "CA:")
 DISTRUST_MS = 300  # a client tries again until its timeout
 
 
@@ -56,7 +59,7 @@ class Handler(test_responses.Handler):
 
 
 class World:
-    """The servers and certificates, and one process of the Python driver for all vectors."""
+    """The servers and certificates, and one driver each of Python and Erlang for all vectors."""
 
     def __init__(self, stack, folder):
         certs.make(folder / "ours", "http", "localhost")
@@ -73,9 +76,11 @@ class World:
         files = {"ca": "ours/ca.crt", "other": "other/ca.crt", "cert": "other/replica-1.crt",
                  "key": "other/replica-1.key"}
         self.words = {word: (folder / file).read_text() for word, file in files.items()}
-        self.python = stack.enter_context(subprocess.Popen(
-            [clusters.BUILD / "drivers/python", "many"], text=True, stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE))
+        self.drivers = {}
+        for client in "python", "erlang":
+            self.drivers[client] = stack.enter_context(subprocess.Popen(
+                [clusters.BUILD / "drivers" / client, "many"], text=True, stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE))
 
 
 @pytest.fixture(scope="module")
@@ -120,9 +125,9 @@ class Home:
     def drive(self, client, *words):
         if client == "go":
             return self.run(clusters.BUILD / "drivers/go", *words)
-        python = self.world.python
-        print(json.dumps([str(self.path), self.env, words]), file=python.stdin, flush=True)
-        return python.stdout.readline()
+        driver = self.world.drivers[client]
+        print(json.dumps([str(self.path), self.env, words]), file=driver.stdin, flush=True)
+        return driver.stdout.readline()
 
     def read_settings(self, client):
         if client == "command":
@@ -132,8 +137,10 @@ class Home:
         if printed.startswith("refused "):
             return Refusal(printed)
         endpoints, *rest = printed.removesuffix("\n").split("\t")
-        assert len(rest) >= 5, printed
+        assert len(rest) >= 4, printed
         files = [file and os.path.relpath(self.path / file, self.dir) for file in rest[:4]]
+        if client == "erlang":
+            return Settings(endpoints, *files)
         timeout_ms = int(rest[5]) if client != "python" else 0
         return Settings(endpoints, *files, rest[4] == "true", timeout_ms or Settings.timeout_ms)
 
@@ -162,21 +169,49 @@ class Home:
         return found
 
 
+def complete_url(endpoint):
+    url = urllib.parse.urlsplit(endpoint if "://" in endpoint else f"http://{endpoint}")
+    port = url.port or {"http": 80, "https": 443}[url.scheme]
+    return f"{url.scheme}://{url.hostname}:{port}"
+
+
+def as_variables(vector):
+    env = dict(vector.env)
+    for line in (vector.config or "").splitlines():
+        setting, value = line.split(" = ")
+        if setting == "endpoint":
+            env["ENDPOINTS"] = value
+        else:
+            env[setting.upper().replace("-", "_")] = f"<dir>/{value}"
+    return dataclasses.replace(vector, config=None, env=env)
+
+
 def expect(vector, client):
     result = vector.but.get(client, vector.result)
     if client == "python" and isinstance(result, Settings):  # its timeout is an argument
         return dataclasses.replace(result, timeout_ms=Settings.timeout_ms)
+    if client == "erlang" and isinstance(result, Settings):  # it keeps only what it needs later
+        urls = ",".join(map(complete_url, result.endpoints.split(",")))
+        return dataclasses.replace(result, endpoints=urls, insecure_token=False)
     return result
+
+
+def check_vector(world, folder, vector, clients):
+    if vector.result == Request("port6") and "port6" not in world.ports:
+        pytest.skip("this machine has no IPv6")
+    home = Home(world, folder, vector)
+    expected = {client: expect(vector, client) for client in clients}
+    assert {client: home.observe(client, expected[client]) for client in clients} == expected
 
 
 @pytest.mark.parametrize("name", vectors.VECTORS)
 def test_vector(world, folder, name):
-    vector = vectors.VECTORS[name]
-    if vector.result == Request("port6") and "port6" not in world.ports:
-        pytest.skip("this machine has no IPv6")
-    home = Home(world, folder, vector)
-    expected = {client: expect(vector, client) for client in CLIENTS}
-    assert {client: home.observe(client, expected[client]) for client in CLIENTS} == expected
+    check_vector(world, folder, vectors.VECTORS[name], CLIENTS)
+
+
+@pytest.mark.parametrize("name", [one for one in vectors.VECTORS if one.startswith(ERLANG_GROUPS)])
+def test_vector_in_erlang(world, folder, name):
+    check_vector(world, folder, as_variables(vectors.VECTORS[name]), ["erlang"])
 
 
 def test_the_libraries_know_each_setting_of_the_command(world, folder):
