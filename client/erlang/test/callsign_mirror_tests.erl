@@ -52,12 +52,14 @@ foreign_names_do_no_harm() ->
     Text = "unknown_" ++ integer_to_list(erlang:unique_integer([positive])),
     on(Peer, fun() -> holder({list_to_atom(Text)}) end),
     command(["node up 9 --ttl 600 --attribute erlang.creation=1 --address ", Text]),
-    command("put $E ':{[' 9 18446744073709551615"),
+    command("put $E :odd 9 18446744073709551615"),
+    command("put $E ':{[' 9 1"),
     Huge = fun() -> lists:seq(1, 50000) end,
     Pid = on(Peer, fun() -> holder(Huge()) end),
     await_memory(Huge(), Pid),
     ?assertError(badarg, list_to_existing_atom(Text)),
     ?assert(ets:info(callsign_mirror, memory) < 5000),
+    ?assertExit({callsign, {foreign_holder, 9}}, callsign:whereis_name(odd)),
     ?assertEqual(Mirror, whereis(callsign_mirror)).
 
 await_memory(Name, Pid) ->

@@ -7,6 +7,9 @@
 singleton_test_() ->
     callsign_fixture:tests(#{restart_ms => 2000}, [
         fun nodes_take_over_in_order/0,
+        fun a_takeover_does_not_depend_on_the_mirror/0,
+        fun a_child_that_is_ignored_frees_the_name/0,
+        fun a_standby_that_stops_leaves_the_queue/0,
         fun a_lost_name_is_no_crash/0,
         fun it_starts_during_an_outage/0,
         fun a_child_must_use_the_name/0
@@ -25,6 +28,32 @@ nodes_take_over_in_order() ->
     ?assertEqual(SecondNode, node(Successor)),
     on(Second, fun() -> application:stop(callsign) end),
     ?assertEqual(ThirdNode, node(await_other(Successor))).
+
+a_takeover_does_not_depend_on_the_mirror() ->
+    callsign_fixture:restart(#{max_age_ms => 3000}),
+    {Peer, _} = standby(1),
+    First = await_other(undefined),
+    supervise(0, a),
+    eventually(fun() -> callsign:whereis_name(a) =:= callsign_table:find(a) end),
+    ok = sys:suspend(callsign_mirror),
+    on(Peer, fun() -> application:stop(callsign) end),
+    ?assertEqual(node(), node(await_other(First))).
+
+a_child_that_is_ignored_frees_the_name() ->
+    Test = self(),
+    Start = fun() -> Test ! ignore end,
+    {ok, Pid} = callsign_singleton:start_link(a, #{start => {erlang, apply, [Start, []]}}),
+    receive
+        ignore -> eventually(fun() -> command("list $E") =:= "done\n" end)
+    end,
+    ?assert(is_process_alive(Pid)).
+
+a_standby_that_stops_leaves_the_queue() ->
+    command("put $E :a 5 6"),
+    Top = supervise(0, a),
+    await_tickets(2),
+    ok = gen_server:stop(Top),
+    await_tickets(0).
 
 a_lost_name_is_no_crash() ->
     Top = supervise(0, a),
@@ -59,10 +88,13 @@ supervise(Intensity, ChildName) ->
 standby(Tickets) ->
     Peer = peer(#{}),
     on(Peer, fun() -> unlink(supervise(0, a)) end),
+    await_tickets(Tickets),
+    {Peer, on(Peer, fun erlang:node/0)}.
+
+await_tickets(Tickets) ->
     Target = ["/api/locks?name=:a&env_id=", integer_to_list(callsign_config:get(env_id))],
     Request = #{target => Target, expect => <<"locks">>},
-    eventually(fun() -> length(map_get(<<"locks">>, ask(Request))) =:= Tickets end),
-    {Peer, on(Peer, fun erlang:node/0)}.
+    eventually(fun() -> length(map_get(<<"locks">>, ask(Request))) =:= Tickets end).
 
 await_other(Former) ->
     eventually(fun() -> not lists:member(callsign:whereis_name(a), [undefined, Former]) end),

@@ -89,7 +89,7 @@ register_until(Name, Pid, Deadline) ->
 
 %% OTP expects a process behind `no'. A name that is passing to another holder has none.
 confirm_taken(Name, Pid, Deadline) ->
-    Found = find_exactly(Name, deadline()),
+    Found = find_exactly(Name, Deadline),
     HasTime = callsign_clock:left(Deadline) > 10 * ?RETRY_MS,
     case Found of
         {ok, undefined} when HasTime ->
@@ -111,6 +111,8 @@ unregister_at(Node, Name) ->
         ok -> ok;
         {error, Reason} -> fail(Reason)
     catch
+        exit:{exception, _} ->
+            fail(not_started);
         error:{erpc, Cause} ->
             Text = ["the release is not confirmed, and may still happen: ", atom_to_list(Cause)],
             fail({unavailable, list_to_binary(Text)})
@@ -138,10 +140,17 @@ ask_cluster(Name, Key, Deadline) ->
 
 process_of(Name, #{<<"node_id">> := NodeId} = Entry) ->
     case callsign_codec:holder(Entry) of
-        {remote, External} -> {ok, binary_to_term(External)};
+        {remote, External} -> decode(External, NodeId);
         local -> {ok, callsign_table:find_local(Name)};
         reservation -> {ok, undefined};
         foreign -> {error, {foreign_holder, NodeId}}
+    end.
+
+decode(External, NodeId) ->
+    try
+        {ok, binary_to_term(External)}
+    catch
+        error:badarg -> {error, {foreign_holder, NodeId}}
     end.
 
 deadline() ->

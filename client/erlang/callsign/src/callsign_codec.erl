@@ -114,7 +114,7 @@ holder(#{}) ->
     foreign.
 
 %% A node without distribution has the creation 0.
-remote(Address, {Creation, <<>>}, Id) when is_integer(Creation), Creation > 0 ->
+remote(Address, {Creation, <<>>}, Id) when is_integer(Creation), Creation > 0, Id < ?RESERVATIONS ->
     Node = <<118, (byte_size(Address)):16, Address/binary>>,
     {remote, <<131, 88, Node/binary, Id:32, (Id bsr 32):32, Creation:32>>};
 remote(_Address, _Creation, _Id) ->

@@ -12,7 +12,7 @@
 -module(callsign_holders).
 -behaviour(gen_server).
 
--export([start_link/0, register/3, unregister/1, token/1, reserve/1, holder/1]).
+-export([start_link/0, register/3, unregister/1, token/1, reserve/1, cancel/1, holder/1]).
 -export([update/1, proven/1, failing/1, hold_off/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
@@ -60,10 +60,15 @@ reserve(Term) ->
     Name = #name{term = Term, key = callsign_codec:key(Term), goal = reserved, pid = self()},
     gen_server:send_request(?MODULE, {ask, Name, infinity}).
 
+%% Gives a reservation up.
+-spec cancel(callsign:name()) -> ok | {error, callsign:reason()}.
+cancel(Term) ->
+    call({release, callsign_codec:key(Term), reserved}).
+
 %% Returns when the cluster has released the name.
 -spec unregister(callsign:name()) -> ok | {error, callsign:reason()}.
 unregister(Term) ->
-    case call({unregister, callsign_codec:key(Term)}) of
+    case call({release, callsign_codec:key(Term), held}) of
         ok -> callsign_lease:await_releases();
         {error, Reason} -> {error, Reason}
     end.
@@ -124,9 +129,9 @@ handle_call({ask, #name{key = Key, pid = Pid} = Asked, Deadline}, From, State) -
                 false -> {reply, {ok, taken}, State}
             end
     end;
-handle_call({unregister, Key}, _From, State) ->
+handle_call({release, Key, Stage}, _From, State) ->
     case find(Key, State) of
-        {Ref, #name{stage = held}} -> {reply, ok, release(Ref, State)};
+        {Ref, #name{stage = Stage}} -> {reply, ok, release(Ref, State)};
         _ -> {reply, ok, State}
     end;
 handle_call({token, Key}, {Pid, _}, State) ->
@@ -151,7 +156,7 @@ handle_cast({proven, Deadline}, State0) ->
     StopAt = Deadline - Ttl div 10,
     send_at(StopAt, expire),
     State = (expire(State0))#state{stop_at = StopAt, begin_until = Deadline - Ttl div 2},
-    {noreply, lists:foldl(fun hand_out/2, State, refs_in(granted, State))};
+    {noreply, lists:foldl(fun hand_out/2, State, refs_in([granted], State))};
 handle_cast({failing, Reason}, State) ->
     {noreply, State#state{cause = Reason}};
 handle_cast(hold_off, State) ->
@@ -212,27 +217,31 @@ hand_out(Ref, #state{names = Names, begin_from = From, begin_until = Until} = St
     #{Ref := #name{goal = Goal} = Name} = Names,
     case callsign_clock:now() of
         Now when Now >= From, Now < Until ->
-            publish(Name),
+            callsign_table:put_local(Name#name.term, found_as(Name)),
             gen_server:reply(Name#name.from, {ok, granted}),
             store(Ref, Name#name{stage = Goal, from = undefined}, State#state{cause = ?NO_CAUSE});
         _ ->
             State
     end.
 
-publish(#name{goal = held, term = Term, pid = Pid}) -> callsign_table:put_local(Term, Pid);
-publish(#name{goal = reserved}) -> true.
+%% The row of a reservation hides the former holder, which the mirror may still have.
+found_as(#name{goal = held, pid = Pid}) -> Pid;
+found_as(#name{goal = reserved}) -> undefined.
 
-expire(#state{stop_at = StopAt} = State) ->
-    Lose = fun(Ref, Acc) -> lose(Ref, "the lease could not be renewed", Acc) end,
+expire(#state{stop_at = StopAt, names = Names} = State) ->
     case callsign_clock:left(StopAt) of
-        0 -> lists:foldl(Lose, State, refs_in(held, State));
-        _ -> State
+        0 ->
+            callsign_table:kill([Pid || #name{stage = held, pid = Pid} <- maps:values(Names)]),
+            Lose = fun(Ref, Acc) -> lose(Ref, "the lease could not be renewed", Acc) end,
+            lists:foldl(Lose, State, refs_in([held, reserved, vacant], State));
+        _ ->
+            State
     end.
 
 lose(Ref, Why, #state{names = Names} = State) ->
     case Names of
         #{Ref := #name{stage = held, pid = Pid, key = Key}} ->
-            callsign_table:kill(Pid),
+            callsign_table:kill([Pid]),
             callsign_log:killed(Pid, Key, Why),
             release(Ref, State);
         #{Ref := #name{from = undefined}} ->
@@ -253,9 +262,9 @@ release(Ref, State0) ->
     State.
 
 forget(Ref, #state{names = Names0, refs = Refs} = State) ->
-    {#name{term = Term, key = Key, pid = Pid} = Name, Names} = maps:take(Ref, Names0),
+    {#name{term = Term, key = Key} = Name, Names} = maps:take(Ref, Names0),
     demonitor(Name#name.monitor),
-    callsign_table:delete(Term, Pid),
+    callsign_table:delete(Term, found_as(Name)),
     State#state{names = Names, refs = maps:remove(Key, Refs)}.
 
 store(Ref, Name, #state{names = Names} = State) ->
@@ -267,8 +276,8 @@ find(Key, #state{names = Names, refs = Refs}) ->
         #{} -> none
     end.
 
-refs_in(Wanted, #state{names = Names}) ->
-    [Ref || {Ref, #name{stage = Stage}} <- maps:to_list(Names), Stage =:= Wanted].
+refs_in(Stages, #state{names = Names}) ->
+    [Ref || {Ref, #name{stage = Stage}} <- maps:to_list(Names), lists:member(Stage, Stages)].
 
 send_at(infinity, _Message) ->
     ok;

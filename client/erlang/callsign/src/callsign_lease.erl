@@ -129,9 +129,9 @@ on_failure(Duty, Reason, #state{tickets = Tickets} = State) ->
             callsign_holders:failing(Reason);
         {refused, _, _} ->
             Queued = callsign_tickets:queued(Tickets),
-            callsign_holders:update([{Ref, {error, Reason}} || Ref <- Queued]),
-            timer:sleep(?RETRY_MS)
+            callsign_holders:update([{Ref, {error, Reason}} || Ref <- Queued])
     end,
+    timer:sleep(?RETRY_MS),
     wake(State).
 
 end_lease(#state{lease = ended} = State) ->
@@ -193,8 +193,7 @@ audit(After, Items, #state{node_id = NodeId, tickets = Tickets} = State0) ->
 flush(#state{tickets = Tickets} = State) ->
     case callsign_tickets:batch(Tickets) of
         #{release := [], acquire := []} -> confirm_releases(State);
-        #{release := []} = Batch -> send_batch(Batch, confirm_releases(State));
-        Batch -> send_batch(Batch, State)
+        Batch -> confirm_releases(send_batch(Batch, State))
     end.
 
 send_batch(Batch, #state{node_id = NodeId, tickets = Tickets} = State0) ->
@@ -208,9 +207,14 @@ send_batch(Batch, #state{node_id = NodeId, tickets = Tickets} = State0) ->
     end,
     wake(announce(Settled, State)).
 
-confirm_releases(#state{awaiting_releases = Callers} = State) ->
-    lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Callers),
-    State#state{awaiting_releases = []}.
+confirm_releases(#state{awaiting_releases = Callers, tickets = Tickets} = State) ->
+    case callsign_tickets:has_releases(Tickets) of
+        true ->
+            State;
+        false ->
+            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Callers),
+            State#state{awaiting_releases = []}
+    end.
 
 announce({Events, Tickets}, State) ->
     callsign_holders:update(Events),

@@ -13,7 +13,8 @@
 -define(OUTAGE_MS, 1000).
 
 -type duty() :: heartbeat | locks | watch.
--type state() :: {FailingSince :: #{duty() => callsign_clock:time()}, HasWarned :: boolean()}.
+-type failures() :: {First :: callsign_clock:time(), Last :: callsign_clock:time()}.
+-type state() :: {Failing :: #{duty() => failures()}, HasWarned :: boolean()}.
 
 -spec start_link() -> gen_server:start_ret().
 start_link() ->
@@ -40,7 +41,7 @@ handle_cast({killed, Pid, Key, Why}, State) ->
     ?LOG_WARNING("callsign: killed ~p, the holder of ~ts: ~s", [Pid, Key, Why]),
     {noreply, State};
 handle_cast({Duty, ok}, {Failing0, HasWarned}) ->
-    case maps:remove(Duty, Failing0) of
+    case maps:filter(fun is_current/2, maps:remove(Duty, Failing0)) of
         Failing when HasWarned, map_size(Failing) =:= 0 ->
             ?LOG_NOTICE("callsign: the registry works again"),
             {noreply, {Failing, false}};
@@ -48,8 +49,9 @@ handle_cast({Duty, ok}, {Failing0, HasWarned}) ->
             {noreply, {Failing, HasWarned}}
     end;
 handle_cast({Duty, {error, Reason}}, {Failing0, HasWarned}) ->
-    Since = maps:get(Duty, Failing0, callsign_clock:now()),
-    Failing = Failing0#{Duty => Since},
+    Now = callsign_clock:now(),
+    {Since, _} = maps:get(Duty, Failing0, {Now, Now}),
+    Failing = Failing0#{Duty => {Since, Now}},
     case callsign_clock:left(Since + ?OUTAGE_MS) of
         0 when not HasWarned ->
             ?LOG_WARNING("callsign: the registry cannot be used: ~ts", [describe(Reason)]),
@@ -57,6 +59,10 @@ handle_cast({Duty, {error, Reason}}, {Failing0, HasWarned}) ->
         _ ->
             {noreply, {Failing, HasWarned}}
     end.
+
+%% Requests for locks are not retried after their callers have given up, so no success may follow.
+is_current(locks, {_First, Last}) -> callsign_clock:left(Last + ?OUTAGE_MS) > 0;
+is_current(_Duty, _Failures) -> true.
 
 describe({unavailable, Cause}) -> Cause;
 describe({refused, Code, Detail}) -> [Code, " (", Detail, ")"].

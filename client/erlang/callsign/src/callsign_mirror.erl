@@ -35,8 +35,9 @@ start_link() ->
 find(Name, Key) ->
     try callsign_table:is_fresh() andalso ets:lookup(?MODULE, Key) of
         [{_, _, External}] ->
-            gen_server:cast(?MODULE, {looked_up, Name, Key}),
-            binary_to_term(External);
+            Pid = binary_to_term(External),
+            gen_server:cast(?MODULE, {looked_up, Name, Key, External}),
+            Pid;
         _ ->
             miss
     catch
@@ -72,10 +73,11 @@ handle_call(position, _From, #state{epoch = Epoch, position = Position} = State)
     {reply, {Epoch, Position}, State}.
 
 -spec handle_cast(tuple(), #state{}) -> {noreply, #state{}}.
-handle_cast({looked_up, Name, Key}, #state{looked_up = LookedUp} = State) ->
-    %% A pid with the name of this node is from an earlier run. Its row would count as local.
-    case [binary_to_term(External) || {_, _, External} <- ets:lookup(?MODULE, Key)] of
-        [Pid] when node(Pid) =/= node() ->
+handle_cast({looked_up, Name, Key, External}, #state{looked_up = LookedUp} = State) ->
+    Pid = binary_to_term(External),
+    case ets:lookup(?MODULE, Key) of
+        %% A pid with the name of this node is from an earlier run. Its row would count as local.
+        [{_, _, External}] when node(Pid) =/= node() ->
             _ = callsign_table:put_remote(Name, Pid),
             {noreply, State#state{looked_up = LookedUp#{Key => {Name, Pid}}}};
         _ ->

@@ -67,7 +67,7 @@ start_child(#state{spec = #{start := {Module, Function, Arguments}}} = State) ->
     try apply(Module, Function, Arguments) of
         {ok, Child} -> check_registered(Child, State);
         {ok, Child, _Info} -> check_registered(Child, State);
-        ignore -> {stop, {shutdown, ignore}, State};
+        ignore -> withdraw(State);
         {error, Reason} -> on_start_failure(Reason, State)
     catch
         exit:{callsign, _} -> pause(State)
@@ -81,6 +81,11 @@ check_registered(Child, #state{name = Name} = State) ->
         true -> {noreply, Running};
         false -> {stop, {not_registered, Name}, Running}
     end.
+
+%% This node leaves the name to the others.
+withdraw(#state{name = Name} = State) ->
+    _ = callsign_holders:cancel(Name),
+    {noreply, State}.
 
 on_start_failure({callsign, _}, State) ->
     pause(State);
@@ -106,11 +111,11 @@ shutdown_of(#{type := supervisor}) -> infinity;
 shutdown_of(#{}) -> 5000.
 
 stop_child(Child, brutal_kill) ->
-    callsign_table:kill(Child);
+    callsign_table:kill([Child]);
 stop_child(Child, Timeout) ->
     Monitor = monitor(process, Child),
     exit(Child, shutdown),
     receive
         {'DOWN', Monitor, process, Child, _} -> ok
-    after Timeout -> callsign_table:kill(Child)
+    after Timeout -> callsign_table:kill([Child])
     end.

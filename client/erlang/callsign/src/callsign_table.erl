@@ -3,36 +3,40 @@
 %%
 %% callsign_holders writes the processes of this node, and callsign_mirror those of other nodes.
 %% A local row replaces a remote one, and each writer deletes only its own rows. Remote rows count
-%% only while the mirror is proven to be fresh.
+%% only while the mirror is proven to be fresh. The local row {Name, undefined} says that this node
+%% has the name, but no process for it yet.
 -module(callsign_table).
 
 -export([init/0, find/1, find_local/1, put_local/2, put_remote/2, delete/2, delete_remote/0]).
 -export([is_fresh/0, set_fresh_until/1, kill/1, kill_holders/0]).
 
+-compile({inline, [judge/2]}).
+
 -spec init() -> ok.
 init() ->
-    Table = ets:new(?MODULE, [public, {read_concurrency, true}]),
-    persistent_term:put(?MODULE, {Table, atomics:new(1, [])}).
+    ?MODULE = ets:new(?MODULE, [named_table, public, {read_concurrency, true}]),
+    set_fresh_until(callsign_clock:now()).
 
 -spec find(callsign:name()) -> pid() | undefined | miss.
 find(Name) ->
     try
-        {Table, FreshUntil} = persistent_term:get(?MODULE),
-        judge(ets:lookup(Table, Name), FreshUntil)
+        %% This is read first, because a later proof says nothing about a row that was read before.
+        FreshUntil = persistent_term:get(?MODULE),
+        judge(ets:lookup_element(?MODULE, Name, 2), FreshUntil)
     catch
-        error:badarg -> exit({callsign, not_started})
+        error:badarg -> miss
     end.
 
-judge([], _FreshUntil) ->
-    miss;
-judge([{_, Pid}], _FreshUntil) when node(Pid) =:= node() ->
+judge(undefined, _FreshUntil) ->
+    undefined;
+judge(Pid, _FreshUntil) when node(Pid) =:= node() ->
     %% A supervisor restarts a child before the name of the dead one is released.
     case is_process_alive(Pid) of
         true -> Pid;
         false -> undefined
     end;
-judge([{_, Pid}], FreshUntil) ->
-    case os:perf_counter() < atomics:get(FreshUntil, 1) of
+judge(Pid, FreshUntil) ->
+    case os:perf_counter() < FreshUntil of
         true -> Pid;
         false -> miss
     end.
@@ -44,47 +48,45 @@ find_local(Name) ->
         _ -> undefined
     end.
 
--spec put_local(callsign:name(), pid()) -> true.
+-spec put_local(callsign:name(), pid() | undefined) -> true.
 put_local(Name, Pid) ->
-    ets:insert(table(), {Name, Pid}).
+    ets:insert(?MODULE, {Name, Pid}).
 
 -spec put_remote(callsign:name(), pid()) -> boolean().
 put_remote(Name, Pid) ->
-    ets:insert_new(table(), {Name, Pid}).
+    ets:insert_new(?MODULE, {Name, Pid}).
 
--spec delete(callsign:name(), pid()) -> true.
+-spec delete(callsign:name(), pid() | undefined) -> true.
 delete(Name, Pid) ->
-    ets:delete_object(table(), {Name, Pid}).
+    ets:delete_object(?MODULE, {Name, Pid}).
 
 -spec delete_remote() -> non_neg_integer().
 delete_remote() ->
-    ets:select_delete(table(), [{{'_', '$1'}, [{'=/=', {node, '$1'}, {node}}], [true]}]).
+    ets:select_delete(?MODULE, [{{'_', '$1'}, [{'=/=', {node, '$1'}, {node}}], [true]}]).
 
 -spec is_fresh() -> boolean().
 is_fresh() ->
-    {_, FreshUntil} = persistent_term:get(?MODULE),
-    os:perf_counter() < atomics:get(FreshUntil, 1).
+    os:perf_counter() < persistent_term:get(?MODULE).
 
-%% The time is stored for os:perf_counter/0, which is the cheapest clock to read.
+%% The time is stored for os:perf_counter/0, which is the cheapest clock to read. With 64 bits it is
+%% a small integer, so replacing this persistent term causes no garbage collection.
 -spec set_fresh_until(callsign_clock:time()) -> ok.
 set_fresh_until(Time) ->
-    {_, FreshUntil} = persistent_term:get(?MODULE),
     Now = os:perf_counter(),
     Left = erlang:convert_time_unit(Time - callsign_clock:now() - 1, millisecond, perf_counter),
-    atomics:put(FreshUntil, 1, Now + Left).
+    persistent_term:put(?MODULE, Now + Left).
 
-%% Returns when the process runs no more code: the check of liveness waits for earlier signals.
--spec kill(pid()) -> ok.
-kill(Pid) ->
-    exit(Pid, kill),
-    false = is_process_alive(Pid),
+%% Returns when the processes run no more code: the check of liveness waits for earlier signals.
+%% All signals are sent first, so that a process in a long native call delays no other kill.
+-spec kill([pid()]) -> ok.
+kill(Pids) ->
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, Pids),
+    false = lists:any(fun erlang:is_process_alive/1, Pids),
     ok.
 
 -spec kill_holders() -> ok.
 kill_holders() ->
-    Local = [Row || {_, Pid} = Row <- ets:tab2list(table()), node(Pid) =:= node()],
-    lists:foreach(fun({_, Pid}) -> kill(Pid) end, Local),
+    ets:match_delete(?MODULE, {'_', undefined}),
+    Local = [Row || {_, Pid} = Row <- ets:tab2list(?MODULE), node(Pid) =:= node()],
+    kill([Pid || {_, Pid} <- Local]),
     lists:foreach(fun({Name, Pid}) -> delete(Name, Pid) end, Local).
-
-table() ->
-    element(1, persistent_term:get(?MODULE)).

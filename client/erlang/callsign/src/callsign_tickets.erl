@@ -7,7 +7,7 @@
 -module(callsign_tickets).
 
 -export([new/0, acquire/4, release/2, batch/1, settle/2, is_proven/2, audit/2]).
--export([known/1, queued/1]).
+-export([known/1, queued/1, has_releases/1]).
 -export_type([tickets/0, ref/0, ticket/0, mode/0, event/0]).
 
 -define(BATCH_MAX, 128).
@@ -40,6 +40,10 @@ known(#tickets{known = Known}) ->
 queued(#tickets{acquires = Acquires}) ->
     gb_trees:keys(Acquires).
 
+-spec has_releases(tickets()) -> boolean().
+has_releases(#tickets{releases = Releases}) ->
+    Releases =/= [].
+
 -spec acquire(ref(), ticket(), mode(), tickets()) -> tickets().
 acquire(Ref, Ticket, {replace, Old}, #tickets{known = Known} = T) when is_map_key(Old, Known) ->
     {Replaced, Others} = maps:take(Old, Known),
@@ -66,7 +70,8 @@ batch(#tickets{acquires = Acquires, releases = Releases}) ->
     First = gb_trees:next(gb_trees:iterator(Acquires)),
     #{release => Released, acquire => acquire_items(First, ?BATCH_MAX - length(Released))}.
 
-release_item({{Key, Id}, waiting}) -> #{name => Key, process_id => Id};
+%% If a waiter was granted the lock meanwhile, the next audit releases that grant.
+release_item({Ticket, waiting}) -> release_item({Ticket, 0});
 release_item({{Key, Id}, Token}) -> #{name => Key, process_id => Id, token => Token}.
 
 acquire_items({_Ref, Acquire, Iterator}, Room) when Room > 0 ->
