@@ -201,8 +201,9 @@ GUARDED = {"TOKEN_FILE": "<dir>/token"}
 ENDPOINTS = {
     **{text: Vector(None, Settings(text), {"ENDPOINTS": text})
        for text in ("a", "a:65535", "http://a", "https://a/", "HTTPS://A:1", "http://a:",
-                    "my_host-1.example.:1", "192.0.2.1:1", "[2001:db8::1]:1", "http://[::1]",
-                    "[fe80::1%25eth0]:1")},
+                    "my_host-1.example.:1", "192.0.2.1:1", "[2001:db8::1]:1", "http://[::1]")},
+    "IPv6 with a zone": Vector(None, Settings("[fe80::1%25eth0]:1"),
+                               {"ENDPOINTS": "[fe80::1%25eth0]:1"}, but={"erlang": NO_ENDPOINT}),
     "not ASCII": Vector(None, NO_ENDPOINT, {"ENDPOINTS": "bücher.example:1"},
                         but=dict.fromkeys(LIBRARIES, Settings("bücher.example:1"))),
     **{text: Vector(None, NO_ENDPOINT, {"ENDPOINTS": text})

@@ -22,8 +22,8 @@
 ]).
 -define(FILES, [token_file, ca, cert, key]).
 -define(ENDPOINT,
-    "^(?:(?<scheme>https?)://)?"
-    "(?<authority>(?<host>\\[[^]]*:[^]]*\\]|[-.~a-z0-9_]*[-.~a-z_][-.~a-z0-9_]*)"
+    "^(?:(?<scheme>https?)://)?+"
+    "(?<authority>(?<host>\\[[0-9a-f]*:[0-9a-f:.]*\\]|[-.~a-z0-9_]*[-.~a-z_][-.~a-z0-9_]*)"
     "(?::(?<port>[0-9]*))?)/*$"
 ).
 

@@ -126,7 +126,7 @@ on_failure(Duty, Reason, #state{tickets = Tickets} = State) ->
     callsign_log:report(Duty, {error, Reason}),
     case Reason of
         {unavailable, _} ->
-            callsign_holders:failing(Reason);
+            ok;
         {refused, _, _} ->
             Queued = callsign_tickets:queued(Tickets),
             callsign_holders:update([{Ref, {error, Reason}} || Ref <- Queued])
@@ -223,7 +223,8 @@ announce({Events, Tickets}, State) ->
 %% The time is short, so that a batch that does not succeed cannot keep heartbeats from being sent.
 request(Duty, Request, #state{client = Client0} = State0) ->
     Deadline = callsign_clock:now() + callsign_config:get(ttl_ms) div 3,
-    {Result, Client} = callsign_request:send(Client0, Request, Deadline),
+    Reporting = Request#{on_failure => fun callsign_holders:failing/1},
+    {Result, Client} = callsign_request:send(Client0, Reporting, Deadline),
     State = State0#state{client = Client},
     case Result of
         {ok, Response} -> {Response, note_history(Response, State)};

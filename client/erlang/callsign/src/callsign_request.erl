@@ -22,13 +22,14 @@
 
 -opaque client() :: #client{}.
 %% `expect' is a member that a successful response must have. `wait_ms' is how long the replica may
-%% hold the request.
+%% hold the request. `on_failure' is called after each failed attempt.
 -type request() :: #{
     target := iodata(),
     expect := binary() | stream,
     method => string(),
     body => map(),
-    wait_ms => non_neg_integer()
+    wait_ms => non_neg_integer(),
+    on_failure => fun((callsign:reason()) -> ok)
 }.
 %% `sent' is the start of the attempt that succeeded.
 -type response() :: #{
@@ -52,17 +53,22 @@ send(#client{endpoints = [Endpoint | _] = All} = Client0, Request, Deadline, Num
         {{failed, Failure}, Client1} ->
             Client = abandon(Client1),
             Failures = note(Endpoint, Failure, Failures0),
+            Reason = conclude(Failure, Failures),
+            notify(Request, Reason),
             Pause = pause_ms(Number rem length(All), maps:values(Failures)),
             %% Only a new connection has the present token, and one replica may not know it yet.
             IsDenied = Number > length(All) andalso element(1, Failure) =:= denied,
             case IsDenied orelse callsign_clock:left(Deadline) =< Pause of
                 true ->
-                    {{error, conclude(Failure, Failures)}, Client};
+                    {{error, Reason}, Client};
                 false ->
                     timer:sleep(Pause),
                     send(Client, Request, Deadline, Number + 1, Failures)
             end
     end.
+
+notify(#{on_failure := Fun}, Reason) -> Fun(Reason);
+notify(#{}, _Reason) -> ok.
 
 %% A timeout says less than the failure before it.
 note(Endpoint, {http, timeout}, Failures) when is_map_key(Endpoint, Failures) -> Failures;
