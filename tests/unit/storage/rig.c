@@ -424,12 +424,15 @@ uint64_t rig_bytes(const char *path)
 
 void rig_copy(const char *from, const char *to)
 {
-    size_t n = (size_t)rig_bytes(from);
     int in = open(from, O_RDONLY | O_CLOEXEC);
     int out = open(to, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    ssize_t n;
 
     assert_true(in >= 0 && out >= 0);
-    assert_int_equal(sendfile(out, in, NULL, n), n);
+    do {
+        n = sendfile(out, in, NULL, 1 << 30); /* may copy only a part */
+    } while (n > 0);
+    assert_int_equal(n, 0);
     assert_int_equal(close(in), 0);
     assert_int_equal(close(out), 0);
 }
