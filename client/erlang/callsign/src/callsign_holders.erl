@@ -231,7 +231,7 @@ found_as(#name{goal = reserved}) -> undefined.
 expire(#state{stop_at = StopAt, names = Names} = State) ->
     case callsign_clock:left(StopAt) of
         0 ->
-            callsign_table:kill([Pid || #name{stage = held, pid = Pid} <- maps:values(Names)]),
+            kill([Name || #name{stage = held} = Name <- maps:values(Names)]),
             Lose = fun(Ref, Acc) -> lose(Ref, "the lease could not be renewed", Acc) end,
             lists:foldl(Lose, State, refs_in([held, reserved, vacant], State));
         _ ->
@@ -240,8 +240,8 @@ expire(#state{stop_at = StopAt, names = Names} = State) ->
 
 lose(Ref, Why, #state{names = Names} = State) ->
     case Names of
-        #{Ref := #name{stage = held, pid = Pid, key = Key}} ->
-            callsign_table:kill([Pid]),
+        #{Ref := #name{stage = held, pid = Pid, key = Key} = Name} ->
+            kill([Name]),
             callsign_log:killed(Pid, Key, Why),
             release(Ref, State);
         #{Ref := #name{from = undefined}} ->
@@ -249,6 +249,11 @@ lose(Ref, Why, #state{names = Names} = State) ->
         #{} ->
             drop(Ref, {ok, taken}, State)
     end.
+
+%% The rows are deleted first: that of a dead process would say that no node has the name.
+kill(Names) ->
+    _ = [callsign_table:delete(Term, Pid) || #name{term = Term, pid = Pid} <- Names],
+    callsign_table:kill([Pid || #name{pid = Pid} <- Names]).
 
 %% Ends an attempt whose caller still waits.
 drop(Ref, Reply, #state{names = Names} = State) ->
