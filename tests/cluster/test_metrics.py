@@ -99,7 +99,8 @@ def test_a_list_that_is_held_back_is_not_timed(shared, folder):
         return timed(shared[1]) > before
 
     assert is_timed()
-    clusters.eventually("rapid polls are held back", lambda: not is_timed())
+    # Several in a row, because a pause between two polls makes them ordinary ones.
+    clusters.eventually("rapid polls are held back", lambda: not all(is_timed() for _ in range(50)))
     node.stop(shared[1])
 
 

@@ -60,17 +60,15 @@ def free_port(locks=None):
 
 def eventually(what, condition, timeout=WAIT_S):
     """Calls `condition` until it returns something true, and returns that. Fails after `timeout`
-    seconds. The pauses grow, because many conditions send requests or run a command."""
+    seconds."""
     deadline = time.monotonic() + timeout
-    pause = 0.01
     while True:
         value = condition()
         if value:
             return value
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {timeout} s: {what}")
-        time.sleep(pause)
-        pause = min(pause * 1.2, 0.05)
+        time.sleep(0.01)
 
 
 class Replica:
