@@ -9,7 +9,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import LIMIT, by_name, end_lease, run_python, spawn
+from support import LIMIT, by_name, end_lease, run_python, spawn, tickets_on, until
 
 from callsign import AsyncClient, Client, Error, Unavailable
 
@@ -100,6 +100,23 @@ def test_gevent_signal_handler_can_close_the_client(program, client):
         process.send_signal(signal.SIGTERM)
         assert process.wait(LIMIT) == 0
     assert names(client) == []
+
+
+@pytest.mark.parametrize("prelude", ["", GEVENT], ids=["plain", "gevent"])
+def test_a_signal_that_interrupts_no_wait_is_handled(program, client, shared, env_id, prelude):
+    """Another thread receives it. The same happens to one that arrives just before the wait."""
+    source = prelude + program("""
+        from callsign._threads import original
+        original("_thread", "start_new_thread")(original("time", "sleep"), (600,))
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
+        with connect() as client, client.session(ttl=600) as session:
+            session.lock("job")
+    """)
+    with client.lead("job"), spawn(sys.executable, "-c", source) as process:
+        until(lambda: len(tickets_on(shared, "job", env_id)) == 2)
+        process.send_signal(signal.SIGTERM)
+        assert process.wait(LIMIT) == 7
 
 
 @pytest.mark.callsign_sandbox(replicas=1, secure=True)

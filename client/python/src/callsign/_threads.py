@@ -6,17 +6,22 @@ can break that rule, which is why `is_own` exists.
 """
 
 import collections
-import contextlib
 import functools
 import importlib
 import logging
+import math
 import os
 import queue
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable
 from typing import Any
+
+# A signal does not interrupt a wait if it arrives just before the wait, or in another thread. Its
+# handler runs only when the main thread wakes up, so that thread does so after this many seconds.
+_SIGNAL_CHECK = 0.25
 
 log = logging.getLogger("callsign")
 _own: set[int] = set()  # native ids
@@ -102,14 +107,27 @@ class Waiter:
             loop.run_callback_threadsafe(self._event.set)
 
     def wait(self, timeout: float | None = None) -> None:
-        if self._hub is None:
-            with contextlib.suppress(queue.Empty):
-                self._queue.get(timeout=timeout)
-        else:
-            # Without an active watcher, gevent concludes that nothing can end the wait.
-            with self._hub.loop.async_() as watcher:
-                watcher.start(lambda: None)
+        if self._hub is not None:
+            # The timer also keeps gevent from concluding that nothing can end the wait.
+            with self._hub.loop.timer(_SIGNAL_CHECK, _SIGNAL_CHECK) as timer:
+                timer.start(lambda: None)
                 self._event.wait(timeout)
+        elif threading.get_ident() == threading.main_thread().ident:
+            self._wait_in_steps(math.inf if timeout is None else timeout)
+        else:
+            self._is_woken_within(timeout)
+
+    def _wait_in_steps(self, left: float) -> None:
+        deadline = time.monotonic() + left
+        while left > 0 and not self._is_woken_within(min(left, _SIGNAL_CHECK)):
+            left = deadline - time.monotonic()
+
+    def _is_woken_within(self, timeout: float | None) -> bool:
+        try:
+            self._queue.get(timeout=timeout)
+        except queue.Empty:
+            return False
+        return True
 
 
 class Courier:
