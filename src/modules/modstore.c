@@ -96,10 +96,28 @@ void modstore_queue(struct modstore *s, const struct modstore_frame *head, const
     s->config.wake_core(s->config.data);
 }
 
+/* KEEP is repeated while the thread is busy, and each one would make it read the whole file. */
+static bool is_repeated_keep(const struct list *queue, const struct modstore_frame *head)
+{
+    if (head->type != FRAME_MODULE_KEEP) {
+        return false;
+    }
+    for (struct list *link = queue->next; link != queue; link = link->next) {
+        const struct modstore_frame *f = LIST_ENTRY(link, struct modstore_frame, link);
+
+        if (f->type == head->type && f->peer == head->peer &&
+            memcmp(f->hash, head->hash, sizeof f->hash) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void receive(struct modstore *s, const struct modstore_frame *head, const void *data)
 {
     lock(s);
-    if (s->received_bytes + head->len <= MODSTORE_FRAMES_MAX) {
+    if (s->received_bytes + head->len <= MODSTORE_FRAMES_MAX &&
+        !is_repeated_keep(&s->received, head)) {
         push(&s->received, &s->received_bytes, copy_frame(head, data));
     }
     unlock(s);
@@ -235,20 +253,28 @@ int modstore_open(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], int
     return failure;
 }
 
+bool modstore_verify(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES])
+{
+    struct modfile_sum sum;
+    int fd;
+
+    if (modstore_open(s, hash, &fd, &sum) != 0) {
+        return false;
+    }
+    (void)close(fd);
+    return true;
+}
+
 /* Verifies the next file that was not read since the start, so that damage is found while other
  * replicas still have the module. Returns false if no file is left. */
 static bool check_one(struct modstore *s)
 {
     for (unsigned i = 0; i < s->view->count; i++) {
         const struct module *m = &s->view->at[i];
-        struct modfile_sum sum;
-        int fd;
 
         if (m->id > s->checked_id) {
             s->checked_id = m->id;
-            if (modstore_open(s, m->hash, &fd, &sum) == 0) {
-                (void)close(fd);
-            } else {
+            if (!modstore_verify(s, m->hash)) {
                 s->upkeep_ms = 0;
             }
             return true;

@@ -74,23 +74,19 @@ static void send_part(struct modstore *s, const struct modstore_frame *ask)
     struct modstore_frame part = *ask;
     uint8_t *bytes = mem_alloc(PART_BYTES);
     size_t n = ask->size - ask->offset;
-    struct modfile_sum sum;
-    int fd, failure = 0;
+    int failure;
 
     n = MIN(n, PART_BYTES);
-    if (ask->offset == 0) { /* the whole file is checked once for each reader */
-        failure = modstore_open(s, ask->hash, &fd, &sum);
-        if (failure == 0) {
-            (void)close(fd);
-        }
-    }
-    if (failure == 0) {
-        failure = modfile_read_part(s->folder, ask->hash, ask->offset, bytes, n);
-    }
+    failure = modfile_read_part(s->folder, ask->hash, ask->offset, bytes, n);
     part.type = FRAME_MODULE_PART;
     part.len = failure == 0 ? n : 0;
     modstore_queue(s, &part, bytes);
     free(bytes);
+    /* The reader verifies what it gets. This check only finds damage of the local copy. It comes
+     * last, because on a slow disk it takes longer than the reader waits for a part. */
+    if (failure != 0 || ask->offset + n == ask->size) {
+        (void)modstore_verify(s, ask->hash);
+    }
 }
 
 /* Handles KEEP: confirms that the module is on disk, or starts to fetch it. */

@@ -76,6 +76,8 @@ void modstore_give_back(struct modstore *s, struct modstore_job *j);
 /* Like modfile_open(), but also logs and counts damaged files. */
 int modstore_open(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES], int *ret_fd,
                   struct modfile_sum *ret_sum);
+/* Returns whether this replica has an intact file of the module. A damaged one is removed. */
+bool modstore_verify(struct modstore *s, const uint8_t hash[MODULE_HASH_BYTES]);
 /* Queues a frame for sending: a copy of `head` and head->len bytes of `data`, which may be NULL. */
 void modstore_queue(struct modstore *s, const struct modstore_frame *head, const void *data);
 

@@ -112,6 +112,27 @@ def test_a_large_module(cluster):
     assert all((other.status, other.body) == (200, first.body) for other in others)
 
 
+@faults.needs_strace
+def test_a_module_is_copied_from_a_slow_disk(cluster):
+    """Reading the whole file takes longer than another replica waits for a part of it."""
+    module = content(300_000)  # two parts
+    source = cluster.followers()[0]
+    with faults.injected(source, "read", "delay_exit=800000", file_of(source, module)):
+        module_id = add(source, module)
+    assert loads(cluster.leader(), module_id, module)
+
+
+def test_a_damaged_copy_is_not_passed_on(cluster):
+    module = content(600_000)
+    module_id = add(cluster.leader(), module)
+    for replica in cluster:
+        assert loads(replica, module_id, module)
+    faults.flip(file_of(cluster[2], module), 5000)
+    file_of(cluster[1], module).unlink()  # it asks replica 2 first
+    assert loads(cluster[1], module_id, module)
+    wait_file(cluster[2], module)
+
+
 def test_what_is_refused(cluster):
     leader = cluster.leader()
     assert post(leader, b"").code == "bad_request"

@@ -70,14 +70,16 @@ def _kill_stuck_strace(tracer, pid, over):
 
 
 @contextlib.contextmanager
-def injected(replica, calls, what):
+def injected(replica, calls, what, path=None):
     """Changes system calls of a running daemon while the context lasts. `what` is in the syntax of
-    strace's inject, such as error=EIO:when=3, which counts for each thread."""
+    strace's inject, such as error=EIO:when=3, which counts for each thread. With `path`, only the
+    calls for that file are changed."""
+    only = ["-P", path] if path else []
     said = replica.folder / f"strace-{replica.id}"
     with open(said, "wb") as errors:
         tracer = subprocess.Popen(
             ["strace", "-f", "-o", "/dev/null", "-e", f"trace={calls}", "-e",
-             f"inject={calls}:{what}", "-p", str(replica.process.pid)],
+             f"inject={calls}:{what}", *only, "-p", str(replica.process.pid)],
             stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)
     over = threading.Event()
     watcher = threading.Thread(target=_kill_stuck_strace,
