@@ -21,6 +21,7 @@ names_test_() ->
         fun an_outage_is_an_exit_and_ends_holders/0,
         fun a_failed_registration_leaves_no_lock/0,
         fun holders_end_with_the_registry/0,
+        fun the_name_of_a_killed_holder_is_not_taken_for_free/0,
         fun a_blocked_logger_delays_no_kill/0,
         fun a_wrong_setting_prevents_the_start/0
     ]).
@@ -153,6 +154,22 @@ holders_end_with_the_registry() ->
     ?assertExit({callsign, not_started}, callsign:whereis_name(a)),
     restart(#{}),
     eventually(fun is_empty/0).
+
+the_name_of_a_killed_holder_is_not_taken_for_free() ->
+    Hold = fun(Name) ->
+        Pid = spawn(timer, sleep, [infinity]),
+        monitor(process, Pid, [{tag, {killed, Name}}]),
+        callsign_table:put_local(Name, Pid)
+    end,
+    FindNextKilled = fun(_) ->
+        receive
+            {{killed, Name}, _, process, _, killed} -> callsign_table:find(Name)
+        end
+    end,
+    Names = lists:seq(1, 2000),
+    lists:foreach(Hold, Names),
+    spawn(fun callsign_table:kill_holders/0),
+    ?assertEqual([miss], lists:usort(lists:map(FindNextKilled, Names))).
 
 a_blocked_logger_delays_no_kill() ->
     ok = sys:suspend(callsign_log),

@@ -146,8 +146,10 @@ handle_call({holder, Key}, _From, State) ->
         {_, #name{pid = Pid}} -> {reply, {ok, Pid}, State};
         none -> {reply, {ok, none}, State}
     end;
-handle_call({update, Events}, _From, #state{names = Names} = State) ->
-    Current = [Event || {Ref, _} = Event <- Events, is_map_key(Ref, Names)],
+handle_call({update, Events}, _From, State0) ->
+    Lost = [Ref || {Ref, lost} <- Events, is_map_key(Ref, State0#state.names)],
+    State = lose(Lost, "the name or the lease was taken away", State0),
+    Current = [Event || {Ref, _} = Event <- Events, is_map_key(Ref, State#state.names)],
     {reply, ok, lists:foldl(fun on_event/2, State, Current)}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
@@ -206,8 +208,6 @@ process_id(#name{goal = reserved}) -> callsign_codec:reservation_id().
 on_event({Ref, {granted, Token}}, #state{names = Names} = State) ->
     #{Ref := Name} = Names,
     hand_out(Ref, store(Ref, Name#name{stage = granted, token = Token}, State));
-on_event({Ref, lost}, State) ->
-    lose(Ref, "the name or the lease was taken away", State);
 on_event({Ref, taken}, State) ->
     drop(Ref, {ok, taken}, State);
 on_event({Ref, {error, Reason}}, State) ->
@@ -228,32 +228,26 @@ hand_out(Ref, #state{names = Names, begin_from = From, begin_until = Until} = St
 found_as(#name{goal = held, pid = Pid}) -> Pid;
 found_as(#name{goal = reserved}) -> undefined.
 
-expire(#state{stop_at = StopAt, names = Names} = State) ->
+expire(#state{stop_at = StopAt} = State) ->
     case callsign_clock:left(StopAt) of
         0 ->
-            kill([Name || #name{stage = held} = Name <- maps:values(Names)]),
-            Lose = fun(Ref, Acc) -> lose(Ref, "the lease could not be renewed", Acc) end,
-            lists:foldl(Lose, State, refs_in([held, reserved, vacant], State));
+            Refs = refs_in([held, reserved, vacant], State),
+            lose(Refs, "the lease could not be renewed", State);
         _ ->
             State
     end.
 
-lose(Ref, Why, #state{names = Names} = State) ->
-    case Names of
-        #{Ref := #name{stage = held, pid = Pid, key = Key} = Name} ->
-            kill([Name]),
-            callsign_log:killed(Pid, Key, Why),
-            release(Ref, State);
-        #{Ref := #name{from = undefined}} ->
-            release(Ref, State);
-        #{} ->
-            drop(Ref, {ok, taken}, State)
-    end.
+lose(Refs, Why, #state{names = Names} = State) ->
+    Held = [Name || #name{stage = held} = Name <- maps:values(maps:with(Refs, Names))],
+    callsign_table:kill_holders([{Term, Pid} || #name{term = Term, pid = Pid} <- Held]),
+    lists:foreach(fun(#name{pid = Pid, key = Key}) -> callsign_log:killed(Pid, Key, Why) end, Held),
+    lists:foldl(fun end_lost/2, State, Refs).
 
-%% The rows are deleted first: that of a dead process would say that no node has the name.
-kill(Names) ->
-    _ = [callsign_table:delete(Term, Pid) || #name{term = Term, pid = Pid} <- Names],
-    callsign_table:kill([Pid || #name{pid = Pid} <- Names]).
+end_lost(Ref, #state{names = Names} = State) ->
+    case Names of
+        #{Ref := #name{from = undefined}} -> release(Ref, State);
+        #{} -> drop(Ref, {ok, taken}, State)
+    end.
 
 %% Ends an attempt whose caller still waits.
 drop(Ref, Reply, #state{names = Names} = State) ->

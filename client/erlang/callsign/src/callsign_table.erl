@@ -8,7 +8,7 @@
 -module(callsign_table).
 
 -export([init/0, find/1, find_local/1, put_local/2, put_remote/2, delete/2, delete_remote/0]).
--export([is_fresh/0, set_fresh_until/1, kill/1, kill_holders/0]).
+-export([is_fresh/0, set_fresh_until/1, kill/1, kill_holders/0, kill_holders/1]).
 
 -compile({inline, [judge/2]}).
 
@@ -84,9 +84,13 @@ kill(Pids) ->
     false = lists:any(fun erlang:is_process_alive/1, Pids),
     ok.
 
+%% The rows are deleted first: that of a dead process would say that no node has the name.
+-spec kill_holders([{callsign:name(), pid()}]) -> ok.
+kill_holders(Rows) ->
+    lists:foreach(fun({Name, Pid}) -> delete(Name, Pid) end, Rows),
+    kill([Pid || {_, Pid} <- Rows]).
+
 -spec kill_holders() -> ok.
 kill_holders() ->
     ets:match_delete(?MODULE, {'_', undefined}),
-    Local = [Row || {_, Pid} = Row <- ets:tab2list(?MODULE), node(Pid) =:= node()],
-    kill([Pid || {_, Pid} <- Local]),
-    lists:foreach(fun({Name, Pid}) -> delete(Name, Pid) end, Local).
+    kill_holders([Row || {_, Pid} = Row <- ets:tab2list(?MODULE), node(Pid) =:= node()]).
