@@ -97,7 +97,7 @@ report_skips() { # NAME
 report_failure() { # LOG
     local log=$1 directory program
     grep -E '^(FAIL|ERROR|XPASS): |^(FAILED|ERROR) tests/' "$log" | sort -u | indent
-    if grep -qE '^(FAIL|ERROR|XPASS): ' "$log"; then # automake has a log for each program
+    if grep -qE '^# (FAIL|ERROR|XPASS): +[1-9]' "$log"; then # automake has a log for each program
         directory=$(sed -n "s/^make.*: Entering directory '\(.*\)'$/\1/p" "$log" | tail -n 1)
         awk '/^(FAIL|ERROR|XPASS): / && !seen[$2]++ { print $2 }' "$log" | while read -r program; do
             echo "   --- $directory/$program.log"
