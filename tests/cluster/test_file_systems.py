@@ -136,10 +136,16 @@ class Filler(threading.Thread):
     def run(self):
         with open(self.path, "ab", buffering=0) as file:
             while not self._stopping.wait(0.01):
-                with contextlib.suppress(OSError):
-                    while file.write(bytes(4096)):
-                        pass
+                if not self._is_full.is_set():
+                    self._fill(file, bytes(MIB))
+                self._fill(file, bytes(4096))
                 self._is_full.set()
+
+    @staticmethod
+    def _fill(file, block):
+        with contextlib.suppress(OSError):
+            while file.write(block):
+                pass
 
     def stop(self):
         self._stopping.set()
@@ -204,7 +210,7 @@ def test_a_disk_that_is_full_before_the_first_vote(small_disk):
     with Filler(mount):
         cluster[1].start()
         cluster[2].start()
-        clusters.eventually("it votes", lambda: "event=votes" in victim.log)
+        clusters.eventually("all vote", lambda: all("event=votes" in r.log for r in cluster))
         lose_the_leader(cluster, victim, "full")
     cluster.wait_ready()
 
