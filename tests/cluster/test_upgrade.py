@@ -81,13 +81,14 @@ class Load:
             writer.stop()
 
     def wait_progress(self, keyed=5):
-        """Waits until every client has got more answers, through every replica. Keyed writes are
-        slow with TLS, because each has its own connection."""
+        """Waits until every client has got more answers, through every replica."""
         repeated = [k.repeated for k in self.keyed]
         self.register.wait_progress(20)
         self.writers.wait_progress(20)
         clusters.eventually("keyed writes", lambda: all(
             k.error or k.repeated > before + keyed for k, before in zip(self.keyed, repeated)))
+        for writer in self.keyed:
+            writer.pace.hurry()
 
     def check(self):
         """Stops the writes, and checks that nothing was lost, applied twice or ended."""

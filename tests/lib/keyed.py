@@ -5,7 +5,7 @@ import threading
 import uuid
 
 import api
-import pace
+from pace import Pace
 
 _numbers = itertools.count(1)
 
@@ -17,23 +17,27 @@ class KeyedWriter(threading.Thread):
 
     def __init__(self, replicas):
         super().__init__(daemon=True)
-        self.replicas = list(replicas)
+        self._connections = [replica.api() for replica in replicas]
         self.prefix = f"keyed-{next(_numbers)}"
         self.kept = {}  # name -> entry
         self.removed = []
         self.repeated = 0
         self.error = None
+        self.pace = Pace()
         self._turn = 0
         self._stopping = threading.Event()
 
     def run(self):
         try:
             for serial in itertools.count():
-                if self._stopping.wait(pace.PAUSE_S):
+                if not self.pace.wait(self._stopping):
                     return
                 self._step(f"{self.prefix}-{serial}", serial)
         except Exception as error:  # for stop(), which raises it
             self.error = error
+        finally:
+            for connection in self._connections:
+                connection.close()
 
     def _step(self, name, serial):
         put = ("PUT", f"/api/registry/{name}", {"node_id": 1, "process_id": serial},
@@ -60,10 +64,12 @@ class KeyedWriter(threading.Thread):
         while True:
             self._turn += 1
             try:
-                answer = self.replicas[self._turn % len(self.replicas)].ask(*request)
+                answer = self._connections[self._turn % len(self._connections)].request(*request)
                 if answer.status not in (503, 504):
                     return answer
-            except (api.NotSent, api.Lost):
+            except api.Lost:
+                continue  # such as the first request after a restart of that replica
+            except api.NotSent:
                 pass
             assert not self._stopping.wait(0.02), f"stopped before a replica answered {request}"
 
