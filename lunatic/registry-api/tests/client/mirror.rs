@@ -1,8 +1,5 @@
 //! Look-ups in the memory of the node.
 
-#[allow(dead_code)] // other tests use all of it
-mod replica;
-
 use std::{
     io::{Result, Write},
     net::{TcpListener, TcpStream},
@@ -16,9 +13,10 @@ use std::{
 };
 
 use lunatic_registry_api::callsign::{Callsign, Holder};
-use replica::{client, http, read_request, Replica};
 use reqwest::{Client, Method};
 use serde_json::json;
+
+use crate::replica::{client, http, read_request, Replica};
 
 const FIRST: Holder = Holder { node: 3, process: 42 };
 const SECOND: Holder = Holder { node: 4, process: 7 };

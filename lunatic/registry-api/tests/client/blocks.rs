@@ -1,12 +1,11 @@
 //! Waits, groups and events against a real replica.
 
-mod replica;
-
 use std::{net::TcpListener, time::Duration};
 
 use lunatic_registry_api::{callsign::Holder, events::Events, groups::member_name};
-use replica::{answering, client, http, send, take_lease, Replica};
 use serde_json::json;
+
+use crate::replica::{answering, client, http, send, take_lease, Replica};
 
 const FIRST: Holder = Holder { node: 3, process: 42 };
 const SECOND: Holder = Holder { node: 4, process: 7 };

@@ -1,16 +1,14 @@
 //! The protocol of leaders on a cluster without locks.
 
-#[allow(dead_code)] // other tests use the rest
-mod replica;
-
 use std::{
     cell::Cell,
     time::{Duration, Instant},
 };
 
 use lunatic_registry_api::{bid::Candidate, callsign::Holder, lead_without_locks::Leadership};
-use replica::{answering, client, http, send, take_lease, Replica, LEASE};
 use serde_json::json;
+
+use crate::replica::{answering, client, http, send, take_lease, Replica, LEASE};
 
 const FIRST: Holder = Holder { node: 3, process: 42 };
 const SECOND: Holder = Holder { node: 4, process: 7 };

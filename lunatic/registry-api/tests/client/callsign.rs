@@ -1,8 +1,5 @@
 //! Names and claims against a real replica.
 
-#[allow(dead_code)] // other tests use the rest
-mod replica;
-
 use std::{
     io::{Read, Write},
     net::TcpListener,
@@ -11,7 +8,8 @@ use std::{
 };
 
 use lunatic_registry_api::callsign::{Callsign, Claim, Claimed, Holder};
-use replica::{answering, client, hasty_client, http, read_request, Replica};
+
+use crate::replica::{answering, client, free_port, hasty_client, http, read_request, Replica};
 
 const FIRST: Holder = Holder { node: 3, process: 42 };
 const SECOND: Holder = Holder { node: 4, process: 7 };
@@ -192,7 +190,7 @@ async fn a_gateway_gets_the_pause_that_it_asks_for() {
 /// The clock of this test jumps to the end of each pause.
 #[tokio::test(start_paused = true)]
 async fn a_patient_client_waits_for_hours() {
-    let callsign = hasty_client(replica::free_port()).patient();
+    let callsign = hasty_client(free_port()).patient();
     let wait = tokio::time::timeout(Duration::from_secs(2 * 3600), callsign.get(1, "name"));
     assert!(wait.await.is_err());
 }

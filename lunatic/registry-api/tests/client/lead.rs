@@ -1,8 +1,5 @@
 //! Leaders with the locks of a real replica.
 
-#[allow(dead_code)] // other tests use the rest
-mod replica;
-
 use std::{
     future::Future,
     sync::{Arc, Mutex},
@@ -15,7 +12,6 @@ use lunatic_registry_api::{
     lead::{Entrant, Locks, Turn},
     lease::Tenure,
 };
-use replica::{hasty_client, send, take_lease, Replica, LEASE};
 use reqwest::Method;
 use serde_json::{json, Value};
 use tokio::{
@@ -23,6 +19,8 @@ use tokio::{
     net::{TcpListener, TcpStream},
     time::{sleep, timeout},
 };
+
+use crate::replica::{hasty_client, send, take_lease, Replica, LEASE};
 
 const NAME: &str = "leader";
 const PATIENCE: Duration = Duration::from_secs(60);
