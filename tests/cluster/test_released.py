@@ -7,8 +7,9 @@ import pytest
 
 import cluster as clusters
 
-MODULES = ("api", "batch", "claims", "command", "command_batch", "idempotency", "library", "list",
-           "names", "nodes", "restore", "snapshot", "watch")
+# The longest first, so that the workers finish at about the same time.
+MODULES = ("watch", "restore", "library", "claims", "command", "idempotency", "list", "snapshot",
+           "api", "batch", "names", "command_batch", "nodes")
 # Tests of 0.1.0 that fail because this version intentionally behaves differently -> the reason.
 CHANGED = {
     **{fr"test_api.py::test_malformed_bodies[{replica}-\xef\xbb\xbf":
