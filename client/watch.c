@@ -210,7 +210,7 @@ static bool parse_event(struct event_stream *s)
 }
 
 /* Whether the event is valid here: its name matches the watch, its id is its revision, and it is
- * after the place. */
+ * newer than the revision that the watch has reached. */
 static bool belongs(const struct event_stream *s, const char *id)
 {
     const struct callsign_event *e = &s->event;

@@ -438,7 +438,7 @@ static bool loadable(const struct registry *r, const struct node_info *i)
         (down && node != NULL && node->count > 0)) {
         return false;
     }
-    /* A node that was declared down and never had a lease has no terms. */
+    /* A node that was declared down and never had a lease has no address or attributes. */
     if (down && i->ttl_ms == 0) {
         return i->address_len == 0 && i->attributes_len == 0;
     }
