@@ -220,6 +220,7 @@ def test_a_member_in_doubt(cluster):
     before = len(victim.log)
     victim.start()
     victim.wait_ready()
+    clusters.eventually("its log says so", lambda: faults.events(victim.log[before:], "ready"))
     message = victim.log[before:]
     assert faults.events(message, "log_in_doubt"), message
     assert faults.events(message, "votes"), message
