@@ -33,17 +33,28 @@ type managed struct {
 	cfg     callsign.Config
 }
 
+var portsTried atomic.Int32
+
+// freePort returns a port below the range that the kernel assigns, so that no other test takes it
+// while the replica does not run.
+func freePort(t *testing.T) string {
+	const first, count = 10000, 5000
+	for i := 0; i < count; i++ {
+		offset := os.Getpid() + int(portsTried.Add(1))
+		port := fmt.Sprint(first + offset%count)
+		listener, err := net.Listen("tcp", "127.0.0.1:"+port)
+		if err == nil {
+			listener.Close()
+			return port
+		}
+	}
+	t.Fatal("no free port")
+	return ""
+}
+
 func startManaged(t *testing.T) *managed {
 	m := &managed{t: t, home: t.TempDir()}
-	var ports []string
-	var listeners []net.Listener
-	for i := 0; i < 2; i++ {
-		listeners = append(listeners, ok(net.Listen("tcp", "127.0.0.1:0"))(t))
-		ports = append(ports, fmt.Sprint(listeners[i].Addr().(*net.TCPAddr).Port))
-	}
-	for _, l := range listeners {
-		l.Close()
-	}
+	ports := []string{freePort(t), freePort(t)}
 	output(t, m.program("callsignd", "init", "--address", "127.0.0.1", "--http-name", "localhost",
 		"--peer-port", ports[0], "--http-port", ports[1], "--dir", m.home+"/replica"))
 	m.start()
@@ -80,11 +91,13 @@ func (m *managed) run(args ...string) string {
 
 func (m *managed) start() {
 	m.replica = m.program("callsignd", "--config", m.home+"/replica/callsignd.conf")
+	var log strings.Builder
+	m.replica.Stderr = &log
 	result(nil, m.replica.Start())(m.t, "ok")
 	healthy := func() bool { return m.program("callsign", "health").Run() == nil }
 	if !poll(healthy) {
 		m.kill()
-		m.t.Fatal("the replica did not start")
+		m.t.Fatalf("the replica did not start:\n%s", &log)
 	}
 }
 

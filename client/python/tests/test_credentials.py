@@ -62,8 +62,15 @@ def test_session_reports_a_refused_token_and_recovers(sandbox, own_client, token
 
 
 def free_ports():
-    with socket.create_server(("127.0.0.1", 0)) as a, socket.create_server(("127.0.0.1", 0)) as b:
-        return str(a.getsockname()[1]), str(b.getsockname()[1])
+    """Two ports below the range that the kernel assigns, so that no other test takes them."""
+    for port in range(9000 + os.getpid() % 400 * 2, 10000, 2):
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+            socket.create_server(("127.0.0.1", port + 1)).close()
+        except OSError:
+            continue
+        return str(port), str(port + 1)
+    raise RuntimeError("no free ports")
 
 
 def test_session_and_watch_outlast_a_rotation_of_the_ca(tmp_path):

@@ -6,6 +6,7 @@ use std::{
     net::{TcpListener, TcpStream},
     path::PathBuf,
     process::{Child, Command},
+    sync::atomic::{AtomicU32, Ordering},
     thread,
     time::Duration,
 };
@@ -79,8 +80,19 @@ pub async fn take_lease(replica: &Replica, node: u64) {
     send(replica, reqwest::Method::PUT, &format!("nodes/{node}"), Some(body)).await;
 }
 
+/// A port below the range that the kernel assigns, so that no other test takes it.
 pub fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    const FIRST: u16 = 10000;
+    const COUNT: u32 = 5000;
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    for _ in 0..COUNT {
+        let offset = std::process::id() + TRIED.fetch_add(1, Ordering::Relaxed);
+        let port = FIRST + (offset % COUNT) as u16;
+        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+            return port;
+        }
+    }
+    panic!("no free port");
 }
 
 /// For prepared answers: it makes one attempt at a time, also on a busy machine.
