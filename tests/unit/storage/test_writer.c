@@ -15,6 +15,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <spawn.h>
@@ -212,6 +213,23 @@ static pid_t start_program(const char *const *words, int out)
     return pid;
 }
 
+/* strace and its child take turns at each system call, which is much faster on one CPU. */
+static pid_t start_on_this_cpu(const char *const *words, int out)
+{
+    int cpu = sched_getcpu();
+    cpu_set_t all, one;
+    pid_t pid;
+
+    CHECK(cpu >= 0);
+    CPU_ZERO(&one);
+    CPU_SET((size_t)cpu, &one);
+    assert_int_equal(sched_getaffinity(0, sizeof all, &all), 0);
+    assert_int_equal(sched_setaffinity(0, sizeof one, &one), 0);
+    pid = start_program(words, out);
+    assert_int_equal(sched_setaffinity(0, sizeof all, &all), 0);
+    return pid;
+}
+
 /* Traces only the call in `inject`. --seccomp-bpf would be faster still, but with it strace 6.1
  * injects no signals. The search for leaks is off, because it needs ptrace for itself. */
 static pid_t start_traced(const struct parent *p, const char *inject, const char *seed, int out)
@@ -224,7 +242,7 @@ static pid_t start_traced(const struct parent *p, const char *inject, const char
         seed,     NULL};
 
     (void)snprintf(trace, sizeof trace, "trace=%.*s", (int)strcspn(call, ":"), call);
-    return start_program(words, out);
+    return start_on_this_cpu(words, out);
 }
 
 static pid_t spawn(struct parent *p, const char *inject, int *ret_fd)
