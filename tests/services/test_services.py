@@ -197,6 +197,11 @@ def test_sigterm_frees_the_names_within_a_second(site):
         assert exited_s < crowding + service.recipe.delay_s, service
 
 
+def worker_pids(site):
+    masters = ",".join(str(service.process.pid) for service in site.services)
+    return set(clusters.run("pgrep", "--parent", masters).stdout.split())
+
+
 def test_gunicorn_starts_during_an_outage_and_replaces_its_workers(new_managed):
     site = Site(new_managed().init("--http-name", "localhost"))
     site.cluster[1].kill()
@@ -208,9 +213,13 @@ def test_gunicorn_starts_during_an_outage_and_replaces_its_workers(new_managed):
         site.wait_registered()
 
         old = site.entries()
+        old_pids = worker_pids(site)
+        assert old_pids
         for service in site.services:
             service.process.send_signal(signal.SIGHUP)
         clusters.eventually("the old workers leave", lambda: site.entries().keys().isdisjoint(old))
+        # gunicorn prints a traceback if the quick shutdown reaches a worker that is exiting.
+        clusters.eventually("the old workers end", lambda: worker_pids(site).isdisjoint(old_pids))
         site.wait_registered()
 
         new = site.entries()
