@@ -18,6 +18,17 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
     elect NAME TTL_MS
         campaigns until SIGTERM. While it leads, it prints work TOKEN NS every 20 ms, with the time
         of CLOCK_MONOTONIC from before it checked that it leads
+    locks TTL_MS [NODE]
+        opens a session, with that node id if the client lets programs choose one, and prints ready.
+        It closes the session at the end of its input. Each line begins a call, and the next line is
+        read without waiting for it. There is one attempt on a name at a time:
+            lock NAME     waits without a limit, and prints held NAME TOKEN NS
+            try NAME      prints held NAME TOKEN NS, or taken NAME
+            cancel NAME   cancels the waiting lock, which prints cancelled NAME
+            release NAME  ends the work, releases the lock, and prints released NAME in any case
+        A lock or try that fails prints failed NAME MESSAGE. A holder that is told to stop prints
+        lost NAME NS CAUSE, where CAUSE is removed, lease_ended or no_proof. Its work counts as
+        running until the line release; only Erlang's is killed. NS is CLOCK_MONOTONIC
     settings
         prints "refused MESSAGE", or with tabs between them: the endpoints, the files of the token,
         CA, certificate and key, insecure-token, and (not Python) the timeout in ms. It does not
@@ -25,13 +36,13 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
 
 Standard error has what the client logs by default.
 
-The Rust client is that of lunatic nodes: it has one endpoint and only put, get and remove, and
-prints failed for all errors.
+The Rust client is that of lunatic nodes: it has one endpoint and only put, get, remove and locks,
+and prints failed for all errors.
 
-The Erlang client registers processes, and has get, put, session, elect and settings. put ignores
-the ids, never replaces a holder, and prints ok without them. A session prints no node and has no
-callbacks. Its lines are put NAME, remove NAME and get NAME, with percent-encoded names; get prints
-ok PROCESS, or foreign NODE for the name of another client. settings prints the endpoints as
+The Erlang client registers processes, and has get, put, session, elect, locks and settings. put
+ignores the ids, never replaces a holder, and prints ok without them. A session prints no node and
+has no callbacks. Its lines are put NAME, remove NAME and get NAME, with percent-encoded names; get
+prints ok PROCESS, or foreign NODE for the name of another client. settings prints the endpoints as
 SCHEME://HOST:PORT, and the four files.
 """
 
