@@ -9,7 +9,7 @@
 
 enum {
     FEATURE_LEVEL_RELEASED = 1, /* the level of a cluster that never raised it */
-    FEATURE_LEVEL_MAX = 9, /* the highest level in feature.def, which this program understands */
+    FEATURE_LEVEL_MAX = 10,     /* the highest level in feature.def; this program understands it */
 };
 
 enum feature {
