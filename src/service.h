@@ -434,6 +434,7 @@ struct service_request {
     enum core_claim_state claim_state;
     struct core_claim_wait claim_wait;
     enum core_lock_state lock_state;
+    uint64_t locks_look_ms; /* LOCKS_WAIT: when it next looks for new tickets */
 };
 
 struct modstore;

@@ -2,7 +2,7 @@
  * States of a SERVICE_LOCKS_WAIT after the read gate:
  *
  *   WAITING   It is in the bucket of its node.
- *     -> answered  when there is news, the lease has ended, or its time is over
+ *     -> answered  when there is news or a new ticket, the lease has ended, or its time is over
  *     -> TELLING   when its client has gone, or the node is marked as away although it has not
  *   TELLING   COMMAND_LOCKS_AWAY or COMMAND_LOCKS_BACK is on its way.
  *     -> answered  after an AWAY, or if the command has failed
@@ -26,6 +26,9 @@ enum {
     SCAN_MS = 25,
     RETRY_MS = 1000, /* a lost command is proposed again after this time */
     ENDS_MAX = 16,   /* maximum number of sessions that one scan proposes to end */
+    /* A poll looks for new tickets at this interval. Its client usually knows them already, so an
+     * immediate response would only cost a poll for each acquire. */
+    LOOK_MS = 500,
 };
 
 static uint64_t now(const struct core *c)
@@ -130,6 +133,7 @@ static void check_waiter(struct core *c, struct service_request *r)
 static void begin_wait(struct core *c, struct service_request *r)
 {
     r->lock_state = CORE_LOCK_WAITING;
+    r->locks_look_ms = now(c) + LOOK_MS;
     list_push_back(find_bucket(c, r->command.node_id), &r->waiter.link);
 }
 
@@ -178,6 +182,29 @@ static void lose_client(struct core *c, struct service_request *r)
     }
 }
 
+static bool on_new_ticket(void *data, const struct lock_info *info)
+{
+    bool *is_found = data;
+
+    (void)info;
+    *is_found = true;
+    return false;
+}
+
+/* Completes a poll if its page would not be empty. This is how a client learns of a ticket that a
+ * late copy of an acquire has made. */
+static void look_for_tickets(struct core *c, struct service_request *r)
+{
+    bool is_found = false;
+
+    r->locks_look_ms = now(c) + LOOK_MS;
+    registry_locks_walk_node(registry(c), r->command.node_id, r->locks_after, on_new_ticket,
+                             &is_found);
+    if (is_found) {
+        finish(c, r, judge_lease(c, &r->command));
+    }
+}
+
 void core_locks_check_wait(struct core *c, struct service_request *r)
 {
     if (is_gone(r)) {
@@ -188,6 +215,8 @@ void core_locks_check_wait(struct core *c, struct service_request *r)
         finish(c, r, ERR_NO_LEADER);
     } else if (now(c) >= r->wait_end_ms) {
         finish(c, r, judge_lease(c, &r->command));
+    } else if (r->command.name_len == 0 && now(c) >= r->locks_look_ms) {
+        look_for_tickets(c, r);
     }
 }
 

@@ -119,7 +119,8 @@ def test_a_late_release_does_not_end_a_later_grant(replica, name):
 def test_a_name_that_is_taken_away_waits_for_its_holder(shared, name, threads, change):
     holder = Node(shared[1])
     token = holder.acquire(name)["token"]
-    news = threads.submit(holder.tickets, "?wait=30")
+    after = holder.tickets().json()["after"]
+    news = threads.submit(holder.tickets, f"?wait=30&after={after}")
     other = {"node_id": next(IDS), "process_id": 1}
     entry(shared[2], name, change, other if change == "PUT" else None)
     assert [(t["state"], t["token"]) for t in news.result().json()["locks"]] == [("lost", token)]
@@ -188,8 +189,9 @@ def test_a_waiter_that_has_disconnected_is_passed_over_and_keeps_its_place(share
     holder, absent, second, third = (Node(replica) for _ in range(4))
     for node in holder, absent, second, third:
         node.acquire(name)
+    after = absent.tickets().json()["after"]
     with socket.create_connection((api.HOST, replica.http_port)) as poll:
-        poll.sendall(f"GET /api/nodes/{absent.id}/locks?wait=30 HTTP/1.1\r\n"
+        poll.sendall(f"GET /api/nodes/{absent.id}/locks?wait=30&after={after} HTTP/1.1\r\n"
                      "Host: localhost\r\n\r\n".encode())
     eventually("it is passed over", lambda: (absent.id, "away") in queue(replica, name))
     holder.release(name)

@@ -11,6 +11,7 @@
 #include "clients_nodes.h"
 #include "directed.h"
 #include "model.h"
+#include "registry_locks.h"
 
 /* Sessions of clients_locks.h, in the order of the queue. */
 enum { HOLDER = 1, FIRST = 2, SECOND = 6 };
@@ -21,6 +22,7 @@ enum {
     TIMEOUT_MS = 3000,
     ELECTION_MS = 3000,
     SKIP_MS = 2000, /* until a client that has disconnected is passed over */
+    NEW_MS = 500,   /* until a poll reports a new ticket */
     SOON_MS = 100,
 };
 
@@ -105,6 +107,7 @@ static struct client_call *poll_at(struct node *n, uint64_t node_id, bool *ret_d
 
     *ret_done = false;
     clients_locks_fill_poll(c, node_id, POLL_MS);
+    c->request.locks_after = registry_locks_version(world_leader(w)->core->consensus.fsm.registry);
     c->ret_done = ret_done;
     clients_submit(c);
     world_pass(w, MS(SOON_MS));
@@ -191,6 +194,27 @@ static void only_the_clients_concerned_are_told_and_at_once(void **state)
     end();
 }
 
+static void a_poll_reports_a_new_ticket_after_a_delay(void **state)
+{
+    static const char *const names[] = {"a", "b"}; /* one is taken, and one is free */
+
+    (void)state;
+    begin(TTL_MS);
+    for (unsigned i = 0; i < 2; i++) {
+        struct client_call *c;
+        bool done;
+
+        poll_at(follower(1), FIRST, &done);
+        c = clients_call(follower(0), TIMEOUT_MS);
+        clients_locks_fill_acquire(c, FIRST, names[i]);
+        ask(c);
+        world_pass(w, MS(SOON_MS));
+        assert_false(done);
+        assert_true(world_run(w, MS(NEW_MS), directed_is_done, &done));
+    }
+    end();
+}
+
 static void a_waiter_that_disconnects_is_passed_over_and_keeps_its_place(void **state)
 {
     bool done;
@@ -265,6 +289,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(holding_and_waiting_write_nothing),
         cmocka_unit_test(only_the_clients_concerned_are_told_and_at_once),
+        cmocka_unit_test(a_poll_reports_a_new_ticket_after_a_delay),
         cmocka_unit_test(a_waiter_that_disconnects_is_passed_over_and_keeps_its_place),
         cmocka_unit_test(a_disconnect_that_is_noticed_late_is_taken_back),
         cmocka_unit_test(the_order_outlasts_the_leader),
