@@ -1,5 +1,6 @@
 """Runs the drivers that conftest.py describes."""
 
+import collections
 import signal
 import subprocess
 
@@ -8,6 +9,7 @@ import cluster as clusters
 COMPLETE = ("c", "go", "python")
 ALL = (*COMPLETE, "rust")
 WITH_LEASES = (*COMPLETE, "erlang")
+WITH_LOCKS = (*ALL, "erlang")
 GO_AND_PYTHON = ("go", "python")
 
 
@@ -40,6 +42,15 @@ class Running:
         self.process.send_signal(signal.SIGKILL)
         self.process.communicate()
         print(f"{self.path.name}: {self.lines()[-10:]} {self.log()}")  # shown if the test fails
+
+    def tell(self, *words):
+        self.process.stdin.write(" ".join(map(str, words)).encode() + b"\n")
+        self.process.stdin.flush()
+
+    def close(self):
+        self.process.stdin.close()
+        self.process.stdin = None
+        assert self.process.wait(clusters.WAIT_S) == 0
 
     def log(self):
         """The complete lines of standard error."""
@@ -87,8 +98,7 @@ class Session(Running):
 
     def begin(self, *words):
         self.calls += 1
-        self.process.stdin.write(" ".join(map(str, words)).encode() + b"\n")
-        self.process.stdin.flush()
+        self.tell(*words)
 
     def result(self):
         """Waits for that of the last call."""
@@ -105,7 +115,43 @@ class Session(Running):
         """The arguments of the callback "lost" or "error"."""
         return [" ".join(line[1:]) for line in self.lines() if line[0] == kind]
 
-    def close(self):
-        self.process.stdin.close()
-        self.process.stdin = None
-        assert self.process.wait(clusters.WAIT_S) == 0
+
+# The times are those of time.monotonic().
+Grant = collections.namedtuple("Grant", "token time")
+Loss = collections.namedtuple("Loss", "cause time")
+
+
+class Locker(Running):
+    """A session with locks."""
+
+    def __init__(self, client, env, path, ttl_s, *node):
+        super().__init__(client, env, path, "locks", ttl_s * 1000, *node)
+        self.consumed = collections.Counter()  # lines, by name
+
+    def news(self, name):
+        """The lines about a name that expect() has not returned yet."""
+        return [line for line in self.lines() if line[1:2] == [name]][self.consumed[name]:]
+
+    def expect(self, kind, name):
+        """Waits for the next line about a name, which must be of that kind. Returns its rest."""
+        line = clusters.eventually(f"{self.client} prints {kind} {name}",
+                                   lambda: self.news(name))[0]
+        self.consumed[name] += 1
+        assert line[0] == kind, line
+        return line[2:]
+
+    def expect_grant(self, name):
+        token, time_ns = self.expect("held", name)
+        return Grant(int(token), int(time_ns) / 1e9)
+
+    def expect_loss(self, name):
+        time_ns, cause = self.expect("lost", name)
+        return Loss(cause, int(time_ns) / 1e9)
+
+    def lock(self, name):
+        self.tell("lock", name)
+        return self.expect_grant(name)
+
+    def release(self, name):
+        self.tell("release", name)
+        self.expect("released", name)

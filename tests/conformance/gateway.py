@@ -1,24 +1,57 @@
-"""A gateway in front of one replica, which loses or delays chosen requests."""
+"""A gateway in front of one replica, which loses, delays or duplicates chosen requests and
+responses."""
 
+import dataclasses
 import http.client
 import http.server
+import json
+import re
+import select
+import socket
+import struct
 import threading
+import time
 
 import api
 import cluster as clusters
 
-PASS, LOSE_REQUEST, LOSE_RESPONSE, DELAY = "pass", "lose request", "lose response", "delay"
+PASS = "pass"
+LOSE_REQUEST = "lose request"  # and close the connection
+LOSE_RESPONSE = "lose response"
+IGNORE = "ignore"  # lose the request, and leave the connection open
+# These last until Gateway.release():
+DELAY = "delay"  # the first request; its response and the other requests are lost
+DELAY_RESPONSE = "delay response"
+DUPLICATE = "duplicate"  # pass the request, and delay a copy of it
+
+POLL_S = 0.05
+
+
+@dataclasses.dataclass
+class Exchange:
+    request: str  # the request line and the body
+    arrived: float  # by time.monotonic()
+    fault: str
+    status: int = 0  # until the replica has responded
+    body: bytes = b""
+
+    def json(self):
+        return json.loads(self.body)
 
 
 class Gateway(http.server.ThreadingHTTPServer):
     """A context manager. It does not pass on event streams."""
+
+    request_queue_size = 128
 
     def __init__(self, endpoint):
         super().__init__((api.HOST, 0), Handler)
         self.target = endpoint.removeprefix("http://")
         self.endpoint = f"http://{api.HOST}:{self.server_port}"
         self.lock, self.released = threading.Lock(), threading.Event()
-        self.fault, self.text = PASS, ""
+        self.faults = {}  # by pattern
+        self.latency_s = 0  # of each response
+        self.exchanges = []
         self.delayed = 0  # requests that the replica has not yet responded to
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
@@ -26,25 +59,62 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.released.set()
         self.shutdown()
         self.server_close()
+        for exchange in self.exchanges[-40:]:
+            print(exchange)  # shown if the test fails
 
-    def set(self, fault, text=""):
-        """For the following requests that have the text in their method, path or body. DELAY
-        applies to the first of them, and the others are lost."""
+    def set(self, fault, pattern=""):
+        """For the following requests whose method, path or body match. The others pass."""
         with self.lock:
-            self.fault, self.text = fault, text
+            self.faults = {pattern: fault}
 
-    def choose_fault(self, request):
+    def add(self, fault, pattern):
+        """As set(), but the present faults stay."""
         with self.lock:
-            fault = self.fault if self.text in request else PASS
-            if fault == DELAY:
+            self.faults[pattern] = fault
+
+    def begin_exchange(self, request):
+        exchange = Exchange(request, time.monotonic(), PASS)
+        with self.lock:
+            pattern = next((one for one in self.faults if re.search(one, request)), None)
+            exchange.fault = self.faults.get(pattern, PASS)
+            if exchange.fault in (DELAY, DUPLICATE):
                 self.delayed += 1
-                self.fault = LOSE_REQUEST
-            return fault
+            if exchange.fault == DELAY:
+                self.faults[pattern] = LOSE_REQUEST
+            self.exchanges.append(exchange)
+        return exchange
+
+    def seen(self, pattern, since=0):
+        return [one for one in self.exchanges
+                if one.arrived >= since and re.search(pattern, one.request)]
+
+    def interrupt(self, fault, pattern):
+        """Waits for requests that wait at the replica, and gives them a fault. With IGNORE, the
+        replica gets a reset and the client nothing, as when a firewall forgets a connection."""
+        def find():
+            return [one for one in self.seen(pattern) if one.status == 0 and one.fault == PASS]
+        waiting = clusters.eventually(f"a request like {pattern} waits", find)
+        for exchange in waiting:
+            exchange.fault = fault
+        return waiting
 
     def release(self):
         """Returns when the replica has responded to all delayed requests."""
         self.released.set()
         clusters.eventually("the late requests have arrived", lambda: self.delayed == 0)
+
+    def send(self, request):
+        replica = http.client.HTTPConnection(self.target, timeout=clusters.WAIT_S)
+        replica.request(*request)
+        return replica
+
+    def send_late(self, request):
+        self.released.wait()
+        replica = self.send(request)
+        replica.getresponse().read()
+        replica.close()
+        with self.lock:
+            self.delayed -= 1
 
     def handle_error(self, *_):
         """A client may close a connection that it does not need any more."""
@@ -54,27 +124,50 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def forward(self):
         gateway = self.server
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        fault = gateway.choose_fault(self.requestline + body.decode())
-        if fault == LOSE_REQUEST:
+        request = (self.command, self.path, body, dict(self.headers))
+        exchange = gateway.begin_exchange(self.requestline + body.decode())
+        self.close_connection = True  # unless the client gets a response
+        if exchange.fault == DELAY:
+            gateway.send_late(request)
             return
-        if fault == DELAY:
-            gateway.released.wait()
-        replica = http.client.HTTPConnection(gateway.target, timeout=clusters.WAIT_S)
-        replica.request(self.command, self.path, body, dict(self.headers))
-        response = replica.getresponse()
-        content = response.read()
+        if exchange.fault == DUPLICATE:
+            threading.Thread(target=gateway.send_late, args=[request], daemon=True).start()
+
+        response = None
+        if exchange.fault not in (LOSE_REQUEST, IGNORE):
+            response = self.ask_replica(request, exchange)
+        if exchange.fault == IGNORE:
+            self.rfile.read()
+        elif response is not None and exchange.fault != LOSE_RESPONSE:
+            self.respond(response, exchange)
+
+    def ask_replica(self, request, exchange):
+        """Returns None if the client has left, or the exchange was interrupted."""
+        replica = self.server.send(request)
+        replica.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        response = None
+        while response is None and exchange.fault not in (LOSE_REQUEST, IGNORE):
+            readable, _, _ = select.select([replica.sock, self.connection], [], [], POLL_S)
+            if replica.sock in readable:
+                response = replica.getresponse()
+                exchange.body = response.read()
+                exchange.status = response.status
+            elif readable:
+                exchange.fault = LOSE_REQUEST
         replica.close()
-        with gateway.lock:
-            gateway.delayed -= fault == DELAY
-        if fault == PASS:
-            self.send_response_only(response.status)
-            for name, value in {**response.headers, "Connection": "close"}.items():
-                self.send_header(name, value)
-            self.end_headers()
-            self.wfile.write(content)
+        return response
+
+    def respond(self, response, exchange):
+        if exchange.fault == DELAY_RESPONSE:
+            self.server.released.wait()
+        time.sleep(self.server.latency_s)
+        self.close_connection = False
+        self.send_response_only(response.status)
+        for name, value in response.headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(exchange.body)
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
     do_GET = do_PUT = do_POST = do_DELETE = forward  # noqa: N815
-
-    def handle(self):
-        self.handle_one_request()
