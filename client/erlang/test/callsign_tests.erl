@@ -101,6 +101,8 @@ an_operator_takes_names_away() ->
     {ok, Replaced} = start_link(a),
     command("put $E :a 5 6"),
     ?assertEqual(killed, exit_reason(Replaced)),
+    Causes = [callsign:why_killed(Pid) || Pid <- [Removed, Revoked, Replaced, self()]],
+    ?assertEqual([removed, lease_ended, removed, undefined], Causes),
     ?assertExit({callsign, {foreign_holder, 5}}, callsign:whereis_name(a)),
     ?assertEqual(no, callsign:register_name(a, self())).
 
@@ -124,6 +126,7 @@ an_outage_is_an_exit_and_ends_holders() ->
     ?assertExit({callsign, {unavailable, _}}, callsign:whereis_name(b)),
     ?assertExit({callsign, {unavailable, _}}, callsign:register_name(b, self())),
     ?assertEqual(killed, exit_reason(Pid)),
+    ?assertEqual(no_proof, callsign:why_killed(Pid)),
     ?assertExit({callsign, {unavailable, _}}, start_link(a)),
     command("sandbox heal"),
     set_timeout(30000),

@@ -4,11 +4,12 @@
 -module(callsign).
 
 -export([register_name/2, unregister_name/1, whereis_name/1, send/2]).
--export([token/1, singleton/2, child_spec/1]).
--export_type([name/0, token/0, reason/0]).
+-export([token/1, why_killed/1, singleton/2, child_spec/1]).
+-export_type([name/0, token/0, reason/0, loss/0]).
 
 -type name() :: term().
 -type token() :: pos_integer().
+-type loss() :: removed | lease_ended | no_proof.
 -type reason() ::
     {unavailable, Cause :: binary()}
     | {refused, Code :: binary(), Detail :: binary()}
@@ -57,6 +58,14 @@ send(Name, Message) ->
 -spec token(name()) -> token().
 token(Name) ->
     value(callsign_holders:token(Name)).
+
+%% @doc Why a process of this node has lost its name and was killed. The result is `undefined' for
+%% any other process. The node remembers the last 65,536 kills.
+-spec why_killed(pid()) -> loss() | undefined.
+why_killed(Pid) when node(Pid) =:= node() ->
+    value(callsign_holders:why_killed(Pid));
+why_killed(Pid) ->
+    error(badarg, [Pid]).
 
 %% @doc A child specification that runs `Child' on one node at a time. The start function of
 %% `Child' must register its process as `{via, callsign, Name}'.

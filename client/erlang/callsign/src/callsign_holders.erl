@@ -13,10 +13,12 @@
 -behaviour(gen_server).
 
 -export([start_link/0, register/3, unregister/1, token/1, reserve/1, cancel/1, holder/1]).
--export([update/1, proven/1, failing/1, hold_off/0]).
+-export([why_killed/1, update/1, proven/1, failing/1, hold_off/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(NO_CAUSE, {unavailable, <<"no replica has granted the name in time">>}).
+%% As many as a node can have holders.
+-define(KILLS_KEPT, 65536).
 
 -type time() :: callsign_clock:time().
 -type ref() :: callsign_tickets:ref().
@@ -41,6 +43,7 @@
     %% Work may begin between these times.
     begin_from :: time(),
     begin_until :: time(),
+    kills = callsign_recent:new(?KILLS_KEPT) :: callsign_recent:recent(pid(), callsign:loss()),
     cause = ?NO_CAUSE :: callsign:reason()
 }).
 
@@ -81,6 +84,10 @@ token(Term) ->
 -spec holder(callsign:name()) -> result(pid() | none).
 holder(Term) ->
     call({holder, callsign_codec:key(Term)}).
+
+-spec why_killed(pid()) -> result(callsign:loss() | undefined).
+why_killed(Pid) ->
+    call({why_killed, Pid}).
 
 call(Request) ->
     try
@@ -146,9 +153,11 @@ handle_call({holder, Key}, _From, State) ->
         {_, #name{pid = Pid}} -> {reply, {ok, Pid}, State};
         none -> {reply, {ok, none}, State}
     end;
+handle_call({why_killed, Pid}, _From, #state{kills = Kills} = State) ->
+    {reply, {ok, callsign_recent:get(Pid, Kills, undefined)}, State};
 handle_call({update, Events}, _From, State0) ->
-    Lost = [Ref || {Ref, lost} <- Events, is_map_key(Ref, State0#state.names)],
-    State = lose(Lost, "the name or the lease was taken away", State0),
+    Lost = [{Ref, Why} || {Ref, {lost, Why}} <- Events, is_map_key(Ref, State0#state.names)],
+    State = lose(Lost, State0),
     Current = [Event || {Ref, _} = Event <- Events, is_map_key(Ref, State#state.names)],
     {reply, ok, lists:foldl(fun on_event/2, State, Current)}.
 
@@ -232,21 +241,26 @@ expire(#state{stop_at = StopAt} = State) ->
     case callsign_clock:left(StopAt) of
         0 ->
             Refs = refs_in([held, reserved, vacant], State),
-            lose(Refs, "the lease could not be renewed", State);
+            lose([{Ref, no_proof} || Ref <- Refs], State);
         _ ->
             State
     end.
 
-lose(Refs, Why, #state{names = Names} = State) ->
-    Held = [Name || #name{stage = held} = Name <- maps:values(maps:with(Refs, Names))],
+lose(Losses, #state{names = Names} = State) ->
+    Lost = [map_get(Ref, Names) || {Ref, _Why} <- Losses],
+    Held = [Name || #name{stage = held} = Name <- Lost],
     callsign_table:kill_holders([{Term, Pid} || #name{term = Term, pid = Pid} <- Held]),
-    lists:foreach(fun(#name{pid = Pid, key = Key}) -> callsign_log:killed(Pid, Key, Why) end, Held),
-    lists:foldl(fun end_lost/2, State, Refs).
+    lists:foldl(fun end_lost/2, State, Losses).
 
-end_lost(Ref, #state{names = Names} = State) ->
-    case Names of
-        #{Ref := #name{from = undefined}} -> release(Ref, State);
-        #{} -> drop(Ref, {ok, taken}, State)
+end_lost({Ref, Why}, #state{names = Names, kills = Kills} = State) ->
+    case map_get(Ref, Names) of
+        #name{stage = held, pid = Pid, key = Key} ->
+            callsign_log:killed(Pid, Key, Why),
+            release(Ref, State#state{kills = callsign_recent:put(Pid, Why, Kills)});
+        #name{from = undefined} ->
+            release(Ref, State);
+        #name{} ->
+            drop(Ref, {ok, taken}, State)
     end.
 
 %% Ends an attempt whose caller still waits.

@@ -138,7 +138,7 @@ end_lease(#state{lease = ended} = State) ->
     State#state{lease = new, node_id = new_node_id()};
 end_lease(#state{tickets = Tickets, poller = Poller} = State) ->
     Refs = callsign_tickets:known(Tickets) ++ callsign_tickets:queued(Tickets),
-    callsign_holders:update([{Ref, lost} || Ref <- Refs]),
+    callsign_holders:update([{Ref, {lost, lease_ended}} || Ref <- Refs]),
     unlink(Poller),
     exit(Poller, shutdown),
     State#state{lease = ended, poller = none, tickets = callsign_tickets:new()}.

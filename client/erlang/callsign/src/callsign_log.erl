@@ -24,7 +24,7 @@ start_link() ->
 report(Duty, Result) ->
     gen_server:cast(?MODULE, {Duty, Result}).
 
--spec killed(pid(), callsign_codec:key(), string()) -> ok.
+-spec killed(pid(), callsign_codec:key(), callsign:loss()) -> ok.
 killed(Pid, Key, Why) ->
     gen_server:cast(?MODULE, {killed, Pid, Key, Why}).
 
@@ -38,7 +38,7 @@ handle_call(_Request, _From, State) ->
 
 -spec handle_cast(tuple(), state()) -> {noreply, state()}.
 handle_cast({killed, Pid, Key, Why}, State) ->
-    ?LOG_WARNING("callsign: killed ~p, the holder of ~ts: ~s", [Pid, Key, Why]),
+    ?LOG_WARNING("callsign: killed ~p, the holder of ~ts: ~s", [Pid, Key, describe_loss(Why)]),
     {noreply, State};
 handle_cast({Duty, ok}, {Failing0, HasWarned}) ->
     case maps:filter(fun is_current/2, maps:remove(Duty, Failing0)) of
@@ -63,6 +63,10 @@ handle_cast({Duty, {error, Reason}}, {Failing0, HasWarned}) ->
 %% Requests for locks are not retried after their callers have given up, so no success may follow.
 is_current(locks, {_First, Last}) -> callsign_clock:left(Last + ?OUTAGE_MS) > 0;
 is_current(_Duty, _Failures) -> true.
+
+describe_loss(removed) -> "the name was removed or replaced";
+describe_loss(lease_ended) -> "the lease has ended";
+describe_loss(no_proof) -> "the lease could not be renewed".
 
 describe({unavailable, Cause}) -> Cause;
 describe({refused, Code, Detail}) -> [Code, " (", Detail, ")"].

@@ -17,7 +17,9 @@
 -type ticket() :: {callsign_codec:key(), ProcessId :: non_neg_integer()}.
 -type mode() :: queue | once | {replace, ref()}.
 -type standing() :: {ticket(), callsign:token() | waiting}.
--type event() :: {ref(), {granted, callsign:token()} | lost | taken | {error, callsign:reason()}}.
+-type event() :: {ref(), outcome()}.
+-type outcome() ::
+    {granted, callsign:token()} | {lost, callsign:loss()} | taken | {error, callsign:reason()}.
 
 -record(tickets, {
     known = #{} :: #{ref() => standing()},
@@ -105,7 +107,7 @@ settle_first(Result, #tickets{known = Known, releases = Releases} = T0) ->
     end.
 
 refusal(Code) when Code =:= <<"name_taken">>; Code =:= <<"name_claimed">> -> taken;
-refusal(Code) when Code =:= <<"node_down">>; Code =:= <<"node_not_found">> -> lost;
+refusal(Code) when Code =:= <<"node_down">>; Code =:= <<"node_not_found">> -> {lost, lease_ended};
 refusal(Code) -> {error, {refused, Code, <<"the cluster has not granted the name">>}}.
 
 %% Whether the response to a heartbeat proves that the record is right.
@@ -127,7 +129,7 @@ replaced(#tickets{acquires = Acquires}) ->
 audit(Items, #tickets{known = Known0, acquires = Acquires} = T) ->
     Listed = maps:from_list([listed(Item) || Item <- Items]),
     Judged = [{Ref, Was, judge(Was, Listed)} || {Ref, Was} <- maps:to_list(Known0)],
-    Known = maps:from_list([{Ref, Is} || {Ref, _, Is} <- Judged, Is =/= lost]),
+    Known = maps:from_list([{Ref, Is} || {Ref, {Ticket, _}, {Ticket, _} = Is} <- Judged]),
     Events = [{Ref, event(Is)} || {Ref, Was, Is} <- Judged, Is =/= Was],
     Wanted = maps:values(Known) ++ replaced(T) ++ gb_trees:values(Acquires),
     Unwanted = maps:without([element(1, Tuple) || Tuple <- Wanted], Listed),
@@ -141,8 +143,10 @@ judge({Ticket, Was}, Listed) ->
     case maps:get(Ticket, Listed, missing) of
         {<<"held">>, Token} when Was =:= Token; Was =:= waiting -> {Ticket, Token};
         {<<"waiting">>, _} when Was =:= waiting -> {Ticket, waiting};
-        _ -> lost
+        {<<"lost">>, _} -> {lost, removed};
+        %% Only a release or the end of its lease deletes a ticket.
+        _ -> {lost, lease_ended}
     end.
 
-event(lost) -> lost;
+event({lost, Why}) -> {lost, Why};
 event({_Ticket, Token}) -> {granted, Token}.
