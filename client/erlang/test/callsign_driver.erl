@@ -2,7 +2,7 @@
 -module(callsign_driver).
 -behaviour(supervisor).
 
--export([main/0, init/1, start_leader/1, lead/1]).
+-export([main/0, init/1, start_leader/1, lead/1, os_monotonic_ns/0]).
 
 -define(STEP_MS, 20).
 
@@ -32,6 +32,12 @@ run([<<"session">>, Ttl, _Address, _Zone]) ->
         Words = [uri_string:percent_decode(Word) || Word <- string:lexemes(Line, " \n")],
         print(try_call(Words))
     end),
+    ok = application:stop(callsign);
+run([<<"locks">>, Ttl | _Node]) ->
+    start(Ttl),
+    print("ready"),
+    each_line(fun(Line) -> callsign_lock_driver:call(string:lexemes(Line, " \n")) end),
+    callsign_lock_driver:stop(),
     ok = application:stop(callsign);
 run([<<"elect">>, Name, Ttl]) ->
     start(Ttl),

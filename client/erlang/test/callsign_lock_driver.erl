@@ -1,0 +1,80 @@
+%% The command `locks' of callsign_driver. `lock' is a singleton, and `try' a plain registration.
+%% Each attempt has a process that prints its lines, and another one that holds the name.
+-module(callsign_lock_driver).
+-behaviour(supervisor).
+
+-export([call/1, stop/0, init/1, start_holder/2, hold/2]).
+-import(callsign_driver, [os_monotonic_ns/0]).
+
+call([<<"lock">>, Name]) ->
+    put({attempt, Name}, spawn_link(fun() -> lock(Name) end));
+call([<<"try">>, Name]) ->
+    put({attempt, Name}, spawn_link(fun() -> try_lock(Name) end));
+call([<<"cancel">>, Name]) ->
+    get({attempt, Name}) ! cancel;
+call([<<"release">>, Name]) ->
+    get({attempt, Name}) ! release.
+
+stop() ->
+    Attempts = [Pid || {{attempt, _}, Pid} <- get()],
+    lists:foreach(fun erlang:unlink/1, Attempts),
+    lists:foreach(fun(Pid) -> exit(Pid, shutdown) end, Attempts).
+
+lock(Name) ->
+    {ok, Supervisor} = supervisor:start_link(?MODULE, {Name, self()}),
+    Stop = fun() -> gen_server:stop(Supervisor) end,
+    receive
+        {held, Holder} ->
+            watch(Name, Holder, Stop);
+        cancel ->
+            Stop(),
+            print("cancelled ~ts", [Name])
+    end.
+
+try_lock(Name) ->
+    case proc_lib:start(?MODULE, hold, [Name, self()]) of
+        {ok, Holder} -> watch(Name, Holder, fun() -> exit(Holder, shutdown) end);
+        {error, {already_started, _}} -> print("taken ~ts", [Name]);
+        {error, Reason} -> print("failed ~ts ~0p", [Name, Reason])
+    end.
+
+%% Stop ends the holder, and keeps a singleton from waiting again.
+watch(Name, Holder, Stop) ->
+    Monitor = monitor(process, Holder),
+    receive
+        release ->
+            _ = (catch callsign:unregister_name(Name)),
+            Stop();
+        {'DOWN', Monitor, process, Holder, _} ->
+            Time = os_monotonic_ns(),
+            Stop(),
+            print("lost ~ts ~b ~s", [Name, Time, callsign:why_killed(Holder)]),
+            receive
+                release -> ok
+            end
+    end,
+    print("released ~ts", [Name]).
+
+init({Name, Attempt}) ->
+    Holder = #{id => holder, start => {?MODULE, start_holder, [Name, Attempt]}},
+    {ok, {#{}, [callsign:singleton(Name, Holder)]}}.
+
+start_holder(Name, Attempt) ->
+    proc_lib:start_link(?MODULE, hold, [Name, Attempt]).
+
+hold(Name, Attempt) ->
+    try callsign:register_name(Name, self()) of
+        yes ->
+            Token = callsign:token(Name),
+            Attempt ! {held, self()},
+            proc_lib:init_ack({ok, self()}),
+            print("held ~ts ~b ~b", [Name, Token, os_monotonic_ns()]),
+            timer:sleep(infinity);
+        no ->
+            proc_lib:init_ack({error, {already_started, undefined}})
+    catch
+        exit:{callsign, _} = Reason -> proc_lib:init_ack({error, Reason})
+    end.
+
+print(Format, Arguments) ->
+    io:format(Format ++ "~n", Arguments).
