@@ -32,6 +32,7 @@ FIXED_NODE = 3
 each_client = pytest.mark.parametrize("client", drivers.WITH_LOCKS)
 # Erlang kills a holder that has lost its lock.
 each_client_whose_work_continues = pytest.mark.parametrize("client", drivers.ALL)
+each_client_with_try = pytest.mark.parametrize("client", drivers.WITH_LEASES)
 each_client_with_fixed_nodes = pytest.mark.parametrize("client", drivers.COMPLETE)
 
 
@@ -310,7 +311,7 @@ def test_a_forgotten_waiter_queues_again(scene, client):
     locker.expect_grant("a")
 
 
-@each_client
+@each_client_with_try
 def test_a_try_never_queues(scene, client):
     locker = scene.start(client, LONG_TTL_S)
     scene.acquire("a")
@@ -322,7 +323,7 @@ def test_a_try_never_queues(scene, client):
     assert locker.expect_grant("a").token == scene.tickets("a")[0]["token"]
 
 
-@each_client
+@each_client_with_try
 def test_a_try_without_response_is_not_taken(scene, client):
     locker = scene.start(client, 60, timeout_s=3)
     scene.gateway.set(gateways.LOSE_RESPONSE, f"{ACQUIRE}|{LIST}")
