@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	bodyBytesMax = 8 << 20         // far above the largest page or batch
-	silenceMax   = 3 * time.Second // a replica that is silent for this long counts as frozen
+	bodyBytesMax  = 8 << 20         // far above the largest page or batch
+	silenceMax    = 3 * time.Second // a replica that is silent for this long counts as frozen
+	probeInterval = time.Second
 )
 
 var errNoResponse = errors.New("no response in time")
@@ -54,16 +55,19 @@ type attempt struct {
 // try sends r to one endpoint, which may hold it for the given time.
 func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time.Duration) attempt {
 	limited := ctx
-	if deadline, _ := ctx.Deadline(); time.Until(deadline) > hold+t.timeout {
+	deadline, _ := ctx.Deadline()
+	if time.Until(deadline) > hold+t.timeout {
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, hold+t.timeout)
 		defer cancel()
 	}
 	if r.hold > 0 {
+		r = r.withWait(hold)
+	}
+	if r.hold > 0 && time.Until(deadline) > probeInterval+silenceMax { // else the deadline comes first
 		var cancel context.CancelFunc
 		limited, cancel = context.WithCancel(limited)
 		defer cancel()
-		r = r.withWait(hold)
 		probe := spawn(limited, func(ctx context.Context) {
 			t.probe(ctx, endpoint)
 			cancel()
@@ -93,7 +97,7 @@ func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with
 // probe returns when ctx ends or the endpoint stops responding. It is needed because a healthy
 // replica is also silent while it holds a request.
 func (t *transport) probe(ctx context.Context, endpoint int) {
-	for sleep(ctx, time.Second) {
+	for sleep(ctx, probeInterval) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
 		r := &request{method: http.MethodHead, path: "/livez", lane: laneProbe}
 		resp, _, err := t.send(ctx, endpoint, r, t.credentials.get(ctx))

@@ -26,6 +26,23 @@ var (
 	ErrSessionEnded = errors.New("callsign: the session has ended")
 )
 
+// These errors say why a lock or a leadership was lost; see [Cause].
+var (
+	// ErrNameRemoved means that the name was removed or replaced, also by the restore of a backup.
+	ErrNameRemoved error = lossError{errors.New("callsign: the name of the lock was removed or replaced")}
+	// ErrLeaseEnded means that the lease has expired, was revoked or was replaced.
+	ErrLeaseEnded error = lossError{errors.New("callsign: the lease of the lock has ended")}
+	// ErrNoProof means that no heartbeat has confirmed the lock in time.
+	ErrNoProof error = lossError{errors.New("callsign: no heartbeat has confirmed the lock in time")}
+)
+
+// lossError is the cause of a cancellation. It also matches context.Canceled, because packages such
+// as net/http return the cause in place of the context's error.
+type lossError struct{ error }
+
+func (e lossError) Is(target error) bool { return target == context.Canceled }
+func (e lossError) Unwrap() error        { return e.error }
+
 // RefusedError describes a request that was refused and had no effect.
 type RefusedError struct {
 	Status  int    `json:"-"`       // HTTP status; 400 if the client did not send the request
@@ -59,6 +76,14 @@ func withCause(ctx context.Context, problem error) error {
 		return ctx.Err()
 	}
 	return fmt.Errorf("%w; last cause: %s", ctx.Err(), reason(problem))
+}
+
+func releaseUndecided(cause, problem error) error {
+	detail := "the release is not confirmed"
+	if problem != nil {
+		detail += ": " + reason(problem)
+	}
+	return &undecidedError{kind: ErrUnknown, detail: detail, cause: cause}
 }
 
 func reason(err error) string { return strings.TrimPrefix(err.Error(), "callsign: ") }

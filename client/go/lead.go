@@ -35,7 +35,8 @@ type LeadOptions struct {
 // The context of work is cancelled when ctx ends, when the name or the lease is lost, or when only
 // a quarter of the TTL is left because no heartbeat succeeds. Then work must stop within that
 // quarter. Its Err and Done methods read the clock, so they are correct immediately after the
-// process was suspended; a context derived from it follows a moment later.
+// process was suspended; a context derived from it follows a moment later. [Cause] says why it was
+// cancelled.
 //
 // The token is higher for each leader. Send it with every write to another system, which must
 // refuse tokens below the highest that it has seen: a process can stall after any check.
@@ -50,6 +51,7 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 		return err
 	}
 	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address}
+	k.history.ttl = k.ttl
 	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
 	defer k.health.close()
 	tryNode := k.tryNode
@@ -77,49 +79,51 @@ type candidate struct {
 	history       historyTracker
 }
 
-func (k *candidate) takeLease(ctx context.Context, id uint64) (attempt, error) {
+func (k *candidate) takeLease(ctx context.Context, id uint64) (renewal, error) {
+	var node nodeInfo
+	sent := leaseClock()
 	attributes := withIdentity(map[string]string{leadAttribute: "1"})
-	a, err := k.c.t.do(hiddenDeadline{ctx}, newLease(id, k.ttl, k.address, attributes, &nodeInfo{}))
+	a, err := k.c.t.do(hiddenDeadline{ctx}, newLease(id, k.ttl, k.address, attributes, &node))
 	k.health.note(ctx, dutyLease, err)
-	return a, err
+	return newRenewal(sent, k.ttl, node.TTLMillis, a), err
 }
 
 // tryNode competes with a new node, and reports whether work was called.
 func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint64) error) (worked bool, err error) {
-	id, sent := randomID(), leaseClock()
-	a, err := k.takeLease(ctx, id)
+	id := randomID()
+	first, err := k.takeLease(ctx, id)
 	if err != nil {
 		return false, err
 	}
 	locker := k.c.newLocker(id, k.ttl, k.health, &k.history)
-	locker.leaseRenewed(0, sent, a, lockTally{})
+	locker.begin(0, first)
 
 	// Heartbeats continue until work has returned, even after ctx has ended or the lock was lost:
 	// the next leader waits for the end of the lease.
-	heartbeats := spawn(context.Background(), func(ctx context.Context) { k.keepLease(ctx, locker, sent) })
+	heartbeats := spawn(context.Background(), func(ctx context.Context) {
+		if err := locker.keepLease(ctx, func(renewal) {}); leaseEnded(err) {
+			k.health.set(dutyLease, err)
+		}
+	})
 	limit := shorter(withdrawMax, k.c.t.timeout)
 	defer func() {
 		heartbeats.stop()
-		locker.close(context.Canceled)
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
-		_ = locker.removeNode(ctx) // it continues in the background
+		_ = locker.close(ctx) // it continues in the background
 	}()
 
 	lock, err := k.awaitLock(ctx, locker)
 	if err != nil {
 		return false, err
 	}
-	if err := lock.ctx.Err(); err != nil {
+	defer locker.endWork(lock.ticket)
+	if err := lock.Context().Err(); err != nil {
 		return false, err
 	}
 	limit = k.c.t.timeout
-	err = work(lock.Context(), lock.token)
-	isLost := lock.ctx.isLost(leaseClock())
-	if isLost {
-		locker.endWork(lock.ticket) // if the lease has ended early, only a release frees the name
-	}
-	return true, leadResult(err, isLost)
+	err = work(lock.Context(), lock.Token())
+	return true, leadResult(err, lock.ticket.work.isLost(leaseClock()))
 }
 
 // awaitLock asks for the lock until it is granted, or this node cannot get it.
@@ -139,27 +143,6 @@ func (k *candidate) awaitLock(ctx context.Context, locker *locker) (*Lock, error
 		}
 		if !sleep(ctx, backoff(failures)) {
 			return nil, ctx.Err()
-		}
-	}
-}
-
-// keepLease sends the heartbeats of a node whose lease was requested at the given time.
-func (k *candidate) keepLease(ctx context.Context, locker *locker, sent time.Duration) {
-	period := k.ttl / lockHeartbeats
-	for pause := period; sleepOrWake(ctx, sent+pause-leaseClock(), locker.beatNow); {
-		sent = leaseClock()
-		tally, a, err := k.c.heartbeat(ctx, locker.nodeID, 0, 2*period)
-		k.health.note(ctx, dutyLease, err)
-		pause = shorter(period, backoff(3))
-		switch {
-		case err == nil:
-			locker.leaseRenewed(0, sent, a, tally)
-			pause = period
-		case leaseEnded(err):
-			locker.close(err)
-			return
-		case permanent(err):
-			locker.refuseWaiters(err)
 		}
 	}
 }

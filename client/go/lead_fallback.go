@@ -33,24 +33,26 @@ var errNodeSpent = errors.New("this node cannot lead")
 
 // tryNode competes with a new node, and reports whether work was called.
 func (k *fallback) tryNode(ctx context.Context, work func(context.Context, uint64) error) (worked bool, err error) {
-	id, sent := randomID(), leaseClock()
-	a, err := k.takeLease(ctx, id)
+	id := randomID()
+	first, err := k.takeLease(ctx, id)
 	if err != nil {
 		return false, err
 	}
-	k.history.note(a, k.ttl)
+	k.history.note(first.revision)
 
 	// Heartbeats continue until work has returned, even after ctx has ended: successors wait for
 	// the end of the lease.
-	l := newLeadership(ctx, k, id, sent)
+	l := newLeadership(ctx, k, id, first)
 	heartbeats := spawn(context.Background(), l.keepLease)
 	limit := shorter(withdrawMax, k.c.t.timeout)
 	defer func() {
-		l.cancel()
+		l.cancel(context.Canceled)
 		heartbeats.stop()
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
-		_ = k.c.removeNode(ctx, id, 0) // if this fails, the lease expires
+		if err := k.c.removeNode(ctx, id, 0); undecided(err) {
+			k.c.removeNodeLater(id, 0)
+		}
 	}()
 
 	entry, err := k.compete(hiddenDeadline{l.Context}, id)
@@ -77,7 +79,8 @@ func (k *fallback) compete(ctx context.Context, id uint64) (Entry, error) {
 		} else {
 			k.health.note(ctx, dutyNames, err)
 		}
-		historyChanged := k.history.note(a, k.ttl)
+		revision, _ := a.revision()
+		historyChanged := k.history.note(revision)
 		isOwnEntry := holder != nil && holder.NodeID == id
 		if historyChanged || isOwnEntry {
 			return Entry{}, errNodeSpent
@@ -142,7 +145,7 @@ func (k *fallback) awaitBegin(l *leadership, entry Entry) (mark string, err erro
 		}
 		k.health.note(ctx, dutyNames, err)
 		othersHaveEnded := len(k.rivals) == 0 && leaseClock() >= k.history.quietUntil
-		if confirmed && othersHaveEnded && l.left() >= k.ttl/2 {
+		if confirmed && othersHaveEnded && l.left() >= l.lastProof().ttl/2 {
 			return mark, nil
 		}
 		if !sleep(l.Context, beginPollInterval) {
@@ -157,57 +160,39 @@ func (k *fallback) awaitBegin(l *leadership, entry Entry) (mark string, err erro
 // showed that the node still has the name. So it ends before its lease does, and at most one TTL
 // after the name was taken away. Once lost, it stays lost.
 type leadership struct {
-	context.Context
-	cancel context.CancelFunc
+	*lockContext
 	k      *fallback
 	nodeID uint64
 
 	mu    sync.Mutex
-	entry Entry         // empty until the name is won
-	end   time.Duration // on leaseClock
-	lost  bool
+	entry Entry // empty until the name is won
+	proof renewal
 }
 
-func newLeadership(ctx context.Context, k *fallback, nodeID uint64, sent time.Duration) *leadership {
-	l := &leadership{k: k, nodeID: nodeID, end: sent + k.ttl}
-	l.Context, l.cancel = context.WithCancel(ctx)
+func newLeadership(ctx context.Context, k *fallback, nodeID uint64, first renewal) *leadership {
+	l := &leadership{lockContext: newLockContext(ctx), k: k, nodeID: nodeID}
+	l.setProof(first)
 	return l
 }
 
-// Err and Done do not rely on a timer, which fires late after the process was suspended.
-func (l *leadership) Err() error {
-	l.workLeft()
-	return l.Context.Err()
+func (l *leadership) setProof(r renewal) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.proof = r
+	l.stopAt.Store(int64(r.stopAt()))
 }
 
-func (l *leadership) Done() <-chan struct{} {
-	l.workLeft()
-	return l.Context.Done()
-}
-
-// workLeft returns the time until the work must begin to stop, and cancels it if that is over.
-func (l *leadership) workLeft() time.Duration {
-	left := l.left() - l.k.ttl/4
-	if left <= 0 {
-		l.lose()
-	}
-	return left
+func (l *leadership) lastProof() renewal {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.proof
 }
 
 func (l *leadership) left() time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.lost {
+	if l.lost.Load() {
 		return 0
 	}
-	return l.end - leaseClock()
-}
-
-func (l *leadership) lose() {
-	l.mu.Lock()
-	l.lost = true
-	l.mu.Unlock()
-	l.cancel()
+	return l.lastProof().end() - leaseClock()
 }
 
 func (l *leadership) setEntry(e Entry) {
@@ -224,25 +209,24 @@ func (l *leadership) confirm(ctx context.Context, want Entry) (mark string, err 
 		return "", err
 	}
 	if e != want {
-		l.lose()
+		l.lose(ErrNameRemoved)
 	}
 	return a.mark(), nil
 }
 
-// keepLease sends six heartbeats in the time of a lease, so that an election among the replicas
-// does not end the work.
 func (l *leadership) keepLease(ctx context.Context) {
-	period := l.k.ttl / 6
+	period := l.lastProof().interval()
 	for pause := l.left() - 5*period; sleep(ctx, pause); {
 		sent := leaseClock()
-		_, _, err := l.k.c.heartbeat(ctx, l.nodeID, 0, 2*period)
+		r, _, err := l.k.c.heartbeat(ctx, l.nodeID, 0, l.k.ttl, 2*period)
 		if leaseEnded(err) {
-			l.lose()
+			l.lose(ErrLeaseEnded)
 			l.k.health.set(dutyLease, err)
 			return
 		}
 		if err == nil {
-			err = l.extend(ctx, sent)
+			period = r.interval()
+			err = l.extend(ctx, r)
 		}
 		l.k.health.note(ctx, dutyLease, err)
 		pause = period
@@ -254,23 +238,21 @@ func (l *leadership) keepLease(ctx context.Context) {
 }
 
 // extend counts a successful heartbeat, unless the name cannot be confirmed.
-func (l *leadership) extend(ctx context.Context, sent time.Duration) error {
+func (l *leadership) extend(ctx context.Context, r renewal) error {
 	l.mu.Lock()
-	entry, lost := l.entry, l.lost
+	entry, lost := l.entry, l.lost.Load()
 	l.mu.Unlock()
 	if entry.Revision != 0 && !lost {
-		ctx, cancel := context.WithTimeout(ctx, shorter(l.k.ttl/3, l.k.c.t.timeout))
+		ctx, cancel := context.WithTimeout(ctx, shorter(r.ttl/3, l.k.c.t.timeout))
 		defer cancel()
 		if _, err := l.confirm(ctx, entry); err != nil {
 			return err
 		}
 		if l.left() <= 0 {
-			l.lose() // the proof is too late
+			l.lose(ErrNoProof)
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.end = sent + l.k.ttl
+	l.setProof(r)
 	return nil
 }
 
@@ -279,7 +261,7 @@ func (l *leadership) extend(ctx context.Context, sent time.Duration) error {
 func (l *leadership) run(entry Entry, mark string, work func(context.Context, uint64) error) (worked bool, err error) {
 	w := l.k.c.newWatcher(l.k.c.query("name", entry.Name), func(e NodeEvent) {
 		if e.Kind == EventPut || e.Kind == EventRemove {
-			l.lose()
+			l.lose(ErrNameRemoved)
 		}
 	})
 	w.names.put(holding{Entry: entry})
@@ -287,8 +269,8 @@ func (l *leadership) run(entry Entry, mark string, work func(context.Context, ui
 	watch := spawn(l.Context, func(ctx context.Context) { _ = w.run(ctx) })
 	defer watch.stop()
 	clock := spawn(l.Context, func(ctx context.Context) {
-		for {
-			left := l.workLeft() // cancels the work when its time is over
+		for l.Err() == nil { // cancels the work when its time is over
+			left := l.lastProof().stopAt() - leaseClock()
 			if !sleep(ctx, shorter(left, clockPollInterval)) {
 				return
 			}
@@ -300,7 +282,7 @@ func (l *leadership) run(entry Entry, mark string, work func(context.Context, ui
 		return false, errNodeSpent
 	}
 	err = work(l, entry.Revision)
-	return true, leadResult(err, l.workLeft() <= 0)
+	return true, leadResult(err, l.isLost(leaseClock()))
 }
 
 // rivals maps the nodes that a candidate saw holding the name to their TTL, or 0 if none is known.

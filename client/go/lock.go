@@ -11,8 +11,6 @@ import (
 type Lock struct {
 	locker *locker
 	ticket *ticket
-	token  uint64
-	ctx    lockContext
 }
 
 // Lock waits until the session holds the lock on a name. Waiters are served in order. They include
@@ -53,11 +51,14 @@ func (s *Session) lock(ctx context.Context, name string, try bool) (*Lock, error
 	}
 	s.identify()
 	for failures := 0; ; failures++ {
-		l, err := s.locker.lock(ctx, context.Background(), name, try)
+		l, err := s.locker.Load().lock(ctx, context.Background(), name, try)
 		isClaimed := !try && refusal(err).Code == "name_claimed"
 		mustQueueAgain := isClaimed || leaseEnded(err) || errors.Is(err, errTicketGone)
 		if !mustQueueAgain {
 			return l, err
+		}
+		if s.ctx.Err() != nil {
+			return nil, ErrSessionEnded
 		}
 		if !sleep(ctx, backoff(failures)) {
 			return nil, ctx.Err()
@@ -68,14 +69,26 @@ func (s *Session) lock(ctx context.Context, name string, try bool) (*Lock, error
 // Token returns the fencing token, which is higher for each holder of the name. Send it with every
 // write to another system, which must refuse tokens below the highest that it has seen: a process
 // can stall after any check.
-func (l *Lock) Token() uint64 { return l.token }
+func (l *Lock) Token() uint64 { return l.ticket.work.token }
 
 // Context returns the context for the work. It is cancelled when the name or the lease is lost, by
 // Release and [Session.Close], and when only a quarter of the TTL is left because no heartbeat
 // succeeds. Then the work must stop within that quarter. Its Err and Done methods read the clock, so
 // they are correct immediately after the process was suspended; a context derived from it follows a
-// moment later.
-func (l *Lock) Context() context.Context { return &l.ctx }
+// moment later. [Cause] says why it was cancelled.
+func (l *Lock) Context() context.Context { return l.ticket.work }
+
+// Cause returns why the context of a lock or a leader was cancelled, or nil if it was not. After a
+// loss, the error matches [ErrNameRemoved], [ErrLeaseEnded] or [ErrNoProof], and after [Session.Close]
+// it matches [ErrSessionEnded]. All of these causes also match [context.Canceled].
+//
+// With Go 1.20 or later, context.Cause returns the same.
+func Cause(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	return contextCause(ctx)
+}
 
 // Release states that the work has stopped, and passes the name to the next waiter. It also succeeds
 // if the lock was lost, and may be called again.
@@ -83,18 +96,29 @@ func (l *Lock) Context() context.Context { return &l.ctx }
 // ctx limits only the wait for the response. After [ErrUnknown], the session repeats the request
 // until it is decided.
 func (l *Lock) Release(ctx context.Context) error {
-	l.ctx.cancel()
 	ctx, cancel := l.locker.c.t.limit(ctx, 0)
 	defer cancel()
-	return l.locker.release(ctx, l.ticket)
+	if wasLast := l.locker.endWork(l.ticket); wasLast {
+		if err := l.locker.close(ctx); err != nil {
+			return err
+		}
+	}
+	return l.locker.awaitRelease(ctx, l.ticket)
 }
 
 // lockContext is the context of work that may run until a deadline. Once lost, it stays lost.
 type lockContext struct {
 	context.Context
-	cancel context.CancelFunc
+	cancel func(cause error)
+	token  uint64
 	stopAt atomic.Int64 // on leaseClock: when the work must begin to stop
 	lost   atomic.Bool
+}
+
+func newLockContext(parent context.Context) *lockContext {
+	c := &lockContext{}
+	c.Context, c.cancel = withCancelCause(parent)
+	return c
 }
 
 // Err and Done do not rely on a timer, which fires late after the process was suspended.
@@ -111,12 +135,12 @@ func (c *lockContext) Done() <-chan struct{} {
 // isLost also cancels the context if its time is over.
 func (c *lockContext) isLost(now time.Duration) bool {
 	if now >= time.Duration(c.stopAt.Load()) {
-		c.lose()
+		c.lose(ErrNoProof)
 	}
 	return c.lost.Load()
 }
 
-func (c *lockContext) lose() {
+func (c *lockContext) lose(cause error) {
 	c.lost.Store(true)
-	c.cancel()
+	c.cancel(cause)
 }

@@ -7,143 +7,105 @@ import (
 	"time"
 )
 
-// errTicketGone ends the wait of a ticket that the cluster no longer has, or whose grant was taken
-// away before the work began.
-var errTicketGone = errors.New("callsign: the request for the lock has ended")
-
-// ticketState is what the cluster is known to have. It only rises, because responses and news
-// overtake each other.
-type ticketState int
-
 const (
-	ticketUnknown ticketState = iota // no response yet
-	ticketWaiting
-	ticketHeld
-	ticketLost
-	ticketGone // refused, or ended with its lease
+	sendersMax = 4 // requests of one locker in flight; further items wait and travel together
+	// clockPollInterval is the longest time between two readings of leaseClock. Timers stop while
+	// the machine is suspended, and the lease does not.
+	clockPollInterval = 100 * time.Millisecond
 )
 
-// ticketUse is what the program does with a ticket.
-type ticketUse int
-
-const (
-	useAwaited  ticketUse = iota // a call waits for the lock
-	useWorking                   // the program has the lock, and has not released it
-	useUnwanted                  // the ticket is to be released
-	useEnded                     // the locker has forgotten it
-)
-
-// ticket is one attempt to get a lock. The mutex of the locker guards the fields that change.
-type ticket struct {
-	ticketID
-	try    bool
-	parent context.Context // of the work
-
-	incarnation uint64 // of the lease that it has, or waits for
-	state       ticketState
-	token       uint64
-	deadline    time.Duration // on leaseClock
-	expected    ticketState   // the state that the running list must show at least
-
-	use      ticketUse
-	sending  bool // its acquire is in flight, so a release could overtake it
-	mayExist bool // the cluster may have it, also as a former holder
-
-	decided chan struct{} // closed when useAwaited ends; then lock or refusal is set
-	lock    *Lock
-	refusal error
-
-	released   chan struct{} // made by Release; closed with useEnded
-	releaseErr error
-}
-
-// locker has the tickets of one node, for a session or a call of Lead. It follows docs/locks.md.
+// locker keeps one lease and its tickets, for a session or a call of Lead. It follows
+// docs/internals/clients.md. The next lease gets another locker, so a late response cannot affect it.
 //
-// The owner sends the heartbeats, and reports on the lease with leaseRenewed and leaseLost. The
-// locker sends acquires and releases (locker_send.go), and follows the tickets in the cluster
-// (locker_proof.go). Its goroutines and timers do not depend on the number of tickets.
+// The owner calls begin, keepLease and close. Acquires and releases run concurrently with the
+// heartbeats, so that neither delays the other. The number of goroutines and timers does not depend
+// on the number of tickets.
 type locker struct {
-	c       *Client
-	nodeID  uint64
-	ttl     time.Duration
-	health  *health
-	beatNow chan struct{} // asks the owner for a heartbeat now
-	audits  chan struct{} // asks for a list of the tickets
+	c           *Client
+	nodeID      uint64
+	incarnation uint64        // set by begin
+	ttl         time.Duration // as requested
+	health      *health
+	ctx         context.Context // ends with the lease, or with stop
+	cancel      context.CancelFunc
 
-	// close cancels following. removeNode cancels sending.
-	following, sending         context.Context
-	stopFollowing, stopSending context.CancelFunc
-	followers                  sync.WaitGroup
+	clockOnce, pollOnce sync.Once
 
-	mu          sync.Mutex
-	tickets     map[uint64]*ticket // by process id
-	nextProcess uint64
-	working     int   // tickets with useWorking
-	used        bool  // an acquire was sent
-	closed      error // why no further lock is granted; nil while open
-
-	incarnation uint64
-	leaseEnd    time.Duration // on leaseClock; 0 without a lease
-	history     *historyTracker
-	nextCheck   time.Duration      // no lock has to be stopped or handed out before this time
-	stopPoll    context.CancelFunc // nil without a poll
-
-	acquires, releases []*ticket
-	senders            int
-	senderStarting     bool          // a sender has not yet taken its first batch
-	drained            chan struct{} // closed when the last sender ends; nil without one
+	mu sync.Mutex
+	tickets
+	renewal          renewal // the last one; empty before begin
+	ended            error   // why no further lock is granted; set with the end of ctx
+	isClosed         bool
+	senders          int
+	isSenderStarting bool // a sender has not yet taken its first batch
 }
 
-func (c *Client) newLocker(nodeID uint64, ttl time.Duration, h *health, b *historyTracker) *locker {
-	k := &locker{
-		c: c, nodeID: nodeID, ttl: ttl, health: h, history: b, tickets: map[uint64]*ticket{},
-		beatNow: make(chan struct{}, 1), audits: make(chan struct{}, 1),
-		// These ids are far above pids and counters, and below 2^53 for JavaScript.
-		nextProcess: 1<<52 + random()%(1<<51),
-	}
-	k.following, k.stopFollowing = context.WithCancel(context.Background())
-	k.sending, k.stopSending = context.WithCancel(context.Background())
+func (c *Client) newLocker(nodeID uint64, ttl time.Duration, h *health, history *historyTracker) *locker {
+	k := &locker{c: c, nodeID: nodeID, ttl: ttl, health: h, tickets: newTickets(history)}
+	k.ctx, k.cancel = context.WithCancel(context.Background())
 	return k
+}
+
+// update calls change with the mutex held, and then starts a sender if one is needed.
+func (k *locker) update(change func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change()
+	k.startSender()
+}
+
+// begin takes the response to the request for the lease. Until then, tickets wait in the outbox.
+func (k *locker) begin(incarnation uint64, r renewal) {
+	k.update(func() {
+		k.incarnation, k.renewal = incarnation, r
+		k.history.note(r.revision)
+	})
 }
 
 // lock makes one ticket, and waits until the work may begin. Its context derives from parent.
 func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock, error) {
-	if err := ctx.Err(); err != nil {
+	err := ctx.Err()
+	if err != nil {
 		return nil, err
 	}
-	t := &ticket{ticketID: ticketID{EnvID: k.c.env, Name: name}, try: try, parent: parent, decided: make(chan struct{})}
-	if err := k.add(t); err != nil {
+	t := &ticket{ticketID: ticketID{EnvID: k.c.env, Name: name}, try: try, decided: make(chan error, 1)}
+	k.update(func() {
+		err = k.ended
+		if err == nil {
+			t.work, t.proof = newLockContext(parent), k.renewal
+			k.add(t)
+		}
+	})
+	if err != nil {
 		return nil, err
 	}
 	select {
-	case <-t.decided:
+	case err = <-t.decided:
 	case <-ctx.Done():
-		k.mu.Lock()
-		k.refuse(t, ctx.Err())
-		k.mu.Unlock()
+		k.update(func() { k.refuse(t, ctx.Err()) })
+		err = <-t.decided
 	}
-	return t.lock, t.refusal
+	if err != nil {
+		return nil, err
+	}
+	return &Lock{locker: k, ticket: t}, nil
 }
 
-func (k *locker) add(t *ticket) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.closed != nil {
-		return k.closed
-	}
-	t.ProcessID, t.incarnation = k.nextProcess, k.incarnation
-	k.nextProcess++
-	k.tickets[t.ProcessID] = t
-	k.acquires = append(k.acquires, t)
-	k.startSender()
-	return nil
+// endWork begins the release of a lock. It reports whether that was the last work of a closed locker.
+func (k *locker) endWork(t *ticket) (wasLast bool) {
+	t.work.cancel(context.Canceled)
+	k.update(func() {
+		if t.use == useWorking {
+			k.working--
+			k.discard(t)
+			wasLast = k.isClosed && k.working == 0
+		}
+	})
+	return wasLast
 }
 
-// release ends the work of a ticket, and waits until the cluster has ended the ticket.
-func (k *locker) release(ctx context.Context, t *ticket) error {
-	if k.endWork(t) {
-		return k.removeNode(ctx)
-	}
+// awaitRelease waits until the cluster has ended an unwanted ticket.
+func (k *locker) awaitRelease(ctx context.Context, t *ticket) error {
 	select {
 	case <-t.released:
 		return t.releaseErr
@@ -152,180 +114,292 @@ func (k *locker) release(ctx context.Context, t *ticket) error {
 	}
 }
 
-// endWork reports whether this was the last work of a closed locker.
-func (k *locker) endWork(t *ticket) (wasLast bool) {
+// end cancels all work with cause, and ends all waits with err. Releases continue. The caller holds
+// the mutex.
+func (k *locker) end(cause, err error) {
+	if k.ended != nil {
+		return
+	}
+	k.ended = err
+	k.cancel()
+	for _, t := range k.byID {
+		k.interrupt(t, cause, err)
+	}
+}
+
+func (k *locker) stop() {
+	k.update(func() { k.end(lossError{ErrSessionEnded}, ErrSessionEnded) })
+}
+
+// close ends all waits and cancels all work. It revokes the lease unless that would release a lock
+// whose work may still run. Call it again after the last work has ended.
+func (k *locker) close(ctx context.Context) (err error) {
+	k.stop()
+	k.mu.Lock()
+	k.isClosed = true
+	hasBegun, hadTickets := k.hasBegun(), k.hadTickets()
+	isIdle := k.working == 0 && len(k.withUse(useForeign)) == 0
+	unwanted := k.withUse(useUnwanted)
+	k.mu.Unlock()
+	if !hasBegun {
+		return nil
+	}
+	if isIdle {
+		err = k.c.removeNode(ctx, k.nodeID, k.incarnation)
+	}
+	if undecided(err) && hadTickets {
+		// A new leader of the cluster restarts the lease, and the next holder would wait for it.
+		k.c.removeNodeLater(k.nodeID, k.incarnation)
+	}
+	if err != nil && !leaseEnded(err) {
+		return err
+	}
+	for _, t := range unwanted {
+		_ = k.awaitRelease(ctx, t) // it continues in the background
+	}
+	return nil
+}
+
+func (k *locker) hasBegun() bool { return k.renewal.ttl != 0 }
+
+// noteFailure draws the consequences of a failed request about the lease. Calls of Lock wait through
+// an outage, but not for an operator, for example to replace the token.
+func (k *locker) noteFailure(err error) {
+	k.update(func() {
+		if leaseEnded(err) {
+			k.end(ErrLeaseEnded, err)
+		} else if permanent(err) {
+			for _, t := range k.byID {
+				k.refuse(t, err)
+			}
+		}
+	})
+}
+
+// keepLease sends heartbeats until the lease or ctx ends, and returns the reason. It continues during
+// an outage, because only the cluster knows whether the lease has ended.
+func (k *locker) keepLease(ctx context.Context, onRenewal func(renewal)) error {
+	stop := afterDone(ctx, k.stop)
+	defer stop()
+	k.awaitHeartbeat()
+	for failures := 0; k.ctx.Err() == nil; {
+		retryAt := leaseClock() + shorter(backoff(failures), k.renewal.interval())
+		err := k.renew(onRenewal)
+		if err == nil {
+			failures = 0
+			k.awaitHeartbeat()
+			continue
+		}
+		failures++
+		k.noteFailure(err)
+		sleepOrWake(k.ctx, retryAt-leaseClock(), k.beatNow)
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if t.use != useWorking {
-		return false
-	}
-	k.working--
-	t.released = make(chan struct{})
-	k.discard(t)
-	return k.closed != nil && k.working == 0
+	return k.ended
 }
 
-func releaseUndecided(cause, problem error) error {
-	detail := "the release is not confirmed"
-	if problem != nil {
-		detail += ": " + reason(problem)
+// awaitHeartbeat waits until the next heartbeat is due. A lease that never had a ticket skips every
+// second one.
+func (k *locker) awaitHeartbeat() {
+	due := k.renewal.sent + k.renewal.interval()
+	timer := time.NewTimer(due - leaseClock())
+	defer timer.Stop()
+	select {
+	case <-k.beatNow:
+		return
+	case <-k.ctx.Done():
+	case <-timer.C:
 	}
-	return &undecidedError{kind: ErrUnknown, detail: detail, cause: cause}
-}
-
-// refuseWaiters ends all waits with an error. Work continues.
-func (k *locker) refuseWaiters(err error) {
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, t := range k.tickets {
-		k.refuse(t, err)
-	}
-}
-
-// close ends all waits with the given error, and cancels all work. It reports whether the node may
-// be removed. Otherwise, the release of the last lock removes it.
-func (k *locker) close(why error) (isIdle bool) {
-	k.mu.Lock()
-	if k.closed == nil {
-		k.closed = why
-	}
-	for _, t := range k.tickets {
-		k.interrupt(t, why)
-	}
-	isIdle = k.working == 0
+	skips := !k.hadTickets()
 	k.mu.Unlock()
-	k.stopFollowing()
-	k.followers.Wait()
-	return isIdle
+	if skips {
+		sleepOrWake(k.ctx, due+k.renewal.interval()-leaseClock(), k.beatNow)
+	}
 }
 
-// removeNode ends the lease, and so releases all tickets. Call it after close, when no work runs. If
-// no replica decides that, it continues in the background: a new leader of the cluster restarts the
-// lease, and the next holder would wait for it.
-func (k *locker) removeNode(ctx context.Context) error {
-	k.mu.Lock()
-	incarnation, used := k.incarnation, k.used
-	k.mu.Unlock()
-	err := k.c.removeNode(ctx, k.nodeID, incarnation)
-	if leaseEnded(err) {
-		err = nil
+// renew sends one heartbeat, and proves the tickets with it.
+func (k *locker) renew(onRenewal func(renewal)) error {
+	var expected lockSummary
+	k.update(func() { expected = k.expect() })
+	r, summary, err := k.c.heartbeat(k.ctx, k.nodeID, k.incarnation, k.ttl, k.renewal.ttl/3)
+	if err != nil {
+		if !leaseEnded(err) { // the owner reports that
+			k.health.note(k.ctx, dutyLease, err)
+		}
+		return err
 	}
-	if err == nil {
-		k.awaitSenders(ctx) // the removal does not release the tickets of an earlier lease
+	onRenewal(r)
+	k.health.set(dutyLease, nil)
+	isProven := summary == expected && summary.Lost == 0
+	k.update(func() {
+		k.renewal = r
+		k.history.note(r.revision)
+		if k.senders == 0 {
+			k.health.set(dutyLocks, nil)
+		}
+		if isProven {
+			k.proveExpected(r)
+		}
+	})
+	if !isProven {
+		err = k.audit(r)
 	}
-	if undecided(err) && used {
-		k.c.removeNodeLater(k.nodeID, incarnation)
+	if !leaseEnded(err) {
+		k.health.note(k.ctx, dutyProof, err)
 	}
-
-	k.mu.Lock()
-	for _, t := range k.tickets {
-		k.forget(t, err)
-	}
-	k.mu.Unlock()
-	k.stopSending()
-	k.awaitSenders(context.Background())
 	return err
 }
 
-// The callers of the following methods hold the mutex.
-
-// learn notes the state that the cluster has reported for a ticket.
-func (k *locker) learn(t *ticket, state ticketState, token uint64) {
-	if state == ticketHeld && t.state == ticketHeld && token != t.token {
-		state = ticketLost // this is a later grant, for a late copy of the acquire
-	}
-	if state <= t.state {
-		return
-	}
-	t.state, t.token, t.mayExist = state, token, true
-	switch state {
-	case ticketHeld:
-		if !k.handOut(t, leaseClock()) {
-			notify(k.beatNow)
+// audit lists all tickets, and proves those that the cluster still has. It leaves enough of the
+// lease for the next heartbeat.
+func (k *locker) audit(r renewal) error {
+	for after, more := uint64(0), true; more; {
+		limit := shorter(r.ttl/3, r.end()-r.ttl/3-leaseClock())
+		page, err := k.list(after, 0, shorter(limit, k.c.t.timeout))
+		if err != nil {
+			return err
 		}
-	case ticketLost, ticketGone:
-		k.interrupt(t, errTicketGone)
+		k.update(func() { k.proveListed(page.Locks, r) })
+		after, more = *page.After, page.More
+	}
+	k.update(k.loseUnlisted)
+	return nil
+}
+
+// poll learns of grants, losses and late copies of acquires. It only shortens the time until they are
+// noticed; the guarantee does not depend on it, and the heartbeats report its problems.
+func (k *locker) poll() {
+	var after uint64
+	var more bool
+	var quietUntil time.Duration
+	for failures := 0; ; {
+		k.mu.Lock()
+		if k.ended != nil { // the history now belongs to the next locker
+			k.mu.Unlock()
+			return
+		}
+		if quietUntil != k.history.quietUntil {
+			after, quietUntil = 0, k.history.quietUntil // the position may be one of the former cluster
+		}
+		hold := pollHold(k.renewal.interval())
+		k.mu.Unlock()
+		if more {
+			hold = 0
+		}
+		page, err := k.list(after, hold, hold+pollOverdue)
+		if err != nil {
+			if permanent(err) {
+				notify(k.beatNow)
+			}
+			if leaseEnded(err) {
+				k.noteFailure(err)
+			}
+			sleep(k.ctx, backoff(failures))
+			failures++
+			continue
+		}
+		k.update(func() {
+			for _, item := range page.Locks {
+				k.learnListed(item)
+			}
+		})
+		after, more, failures = *page.After, page.More, 0
 	}
 }
 
-// handOut gives a held lock to the call that waits for it. It returns false if the work must not
-// begin yet.
-func (k *locker) handOut(t *ticket, now time.Duration) bool {
-	if t.state != ticketHeld || t.use != useAwaited {
-		return true
-	}
-	if now < k.history.quietUntil {
-		k.nextCheck = shorter(k.nextCheck, k.history.quietUntil)
-		return false
-	}
-	if t.deadline-now < k.ttl/2 || k.history.isLeap(t.token) {
-		return false
-	}
-	l := &Lock{locker: k, ticket: t, token: t.token}
-	l.ctx.Context, l.ctx.cancel = context.WithCancel(t.parent)
-	l.ctx.stopAt.Store(int64(k.stopAt(t)))
-	k.nextCheck = shorter(k.nextCheck, k.stopAt(t))
-	k.working++
-	t.use, t.lock = useWorking, l
-	close(t.decided)
-	return true
-}
-
-// stopAt returns when the work of a ticket must begin to stop.
-func (k *locker) stopAt(t *ticket) time.Duration { return t.deadline - k.ttl/4 }
-
-// extend moves the deadline of a proven ticket. A proof that comes too late revives no work.
-func (k *locker) extend(t *ticket, deadline, now time.Duration) {
-	if deadline <= t.deadline {
-		return
-	}
-	t.deadline = deadline
-	if t.use == useWorking && !t.lock.ctx.isLost(now) {
-		t.lock.ctx.stopAt.Store(int64(k.stopAt(t)))
+// watchClock is the one timer for all locks.
+func (k *locker) watchClock() {
+	for pause := time.Duration(0); sleep(k.ctx, shorter(pause, clockPollInterval)); {
+		k.mu.Lock()
+		pause = k.stopUnproven(leaseClock())
+		k.mu.Unlock()
 	}
 }
 
-// interrupt cancels the work of a ticket, or ends its wait with an error.
-func (k *locker) interrupt(t *ticket, err error) {
-	if t.use == useWorking {
-		t.lock.ctx.lose()
+// startSender starts a sender if there is something to send. The caller holds the mutex.
+func (k *locker) startSender() {
+	if len(k.outbox) > 0 && k.hasBegun() && !k.isSenderStarting && k.senders < sendersMax {
+		k.senders++
+		k.isSenderStarting = true
+		go k.runSender(k.c.t.background.context())
 	}
-	k.refuse(t, err)
 }
 
-// refuse ends the wait for a ticket, unless it has ended.
-func (k *locker) refuse(t *ticket, err error) {
-	if t.use != useAwaited {
-		return
-	}
-	t.refusal = err
-	close(t.decided)
-	k.discard(t)
-}
-
-// discard releases a ticket if the cluster may have it.
-func (k *locker) discard(t *ticket) {
-	t.use = useUnwanted
-	switch {
-	case t.sending: // the sender calls discard again
-	case t.mayExist:
-		k.releases = append(k.releases, t)
+// runSender sends batches until the outbox is empty. After the end of the locker, it retries them
+// only until the client is closed, or for removeLaterMax.
+func (k *locker) runSender(client context.Context) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.isSenderStarting = false
+	failures := 0
+	for b := k.takeBatch(); b.size() > 0; b = k.takeBatch() {
+		proof := k.renewal
 		k.startSender()
-	default:
-		k.forget(t, nil)
+		k.mu.Unlock()
+		k.clockOnce.Do(func() { go k.watchClock() })
+		err := k.send(&b)
+		if !permanent(err) { // a cluster without locks gets no polls
+			k.pollOnce.Do(func() { go k.poll() })
+		}
+		k.mu.Lock()
+		givesUp := k.ended != nil && (client.Err() != nil || leaseClock() > proof.sent+removeLaterMax)
+		k.settleReleases(b, err, givesUp)
+		k.settleAcquires(b, err, proof)
+		if !undecided(err) || givesUp {
+			k.health.set(dutyLocks, nil) // the calls get a refusal
+			failures = 0
+			continue
+		}
+		k.health.note(k.ctx, dutyLocks, err)
+		k.mu.Unlock()
+		time.Sleep(backoff(failures))
+		k.mu.Lock()
+		failures++
+	}
+	k.senders--
+}
+
+// settleReleases applies the outcome of a batch. If a refused release leaves a ticket in the
+// cluster, the next heartbeat finds it.
+func (k *locker) settleReleases(b lockBatch, err error, givesUp bool) {
+	for _, t := range b.releases {
+		t.isPending = false
+		switch {
+		case undecided(err) && givesUp:
+			k.forget(t, releaseUndecided(errors.Unwrap(err), err))
+		case undecided(err), err == nil && t.needsRelease:
+			t.needsRelease = true
+			k.enqueue(t)
+		default:
+			k.forget(t, err)
+		}
 	}
 }
 
-// forget removes a ticket, with err as the result of its release.
-func (k *locker) forget(t *ticket, err error) {
-	if t.use == useEnded {
-		return
-	}
-	t.use, t.releaseErr = useEnded, err
-	if k.tickets[t.ProcessID] == t {
-		delete(k.tickets, t.ProcessID)
-	}
-	if t.released != nil {
-		close(t.released)
+// settleAcquires applies the outcome of a batch. An undecided acquire is sent again with the same
+// id, so it keeps its place.
+func (k *locker) settleAcquires(b lockBatch, batchErr error, proof renewal) {
+	for i, t := range b.acquires {
+		t.isPending = false
+		t.needsRelease = t.needsRelease || b.isUncertain
+		err := batchErr
+		if err == nil {
+			err = b.results[i].refusal(t.Name)
+		}
+		switch {
+		case err == nil:
+			k.learn(t, ticketStates[b.results[i].State], b.results[i].Token, proof)
+		case leaseEnded(err):
+			k.end(ErrLeaseEnded, err)
+		case undecided(err) && !t.try:
+			k.enqueue(t)
+		default:
+			k.refuse(t, err)
+		}
+		if t.use == useUnwanted {
+			k.enqueue(t)
+		}
 	}
 }

@@ -115,19 +115,41 @@ func newLease(id uint64, ttl time.Duration, address string, attributes map[strin
 	return r
 }
 
+// renewal is a successful heartbeat or request for a lease.
+type renewal struct {
+	sent     time.Duration // on leaseClock
+	ttl      time.Duration // the smaller of the requested and the granted one
+	revision uint64        // of the registry; 0 if the response has none
+}
+
+func newRenewal(sent, requested time.Duration, grantedMillis int64, a attempt) renewal {
+	revision, _ := a.revision()
+	return renewal{sent, shorter(requested, time.Duration(grantedMillis)*time.Millisecond), revision}
+}
+
+func (r renewal) end() time.Duration { return r.sent + r.ttl }
+
+// stopAt returns when work must begin to stop.
+func (r renewal) stopAt() time.Duration { return r.end() - r.ttl/4 }
+
+// interval returns the time between the heartbeats of a holder. With a longer one, an election among
+// the replicas could end the work.
+func (r renewal) interval() time.Duration { return r.ttl / 6 }
+
 // heartbeat renews a lease. It needs no key, because a repeated or late one is harmless.
-func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, limit time.Duration) (lockTally, attempt, error) {
+func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, ttl, limit time.Duration) (renewal, lockSummary, error) {
+	sent := leaseClock()
 	ctx, cancel := context.WithTimeout(ctx, shorter(limit, c.t.timeout))
 	defer cancel()
 	var body struct {
-		TTLMillis int64     `json:"ttl_ms"`
-		Locks     lockTally `json:"locks"`
+		TTLMillis int64       `json:"ttl_ms"`
+		Locks     lockSummary `json:"locks"`
 	}
 	a, err := c.t.do(ctx, &request{
 		method: http.MethodPost, path: nodePath(id) + "/heartbeat", query: incarnationQuery(incarnation),
 		lane: laneLease, accept: into(&body, func() bool { return body.TTLMillis != 0 }),
 	})
-	return body.Locks, a, err
+	return newRenewal(sent, ttl, body.TTLMillis, a), body.Locks, err
 }
 
 // removeNode ends a lease, removes the names of its node and releases its locks.

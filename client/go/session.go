@@ -47,7 +47,7 @@ type Session struct {
 	tasks  [2]*task
 	tend   chan struct{} // asks for a check of the names
 	health *health
-	locker *locker
+	locker atomic.Pointer[locker] // of the present lease, or of the one that is being requested
 	// identified is set with the first lock. Then the attributes include host name and pid.
 	identified atomic.Bool
 
@@ -77,7 +77,7 @@ func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session,
 		tend: make(chan struct{}, 1),
 	}
 	s.health = c.t.newHealth(fmt.Sprint("the session of node ", s.id), opts.OnError)
-	s.locker = c.newLocker(s.id, opts.TTL, s.health, &historyTracker{})
+	s.locker.Store(c.newLocker(s.id, opts.TTL, s.health, &historyTracker{ttl: opts.TTL}))
 	takeLease := s.newIncarnation()
 	if err := takeLease(ctx); err != nil {
 		return nil, err
@@ -124,7 +124,6 @@ func (s *Session) Done() <-chan struct{} { return s.ctx.Done() }
 func (s *Session) Close() error {
 	s.closeOnce.Do(func() {
 		s.cancel()
-		isIdle := s.locker.close(ErrSessionEnded)
 		for _, t := range s.tasks {
 			t.stop()
 		}
@@ -132,11 +131,7 @@ func (s *Session) Close() error {
 		defer reports.stop()
 		ctx, cancel := context.WithTimeout(context.Background(), s.c.t.timeout)
 		defer cancel()
-		if isIdle {
-			s.closeErr = s.locker.removeNode(ctx)
-		} else {
-			s.locker.awaitSenders(ctx) // they release the tickets that waited
-		}
+		s.closeErr = s.locker.Load().close(ctx)
 	})
 	return s.closeErr
 }
@@ -171,84 +166,62 @@ func (s *Session) newIncarnation() func(context.Context) error {
 	r := newLease(s.id, s.opts.TTL, s.opts.Address, s.published(s.attributes), &node)
 	s.mu.Unlock()
 	r.query = url.Values{"incarnation": {"new"}}
-	r.accept = into(&node, func() bool { return node.Incarnation != 0 })
+	r.accept = into(&node, func() bool { return node.Incarnation != 0 && node.TTLMillis != 0 })
 	sent := leaseClock()
 	return func(ctx context.Context) error {
 		a, err := s.c.t.do(ctx, r)
 		if err == nil {
-			revision, _ := a.revision()
-			s.locker.leaseRenewed(node.Incarnation, sent, a, lockTally{})
-			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, sent + s.opts.TTL, revision})
+			first := newRenewal(sent, s.opts.TTL, node.TTLMillis, a)
+			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, first.end(), first.revision})
+			s.locker.Load().begin(node.Incarnation, first)
 		}
 		return err
 	}
 }
 
-// untilHeartbeat returns the pause after a successful heartbeat. There are three in the time of a
-// lease, and more once the session uses locks.
-func (s *Session) untilHeartbeat() time.Duration {
-	period := s.opts.TTL / 3
-	if s.identified.Load() {
-		period = s.opts.TTL / lockHeartbeats
-	}
-	return s.Left() - (s.opts.TTL - period)
-}
-
-// keepLease sends the heartbeats. It continues during an outage, because only the cluster knows
-// whether the lease has ended.
+// keepLease keeps one lease after the other.
 func (s *Session) keepLease(ctx context.Context) {
-	period := s.opts.TTL / 3
-	pause, failures := s.untilHeartbeat(), 0
-	for sleepOrWake(ctx, pause, s.locker.beatNow) {
-		l, sent := s.currentLease(), leaseClock()
-		tally, a, err := s.c.heartbeat(ctx, s.id, l.incarnation, period)
-		switch {
-		case err == nil:
-			if revision, ok := a.revision(); ok {
-				if revision >= l.revision+restoreRevisions {
-					l.epoch++ // a restore keeps the lease, but removes names newer than the backup
-				}
-				l.revision = revision
-			}
-			l.end = sent + s.opts.TTL
-			s.setLease(l)
-			s.locker.leaseRenewed(l.incarnation, sent, a, tally)
-			s.health.set(dutyLease, nil)
-		case refusal(err).Code == "incarnation_ended":
+	for ctx.Err() == nil {
+		k := s.locker.Load()
+		err := k.keepLease(ctx, s.noteRenewal)
+		if ctx.Err() != nil {
+			return
+		}
+		if refusal(err).Code == "incarnation_ended" {
 			s.health.set(dutyLease, fmt.Errorf("%w: another program took its node id", ErrSessionEnded))
 			s.cancel()
-			s.locker.close(ErrSessionEnded)
-		case leaseEnded(err):
-			s.locker.leaseLost(l.incarnation, err)
-			l.end = 0
-			s.setLease(l)
-			s.health.set(dutyLease, err)
-			s.health.set(dutyNames, err) // until they are registered again
-			s.regainLease(ctx)
-		default:
-			s.noteLease(ctx, err)
-			pause = shorter(backoff(failures), period/2)
-			failures++
-			continue
+			return
 		}
-		pause, failures = s.untilHeartbeat(), 0
+		s.locker.Store(s.c.newLocker(s.id, s.opts.TTL, s.health, k.history))
+		l := s.currentLease()
+		l.end = 0
+		s.setLease(l)
+		s.health.set(dutyLease, err)
+		s.health.set(dutyNames, err) // until they are registered again
+		s.regainLease(ctx)
 	}
 }
 
-// noteLease records the result of a request about the lease. Calls of Lock wait through an outage,
-// but not for an operator, for example to replace the token.
-func (s *Session) noteLease(ctx context.Context, err error) {
-	s.health.note(ctx, dutyLease, err)
-	if permanent(err) {
-		s.locker.refuseWaiters(err)
+func (s *Session) noteRenewal(r renewal) {
+	l := s.currentLease()
+	if r.revision >= l.revision+restoreRevisions {
+		l.epoch++ // a restore keeps the lease, but removes names newer than the backup
 	}
+	if r.revision != 0 {
+		l.revision = r.revision
+	}
+	l.end = r.end()
+	s.setLease(l)
 }
 
 func (s *Session) regainLease(ctx context.Context) {
 	begin := s.newIncarnation()
 	for failures := 0; ; failures++ {
 		err := begin(ctx)
-		s.noteLease(ctx, err)
+		s.health.note(ctx, dutyLease, err)
+		if permanent(err) {
+			s.locker.Load().noteFailure(err)
+		}
 		if err == nil || !sleep(ctx, backoff(failures)) {
 			return
 		}

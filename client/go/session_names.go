@@ -217,7 +217,7 @@ func (s *Session) send(ctx context.Context, t *turn, ch *change) error {
 		s.record(ch, err)
 	}
 	if leaseEnded(err) {
-		notify(s.locker.beatNow)
+		notify(s.locker.Load().beatNow)
 	}
 	return err
 }
