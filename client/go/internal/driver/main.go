@@ -4,7 +4,7 @@
 //
 //	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 //	driver watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-//	driver elect NAME TTL_MS | settings
+//	driver elect NAME TTL_MS | locks TTL_MS [NODE] | settings
 //
 // It reads the CALLSIGN_* variables, and the time limit of a call from DRIVER_TIMEOUT_MS.
 package main
@@ -108,6 +108,8 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 		return printOK(err, orDash(node.Address), orDash(node.Attributes["zone"]))
 	case is("session", 3):
 		return runSession(ctx, c, args[1], args[2], args[3])
+	case is("locks", 1), is("locks", 2): // a session chooses its node id
+		return runLocks(ctx, c, args[1])
 	case is("elect", 2):
 		opts := callsign.LeadOptions{TTL: time.Duration(number(args[2])) * time.Millisecond}
 		for {
@@ -116,7 +118,7 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 			}
 		}
 	}
-	return errors.New("usage: driver put|get|remove|list|watch|node|session|elect ARGUMENT")
+	return errors.New("usage: driver put|get|remove|list|watch|node|session|elect|locks ARGUMENT")
 }
 
 func printOK(err error, values ...any) error {

@@ -1,0 +1,89 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"callsign.example/callsign"
+)
+
+// attempt is one call of Lock or TryLock, and the work that follows it.
+type attempt struct {
+	name              string
+	wait, work        context.Context
+	cancelWait, leave context.CancelFunc
+}
+
+func runLocks(ctx context.Context, c *callsign.Client, ttlMS string) error {
+	s, err := c.NewSession(ctx, callsign.SessionOptions{TTL: time.Duration(number(ttlMS)) * time.Millisecond})
+	if err != nil {
+		return err
+	}
+	fmt.Println("ready")
+	attempts := map[string]*attempt{}
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		verb, name, _ := strings.Cut(lines.Text(), " ")
+		switch verb {
+		case "lock":
+			attempts[name] = begin(ctx, name, s.Lock)
+		case "try":
+			attempts[name] = begin(ctx, name, s.TryLock)
+		case "cancel":
+			attempts[name].cancelWait()
+		case "release":
+			attempts[name].leave()
+		}
+	}
+	return s.Close()
+}
+
+func begin(ctx context.Context, name string, take func(context.Context, string) (*callsign.Lock, error)) *attempt {
+	a := &attempt{name: name}
+	a.wait, a.cancelWait = context.WithCancel(ctx)
+	a.work, a.leave = context.WithCancel(ctx)
+	go func() {
+		lock, err := take(a.wait, name)
+		var refused *callsign.RefusedError
+		switch {
+		case err == nil:
+			a.hold(lock)
+		case errors.Is(err, context.Canceled):
+			fmt.Println("cancelled", name)
+		case errors.As(err, &refused) && (refused.Code == "name_taken" || refused.Code == "name_claimed"):
+			fmt.Println("taken", name)
+		default:
+			fmt.Println("failed", name, err)
+		}
+		<-a.work.Done()
+		fmt.Println("released", name)
+	}()
+	return a
+}
+
+func (a *attempt) hold(lock *callsign.Lock) {
+	fmt.Println("held", a.name, lock.Token(), monotonicNanoseconds())
+	select {
+	case <-a.work.Done():
+	case <-lock.Context().Done():
+		printLoss(a.name, callsign.Cause(lock.Context()))
+		<-a.work.Done()
+	}
+	_ = lock.Release(context.Background()) // the session retries it
+}
+
+func printLoss(name string, cause error) {
+	for word, kind := range map[string]error{
+		"removed": callsign.ErrNameRemoved, "lease_ended": callsign.ErrLeaseEnded, "no_proof": callsign.ErrNoProof,
+	} {
+		if errors.Is(cause, kind) {
+			fmt.Println("lost", name, monotonicNanoseconds(), word)
+		}
+	}
+}
