@@ -137,6 +137,16 @@ def test_a_waiter_queues_again_when_its_node_has_a_new_lease(alone, new_leader):
     assert (ticket["node_id"], ticket["state"]) == (node.id, "held")
 
 
+def test_a_killed_leader_is_logged_with_the_cause(alone, new_leader):
+    node = new_leader(alone, {"CALLSIGN_LEASE_MS": "600000"})
+    leads(node)
+    remove(alone)
+    node.wait_for(".*is killed, .*: the name was removed or replaced.*")
+    leads(node, 2)
+    assert alone.ask("DELETE", f"/api/nodes/{node.id}").status == 200
+    node.wait_for(".*is killed, .*: the lease of this node has ended.*")
+
+
 def test_a_restore_ends_the_leader_before_the_next_begins(alone, new_leader):
     node = new_leader(alone, LEASE)
     token, _ = leads(node)

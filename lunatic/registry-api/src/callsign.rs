@@ -78,6 +78,8 @@ pub struct Callsign {
     node_name: String,
     /// For what guests ask.
     pub(crate) patience: Duration,
+    /// The lease that the node has asked for.
+    pub(crate) ttl_max: Duration,
     calls: Semaphore,
     pub(crate) mirrors: Mirrors,
 }
@@ -114,6 +116,7 @@ impl Callsign {
             token: token.into(),
             node_name: node_name.into(),
             patience: PATIENCE,
+            ttl_max: FOREVER,
             calls: Semaphore::new(CALLS_MAX),
             mirrors: Mirrors::default(),
         })
@@ -122,6 +125,12 @@ impl Callsign {
     /// Waits for the end of an outage, instead of failing after 10 s.
     pub fn patient(mut self) -> Self {
         self.patience = FOREVER;
+        self
+    }
+
+    /// Relies on the lease for at most this time, even if the cluster reports a longer one.
+    pub fn with_lease(mut self, ttl: Duration) -> Self {
+        self.ttl_max = ttl;
         self
     }
 
@@ -319,8 +328,8 @@ impl Callsign {
         Ok(answer)
     }
 
-    /// As `ask`, but `upgrade_in_progress` is a decision too. The request must be safe to repeat
-    /// without an Idempotency-Key.
+    /// As `ask`, but `upgrade_in_progress` is a decision too, and status 500 is none. The request
+    /// must be safe to repeat without an Idempotency-Key.
     pub(crate) async fn ask_if_supported(
         &self,
         request: &Request<'_>,
@@ -330,7 +339,7 @@ impl Callsign {
             let builder = self.request(client, request);
             async {
                 let response = builder.send().await?;
-                if response.status() != StatusCode::SERVICE_UNAVAILABLE {
+                if !matches!(response.status().as_u16(), 500 | 503) {
                     return Outcome::of(response, Answer::read).await;
                 }
                 let answer = Answer::read(response).await?;

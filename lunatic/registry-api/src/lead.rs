@@ -15,15 +15,15 @@ use reqwest::Method;
 use serde_json::{json, Value};
 use tokio::{
     sync::{watch, Notify},
-    time::sleep,
+    time::{sleep, timeout},
 };
 
-pub use crate::tickets::Turn;
+pub use crate::tickets::{Loss, Turn};
 use crate::{
     attempts::{ATTEMPT, PAUSE_MAX},
     bid::Candidate,
     callsign::{holder, number, Answer, Callsign, Request, NAME_WAIT, PATIENCE},
-    lease::{is_lease_over, now, Lease, Tenure},
+    lease::{is_lease_over, is_node_gone, now, Lease, Tenure},
     tickets::{Acquired, Item, List, State, Tickets},
 };
 
@@ -59,12 +59,16 @@ impl Entrant {
     /// Waits until the process leads, or cannot. An outage prolongs the wait.
     pub async fn turn(&mut self) -> Turn {
         let turn = self.told.wait_for(Option::is_some).await;
-        turn.ok().and_then(|turn| turn.clone()).unwrap_or(Turn::Lost)
+        turn.ok().and_then(|turn| turn.clone()).unwrap_or(Turn::Lost(Loss::Removed))
     }
 
     /// Returns when the leader has to end immediately.
-    pub async fn lost(&mut self) {
-        let _ = self.told.wait_for(|turn| *turn == Some(Turn::Lost)).await;
+    pub async fn lost(&mut self) -> Loss {
+        let turn = self.told.wait_for(|turn| matches!(turn, Some(Turn::Lost(_)))).await;
+        match turn.as_deref() {
+            Ok(Some(Turn::Lost(loss))) => *loss,
+            _ => Loss::Removed, // by `Locks::release`
+        }
     }
 }
 
@@ -94,7 +98,24 @@ impl Locks {
         tenure.begun().await;
         // Requests that wait must not delay a proof, and neither must delay a deadline. The proof
         // is first, so that the first acquire finds a heartbeat.
-        tokio::join!(self.prove(callsign, tenure), self.exchange(callsign), self.keep_deadlines());
+        tokio::join!(
+            self.prove(callsign, tenure),
+            self.exchange(callsign),
+            self.keep_deadlines(),
+            self.follow_ends(tenure)
+        );
+    }
+
+    /// Call it when all processes have stopped. False: the lease must be left to expire, because
+    /// revoking it would release the locks of another client. This releases the node's own instead.
+    pub async fn prepare_to_leave(&self, callsign: &Callsign) -> bool {
+        if !self.tickets().is_shared() {
+            return true;
+        }
+        self.tickets().remove_all();
+        let releases = async { while self.send_next(callsign).await {} };
+        let _ = timeout(ATTEMPT, releases).await;
+        false
     }
 
     fn tickets(&self) -> MutexGuard<'_, Tickets> {
@@ -108,6 +129,14 @@ impl Locks {
         }
     }
 
+    async fn follow_ends(&self, tenure: &Tenure) {
+        loop {
+            let sent = tenure.next_end().await;
+            self.tickets().on_lease_over(sent);
+            self.changed.notify_one();
+        }
+    }
+
     /// Compares each heartbeat with the tickets, and lists them if there is a difference.
     async fn prove(&self, callsign: &Callsign, tenure: &Tenure) {
         let mut beats = tenure.last_beat.subscribe();
@@ -115,6 +144,7 @@ impl Locks {
         while beats.changed().await.is_ok() {
             let Some(beat) = *beats.borrow_and_update() else { continue };
             if self.tickets().on_beat(beat) {
+                self.changed.notify_one(); // a new lease needs a poll
                 continue;
             }
             if let Err(error) = self.list(callsign, None, Some(beat.lease)).await {
@@ -131,9 +161,7 @@ impl Locks {
         // It is never dropped early: the replicas would pass over the tickets of this node.
         let mut poll = Box::pin(self.wait_for_news(callsign, after));
         loop {
-            let items = self.tickets().take_items();
-            if !items.is_empty() {
-                self.send_all(callsign, items).await;
+            if self.send_next(callsign).await {
                 self.changed.notify_one();
             }
             let resumption = self.tickets().resumption();
@@ -157,15 +185,17 @@ impl Locks {
     async fn wait_for_news(&self, callsign: &Callsign, after: Option<u64>) -> Polled {
         let path = self.list_path();
         let mut request = list_request(&path, after);
-        request.query.push(("wait", NAME_WAIT.as_secs().to_string()));
-        request.wait = NAME_WAIT;
-        let Ok(answer) = callsign.ask_if_supported(&request, NAME_WAIT + PATIENCE).await else {
+        let interval = self.tickets().lease().map_or(Duration::ZERO, |lease| lease.interval());
+        let seconds = interval.as_secs().clamp(1, NAME_WAIT.as_secs());
+        request.query.push(("wait", seconds.to_string()));
+        request.wait = Duration::from_secs(seconds);
+        let Ok(answer) = callsign.ask_if_supported(&request, request.wait + PATIENCE).await else {
             return Polled::NothingUntil(after);
         };
         match answer.body["locks"].as_array() {
             Some(locks) if locks.is_empty() => Polled::NothingUntil(answer.body["after"].as_u64()),
             Some(_) => Polled::News,
-            None if is_lease_over(&answer) => Polled::News,
+            None if is_lease_over(&answer) || is_node_gone(&answer) => Polled::News,
             None => {
                 sleep(PAUSE_MAX).await;
                 Polled::News
@@ -199,7 +229,7 @@ impl Locks {
         let mut list = List { requested: now(), is_complete, states: HashMap::new() };
         loop {
             let answer = callsign.ask_if_supported(&list_request(&path, after), patience).await?;
-            if is_lease_over(&answer) {
+            if is_lease_over(&answer) || is_node_gone(&answer) {
                 self.tickets().on_lease_over(list.requested);
                 return Ok(None);
             }
@@ -217,6 +247,14 @@ impl Locks {
 
     fn list_path(&self) -> String {
         format!("nodes/{}/locks", self.node)
+    }
+
+    /// False: there was nothing to send.
+    async fn send_next(&self, callsign: &Callsign) -> bool {
+        let items = self.tickets().take_items();
+        let has_items = !items.is_empty();
+        self.send_all(callsign, items).await;
+        has_items
     }
 
     /// One bad item makes the replica refuse the whole request. Then each is sent alone.
@@ -253,6 +291,9 @@ impl Locks {
             Item::Release(..) => None,
         });
         let mut tickets = self.tickets();
+        if answer.status.is_success() {
+            tickets.on_accepted();
+        }
         for (index, candidate) in acquires.enumerate() {
             let result = result_of(answer, index)
                 .unwrap_or_else(|error| Acquired::Never(Turn::Refused(format!("{error:#}"))));

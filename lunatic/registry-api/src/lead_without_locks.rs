@@ -23,7 +23,8 @@ use crate::{
     attempts::{ATTEMPT, PAUSE_MAX},
     bid::{Bid, Candidate},
     callsign::{about, holder, number, Answer, Callsign, Holder, Request, NAME_WAIT, PATIENCE},
-    lease::{is_lease_over, now, Lease},
+    lease::{is_lease_over, is_node_gone, now, Lease},
+    tickets::Loss,
 };
 
 /// Its names are `ENVIRONMENT/NODE/PROCESS/TOKEN`.
@@ -44,18 +45,19 @@ pub struct Leadership {
 
 impl Callsign {
     /// Sends the token when the process leads, and returns when it has ended. `kill` ends it.
-    pub async fn lead_without_locks(
+    pub async fn lead_without_locks<F: Future<Output = ()>>(
         &self,
         candidate: &Candidate,
         begins: oneshot::Sender<Result<u64>>,
         is_running: impl Fn() -> bool,
-        kill: impl Future<Output = ()>,
+        kill: impl FnOnce(Loss) -> F,
     ) {
         match self.win(candidate, &is_running).await {
             Ok(Some(leadership)) => {
                 let _ = begins.send(Ok(leadership.token));
-                self.hold(candidate, leadership, is_running).await;
-                kill.await;
+                if let Some(loss) = self.hold(candidate, leadership, is_running).await {
+                    kill(loss).await;
+                }
             }
             Ok(None) => {}
             Err(error) => {
@@ -124,27 +126,28 @@ impl Callsign {
         Ok(None)
     }
 
-    /// Returns when the process has ended, or has to end immediately.
+    /// Returns when the process has to end immediately. `None`: it has ended.
     pub async fn hold(
         &self,
         candidate: &Candidate,
         leadership: Leadership,
         is_running: impl Fn() -> bool,
-    ) {
+    ) -> Option<Loss> {
         let Leadership { token, mut lease } = leadership;
         while is_running() && now() < lease.stop {
-            sleep(TICK).await;
+            sleep(TICK.min(lease.stop.saturating_sub(now()))).await;
             if now() < lease.renew {
                 continue;
             }
             let left = lease.stop.saturating_sub(now());
             match timeout(left, self.prolong(candidate, token)).await {
-                Ok(Ok(Some(renewed))) => lease = renewed,
-                Ok(Ok(None)) => return,
+                Ok(Ok(Ok(renewed))) => lease = renewed,
+                Ok(Ok(Err(loss))) => return Some(loss),
                 Ok(Err(error)) => log::warn!("'{}': {error:#}", candidate.name),
                 Err(_) => {}
             }
         }
+        is_running().then_some(Loss::NoProof)
     }
 
     /// Frees the name if the candidate has it. The process must have ended.
@@ -177,8 +180,8 @@ impl Callsign {
         let name = leader_prefix(candidate.env, process) + &token.to_string();
         let entry = Candidate { env: ENV_OF_LEADERS, name, process };
         if let Bid::Won(_) = Bid::new(self.bid(&entry, WITHDRAW_PATIENCE).await?, process)? {
-            let lease = self.prolong(candidate, token).await.ok().flatten();
-            if lease.as_ref().is_some_and(|lease| now() < lease.stop) {
+            let lease = self.prolong(candidate, token).await.ok().and_then(Result::ok);
+            if lease.as_ref().is_some_and(|lease| now() < lease.begin) {
                 return Ok(lease);
             }
         }
@@ -186,22 +189,22 @@ impl Callsign {
         Ok(None)
     }
 
-    /// `None`: the process surely does not have the name any more.
-    async fn prolong(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
+    /// With a `Loss`, the process definitely does not have the name any more.
+    async fn prolong(&self, candidate: &Candidate, token: u64) -> Result<Result<Lease, Loss>> {
         let sent = now();
         let beat = self.beat(candidate.process.node, ATTEMPT).await?;
-        if is_lease_over(&beat) {
-            return Ok(None);
+        if is_lease_over(&beat) || is_node_gone(&beat) {
+            return Ok(Err(Loss::LeaseEnded));
         }
-        let lease = Lease::new(sent, &beat.success()?)?;
+        let lease = Lease::new(sent, &beat.success()?, self.ttl_max)?;
         let request = Request::new(Method::GET, "registry", about(candidate.env, &candidate.name));
         let answer = self.ask(&request, PATIENCE).await?;
         if answer.is_free() {
-            return Ok(None);
+            return Ok(Err(Loss::Removed));
         }
         let entry = answer.success()?.body;
         let leads = holder(&entry)? == candidate.process && number(&entry, "revision")? == token;
-        Ok(leads.then_some(lease))
+        Ok(leads.then_some(lease).ok_or(Loss::Removed))
     }
 
     /// Waits for a change, but not for ever. An outage is no change.

@@ -20,7 +20,10 @@ use crate::{
 /// Between heartbeats that were not confirmed.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// If the revision rises by this much between two heartbeats, the cluster may have been rebuilt.
+/// One more than the rules require, because each timer is a little late.
+const HEARTBEATS_PER_TTL: u32 = 5;
+
+/// If the revision rises by this much after a heartbeat, the cluster may have been rebuilt.
 const REVISION_LEAP: u64 = 500_000_000;
 
 /// What one heartbeat has confirmed. Times are those of `now`.
@@ -60,6 +63,8 @@ pub(crate) struct Summary {
 pub struct Tenure {
     period: watch::Sender<Period>,
     pub(crate) last_beat: watch::Sender<Option<Beat>>,
+    /// When the last heartbeat was sent that has found no lease.
+    last_end: watch::Sender<Duration>,
 }
 
 #[derive(Default)]
@@ -81,15 +86,20 @@ pub fn now() -> Duration {
 }
 
 impl Lease {
-    pub fn new(sent: Duration, beat: &Answer) -> Result<Self> {
-        let ttl = Duration::from_millis(beat.number("ttl_ms")?);
-        Ok(Self { ttl, renew: sent + ttl / 4, begin: sent + ttl / 2, stop: sent + ttl - ttl / 10 })
+    pub fn new(sent: Duration, beat: &Answer, ttl_max: Duration) -> Result<Self> {
+        let ttl = Duration::from_millis(beat.number("ttl_ms")?).min(ttl_max);
+        let renew = sent + ttl / HEARTBEATS_PER_TTL;
+        Ok(Self { ttl, renew, begin: sent + ttl / 2, stop: sent + ttl - ttl / 10 })
+    }
+
+    /// The time between two heartbeats.
+    pub fn interval(&self) -> Duration {
+        self.ttl / HEARTBEATS_PER_TTL
     }
 }
 
 impl Beat {
-    fn new(sent: Duration, answer: &Answer, last: Option<Beat>) -> Result<Self> {
-        let lease = Lease::new(sent, answer)?;
+    fn new(lease: Lease, answer: &Answer, last: Option<Beat>) -> Self {
         let count = |member: &str| answer.body["locks"][member].as_u64().unwrap_or(0);
         let tickets = Summary {
             held: count("held"),
@@ -104,7 +114,12 @@ impl Beat {
                 revision.checked_sub(last.revision).is_some_and(|rise| rise < REVISION_LEAP);
             doubt_until = if is_same_history { last.doubt_until } else { now() + lease.ttl };
         }
-        Ok(Self { lease, tickets, doubt_until, revision })
+        Self { lease, tickets, doubt_until, revision }
+    }
+
+    /// Whether a grant shows a restore after this heartbeat. The next one sets `doubt_until`.
+    pub fn precedes_restore(&self, token: u64) -> bool {
+        token.saturating_sub(self.revision) >= REVISION_LEAP
     }
 }
 
@@ -119,6 +134,12 @@ impl Tenure {
     pub async fn begun(&self) {
         let mut period = self.period.subscribe();
         let _ = timeout(ATTEMPT, period.wait_for(|period| period.until.is_some())).await;
+    }
+
+    /// Waits until a heartbeat finds no lease. Returns when that heartbeat was sent.
+    pub async fn next_end(&self) -> Duration {
+        let _ = self.last_end.subscribe().changed().await;
+        *self.last_end.borrow()
     }
 
     fn set_end(&self, until: Duration) {
@@ -154,6 +175,7 @@ impl Callsign {
                 }
                 Ok(None) => {
                     tenure.set_end(Duration::ZERO);
+                    tenure.last_end.send_replace(sent);
                     // Each request for the list of nodes takes an ended lease again.
                     let poll = Request::new(Method::GET, "../nodes", vec![]);
                     let _ = self.ask(&poll, patience).await;
@@ -193,13 +215,20 @@ impl Callsign {
         if is_lease_over(&beat) {
             return Ok(None);
         }
-        Beat::new(sent, &beat.success()?, last).map(Some)
+        let beat = beat.success()?;
+        let lease = Lease::new(sent, &beat, self.ttl_max)?;
+        Ok(Some(Beat::new(lease, &beat, last)))
     }
 
     pub(crate) async fn beat(&self, node: u64, patience: Duration) -> Result<Answer> {
         let path = format!("nodes/{node}/heartbeat");
         self.ask(&Request::new(Method::POST, &path, vec![]), patience).await
     }
+}
+
+/// The token of a node ends when an operator removes the node, or a restore does.
+pub(crate) fn is_node_gone(answer: &Answer) -> bool {
+    answer.is(StatusCode::UNAUTHORIZED, "unauthorized")
 }
 
 pub(crate) fn is_lease_over(answer: &Answer) -> bool {

@@ -9,11 +9,14 @@
 //! 1. A ticket stays in the table until its process has ended. Only then is a lock released that
 //!    the process was told about.
 //! 2. A process begins only with a recent proof, and is told to end a tenth of the lease before the
-//!    last proof does (docs/locks.md, "Proof").
+//!    last proof does (docs/internals/clients.md).
 //! 3. A list says nothing about a ticket that has changed here since the list was requested.
+//! 4. Only tickets of this node's processes are released. Their ids are consecutive, so a range
+//!    identifies them, however late the copy of an acquire arrives.
 
 use std::{
     collections::{HashMap, VecDeque},
+    fmt,
     mem::take,
     time::Duration,
 };
@@ -36,10 +39,28 @@ pub enum Turn {
     /// With the fencing token. Later leaders have higher ones.
     Leads(u64),
     /// The process has led, and has to end immediately.
-    Lost,
+    Lost(Loss),
     Refused(String),
     /// The cluster has no locks.
     NoLocks,
+}
+
+/// Why a leader has to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    Removed,
+    LeaseEnded,
+    NoProof,
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Removed => "the name was removed or replaced",
+            Self::LeaseEnded => "the lease of this node has ended",
+            Self::NoProof => "callsign has not confirmed the name in time",
+        })
+    }
 }
 
 /// The state of a ticket in the cluster, with its token.
@@ -96,6 +117,13 @@ struct Ticket {
 #[derive(Default)]
 pub(crate) struct Tickets {
     all: HashMap<Candidate, Ticket>,
+    /// Listed tickets that count in the summary, and need no proof: those of other clients, and
+    /// those of leaders that have yet to end.
+    passive: HashMap<Candidate, State>,
+    /// The lowest and the highest process that has entered.
+    processes: Option<(u64, u64)>,
+    /// The cluster has carried out a request for locks, so a late copy may follow.
+    is_in_use: bool,
     releases: HashMap<Candidate, Option<u64>>,
     acquires: VecDeque<Candidate>,
     paused: Vec<Candidate>,
@@ -105,6 +133,17 @@ pub(crate) struct Tickets {
     beat: Option<Beat>,
     /// No leader has to end before this time.
     first_stop: Option<Duration>,
+}
+
+impl State {
+    /// A release with this token ends no later grant.
+    fn token(self) -> Option<u64> {
+        match self {
+            Self::Waiting => Some(0),
+            Self::Held(token) => Some(token),
+            Self::Lost(token) => token,
+        }
+    }
 }
 
 impl Ticket {
@@ -120,7 +159,15 @@ impl Ticket {
 
     /// Whether the cluster has it, as far as this node knows.
     fn exists(&self) -> bool {
-        matches!(self.stage, Stage::Waiting | Stage::Granted(_) | Stage::Leading(_))
+        self.state().is_some()
+    }
+
+    fn state(&self) -> Option<State> {
+        match self.stage {
+            Stage::Waiting => Some(State::Waiting),
+            Stage::Granted(token) | Stage::Leading(token) => Some(State::Held(token)),
+            Stage::Unsent | Stage::Lost(_) | Stage::Refused => None,
+        }
     }
 }
 
@@ -131,7 +178,17 @@ impl Tickets {
 
     /// Whether the cluster can have news about a ticket.
     pub fn expects_news(&self) -> bool {
-        self.all.values().any(Ticket::exists)
+        let may_get_copies = self.is_in_use && self.beat.is_some();
+        may_get_copies || self.all.values().any(Ticket::exists)
+    }
+
+    /// Whether another client has tickets under the lease of this node.
+    pub fn is_shared(&self) -> bool {
+        self.passive.keys().any(|candidate| !self.is_own(candidate))
+    }
+
+    pub fn lease(&self) -> Option<Lease> {
+        self.beat.map(|beat| beat.lease)
     }
 
     /// Queues an acquire, unless the candidate has a ticket.
@@ -139,6 +196,9 @@ impl Tickets {
         if let Some(ticket) = self.all.get(candidate) {
             return ticket.turn.subscribe();
         }
+        let process = candidate.process.process;
+        let (lowest, highest) = self.processes.unwrap_or((process, process));
+        self.processes = Some((lowest.min(process), highest.max(process)));
         let (turn, told) = watch::channel(None);
         let entered = now();
         let ticket = Ticket { stage: Stage::Unsent, entered, changed: entered, proof: None, turn };
@@ -150,6 +210,7 @@ impl Tickets {
     /// Queues a release. The process must have ended.
     pub fn remove(&mut self, candidate: &Candidate) {
         let Some(ticket) = self.all.remove(candidate) else { return };
+        self.passive.remove(candidate);
         let token = match ticket.stage {
             Stage::Unsent | Stage::Waiting => None,
             Stage::Granted(token) | Stage::Leading(token) | Stage::Lost(token) => Some(token),
@@ -157,6 +218,13 @@ impl Tickets {
             Stage::Refused => return,
         };
         self.releases.insert(candidate.clone(), token);
+    }
+
+    /// All processes must have stopped.
+    pub fn remove_all(&mut self) {
+        for candidate in self.candidates(|_| true) {
+            self.remove(&candidate);
+        }
     }
 
     /// When `take_items` has more, if nothing else happens.
@@ -197,6 +265,11 @@ impl Tickets {
         }
     }
 
+    /// The cluster has carried out a request with acquires or releases.
+    pub fn on_accepted(&mut self) {
+        self.is_in_use = true;
+    }
+
     pub fn on_acquired(&mut self, candidate: &Candidate, result: Acquired) {
         let Some(ticket) = self.all.get_mut(candidate) else { return };
         match result {
@@ -226,6 +299,9 @@ impl Tickets {
 
     /// `proof` is from a heartbeat that was answered before the list was requested.
     pub fn on_list(&mut self, list: &List, proof: Option<Lease>) {
+        if list.is_complete {
+            self.passive.clear();
+        }
         let mut found = Vec::new();
         for (candidate, &state) in &list.states {
             match self.all.get(candidate) {
@@ -233,10 +309,13 @@ impl Tickets {
                     self.update(candidate, Some(state));
                     found.push(candidate.clone());
                 }
-                Some(_) => {}
-                None => {
-                    self.releases.insert(candidate.clone(), None);
+                None if self.is_own(candidate) => {
+                    self.releases.entry(candidate.clone()).or_insert(state.token());
                 }
+                _ => {}
+            }
+            if self.is_passive(candidate) {
+                self.passive.insert(candidate.clone(), state);
             }
         }
         if list.is_complete {
@@ -276,7 +355,7 @@ impl Tickets {
                 let Stage::Leading(token) = ticket.stage else { continue };
                 match ticket.proof.filter(|lease| time < lease.stop) {
                     Some(lease) => lower(&mut self.first_stop, lease.stop),
-                    None => ticket.tell(Stage::Lost(token), Turn::Lost),
+                    None => ticket.tell(Stage::Lost(token), Turn::Lost(Loss::NoProof)),
                 }
             }
         }
@@ -289,12 +368,21 @@ impl Tickets {
         match (ticket.stage, state) {
             (Stage::Leading(own) | Stage::Granted(own), Some(State::Held(token)))
                 if own == token => {}
-            (Stage::Leading(own), _) => ticket.tell(Stage::Lost(own), Turn::Lost),
+            (Stage::Leading(own), Some(State::Lost(_))) => {
+                ticket.tell(Stage::Lost(own), Turn::Lost(Loss::Removed))
+            }
+            // Only a release or the end of its lease deletes a ticket.
+            (Stage::Leading(own), _) => ticket.tell(Stage::Lost(own), Turn::Lost(Loss::LeaseEnded)),
             (Stage::Waiting, Some(State::Waiting)) => {}
             (Stage::Waiting, Some(State::Held(token))) => ticket.set(Stage::Granted(token)),
             // The process has not begun, so it can wait again.
             (_, Some(State::Lost(token))) => {
                 self.releases.insert(candidate.clone(), token);
+                self.pause(candidate);
+            }
+            // The grant may outlast its lease, and would delay the next one.
+            (Stage::Granted(own), _) => {
+                self.releases.insert(candidate.clone(), Some(own));
                 self.pause(candidate);
             }
             _ => self.pause(candidate),
@@ -319,6 +407,9 @@ impl Tickets {
         let Some(ticket) = self.all.get_mut(candidate) else { return };
         let Stage::Granted(token) = ticket.stage else { return };
         let (Some(lease), Some(beat)) = (ticket.proof, self.beat) else { return };
+        if beat.precedes_restore(token) {
+            return;
+        }
         if (beat.doubt_until..lease.begin).contains(&now()) {
             ticket.tell(Stage::Leading(token), Turn::Leads(token));
             lower(&mut self.first_stop, lease.stop);
@@ -333,6 +424,18 @@ impl Tickets {
         self.resumption.get_or_insert(now() + PAUSE_MAX);
     }
 
+    fn is_own(&self, candidate: &Candidate) -> bool {
+        let process = candidate.process.process;
+        self.processes.is_some_and(|(lowest, highest)| (lowest..=highest).contains(&process))
+    }
+
+    fn is_passive(&self, candidate: &Candidate) -> bool {
+        match self.all.get(candidate) {
+            Some(ticket) => matches!(ticket.stage, Stage::Lost(_)),
+            None => !self.is_own(candidate),
+        }
+    }
+
     fn candidates(&self, fits: impl Fn(&Ticket) -> bool) -> Vec<Candidate> {
         let found = self.all.iter().filter(|(_, ticket)| fits(ticket));
         found.map(|(candidate, _)| candidate.clone()).collect()
@@ -340,14 +443,15 @@ impl Tickets {
 
     fn summary(&self) -> Summary {
         let mut summary = Summary::default();
-        for ticket in self.all.values() {
-            match ticket.stage {
-                Stage::Waiting => summary.waiting += 1,
-                Stage::Granted(token) | Stage::Leading(token) => {
+        let active = self.all.values().filter_map(Ticket::state);
+        for state in active.chain(self.passive.values().copied()) {
+            match state {
+                State::Waiting => summary.waiting += 1,
+                State::Held(token) => {
                     summary.held += 1;
                     summary.tokens = summary.tokens.wrapping_add(token) % TOKENS_MODULUS;
                 }
-                Stage::Unsent | Stage::Lost(_) | Stage::Refused => {}
+                State::Lost(_) => summary.lost += 1,
             }
         }
         summary

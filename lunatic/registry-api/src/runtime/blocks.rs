@@ -18,7 +18,12 @@ use super::{
     node::{node_id, Node},
     shared::Shared,
 };
-use crate::{bid::Candidate, callsign::Holder, groups::member_name, lead::Turn};
+use crate::{
+    bid::Candidate,
+    callsign::Holder,
+    groups::member_name,
+    lead::{Loss, Turn},
+};
 
 pub(crate) fn register<T: State<E>, E: Environment + 'static>(
     linker: &mut Linker<T>,
@@ -159,7 +164,7 @@ async fn lead_shared(
     begins: oneshot::Sender<Result<u64>>,
 ) {
     let process = candidate.process.process;
-    let kill = end(&environment, process, &candidate.name);
+    let kill = |loss| end(&environment, process, &candidate.name, loss);
     let locks = node.locks();
     let mut entrant = locks.enter(&candidate);
     let turn = tokio::select! {
@@ -173,11 +178,11 @@ async fn lead_shared(
                 return; // the task of the first call ends the process and the lock
             }
             tokio::select! {
-                () = entrant.lost() => kill.await,
+                loss = entrant.lost() => kill(loss).await,
                 () = ended(&environment, process) => {}
             }
         }
-        Turn::Lost => kill.await,
+        Turn::Lost(loss) => kill(loss).await,
         Turn::Refused(why) => {
             let _ = begins.send(Err(anyhow!(why)));
         }
@@ -207,14 +212,14 @@ async fn lead_local(
     while is_running() && names.get(&name).await == Some(holder) {
         sleep(LOCAL_PAUSE).await;
     }
-    end(&environment, holder.process, &name).await;
+    end(&environment, holder.process, &name, Loss::Removed).await;
     names.remove_from(&name, holder).await;
 }
 
 /// Returns when the process does not run any more.
-async fn end(environment: &Arc<dyn Environment>, process: u64, name: &str) {
+async fn end(environment: &Arc<dyn Environment>, process: u64, name: &str, loss: Loss) {
     if environment.get_process(process).is_some() {
-        log::error!("process {process} is killed, because another one may get '{name}'");
+        log::error!("process {process} is killed, because another one may get '{name}': {loss}");
     }
     while environment.get_process(process).is_some() {
         environment.send(process, Signal::Kill);

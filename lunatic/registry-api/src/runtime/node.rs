@@ -76,7 +76,7 @@ pub fn start(control: &Client) -> Result<bool> {
     if lease()?.is_some() {
         node.keep_names();
     }
-    stop::on_signals(connect(control).context("the control server is not callsign")?)?;
+    stop::on_signals(connect(control).context("the control server is not callsign")?, &node.locks)?;
     Ok(true)
 }
 
@@ -131,7 +131,10 @@ impl Node {
         NODE.get_or_init(new).as_ref()
     }
 
-    fn new(id: u64, callsign: Callsign) -> Result<Self> {
+    fn new(id: u64, mut callsign: Callsign) -> Result<Self> {
+        if let Some(ttl) = lease()? {
+            callsign = callsign.with_lease(ttl);
+        }
         Ok(Self {
             id,
             callsign,

@@ -7,14 +7,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::Result;
+use anyhow::{ensure, Result};
 use signal_hook::{
     consts::{SIGINT, SIGTERM},
     iterator::{self, Signals},
 };
 use tokio::runtime::{Builder, Handle};
 
-use crate::callsign::Callsign;
+use crate::{callsign::Callsign, lead::Locks};
 
 /// For all threads to stop. One may be busy with compiling a module.
 const HALT: Duration = Duration::from_secs(2);
@@ -23,14 +23,14 @@ const HALT: Duration = Duration::from_secs(2);
 static SIGNALS: OnceLock<iterator::Handle> = OnceLock::new();
 
 /// `callsign` must have no connections yet: they would belong to the threads that are stopped.
-pub(crate) fn on_signals(callsign: Callsign) -> Result<()> {
+pub(crate) fn on_signals(callsign: Callsign, locks: &'static Locks) -> Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     SIGNALS.get_or_init(|| signals.handle());
     let (guests, own) = (Handle::current(), Builder::new_current_thread().enable_all().build()?);
     thread::Builder::new().name("stop".into()).spawn(move || {
         let signal = signals.forever().next();
         halt(&guests);
-        if let Err(error) = own.block_on(callsign.leave()) {
+        if let Err(error) = own.block_on(leave(&callsign, locks)) {
             log::error!("the names of this node stay until its lease ends: {error:#}");
         }
         exit(if signal.is_some() { 0 } else { 1 })
@@ -44,6 +44,12 @@ pub(crate) fn with_failure() {
         Some(signals) => signals.close(),
         None => exit(1), // the control server is not callsign, so there are no shared names
     }
+}
+
+async fn leave(callsign: &Callsign, locks: &Locks) -> Result<()> {
+    let may_revoke = locks.prepare_to_leave(callsign).await;
+    ensure!(may_revoke, "another client has locks with the id of this node");
+    callsign.leave().await
 }
 
 /// Blocks every thread that runs processes. Otherwise a singleton would still work while another

@@ -9,7 +9,7 @@ use std::{
 use lunatic_registry_api::{
     bid::Candidate,
     callsign::{Callsign, Holder},
-    lead::{Entrant, Locks, Turn},
+    lead::{Entrant, Locks, Loss, Turn},
     lease::Tenure,
 };
 use reqwest::Method;
@@ -267,7 +267,7 @@ async fn a_new_lease_ends_the_leaders_and_queues_the_waiters_again() {
     send(&replica, Method::DELETE, "nodes/3", None).await;
     take_lease(&replica, 3).await;
     node.connect(Some(&replica));
-    soon(first.lost()).await;
+    assert_eq!(soon(first.lost()).await, Loss::LeaseEnded);
     node.release(1);
     assert!(leads(&mut second).await > token);
 }
@@ -311,6 +311,18 @@ async fn a_late_copy_of_an_acquire_is_released() {
 }
 
 #[tokio::test]
+async fn a_node_that_leaves_keeps_the_lease_for_another_client() {
+    let replica = Replica::start("shared-lease");
+    let node = Node::start(&replica, 3).await;
+    leads(&mut node.enter(1)).await;
+    assert!(node.locks.prepare_to_leave(&node.callsign).await);
+    let foreign = json!({"node_id": 3, "acquire": [{"name": NAME, "process_id": 77}]});
+    send(&replica, Method::POST, "locks", Some(foreign)).await;
+    eventually(async || !node.locks.prepare_to_leave(&node.callsign).await).await;
+    wait_for_ticket(&replica, 3, 77, "held").await;
+}
+
+#[tokio::test]
 async fn a_bad_name_does_not_affect_other_candidates() {
     let replica = Replica::start("bad-name");
     let node = Node::start(&replica, 3).await;
@@ -333,10 +345,12 @@ async fn idle_leaders_and_candidates_share_their_requests() {
         leads(entrant).await;
     }
     node.wait_for_heartbeats(2).await;
+    let began = Instant::now();
     node.gateway.lock().unwrap().requests.clear();
-    node.wait_for_heartbeats(5).await; // longer than a lease
+    node.wait_for_heartbeats(6).await; // longer than a lease
     assert_eq!(node.count("POST /api/locks"), 0);
-    assert!(node.count("/locks") <= 5, "{:?}", node.gateway.lock().unwrap().requests);
+    let polls_max = began.elapsed().as_secs() as usize + 1; // each lasts 1 s
+    assert!(node.count("/locks") <= polls_max, "{:?}", node.gateway.lock().unwrap().requests);
     for entrant in &mut entrants[..700] {
         assert!(!is_lost(entrant).await);
     }

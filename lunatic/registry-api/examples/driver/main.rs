@@ -3,6 +3,8 @@
 //! A node waits for an outage to end, and traps on everything else. So every error, and the end of
 //! the time limit, is printed as `failed`. The revision is not known to guests, and is printed as 0.
 
+mod locks;
+
 use std::{env, time::Duration};
 
 use anyhow::{bail, Context, Result};
@@ -32,9 +34,12 @@ async fn main() -> Result<()> {
     let endpoints = env::var("CALLSIGN_ENDPOINTS")?;
     let api = format!("{}/api/", endpoints.split(',').next().context("no endpoint")?);
     let callsign = Callsign::new(&api, "token", "node").context("no URL")?.patient();
-    let limit = Duration::from_millis(env::var("DRIVER_TIMEOUT_MS")?.parse()?);
     let arguments: Vec<String> = env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    if let ["locks", ttl_ms, ..] = words[..] {
+        return locks::run(callsign, &api, ttl_ms.parse()?).await;
+    }
+    let limit = Duration::from_millis(env::var("DRIVER_TIMEOUT_MS")?.parse()?);
     match timeout(limit, call(&callsign, &words)).await {
         Ok(Ok(line)) => println!("{line}"),
         _ => println!("failed"),
