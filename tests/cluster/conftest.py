@@ -50,6 +50,8 @@ def pytest_configure(config):
                                        "only if CALLSIGN_RELEASE selects it")
     config.addinivalue_line("markers", "since_release(version): about what earlier releases lack; "
                                        "does not run if CALLSIGN_RELEASE selects one of them")
+    config.addinivalue_line("markers", "until_release(version): about what later releases have "
+                                       "added; uses that release instead of a later one")
     for program in (clusters.DAEMON, clusters.COMMAND):
         if not os.access(program, os.X_OK):
             pytest.exit(f"{program} is missing: build it, or set CALLSIGN_BUILDDIR", 2)
@@ -59,11 +61,9 @@ def _fits_release(item):
     only = item.get_closest_marker("only_release")
     if only is not None:
         return only.args[0] == release.VERSION
-    since = item.get_closest_marker("since_release")
-    if since is not None:
-        versions = list(release.COMMITS)
-        return versions.index(since.args[0]) <= versions.index(release.VERSION)
-    return True
+    versions = list(release.COMMITS)
+    return all(versions.index(since.args[0]) <= versions.index(release.VERSION)
+               for since in item.iter_markers("since_release"))
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the marks
@@ -171,19 +171,23 @@ def cluster(new_cluster):
     return new_cluster().start().wait_ready()
 
 
-@pytest.fixture(scope="session")
-def released():
+@pytest.fixture
+def released(request):
     """The programs of a release. Skips the test where they cannot be built."""
+    version = release.VERSION
+    until = request.node.get_closest_marker("until_release")
+    if until is not None:
+        version = min(version, until.args[0], key=list(release.COMMITS).index)
     try:
-        release.require()
+        release.require(version)
     except release.Missing as why:
         pytest.skip(str(why))
-    return release
+    return release.Release(version)
 
 
 @pytest.fixture
 def released_cluster(released, new_cluster):
-    """Creates clusters whose replicas run the last release."""
+    """Creates clusters whose replicas run that release."""
     def make(*args, **more):
         cluster = new_cluster(*args, **more)
         for replica in cluster:

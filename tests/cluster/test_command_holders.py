@@ -128,6 +128,7 @@ def test_the_history_has_the_host_of_each_run(replica):
     assert {line.count("\t") for line in piped} == {6}
 
 
+@pytest.mark.until_release("0.3.0")
 def test_replicas_without_locks(released_cluster):
     only = released_cluster(1).start().wait_ready()[1]
     lease(only, 71, "old")

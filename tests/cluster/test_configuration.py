@@ -36,7 +36,7 @@ def check(conf, *flags):
 
 @pytest.mark.only_release("0.1.0")
 def test_an_upgrade_finds_its_data(released, folder):
-    """The last release read quotes and comments as part of the value."""
+    """Release 0.1.0 read quotes and comments as part of the value."""
     literal = folder / "one   # the big disk"
     replica = Configured(folder, f"data-dir = {literal}", 'cluster-name = "prod"')
     replica.daemon = released.DAEMON

@@ -244,6 +244,7 @@ def test_local_mode_is_refused(start):
 
 
 @pytest.mark.since_release("0.3.0")
+@pytest.mark.until_release("0.3.0")
 def test_a_cluster_without_locks(released_cluster, start):
     replica = released_cluster(1).start().wait_ready()[1]
     assert start(replica).ask("lock a") == ["unavailable", "a", "upgrade_in_progress"]

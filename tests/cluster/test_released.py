@@ -61,7 +61,8 @@ LONG_OF_0_2_0 = (
 )
 LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG),
             "0.2.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0),
-            "0.3.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
+            "0.3.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0),
+            "0.4.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
 
 
 def judge(released, folder, daemon, command, modules):
@@ -84,7 +85,8 @@ def judge(released, folder, daemon, command, modules):
     # Variables of the test run that started this test.
     env = {k: v for k, v in env.items() if not k.startswith("PYTEST_")}
     done = clusters.run("/usr/bin/python3", "-m", "pytest", "-p", "no:cacheprovider", "-q",
-                        "-m", "not alone", "-n", os.cpu_count() * 2, "--dist", "loadscope",
+                        "-m", "not alone and not released",
+                        "-n", os.cpu_count() * 2, "--dist", "loadscope",
                         *skipped, *(f"tests/cluster/test_{m}.py" for m in modules),
                         cwd=released.SOURCES, env=env, timeout=800)
     print(done.stdout[-20000:], done.stderr)

@@ -223,6 +223,7 @@ def test_the_operator_gives_a_lower_bound(new_cluster, tmp_path):
     assert cluster[1].state()["revision"] == first.revision
 
 
+@pytest.mark.until_release("0.3.0")
 def test_older_replicas_follow_the_chosen_revision(released_cluster, tmp_path):
     """They cannot choose it: they refuse a bound, and the command warns about their revision."""
     cluster = released_cluster(3)

@@ -170,13 +170,16 @@ def test_a_waiter_whose_lease_was_revoked_queues_again(shared, name):
 
 @pytest.mark.since_release("0.3.0")
 @pytest.mark.parametrize("first", ["released", "new"])
-def test_candidates_of_a_release_and_of_this_version(shared, released, name, first):
+@pytest.mark.parametrize("kind", [
+    pytest.param("watches", marks=pytest.mark.until_release("0.3.0")),
+    pytest.param("queues", marks=pytest.mark.since_release("0.4.0"))])
+def test_candidates_of_a_release_and_of_this_version(shared, released, name, first, kind):
     """The second one waits for the first one, although its name was removed."""
     programs = [released.COMMAND, clusters.COMMAND][::1 if first == "released" else -1]
     with proxy(shared[1]) as way, candidate(way.url, name, "--ttl", "4", *WORK,
                                             program=programs[0]) as leader:
         with candidate(url(shared[2]), name, *after(leader), program=programs[1]) as second:
-            if first == "released":
+            if first == "released" or kind == "queues":
                 await_waiters(shared[2], name, 1)
             else:
                 eventually("it waits", lambda: shared[2].metric("callsign_watches") == 1)
@@ -186,6 +189,7 @@ def test_candidates_of_a_release_and_of_this_version(shared, released, name, fir
 
 
 @pytest.mark.since_release("0.3.0")
+@pytest.mark.until_release("0.3.0")
 def test_without_locks_a_candidate_waits_for_a_leader_that_it_saw(released_cluster):
     replica = released_cluster(1).start().wait_ready()[1]
     with proxy(replica) as way, candidate(way.url, "a", "--ttl", "4", *WORK) as leader:
@@ -199,6 +203,7 @@ def test_without_locks_a_candidate_waits_for_a_leader_that_it_saw(released_clust
 
 
 @pytest.mark.since_release("0.3.0")
+@pytest.mark.until_release("0.3.0")
 def test_during_an_upgrade_a_candidate_does_without_locks(released_cluster):
     """It does not use up its timeout first."""
     cluster = released_cluster(3)

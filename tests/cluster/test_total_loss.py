@@ -180,6 +180,7 @@ def test_no_file_silently_lacks_the_credentials(old, tmp_path):
         server.shutdown()
 
 
+@pytest.mark.until_release("0.3.0")
 def test_an_older_replica_refuses_credentials(released_cluster, tmp_path):
     cluster = released_cluster(1).start().wait_ready()
     done = callsign("snapshot", "save", tmp_path / "b", "--with-credentials", endpoints=cluster)

@@ -1,17 +1,16 @@
-"""Leaders continue while their cluster is upgraded from 0.3.0, and pass their names on to locks."""
+"""Leaders, holders and waiters continue while their cluster is upgraded."""
 
 import contextlib
 import select
 import subprocess
 
 import pytest
+from test_locks import TTL_MS, Node, entry, queue
 from test_upgrade import WITHOUT_SNAPSHOTS, Load, check_not_switched, upgrade, wait_switched
 
 import cluster as clusters
 from cluster import eventually
 from command import DONE, UNAVAILABLE, callsign, url, wait_renewed
-
-pytestmark = pytest.mark.only_release("0.3.0")
 
 # Works until its input ends, also after SIGTERM. While it works, it has the lock on a file, so a
 # second worker would print no token.
@@ -85,6 +84,7 @@ def take_over_with_a_lock(cluster, compete, leader, removes):
     return successor
 
 
+@pytest.mark.only_release("0.3.0")
 def test_leaders_continue_and_locks_take_over(released, released_cluster, compete, rng):
     cluster = released_cluster(flags=WITHOUT_SNAPSHOTS).start().wait_ready()
     # On this cluster, the new command uses the protocol of the release.
@@ -125,3 +125,113 @@ def test_leaders_continue_and_locks_take_over(released, released_cluster, compet
     last = compete(released.COMMAND, cluster, holder.name)
     assert holder.stop() == DONE
     last.wait_leading(after=holder)
+
+
+@pytest.mark.since_release("0.4.0")
+def test_holders_and_waiters_of_both_versions_continue(released, released_cluster, compete):
+    cluster = released_cluster().start().wait_ready()
+    lines = {}
+    for name, programs in {"released": (released.COMMAND, clusters.COMMAND),
+                           "new": (clusters.COMMAND, released.COMMAND)}.items():
+        holder = compete(programs[0], cluster, name).wait_leading()
+        lines[name] = holder, compete(programs[1], cluster, name)
+    eventually("they wait", lambda: all(states(cluster, n) == ["held", "waiting"] for n in lines))
+
+    for replica in [cluster.leader(), *cluster.followers()]:
+        check_not_switched(cluster)
+        upgrade(replica)
+    wait_switched(cluster)
+
+    for holder, waiter in lines.values():
+        wait_renewed(cluster.leader(), holder.entry["node_id"])
+        holder.check_leading()
+        assert not waiter.has_printed()
+        assert holder.stop() == DONE
+        waiter.wait_leading(after=holder)
+
+
+class Tickets:
+    """A ticket in each state that prevents a grant, on a name that is the state. Two nodes wait for
+    each of them."""
+
+    STATES = ("held", "lost", "expiring")
+
+    def __init__(self, replica: clusters.Replica) -> None:
+        self.holders = {name: Node(replica) for name in self.STATES}
+        # The order of the queue is not that of the ids.
+        self.waiters = [Node(replica), Node(replica)][::-1]
+        self.incarnations, self.tokens = {}, {}
+        for name, holder in self.holders.items():
+            self.incarnations[name] = holder.lease(TTL_MS, "?incarnation=new")["incarnation"]
+            self.tokens[name] = holder.acquire(name)["token"]
+            for waiter in self.waiters:
+                assert waiter.acquire(name) == {"state": "waiting"}
+        assert entry(replica, "lost", "DELETE").status == 200
+        self.holders["expiring"].lease(TTL_MS, "?incarnation=new")
+        self.views = self.read_views(replica)
+        self.check(replica)
+
+    def read_views(self, replica: clusters.Replica) -> list[tuple]:
+        """What each node learns from a heartbeat and from the list of its tickets."""
+        views = []
+        for node in [*self.holders.values(), *self.waiters]:
+            node.replica = replica
+            views.append((node.proof(), node.tickets().json()["locks"]))
+        return views
+
+    def check(self, replica: clusters.Replica) -> None:
+        waiting = [(waiter.id, "waiting") for waiter in self.waiters]
+        for name, holder in self.holders.items():
+            assert queue(replica, name) == [(holder.id, name), *waiting]
+        assert self.read_views(replica) == self.views
+
+    def pass_on(self) -> None:
+        for name, holder in self.holders.items():
+            token = self.tokens[name]
+            assert holder.release(name, query=f"?incarnation={self.incarnations[name]}")
+            for waiter in self.waiters:
+                granted = waiter.wait(name)
+                assert granted["state"] == "held" and granted["token"] > token
+                token = granted["token"]
+                assert waiter.release(name)
+
+
+@pytest.mark.since_release("0.4.0")
+def test_tickets_outlast_a_rolling_upgrade(released_cluster):
+    cluster = released_cluster().start().wait_ready()
+    tickets = Tickets(cluster[1])
+    for upgraded in [cluster.leader(), *cluster.followers()]:
+        check_not_switched(cluster)
+        upgrade(upgraded)
+        cluster.wait_ready().wait_same()
+        for replica in cluster:
+            tickets.check(replica)
+    wait_switched(cluster)
+    tickets.check(cluster[1])
+    tickets.pass_on()
+    cluster.wait_same()
+
+
+@pytest.mark.since_release("0.4.0")
+@pytest.mark.parametrize("source", ["log", "snapshot"])
+def test_data_with_tickets_opens(released_cluster, source):
+    flags = {"log": WITHOUT_SNAPSHOTS,
+             "snapshot": ["--snapshot-threshold", "20", "--snapshot-trailing", "5"]}[source]
+    cluster = released_cluster(1, flags).start().wait_ready()
+    replica = cluster[1]
+    tickets = Tickets(replica)
+
+    def write_and_count_snapshots() -> float:
+        Node(replica)
+        return replica.metric("callsign_snapshots_taken_total")
+
+    if source == "snapshot":
+        # The next one may have begun before the last ticket was made.
+        wanted = write_and_count_snapshots() + 2
+        eventually("a snapshot has the tickets", lambda: write_and_count_snapshots() >= wanted)
+    replica.kill()
+    replica.daemon = clusters.DAEMON
+    cluster.start().wait_ready()
+    wait_switched(cluster)
+    tickets.check(replica)
+    tickets.pass_on()

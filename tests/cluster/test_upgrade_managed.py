@@ -18,7 +18,7 @@ pytestmark = pytest.mark.since_release("0.3.0")
 class Released(Managed):
     """Uses the programs of the release, until `daemon` and `program` are changed."""
 
-    daemon, program = release.DAEMON, release.COMMAND
+    daemon, program = release.SELECTED.DAEMON, release.SELECTED.COMMAND
 
     def new_host(self):
         host = super().new_host()

@@ -224,6 +224,7 @@ def test_tokens_learn_only_what_they_can_look_up(new_cluster, folder):
                                    ("node_changed", 1, texts(4)), ("put", "a", texts(3))]
 
 
+@pytest.mark.until_release("0.3.0")
 def test_during_an_upgrade(released, new_cluster):
     """The old replica refuses the parameter. The new ones serve it at each feature level, and send
     the same events as the old one without it."""

@@ -1,4 +1,4 @@
-"""The clients of the last release work with replicas of this version. The script build-released
+"""The clients of a release work with replicas of this version. The script build-released
 makes their drivers."""
 
 import drivers
@@ -8,7 +8,7 @@ import test_faults
 import release
 import sandboxes
 
-RELEASED = tuple(f"released-{client}" for client in drivers.COMPLETE)
+RELEASED = tuple(f"{release.VERSION}-{client}" for client in drivers.COMPLETE)
 
 
 @pytest.fixture(autouse=True)

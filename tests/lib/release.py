@@ -15,10 +15,12 @@ import sys
 
 COMMITS = {"0.1.0": "7c9d336798976a2467054ec3695a43d8c972ca32",
            "0.2.0": "71e0c16215e9e474b5554fcedbb6e407d55e29e9",
-           "0.3.0": "099deb9e70adf63efe0479f70b566dc48ab4da75"}
+           "0.3.0": "099deb9e70adf63efe0479f70b566dc48ab4da75",
+           "0.4.0": "a3f50015a4652ca0950ba881ea42c95a7e68c35e"}
 VERSION = os.environ.get("CALLSIGN_RELEASE", list(COMMITS)[-1])
 COMMIT = COMMITS[VERSION]
-LEVEL = {"0.1.0": 1, "0.2.0": 6, "0.3.0": 7}[VERSION]  # the highest feature level that it knows
+LEVELS = {"0.1.0": 1, "0.2.0": 6, "0.3.0": 7, "0.4.0": 9}  # the highest feature level of each
+LEVEL = LEVELS[VERSION]
 TOP = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "callsign")
 
@@ -28,15 +30,25 @@ def sources(version):
     return CACHE / f"release-{version}-{platform.freedesktop_os_release().get('VERSION_ID')}"
 
 
-SOURCES = sources(VERSION)
-BUILD = SOURCES / "build" / "work"
-DAEMON = BUILD / "callsignd"
-COMMAND = BUILD / "callsign"
+class Release:
+    """The constants of one release."""
+
+    def __init__(self, version: str) -> None:
+        self.VERSION = version
+        self.LEVEL = LEVELS[version]
+        self.SOURCES = sources(version)
+        self.BUILD = self.SOURCES / "build" / "work"
+        self.DAEMON = self.BUILD / "callsignd"
+        self.COMMAND = self.BUILD / "callsign"
+
+
+SELECTED = Release(VERSION)
+SOURCES = SELECTED.SOURCES
+BUILD = SELECTED.BUILD
 # Programs that use its libcallsign.
 CLIENTS = {"0.1.0": "client/examples/follow client/examples/lookup client/examples/singleton "
-                    "client/examples/spawn tests/client/compare tests/client/hammer",
-           "0.2.0": "cluster-programs",
-           "0.3.0": "cluster-programs"}[VERSION]
+                    "client/examples/spawn tests/client/compare tests/client/hammer"
+           }.get(VERSION, "cluster-programs")
 _DONE = "build/complete"  # written last: an interrupted build starts again
 
 

@@ -159,7 +159,9 @@ def test_a_restore_ends_the_leader_before_the_next_begins(alone, new_leader):
     assert [(ticket["state"], ticket["token"]) for ticket in tickets(alone)] == [("held", later)]
 
 
-@pytest.mark.parametrize("is_released", [False, True])
+@pytest.mark.parametrize("is_released", [
+    pytest.param(False, id="new"), pytest.param(True, id="released"),
+    pytest.param(True, id="without_locks", marks=pytest.mark.until_release("0.3.0"))])
 def test_guests_compete_with_callsign_run(alone, new_leader, folder, request, is_released):
     program = request.getfixturevalue("released").COMMAND if is_released else clusters.COMMAND
     first = new_leader(alone)
@@ -185,6 +187,7 @@ def test_guests_compete_with_callsign_run(alone, new_leader, folder, request, is
 
 
 @pytest.mark.parametrize("count", [1, 2], ids=["route_not_found", "upgrade_in_progress"])
+@pytest.mark.until_release("0.3.0")
 def test_a_cluster_without_locks(released_cluster, new_leader, count):
     cluster = released_cluster(count)
     if count == 2:
@@ -197,6 +200,7 @@ def test_a_cluster_without_locks(released_cluster, new_leader, count):
     assert leads(node, 2)[0] > token
 
 
+@pytest.mark.until_release("0.3.0")
 def test_a_leader_continues_while_its_cluster_gets_locks(released_cluster, new_leader):
     replica = released_cluster(1).start().wait_ready()[1]
     first = new_leader(replica)
