@@ -2,10 +2,12 @@
 
 driver.py put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 driver.py watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-driver.py elect NAME TTL_MS | lock NAME TTL_MS | settings
+driver.py elect NAME TTL_MS | lock NAME TTL_MS | locks TTL_MS [NODE] | settings
 driver.py many      reads lines of JSON: [DIRECTORY, VARIABLES, ARGUMENTS]
 """
 
+import asyncio
+import contextlib
 import json
 import os
 import signal
@@ -125,7 +127,7 @@ def hold(client: callsign.Client, name: str, ttl: float) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     with client.session(ttl=ttl) as session:
         while True:
-            with session.lock(name) as lock:
+            with contextlib.suppress(callsign.LockLost), session.lock(name) as lock:
                 work(lock)
 
 
@@ -136,6 +138,47 @@ def work(holder: callsign.Leadership | callsign.Lock) -> None:
             return
         say(f"work {holder.token} {moment}")
         time.sleep(WORK_PERIOD)
+
+
+async def attempt(session: callsign.AsyncSession, verb: str, name: str) -> None:
+    """Takes a lock, and works until it is cancelled."""
+    acquire = session.try_lock if verb == "try" else session.lock
+    try:
+        lock = await acquire(name)
+    except callsign.Error as error:
+        taken = error.code in ("name_taken", "name_claimed")
+        say(f"taken {name}" if taken else f"failed {name} {error}")
+        return
+    try:
+        say(f"held {name} {lock.token} {time.monotonic_ns()}")
+        await lock.wait_lost()
+        say(f"lost {name} {time.monotonic_ns()} {lock.cause}")
+        await asyncio.Event().wait()
+    finally:
+        await lock.release()
+
+
+async def end_attempt(task: asyncio.Task[None] | None, report: str) -> None:
+    if task is not None:
+        task.cancel()
+        await asyncio.wait([task])
+    say(report)
+
+
+async def run_locks(ttl: float, timeout: float) -> None:
+    attempts: dict[str, asyncio.Task[None]] = {}
+    async with (callsign.AsyncClient(timeout=timeout) as client,
+                client.session(ttl=ttl) as session, asyncio.TaskGroup() as group):
+        say("ready")
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            verb, name = line.split()
+            if verb in ("lock", "try"):
+                attempts[name] = group.create_task(attempt(session, verb, name))
+            else:
+                outcome = {"cancel": "cancelled", "release": "released"}[verb]
+                group.create_task(end_attempt(attempts.pop(name, None), f"{outcome} {name}"))
+        for task in attempts.values():
+            task.cancel()
 
 
 def describe_settings() -> str:
@@ -155,6 +198,9 @@ def run(arguments: list[str]) -> str:
         return describe_settings()
     timeout = int(os.environ.get("DRIVER_TIMEOUT_MS", "5000")) / 1000
     try:
+        if arguments[:1] == ["locks"]:
+            asyncio.run(run_locks(int(arguments[1]) / 1000, timeout))
+            sys.exit(0)
         with callsign.Client(timeout=timeout) as client:
             return call(client, arguments)
     except callsign.Error as error:

@@ -8,6 +8,7 @@ import importlib
 from typing import TYPE_CHECKING
 
 from ._errors import (
+    Cause,
     Closed,
     ConfigError,
     Conflict,
@@ -27,12 +28,14 @@ _LAZY = {
     "AsyncElection": "_background",
     "AsyncLeadership": "_election",
     "AsyncLock": "_lock",
+    "AsyncLockSet": "_lock",
     "AsyncSession": "_session",
     "AsyncWatch": "_watch",
     "Client": "_blocking",
     "Election": "_background",
     "Leadership": "_blocking",
     "Lock": "_blocking",
+    "LockSet": "_blocking",
     "Session": "_blocking",
     "Settings": "_settings",
     "Watch": "_blocking",
@@ -40,10 +43,10 @@ _LAZY = {
 
 if TYPE_CHECKING:
     from ._background import AsyncElection, Election
-    from ._blocking import Client, Leadership, Lock, Session, Watch
+    from ._blocking import Client, Leadership, Lock, LockSet, Session, Watch
     from ._client import AsyncClient
     from ._election import AsyncLeadership
-    from ._lock import AsyncLock
+    from ._lock import AsyncLock, AsyncLockSet
     from ._session import AsyncSession
     from ._settings import Settings
     from ._watch import AsyncWatch
@@ -63,9 +66,11 @@ __all__ = [
     "AsyncElection",
     "AsyncLeadership",
     "AsyncLock",
+    "AsyncLockSet",
     "AsyncSession",
     "AsyncWatch",
     "BatchResult",
+    "Cause",
     "Claim",
     "Client",
     "Closed",
@@ -80,6 +85,7 @@ __all__ = [
     "LeadershipLost",
     "Lock",
     "LockLost",
+    "LockSet",
     "Node",
     "NotFound",
     "OutcomeUnknown",

@@ -3,7 +3,7 @@
 import contextlib
 import functools
 import weakref
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 from . import _system, _threads
@@ -11,9 +11,9 @@ from ._activity import Activity, Scope
 from ._background import Election, OnCandidate
 from ._client import AsyncClient
 from ._election import AsyncLeadership, check_options
-from ._errors import Closed, Error
+from ._errors import Cause, Closed, Error
 from ._health import OnError
-from ._lock import AsyncLock
+from ._lock import AsyncLock, AsyncLockSet, G
 from ._model import Entry, Event
 from ._runner import Runner, run_once
 from ._session import AsyncSession, OnLost
@@ -23,6 +23,7 @@ from ._watch import AsyncWatch
 A = TypeVar("A", bound=Activity)
 C = TypeVar("C")
 T = TypeVar("T")
+L = TypeVar("L", bound="_Guard[Any]")
 P = ParamSpec("P")
 
 
@@ -55,28 +56,33 @@ class _Handle(_Facade[C]):
         return self._own_runner
 
 
-class Lock(_Handle[AsyncLock]):
-    """The blocking form of `AsyncLock`. Nothing interrupts the work: check `held`."""
+class _Guard(_Handle[G]):
+    """The blocking form of `AsyncGuard`.
 
-    def __init__(self, runner: Runner, core: AsyncLock, session: AsyncSession) -> None:
+    A signal handler can raise at any point, so each way out requests the release again.
+    """
+
+    def __init__(self, runner: Runner, core: G, session: AsyncSession) -> None:
         super().__init__(runner, core)
         self._session = session
 
     def __enter__(self) -> Self:
-        return self
+        block: list[None] = []  # only its identity matters; a call could be interrupted
+        try:
+            if self._core._enter(block) and self.held:
+                return self
+            raise self._core._entry_error()
+        except BaseException:
+            if self._core._enter(block):
+                self.release()
+            raise
 
     def __exit__(self, *_: object) -> None:
-        self.release()
-
-    @property
-    def name(self) -> str:
-        """The name that is locked."""
-        return self._core.name
-
-    @property
-    def token(self) -> int:
-        """The fencing token. Each later holder has a higher one."""
-        return self._core.token
+        try:
+            self.release()
+        except BaseException:
+            self._request_release()
+            raise
 
     @property
     def time_left(self) -> float:
@@ -87,6 +93,11 @@ class Lock(_Handle[AsyncLock]):
     def held(self) -> bool:
         """Whether time is left. Check it before each step of the work."""
         return self._core.held
+
+    @property
+    def cause(self) -> Cause | None:
+        """Why the lock has ended, or None while it is held."""
+        return self._core.cause
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits for the loss or the release. Returns False if the lock lasts beyond `timeout`."""
@@ -101,15 +112,53 @@ class Lock(_Handle[AsyncLock]):
         It never fails, and any thread may call it, also again. If it is interrupted, or the
         client's timeout passes, the session completes it in the background.
         """
-        self._core._ticket.lost = True
-        self._runner().post(self._core._request_release)
-        if not _threads.may_wait():  # the garbage collector can close a generator anywhere
-            return
         try:
-            self._runner().call(self._core.release)
+            self._request_release()
+            if _threads.may_wait():  # the garbage collector can close a generator anywhere
+                self._runner().call(self._core.release)
         except Closed as error:
-            if error.code != "forked" and self._session._was_last_lock(self._core._ticket):
+            if error.code != "forked":
+                self._release_late()
+        except BaseException:
+            self._request_release()
+            raise
+
+    def _request_release(self) -> None:
+        for ticket in self._core._tickets:
+            ticket.stop("released")
+        self._runner().post(self._core._request_release)
+
+    def _release_late(self) -> None:
+        for ticket in self._core._tickets:
+            if self._session._was_last_lock(ticket):
                 run_once(self._session._drop_late)
+
+
+class Lock(_Guard[AsyncLock]):
+    """The blocking form of `AsyncLock`. Nothing interrupts the work: check `held`.
+
+    The object is one grant, and serves one `with` block. That raises `LockLost` instead of
+    beginning without the lock.
+    """
+
+    @property
+    def name(self) -> str:
+        """The name that is locked."""
+        return self._core.name
+
+    @property
+    def token(self) -> int:
+        """The fencing token. Each later holder has a higher one."""
+        return self._core.token
+
+
+class LockSet(_Guard[AsyncLockSet]):
+    """Several locks that are used like one `Lock`. It is held while all of them are."""
+
+    @property
+    def tokens(self) -> dict[str, int]:
+        """The fencing token of each name."""
+        return self._core.tokens
 
 
 class Session(_Handle[AsyncSession]):
@@ -129,16 +178,28 @@ class Session(_Handle[AsyncSession]):
         the wait; TimeoutError is raised after `wait`, and 0 tries once. A failed or interrupted
         call leaves nothing held. A lock is not reentrant: a second call waits like any other.
         """
-        core = self._core._new_lock(name, margin, wait == 0)
-        return self._acquire(core, lambda: self._core._lock(core, wait))
+        core = self._core._new_lock(AsyncLock, [name], margin)
+        return self._acquire(Lock, core, lambda: self._core._lock(core, wait))
 
     def try_lock(self, name: str, *, margin: float | None = None) -> Lock:
         """As `lock`, but raises `Conflict` unless the name is free, or `Unavailable`."""
-        core = self._core._new_lock(name, margin, True)
-        return self._acquire(core, lambda: self._core._try_lock(core))
+        core = self._core._new_lock(AsyncLock, [name], margin)
+        return self._acquire(Lock, core, lambda: self._core._try_lock(core))
 
-    def _acquire(self, core: AsyncLock, call: Callable[[], Coroutine[Any, Any, object]]) -> Lock:
-        lock = Lock(self._runner(), core, self._core)
+    def lock_all(
+        self, names: Iterable[str], wait: float | None = None, *, margin: float | None = None
+    ) -> LockSet:
+        """As `lock`, for all of the names or none. `wait` limits the whole call.
+
+        It takes the names in sorted order, so two such calls cannot deadlock.
+        """
+        core = self._core._new_lock(AsyncLockSet, names, margin)
+        return self._acquire(LockSet, core, lambda: self._core._lock(core, wait))
+
+    def _acquire(
+        self, kind: type[L], core: G, call: Callable[[], Coroutine[Any, Any, G]]
+    ) -> L:
+        lock = kind(self._runner(), core, self._core)
         try:
             self._runner().call(call)
         except BaseException:  # an interruption can come after the grant
@@ -194,6 +255,11 @@ class Leadership(_Handle[AsyncLeadership]):
     def leading(self) -> bool:
         """Whether time is left. Check it before each step of the work."""
         return self._core.leading
+
+    @property
+    def cause(self) -> Cause | None:
+        """Why the leadership has ended, or None while it lasts."""
+        return self._core.cause
 
     @property
     def error(self) -> Error | None:
@@ -307,8 +373,9 @@ class Client(_Facade[AsyncClient]):
 
     @contextlib.contextmanager
     def watch(
-        self, prefix: str = "", *, name: str | None = None, during: Leadership | Lock | None = None,
-        exact: bool = False, addresses: bool = False, outages: bool = False,
+        self, prefix: str = "", *, name: str | None = None,
+        during: Leadership | Lock | LockSet | None = None, exact: bool = False,
+        addresses: bool = False, outages: bool = False,
     ) -> Iterator[Watch]:
         """Follows the names with a prefix, until the leadership or lock `during` ends.
 
@@ -398,7 +465,11 @@ class Client(_Facade[AsyncClient]):
             runner.call(activity._start)
             yield activity
         finally:
-            runner.post(activity._request_stop)
+            try:
+                runner.post(activity._request_stop)
+            except BaseException:  # of a signal handler
+                runner.post(activity._request_stop)
+                raise
             if not _threads.is_own():  # the garbage collector can close a generator anywhere
                 with contextlib.suppress(Closed):
                     runner.call(activity._stop)

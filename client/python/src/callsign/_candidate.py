@@ -33,20 +33,22 @@ class Candidate:
     node_id: int = 0
     leased: bool = False  # the node has to be removed
     obstacle: Error | None = None  # the last one of the campaign
+    lease_ttl: float = field(init=False)  # less than `ttl` if another client has shortened it
     term: Tenure = field(init=False)
     history: History = field(init=False)
 
     def __post_init__(self) -> None:
+        self.lease_ttl = self.ttl
         self.history = History(self.ttl)
         self.new_term()
 
     @property
     def heartbeat_timeout(self) -> float:
-        return min(self.scope.timeout, self.ttl / 3)
+        return min(self.scope.timeout, self.lease_ttl / 3)
 
     @property
     def heartbeat_retry(self) -> float:
-        return min(_RETRY, self.ttl / HEARTBEATS) / 2
+        return min(_RETRY, self.lease_ttl / HEARTBEATS) / 2
 
     def new_term(self) -> Tenure:
         self.term = Tenure(self.scope, self.margin)
@@ -59,13 +61,14 @@ class Candidate:
             self.node_id, self.ttl, self.address, with_identity({ATTRIBUTE: "1"}), incarnate=False
         )
         await self.send("lease", request)
-        self.leased = True
+        self.leased, self.lease_ttl = True, self.ttl
         self.history.history_changed(request)
         return sent, request
 
-    async def heartbeat(self) -> tuple[Summary, Request[Summary]]:
+    async def heartbeat(self) -> tuple[Summary, Request[_requests.Renewal]]:
         request = _requests.heartbeat(self.node_id)
-        summary = await self.send("lease", request, self.heartbeat_timeout)
+        ttl, summary = await self.send("lease", request, self.heartbeat_timeout)
+        self.lease_ttl = min(ttl, self.ttl)
         self.health.recover("refusal")  # a refused node does not last until a heartbeat
         return summary, request
 

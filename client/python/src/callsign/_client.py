@@ -13,7 +13,7 @@ from ._background import AsyncElection, OnCandidate
 from ._election import AsyncLeadership, check_options
 from ._errors import Closed, ConfigError, Conflict, Refused
 from ._health import OnError
-from ._lock import AsyncLock
+from ._lock import AsyncGuard
 from ._model import BatchResult, Claim, Entry, Get, Node, Put, Remove, with_node
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
@@ -205,7 +205,7 @@ class AsyncClient:
     @contextlib.asynccontextmanager
     async def watch(
         self, prefix: str = "", *, name: str | None = None,
-        during: AsyncLeadership | AsyncLock | None = None, exact: bool = False,
+        during: AsyncLeadership | AsyncGuard | None = None, exact: bool = False,
         addresses: bool = False, outages: bool = False,
     ) -> AsyncIterator[AsyncWatch]:
         """Follows the names with a prefix, until the leadership or lock `during` ends.

@@ -10,14 +10,14 @@ import contextlib
 import itertools
 from typing import Any
 
-from . import _lock_requests, _requests
+from . import _requests
 from ._activity import Activity, Scope, race, sleep_until
 from ._candidate import Candidate
-from ._errors import Conflict, Error, LeadershipLost, OutcomeUnknown, Refused, Unavailable
+from ._errors import Cause, Conflict, Error, LeadershipLost, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
 from ._old_election import OldElection
 from ._system import backoff, now
-from ._tenure import HEARTBEATS, check_margin, send_last, send_last_late
+from ._tenure import CAUSES, HEARTBEATS, check_margin, during, send_last, send_last_late
 from ._tickets import Ticket, Tickets
 from ._transport import Request
 
@@ -55,6 +55,7 @@ class AsyncLeadership(Activity):
             once=wait == 0,
         )
         self._heartbeat_due = asyncio.Event()
+        self._tickets: Tickets | None = None  # of the present node
         self._abandoned = False
         self._interrupted = False
 
@@ -88,6 +89,15 @@ class AsyncLeadership(Activity):
         """Whether time is left. Check it before each step of the work."""
         return self.time_left > 0
 
+    @property
+    def cause(self) -> Cause | None:
+        """Why the leadership has ended, or None while it lasts."""
+        if self.leading:
+            return None
+        if self._scope.transport.inherited:
+            return "closed"
+        return self._candidate.term.cause or self._own_cause()
+
     async def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits for the end of the leadership. Returns False if it lasts beyond `timeout`."""
         if self.leading:
@@ -96,15 +106,25 @@ class AsyncLeadership(Activity):
 
     def _limit(self) -> contextlib.AbstractAsyncContextManager[None]:
         """Cancels its body when the leadership ends."""
-        lost = LeadershipLost("leadership_lost", f"no longer leads {self.name!r}")
-        return self._candidate.term.limit(lost)
+        return during([self._candidate.term], self._loss)
+
+    def _loss(self) -> LeadershipLost:
+        cause = self.cause
+        assert cause is not None
+        error = LeadershipLost("leadership_lost", f"no longer leads {self.name!r}: {CAUSES[cause]}")
+        error.cause = cause
+        return error
+
+    def _own_cause(self) -> Cause:
+        """The cause of an end that does not come from the cluster."""
+        return "closed" if self._abandoned or self._error else "released"
 
     def _interrupt(self) -> None:
         """Ends the campaign, or the leadership without releasing it. Any thread may call this."""
 
         def end() -> None:
             if self._started.done():
-                self._candidate.term.lose()
+                self._candidate.term.lose("released")
             else:
                 self._request_stop()
 
@@ -130,6 +150,7 @@ class AsyncLeadership(Activity):
     async def _run(self) -> None:
         candidate, try_node, failures = self._candidate, self._try_node, 0
         while True:
+            self._tickets = None
             try:
                 await try_node()
             except _NoLocks:
@@ -143,7 +164,7 @@ class AsyncLeadership(Activity):
                     raise
                 candidate.health.fail("refusal", error)
             if self._started.done():
-                candidate.term.lose()
+                candidate.term.lose("lease_ended")
                 return
             if candidate.once:
                 raise TimeoutError
@@ -157,7 +178,8 @@ class AsyncLeadership(Activity):
         sent, request = await candidate.take_lease()
         tickets = Tickets(self._scope, candidate.node_id, candidate.ttl, candidate.history,
                           candidate.health, self._heartbeat_due.set)
-        tickets.renew(None, sent, request)
+        self._tickets = tickets
+        tickets.renew(None, sent, candidate.lease_ttl, request)
         await race(self._lead(tickets), tickets.run(), self._keep_lease(tickets, sent))
 
     async def _lead(self, tickets: Tickets) -> None:
@@ -182,8 +204,7 @@ class AsyncLeadership(Activity):
 
     async def _keep_lease(self, tickets: Tickets, renewed: float) -> None:
         candidate = self._candidate
-        period = candidate.ttl / HEARTBEATS
-        due = renewed + period
+        due = renewed + tickets.ttl / HEARTBEATS
         while True:
             await race(sleep_until(due), self._heartbeat_due.wait())
             self._heartbeat_due.clear()
@@ -192,13 +213,14 @@ class AsyncLeadership(Activity):
                 summary, request = await candidate.heartbeat()
             except (Refused, Unavailable) as error:
                 if error.code == "node_not_found":
+                    tickets.end_lease()
                     return
                 tickets.note_failure(error)
                 due = sent + candidate.heartbeat_retry
                 continue
-            tickets.renew(None, sent, request)
+            tickets.renew(None, sent, candidate.lease_ttl, request)
             tickets.prove(summary)
-            due = sent + period
+            due = sent + tickets.ttl / HEARTBEATS
 
     async def _release(self) -> None:
         candidate, has_led = self._candidate, self._started.done()
@@ -206,7 +228,7 @@ class AsyncLeadership(Activity):
             candidate.term.run_out()
             return
         requests = self._last_requests()
-        candidate.term.lose()
+        candidate.term.lose(self._own_cause())
         # The work may continue unless the program itself has ended the leadership.
         may_work = has_led and (self._abandoned or not self._stopping)
         if candidate.leased and not may_work:
@@ -217,12 +239,9 @@ class AsyncLeadership(Activity):
             candidate.leased = False
 
     def _last_requests(self) -> list[Request[Any]]:
-        term, node_id = self._candidate.term, self._candidate.node_id
-        requests: list[Request[Any]] = []
-        if isinstance(term, Ticket) and term.begun and term.time_left() == 0:
-            # The ticket may have outlasted its node, as after a restore.
-            requests.append(_lock_requests.change(node_id, None, [term.key], []))
-        return [*requests, _requests.drop_lease(node_id)]
+        if self._tickets is None:
+            return [_requests.drop_lease(self._candidate.node_id)]
+        return self._tickets.last_requests()
 
     @property
     def _outlives_client(self) -> bool:

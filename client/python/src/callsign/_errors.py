@@ -1,6 +1,11 @@
 """The exceptions. Each says what a caller may conclude about the registry."""
 
+from typing import Literal
+
 from ._model import Entry
+
+Cause = Literal["removed", "lease_ended", "no_proof", "closed", "released"]
+"""Why a lock or leadership has ended."""
 
 
 class Error(Exception):
@@ -45,9 +50,13 @@ class Conflict(Refused):
 class LeadershipLost(Error):
     """The body of `async with client.lead()` was cancelled, because the leadership has ended."""
 
+    cause: Cause | None = None
+
 
 class LockLost(Error):
-    """The body of `async with session.lock()` was cancelled, because the lock has ended."""
+    """The lock has ended, so its `with` block was not entered, or was cancelled under asyncio."""
+
+    cause: Cause | None = None
 
 
 class Closed(Error):

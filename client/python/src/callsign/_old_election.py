@@ -95,7 +95,7 @@ class OldElection:
         term, self._process_id = self._candidate.new_term(), random_id()
         try:
             sent, _ = await self._candidate.take_lease()
-            term.extend(sent + self._ttl)
+            term.extend(sent, self._ttl)
             await race(self._keep_lease(term, sent), self._lead(term))
         finally:
             self._former.append(self._candidate.node_id)
@@ -112,28 +112,28 @@ class OldElection:
         term.begun = True
         self._candidate.begin()
         await race(self._guard(term), self._await_expiry(term), self._await_loss(term))
-        term.lose()
+        term.lose("no_proof")
         await asyncio.Event().wait()
 
     async def _keep_lease(self, term: Tenure, renewed: float) -> None:
         """Returns when the lease has ended."""
-        period, timeout = self._ttl / HEARTBEATS, self._candidate.heartbeat_timeout
-        due = renewed + period
+        due = renewed + self._ttl / HEARTBEATS
         while True:
             await sleep_until(due)
             sent = now()
             try:
                 await self._candidate.heartbeat()
+                term.shorten(sent, self._candidate.lease_ttl)
                 # A heartbeat that sees no token was sent before the first confirmation.
-                if term.token and not term.lost:
-                    await self._confirm(term, timeout)
+                if term.token and not term.cause:
+                    await self._confirm(term, self._candidate.heartbeat_timeout)
             except (Refused, Unavailable) as error:
                 if error.code == "node_not_found":
                     return
                 due = sent + self._candidate.heartbeat_retry
                 continue
-            term.extend(sent + self._ttl)
-            due = sent + period
+            term.extend(sent, self._candidate.lease_ttl)
+            due = sent + self._candidate.lease_ttl / HEARTBEATS
 
     async def _confirm(self, term: Tenure, timeout: float | None = None) -> None:
         """Reads the name, and ends the term if it is not ours."""
@@ -142,7 +142,7 @@ class OldElection:
         except NotFound:
             entry = None
         if entry is None or not self._owns(entry) or entry.revision != term.token:
-            term.lose()
+            term.lose("removed")
 
     async def _compete(self, term: Tenure) -> bool:
         """Returns whether the name is won. Any exception also ends this node."""
@@ -197,8 +197,9 @@ class OldElection:
                 with contextlib.suppress(Unavailable):
                     await self._confirm(term)
                     confirmed = True
-            if confirmed and await self._rivals.have_ended(won) and not term.lost:
-                if self._history.others_end <= now() <= term.deadline - self._ttl / 2:
+            if confirmed and await self._rivals.have_ended(won) and not term.cause:
+                latest = term.deadline - self._candidate.lease_ttl / 2
+                if self._history.others_end <= now() <= latest:
                     return True
             await asyncio.sleep(_BEGIN_POLL_INTERVAL)
         return False
@@ -222,7 +223,7 @@ class OldElection:
                 if event.kind != "synced":
                     held = event.kind == "put" and self._owns(event.entry)
                 if not held:
-                    term.lose()
+                    term.lose("removed")
 
         with contextlib.suppress(Error):  # without a watch, the next heartbeat notices a loss
             await Stream(self._scope, {"name": self._name}, on_events).follow()

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from ._errors import Refused
@@ -198,12 +198,21 @@ def describe_node(
     return request
 
 
-def heartbeat(node_id: int, incarnation: int | None = None) -> Request[Summary]:
+class Renewal(NamedTuple):
+    """The result of a heartbeat."""
+
+    ttl: float
+    summary: Summary
+
+
+def heartbeat(node_id: int, incarnation: int | None = None) -> Request[Renewal]:
     """Has no key: it may be repeated, and a lost one has no effect that matters."""
 
-    def parse(response: Response) -> Summary:
-        member(response.body, "ttl_ms", int)
-        return parse_summary(response.body)
+    def parse(response: Response) -> Renewal:
+        ttl_ms = member(response.body, "ttl_ms", int)
+        if ttl_ms <= 0:
+            raise ValueError("the lease has no time")
+        return Renewal(ttl_ms / 1000, parse_summary(response.body))
 
     return Request("POST", f"/api/nodes/{node_id}/heartbeat", parse, {"incarnation": incarnation},
                    vital=True)

@@ -9,15 +9,15 @@ import asyncio
 import contextlib
 import logging
 import os
-from collections.abc import Awaitable, Callable, Iterator, Mapping
-from typing import Any, TypeVar
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from typing import TypeVar
 
 from . import _requests
 from ._activity import Activity, Scope, race, sleep_until
 from ._changes import Change, Changes
 from ._errors import Closed, Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
-from ._lock import Acquisition, AsyncLock
+from ._lock import Acquisition, AsyncLock, AsyncLockSet, G
 from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
 from ._system import backoff, now, random_id
@@ -87,7 +87,7 @@ class AsyncSession(Activity):
         """How long the lease lasts at least. It can grow again after it was 0."""
         if self._stopping or self._ended or self._scope.transport.inherited:
             return 0.0
-        return max(self._renewed + self._ttl - now(), 0.0)
+        return max(self._renewed + self._tickets.ttl - now(), 0.0)
 
     @property
     def names(self) -> frozenset[str]:
@@ -149,7 +149,7 @@ class AsyncSession(Activity):
 
     def lock(
         self, name: str, wait: float | None = None, *, margin: float | None = None
-    ) -> Acquisition:
+    ) -> Acquisition[AsyncLock]:
         """Waits for the lock on a name, in the order of arrival. Use `await` or `async with`.
 
         The lock ends `margin` (by default ttl / 10) before the lease can expire, which is the time
@@ -157,58 +157,69 @@ class AsyncSession(Activity):
         `wait`, and 0 tries once. A failed or cancelled call leaves nothing held. A lock is not
         reentrant: a second call for the name waits like any other.
         """
-        return Acquisition(self._lock(self._new_lock(name, margin, wait == 0), wait))
+        return Acquisition(self._lock(self._new_lock(AsyncLock, [name], margin), wait))
 
-    def try_lock(self, name: str, *, margin: float | None = None) -> Acquisition:
+    def try_lock(self, name: str, *, margin: float | None = None) -> Acquisition[AsyncLock]:
         """As `lock`, but raises `Conflict` unless the name is free, or `Unavailable`."""
-        return Acquisition(self._try_lock(self._new_lock(name, margin, True)))
+        return Acquisition(self._try_lock(self._new_lock(AsyncLock, [name], margin)))
 
-    def _new_lock(self, name: str, margin: float | None, once: bool) -> AsyncLock:
+    def lock_all(
+        self, names: Iterable[str], wait: float | None = None, *, margin: float | None = None
+    ) -> Acquisition[AsyncLockSet]:
+        """As `lock`, for all of the names or none. `wait` limits the whole call.
+
+        It takes the names in sorted order, so two such calls cannot deadlock.
+        """
+        return Acquisition(self._lock(self._new_lock(AsyncLockSet, names, margin), wait))
+
+    def _new_lock(self, kind: type[G], names: Iterable[str], margin: float | None) -> G:
         """Any thread may call this."""
-        ticket = Ticket(self._scope, name, check_margin(margin, self._ttl), once)
-        return AsyncLock(self._scope, ticket, self._release_lock)
+        if isinstance(names, str):
+            raise TypeError("the names must be a collection, not one string")
+        margin = check_margin(margin, self._ttl)
+        return kind(self._scope, names, margin, self._request_lock, self._release_lock)
 
-    async def _lock(self, lock: AsyncLock, wait: float | None) -> AsyncLock:
+    async def _lock(self, lock: G, wait: float | None) -> G:
         try:
             if wait == 0:
                 return await self._try_lock(lock)
-            return await self._acquire(lock, wait)
+            return await self._acquire(lock, wait, once=False)
         except (Conflict, TimeoutError) as error:
             if isinstance(error, Conflict) and error.code not in ("name_taken", "name_claimed"):
                 raise
             why = self.error or str(error) or "a holder may still work, or no replica responds"
-            raise TimeoutError(f"the lock {lock.name!r} was not granted in time: {why}") from None
+            message = f"the lock {lock._awaited_name()!r} was not granted in time: {why}"
+            raise TimeoutError(message) from None
 
-    async def _try_lock(self, lock: AsyncLock) -> AsyncLock:
+    async def _try_lock(self, lock: G) -> G:
         try:
-            return await self._acquire(lock, self._scope.timeout)
+            return await self._acquire(lock, self._scope.timeout, once=True)
         except TimeoutError:
             why = self.error or self._scope.transport.last_failure or "it is not confirmed"
-            message = f"the lock {lock.name!r} was not decided in time: {why}"
+            message = f"the lock {lock._awaited_name()!r} was not decided in time: {why}"
             raise Unavailable("undecided", message) from None
 
-    async def _acquire(self, lock: AsyncLock, wait: float | None) -> AsyncLock:
+    async def _acquire(self, lock: G, wait: float | None, once: bool) -> G:
         self._check_open()
-        if self._ended:
-            raise Closed("closed", "the session has ended")
-        ticket = lock._ticket
-        self._uses_locks.set()
-        self._tickets.acquire(ticket)
         try:
             async with asyncio.timeout(wait):
-                await ticket.decided.wait()
-            if ticket.error is not None:
-                raise ticket.error
+                await lock._take(once)
         except BaseException:
             if not self._scope.transport.loop.is_closed():  # else the garbage collector calls
                 lock._request_release()
             raise
         return lock
 
+    def _request_lock(self, ticket: Ticket) -> None:
+        if self._ended:
+            raise self._error or Closed("closed", "the session has ended")
+        self._uses_locks.set()
+        self._tickets.acquire(ticket)
+
     def _release_lock(self, ticket: Ticket) -> asyncio.Future[None] | None:
         if not self._ended:
             return self._tickets.release(ticket)
-        ticket.lose()
+        ticket.lose("released")
         if self._was_last_lock(ticket):
             return Cleanup(self._drop_late(), name="callsign.cleanup")
         return None
@@ -222,11 +233,7 @@ class AsyncSession(Activity):
         return True
 
     async def _drop_late(self) -> None:
-        await send_last_late(self._scope, self._last_requests())
-
-    def _last_requests(self) -> list[Request[Any]]:
-        drop = _requests.drop_lease(self.node_id, self.incarnation)
-        return [*self._tickets.releases_of_lost(), drop]
+        await send_last_late(self._scope, self._tickets.last_requests())
 
     async def _change(self, name: str, send: Callable[[float], Awaitable[T]]) -> T:
         """Makes a change of the program. If the lease is lost, it waits for the next one."""
@@ -327,15 +334,17 @@ class AsyncSession(Activity):
         cause = self._error if isinstance(self._error, Error) else None
         self._tickets.refuse_waiters(cause or Closed("closed", "the session has ended"))
         for ticket in self._tickets.working:
-            if self._stopping or self._error:
-                ticket.lose()
+            if cause and cause.code in NO_LEASE:
+                ticket.lose("lease_ended")
+            elif self._stopping or self._error:
+                ticket.lose("closed")
             else:
                 ticket.run_out()
         if self._tickets.working:
             await self._tickets.flush()
         elif self.incarnation and not self._dropped:
             self._dropped = True
-            await send_last(self._scope, self._last_requests(), self._scope.timeout)
+            await send_last(self._scope, self._tickets.last_requests(), self._scope.timeout)
         self._tickets.drop_releases()
 
     def _on_failure(self, error: BaseException) -> None:
@@ -368,24 +377,32 @@ class AsyncSession(Activity):
                     raise
             await asyncio.sleep(_RETRY)
         self._renewed, self._revision = sent, _requests.revision_of(request) or 0
-        self._tickets.renew(self.incarnation, sent, request)
+        self._tickets.renew(self.incarnation, sent, self._ttl, request)
         self._begin_generation()
 
     def _begin_generation(self) -> None:
         self._generation += 1
         self._repair_due.set()
 
+    async def _await_heartbeat(self, retry: float | None) -> None:
+        """Sleeps until `retry`, or for an interval, which the first lock shortens."""
+        if retry is not None:
+            await sleep_until(retry)
+            return
+        ttl = self._tickets.ttl
+        await race(sleep_until(self._renewed + ttl / _HEARTBEATS), self._uses_locks.wait())
+        await sleep_until(self._renewed + ttl / HEARTBEATS)
+
     async def _keep_lease(self) -> None:
-        period = self._ttl / _HEARTBEATS
-        due = self._renewed + period
+        retry = None
         while True:
-            await race(sleep_until(due), self._heartbeat_due.wait())
+            await race(self._await_heartbeat(retry), self._heartbeat_due.wait())
             self._heartbeat_due.clear()
-            sent = now()
-            due = sent + min(_RETRY, period)
+            sent, period = now(), self._tickets.ttl / _HEARTBEATS
+            retry = sent + min(_RETRY, period / 2)
             request = _requests.heartbeat(self.node_id, self.incarnation)
             try:
-                summary = await self._scope.send(request, min(self._scope.timeout, period))
+                ttl, summary = await self._scope.send(request, min(self._scope.timeout, period))
             except (Refused, Unavailable) as error:
                 if error.code == "incarnation_ended":
                     raise  # another program uses the id, and must not be evicted
@@ -398,10 +415,8 @@ class AsyncSession(Activity):
                     self._health.fail("names", error)  # the outage lasts until they are back
                     self._health.recover("lease")
                 continue
-            self._renewed, due = sent, sent + period
-            if self._uses_locks.is_set():
-                due = sent + self._ttl / HEARTBEATS
-            self._tickets.renew(self.incarnation, sent, request)
+            self._renewed, retry = sent, None
+            self._tickets.renew(self.incarnation, sent, ttl, request)
             self._tickets.prove(summary)
             self._health.recover("lease")
             before = self._revision

@@ -6,16 +6,23 @@ import dataclasses
 import logging
 import os
 import socket
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Any
 
 from . import _requests
 from ._activity import Scope
-from ._errors import Error, OutcomeUnknown, Unavailable
+from ._errors import Cause, Error, OutcomeUnknown, Unavailable
 from ._system import backoff, now
 from ._transport import Request, Transport
 
 HEARTBEATS = 6  # per lease TTL, so that a tenure outlasts an election of replicas
+CAUSES: dict[Cause, str] = {
+    "removed": "the name was removed or replaced",
+    "lease_ended": "the lease has ended",
+    "no_proof": "the cluster has not confirmed it in time",
+    "closed": "the session or client is closed, or belongs to the parent process",
+    "released": "it was released",
+}
 _ATTRIBUTES_MAX = 16
 _ATTRIBUTES_BYTES_MAX = 1024
 _ATTRIBUTE_OVERHEAD = 3  # bytes that each one counts in addition to its key and value
@@ -28,54 +35,75 @@ class Tenure:
         self.token = 0  # the name is not granted yet
         self.deadline = 0.0
         self.begun = False  # the program may work
-        self.lost = False  # any thread may set this
         self.ended: asyncio.Future[None] = scope.transport.loop.create_future()
-        self._margin = margin
+        self._cause: Cause | None = None
+        self._margin = self._full_margin = margin
+
+    @property
+    def cause(self) -> Cause | None:
+        """Why it has ended, or None. Any thread may read this."""
+        self.time_left()
+        return self._cause
 
     def time_left(self) -> float:
         """Once the work has begun, a result of 0 is final. Any thread may call this."""
         left = self.deadline - self._margin - now()
-        if left <= 0 and self.begun:
-            self.lost = True
-        if self.lost:
+        if left <= 0 and self.begun and self._cause is None:
+            self._cause = "no_proof"
+        if self._cause:
             return 0.0
         return max(left, 0.0)
 
-    def extend(self, deadline: float) -> None:
+    def extend(self, renewed: float, ttl: float) -> None:
+        """Takes the proof of a heartbeat that was sent at `renewed`."""
         if self.begun and self.time_left() == 0:
-            self.lose()  # the proof is too late
-        self.deadline = max(self.deadline, deadline)
+            self.lose("no_proof")  # the proof is too late
+        self.deadline = max(self.deadline, renewed + ttl)
+        self._margin = min(self._full_margin, ttl / 3)
 
-    def lose(self) -> None:
-        self.lost = True
+    def shorten(self, renewed: float, ttl: float) -> None:
+        """Keeps the deadline within a lease that another client may have shortened."""
+        self._margin = min(self._margin, ttl / 3)
+        self.deadline = min(self.deadline, renewed + ttl)
+
+    def stop(self, cause: Cause) -> None:
+        """Ends the time, but wakes no waiter. The first cause stays. Any thread may call this."""
+        self._cause = self.cause or cause
+
+    def lose(self, cause: Cause) -> None:
+        self.stop(cause)
         if not self.ended.done():
             self.ended.set_result(None)
 
     def run_out(self) -> None:
         """For a program that has cancelled all tasks: its work has the rest of the time to end."""
-        self.ended.get_loop().call_later(self.time_left(), self.lose)
+        self.ended.get_loop().call_later(self.time_left(), self.lose, "no_proof")
 
-    @contextlib.asynccontextmanager
-    async def limit(self, lost: Error) -> AsyncIterator[None]:
-        """Cancels the body when the tenure ends, and raises `lost`."""
-        limit, inside = asyncio.timeout(None), True
 
-        def on_ended(_: object) -> None:
-            if inside:
-                limit.reschedule(0)
+@contextlib.asynccontextmanager
+async def during(tenures: Sequence[Tenure], make_error: Callable[[], Error]) -> AsyncIterator[None]:
+    """Cancels the body when one of the tenures ends, and raises the result of `make_error`."""
+    limit, inside = asyncio.timeout(None), True
 
-        if self.time_left() == 0:  # the event loop was blocked since the grant
-            raise lost
-        try:
-            async with limit:
-                self.ended.add_done_callback(on_ended)
-                yield
-        except TimeoutError as error:
-            if not limit.expired():
-                raise
-            raise lost from error
-        finally:
-            inside = False
+    def on_ended(_: object) -> None:
+        if inside and not limit.expired():
+            limit.reschedule(0)
+
+    if any(tenure.time_left() == 0 for tenure in tenures):
+        raise make_error()
+    try:
+        async with limit:
+            for tenure in tenures:
+                tenure.ended.add_done_callback(on_ended)
+            yield
+    except TimeoutError as error:
+        if not limit.expired():
+            raise
+        raise make_error() from error
+    finally:
+        inside = False
+        for tenure in tenures:
+            tenure.ended.remove_done_callback(on_ended)
 
 
 class History:
@@ -95,6 +123,12 @@ class History:
         if changed:
             self.others_end = now() + self._ttl
         return changed
+
+    def note_grant(self, token: int) -> None:
+        """A grant can be the first sign of a restore."""
+        if self._revision and token - self._revision >= _requests.RESTORE_REVISIONS_MIN:
+            self._revision = token
+            self.others_end = now() + self._ttl
 
 
 def check_margin(margin: float | None, ttl: float) -> float:
@@ -118,18 +152,24 @@ def with_identity(attributes: Mapping[str, str]) -> dict[str, str]:
 
 async def send_last(scope: Scope, requests: list[Request[Any]], timeout: float) -> None:
     """Sends the requests that end a node. An outage defers them until the client is closed."""
-    if not await _try_last(scope, requests, timeout) and not scope.transport.closed:
-        scope.log(logging.INFO, "a node is not removed yet, and its lease may be left to expire")
-        scope.transport.spawn(_send_after_outage(scope, requests))
+    if not await _try_last(scope, requests, timeout):
+        _defer_last(scope, requests)
 
 
 async def send_last_late(scope: Scope, requests: list[Request[Any]]) -> None:
     """Like `send_last`, but with its own connection, so it works after the client is closed."""
     own = dataclasses.replace(scope, transport=Transport(scope.transport.target))
     try:
-        await send_last(own, requests, scope.timeout)
+        if not await _try_last(own, requests, scope.timeout):
+            _defer_last(scope, requests)
     finally:
         await own.transport.close()
+
+
+def _defer_last(scope: Scope, requests: list[Request[Any]]) -> None:
+    if not scope.transport.closed and not scope.closing:
+        scope.log(logging.INFO, "a node is not removed yet, and its lease may be left to expire")
+        scope.transport.spawn(_send_after_outage(scope, requests))
 
 
 async def _send_after_outage(scope: Scope, requests: list[Request[Any]]) -> None:

@@ -9,6 +9,9 @@ The owner keeps the lease, and reports it with `renew`, `prove` and `end_lease`.
 
 Until its work has begun, a ticket survives every loss: it queues again with a new process id.
 Afterwards a loss is final, and the ticket stays in the cluster until the program releases it.
+
+Process ids are consecutive from a random start. So a late copy of any earlier acquire can be told
+from the ticket of another client without a record of released tickets.
 """
 
 import asyncio
@@ -18,11 +21,11 @@ from typing import Any, NamedTuple
 
 from . import _lock_requests, _requests
 from ._activity import Scope, race, sleep_until
-from ._errors import Error, Refused, Unavailable
+from ._errors import Cause, Error, Refused, Unavailable
 from ._health import Health
 from ._lock_requests import ITEMS_MAX, NO_LEASE, NO_LOCKS, TOKENS_MODULUS, Key, State, Summary
 from ._system import backoff, now, random_id
-from ._tenure import History, Tenure
+from ._tenure import HEARTBEATS, History, Tenure
 from ._transport import Request
 
 _CLAIMED_PAUSE = 0.25
@@ -33,7 +36,7 @@ class Ticket(Tenure):
 
     def __init__(self, scope: Scope, name: str, margin: float, once: bool) -> None:
         super().__init__(scope, margin)
-        self.key = Key(scope.env_id, _requests.check_name(name), random_id())
+        self.key = Key(scope.env_id, name, 0)  # each attempt gets its own process id
         self.once = once
         self.sent = False  # the cluster may have it
         self.incarnation: int | None = None  # in which it was sent
@@ -55,7 +58,9 @@ class Tickets:
         on_doubt: Callable[[], None],
     ) -> None:
         self.working: set[Ticket] = set()  # begun and not released, even if lost
-        self._scope, self._node_id, self._ttl = scope, node_id, ttl
+        self.ttl = ttl  # less than `_full_ttl` if another client has shortened the lease
+        self._scope, self._node_id, self._full_ttl = scope, node_id, ttl
+        self._first_id = self._next_id = random_id() // 2 + 1
         self._history, self._health, self._on_doubt = history, health, on_doubt
         self._incarnation: int | None = None
         self._renewed = 0.0  # when the last successful heartbeat or lease request was sent
@@ -65,23 +70,35 @@ class Tickets:
         self._acquires: dict[Key, Ticket] = {}  # queued or in flight
         self._releases: dict[Key, _Release] = {}  # the same
         self._lost: dict[Key, int | None] = {}  # incarnations of lost locks, until their release
+        self._relisted: set[Key] = set()  # seen since their release was sent
+        self._foreign: set[Key] = set()  # tickets of this node that other clients have made
+        self._shortened = asyncio.Event()
         self._changes_due = asyncio.Event()
         self._supported = asyncio.Event()  # the cluster has accepted a request for locks
         self._list_due = asyncio.Event()
 
     def acquire(self, ticket: Ticket) -> None:
         """The ticket needs a `release` in any case."""
+        ticket.key = ticket.key._replace(process_id=self._next_id)
+        self._next_id += 1
         self._tickets[ticket.key] = ticket
         self._queue_acquire(ticket.key)
 
     def release(self, ticket: Ticket) -> asyncio.Future[None] | None:
         """States that the work has ended. The result is done when the cluster knows that."""
-        ticket.lose()
+        ticket.lose("released")
         self.working.discard(ticket)
         return self._withdraw(ticket)
 
-    def renew(self, incarnation: int | None, sent: float, request: Request[Any]) -> None:
-        """Takes note of a successful heartbeat or lease request."""
+    def renew(
+        self, incarnation: int | None, sent: float, ttl: float, request: Request[Any]
+    ) -> None:
+        """Takes note of a successful heartbeat or lease request, and of the `ttl` that it gave."""
+        if ttl < self.ttl:
+            for ticket in self._tickets.values():
+                ticket.shorten(sent, ttl)
+            self._shortened.set()
+        self.ttl = min(ttl, self._full_ttl)
         self._incarnation, self._renewed = incarnation, sent
         self._history.history_changed(request)
         self._leased.set()
@@ -92,12 +109,12 @@ class Tickets:
         held = [ticket for ticket in self._tickets.values() if ticket.state == "held"]
         waiting = [ticket for ticket in self._tickets.values() if ticket.state == "waiting"]
         tokens = sum(ticket.token for ticket in held) % TOKENS_MODULUS
-        if summary != Summary(len(held), len(waiting), 0, tokens):
+        if self._foreign or summary != Summary(len(held), len(waiting), 0, tokens):
             self._list_due.set()
             return
         self._health.recover("proof")
         for ticket in held + waiting:
-            self._extend(ticket, self._renewed)
+            self._extend(ticket, self._renewed, self.ttl)
 
     def end_lease(self) -> None:
         """Ends the locks. The other tickets wait for the next lease."""
@@ -105,8 +122,9 @@ class Tickets:
             return
         self._leased.clear()
         self._leases_ended += 1
+        self._foreign.clear()
         for ticket in list(self._tickets.values()):
-            self._on_missing(ticket)
+            self._on_missing(ticket, "lease_ended")
 
     async def run(self) -> None:
         """Works until it is cancelled."""
@@ -133,14 +151,28 @@ class Tickets:
         """For an owner that leaves the tickets to the end of the node."""
         self._finish_releases(list(self._releases))
 
-    def releases_of_lost(self) -> list[Request[Any]]:
-        """For the end of all work. Removing the node ends no ticket of an earlier lease."""
+    def last_requests(self) -> list[Request[Any]]:
+        """Returns the requests that end all own tickets. Send them only after all work.
+
+        Removing the node does not end the tickets of an earlier lease. It would end those of other
+        clients, so a node that has any is left to expire.
+        """
+        own = {key: ticket.incarnation for key, ticket in self._tickets.items() if ticket.sent}
+        own.update((key, release.incarnation) for key, release in self._releases.items())
+        if not self._foreign:
+            own = {key: its for key, its in own.items() if its != self._incarnation}
+        own.update(self._lost)
+        for ticket in self._tickets.values():
+            if ticket.cause == "no_proof":  # it may have outlasted its node, as after a restore
+                own[ticket.key] = ticket.incarnation
         requests: list[Request[Any]] = []
-        for incarnation in set(self._lost.values()):
-            keys = [key for key, its in self._lost.items() if its == incarnation]
+        for incarnation in set(own.values()):
+            keys = [key for key, its in own.items() if its == incarnation]
             for first in range(0, len(keys), ITEMS_MAX):
                 part = keys[first:first + ITEMS_MAX]
                 requests.append(_lock_requests.change(self._node_id, incarnation, part, []))
+        if not self._foreign:
+            requests.append(_requests.drop_lease(self._node_id, self._incarnation))
         return requests
 
     def _queue_acquire(self, key: Key) -> None:
@@ -180,42 +212,52 @@ class Tickets:
             ticket.error = error
             ticket.decided.set()
 
-    def _on_lost(self, ticket: Ticket) -> None:
+    def _on_lost(self, ticket: Ticket, cause: Cause) -> None:
         if ticket.begun:
+            self._acquires.pop(ticket.key, None)  # a poll may have reported the grant
             ticket.state, self._lost[ticket.key] = "lost", ticket.incarnation
-            ticket.lose()
+            ticket.lose(cause)
             return
         self._withdraw(ticket)
-        ticket.key = ticket.key._replace(process_id=random_id())
         ticket.state, ticket.token = None, 0
         self.acquire(ticket)
 
-    def _on_missing(self, ticket: Ticket) -> None:
+    def _on_missing(self, ticket: Ticket, cause: Cause) -> None:
         del self._tickets[ticket.key]
-        self._on_lost(ticket)
+        self._on_lost(ticket, cause)
+
+    def _on_unexpected(self, key: Key) -> None:
+        """Releases what a late copy of an acquire may have made, and nothing else."""
+        if not self._first_id <= key.process_id < self._next_id:
+            self._foreign.add(key)
+        elif key in self._releases:
+            self._relisted.add(key)
+        elif key not in self._lost:  # otherwise its work still runs
+            self._queue_release(key, self._incarnation)
 
     def _update(self, key: Key, news: State) -> None:
         """Responses can overtake each other, so a ticket never returns to an earlier state."""
         ticket = self._tickets.get(key)
-        if ticket is None:  # it is released already, or stems from a late copy of an acquire
-            self._queue_release(key, self._incarnation)
+        if ticket is None:
+            self._on_unexpected(key)
         elif news.state == "waiting":
             ticket.state = ticket.state or "waiting"
         elif news.state != "held" or ticket.token not in (0, news.token):
-            self._on_lost(ticket)
+            self._on_lost(ticket, "removed")
         elif not ticket.token:
             ticket.state, ticket.token = "held", news.token
+            self._history.note_grant(news.token)
             self._begin_if_safe(ticket)
             if not ticket.begun:
                 self._on_doubt()
 
-    def _extend(self, ticket: Ticket, renewed: float) -> None:
-        ticket.extend(renewed + self._ttl)
+    def _extend(self, ticket: Ticket, renewed: float, ttl: float) -> None:
+        ticket.extend(renewed, ttl)
         if ticket.state == "held" and not ticket.begun:
             self._begin_if_safe(ticket)
 
     def _begin_if_safe(self, ticket: Ticket) -> None:
-        if self._history.others_end <= now() <= ticket.deadline - self._ttl / 2:
+        if self._history.others_end <= now() <= ticket.deadline - self.ttl / 2:
             ticket.begun = True
             self.working.add(ticket)
             ticket.decided.set()
@@ -259,7 +301,9 @@ class Tickets:
         for ticket in tickets.values():
             if not ticket.sent:
                 ticket.sent, ticket.incarnation = True, incarnation
-                ticket.deadline = self._renewed + self._ttl
+                ticket.deadline = 0.0
+                ticket.extend(self._renewed, self.ttl)
+        self._relisted.difference_update(releases)
         items = [(key, ticket.once) for key, ticket in tickets.items()]
         request = _lock_requests.change(self._node_id, incarnation, releases, items)
         outcomes: Sequence[State | Error]
@@ -278,6 +322,8 @@ class Tickets:
         self._finish_releases(releases)
         for key in releases:
             self._lost.pop(key, None)
+            if key in self._relisted:  # the copy may have arrived after the release
+                self._queue_release(key, incarnation)
         for key, outcome in zip(tickets, outcomes, strict=True):
             if self._acquires.pop(key, None) is not None:
                 self._on_outcome(tickets[key], outcome)
@@ -301,6 +347,13 @@ class Tickets:
             ticket.sent = ticket.state is not None  # a refusal makes no ticket
             self._refuse(ticket, outcome)
 
+    def _poll_wait(self) -> int:
+        """A replica that has seen the connection end skips the waiters until the next poll."""
+        return min(max(int(self.ttl / HEARTBEATS), 1), _requests.WAIT_MAX)
+
+    def _list_timeout(self) -> float:
+        return min(self._scope.timeout, self.ttl / 3)
+
     async def _follow_news(self) -> None:
         await self._supported.wait()
         failures = 0
@@ -308,10 +361,10 @@ class Tickets:
             await self._leased.wait()
             leases_ended, after, more = self._leases_ended, None, False
             while leases_ended == self._leases_ended:
-                wait = 0 if more else _requests.WAIT_MAX
+                wait = 0 if more else self._poll_wait()
                 request = _lock_requests.page(self._node_id, self._incarnation, after, wait)
                 try:
-                    news, after, more = await self._scope.send(request)
+                    news, after, more = await self._scope.send(request, self._list_timeout())
                 except (Refused, Unavailable) as error:
                     if error.code in NO_LEASE:
                         self._on_no_lease(leases_ended)
@@ -339,38 +392,39 @@ class Tickets:
                 self._health.recover("proof")
 
     async def _check_list(self) -> None:
-        renewed = self._renewed
+        renewed, ttl, foreign = self._renewed, self.ttl, set(self._foreign)
         known = {key: ticket.state for key, ticket in self._tickets.items() if ticket.state}
         found = await self._list()
+        self._foreign -= foreign
         for key, state in found.items():
             self._update(key, state)
         for key, ticket in list(self._tickets.items()):
             if key not in found:
                 if key in known:
-                    self._on_missing(ticket)
+                    self._on_missing(ticket, "removed")
             elif found[key].state == "waiting" and known.get(key) == "held":
-                self._on_lost(ticket)
+                self._on_lost(ticket, "removed")
             else:
-                self._extend(ticket, renewed)
+                self._extend(ticket, renewed, min(ttl, self.ttl))
 
     async def _list(self) -> dict[Key, State]:
         found: dict[Key, State] = {}
         incarnation, after, more = self._incarnation, None, True
         while more:
             request = _lock_requests.page(self._node_id, incarnation, after, 0)
-            timeout = min(self._scope.timeout, self._ttl / 3)
-            tickets, after, more = await self._scope.send(request, timeout)
+            tickets, after, more = await self._scope.send(request, self._list_timeout())
             found.update(tickets)
         return found
 
     async def _expire(self) -> None:
         while True:
+            self._shortened.clear()
             # A lock begins with half of the ttl, less a margin of up to a third.
-            begun, pause = now(), self._ttl / 6
+            begun, pause = now(), self.ttl / 6
             for ticket in self.working:
                 left = ticket.time_left()
                 if left:
                     pause = min(pause, left)
                 else:
-                    ticket.lose()
-            await sleep_until(begun + pause)
+                    ticket.lose("no_proof")
+            await race(sleep_until(begun + pause), self._shortened.wait())

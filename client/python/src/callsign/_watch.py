@@ -10,7 +10,7 @@ from ._activity import Activity, Scope, race
 from ._election import AsyncLeadership
 from ._errors import Error
 from ._health import Health
-from ._lock import AsyncLock
+from ._lock import AsyncGuard
 from ._model import Entry, Event
 from ._requests import check_name
 from ._stream import Stream
@@ -28,7 +28,7 @@ class AsyncWatch(Activity):
 
     def __init__(
         self, scope: Scope, prefix: str, name: str | None,
-        during: AsyncLeadership | AsyncLock | None, *, exact: bool, addresses: bool, outages: bool,
+        during: AsyncLeadership | AsyncGuard | None, *, exact: bool, addresses: bool, outages: bool,
     ) -> None:
         super().__init__(scope)
         if prefix and name is not None:
