@@ -20,6 +20,8 @@ names_test_() ->
         fun a_restore_ends_holders/0,
         fun an_outage_is_an_exit_and_ends_holders/0,
         fun a_failed_registration_leaves_no_lock/0,
+        fun the_lock_of_another_client_outlasts_the_application/0,
+        fun a_busy_node_recognizes_a_late_acquire/0,
         fun holders_end_with_the_registry/0,
         fun the_name_of_a_killed_holder_is_not_taken_for_free/0,
         fun a_blocked_logger_delays_no_kill/0,
@@ -142,6 +144,32 @@ a_failed_registration_leaves_no_lock() ->
     ?assertExit({callsign, {unavailable, _}}, callsign:register_name(a, self())),
     command("sandbox heal"),
     eventually(fun is_empty/0).
+
+the_lock_of_another_client_outlasts_the_application() ->
+    {ok, Pid} = start_link(a),
+    Item = #{name => <<"foreign">>, process_id => 7, env_id => callsign_config:get(env_id)},
+    Body = #{node_id => list_to_integer(hd(entry(":a"))), acquire => [Item]},
+    ask(#{method => "POST", target => "/api/locks", body => Body, expect => <<"acquire">>}),
+    Entry = entry("foreign"),
+    command("remove $E :a"),
+    ?assertEqual(killed, exit_reason(Pid)),
+    {ok, _} = start_link(a),
+    restart(#{}),
+    ?assertEqual(Entry, entry("foreign")).
+
+a_busy_node_recognizes_a_late_acquire() ->
+    Refused = #{<<"state">> => <<"refused">>, <<"code">> => <<"name_taken">>},
+    Try = fun(Id, T0) ->
+        T1 = callsign_tickets:acquire(Id, {<<"a">>, Id}, once, T0),
+        {_, T2} = callsign_tickets:settle(#{<<"release">> => [], <<"acquire">> => [Refused]}, T1),
+        T2
+    end,
+    Item = #{name => <<"a">>, process_id => 1},
+    Doubted = callsign_tickets:doubt([Item], callsign_tickets:new(1)),
+    Busy = lists:foldl(Try, Doubted, lists:seq(1, 30000)),
+    Listed = callsign_codec:to_json(Item#{env_id => 1, state => held, token => 9}),
+    {[], T} = callsign_tickets:audit([callsign_codec:from_json(iolist_to_binary(Listed))], Busy),
+    ?assertEqual(#{release => [Item#{token => 9}], acquire => []}, callsign_tickets:batch(T)).
 
 holders_end_with_the_registry() ->
     Crash = fun(Module) ->

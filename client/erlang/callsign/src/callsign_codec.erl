@@ -5,7 +5,7 @@
 %% Names are only ever encoded. So a node never builds a term or an atom from another node's name.
 -module(callsign_codec).
 
--export([init/0, key/1, process_id/1, reservation_id/0, this_node/0, holder/1]).
+-export([init/0, key/1, process_id/1, reservation_id/0, is_reservation/1, this_node/0, holder/1]).
 -export([escape/1, to_json/1, from_json/1]).
 -export_type([key/0]).
 
@@ -85,6 +85,10 @@ process_id(Pid) ->
 -spec reservation_id() -> pos_integer().
 reservation_id() ->
     ?RESERVATIONS + erlang:unique_integer([positive, monotonic]).
+
+-spec is_reservation(non_neg_integer()) -> boolean().
+is_reservation(Id) ->
+    Id >= ?RESERVATIONS.
 
 %% What the lease says about this node.
 -spec this_node() -> #{address := binary(), attributes := #{binary() => binary()}}.

@@ -13,7 +13,7 @@
 -behaviour(gen_server).
 
 -export([start_link/0, register/3, unregister/1, token/1, reserve/1, cancel/1, holder/1]).
--export([why_killed/1, update/1, proven/1, failing/1, hold_off/0]).
+-export([why_killed/1, update/1, proven/2, failing/1, hold_off/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(NO_CAUSE, {unavailable, <<"no replica has granted the name in time">>}).
@@ -101,10 +101,10 @@ call(Request) ->
 update(Events) ->
     gen_server:call(?MODULE, {update, Events}, infinity).
 
-%% All locks that were not reported as lost are valid until this time.
--spec proven(time()) -> ok.
-proven(Deadline) ->
-    gen_server:cast(?MODULE, {proven, Deadline}).
+%% All locks that were not reported as lost are valid for `Ttl' from the time `Sent'.
+-spec proven(time(), pos_integer()) -> ok.
+proven(Sent, Ttl) ->
+    gen_server:cast(?MODULE, {proven, Sent + Ttl, Ttl}).
 
 %% Sets the reason for registrations that time out.
 -spec failing(callsign:reason()) -> ok.
@@ -162,8 +162,7 @@ handle_call({update, Events}, _From, State0) ->
     {reply, ok, lists:foldl(fun on_event/2, State, Current)}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
-handle_cast({proven, Deadline}, State0) ->
-    Ttl = callsign_config:get(ttl_ms),
+handle_cast({proven, Deadline, Ttl}, State0) ->
     StopAt = Deadline - Ttl div 10,
     send_at(StopAt, expire),
     State = (expire(State0))#state{stop_at = StopAt, begin_until = Deadline - Ttl div 2},

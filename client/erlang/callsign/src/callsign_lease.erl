@@ -4,6 +4,9 @@
 %%
 %% This process sends one request at a time, so a heartbeat always describes a known set of tickets.
 %% It may block: callsign_holders, which never does, ends the holders in time.
+%%
+%% The persistent term of this module is the node whose lease is revoked at the end, or after a
+%% crash. It is `none' while another client has tickets under that lease, which then expires.
 -module(callsign_lease).
 -behaviour(gen_server).
 
@@ -12,7 +15,7 @@
 
 -define(HEARTBEATS_PER_TTL, 6).
 -define(RETRY_MS, 100).
--define(POLL_S, 10).
+-define(POLL_S_MAX, 10).
 -define(REVOKE_MS, 1000).
 %% A restore raises the revision by at least this much.
 -define(RESTORE_LEAP, 500000000).
@@ -23,6 +26,8 @@
     node_id :: pos_integer(),
     %% While the lease runs, this is what it says about the node.
     lease :: unused | new | ended | map(),
+    %% The configured time of the lease, unless the cluster has reported a shorter one.
+    ttl_ms :: pos_integer(),
     poller = none :: pid() | none,
     heartbeat_at :: callsign_clock:time(),
     timer = none :: reference() | none,
@@ -66,7 +71,8 @@ init([]) ->
     process_flag(priority, high),
     State = #state{
         client = callsign_request:new(),
-        tickets = callsign_tickets:new(),
+        tickets = callsign_tickets:new(callsign_config:get(env_id)),
+        ttl_ms = callsign_config:get(ttl_ms),
         node_id = new_node_id(),
         lease = unused,
         heartbeat_at = callsign_clock:now()
@@ -135,22 +141,26 @@ on_failure(Duty, Reason, #state{tickets = Tickets} = State) ->
     wake(State).
 
 end_lease(#state{lease = ended} = State) ->
-    State#state{lease = new, node_id = new_node_id()};
+    State#state{lease = new, node_id = new_node_id(), ttl_ms = callsign_config:get(ttl_ms)};
 end_lease(#state{tickets = Tickets, poller = Poller} = State) ->
     Refs = callsign_tickets:known(Tickets) ++ callsign_tickets:queued(Tickets),
     callsign_holders:update([{Ref, {lost, lease_ended}} || Ref <- Refs]),
     unlink(Poller),
     exit(Poller, shutdown),
-    State#state{lease = ended, poller = none, tickets = callsign_tickets:new()}.
+    Releasing = lists:foldl(fun callsign_tickets:release/2, Tickets, Refs),
+    State#state{lease = ended, poller = none, tickets = Releasing}.
 
 %% The next grants may wait for the release of a lease that has ended.
-renew(#state{lease = ended, node_id = NodeId} = State0) ->
-    {_, State} = request(heartbeat, deletion(NodeId), State0),
-    renew(end_lease(State));
+renew(#state{lease = ended, tickets = Tickets} = State) ->
+    case callsign_tickets:batch(Tickets) of
+        #{release := []} -> renew(end_lease(delete_node(State)));
+        Batch -> renew(send_batch(Batch#{acquire := []}, State))
+    end;
 renew(#state{lease = new, node_id = NodeId} = State0) ->
     persistent_term:put(?MODULE, NodeId),
     State = publish(State0),
-    Poller = proc_lib:spawn_link(fun() -> poll(callsign_request:new(), NodeId, 0) end),
+    WaitS = poll_s(State#state.ttl_ms),
+    Poller = proc_lib:spawn_link(fun() -> poll(callsign_request:new(), NodeId, 0, WaitS) end),
     heartbeat(State#state{poller = Poller});
 renew(#state{lease = #{address := Address}, heartbeat_at = Time} = State) ->
     %% Distribution may be started after this application.
@@ -159,6 +169,15 @@ renew(#state{lease = #{address := Address}, heartbeat_at = Time} = State) ->
         _ when IsRenamed -> heartbeat(publish(State));
         0 -> heartbeat(State);
         _ -> State
+    end.
+
+delete_node(State0) ->
+    case persistent_term:get(?MODULE) of
+        none ->
+            State0;
+        NodeId ->
+            {_, State} = request(heartbeat, deletion(NodeId), State0),
+            State
     end.
 
 publish(#state{node_id = NodeId} = State0) ->
@@ -171,15 +190,29 @@ publish(#state{node_id = NodeId} = State0) ->
 heartbeat(#state{node_id = NodeId} = State0) ->
     Post = #{method => "POST", target => [path(NodeId), "/heartbeat"], expect => <<"ttl_ms">>},
     {#{body := Body, sent := Sent}, State1} = request(heartbeat, Post, State0),
+    Ttl = min(callsign_config:get(ttl_ms), map_get(<<"ttl_ms">>, Body)),
+    State2 = set_ttl(Ttl, State1),
     State =
-        case callsign_tickets:is_proven(Body, State1#state.tickets) of
-            true -> State1;
-            false -> audit(0, [], State1)
+        case callsign_tickets:is_proven(Body, State2#state.tickets) of
+            true -> State2;
+            false -> note_sharing(audit(0, [], State2))
         end,
-    Ttl = callsign_config:get(ttl_ms),
-    callsign_holders:proven(Sent + Ttl),
+    callsign_holders:proven(Sent, Ttl),
     callsign_log:report(heartbeat, ok),
     schedule(Sent + Ttl div ?HEARTBEATS_PER_TTL, State).
+
+set_ttl(Ttl, #state{ttl_ms = Ttl} = State) ->
+    State;
+set_ttl(Ttl, #state{poller = Poller} = State) ->
+    Poller ! {wait_s, poll_s(Ttl)},
+    State#state{ttl_ms = Ttl}.
+
+note_sharing(#state{node_id = NodeId, tickets = Tickets} = State) ->
+    case callsign_tickets:is_shared(Tickets) of
+        true -> persistent_term:put(?MODULE, none);
+        false -> persistent_term:put(?MODULE, NodeId)
+    end,
+    State.
 
 audit(After, Items, #state{node_id = NodeId, tickets = Tickets} = State0) ->
     {#{body := Page}, State} = request(heartbeat, listing(NodeId, After, 0), State0),
@@ -196,11 +229,11 @@ flush(#state{tickets = Tickets} = State) ->
         Batch -> confirm_releases(send_batch(Batch, State))
     end.
 
-send_batch(Batch, #state{node_id = NodeId, tickets = Tickets} = State0) ->
+send_batch(Batch, #state{node_id = NodeId} = State0) ->
     Body = Batch#{node_id => NodeId, env_id => callsign_config:get(env_id)},
     Post = #{method => "POST", target => "/api/locks", body => Body, expect => <<"acquire">>},
     {#{body := Results}, State} = request(locks, Post, State0),
-    {Events, _} = Settled = callsign_tickets:settle(Results, Tickets),
+    {Events, _} = Settled = callsign_tickets:settle(Results, State#state.tickets),
     case [Error || {_, {error, _} = Error} <- Events] of
         [] -> callsign_log:report(locks, ok);
         [Error | _] -> callsign_log:report(locks, Error)
@@ -216,46 +249,86 @@ confirm_releases(#state{awaiting_releases = Callers, tickets = Tickets} = State)
             State#state{awaiting_releases = []}
     end.
 
-announce({Events, Tickets}, State) ->
+announce({Events, Tickets}, #state{revision = Revision} = State0) ->
+    State =
+        case [Token || {_, {granted, Token}} <- Events, is_leap(Revision, Token)] of
+            [] -> State0;
+            [Restored | _] -> hold_off(Restored, State0)
+        end,
     callsign_holders:update(Events),
     State#state{tickets = Tickets}.
 
 %% The time is short, so that a batch that does not succeed cannot keep heartbeats from being sent.
-request(Duty, Request, #state{client = Client0} = State0) ->
-    Deadline = callsign_clock:now() + callsign_config:get(ttl_ms) div 3,
+request(Duty, Request, #state{client = Client0, ttl_ms = Ttl} = State0) ->
+    Deadline = callsign_clock:now() + Ttl div 3,
     Reporting = Request#{on_failure => fun callsign_holders:failing/1},
     {Result, Client} = callsign_request:send(Client0, Reporting, Deadline),
-    State = State0#state{client = Client},
+    State =
+        case callsign_request:disconnections(Client) - callsign_request:disconnections(Client0) of
+            0 -> State0#state{client = Client};
+            _ -> note_unanswered(Request, State0#state{client = Client})
+        end,
     case Result of
         {ok, Response} -> {Response, note_history(Response, State)};
         {error, Reason} -> throw({Duty, Reason, State})
     end.
 
-%% A cluster that was rebuilt or restored may have forgotten a holder that still works.
+%% The heartbeat finds the tickets of acquires that were carried out and then cancelled.
+note_unanswered(#{body := #{acquire := Acquires}}, #state{tickets = Tickets} = State) ->
+    Doubted = callsign_tickets:doubt(Acquires, Tickets),
+    schedule(callsign_clock:now(), State#state{tickets = Doubted});
+note_unanswered(_Request, State) ->
+    State.
+
 note_history(#{revision := New, body := #{<<"ttl_ms">> := _}}, #state{revision = Old} = State) when
     is_integer(New)
 ->
-    case is_integer(Old) andalso (New < Old orelse New >= Old + ?RESTORE_LEAP) of
-        true -> callsign_holders:hold_off();
-        false -> ok
-    end,
-    State#state{revision = New};
+    HasFallen = is_integer(Old) andalso New < Old,
+    case HasFallen orelse is_leap(Old, New) of
+        true -> hold_off(New, State);
+        false -> State#state{revision = New}
+    end;
 note_history(_Response, State) ->
     State.
 
-%% Causes a heartbeat as soon as a lock is granted or lost. No guarantee depends on this.
--spec poll(callsign_request:client(), pos_integer(), non_neg_integer()) -> no_return().
-poll(Client0, NodeId, After) ->
-    Deadline = callsign_clock:now() + 3000 * ?POLL_S,
-    {Result, Client} = callsign_request:send(Client0, listing(NodeId, After, ?POLL_S), Deadline),
-    gen_server:cast(?MODULE, news),
+is_leap(none, _New) -> false;
+is_leap(Old, New) -> New >= Old + ?RESTORE_LEAP.
+
+%% A cluster that was rebuilt or restored may have forgotten a holder that still works.
+hold_off(Revision, State) ->
+    callsign_holders:hold_off(),
+    State#state{revision = Revision}.
+
+%% Causes a heartbeat as soon as a ticket or the lease has changed. Safety does not depend on this.
+-spec poll(callsign_request:client(), pos_integer(), non_neg_integer(), pos_integer()) ->
+    no_return().
+poll(Client0, NodeId, After, WaitS) ->
+    Due = callsign_clock:now() + 1000 * WaitS,
+    Deadline = Due + 1000 * ?POLL_S_MAX,
+    {Result, Client} = callsign_request:send(Client0, listing(NodeId, After, WaitS), Deadline),
+    IsDue = callsign_clock:left(Due) < ?RETRY_MS,
     case Result of
+        {ok, #{body := #{<<"locks">> := [], <<"after">> := Next}}} when IsDue ->
+            poll(Client, NodeId, Next, latest_wait(WaitS));
         {ok, #{body := #{<<"after">> := Next}}} ->
-            poll(Client, NodeId, Next);
+            gen_server:cast(?MODULE, news),
+            poll(Client, NodeId, Next, latest_wait(WaitS));
         {error, _} ->
+            gen_server:cast(?MODULE, news),
             timer:sleep(10 * ?RETRY_MS),
-            poll(Client, NodeId, 0)
+            poll(Client, NodeId, 0, latest_wait(WaitS))
     end.
+
+latest_wait(WaitS) ->
+    receive
+        {wait_s, Later} -> latest_wait(Later)
+    after 0 -> WaitS
+    end.
+
+%% The interval of heartbeats, in the whole seconds that the route takes.
+poll_s(Ttl) ->
+    Seconds = Ttl div ?HEARTBEATS_PER_TTL div 1000,
+    min(max(Seconds, 1), ?POLL_S_MAX).
 
 listing(NodeId, After, WaitS) ->
     Query = io_lib:format("/locks?after=~b&wait=~b", [After, WaitS]),

@@ -5,7 +5,7 @@
 %% A client keeps one connection, and belongs to one process.
 -module(callsign_request).
 
--export([new/0, send/3, read_stream/2, abandon/1]).
+-export([new/0, send/3, read_stream/2, abandon/1, disconnections/1]).
 -export_type([client/0, request/0, response/0, result/0]).
 
 %% Limits of the silence after which the next replica is tried.
@@ -17,6 +17,7 @@
     %% The first one is in use.
     endpoints :: [callsign_config:endpoint(), ...],
     connection = none :: callsign_http:connection() | none,
+    disconnections = 0 :: non_neg_integer(),
     patience_ms = ?PATIENCE_MS_MIN :: pos_integer()
 }).
 
@@ -89,11 +90,16 @@ retry_after_ms(_Failure) -> 0.
 abandon(#client{endpoints = [First | Others]} = Client) ->
     disconnect(Client#client{endpoints = Others ++ [First]}).
 
+%% If this count rises during a request, a copy of that request may still reach a replica.
+-spec disconnections(client()) -> non_neg_integer().
+disconnections(#client{disconnections = Count}) ->
+    Count.
+
 disconnect(#client{connection = none} = Client) ->
     Client;
-disconnect(#client{connection = Connection} = Client) ->
+disconnect(#client{connection = Connection, disconnections = Count} = Client) ->
     callsign_http:close(Connection),
-    Client#client{connection = none}.
+    Client#client{connection = none, disconnections = Count + 1}.
 
 %% Reads more of the response to a request that expects a stream.
 -spec read_stream(client(), callsign_clock:time()) -> {binary(), client()} | ended.

@@ -1,16 +1,17 @@
 %% @private
 %% This node's record of its tickets in the cluster, and of the changes that it has yet to send.
-%% docs/locks.md has the protocol. This module only computes; callsign_lease sends the requests.
+%% docs/internals/clients.md has the rules. This module only computes; callsign_lease sends.
 %%
 %% A process may register the same name again, and so reuses its process id. Late copies of requests
 %% are harmless, because a grant is released by its token, and before any later acquire is sent.
 -module(callsign_tickets).
 
--export([new/0, acquire/4, release/2, batch/1, settle/2, is_proven/2, audit/2]).
--export([known/1, queued/1, has_releases/1]).
+-export([new/1, acquire/4, release/2, batch/1, doubt/2, settle/2, is_proven/2, audit/2]).
+-export([known/1, queued/1, has_releases/1, is_shared/1]).
 -export_type([tickets/0, ref/0, ticket/0, mode/0, event/0]).
 
 -define(BATCH_MAX, 128).
+-define(ACQUIRES_KEPT, 10000).
 
 %% Identifies one attempt to get a name. Later attempts have higher numbers.
 -type ref() :: integer().
@@ -22,17 +23,24 @@
     {granted, callsign:token()} | {lost, callsign:loss()} | taken | {error, callsign:reason()}.
 
 -record(tickets, {
+    env_id :: non_neg_integer(),
     known = #{} :: #{ref() => standing()},
     %% With the grant that the acquire replaces, if any.
     acquires = gb_trees:empty() :: gb_trees:tree(ref(), {ticket(), Try :: boolean(), [standing()]}),
-    releases = [] :: [standing()]
+    releases = [] :: [standing()],
+    %% These tell the late copy of an acquire from another client's ticket. Acquires without a
+    %% response are also kept apart, so that a busy node does not forget them.
+    made = callsign_recent:new(?ACQUIRES_KEPT) :: callsign_recent:recent(ticket(), true),
+    unanswered = callsign_recent:new(?ACQUIRES_KEPT) :: callsign_recent:recent(ticket(), true),
+    %% The tickets of other clients in the last list. They count in the summary of a heartbeat.
+    foreign = [] :: [callsign:token() | waiting | lost]
 }).
 
 -opaque tickets() :: #tickets{}.
 
--spec new() -> tickets().
-new() ->
-    #tickets{}.
+-spec new(non_neg_integer()) -> tickets().
+new(EnvId) ->
+    #tickets{env_id = EnvId}.
 
 -spec known(tickets()) -> [ref()].
 known(#tickets{known = Known}) ->
@@ -45,6 +53,11 @@ queued(#tickets{acquires = Acquires}) ->
 -spec has_releases(tickets()) -> boolean().
 has_releases(#tickets{releases = Releases}) ->
     Releases =/= [].
+
+%% Whether another client has tickets under this lease.
+-spec is_shared(tickets()) -> boolean().
+is_shared(#tickets{foreign = Foreign}) ->
+    Foreign =/= [].
 
 -spec acquire(ref(), ticket(), mode(), tickets()) -> tickets().
 acquire(Ref, Ticket, {replace, Old}, #tickets{known = Known} = T) when is_map_key(Old, Known) ->
@@ -72,9 +85,15 @@ batch(#tickets{acquires = Acquires, releases = Releases}) ->
     First = gb_trees:next(gb_trees:iterator(Acquires)),
     #{release => Released, acquire => acquire_items(First, ?BATCH_MAX - length(Released))}.
 
-%% If a waiter was granted the lock meanwhile, the next audit releases that grant.
-release_item({Ticket, waiting}) -> release_item({Ticket, 0});
-release_item({{Key, Id}, Token}) -> #{name => Key, process_id => Id, token => Token}.
+%% A waiter may be granted the lock meanwhile. The id of a reservation is never used again, so its
+%% release needs no token. For a process, the next audit releases that grant.
+release_item({{Key, Id} = Ticket, waiting}) ->
+    case callsign_codec:is_reservation(Id) of
+        true -> #{name => Key, process_id => Id};
+        false -> release_item({Ticket, 0})
+    end;
+release_item({{Key, Id}, Token}) ->
+    #{name => Key, process_id => Id, token => Token}.
 
 acquire_items({_Ref, Acquire, Iterator}, Room) when Room > 0 ->
     [acquire_item(Acquire) | acquire_items(gb_trees:next(Iterator), Room - 1)];
@@ -83,6 +102,14 @@ acquire_items(_Next, _Room) ->
 
 acquire_item({{Key, Id}, _, [{_, Token}]}) -> #{name => Key, process_id => Id, replaces => Token};
 acquire_item({{Key, Id}, Try, []}) -> #{name => Key, process_id => Id, 'try' => Try}.
+
+%% A request with these items of batch/1 got no response, and may be carried out at any time.
+-spec doubt([map()], tickets()) -> tickets().
+doubt(Acquires, #tickets{unanswered = Unanswered} = T) ->
+    Add = fun(#{name := Key, process_id := Id}, Set) ->
+        callsign_recent:put({Key, Id}, true, Set)
+    end,
+    T#tickets{unanswered = lists:foldl(Add, Unanswered, Acquires)}.
 
 %% Applies the response to batch/1.
 -spec settle(map(), tickets()) -> {[event()], tickets()}.
@@ -93,7 +120,7 @@ settle(#{<<"release">> := Released, <<"acquire">> := Results}, T0) ->
 
 settle_first(Result, #tickets{known = Known, releases = Releases} = T0) ->
     {Ref, {Ticket, Try, Old}, Acquires} = gb_trees:take_smallest(T0#tickets.acquires),
-    T = T0#tickets{acquires = Acquires},
+    T = T0#tickets{acquires = Acquires, made = callsign_recent:put(Ticket, true, T0#tickets.made)},
     case Result of
         #{<<"state">> := <<"held">>, <<"token">> := Token} ->
             {[{Ref, {granted, Token}}], T#tickets{known = Known#{Ref => {Ticket, Token}}}};
@@ -113,9 +140,12 @@ refusal(Code) -> {error, {refused, Code, <<"the cluster has not granted the name
 %% Whether the response to a heartbeat proves that the record is right.
 -spec is_proven(map(), tickets()) -> boolean().
 is_proven(Heartbeat, #tickets{known = Known, releases = Releases} = T) ->
-    All = maps:values(Known) ++ replaced(T) ++ Releases,
-    Tokens = [Token || {_, Token} <- All, Token =/= waiting],
-    Expected = [length(Tokens), length(All) - length(Tokens), 0, lists:sum(Tokens) rem (1 bsl 53)],
+    Own = maps:values(Known) ++ replaced(T) ++ Releases,
+    All = T#tickets.foreign ++ [State || {_, State} <- Own],
+    Tokens = [Token || Token <- All, is_integer(Token)],
+    Waiting = length([waiting || waiting <- All]),
+    Lost = length([lost || lost <- All]),
+    Expected = [length(Tokens), Waiting, Lost, lists:sum(Tokens) rem (1 bsl 53)],
     Summary = maps:get(<<"locks">>, Heartbeat, #{}),
     Members = [<<"held">>, <<"waiting">>, <<"lost">>, <<"tokens">>],
     [maps:get(Member, Summary, 0) || Member <- Members] =:= Expected.
@@ -123,18 +153,37 @@ is_proven(Heartbeat, #tickets{known = Known, releases = Releases} = T) ->
 replaced(#tickets{acquires = Acquires}) ->
     [Old || {_, _, [Old]} <- gb_trees:values(Acquires)].
 
-%% Corrects the record by the cluster's complete list, and queues the release of all tickets that
+%% Corrects the record by the cluster's complete list, and queues the release of own tickets that
 %% are lost or unwanted. The caller must stop the lost holders before it sends the next batch.
 -spec audit([map()], tickets()) -> {[event()], tickets()}.
 audit(Items, #tickets{known = Known0, acquires = Acquires} = T) ->
-    Listed = maps:from_list([listed(Item) || Item <- Items]),
+    {Here, Elsewhere} = lists:partition(fun(Item) -> is_in_env(Item, T) end, Items),
+    Listed = maps:from_list([listed(Item) || Item <- Here]),
     Judged = [{Ref, Was, judge(Was, Listed)} || {Ref, Was} <- maps:to_list(Known0)],
     Known = maps:from_list([{Ref, Is} || {Ref, {Ticket, _}, {Ticket, _} = Is} <- Judged]),
     Events = [{Ref, event(Is)} || {Ref, Was, Is} <- Judged, Is =/= Was],
+    %% A ticket that is not listed any more may still delay the next grant.
+    Ended = [Was || {_, Was, {lost, _}} <- Judged] ++ T#tickets.releases,
     Wanted = maps:values(Known) ++ replaced(T) ++ gb_trees:values(Acquires),
-    Unwanted = maps:without([element(1, Tuple) || Tuple <- Wanted], Listed),
-    Releases = [{Ticket, Token} || {Ticket, {_State, Token}} <- maps:to_list(Unwanted)],
-    {Events, T#tickets{known = Known, releases = lists:usort(Releases ++ T#tickets.releases)}}.
+    Unwanted = maps:to_list(maps:without([element(1, Tuple) || Tuple <- Wanted], Listed)),
+    {Own, Others} = partition_own(Unwanted, maps:from_list(Ended), T),
+    Releases = lists:usort([{Ticket, Token} || {Ticket, {_State, Token}} <- Own] ++ Ended),
+    Foreign = [counted_as(Other) || Other <- Others ++ lists:map(fun listed/1, Elsewhere)],
+    {Events, T#tickets{known = Known, releases = Releases, foreign = Foreign}}.
+
+is_in_env(#{<<"env_id">> := EnvId}, T) ->
+    EnvId =:= T#tickets.env_id.
+
+partition_own(Listed, Ended, #tickets{made = Made, unanswered = Unanswered}) ->
+    IsOwn = fun({Ticket, _}) ->
+        is_map_key(Ticket, Ended) orelse
+            callsign_recent:get(Ticket, Made, false) orelse
+            callsign_recent:get(Ticket, Unanswered, false)
+    end,
+    lists:partition(IsOwn, Listed).
+
+counted_as({_Ticket, {<<"lost">>, _}}) -> lost;
+counted_as({_Ticket, {_State, Token}}) -> Token.
 
 listed(#{<<"name">> := Key, <<"process_id">> := Id, <<"state">> := State} = Item) ->
     {{Key, Id}, {State, maps:get(<<"token">>, Item, waiting)}}.
