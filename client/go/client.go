@@ -59,8 +59,8 @@ func (c *Client) InEnvironment(id uint64) *Client {
 	return &Client{t: c.t, env: id}
 }
 
-// Close closes idle connections, and stops retrying the releases of closed sessions and finished
-// elections. It does not end sessions, elections or watches.
+// Close closes idle connections, and stops retrying the releases of closed sessions, ended leases
+// and finished elections. It does not end sessions, elections or watches.
 func (c *Client) Close() {
 	c.t.background.stop()
 	c.t.credentials.closeIdle()

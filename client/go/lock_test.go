@@ -85,6 +85,25 @@ func release(t *testing.T, l *callsign.Lock) {
 	result(nil, l.Release(testContext(t)))(t, "ok")
 }
 
+func awaitLoss(t *testing.T, ctx context.Context, want error) {
+	t.Helper()
+	receive(t, "the loss", ctx.Done())
+	if cause := callsign.Cause(ctx); !errors.Is(cause, want) || ctx.Err() != context.Canceled {
+		t.Fatalf("got %v with the cause %v, want %v", ctx.Err(), cause, want)
+	}
+}
+
+// ask sends a request for which the client has no call.
+func ask(t *testing.T, box *callsigntest.Sandbox, method, path, body string) {
+	t.Helper()
+	r := ok(http.NewRequest(method, box.Endpoints[0]+path, strings.NewReader(body)))(t)
+	resp := ok(http.DefaultClient.Do(r))(t)
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Fatal(resp.Status)
+	}
+}
+
 func TestLocksAreGrantedInOrder(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
@@ -147,7 +166,7 @@ func TestLostLockBlocksUntilItIsReleased(t *testing.T) {
 	kept := ok(s.Lock(ctx, "kept"))(t)
 	held := ok(s.Lock(ctx, "a"))(t)
 	ok(c.Remove(ctx, "a"))(t)
-	receive(t, "the loss", held.Context().Done())
+	awaitLoss(t, held.Context(), callsign.ErrNameRemoved)
 	result(other.TryLock(ctx, "a"))(t, "refused name_claimed")
 	next := startLock(t, other, "a")
 	awaitTickets(t, box, "a", "lost waiting")
@@ -176,7 +195,7 @@ func TestLocksAfterTheLeaseHasEnded(t *testing.T) {
 	before := s.Incarnation()
 
 	revoke(t, box, s.NodeID())
-	receive(t, "the loss", held.Context().Done())
+	awaitLoss(t, held.Context(), callsign.ErrLeaseEnded)
 	eventually(t, "the session has a new lease", func() bool { return s.Incarnation() > before })
 	awaitTickets(t, box, "b", "held waiting")
 	again := ok(s.Lock(ctx, "a"))(t)
@@ -194,7 +213,7 @@ func TestLockOfReplacedSession(t *testing.T) {
 	s := newSession(t, box.Client(), long)
 	held := ok(s.Lock(ctx, "a"))(t)
 	replaceIncarnation(t, box, s.NodeID())
-	receive(t, "the loss", held.Context().Done())
+	awaitLoss(t, held.Context(), callsign.ErrLeaseEnded)
 	receive(t, "the end of the session", s.Done())
 	if _, err := s.Lock(ctx, "b"); !errors.Is(err, callsign.ErrSessionEnded) {
 		t.Fatal(err)
@@ -271,6 +290,7 @@ func TestCloseWhileWorkRuns(t *testing.T) {
 	if got := tickets(t, box, "a"); got != "held waiting" || first.Context().Err() == nil {
 		t.Fatal(got, first.Context().Err())
 	}
+	awaitLoss(t, first.Context(), callsign.ErrSessionEnded)
 	release(t, first)
 	release(t, next.granted(t))
 	result(other.TryLock(ctx, "b"))(t, "refused name_taken")
@@ -278,6 +298,53 @@ func TestCloseWhileWorkRuns(t *testing.T) {
 	if list := ok(c.List(ctx, ""))(t); len(list) != 0 {
 		t.Fatal("the last release has not ended the lease:", list)
 	}
+}
+
+func TestReleaseIsRetriedAfterClose(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	proxy := newProxy(t, box)
+	var failures atomic.Int32
+	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if isLockRequest(r) && failures.Add(-1) >= 0 {
+			w.WriteHeader(http.StatusNotFound) // as from a gateway without a route
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	})
+	s := newSession(t, c, long)
+	first, second := ok(s.Lock(ctx, "a"))(t), ok(s.Lock(ctx, "b"))(t)
+	result(nil, s.Close())(t, "ok")
+	failures.Store(2)
+	release(t, first)
+	awaitTickets(t, box, "a", "")
+	release(t, second)
+}
+
+func TestCloseKeepsLocksThatMayBeInUse(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	c, backup := box.Client(), t.TempDir()+"/backup"
+	command(t, box, "snapshot", "save", backup)
+
+	shared := newSession(t, c, long)
+	own := ok(shared.Lock(ctx, "own"))(t)
+	ask(t, box, http.MethodPost, "/api/locks",
+		fmt.Sprintf(`{"node_id":%d,"acquire":[{"name":"foreign","process_id":7}]}`, shared.NodeID()))
+	ok(c.Remove(ctx, "own"))(t)
+	awaitLoss(t, own.Context(), callsign.ErrNameRemoved) // so the poll has listed both tickets
+	release(t, own)
+	result(nil, shared.Close())(t, "ok")
+	awaitTickets(t, box, "foreign", "held")
+
+	s := newSession(t, c, long)
+	former := ok(s.Lock(ctx, "former"))(t)
+	command(t, box, "snapshot", "restore", backup, "--replace")
+	ok(s.Put(ctx, "of the next incarnation", 1))(t)
+	result(nil, s.Close())(t, "ok")
+	awaitTickets(t, box, "former", "expiring")
+	release(t, former)
+	awaitTickets(t, box, "former", "")
 }
 
 // Heartbeats prove the locks without the long poll, and one that is lost does not end the others.
@@ -323,7 +390,7 @@ func TestLocksInAnOutage(t *testing.T) {
 	defer cancel()
 
 	box.LoseQuorum()
-	receive(t, "the cancellation without a quorum", derived.Done())
+	awaitLoss(t, derived, callsign.ErrNoProof)
 	result(nil, held.Release(timeout(t, 100*time.Millisecond)))(t, "unknown")
 	result(s.TryLock(timeout(t, 100*time.Millisecond), "b"))(t, "unavailable")
 	late := startLock(t, s, "b")

@@ -118,7 +118,8 @@ func (s *Session) Done() <-chan struct{} { return s.ctx.Done() }
 // removed when the lease expires. Further calls return the same result.
 //
 // Close cancels the context of each lock. If a lock is not yet released, its work may still run, so
-// Close only stops the heartbeats. The lease then ends with the last [Lock.Release], or expires.
+// Close only stops the heartbeats. The lease then ends with the last [Lock.Release], or expires. It is
+// also left to expire if the session has seen that another client holds or awaits a lock for its node.
 //
 // Meanwhile, Close waits up to a second for callbacks that are due. None begins after it returns.
 func (s *Session) Close() error {
