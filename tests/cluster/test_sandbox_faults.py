@@ -3,6 +3,7 @@
 import concurrent.futures
 import pathlib
 import re
+import socket
 import subprocess
 
 import api
@@ -64,6 +65,33 @@ def test_after_a_503_any_replica_loses_the_response(folder):
             return status == LOST
         clusters.eventually("replica 2 loses the response", is_lost, clusters.LONG_WAIT_S)
         assert write(sandbox, 2) != LOST
+
+
+def test_a_waiter_that_has_gone_is_told_from_one_that_half_closes(folder):
+    with sandboxes.Sandbox(folder, "--replicas", "1") as sandbox:
+        address = api.HOST, int(sandbox.endpoints[0].rpartition(":")[2])
+        items = [{"name": "a", "process_id": 1}]
+        for node in 1, 2, 3:
+            assert sandbox.callsign("node", "up", node, "--ttl", 600).returncode == 0
+            assert post(sandbox, 1, "/api/locks", {"node_id": node, "acquire": items}) == 200
+        after = sandbox.ask(1, "GET", "/api/nodes/3/locks").json()["after"]
+
+        def poll(node: int) -> socket.socket:
+            connection = socket.create_connection(address, clusters.WAIT_S)
+            connection.sendall(f"GET /api/nodes/{node}/locks?wait=30&after={after} HTTP/1.1\r\n"
+                               "Host: localhost\r\n\r\n".encode())
+            return connection
+
+        def passed_over() -> list[int]:
+            tickets = sandbox.ask(1, "GET", "/api/locks?name=a").json()["locks"]
+            return [t["node_id"] for t in tickets if not t.get("connected", True)]
+
+        with poll(3) as half_closed, half_closed.makefile("rb") as response:
+            half_closed.shutdown(socket.SHUT_WR)
+            poll(2).close()
+            clusters.eventually("node 2 is passed over", lambda: passed_over() == [2])
+            assert post(sandbox, 1, "/api/locks", {"node_id": 1, "release": items}) == 200
+            assert b'"state":"held"' in response.read()
 
 
 def test_start_unsets_the_settings_of_another_cluster(folder):

@@ -1,6 +1,7 @@
 #include "client/command/sandbox/proxy.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -194,8 +195,32 @@ static bool forward(struct proxy_connection *c, int from, uint64_t now_ms)
     return !c->flows[NEAR].passed || !c->flows[FAR].passed;
 }
 
+/* Whether the target has seen the end of the client's stream, and may still respond. Only a reset
+ * can tell it then that the client has gone. */
+static bool is_half_closed(const struct proxy_connection *c)
+{
+    return c->flows[NEAR].passed && !c->flows[FAR].ended;
+}
+
+static bool awaits_reset(const struct proxy *p, const struct proxy_connection *c)
+{
+    return is_half_closed(c) && !p->routes[c->route].cut;
+}
+
+static bool was_reset(const struct proxy_socket *s)
+{
+    struct pollfd hangup = {.fd = s->fd};
+
+    return poll(&hangup, 1, 0) == 1;
+}
+
 static void close_connection(struct proxy *p, struct proxy_connection *c)
 {
+    if (is_half_closed(c)) {
+        const struct linger reset = {.l_onoff = 1, .l_linger = 0};
+
+        (void)setsockopt(c->ends[FAR].fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+    }
     for (int end = 0; end < ENDS; end++) {
         close_socket(p, &c->ends[end]);
         while (c->flows[end].first != NULL) {
@@ -225,6 +250,9 @@ static bool await_work(struct proxy *p, struct proxy_connection *c, uint64_t now
         if (may_receive(&c->flows[end])) {
             events |= EPOLLIN;
         }
+        if (end == NEAR && awaits_reset(p, c)) {
+            events |= EPOLLHUP;
+        }
         if (may_send && next->due_ms <= now_ms) {
             events |= EPOLLOUT;
         } else if (may_send && next->due_ms < c->due_ms) {
@@ -253,6 +281,9 @@ static bool relay(struct proxy *p, struct proxy_connection *c)
         if (!p->routes[c->route].cut && !forward(c, end, clock_now_ms())) {
             return false;
         }
+    }
+    if (awaits_reset(p, c) && was_reset(&c->ends[NEAR])) {
+        return false;
     }
     return await_work(p, c, clock_now_ms());
 }

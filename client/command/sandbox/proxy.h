@@ -12,6 +12,7 @@
  *   4. Idle connections cost no time, except when a route changes.
  *   5. A connection takes two descriptors. Beyond the limit that the process had at proxy_start(),
  *      connections wait in the backlog, and a warning is printed once.
+ *   6. A target can tell a client that has gone from one that has only closed its sending side.
  *
  * Threads: one of its own; the functions are for one other thread. Memory: up to PROXY_QUEUE_MAX
  * for each direction of a connection.
