@@ -53,7 +53,7 @@ static enum err judge_absent(const struct registry *r, const struct command *c,
     /* This also applies if the process already owns the entry. With ERR_NAME_TAKEN, a candidate of
      * release 0.3.0 would conclude that it has won. */
     if (registry_locks_await_former(r, &key)) {
-        return ERR_NAME_CLAIMED;
+        return registry_has(r, FEATURE_LOCK_REFUSALS) ? ERR_NAME_LOCKED : ERR_NAME_CLAIMED;
     }
     if (held != NULL) {
         return ERR_NAME_TAKEN;

@@ -94,7 +94,7 @@ static enum err judge_step(const struct plan *p, const struct step *s)
     if (err == ERR_OK) {
         err = registry_judge_with_limit(p->registry, &s->op, owner_of(s), p->bytes_max);
     }
-    if (err == ERR_NAME_CLAIMED && s->ours) {
+    if ((err == ERR_NAME_CLAIMED || err == ERR_NAME_LOCKED) && s->ours) {
         return s->held ? ERR_NAME_TAKEN : ERR_OK;
     }
     return err;

@@ -58,7 +58,7 @@ static void apply_claim(struct registry *r, const struct command *c, struct verd
         return;
     }
     if (registry_locks_want(r, &change.key)) {
-        v->err = ERR_CLAIM_HELD;
+        v->err = registry_has(r, FEATURE_LOCK_REFUSALS) ? ERR_CLAIM_LOCKED : ERR_CLAIM_HELD;
         return;
     }
     if (claims_claimed(&r->claims, &change.key)) {

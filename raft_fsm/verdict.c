@@ -67,6 +67,8 @@ static const struct {
     {48, ERR_VAULT_FULL},
     {56, ERR_TOO_MANY_LOCKS},
     {57, ERR_TOO_MANY_NAMES},
+    {58, ERR_NAME_LOCKED},
+    {59, ERR_CLAIM_LOCKED},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

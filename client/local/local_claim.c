@@ -82,6 +82,11 @@ static struct verdict try_claim(struct local *l, const struct waiter *w)
     return (struct verdict){.err = ERR_CLAIM_HELD};
 }
 
+static bool must_wait(enum err err)
+{
+    return err == ERR_CLAIM_HELD || err == ERR_CLAIM_LOCKED;
+}
+
 enum callsign_result local_claim(struct local *l, struct cancel *cancel,
                                  const struct callsign_claim *claim,
                                  struct callsign_claimed *ret_claimed, struct callsign_answer *a)
@@ -95,7 +100,7 @@ enum callsign_result local_claim(struct local *l, struct cancel *cancel,
     local_lock(l);
     list_push_back(&l->waiters, &self.link);
     v = try_claim(l, &self);
-    while (v.err == ERR_CLAIM_HELD && clock_now_ms() < until && !cancel_is_set(cancel)) {
+    while (must_wait(v.err) && clock_now_ms() < until && !cancel_is_set(cancel)) {
         local_wait(l, until);
         v = try_claim(l, &self);
     }
@@ -110,7 +115,7 @@ enum callsign_result local_claim(struct local *l, struct cancel *cancel,
     }
     (void)local_end(l, a, v.err);
     cancel_leave(&waiter);
-    if (v.err == ERR_CLAIM_HELD && cancel_is_set(cancel)) {
+    if (must_wait(v.err) && cancel_is_set(cancel)) {
         return call_finish_cancelled(a);
     }
     return a->result;

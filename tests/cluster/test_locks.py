@@ -126,9 +126,12 @@ def test_a_name_that_is_taken_away_waits_for_its_holder(shared, name, threads, c
     assert [(t["state"], t["token"]) for t in news.result().json()["locks"]] == [("lost", token)]
     assert holder.proof() == {"held": 0, "waiting": 0, "lost": 1, "tokens": 0}
     entry(shared[2], name, "DELETE")
-    assert entry(shared[2], name, "PUT", {**other, "if_absent": True}).code == "name_claimed"
     claim = {"name": name, "node_id": 1, "ttl_ms": 1000}
-    assert shared[2].ask("POST", "/api/claims", claim).code == "name_claimed"
+    refusals = {412: entry(shared[2], name, "PUT", {**other, "if_absent": True}),
+                409: shared[2].ask("POST", "/api/claims", claim)}
+    for status, refusal in refusals.items():
+        assert (refusal.status, refusal.code) == (status, "name_claimed")
+        assert "holder of its lock" in refusal.json()["detail"]
     newcomer = Node(shared[3])
     assert newcomer.acquire(name) == {"state": "waiting"}
     assert holder.release(name)

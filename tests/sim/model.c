@@ -119,7 +119,7 @@ static enum err refusal(struct history *h, const struct command *c,
     }
     if (awaits_former(h, c, now)) {
         h->world->seen[SEEN_LOCK_GUARDED]++;
-        return ERR_NAME_CLAIMED;
+        return ERR_NAME_LOCKED;
     }
     if ((c->flags & COMMAND_IF_ABSENT) != 0 && now->held) {
         return ERR_NAME_TAKEN;
@@ -266,7 +266,7 @@ static struct verdict apply_claim(struct history *h, const struct command *c)
     }
     if (model_locks_wanted(h, c)) {
         h->world->seen[SEEN_LOCK_GUARDED]++;
-        v.err = ERR_CLAIM_HELD;
+        v.err = ERR_CLAIM_LOCKED;
         return v;
     }
     if (model_claims_claimed(&h->claims, c)) {

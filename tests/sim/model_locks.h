@@ -35,7 +35,7 @@ struct model_lock {
 };
 
 struct model_locks {
-    bool enabled; /* the cluster has FEATURE_LOCKS */
+    bool enabled; /* the cluster has FEATURE_LOCKS; in a run, it then has the highest level */
     struct model_lock *rows;
     size_t count, capacity;
 };
