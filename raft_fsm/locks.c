@@ -115,6 +115,16 @@ struct lock_session *locks_find_session(const struct locks *k, uint64_t node_id,
     return find_ranked(k, node_id, number);
 }
 
+struct lock_session *locks_next_closing(const struct locks *k, uint64_t node_id, uint64_t after)
+{
+    const unsigned at = locate(k, node_id, after + 1);
+
+    if (at == k->sessions_count || k->sessions[at]->terms.node_id != node_id) {
+        return NULL;
+    }
+    return k->sessions[at];
+}
+
 static void add_to_index(struct locks *k, struct lock_session *s)
 {
     const unsigned at = locate(k, s->terms.node_id, locks_rank(&s->terms));

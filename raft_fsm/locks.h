@@ -151,6 +151,8 @@ uint64_t locks_digest(const struct locks *k);
 /* Both return NULL if there is no such session. */
 struct lock_session *locks_find_session(const struct locks *k, uint64_t node_id, uint64_t number);
 struct lock_session *locks_find_live(const struct locks *k, uint64_t node_id);
+/* Returns the node's first session that is not live and has a number above `after`, or NULL. */
+struct lock_session *locks_next_closing(const struct locks *k, uint64_t node_id, uint64_t after);
 
 /* Adds a session and assigns its number; terms->number is ignored. */
 struct lock_session *locks_add_session(struct locks *k, const struct lock_session_terms *terms);

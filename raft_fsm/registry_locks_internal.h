@@ -52,6 +52,13 @@ enum lock_end {
 /* Call this before the node's names are removed and its lease, if any, ends. */
 void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end end);
 
+/* Whether `c` deletes a node in a way that also releases the locks of its earlier leases. Call this
+ * before the command is applied. */
+bool registry_locks_releases_formers(const struct registry *r, const struct command *c);
+/* Releases those locks, after the command was applied with the result `v`. If there were any, the
+ * command succeeds even if the lease that it names is gone. */
+void registry_locks_release_formers(struct registry *r, const struct command *c, struct verdict *v);
+
 /* Call this after a node has got a lease. `ttl_before_ms` is the ttl_ms of the lease that it
  * continues, or 0 if there was none. */
 void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,

@@ -130,6 +130,66 @@ void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end
     close_session(r, s, end == LOCK_END_EARLY || (end == LOCK_END_EXPIRED && was_longer));
 }
 
+/* --- Deleting a node that has former holders ------------------------------------------ */
+
+bool registry_locks_releases_formers(const struct registry *r, const struct command *c)
+{
+    const unsigned by_leader = COMMAND_IF_REVISION | COMMAND_EARLY;
+    const struct node_lease *lease;
+
+    if (c->op != COMMAND_NODE_DOWN || (c->flags & by_leader) != 0) {
+        return false;
+    }
+    if (!registry_has(r, FEATURE_FORMER_HOLDERS)) {
+        return false;
+    }
+    if ((c->flags & COMMAND_INCARNATION) != 0) {
+        return true;
+    }
+    /* A program without incarnations revokes its own lease with the same request. It cannot know
+     * whether the program that had the lease before has stopped. */
+    lease = nodes_find_running_lease(&r->nodes, c->node_id);
+    return lease == NULL || lease->incarnation != 0;
+}
+
+static bool is_released_by(const struct lock_session *s, const struct command *c)
+{
+    /* The timer of a plain entry also stands for its earlier owners, on any node. */
+    const bool is_timer = s->count == s->counts[LOCK_PLAIN_LOST];
+
+    if (s->terms.state != LOCK_SESSION_LINGERS || is_timer) {
+        return false;
+    }
+    return (c->flags & COMMAND_INCARNATION) == 0 || s->terms.incarnation == c->incarnation;
+}
+
+void registry_locks_release_formers(struct registry *r, const struct command *c, struct verdict *v)
+{
+    const bool is_lease_gone =
+        v->err == ERR_NODE_NOT_FOUND || v->err == ERR_NODE_DOWN || v->err == ERR_INCARNATION_ENDED;
+    struct lock_session *next;
+    unsigned tickets = 0;
+
+    if (v->err != ERR_OK && !is_lease_gone) {
+        return;
+    }
+    for (struct lock_session *s = locks_next_closing(r->locks, c->node_id, 0); s != NULL;
+         s = next) {
+        next = locks_next_closing(r->locks, c->node_id, s->terms.number);
+        if (!is_released_by(s, c)) {
+            continue;
+        }
+        v->err = ERR_OK;
+        tickets += s->count;
+        if (tickets <= REGISTRY_LOCKS_STEP) {
+            sweep(r, s);
+        } else {
+            set_state(r, s, LOCK_SESSION_ENDED); /* the leader removes its tickets in steps */
+            r->locking.stats.sweeps++;
+        }
+    }
+}
+
 /* --- Other changes of a lease --------------------------------------------------------- */
 
 void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,

@@ -59,8 +59,8 @@ class Node:
     def proof(self):
         return self.ask("POST", f"/api/nodes/{self.id}/heartbeat").json().get("locks")
 
-    def delete(self):
-        assert self.ask("DELETE", f"/api/nodes/{self.id}").status == 200
+    def delete(self, query=""):
+        assert self.ask("DELETE", f"/api/nodes/{self.id}{query}").status == 200
 
 
 def queue(replica, name):
@@ -170,6 +170,46 @@ def test_only_its_own_incarnation_releases_an_expiring_lock(replica, name):
     assert not holder.release(name) and not holder.release(name, query=f"?incarnation={new}")
     assert holder.release(name, query=f"?incarnation={old}")
     assert queue(replica, name) == [(waiter.id, "held")]
+
+
+def test_deleting_a_node_ends_the_expiring_locks_of_the_incarnations_named(replica, name):
+    holder = Node(replica)
+    names = [f"{name}/{i}" for i in range(3)]
+    incarnations = []
+    for each in names:
+        incarnations.append(holder.lease(TTL_MS, "?incarnation=new")["incarnation"])
+        holder.acquire(each)
+
+    def states() -> list[list[str]]:
+        return [[state for _, state in queue(replica, each)] for each in names]
+
+    holder.delete(f"?incarnation={incarnations[0]}")
+    assert states() == [[], ["expiring"], ["held"]]
+    holder.delete(f"?incarnation={incarnations[2]}")
+    assert states() == [[], ["expiring"], []]
+    holder.lease(TTL_MS, "?incarnation=new")
+    holder.delete()
+    assert states() == [[], [], []]
+
+
+def test_deleting_a_node_ends_the_locks_that_a_restore_has_left(new_cluster):
+    replica = new_cluster(1).start().wait_ready()[1]
+    waiter = Node(replica)
+    backup = replica.ask("GET", "/api/snapshot").body
+    crashed, shared_id = Node(replica), Node(replica)
+    crashed.acquire("a")
+    waiter.acquire("a")
+    shared_id.acquire("b")
+    assert replica.ask("PUT", "/api/snapshot?replace=true", backup).status == 200
+    crashed.delete()
+    assert queue(replica, "a") == [(waiter.id, "held")]
+
+    # A second copy of a program without incarnations starts and exits.
+    shared_id.lease(TTL_MS)
+    shared_id.delete()
+    assert queue(replica, "b") == [(shared_id.id, "expiring")]
+    shared_id.delete()
+    assert queue(replica, "b") == []
 
 
 def test_a_deleted_node_passes_all_its_locks_on(shared, name):

@@ -423,6 +423,19 @@ static struct verdict apply_any(struct history *h, const struct command *c)
     }
 }
 
+/* A client deletes a node. If that revokes a lease without an incarnation, former holders stay. */
+static struct verdict apply_deletion(struct history *h, const struct command *c)
+{
+    const struct model_node *n = model_nodes_find(&h->nodes, c->node_id);
+    const bool spares = n->up && n->incarnation == 0 && (c->flags & COMMAND_INCARNATION) == 0;
+    struct verdict v = apply_any(h, c);
+
+    if (!spares && model_locks_end_formers(h, c)) {
+        v.err = ERR_OK;
+    }
+    return v;
+}
+
 /* Replaces the whole state by the backup. */
 static void replace_all(struct history *h)
 {
@@ -514,7 +527,9 @@ struct verdict model_apply(struct history *h, const struct command *c)
     if (command_restores(c->op)) {
         v = apply_restore(h, c);
     } else {
-        v = apply_any(h, c);
+        const bool deletes = c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_REVISION) == 0;
+
+        v = deletes ? apply_deletion(h, c) : apply_any(h, c);
         model_keys_add(&h->keys, c, &v);
     }
     model_locks_settle(h);

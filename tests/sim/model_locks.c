@@ -128,6 +128,7 @@ void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_m
         lingers |= t->owner.node_id == node_id && !t->expiring && blocks(t);
     }
     h->world->seen[SEEN_LOCK_LINGERED] += lingers;
+    k->leases_ended++;
     for (size_t i = k->count; i > 0; i--) {
         struct model_lock *t = &k->rows[i - 1];
 
@@ -136,10 +137,50 @@ void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_m
         }
         if (lingers) {
             start_timer(h, t, linger_ms);
+            t->lease = k->leases_ended;
         } else {
             drop(h, t);
         }
     }
+}
+
+static const struct model_lock *find_deleted(const struct history *h, const struct command *c)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        const struct model_lock *t = &h->locks.rows[i];
+        const bool is_meant =
+            (c->flags & COMMAND_INCARNATION) == 0 || t->incarnation == c->incarnation;
+
+        if (t->owner.node_id == c->node_id && t->expiring && !is_plain_timer(t) && is_meant) {
+            return t;
+        }
+    }
+    return NULL;
+}
+
+static void delete_lease(struct history *h, uint64_t lease)
+{
+    for (size_t i = h->locks.count; i > 0; i--) {
+        struct model_lock *t = &h->locks.rows[i - 1];
+
+        if (t->lease != lease) {
+            continue;
+        }
+        if (blocks(t) && !t->plain) {
+            holders_find(h->world, t->owner.process_id)->deleted = true;
+        }
+        drop(h, t);
+    }
+}
+
+bool model_locks_end_formers(struct history *h, const struct command *c)
+{
+    const size_t before = h->locks.count;
+
+    for (const struct model_lock *t = find_deleted(h, c); t != NULL; t = find_deleted(h, c)) {
+        delete_lease(h, t->lease);
+    }
+    return h->locks.count < before;
 }
 
 static void end_timer(struct history *h, const struct command *c)
@@ -218,8 +259,11 @@ static void follow_entry(struct history *h, size_t name, struct owner owner)
     struct model_lock *t = first(h, name, holds);
 
     if (t == NULL && has_waiters) {
-        add(h, (struct model_lock){
-                   .name = name, .owner = owner, .state = MODEL_LOCK_HELD, .plain = true});
+        add(h, (struct model_lock){.name = name,
+                                   .owner = owner,
+                                   .incarnation = n != NULL && n->up ? n->incarnation : 0,
+                                   .state = MODEL_LOCK_HELD,
+                                   .plain = true});
     } else if (t != NULL && t->plain && !has_waiters && !leads && h->names[name].queue_changed) {
         drop(h, t);
     }

@@ -30,6 +30,7 @@ struct model_lock {
     bool away;      /* it waits, and is passed over */
     bool expiring;  /* it is left to a timer. If it was waiting, it has no effect any more */
     uint64_t timer; /* the number by which the leader ends it; 0: not known yet */
+    uint64_t lease; /* the same for tickets that began to expire with the same lease; or 0 */
     uint64_t since_us;
     uint32_t ttl_ms; /* of the timer */
 };
@@ -38,6 +39,7 @@ struct model_locks {
     bool enabled; /* the cluster has FEATURE_LOCKS; in a run, it then has the highest level */
     struct model_lock *rows;
     size_t count, capacity;
+    uint64_t leases_ended;
 };
 
 void model_locks_fini(struct model_locks *k);
@@ -52,6 +54,9 @@ struct verdict model_locks_apply(struct history *h, const struct command *c);
 
 /* Ends the tickets of a node with its lease. linger_ms: for how long its holders may still work. */
 void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_ms);
+
+/* Ends the expiring tickets of a node that `c` deletes. False: there were none. */
+bool model_locks_end_formers(struct history *h, const struct command *c);
 
 /* To be called after each command. The grants take one further revision. */
 void model_locks_settle(struct history *h);

@@ -301,6 +301,44 @@ static void a_name_has_one_timer_however_often_it_is_replaced(void **state)
     registry_free(r);
 }
 
+static const struct command node_1_restart = {.op = COMMAND_NODE_UP,
+                                              .flags = COMMAND_INCARNATION,
+                                              .node_id = 1,
+                                              .node.ttl_ms = COMMAND_TTL_MIN_MS};
+
+static void a_deletion_ends_many_expiring_locks_in_steps(void **state)
+{
+    struct registry *r = new_with_standby();
+    struct lock_stats stats;
+
+    (void)state;
+    testlocks_apply(r, &node_1_restart);
+    testlocks_apply(r, &node_1_down);
+    registry_locks_get_stats(r, &stats);
+    assert_int_equal(stats.blocking, 0);
+    assert_true(stats.held <= REGISTRY_LOCKS_STEP);
+    testlocks_end_all(r);
+    assert_int_equal(registry_locks_proof(r, 2).held, MANY);
+    registry_free(r);
+}
+
+static void a_deletion_leaves_the_timer_that_covers_another_node(void **state)
+{
+    const struct command first = testlocks_put("a", 2, 1);
+    const struct command second = testlocks_put("a", 1, 1);
+    struct registry *r = testlocks_new(3);
+
+    (void)state;
+    testlocks_apply(r, &node_1_restart);
+    testlocks_apply(r, &first);
+    assert_int_equal(testlocks_acquire(r, "a", 3, 1), ERR_OK);
+    testlocks_apply(r, &second);
+    testlocks_remove(r, "a");
+    testlocks_apply(r, &node_1_down);
+    assert_int_equal(testlocks_owner(r, "a"), 0);
+    registry_free(r);
+}
+
 static void an_older_level_has_no_locks(void **state)
 {
     const struct command away = {.op = COMMAND_LOCKS_AWAY, .node_id = 1};
@@ -333,6 +371,8 @@ int main(void)
         cmocka_unit_test(a_candidate_does_not_wait_for_its_own_lease),
         cmocka_unit_test(a_later_candidate_does_not_wait_for_its_own_lease),
         cmocka_unit_test(a_name_has_one_timer_however_often_it_is_replaced),
+        cmocka_unit_test(a_deletion_ends_many_expiring_locks_in_steps),
+        cmocka_unit_test(a_deletion_leaves_the_timer_that_covers_another_node),
         cmocka_unit_test(an_older_level_has_no_locks),
     };
 

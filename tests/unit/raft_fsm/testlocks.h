@@ -32,18 +32,22 @@ static inline void testlocks_lease(struct registry *r, uint64_t node_id, uint32_
     testlocks_apply(r, &c);
 }
 
-/* A registry with locks, in which the nodes from 1 to `nodes` have a lease. */
-static inline struct registry *testlocks_new(unsigned nodes)
+/* A registry of that level, in which the nodes from 1 to `nodes` have a lease. */
+static inline struct registry *testlocks_new_at(unsigned level, unsigned nodes)
 {
-    const struct command level = {.op = COMMAND_LEVEL,
-                                  .origin.level = feature_level(FEATURE_LOCKS)};
+    const struct command upgrade = {.op = COMMAND_LEVEL, .origin.level = level};
     struct registry *r = registry_new((const uint8_t *)"one hash key   ");
 
-    testlocks_apply(r, &level);
+    testlocks_apply(r, &upgrade);
     for (uint64_t id = 1; id <= nodes; id++) {
         testlocks_lease(r, id, TESTLOCKS_TTL_MS);
     }
     return r;
+}
+
+static inline struct registry *testlocks_new(unsigned nodes)
+{
+    return testlocks_new_at(FEATURE_LEVEL_MAX, nodes);
 }
 
 /* A put in environment 1. As an item of COMMAND_LOCKS it acquires. */
