@@ -82,7 +82,7 @@ struct lock_session_terms {
     uint64_t number;
     uint64_t incarnation;
     uint64_t news;   /* the version of the last change that its client has to be told of */
-    uint32_t ttl_ms; /* the longest ttl_ms that the lease has had; 0: the node has no lease */
+    uint32_t ttl_ms; /* the longest that a holder may count with; 0: the node has no lease */
     enum lock_session_state state;
     bool is_away; /* its client has disconnected */
 };

@@ -222,6 +222,9 @@ static void acquire(struct locking *k, const struct command *op, struct verdict_
     if (result->err != ERR_OK) {
         return;
     }
+    if (k->incarnation != 0) {
+        registry_locks_forget_ttl(r, op->node_id);
+    }
     q = registry_locks_queue(r, &name);
     own = find_own(r, op);
     if (replaces(r, op, q.holder) && (own == NULL || lock_is_waiter(own))) {

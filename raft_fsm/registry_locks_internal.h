@@ -59,8 +59,11 @@ bool registry_locks_releases_formers(const struct registry *r, const struct comm
  * command succeeds even if the lease that it names is gone. */
 void registry_locks_release_formers(struct registry *r, const struct command *c, struct verdict *v);
 
-/* Call this after a node has got a lease. `ttl_before_ms` is the ttl_ms of the lease that it
- * continues, or 0 if there was none. */
+/* Returns the ttl_ms that a client may still count with when the node gets a lease, or 0.
+ * `continues` is true if that lease replaces a running one of the same incarnation. */
+uint32_t registry_locks_ttl_before(const struct registry *r, uint64_t node_id, bool continues);
+
+/* Call this after a node has got a lease. */
 void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,
                                uint32_t ttl_before_ms);
 
@@ -130,6 +133,10 @@ struct lock_session *registry_locks_open_session(struct registry *r, uint64_t no
 
 /* Frees the session if it is no longer needed. */
 void registry_locks_tidy_session(struct registry *r, struct lock_session *s);
+
+/* Call this before an acquire that names the node's present incarnation. Its client does not count
+ * with the ttl_ms of an earlier one. */
+void registry_locks_forget_ttl(struct registry *r, uint64_t node_id);
 
 /* Records the last change of the ticket as news for the client of its session. */
 void registry_locks_tell(struct registry *r, const struct lock *l);

@@ -192,6 +192,37 @@ void registry_locks_release_formers(struct registry *r, const struct command *c,
 
 /* --- Other changes of a lease --------------------------------------------------------- */
 
+/* A client that names no incarnation may not notice that another one has taken a new lease for its
+ * node. Up to release 0.4.0, it then counts with the ttl_ms that it had asked for. */
+uint32_t registry_locks_ttl_before(const struct registry *r, uint64_t node_id, bool continues)
+{
+    const struct node_lease *lease = nodes_find_lease(&r->nodes, node_id);
+    const struct lock_session *s = locks_find_live(r->locks, node_id);
+
+    if (lease == NULL) {
+        return 0;
+    }
+    if (!registry_has(r, FEATURE_LONGEST_TTL)) {
+        return continues ? lease->ttl_ms : 0;
+    }
+    return s != NULL ? s->terms.ttl_ms : lease->ttl_ms;
+}
+
+void registry_locks_forget_ttl(struct registry *r, uint64_t node_id)
+{
+    struct lock_session *s = locks_find_live(r->locks, node_id);
+    const struct node_lease *lease;
+
+    if (s == NULL || s->count > 0 || !registry_has(r, FEATURE_LONGEST_TTL)) {
+        return;
+    }
+    /* If the lease was replaced, the longer ttl_ms may be one of this incarnation. */
+    lease = nodes_find_lease(&r->nodes, node_id);
+    if (lease->revision == lease->incarnation) {
+        locks_remove_session(r->locks, s);
+    }
+}
+
 void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,
                                uint32_t ttl_before_ms)
 {

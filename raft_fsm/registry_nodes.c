@@ -149,7 +149,7 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         .attributes_len = c->node.attributes_len,
     };
     const bool has_new_metadata = was_up && changes_metadata(node, &terms);
-    const uint32_t ttl_before_ms = was_up && !begins ? node->lease->ttl_ms : 0;
+    const uint32_t ttl_before_ms = registry_locks_ttl_before(r, c->node_id, was_up && !begins);
 
     if (runtime != NULL && runtime->state == RUNTIME_REMOVED) {
         v->err = ERR_NODE_NOT_FOUND; /* the command was sent before the node was removed */

@@ -149,7 +149,7 @@ def test_a_lock_passes_to_another_process_ahead_of_the_waiters(replica, name):
 
 @pytest.mark.parametrize("end", ["shortened", "incarnation"])
 def test_a_lease_that_ends_early_is_waited_for(replica, name, end):
-    holder, waiter = Node(replica), Node(replica)
+    holder, waiter = Node(replica, 3000), Node(replica)
     began = time.monotonic()
     holder.lease(3000, "?incarnation=new")
     holder.acquire(name)
@@ -157,6 +157,30 @@ def test_a_lease_that_ends_early_is_waited_for(replica, name, end):
     holder.lease(1000, "?incarnation=new" * (end == "incarnation"))
     assert waiter.wait(name)["state"] == "held"
     assert time.monotonic() - began >= 3
+
+
+@pytest.mark.parametrize("steps, names_incarnation, ttl_ms", [
+    ("new", False, TTL_MS),
+    ("new new", False, TTL_MS),
+    ("delete short", False, TTL_MS),
+    ("delete short delete short", False, TTL_MS // 2),
+    ("new", True, TTL_MS // 2),
+    ("new long short", True, TTL_MS),
+])
+def test_a_lock_has_the_longest_ttl_that_its_client_may_count_with(
+        replica, name, steps, names_incarnation, ttl_ms):
+    node = Node(replica)
+    actions = {"new": lambda: node.lease(TTL_MS // 2, "?incarnation=new"),
+               "short": lambda: node.lease(TTL_MS // 2),
+               "long": lambda: node.lease(TTL_MS),
+               "delete": node.delete}
+    for step in steps.split():
+        actions[step]()
+    lease = node.ask("GET", f"/api/nodes/{node.id}").json()
+    node.acquire(name, query=f"?incarnation={lease['incarnation']}" if names_incarnation else "")
+    actions["new"]()
+    [ticket] = node.ask("GET", f"/api/locks?name={api.quote(name)}").json()["locks"]
+    assert (ticket["state"], ticket["ttl_ms"]) == ("expiring", ttl_ms)
 
 
 def test_only_its_own_incarnation_releases_an_expiring_lock(replica, name):

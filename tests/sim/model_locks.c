@@ -437,6 +437,16 @@ static bool pass_on(struct request *q, size_t name, const struct command *op)
     return true;
 }
 
+static bool has_tickets(const struct history *h, uint64_t node_id)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        if (h->locks.rows[i].owner.node_id == node_id && !h->locks.rows[i].expiring) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum err acquire(struct request *q, const struct command *op, bool *ret_added)
 {
     struct history *h = q->history;
@@ -447,6 +457,9 @@ static enum err acquire(struct request *q, const struct command *op, bool *ret_a
 
     if (err != ERR_OK) {
         return err;
+    }
+    if (q->incarnation != 0 && !has_tickets(h, op->node_id)) {
+        model_nodes_forget_inherited(&h->nodes, op->node_id);
     }
     if (!pass_on(q, name, op) && find_own(h, name, op) == NULL) {
         if (now.held && !is_own && (op->flags & COMMAND_IF_ABSENT) != 0) {

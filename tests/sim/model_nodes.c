@@ -134,12 +134,23 @@ void model_nodes_forget_ttls(struct model_nodes *m)
     }
 }
 
+void model_nodes_forget_inherited(struct model_nodes *m, uint64_t id)
+{
+    struct model_node *n = node(m, id);
+
+    if (n->revision == n->incarnation) {
+        n->longest_ms = n->ttl_ms;
+    }
+}
+
 static void take_lease(struct model_nodes *m, const struct command *c, uint64_t revision)
 {
     struct model_node *n = node(m, c->node_id);
 
+    if (!n->up) {
+        n->longest_ms = n->leased ? n->ttl_ms : 0;
+    }
     if (!n->up || model_nodes_begins(c)) {
-        n->longest_ms = 0;
         n->began_us = m->world->now_us;
     }
     raise_longest(n, c->node.ttl_ms);

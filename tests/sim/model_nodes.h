@@ -49,7 +49,7 @@ struct model_node {
     uint64_t incarnation; /* 0: it never began one */
     uint64_t ended;       /* the one before, if any */
     uint32_t ttl_ms;
-    uint32_t longest_ms;  /* the longest ttl since began_us */
+    uint32_t longest_ms;  /* the longest ttl that a holder may count with */
     uint64_t began_us;    /* since when it has had a lease without a break, in one incarnation */
     bool leads;           /* it has the attribute of a leader of release 0.3.0 */
     uint64_t changed_us;  /* when the first replica applied its last change to up or down */
@@ -78,6 +78,9 @@ struct model_nodes {
 
 /* NULL: the id is too high, and not that of a lunatic node. */
 const struct model_node *model_nodes_find(const struct model_nodes *m, uint64_t id);
+
+/* Forgets the ttl of earlier incarnations, unless the present one has replaced its lease. */
+void model_nodes_forget_inherited(struct model_nodes *m, uint64_t id);
 
 /* The simulated time that surely passes while a replica measures ttl_ms. */
 uint64_t model_nodes_sure_us(const struct world *w, uint64_t ttl_ms);
