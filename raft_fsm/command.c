@@ -16,7 +16,7 @@
  *     u64 env_id, u8 count
  *     the operations, each as u16 length and its bytes, a command of its own
  *   of locks: u64 bytes_max, 16 bytes crowded, then as of a batch
- *   of a locks end, away and back: u64 node_id
+ *   of a locks end, away, back and skip: u64 node_id
  *     u64 session                  only of an end
  *   of a node up: u64 node_id, the terms (command_node.c)
  *   of a node down: u64 node_id
@@ -113,6 +113,7 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_LOCKS_END:
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
         return 0;
     }
     return 0;
@@ -156,6 +157,7 @@ static bool op_known(unsigned op)
     case COMMAND_LOCKS_END:
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
         return true;
     case COMMAND_GET:
         break;
@@ -382,6 +384,7 @@ static enum err check_members(const struct command *c)
     case COMMAND_LOCKS_END:
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
         return ERR_OK;
     case COMMAND_NODE_UP:
         valid = c->env_id == 0 && command_node_valid(&c->node);
@@ -482,6 +485,7 @@ static void code_members(struct codec x, struct command *c)
         break;
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
         c->node_id = codec_u64(x, c->node_id);
         break;
     case COMMAND_CLAIM:

@@ -83,8 +83,9 @@ enum command_op {
                                 acquires (IF_ABSENT: tries; IF_REVISION: replaces that token), a
                                 remove with IF_OWNER releases (IF_REVISION: only that token) */
     COMMAND_LOCKS_END = 57,  /* ends a session that is not live, and removes some of its tickets */
-    COMMAND_LOCKS_AWAY = 58, /* the node's client has disconnected: its waiters are passed over */
+    COMMAND_LOCKS_AWAY = 58, /* a connection of the node's client has ended */
     COMMAND_LOCKS_BACK = 59, /* the node's client is connected again */
+    COMMAND_LOCKS_SKIP = 60, /* FEATURE_ROLL_CALLS: it is not back; its waiters are passed over */
 };
 
 enum {
@@ -197,7 +198,7 @@ static inline bool command_originates(unsigned op)
 /* Whether the operation is about locks. */
 static inline bool command_locks(unsigned op)
 {
-    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_BACK;
+    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_SKIP;
 }
 
 /* Whether a command with this operation uses the member `ops`. */

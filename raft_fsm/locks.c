@@ -26,6 +26,7 @@ struct locks *locks_new(struct registry_heap *heap, const uint8_t hash_key[16])
     k->heap = heap;
     registry_tree_init(&k->tree, heap);
     list_init(&k->closing);
+    list_init(&k->missed);
     shares_init(&k->shares, hash_key);
     return k;
 }
@@ -54,7 +55,7 @@ uint64_t locks_digest(const struct locks *k)
 static uint64_t mix_session(const struct lock_session_terms *t)
 {
     const uint64_t words[] = {t->node_id, t->number, t->incarnation, t->news,
-                              t->ttl_ms,  t->state,  t->is_away};
+                              t->ttl_ms,  t->state,  t->presence};
 
     return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], "", 0);
 }
@@ -125,6 +126,15 @@ struct lock_session *locks_next_closing(const struct locks *k, uint64_t node_id,
     return k->sessions[at];
 }
 
+static void link_session(struct locks *k, struct lock_session *s)
+{
+    if (s->terms.state != LOCK_SESSION_LIVE) {
+        list_push_back(&k->closing, &s->link);
+    } else if (s->terms.presence == LOCK_CLIENT_MISSED) {
+        list_push_back(&k->missed, &s->link);
+    }
+}
+
 static void add_to_index(struct locks *k, struct lock_session *s)
 {
     const unsigned at = locate(k, s->terms.node_id, locks_rank(&s->terms));
@@ -136,9 +146,7 @@ static void add_to_index(struct locks *k, struct lock_session *s)
     memmove(k->sessions + at + 1, k->sessions + at, (k->sessions_count - at) * sizeof(void *));
     k->sessions[at] = s;
     k->sessions_count++;
-    if (s->terms.state != LOCK_SESSION_LIVE) {
-        list_push_back(&k->closing, &s->link);
-    }
+    link_session(k, s);
 }
 
 static void remove_from_index(struct locks *k, struct lock_session *s)
@@ -186,6 +194,9 @@ void locks_set_session(struct locks *k, struct lock_session *s,
     s->terms = *terms;
     if (moves) {
         add_to_index(k, s);
+    } else if (terms->state == LOCK_SESSION_LIVE) {
+        list_remove(&s->link);
+        link_session(k, s);
     }
 }
 

@@ -64,6 +64,14 @@ enum lock_session_state {
     LOCK_SESSION_STATES,
 };
 
+/* What is known of the client of a session. The numbers are part of the format. */
+enum lock_presence {
+    LOCK_CLIENT_PRESENT = 0,
+    LOCK_CLIENT_AWAY = 1,   /* its waiters are passed over */
+    LOCK_CLIENT_MISSED = 2, /* one connection has ended, but it may have or open another */
+    LOCK_PRESENCES,
+};
+
 /* The replicated part of a ticket. */
 struct lock_terms {
     struct record_key name;
@@ -84,10 +92,10 @@ struct lock_session_terms {
     uint64_t news;   /* the version of the last change that its client has to be told of */
     uint32_t ttl_ms; /* the longest that a holder may count with; 0: the node has no lease */
     enum lock_session_state state;
-    bool is_away; /* its client has disconnected */
+    enum lock_presence presence;
 };
 
-/* When the leader ends a session that is not live. Other replicas do not use it. */
+/* When the leader ends a session that is not live, or skips one whose client is missed. Other replicas do not use it. */
 struct lock_clock {
     uint64_t term; /* the Raft term in which the clock was set */
     uint64_t due_ms;
@@ -97,7 +105,7 @@ struct lock_session {
     struct lock_session_terms terms;
     struct list tickets; /* all its tickets, linked by record.link */
     struct list passed;  /* its tickets in LOCK_PASSED, linked by passed_link */
-    struct list link;    /* link in locks.closing, unless the session is live */
+    struct list link;    /* link in locks.closing, in locks.missed, or in neither */
     uint32_t count;
     uint32_t counts[LOCK_STAGES];
     uint64_t tokens;   /* the sum of the tokens of the tickets in LOCK_HOLDS */
@@ -133,6 +141,7 @@ struct locks {
     unsigned sessions_count;
     unsigned sessions_capacity;
     struct list closing;  /* sessions that are not live, in any order */
+    struct list missed;   /* live sessions with LOCK_CLIENT_MISSED, in any order */
     struct shares shares; /* the weight of each environment */
     uint64_t weight;
     uint64_t counts[LOCK_STAGES];

@@ -106,7 +106,8 @@ static bool is_last_session(const struct locks *k, const struct lock_session_ter
 enum err locks_load_session(struct locks *k, const struct lock_session_terms *terms)
 {
     if (terms->number == 0 || terms->state >= LOCK_SESSION_STATES ||
-        terms->ttl_ms > COMMAND_TTL_MAX_MS || !is_last_session(k, terms)) {
+        terms->presence >= LOCK_PRESENCES || terms->ttl_ms > COMMAND_TTL_MAX_MS ||
+        !is_last_session(k, terms)) {
         return ERR_MALFORMED;
     }
     locks_make_session(k, terms);

@@ -227,6 +227,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
 
         return registry_has(r, is_due ? FEATURE_RESTORE_DUE : FEATURE_VAULT);
     }
+    if (c->op == COMMAND_LOCKS_SKIP) {
+        return registry_has(r, FEATURE_ROLL_CALLS);
+    }
     if (command_locks(c->op)) {
         return registry_has(r, FEATURE_LOCKS);
     }

@@ -132,6 +132,7 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
     case COMMAND_LOCKS_END:
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
         break;
     }
     CHECK(!"the command must be a put, a remove or a get");
@@ -354,6 +355,7 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     case COMMAND_LOCKS_END:
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
         registry_locks_apply(r, c, v);
         break;
     case COMMAND_MARK:

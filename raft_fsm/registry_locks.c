@@ -314,7 +314,7 @@ static bool on_waiter(void *data, struct lock *l)
     if (l->stage != LOCK_WAITS || !lock_is_live(l)) {
         return true;
     }
-    if (!l->session->terms.is_away) {
+    if (l->session->terms.presence != LOCK_CLIENT_AWAY) {
         s->found = l;
         return false;
     }
@@ -331,6 +331,9 @@ static struct lock *choose_waiter(struct registry *r, const struct record_key *n
     locks_walk_name(r->locks->tree.root, name, on_waiter, &s);
     for (unsigned i = 0; i < s.away_count; i++) {
         registry_locks_set_stage(r, s.away[i], LOCK_PASSED);
+    }
+    if (s.found != NULL && lock_session_reserves(s.found->session)) {
+        return NULL;
     }
     return s.found;
 }

@@ -8,7 +8,8 @@
  *   1. A name is granted only if it has no entry of another process, and no ticket of one that
  *      blocks: one that holds or has held, and whose session has not ended.
  *   2. Between commands, each name with a waiter that is not passed over has a ticket that blocks,
- *      or one of an ended session. Removing that ticket grants the name.
+ *      or one of an ended session. Removing that ticket grants the name. Or the name is reserved
+ *      for its first waiter, until it is known whether its client is connected.
  *   3. A ticket of a live session is in LOCK_HOLDS or LOCK_PLAIN exactly if the entry of its name
  *      has its node, process and token.
  *   4. A name with a waiter has no claim.
@@ -72,7 +73,7 @@ struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_i
 struct lock_standing {
     uint64_t news;    /* the version of the last grant to a waiter, or of the last loss */
     bool has_waiters; /* the node has waiting tickets that were not passed over */
-    bool is_away;     /* its client has disconnected, or a ticket is still passed over */
+    bool is_away;     /* its client is missed or away, or a ticket is still passed over */
 };
 
 struct lock_standing registry_locks_standing(const struct registry *r, uint64_t node_id);
@@ -99,6 +100,8 @@ void registry_locks_walk_name(const struct registry *r, const struct entry *name
 /* Visits the sessions that the leader has to end (locks.h). It may change only their clocks. */
 typedef void (*registry_locks_session_cb)(void *data, struct lock_session *s);
 void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb visit, void *data);
+/* The same for the live sessions whose client is missed. */
+void registry_locks_walk_missed(struct registry *r, registry_locks_session_cb visit, void *data);
 
 /* --- Not part of the state ------------------------------------------------------- */
 

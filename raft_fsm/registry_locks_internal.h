@@ -108,6 +108,14 @@ static inline bool lock_blocks(const struct lock *l)
     return !lock_is_waiter(l) && l->session->terms.state != LOCK_SESSION_ENDED;
 }
 
+/* Whether a name stays free when it is the turn of this session. A grant to a dead client would
+ * block the name until the lease expires. One command must be able to grant all reserved names, so
+ * a session with more waiters gets its grants. */
+static inline bool lock_session_reserves(const struct lock_session *s)
+{
+    return s->terms.presence == LOCK_CLIENT_MISSED && locks_count_waiters(s) <= REGISTRY_LOCKS_STEP;
+}
+
 /* The ticket of that process in the live session of the node, or NULL. */
 struct lock *registry_locks_find_own(const struct registry *r, const struct entry *ticket);
 
@@ -144,7 +152,7 @@ void registry_locks_tell(struct registry *r, const struct lock *l);
 /* Marks the node's client as connected, and takes some passed tickets back into their queues. */
 void registry_locks_come_back(struct registry *r, uint64_t node_id);
 
-/* Applies COMMAND_LOCKS_END, COMMAND_LOCKS_AWAY or COMMAND_LOCKS_BACK. */
+/* Applies a command about locks other than COMMAND_LOCKS. */
 void registry_locks_apply_to_session(struct registry *r, const struct command *c);
 
 #endif

@@ -31,7 +31,7 @@ struct lock_standing registry_locks_standing(const struct registry *r, uint64_t 
     return (struct lock_standing){
         .news = s->terms.news,
         .has_waiters = s->counts[LOCK_WAITS] > 0,
-        .is_away = s->terms.is_away || s->counts[LOCK_PASSED] > 0,
+        .is_away = s->terms.presence != LOCK_CLIENT_PRESENT || s->counts[LOCK_PASSED] > 0,
     };
 }
 
@@ -60,13 +60,14 @@ static struct lock_info info_of(const struct lock *l)
 {
     const struct lock_terms t = locks_terms_of(l);
     const struct owner owner = {t.node_id, t.process_id, t.token};
+    const bool is_away = l->session->terms.presence == LOCK_CLIENT_AWAY;
 
     return (struct lock_info){
         .entry = {t.name.env_id, t.name.name, t.name.name_len, owner},
         .version = t.version,
         .ttl_ms = l->session->terms.ttl_ms,
         .state = state_of(l),
-        .is_away = l->stage == LOCK_PASSED || (l->stage == LOCK_WAITS && l->session->terms.is_away),
+        .is_away = l->stage == LOCK_PASSED || (l->stage == LOCK_WAITS && is_away),
     };
 }
 
@@ -147,13 +148,21 @@ void registry_locks_walk_name(const struct registry *r, const struct entry *name
     }
 }
 
-void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb visit, void *data)
+static void walk_sessions(struct list *sessions, registry_locks_session_cb visit, void *data)
 {
-    struct list *closing = &r->locks->closing;
-
-    for (struct list *at = closing->next; at != closing; at = at->next) {
+    for (struct list *at = sessions->next; at != sessions; at = at->next) {
         visit(data, LIST_ENTRY(at, struct lock_session, link));
     }
+}
+
+void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb visit, void *data)
+{
+    walk_sessions(&r->locks->closing, visit, data);
+}
+
+void registry_locks_walk_missed(struct registry *r, registry_locks_session_cb visit, void *data)
+{
+    walk_sessions(&r->locks->missed, visit, data);
 }
 
 /* --- Counters ---------------------------------------------------------------------- */

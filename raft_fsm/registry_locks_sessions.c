@@ -64,6 +64,29 @@ void registry_locks_tell(struct registry *r, const struct lock *l)
     add_news(r, terms.node_id);
 }
 
+/* Touches the free names that may be reserved for the session (lock_session_reserves()). */
+static void touch_reserved(struct registry *r, const struct lock_session *s)
+{
+    unsigned left = MIN(s->counts[LOCK_WAITS], REGISTRY_LOCKS_STEP);
+
+    if (s->terms.presence != LOCK_CLIENT_MISSED) {
+        return;
+    }
+    for (struct list *at = s->tickets.next; left > 0; at = at->next) {
+        const struct lock *l = LIST_ENTRY(at, struct lock, record.link);
+        const struct record_key name = ticket_key_name(&l->record);
+        struct owner owner;
+
+        if (l->stage != LOCK_WAITS) {
+            continue;
+        }
+        left--;
+        if (!registry_find(r, name.env_id, name.name, name.name_len, &owner)) {
+            registry_locks_touch(r, &name);
+        }
+    }
+}
+
 /* --- The end of a session ---------------------------------------------------------- */
 
 static void set_state(struct registry *r, struct lock_session *s, enum lock_session_state state)
@@ -103,6 +126,7 @@ static void close_session(struct registry *r, struct lock_session *s, bool may_w
 {
     add_news(r, s->terms.node_id);
     if (may_work && s->terms.ttl_ms > 0 && has_blockers(s)) {
+        touch_reserved(r, s);
         set_state(r, s, LOCK_SESSION_LINGERS);
     } else {
         sweep(r, s);
@@ -251,14 +275,32 @@ void registry_locks_note_lease(struct registry *r, const struct node_lease *leas
 
 /* --- Clients that have disconnected ------------------------------------------------------ */
 
-static void set_away(struct registry *r, struct lock_session *s, bool is_away)
+/*
+ *   PRESENT      -> MISSED   COMMAND_LOCKS_AWAY; without FEATURE_ROLL_CALLS it leads to AWAY
+ *   MISSED       -> AWAY     COMMAND_LOCKS_SKIP
+ *   MISSED, AWAY -> PRESENT  COMMAND_LOCKS_BACK, or an acquire
+ */
+static void set_presence(struct registry *r, struct lock_session *s, enum lock_presence presence)
 {
     struct lock_session_terms terms = s->terms;
 
-    if (terms.is_away != is_away) {
-        terms.is_away = is_away;
-        locks_set_session(r->locks, s, &terms);
-        add_news(r, terms.node_id);
+    if (terms.presence == presence) {
+        return;
+    }
+    touch_reserved(r, s);
+    terms.presence = presence;
+    locks_set_session(r->locks, s, &terms);
+    s->clock = (struct lock_clock){.term = 0};
+    add_news(r, terms.node_id);
+}
+
+static void move_presence(struct registry *r, uint64_t node_id, enum lock_presence from,
+                          enum lock_presence to)
+{
+    struct lock_session *s = locks_find_live(r->locks, node_id);
+
+    if (s != NULL && s->terms.presence == from) {
+        set_presence(r, s, to);
     }
 }
 
@@ -269,7 +311,7 @@ void registry_locks_come_back(struct registry *r, uint64_t node_id)
     if (s == NULL) {
         return;
     }
-    set_away(r, s, false);
+    set_presence(r, s, LOCK_CLIENT_PRESENT);
     if (!list_empty(&s->passed)) {
         add_news(r, node_id);
     }
@@ -284,17 +326,17 @@ void registry_locks_come_back(struct registry *r, uint64_t node_id)
 
 void registry_locks_apply_to_session(struct registry *r, const struct command *c)
 {
-    struct lock_session *s;
-
     if (c->op == COMMAND_LOCKS_BACK) {
         registry_locks_come_back(r, c->node_id);
+    } else if (c->op == COMMAND_LOCKS_AWAY && registry_has(r, FEATURE_ROLL_CALLS)) {
+        move_presence(r, c->node_id, LOCK_CLIENT_PRESENT, LOCK_CLIENT_MISSED);
     } else if (c->op == COMMAND_LOCKS_AWAY) {
-        s = locks_find_live(r->locks, c->node_id);
-        if (s != NULL) {
-            set_away(r, s, true);
-        }
+        move_presence(r, c->node_id, LOCK_CLIENT_PRESENT, LOCK_CLIENT_AWAY);
+    } else if (c->op == COMMAND_LOCKS_SKIP) {
+        move_presence(r, c->node_id, LOCK_CLIENT_MISSED, LOCK_CLIENT_AWAY);
     } else {
-        s = locks_find_session(r->locks, c->node_id, c->session);
+        struct lock_session *s = locks_find_session(r->locks, c->node_id, c->session);
+
         if (s != NULL && s->terms.state != LOCK_SESSION_LIVE) {
             sweep(r, s);
         }

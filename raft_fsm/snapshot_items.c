@@ -54,7 +54,7 @@ void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
     t->news = codec_u64(x, t->news);
     t->ttl_ms = codec_u32(x, t->ttl_ms);
     t->state = (enum lock_session_state)codec_u8(x, t->state);
-    t->is_away = codec_bool(x, t->is_away);
+    t->presence = (enum lock_presence)codec_u8(x, t->presence);
 }
 
 void snapshot_code_lock(struct codec x, struct lock_terms *t)

@@ -8,8 +8,9 @@
  *     -> answered  after an AWAY, or if the command has failed
  *     -> WAITING   after a BACK
  *
- * An AWAY can arrive late, when the client already waits at another replica. That replica then sees
- * the mark, and takes it back.
+ * The client may already wait at another replica, or be about to. So an AWAY only begins a roll
+ * call: each replica sees it, and one that has a request of the node proposes a BACK. If none comes
+ * within ROLL_CALL_MS, the leader proposes COMMAND_LOCKS_SKIP.
  */
 #include "core/core_locks.h"
 
@@ -24,8 +25,9 @@
 enum {
     BUCKETS = 1 << CORE_LOCKS_BUCKET_BITS,
     SCAN_MS = 25,
-    RETRY_MS = 1000, /* a lost command is proposed again after this time */
-    ENDS_MAX = 16,   /* maximum number of sessions that one scan proposes to end */
+    ROLL_CALL_MS = 1000, /* time for a client to send its next poll, and for the BACK */
+    RETRY_MS = 1000,     /* a lost command is proposed again after this time */
+    ENDS_MAX = 16,       /* maximum number of commands that one scan proposes */
     /* A poll looks for new tickets at this interval. Its client usually knows them already, so an
      * immediate response would only cost a poll for each acquire. */
     LOOK_MS = 500,
@@ -295,31 +297,41 @@ struct session_scan {
     struct core *core;
     uint64_t now_ms;
     uint64_t term;
-    unsigned ends; /* COMMAND_LOCKS_END proposed in this scan */
+    unsigned ends; /* commands proposed in this scan */
 };
 
-static void on_closing(void *data, struct lock_session *session)
+/* Proposes the command when the clock has run for `delay_ms` in this term. */
+static void propose_when_due(struct session_scan *s, struct lock_clock *clock, uint32_t delay_ms,
+                             const struct command *command)
 {
-    struct session_scan *s = data;
-    struct lock_clock *clock = &session->clock;
-    const struct command end = {.op = COMMAND_LOCKS_END,
-                                .node_id = session->terms.node_id,
-                                .session = session->terms.number};
-
     if (clock->term != s->term) {
         clock->term = s->term;
-        clock->due_ms = s->now_ms;
-        if (session->terms.state == LOCK_SESSION_LINGERS) {
-            clock->due_ms += session->terms.ttl_ms;
-        }
+        clock->due_ms = s->now_ms + delay_ms;
     }
-    if (s->now_ms >= clock->due_ms && s->ends < ENDS_MAX && core_decree(s->core, &end)) {
+    if (s->now_ms >= clock->due_ms && s->ends < ENDS_MAX && core_decree(s->core, command)) {
         clock->due_ms = s->now_ms + RETRY_MS;
         s->ends++;
     }
 }
 
-/* Proposes COMMAND_LOCKS_END for sessions that are due. One command removes a limited number of
+static void on_closing(void *data, struct lock_session *session)
+{
+    const bool lingers = session->terms.state == LOCK_SESSION_LINGERS;
+    const struct command end = {.op = COMMAND_LOCKS_END,
+                                .node_id = session->terms.node_id,
+                                .session = session->terms.number};
+
+    propose_when_due(data, &session->clock, lingers ? session->terms.ttl_ms : 0, &end);
+}
+
+static void on_missed(void *data, struct lock_session *session)
+{
+    const struct command skip = {.op = COMMAND_LOCKS_SKIP, .node_id = session->terms.node_id};
+
+    propose_when_due(data, &session->clock, ROLL_CALL_MS, &skip);
+}
+
+/* Ends the sessions and roll calls that are due. One END removes a limited number of
  * tickets and resets the session's timer, so the next command follows immediately. */
 static void end_sessions(struct core *c)
 {
@@ -332,6 +344,7 @@ static void end_sessions(struct core *c)
     }
     k->seen_sweeps = sweeps;
     registry_locks_walk_closing(registry(c), on_closing, &s);
+    registry_locks_walk_missed(registry(c), on_missed, &s);
     k->next_scan_ms = s.now_ms;
     if (s.ends != ENDS_MAX) {
         k->next_scan_ms += SCAN_MS;

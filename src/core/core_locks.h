@@ -46,7 +46,7 @@ void core_locks_check_wait(struct core *c, struct service_request *r);
 void core_locks_told(struct core *c, struct service_request *r, enum err err);
 
 /* Completes the requests whose tickets have changed. On the leader, also ends the lock sessions
- * that are due. */
+ * and roll calls that are due. */
 void core_locks_turn(struct core *c);
 
 /* Allocates and returns the page of tickets for the request (core_locks_page.c). */

@@ -249,6 +249,43 @@ static void a_disconnect_that_is_noticed_late_is_taken_back(void **state)
     end();
 }
 
+/* The holder releases just after a connection of the first waiter has ended. */
+static void release_during_roll_call(void)
+{
+    bool done;
+    struct client_call *poll = poll_at(follower(0), FIRST, &done);
+
+    atomic_store(&poll->request.gone, true);
+    assert_true(world_run(w, MS(SKIP_MS), directed_is_done, &done));
+    assert_int_equal(w->seen[SEEN_LOCK_AWAY], 1);
+    release(HOLDER);
+    assert_int_equal(owner(), 0);
+}
+
+static void a_waiter_keeps_its_turn_between_two_polls(void **state)
+{
+    bool done;
+
+    (void)state;
+    begin(TTL_MS);
+    release_during_roll_call();
+    poll_at(follower(1), FIRST, &done);
+    assert_true(world_run(w, MS(SOON_MS), directed_is_done, &done));
+    assert_int_equal(owner(), FIRST);
+    end();
+}
+
+static void a_new_leader_ends_the_roll_call_of_a_dead_waiter(void **state)
+{
+    (void)state;
+    begin(TTL_MS);
+    release_during_roll_call();
+    change_leader();
+    world_pass(w, MS(SKIP_MS));
+    assert_int_equal(owner(), SECOND);
+    end();
+}
+
 static void the_order_outlasts_the_leader(void **state)
 {
     bool done;
@@ -292,6 +329,8 @@ int main(void)
         cmocka_unit_test(a_poll_reports_a_new_ticket_after_a_delay),
         cmocka_unit_test(a_waiter_that_disconnects_is_passed_over_and_keeps_its_place),
         cmocka_unit_test(a_disconnect_that_is_noticed_late_is_taken_back),
+        cmocka_unit_test(a_waiter_keeps_its_turn_between_two_polls),
+        cmocka_unit_test(a_new_leader_ends_the_roll_call_of_a_dead_waiter),
         cmocka_unit_test(the_order_outlasts_the_leader),
         cmocka_unit_test(a_new_leader_restarts_a_timer_and_heartbeats_do_not),
     };

@@ -312,6 +312,9 @@ static bool settle_name(struct history *h, size_t name)
         next = first(h, name, is_next);
         h->world->seen[SEEN_LOCK_PASSED_OVER] += next != NULL && next != first(h, name, waits);
     }
+    if (next != NULL && next->missed && !now.held) {
+        return false;
+    }
     if (next != NULL) {
         grant(h, next, h->revision + 1);
     } else if (now.held) {
@@ -335,14 +338,20 @@ void model_locks_settle(struct history *h)
 
 /* --- Acquire and release -------------------------------------------------------------- */
 
-static void set_away(struct history *h, uint64_t node_id, bool away)
+static void note_presence(struct history *h, uint64_t node_id, enum command_op op)
 {
     for (size_t i = 0; i < h->locks.count; i++) {
         struct model_lock *t = &h->locks.rows[i];
 
-        if (t->owner.node_id == node_id && waits(t)) {
-            t->away = away;
+        if (t->owner.node_id != node_id || !waits(t)) {
+            continue;
         }
+        if (op == COMMAND_LOCKS_BACK) {
+            t->away = false;
+        } else if (op == COMMAND_LOCKS_SKIP) {
+            t->away |= t->missed;
+        }
+        t->missed = op == COMMAND_LOCKS_AWAY && !t->away;
     }
 }
 
@@ -472,7 +481,7 @@ static enum err acquire(struct request *q, const struct command *op, bool *ret_a
         enqueue(h, name, op);
         *ret_added = true;
     }
-    set_away(h, op->node_id, false);
+    note_presence(h, op->node_id, COMMAND_LOCKS_BACK);
     return ERR_OK;
 }
 
@@ -548,8 +557,9 @@ struct verdict model_locks_apply(struct history *h, const struct command *c)
     } else if (c->op == COMMAND_LOCKS_END) {
         end_timer(h, c);
     } else {
-        h->world->seen[c->op == COMMAND_LOCKS_AWAY ? SEEN_LOCK_AWAY : SEEN_LOCK_BACK]++;
-        set_away(h, c->node_id, c->op == COMMAND_LOCKS_AWAY);
+        h->world->seen[SEEN_LOCK_AWAY] += c->op == COMMAND_LOCKS_AWAY;
+        h->world->seen[SEEN_LOCK_BACK] += c->op == COMMAND_LOCKS_BACK;
+        note_presence(h, c->node_id, c->op);
     }
     v.revision = h->revision;
     return v;

@@ -28,6 +28,7 @@ struct model_lock {
     enum model_lock_state state;
     bool plain;     /* it stands for an entry that is not a lock */
     bool away;      /* it waits, and is passed over */
+    bool missed;    /* it waits, and its turn leaves the name free */
     bool expiring;  /* it is left to a timer. If it was waiting, it has no effect any more */
     uint64_t timer; /* the number by which the leader ends it; 0: not known yet */
     uint64_t lease; /* the same for tickets that began to expire with the same lease; or 0 */

@@ -178,19 +178,22 @@ static void tickets_of_an_ended_lease_are_never_granted(void **state)
     registry_free(r);
 }
 
+static const struct command node_2_away = {.op = COMMAND_LOCKS_AWAY, .node_id = 2};
+static const struct command node_2_back = {.op = COMMAND_LOCKS_BACK, .node_id = 2};
+static const struct command node_2_skip = {.op = COMMAND_LOCKS_SKIP, .node_id = 2};
+
 static void waiters_that_were_passed_over_come_back_in_steps(void **state)
 {
-    const struct command away = {.op = COMMAND_LOCKS_AWAY, .node_id = 2};
-    const struct command back = {.op = COMMAND_LOCKS_BACK, .node_id = 2};
     struct registry *r = new_with_standby();
 
     (void)state;
-    testlocks_apply(r, &away);
+    testlocks_apply(r, &node_2_away);
+    testlocks_apply(r, &node_2_skip);
     testlocks_apply(r, &node_1_down);
     testlocks_end_all(r);
     assert_int_equal(registry_count(r), 0);
     while (registry_locks_standing(r, 2).is_away) {
-        apply_step(r, &back);
+        apply_step(r, &node_2_back);
     }
     assert_int_equal(registry_locks_proof(r, 2).held, MANY);
     registry_free(r);
@@ -339,6 +342,82 @@ static void a_deletion_leaves_the_timer_that_covers_another_node(void **state)
     registry_free(r);
 }
 
+/* Node 1 holds "a", and nodes 2 and 3 wait. A connection of node 2 has ended. */
+static struct registry *new_with_disconnect(unsigned level)
+{
+    struct registry *r = testlocks_new_at(level, 3);
+
+    assert_int_equal(testlocks_acquire(r, "b", 2, 1), ERR_OK);
+    for (uint64_t id = 1; id <= 3; id++) {
+        assert_int_equal(testlocks_acquire(r, "a", id, 1), ERR_OK);
+    }
+    testlocks_apply(r, &node_2_away);
+    return r;
+}
+
+static void each_end_of_a_roll_call_grants_the_reserved_name(void **state)
+{
+    struct command ends[] = {node_2_back, node_2_skip, node_1_down, node_1_restart};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
+        struct registry *r = new_with_disconnect(FEATURE_LEVEL_MAX);
+
+        assert_int_equal(testlocks_release(r, "a", 1, 1), ERR_OK);
+        assert_int_equal(testlocks_owner(r, "a"), 0);
+        ends[i].node_id = 2;
+        testlocks_apply(r, &ends[i]);
+        assert_int_equal(testlocks_owner(r, "a"), ends[i].op == COMMAND_LOCKS_BACK ? 2 : 3);
+        registry_free(r);
+    }
+}
+
+static void a_late_skip_does_not_affect_a_client_that_is_back(void **state)
+{
+    struct registry *r = new_with_disconnect(FEATURE_LEVEL_MAX);
+
+    (void)state;
+    testlocks_apply(r, &node_2_back);
+    testlocks_apply(r, &node_2_skip);
+    assert_int_equal(testlocks_release(r, "a", 1, 1), ERR_OK);
+    assert_int_equal(testlocks_owner(r, "a"), 2);
+    registry_free(r);
+}
+
+static void one_step_grants_all_reserved_names(void **state)
+{
+    struct registry *r = new_with_standby();
+
+    (void)state;
+    testlocks_apply(r, &node_2_away);
+    testlocks_apply(r, &node_1_down);
+    testlocks_end_all(r);
+    apply_step(r, &node_2_back);
+    assert_int_equal(registry_locks_proof(r, 2).held, MANY);
+    registry_free(r);
+}
+
+/* Replicas of release 0.4.0 apply the same log. */
+static void the_first_level_with_locks_keeps_its_rules(void **state)
+{
+    struct registry *r = new_with_disconnect(feature_level(FEATURE_LOCKS));
+    const uint64_t version = registry_locks_version(r);
+    struct command put = testlocks_put("a", 3, 2);
+    struct verdict v;
+
+    (void)state;
+    assert_false(registry_permits(r, &node_2_skip));
+    testlocks_apply(r, &node_1_restart);
+    assert_int_equal(registry_locks_version(r), version); /* no session keeps the longer ttl */
+    testlocks_apply(r, &node_1_down);
+    put.flags = COMMAND_IF_ABSENT;
+    registry_apply(r, &put, 1, &v);
+    assert_int_equal(v.err, ERR_NAME_CLAIMED);
+    testlocks_end_all(r);
+    assert_int_equal(testlocks_owner(r, "a"), 3);
+    registry_free(r);
+}
+
 static void an_older_level_has_no_locks(void **state)
 {
     const struct command away = {.op = COMMAND_LOCKS_AWAY, .node_id = 1};
@@ -373,6 +452,10 @@ int main(void)
         cmocka_unit_test(a_name_has_one_timer_however_often_it_is_replaced),
         cmocka_unit_test(a_deletion_ends_many_expiring_locks_in_steps),
         cmocka_unit_test(a_deletion_leaves_the_timer_that_covers_another_node),
+        cmocka_unit_test(each_end_of_a_roll_call_grants_the_reserved_name),
+        cmocka_unit_test(a_late_skip_does_not_affect_a_client_that_is_back),
+        cmocka_unit_test(one_step_grants_all_reserved_names),
+        cmocka_unit_test(the_first_level_with_locks_keeps_its_rules),
         cmocka_unit_test(an_older_level_has_no_locks),
     };
 

@@ -97,8 +97,10 @@ static struct command draw(struct testrandom *g, struct registry *r, struct buf 
         return testlocks_next_end(r);
     }
     if (chance < 85) {
-        return (struct command){.op = chance < 80 ? COMMAND_LOCKS_AWAY : COMMAND_LOCKS_BACK,
-                                .node_id = node_id};
+        static const enum command_op presence[] = {COMMAND_LOCKS_AWAY, COMMAND_LOCKS_SKIP,
+                                                   COMMAND_LOCKS_BACK};
+
+        return (struct command){.op = presence[chance % 3], .node_id = node_id};
     }
     if (chance < 95) {
         c = testlocks_put(c.name, 0, 0);

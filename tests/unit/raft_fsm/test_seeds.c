@@ -340,6 +340,8 @@ static void settle_locks(const struct command *items)
          .if_revision = 1},
         {.op = COMMAND_LOCKS_END, .node_id = 1, .session = 1},
         {.op = COMMAND_LOCKS_BACK, .node_id = 2},
+        {.op = COMMAND_LEVEL, .origin.level = 10},
+        {.op = COMMAND_LOCKS_SKIP, .node_id = 2},
     };
     const unsigned count = sizeof all / sizeof all[0];
     struct registry *r = registry_new(key);
