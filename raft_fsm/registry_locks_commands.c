@@ -153,12 +153,27 @@ static enum err judge_free_name(const struct locking *k, const struct record_key
     return ERR_OK;
 }
 
+/* Clients of other nodes cause the tickets of plain entries, and must not use up the limit. */
+static bool is_node_full(const struct registry *r, uint64_t node_id)
+{
+    const struct lock_session *s = locks_find_live(r->locks, node_id);
+    uint32_t count;
+
+    if (s == NULL) {
+        return false;
+    }
+    count = s->count;
+    if (registry_has(r, FEATURE_OWN_TICKETS)) {
+        count -= s->counts[LOCK_PLAIN] + s->counts[LOCK_PLAIN_LOST];
+    }
+    return count >= LOCKS_NODE_MAX;
+}
+
 static enum err judge_ticket(const struct locking *k, const struct command *op,
                              const struct lock_queue *q)
 {
     const struct registry *r = k->registry;
     const struct record_key name = name_of(op);
-    const struct lock_session *s = locks_find_live(r->locks, op->node_id);
     struct owner owner = {0};
     const bool is_taken = registry_find(r, name.env_id, name.name, name.name_len, &owner);
     const bool is_own = owner.node_id == op->node_id && owner.process_id == op->process_id;
@@ -167,7 +182,7 @@ static enum err judge_ticket(const struct locking *k, const struct command *op,
         return ERR_NAME_TAKEN;
     }
     if (q->count >= LOCKS_QUEUE_MAX || !locks_fit(r->locks, &name) ||
-        (s != NULL && s->count >= LOCKS_NODE_MAX)) {
+        is_node_full(r, op->node_id)) {
         return ERR_TOO_MANY_LOCKS;
     }
     if (is_taken) {

@@ -29,8 +29,11 @@ static void a_full_node_can_still_pass_a_lock_on(void **state)
 {
     struct registry *r = testlocks_new(2);
     struct command next = testlocks_put("shard/0", 1, 2);
+    const struct command plain = testlocks_put("plain", 1, 1); /* its ticket does not count */
 
     (void)state;
+    testlocks_apply(r, &plain);
+    assert_int_equal(testlocks_acquire(r, "plain", 2, 1), ERR_OK);
     testlocks_acquire_shards(r, 1, LOCKS_NODE_MAX);
     assert_int_equal(testlocks_acquire(r, "a", 1, 1), ERR_TOO_MANY_LOCKS);
     assert_int_equal(testlocks_acquire(r, "a", 2, 1), ERR_OK);
