@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/sockios.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -10,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -27,8 +29,9 @@ enum {
     STEP_MS = 100,                 /* interval of checks for an interrupt while connecting */
     /* Firewalls and load balancers may silently drop a connection that is idle for longer. */
     REST_MAX_MS = 118000,
-    RECORD_MAX = 16 << 10, /* one TLS record per call, so a failed call has sent nothing */
-    BLOCK_MIN_MS = 32,     /* shortest socket timeout; kernel ticks are up to 10 ms */
+    RECORD_MAX = 16 << 10,   /* one TLS record per call, so a failed call has sent nothing */
+    BLOCK_MIN_MS = 32,       /* shortest socket timeout; kernel ticks are up to 10 ms */
+    MULTI_ATTEMPTS_MAX = 32, /* attempts to find the descriptors of a multi handle */
 };
 
 void connection_init(struct connection *c, const struct channel_config *config)
@@ -240,6 +243,65 @@ static void explain_period(struct connection *c)
                    fault, text);
 }
 
+/* --- Descriptors of libcurl ----------------------------------------------------------- */
+
+/* Whether this end of a pipe or socket pair has received or sent bytes that are not read yet. */
+static bool has_unread_bytes(int fd)
+{
+    int received = 0, sent = 0;
+
+    (void)ioctl(fd, FIONREAD, &received);
+    (void)ioctl(fd, SIOCOUTQ, &sent);
+    return received > 0 || sent > 0;
+}
+
+/* Sets FD_CLOEXEC for the descriptors that wake `multi`. Returns false if they are not `ends`. A
+ * wakeup shows that, so that no descriptor of the program is changed. */
+static bool protect_wakeup(CURLM *multi, const int ends[2])
+{
+    struct pollfd reader = {.fd = ends[0], .events = POLLIN};
+    const bool was_readable = poll(&reader, 1, 0) != 0;
+    const bool was_written = has_unread_bytes(ends[1]);
+
+    if (curl_multi_wakeup(multi) != CURLM_OK) {
+        return true; /* it has none */
+    }
+    if (was_readable || poll(&reader, 1, 0) != 1 || reader.revents != POLLIN) {
+        return false;
+    }
+    if (fcntl(ends[0], F_GETFD) == FD_CLOEXEC) {
+        return true; /* this version of libcurl sets it */
+    }
+    if (was_written || !has_unread_bytes(ends[1])) {
+        return false;
+    }
+    (void)fcntl(ends[0], F_SETFD, FD_CLOEXEC);
+    (void)fcntl(ends[1], F_SETFD, FD_CLOEXEC);
+    return true;
+}
+
+/* As curl_multi_init(). libcurl 7.88 opens a socket pair there without FD_CLOEXEC, and has no call
+ * that returns it. The pair gets the two lowest free numbers, unless another thread interferes. */
+static CURLM *new_multi(void)
+{
+    for (unsigned i = 0; i < MULTI_ATTEMPTS_MAX; i++) {
+        CURLM *multi;
+        int ends[2];
+
+        if (pipe2(ends, O_CLOEXEC) != 0) {
+            break;
+        }
+        (void)close(ends[0]);
+        (void)close(ends[1]);
+        multi = curl_multi_init();
+        if (multi == NULL || protect_wakeup(multi, ends)) {
+            return multi;
+        }
+        (void)curl_multi_cleanup(multi);
+    }
+    return curl_multi_init();
+}
+
 /* --- Connecting ----------------------------------------------------------------------- */
 
 static bool set_path(CURL *curl, CURLoption option, const char *path)
@@ -318,7 +380,7 @@ static CURLcode perform(struct connection *c)
     const CURLMsg *done;
     int running = 1;
 
-    c->multi = curl_multi_init();
+    c->multi = new_multi();
     if (c->multi == NULL || curl_multi_add_handle(c->multi, c->curl) != CURLM_OK) {
         return CURLE_OUT_OF_MEMORY;
     }
