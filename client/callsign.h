@@ -556,8 +556,8 @@ struct callsign_keeper;
 
 /*
  * Registers the node as callsign_node_register() does, and starts a thread that
- * sends three heartbeats per lease. With DONE *ret_keeper is set, before the first
- * event. `on_event` may be NULL.
+ * sends three heartbeats per lease, and six once it uses locks. With DONE *ret_keeper is set,
+ * before the first event. `on_event` may be NULL.
  *
  * When to stop working: a lease lasts at least ttl_ms after its last heartbeat was
  * sent, if that was answered. So SILENT comes at least a third of ttl_ms before another
@@ -568,6 +568,8 @@ struct callsign_keeper;
  * a suspension, they come as soon as the machine runs again.
  *
  * A node has one keeper: another one would not notice that the lease was lost and taken again.
+ * If an earlier run of the node holds or waits for locks, the keeper ends that run as
+ * CALLSIGN_INCARNATION_NEW does, even without `incarnation`, and then reports RESTORED.
  *
  * `incarnation` must be 0 or CALLSIGN_INCARNATION_NEW. The keeper begins another one when the lease
  * is lost, but never after REPLACED: two programs with one id would replace each other forever.
@@ -618,8 +620,8 @@ void callsign_keeper_stop(struct callsign_keeper *k);
 
 /* Stops the keeper, revokes the lease and removes all names of the node as callsign_node_remove()
  * does, unless a later incarnation has begun (REFUSED). REFUSED "locks_held": a lock is not
- * released, even by its on_lost. Its work may still run, so the lease is left to expire. `k` is
- * freed in every case. */
+ * released, even by its on_lost, or another program uses locks with this node id. Work may still
+ * run, so the lease is left to expire. `k` is freed in every case. */
 enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *ret_removed,
                                            struct callsign_answer *ret_answer);
 
@@ -639,6 +641,15 @@ enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *
  */
 struct callsign_lock;
 
+/* Why a lock or a leadership was lost. */
+enum callsign_loss {
+    CALLSIGN_LOSS_NONE = 0,        /* it is not lost */
+    CALLSIGN_LOSS_REMOVED = 1,     /* the name was removed or replaced, also by a restore */
+    CALLSIGN_LOSS_LEASE_ENDED = 2, /* the lease expired, was revoked, or was replaced */
+    CALLSIGN_LOSS_NO_PROOF = 3,    /* the cluster did not confirm it in time */
+    CALLSIGN_LOSS_STOPPED = 4,     /* the program has stopped the keeper */
+};
+
 typedef void (*callsign_lock_cb)(void *data, struct callsign_lock *lock);
 
 /* `answer` is what callsign_keeper_lock() would return. Release the lock also if it is not DONE. */
@@ -653,8 +664,9 @@ struct callsign_locking {
     uint32_t wait_ms;
     /* A branch of the keeper's handle, whose callsign_cancel() ends only this call; NULL: none */
     struct callsign *branch;
-    /* Called once if the lock is lost before it is released. Stop the work, then release the lock:
-     * the next holder waits for that. NULL: no callback */
+    /* Called once if the lock is lost before it is released. Stop the work, then release the lock.
+     * If the cluster cannot be reached, the next holder may begin a tenth of the lease later.
+     * NULL: no callback */
     callsign_lock_cb on_lost;
     void *data; /* for the callbacks */
     uint64_t reserved[4];
@@ -691,8 +703,12 @@ enum callsign_result callsign_keeper_request_lock(struct callsign_keeper *k,
                                                   struct callsign_answer *ret_answer);
 
 /* Minimum time left as holder, by this machine's clock. Grows each time that the cluster confirms
- * the lock. 0: it is not granted yet, or it is lost; then it stays 0. */
+ * the lock. 0: it is not granted yet, or it is lost; then it stays 0. A lock is lost when only a
+ * tenth of the lease is left, so that its work has time to stop. */
 uint64_t callsign_lock_left_ms(const struct callsign_lock *lock);
+
+/* Why the lock was lost. The first cause stays. */
+enum callsign_loss callsign_lock_loss(const struct callsign_lock *lock);
 
 /* The fencing token: the revision of the entry. Later holders have higher ones. 0: not granted. */
 uint64_t callsign_lock_token(const struct callsign_lock *lock);
@@ -730,7 +746,7 @@ struct callsign_lead {
     uint64_t reserved[4];
 };
 
-/* The leader's work. Must return before callsign_lead_left_ms() is 0. */
+/* The leader's work. Must return within a tenth of the lease after the leadership is lost. */
 typedef void (*callsign_work_cb)(void *data, const struct callsign_leadership *l);
 
 /*
@@ -750,8 +766,12 @@ enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lea
                                    struct callsign_answer *ret_answer);
 
 /* Minimum time left as leader, by this machine's clock. Grows each time that both
- * its lease and its name are confirmed. 0: others may lead; it stays 0. Thread-safe. */
+ * its lease and its name are confirmed. 0: the leadership is lost, at the latest when a tenth of
+ * the lease is left; it stays 0. Thread-safe. */
 uint64_t callsign_lead_left_ms(const struct callsign_leadership *l);
+
+/* Why the leadership was lost. Thread-safe. */
+enum callsign_loss callsign_lead_loss(const struct callsign_leadership *l);
 
 /* The fencing token: the revision of the registration. Later leaders have higher ones. */
 uint64_t callsign_lead_token(const struct callsign_leadership *l);

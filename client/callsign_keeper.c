@@ -1,7 +1,7 @@
 /*
  * The keeper of a lease: a thread that sends heartbeats.
  *
- *     HELD       a heartbeat every third of the lease -> heartbeat
+ *     HELD       a heartbeat every third of the lease, or every sixth with locks -> heartbeat
  *     LOST       the registry said that the lease has ended: tries to take it again until that
  *                succeeds -> take_again
  *     RETURNING  there is a new lease, and the names are being registered again -> tend_names
@@ -31,7 +31,6 @@
 #include "client/locker.h"
 
 enum {
-    HEARTBEATS_N = 3, /* heartbeats per lease TTL */
     RETRY_MS = 500,
     /* Condition variables do not count the time in which the machine is suspended, but leases do.
      * So the lease clock is read at this interval. */
@@ -90,13 +89,32 @@ static bool has_lease(const struct callsign_keeper *k)
     return k->phase == KEEPER_HELD || k->phase == KEEPER_RETURNING;
 }
 
+uint32_t keeper_ttl_ms(const struct callsign_keeper *k)
+{
+    return atomic_load(&k->ttl_ms);
+}
+
+/* Returns when EXPIRED is due if no heartbeat is answered. */
+static uint64_t expiry_ms(const struct callsign_keeper *k)
+{
+    const uint32_t ttl_ms = keeper_ttl_ms(k);
+
+    if (k->owner.expires_early) {
+        return k->renewed_ms + ttl_ms - ttl_ms / LEASE_STOP_AT;
+    }
+    return k->renewed_ms + ttl_ms;
+}
+
 /* Returns when the next event is due if no heartbeat is answered, or UINT64_MAX for never. */
 static uint64_t next_event_ms(const struct callsign_keeper *k)
 {
     if (!has_lease(k) || k->expired) {
         return UINT64_MAX;
     }
-    return k->renewed_ms + (k->silent ? k->node.ttl_ms : k->node.ttl_ms / 2);
+    if (k->silent) {
+        return expiry_ms(k);
+    }
+    return k->renewed_ms + keeper_ttl_ms(k) / 2;
 }
 
 static void tell_time(struct callsign_keeper *k)
@@ -146,7 +164,8 @@ static bool pause_keeper(struct callsign_keeper *k)
 static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
 {
     k->renewed_ms = beat.sent_ms;
-    atomic_store(&k->end_ms, beat.sent_ms + k->node.ttl_ms);
+    atomic_store(&k->ttl_ms, beat.ttl_ms);
+    atomic_store(&k->end_ms, beat.sent_ms + beat.ttl_ms);
     beat.revision = 0;
     if (k->answer.has_revision) {
         beat.revision = k->answer.revision;
@@ -182,7 +201,7 @@ static void notice_restore(struct callsign_keeper *k)
  * if the request was retried for so long that the lease may have expired. */
 static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
 {
-    const uint64_t due_ms = beat.sent_ms + k->node.ttl_ms / k->owner.heartbeats;
+    const uint64_t due_ms = beat.sent_ms + beat.ttl_ms / atomic_load(&k->heartbeats);
     const uint64_t now_ms = clock_now_ms();
     bool must_report = has_lease(k) && (k->silent || k->refused);
 
@@ -220,7 +239,7 @@ static uint64_t lose(struct callsign_keeper *k)
 /* Handles a failed request. The pause counts from its start, as an election may have delayed it. */
 static uint64_t fail(struct callsign_keeper *k)
 {
-    const uint32_t period_ms = k->node.ttl_ms / k->owner.heartbeats;
+    const uint32_t period_ms = keeper_ttl_ms(k) / atomic_load(&k->heartbeats);
     const uint64_t pause_ms = transport_jitter_ms(MIN(RETRY_MS, period_ms));
     const uint64_t spent_ms = clock_now_ms() - k->asked_ms;
 
@@ -248,8 +267,8 @@ static uint64_t give_up(struct callsign_keeper *k)
 /* Returns the timeout for a request that is sent now. */
 static uint32_t patience_ms(const struct callsign_keeper *k, uint64_t now_ms)
 {
-    uint64_t end_ms = k->renewed_ms + k->node.ttl_ms;
-    uint64_t most_ms = k->node.ttl_ms / 3;
+    uint64_t end_ms = expiry_ms(k);
+    uint64_t most_ms = keeper_ttl_ms(k) / 3;
 
     if (now_ms < end_ms && end_ms - now_ms < most_ms) {
         most_ms = end_ms - now_ms;
@@ -266,10 +285,10 @@ static bool owner_agrees(struct callsign_keeper *k)
 static uint64_t heartbeat(struct callsign_keeper *k)
 {
     const uint64_t incarnation = callsign_keeper_incarnation(k);
-    struct lease_beat beat = {.sent_ms = clock_now_ms()};
+    struct lease_beat beat = {.sent_ms = clock_now_ms(), .ttl_ms = k->node.ttl_ms};
 
     k->hurried.timeout_ms = patience_ms(k, beat.sent_ms);
-    switch (lease_prove(&k->hurried, k->node.node_id, incarnation, &beat.tally, &k->answer)) {
+    switch (lease_prove(&k->hurried, k->node.node_id, incarnation, &beat, &k->answer)) {
     case CALLSIGN_DONE:
         if (!owner_agrees(k)) {
             return fail(k);
@@ -359,7 +378,7 @@ static uint64_t take_again(struct callsign_keeper *k)
     if (take_lease(k, &k->steady) != CALLSIGN_DONE) {
         return fail(k);
     }
-    return renew(k, (struct lease_beat){.sent_ms = k->begun_ms});
+    return renew(k, (struct lease_beat){.sent_ms = k->begun_ms, .ttl_ms = k->node.ttl_ms});
 }
 
 /* --- The thread --------------------------------------------------------------------- */
@@ -480,6 +499,7 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     k->c = c;
     k->node = *node;
     k->owner = *owner;
+    atomic_store(&k->heartbeats, owner->heartbeats);
     k->steady = call_detach(c, owner->cancel);
     k->hurried = k->steady;
     k->together = CALLSIGN_BATCH_MAX;
@@ -502,9 +522,9 @@ static bool start(struct callsign_keeper *k, struct callsign_keeper **ret_keeper
 {
     bool started;
 
-    begin_lease(k, (struct lease_beat){.sent_ms = k->begun_ms});
+    begin_lease(k, (struct lease_beat){.sent_ms = k->begun_ms, .ttl_ms = k->node.ttl_ms});
     k->revision = k->answer.revision;
-    k->send_ms = k->begun_ms + k->node.ttl_ms / k->owner.heartbeats;
+    k->send_ms = k->begun_ms + keeper_ttl_ms(k) / atomic_load(&k->heartbeats);
     (void)pthread_mutex_lock(&k->lock); /* the thread begins when *ret_keeper is set */
     started = thread_create(&k->thread, NULL, run, k) == 0;
     if (started) {
@@ -524,7 +544,9 @@ enum callsign_result keeper_start(struct callsign *c, const struct callsign_node
     if (k == NULL) {
         return call_finish(ret_answer, CALLSIGN_FAILED, "no_memory", "out of memory");
     }
-    (void)take_lease(k, c);
+    if (take_lease(k, c) == CALLSIGN_DONE) {
+        keeper_end_earlier_run(k);
+    }
     *ret_answer = k->answer;
     if (ret_answer->result == CALLSIGN_DONE && !start(k, ret_keeper)) {
         (void)call_finish(ret_answer, CALLSIGN_FAILED, "no_memory", "a thread cannot be started");
@@ -539,8 +561,10 @@ enum callsign_result callsign_keeper_start(struct callsign *c, const struct call
                                            callsign_node_cb on_event, void *data,
                                            struct callsign_keeper **ret_keeper)
 {
-    const struct keeper_owner owner = {
-        .on_event = on_event, .data = data, .heartbeats = HEARTBEATS_N};
+    const struct keeper_owner owner = {.on_event = on_event,
+                                       .data = data,
+                                       .heartbeats = KEEPER_HEARTBEATS_N,
+                                       .checks_other_runs = c->local == NULL};
     struct callsign_answer a;
 
     if (node->incarnation != 0 && node->incarnation != CALLSIGN_INCARNATION_NEW) {
@@ -592,8 +616,7 @@ enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *
         (void)call_finish(ret_answer, CALLSIGN_REFUSED, "locks_held",
                           "a lock is not released, so the lease is left to expire");
     } else {
-        (void)lease_drop(&k->steady, k->node.node_id, callsign_keeper_incarnation(k), ret_removed,
-                         ret_answer);
+        (void)keeper_revoke(k, ret_removed, ret_answer);
     }
     free_keeper(k);
     return ret_answer->result;

@@ -14,13 +14,16 @@ static void on_hurry(void *data)
     keeper_hurry(data);
 }
 
-/* Requests a heartbeat, after which the keeper calls keeper_add_origin(). */
+/* Requests a heartbeat, after which the keeper has the shorter interval, and calls
+ * keeper_add_origin(). */
 static void on_used(void *data)
 {
     struct callsign_keeper *k = data;
+    const unsigned before = atomic_exchange(&k->heartbeats, LOCKER_HEARTBEATS_N);
+    const bool needs_origin = callsign_keeper_incarnation(k) != 0;
 
-    if (callsign_keeper_incarnation(k) != 0) {
-        atomic_store(&k->needs_origin, true);
+    atomic_store(&k->needs_origin, needs_origin);
+    if (needs_origin || before != LOCKER_HEARTBEATS_N) {
         keeper_hurry(k);
     }
 }
@@ -61,6 +64,77 @@ void keeper_add_origin(struct callsign_keeper *k)
     if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_INVALID) { /* INVALID: too large */
         atomic_store(&k->needs_origin, false);
     }
+}
+
+/* --- Other runs with the same node id ------------------------------------------------------ */
+
+/* The earlier run may still work, so its tickets must not be released. It may also have crashed,
+ * and then this keeper's heartbeats would keep them forever. A new incarnation suits both cases,
+ * because the cluster lets the locks expire. The keeper does not use its number: the program
+ * expects no REPLACED. */
+void keeper_end_earlier_run(struct callsign_keeper *k)
+{
+    struct lease_beat beat = {.ttl_ms = k->node.ttl_ms};
+    struct callsign_node node = k->node;
+    struct callsign c = *k->c;
+    struct callsign_answer a;
+
+    if (!k->owner.checks_other_runs || node.incarnation != 0) {
+        return;
+    }
+    if (node.timeout_ms != 0) {
+        c.timeout_ms = node.timeout_ms;
+    }
+    if (lease_prove(&c, node.node_id, 0, &beat, &a) == CALLSIGN_NOT_FOUND) {
+        return; /* all tickets have ended with the lease, and the thread takes another one */
+    }
+    if (a.result == CALLSIGN_DONE && beat.tally.held + beat.tally.waiting + beat.tally.lost > 0) {
+        node.incarnation = CALLSIGN_INCARNATION_NEW;
+        (void)lease_take(&c, &node, NULL, &a);
+        k->rolled_back = true;
+        k->tend_ms = 0;
+    }
+    if (a.result == CALLSIGN_UNAVAILABLE) {
+        /* UNAVAILABLE would mean that nothing was done. */
+        (void)call_finish(&k->answer, CALLSIGN_UNKNOWN, "outcome_unknown", a.message);
+    } else if (a.result != CALLSIGN_DONE) {
+        k->answer = a;
+    }
+}
+
+static bool is_unanswered(const struct callsign_answer *a)
+{
+    if (lock_call_is_unsupported(a)) {
+        return false;
+    }
+    return a->result == CALLSIGN_UNAVAILABLE || a->result == CALLSIGN_FAILED;
+}
+
+enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_removed,
+                                   struct callsign_answer *a)
+{
+    struct callsign_node_info info = {.incarnation = callsign_keeper_incarnation(k)};
+
+    if (!k->owner.checks_other_runs) {
+        return lease_drop(&k->steady, k->node.node_id, info.incarnation, ret_removed, a);
+    }
+    /* A request without an incarnation would also end the expiring locks of earlier ones. */
+    if (info.incarnation == 0) {
+        (void)callsign_node_get(&k->steady, k->node.node_id, &info, a);
+        if (is_unanswered(a)) {
+            return a->result;
+        }
+    }
+    (void)locker_find_foreign(k->locker, &k->steady, info.incarnation, a);
+    if (locker_has_foreign(k->locker)) {
+        return call_finish(
+            a, CALLSIGN_REFUSED, "locks_held",
+            "another program uses locks with this node, so the lease is not revoked");
+    }
+    if (is_unanswered(a)) {
+        return a->result;
+    }
+    return lease_drop(&k->steady, k->node.node_id, info.incarnation, ret_removed, a);
 }
 
 /* --- Calls of the program ------------------------------------------------------------------ */
@@ -144,6 +218,11 @@ enum callsign_result callsign_keeper_request_lock(struct callsign_keeper *k,
 uint64_t callsign_lock_left_ms(const struct callsign_lock *lock)
 {
     return locker_left_ms(lock);
+}
+
+enum callsign_loss callsign_lock_loss(const struct callsign_lock *lock)
+{
+    return locker_loss(lock);
 }
 
 uint64_t callsign_lock_token(const struct callsign_lock *lock)

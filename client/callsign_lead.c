@@ -27,6 +27,27 @@ uint64_t callsign_lead_left_ms(const struct callsign_leadership *l)
     return left_ms;
 }
 
+enum callsign_loss callsign_lead_loss(const struct callsign_leadership *l)
+{
+    enum callsign_loss loss;
+
+    if (l->lock != NULL) {
+        return locker_loss(l->lock);
+    }
+    if (callsign_lead_left_ms(l) > 0) {
+        return CALLSIGN_LOSS_NONE;
+    }
+    loss = atomic_load(&l->loss);
+    if (loss != CALLSIGN_LOSS_NONE) {
+        return loss;
+    }
+    /* The keeper has not reported it yet. */
+    if (atomic_load(&l->keeper->end_ms) == 0) {
+        return CALLSIGN_LOSS_LEASE_ENDED;
+    }
+    return CALLSIGN_LOSS_NO_PROOF;
+}
+
 uint64_t callsign_lead_token(const struct callsign_leadership *l)
 {
     return atomic_load(&l->token);
@@ -34,8 +55,7 @@ uint64_t callsign_lead_token(const struct callsign_leadership *l)
 
 static void on_lock_lost(void *data, struct callsign_lock *lock)
 {
-    (void)lock;
-    candidate_lose(data);
+    candidate_lose(data, locker_loss(lock));
 }
 
 /* Called with the mutex of the locker. The thread of the candidate does not use what

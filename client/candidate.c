@@ -8,10 +8,6 @@
 #include "client/lease.h"
 #include "client/locker.h"
 
-/* Heartbeats per lease TTL, twice as many as other keepers send. A leader must begin to stop long
- * before its lease expires, and an election in the cluster should not cause that. */
-enum { HEARTBEATS_N = 6 };
-
 /* --- The wait -------------------------------------------------------------------------- */
 
 /* A refused token is retried if it comes from a file, because the file may get a new token. */
@@ -134,11 +130,14 @@ static void remove_leftovers(struct callsign *c)
 
 /* --- One node ---------------------------------------------------------------------------- */
 
-void candidate_lose(struct callsign_leadership *l)
+void candidate_lose(struct callsign_leadership *l, enum callsign_loss loss)
 {
     const struct candidate *k = l->candidate;
-    const enum candidate_stage before = atomic_exchange(&l->stage, CANDIDATE_LOST);
+    enum callsign_loss none = CALLSIGN_LOSS_NONE;
+    enum candidate_stage before;
 
+    (void)atomic_compare_exchange_strong(&l->loss, &none, loss);
+    before = atomic_exchange(&l->stage, CANDIDATE_LOST);
     if (before == CANDIDATE_WORKS && k->lead.on_lost != NULL) {
         k->lead.on_lost(k->data);
     }
@@ -185,7 +184,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
     node.attributes = lease_add_origin(&origin, marks);
     own.on_health = on_health;
     own.data = l;
-    own.heartbeats = HEARTBEATS_N;
+    own.heartbeats = LOCKER_HEARTBEATS_N;
     own.cancel = &l->ending;
     if (keeper_start(&k->c, &node, &own, &l->keeper, a) == CALLSIGN_UNKNOWN) {
         a->result = CALLSIGN_UNAVAILABLE; /* the name is definitely not registered */
@@ -213,8 +212,8 @@ void candidate_work(struct callsign_leadership *l, struct callsign_answer *a)
     atomic_store(&l->stage, CANDIDATE_LOST); /* on_lost is not called any more */
 }
 
-/* Releases the lock explicitly, because removing the node does not end a ticket that has outlasted
- * its lease. */
+/* Releases the lock explicitly, because older replicas keep a ticket that has outlasted its lease
+ * when the node is removed. */
 static void release_ticket(struct callsign *c, const struct callsign_leadership *l)
 {
     const struct callsign_lead *lead = &l->candidate->lead;
@@ -240,6 +239,13 @@ void candidate_release(struct callsign_leadership *l, struct callsign_answer *a)
         return; /* `work` has returned in a child */
     }
     cancel_set(&l->ending);
+    if (locker_has_foreign(l->keeper->locker)) {
+        /* Removing the node would release the locks of another program. */
+        (void)callsign_lock_release(l->lock, NULL);
+        callsign_keeper_stop(l->keeper);
+        cancel_fini(&l->ending);
+        return;
+    }
     if (strcmp(a->code, "node_down") == 0) {
         callsign_keeper_stop(l->keeper); /* releases a grant that was lost before the work */
     } else {

@@ -57,7 +57,8 @@ struct callsign_leadership {
     struct cancel ending;       /* cancels the keeper's requests */
     _Atomic(uint64_t) token;    /* the fencing token, or 0 until the name is won */
     _Atomic(enum candidate_stage) stage;
-    struct trouble trouble; /* reports failed heartbeats while `work` runs */
+    _Atomic(enum callsign_loss) loss; /* the first cause */
+    struct trouble trouble;           /* reports failed heartbeats while `work` runs */
 };
 
 /* Tries to lead with a new node. Returns whether the name was won. The result in `a` is DONE if
@@ -88,7 +89,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
 /* Calls `work`, unless the leadership is already lost; then the response says so. */
 void candidate_work(struct callsign_leadership *l, struct callsign_answer *a);
 /* Ends the leadership, and calls on_lost if `work` runs. Any thread may call it. */
-void candidate_lose(struct callsign_leadership *l);
+void candidate_lose(struct callsign_leadership *l, enum callsign_loss loss);
 /* Fills in the response for a node that cannot lead. Returns false. */
 bool candidate_give_up(struct callsign_answer *a, const char *why);
 /* Stops the keeper and removes the node, and the name with it. */

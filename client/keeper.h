@@ -21,6 +21,8 @@
 
 struct locker;
 
+enum { KEEPER_HEARTBEATS_N = 3 }; /* heartbeats per lease TTL, without locks */
+
 enum keeper_phase {
     KEEPER_HELD,
     KEEPER_LOST,
@@ -35,8 +37,10 @@ struct keeper_owner {
      * heartbeat counts only if it returns true. NULL: each one counts. */
     bool (*on_heartbeat)(void *data, struct callsign *c);
     void *data;
-    unsigned heartbeats;   /* heartbeats per lease TTL */
-    struct cancel *cancel; /* ends the requests of the thread; may be NULL */
+    unsigned heartbeats;    /* heartbeats per lease TTL, until it uses locks */
+    bool expires_early;     /* EXPIRED comes when a tenth of the lease is left */
+    bool checks_other_runs; /* other runs of the program may have locks with this node id */
+    struct cancel *cancel;  /* ends the requests of the thread; may be NULL */
     /* Gets the cause when heartbeats fail, and NULL when one has succeeded. Without this callback,
      * the keeper reports both itself. */
     void (*on_health)(void *data, const struct callsign_answer *failure);
@@ -63,7 +67,7 @@ struct callsign_keeper {
     uint64_t tend_ms;
     size_t together;    /* how many lost names the next request registers */
     uint64_t revision;  /* the registry's revision in the last response about the lease */
-    bool rolled_back;   /* a backup was restored, and RESTORED was not reported yet */
+    bool rolled_back;   /* names were removed without LOST, and RESTORED is due */
     bool expects_names; /* the next lost names are probably still registered */
 
     /* The request that begins an incarnation, until its outcome is known. */
@@ -78,6 +82,8 @@ struct callsign_keeper {
     struct locker *locker;
     atomic_uint_fast64_t end_ms;      /* the lease lasts at least until then; 0: it was lost */
     atomic_uint_fast64_t incarnation; /* the current incarnation, or 0 */
+    _Atomic(uint32_t) ttl_ms;         /* node.ttl_ms, or less if the lease was shortened */
+    atomic_uint heartbeats;           /* heartbeats per `ttl_ms` */
 
     pthread_t thread;
     pthread_mutex_t lock;
@@ -86,7 +92,8 @@ struct callsign_keeper {
     bool beat_now; /* the next heartbeat is due now */
 };
 
-/* As callsign_keeper_start(); *ret_answer is that of the request for the lease. */
+/* Starts a keeper like callsign_keeper_start(). *ret_answer gets the response to the request for
+ * the lease. */
 enum callsign_result keeper_start(struct callsign *c, const struct callsign_node *node,
                                   const struct keeper_owner *owner,
                                   struct callsign_keeper **ret_keeper,
@@ -94,6 +101,9 @@ enum callsign_result keeper_start(struct callsign *c, const struct callsign_node
 
 /* As callsign_keeper_stop(), but sends no releases: the caller removes the node. */
 void keeper_abandon(struct callsign_keeper *k);
+
+/* Returns the TTL that the last heartbeat has confirmed. Any thread may call it. */
+uint32_t keeper_ttl_ms(const struct callsign_keeper *k);
 
 /* The next heartbeat is sent immediately. Any thread may call it. */
 void keeper_hurry(struct callsign_keeper *k);
@@ -118,5 +128,13 @@ struct locker *keeper_new_locker(struct callsign_keeper *k);
 
 /* Adds the host and the process to the attributes of the node, once it uses locks. */
 void keeper_add_origin(struct callsign_keeper *k);
+
+/* Called after the first lease was taken. Ends an earlier run of the node if that has tickets. The
+ * result is in k->answer. */
+void keeper_end_earlier_run(struct callsign_keeper *k);
+
+/* Revokes the lease of a stopped keeper, unless that would release a lock of another run. */
+enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_removed,
+                                   struct callsign_answer *a);
 
 #endif

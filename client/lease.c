@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -117,7 +118,7 @@ static bool take_lease(struct call *call, const void *data)
     if (!json_doc_u64(doc, 0, "ttl_ms", &ttl_ms)) {
         return false;
     }
-    if (incarnation == NULL || *incarnation == 0) {
+    if (*incarnation == 0) {
         return true;
     }
     return json_doc_u64(doc, 0, "incarnation", &call->answer->incarnation);
@@ -162,36 +163,49 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     return call_end(&call);
 }
 
-static bool take_tally(struct call *call, const void *data)
+static bool read_tally(const struct json_doc *doc, struct lease_tally *tally)
 {
-    const struct json_doc *doc = &call->from->doc;
     const unsigned locks = json_doc_member(doc, 0, "locks");
-    struct lease_tally *tally = *(struct lease_tally *const *)data;
 
     *tally = (struct lease_tally){.held = 0};
     if (locks == JSON_DOC_NONE) {
-        return take_lease(call, NULL);
+        return true;
     }
-    return take_lease(call, NULL) && json_doc_u64(doc, locks, "held", &tally->held) &&
+    return json_doc_u64(doc, locks, "held", &tally->held) &&
            json_doc_u64(doc, locks, "waiting", &tally->waiting) &&
            json_doc_u64(doc, locks, "lost", &tally->lost) &&
            json_doc_u64(doc, locks, "tokens", &tally->tokens);
 }
 
+static bool take_beat(struct call *call, const void *data)
+{
+    const struct json_doc *doc = &call->from->doc;
+    struct lease_beat *beat = *(struct lease_beat *const *)data;
+    uint64_t ttl_ms;
+
+    if (!json_doc_u64(doc, 0, "ttl_ms", &ttl_ms) || !read_tally(doc, &beat->tally)) {
+        return false;
+    }
+    /* No replica grants less, and a faulty server must not cause a busy loop. */
+    ttl_ms = MAX(ttl_ms, CALLSIGN_TTL_MIN_MS);
+    beat->ttl_ms = (uint32_t)MIN(ttl_ms, beat->ttl_ms);
+    return true;
+}
+
 enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct callsign_answer *ret_answer)
 {
-    struct lease_tally tally;
+    struct lease_beat beat = {.ttl_ms = 0};
 
-    return lease_prove(c, node_id, incarnation, &tally, ret_answer);
+    return lease_prove(c, node_id, incarnation, &beat, ret_answer);
 }
 
 enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t incarnation,
-                                 struct lease_tally *ret_tally, struct callsign_answer *ret_answer)
+                                 struct lease_beat *beat, struct callsign_answer *ret_answer)
 {
     struct call call;
 
-    *ret_tally = (struct lease_tally){.held = 0};
+    beat->tally = (struct lease_tally){.held = 0};
     if (!call_check(c, ret_answer, NULL, 0)) {
         return ret_answer->result;
     }
@@ -205,7 +219,7 @@ enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t 
     text_put_string(call.target, "/heartbeat");
     call_put_incarnation(call.target, incarnation);
     /* Sent like a read: it may be repeated, and a lost one has no effect. */
-    (void)call_send(&call, "POST", TRANSPORT_READ, take_tally, &ret_tally);
+    (void)call_send(&call, "POST", TRANSPORT_READ, take_beat, &beat);
     return call_end(&call);
 }
 

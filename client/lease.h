@@ -13,6 +13,8 @@
 
 enum { LEASE_ATTRIBUTES_MAX = 16, LEASE_HOST_MAX = 256 };
 
+enum { LEASE_STOP_AT = 10 }; /* a holder is told to stop when a tenth of its lease is left */
+
 /* The tickets of a node, in the response to a heartbeat. */
 struct lease_tally {
     uint64_t held, waiting, lost;
@@ -24,6 +26,7 @@ struct lease_beat {
     uint64_t sent_ms;
     uint64_t incarnation; /* 0: none */
     uint64_t revision;    /* 0: not known */
+    uint32_t ttl_ms;      /* how long the lease lasts from `sent_ms` */
     struct lease_tally tally;
 };
 
@@ -61,9 +64,10 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
 enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct callsign_answer *ret_answer);
 
-/* Like lease_renew(). With DONE, *ret_tally also has the counts of the node's tickets. */
+/* Like lease_renew(). With DONE, it also sets beat->tally, and lowers beat->ttl_ms if the lease
+ * is shorter. */
 enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t incarnation,
-                                 struct lease_tally *ret_tally, struct callsign_answer *ret_answer);
+                                 struct lease_beat *beat, struct callsign_answer *ret_answer);
 
 /* The same as callsign_node_remove(), but REFUSED if a later incarnation has begun. If
  * `incarnation` is 0, the request names none. */

@@ -235,6 +235,16 @@ struct tickets_past locker_past(struct locker *l)
     return past;
 }
 
+bool locker_has_foreign(struct locker *l)
+{
+    bool has_foreign;
+
+    enter_locker(l);
+    has_foreign = l->tickets.has_foreign;
+    leave_locker(l);
+    return has_foreign;
+}
+
 void locker_keep_quiet(struct locker *l, uint64_t until_ms)
 {
     enter_locker(l);
@@ -388,7 +398,13 @@ static void explain_wait(const struct callsign_lock *lock, bool is_cancelled,
         (void)call_finish_cancelled(a);
         return;
     }
-    if (t->state == TICKET_GRANTED) {
+    if (t->state == TICKET_GRANTED && clock_now_ms() >= l->tickets.past.quiet_ms) {
+        (void)call_finish(a, CALLSIGN_UNAVAILABLE, "unreachable",
+                          "the grant was not confirmed in time");
+    } else if (t->state == TICKET_GRANTED && t->item.is_try) {
+        (void)call_finish(a, CALLSIGN_UNAVAILABLE, "not_caught_up",
+                          "the cluster was restored, and may not know a holder that still works");
+    } else if (t->state == TICKET_GRANTED) {
         (void)call_finish(a, CALLSIGN_REFUSED, "name_taken",
                           "the last holder may still be working");
     } else if (t->state == TICKET_WAITING) {
@@ -487,11 +503,30 @@ uint64_t locker_left_ms(const struct callsign_lock *lock)
      * passed. */
     enter_locker(l);
     now_ms = clock_now_ms();
-    if (t->state == TICKET_HELD && now_ms < t->deadline_ms) {
+    if (t->state == TICKET_HELD && now_ms < t->stop_ms) {
         left_ms = t->deadline_ms - now_ms;
     }
     (void)pthread_mutex_unlock(&l->mutex);
     return left_ms;
+}
+
+enum callsign_loss locker_loss(const struct callsign_lock *lock)
+{
+    struct locker *l = lock->locker;
+    enum callsign_loss loss;
+    uint64_t now_ms;
+
+    if (call_is_inherited(&l->c)) {
+        return CALLSIGN_LOSS_STOPPED;
+    }
+    enter_locker(l);
+    now_ms = clock_now_ms();
+    if (now_ms >= l->tickets.due_ms) {
+        tickets_tick(&l->tickets, now_ms); /* the notifier may be in a callback */
+    }
+    loss = lock->ticket.loss;
+    leave_locker(l);
+    return loss;
 }
 
 uint64_t locker_token(const struct callsign_lock *lock)

@@ -23,6 +23,10 @@
 #include "client/cancel.h"
 #include "client/tickets.h"
 
+/* Heartbeats and polls per lease TTL. A holder must begin to stop before its lease expires, and an
+ * election in the cluster should not cause that. */
+enum { LOCKER_HEARTBEATS_N = 6 };
+
 /* These are called with the mutex held, and not after locker_close(). */
 struct locker_owner {
     void (*hurry)(void *data);   /* asks for a heartbeat now */
@@ -54,7 +58,8 @@ struct locker {
     struct list releasing;          /* releases that are being sent */
     struct callsign_answer failure; /* the error of the sender's last request, or DONE */
     struct callsign_answer end;     /* why new locks are refused; DONE: they are accepted */
-    bool is_used;                   /* a ticket was created, so the listener is needed */
+    bool is_used;                   /* the cluster has accepted a ticket */
+    bool needs_poll;                /* an acquire or a late copy of it may create a ticket */
     bool is_closed;                 /* tells the notifier to exit */
     bool is_stopped;                /* tells the sender and the listener to exit */
 };
@@ -90,6 +95,12 @@ void locker_renew(struct locker *l, const struct lease_beat *beat);
 void locker_lose(struct locker *l, const struct callsign_answer *end);
 
 struct tickets_past locker_past(struct locker *l);
+/* Whether a list or a poll has shown that another program has tickets with this node. */
+bool locker_has_foreign(struct locker *l);
+/* Lists the tickets of the node with `c`, to update locker_has_foreign(). The locker must be
+ * stopped. The results are those of lock_call_list(). */
+enum callsign_result locker_find_foreign(struct locker *l, struct callsign *c, uint64_t incarnation,
+                                         struct callsign_answer *a);
 /* Delays all grants to the program until `until_ms`. */
 void locker_keep_quiet(struct locker *l, uint64_t until_ms);
 
@@ -109,9 +120,11 @@ void locker_free(struct locker *l);
 enum callsign_result locker_take(struct locker *l, const struct locker_options *options,
                                  struct callsign_lock **ret_lock, struct callsign_answer *a);
 
-/* As callsign_lock_release(), callsign_lock_left_ms() and callsign_lock_token(). */
+/* As callsign_lock_release(), callsign_lock_left_ms(), callsign_lock_loss() and
+ * callsign_lock_token(). */
 enum callsign_result locker_release(struct callsign_lock *lock, struct callsign_answer *a);
 uint64_t locker_left_ms(const struct callsign_lock *lock);
+enum callsign_loss locker_loss(const struct callsign_lock *lock);
 uint64_t locker_token(const struct callsign_lock *lock);
 
 /* --- Between the two files ---------------------------------------------------------------- */

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "client/locker.h"
 
-enum { POLLS_N = 3 }; /* long polls per lease TTL */
+enum { POLL_UNIT_MS = 1000 }; /* replicas wait for whole seconds */
 
 /* The context of on_report() for one request. */
 struct lock_request {
@@ -74,12 +74,11 @@ static void note_lock_answer(const struct lock_request *r, const struct callsign
     }
 }
 
-/* The first ticket starts the long poll, and makes the keeper add host and pid to the node. */
+/* The first ticket makes the keeper send more heartbeats, and add host and pid to the node. */
 static void note_first_ticket(struct locker *l)
 {
     if (!l->is_used) {
         l->is_used = true;
-        (void)pthread_cond_signal(&l->wakes[LOCKER_LISTENER]);
         if (!l->is_closed) {
             l->owner.on_used(l->owner.data);
         }
@@ -145,6 +144,28 @@ static void list_tickets(struct lock_sender *sender)
     } else {
         l->tickets.needs_list = true;
     }
+}
+
+static void note_foreign(void *data, const struct lock_call_report *report)
+{
+    struct locker *l = data;
+
+    (void)pthread_mutex_lock(&l->mutex);
+    l->tickets.has_foreign |= !tickets_is_own(&l->tickets, report->process_id);
+    (void)pthread_mutex_unlock(&l->mutex);
+}
+
+enum callsign_result locker_find_foreign(struct locker *l, struct callsign *c, uint64_t incarnation,
+                                         struct callsign_answer *a)
+{
+    struct lock_call_page page = {.node_id = l->node_id, .incarnation = incarnation};
+
+    (void)pthread_mutex_lock(&l->mutex);
+    l->tickets.has_foreign = false;
+    (void)pthread_mutex_unlock(&l->mutex);
+    while (lock_call_list(c, &page, note_foreign, l, a) == CALLSIGN_DONE && page.more) {
+    }
+    return a->result;
 }
 
 /* --- Acquires and releases ----------------------------------------------------------------- */
@@ -274,6 +295,10 @@ static void send_batch(struct lock_sender *sender)
     (void)lock_call_send(&c, &b, on_report, &r, &a);
     (void)pthread_mutex_lock(&l->mutex);
     note_lock_answer(&r, &a);
+    if (a.result == CALLSIGN_DONE && !l->needs_poll) {
+        l->needs_poll = true;
+        (void)pthread_cond_signal(&l->wakes[LOCKER_LISTENER]);
+    }
     is_settled = settle_batch(sender, &b, &a);
     note_attempt(&sender->send, is_settled && r.leases == l->tickets.leases);
     if (is_settled) {
@@ -351,7 +376,8 @@ struct lock_listener {
  * immediately. */
 static uint32_t poll_wait_ms(const struct lock_listener *listener)
 {
-    const uint32_t wait_ms = listener->locker->tickets.ttl_ms / POLLS_N;
+    const uint32_t interval_ms = listener->locker->tickets.ttl_ms / LOCKER_HEARTBEATS_N;
+    const uint32_t wait_ms = MAX(interval_ms - interval_ms % POLL_UNIT_MS, POLL_UNIT_MS);
 
     if (listener->has_failed || listener->page.more) {
         return 0;
@@ -365,7 +391,7 @@ static void poll_tickets(struct lock_listener *listener)
     struct lock_call_page *page = &listener->page;
     struct lock_request r = {.locker = l, .leases = l->tickets.leases};
     const uint64_t sent_ms = clock_now_ms();
-    struct callsign c = l->c;
+    struct callsign c = hurried_handle(l);
     struct callsign_answer a;
     bool is_early;
 
@@ -399,7 +425,7 @@ void *locker_run_listener(void *data)
 
     (void)pthread_mutex_lock(&l->mutex);
     while (!l->is_stopped) {
-        const bool is_needed = l->is_used && l->tickets.lease_end_ms != 0;
+        const bool is_needed = l->needs_poll && l->tickets.lease_end_ms != 0;
         const uint64_t due_ms = is_needed ? listener.retry.at_ms : UINT64_MAX;
 
         if (clock_now_ms() >= due_ms) {

@@ -141,16 +141,20 @@ static bool confirm_name(struct callsign_leadership *l, struct callsign *c,
         return false;
     }
     if (!a->has_entry || !is_ours(l, &a->entry) || a->entry.revision != callsign_lead_token(l)) {
-        candidate_lose(l);
+        candidate_lose(l, CALLSIGN_LOSS_REMOVED);
     }
     return true;
 }
 
 static void on_node(void *data, enum callsign_node_event event)
 {
-    if (callsign_lead_token(data) != 0 &&
-        (event == CALLSIGN_NODE_LOST || event == CALLSIGN_NODE_EXPIRED)) {
-        candidate_lose(data);
+    if (callsign_lead_token(data) == 0) {
+        return;
+    }
+    if (event == CALLSIGN_NODE_LOST) {
+        candidate_lose(data, CALLSIGN_LOSS_LEASE_ENDED);
+    } else if (event == CALLSIGN_NODE_EXPIRED) {
+        candidate_lose(data, CALLSIGN_LOSS_NO_PROOF);
     }
 }
 
@@ -167,7 +171,7 @@ static bool on_heartbeat(void *data, struct callsign *c)
         return false;
     }
     if (callsign_keeper_left_ms(l->keeper) == 0) {
-        candidate_lose(l); /* the proof is too late */
+        candidate_lose(l, CALLSIGN_LOSS_NO_PROOF); /* the proof is too late */
     }
     return true;
 }
@@ -258,7 +262,8 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
             return candidate_give_up(a, "the name or the lease was lost before the work began");
         }
         if (confirmed && rivals_have_ended(node_of(l)->rivals, &k->c, won_ms) &&
-            clock_now_ms() >= k->past.quiet_ms && callsign_lead_left_ms(l) >= k->lead.ttl_ms / 2) {
+            clock_now_ms() >= k->past.quiet_ms &&
+            callsign_lead_left_ms(l) >= keeper_ttl_ms(l->keeper) / 2) {
             node_of(l)->mark = read.mark;
             return true;
         }
@@ -278,6 +283,7 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
 static bool on_event(void *data, const struct callsign_event *event)
 {
     struct callsign_leadership *l = data;
+    enum callsign_loss loss = CALLSIGN_LOSS_REMOVED;
     bool gone = false;
 
     switch (event->kind) {
@@ -290,6 +296,7 @@ static bool on_event(void *data, const struct callsign_event *event)
         break;
     case CALLSIGN_EVENT_NODE_DOWN:
         gone = event->node_id == l->node_id;
+        loss = CALLSIGN_LOSS_LEASE_ENDED;
         break;
     case CALLSIGN_EVENT_RESET:
         node_of(l)->seen = false;
@@ -301,7 +308,7 @@ static bool on_event(void *data, const struct callsign_event *event)
         break;
     }
     if (gone) {
-        candidate_lose(l);
+        candidate_lose(l, loss);
     }
     return !gone;
 }
@@ -328,7 +335,8 @@ static struct callsign_watcher *guard(struct callsign_leadership *l)
 
 static bool try_without_lock(struct candidate *k, void *data, struct callsign_answer *a)
 {
-    const struct keeper_owner owner = {.on_event = on_node, .on_heartbeat = on_heartbeat};
+    const struct keeper_owner owner = {
+        .on_event = on_node, .on_heartbeat = on_heartbeat, .expires_early = true};
     struct lockless_node node = {.rivals = data};
     struct callsign_leadership *l = &node.leadership;
 

@@ -33,6 +33,11 @@ bool tickets_may_exist(const struct ticket *t)
     return t->state != TICKET_UNSENT && t->state != TICKET_REFUSED;
 }
 
+bool tickets_is_own(const struct tickets *s, uint64_t process_id)
+{
+    return process_id > s->base_id && process_id <= s->last_id;
+}
+
 static void tick_at(struct tickets *s, uint64_t at_ms)
 {
     if (at_ms < s->due_ms) {
@@ -144,10 +149,11 @@ static void refuse_ticket(struct tickets *s, struct ticket *t, const struct call
 
 /* Handles a ticket that can no longer be relied on. A HELD ticket becomes LOST. Any other is
  * acquired again, or refused if `is_single` is set. */
-static void lose_ticket(struct tickets *s, struct ticket *t)
+static void lose_ticket(struct tickets *s, struct ticket *t, enum callsign_loss loss)
 {
     if (t->state == TICKET_HELD) {
         t->state = TICKET_LOST;
+        t->loss = loss;
         s->on_news(s->data, t);
     } else if (t->is_single) {
         struct callsign_answer why = {.has_entry = false};
@@ -168,7 +174,7 @@ static bool has_half_left(const struct tickets *s, const struct ticket *t, uint6
 
 static void begin_quiet(struct tickets *s, uint64_t now_ms)
 {
-    s->past.quiet_ms = now_ms + s->ttl_ms;
+    s->past.quiet_ms = now_ms + s->asked_ttl_ms;
 }
 
 /* Marks the ticket as GRANTED. Also checks the fencing token, which can reveal a rebuilt cluster
@@ -187,15 +193,29 @@ static void grant_ticket(struct tickets *s, struct ticket *t, uint64_t token, ui
     s->on_news(s->data, t);
 }
 
+static void expire_ticket(struct tickets *s, struct ticket *t, uint64_t now_ms)
+{
+    if (t->state == TICKET_HELD && now_ms >= t->stop_ms) {
+        lose_ticket(s, t, CALLSIGN_LOSS_NO_PROOF);
+    }
+}
+
+/* No deadline is after the end of the lease, which may have been shortened since the proof. */
+static void set_deadline(struct tickets *s, struct ticket *t, uint64_t deadline_ms)
+{
+    t->deadline_ms = MIN(deadline_ms, s->lease_end_ms);
+    t->stop_ms = t->deadline_ms - MIN(s->ttl_ms / LEASE_STOP_AT, t->deadline_ms);
+    if (t->state == TICKET_HELD) {
+        tick_at(s, t->stop_ms);
+    }
+}
+
 static void extend_deadline(struct tickets *s, struct ticket *t, uint64_t deadline_ms,
                             uint64_t now_ms)
 {
-    if (t->state == TICKET_HELD && now_ms >= t->deadline_ms) {
-        lose_ticket(s, t); /* the proof is too late */
-        return;
-    }
+    expire_ticket(s, t, now_ms); /* the proof may be too late */
     if (deadline_ms > t->deadline_ms) {
-        t->deadline_ms = deadline_ms;
+        set_deadline(s, t, deadline_ms);
     }
     if (t->state == TICKET_GRANTED) {
         s->on_news(s->data, t);
@@ -207,11 +227,13 @@ static void extend_deadline(struct tickets *s, struct ticket *t, uint64_t deadli
 void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, void *data)
 {
     /* Ids start in the lower half of their range, so that counting up cannot leave it. */
-    *s = (struct tickets){.ttl_ms = ttl_ms,
+    *s = (struct tickets){.asked_ttl_ms = ttl_ms,
+                          .ttl_ms = ttl_ms,
                           .on_news = on_news,
                           .data = data,
-                          .last_id = lease_random_id() / 2,
+                          .base_id = lease_random_id() / 2,
                           .due_ms = UINT64_MAX};
+    s->last_id = s->base_id;
     list_init(&s->all);
     list_init(&s->acquires);
     list_init(&s->paused);
@@ -267,7 +289,7 @@ bool tickets_begin(struct tickets *s, struct ticket *t, uint64_t now_ms)
         return false;
     }
     t->state = TICKET_HELD;
-    tick_at(s, t->deadline_ms);
+    tick_at(s, t->stop_ms);
     return true;
 }
 
@@ -282,12 +304,11 @@ void tickets_tick(struct tickets *s, uint64_t now_ms)
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         struct ticket *t = ticket_at(at);
 
+        expire_ticket(s, t, now_ms);
         if (t->state == TICKET_GRANTED) {
             s->on_news(s->data, t);
-        } else if (t->state == TICKET_HELD && now_ms >= t->deadline_ms) {
-            lose_ticket(s, t);
         } else if (t->state == TICKET_HELD) {
-            tick_at(s, t->deadline_ms);
+            tick_at(s, t->stop_ms);
         }
     }
 }
@@ -307,7 +328,7 @@ void tickets_lose_all(struct tickets *s)
 {
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         if (ticket_at(at)->state == TICKET_HELD) {
-            lose_ticket(s, ticket_at(at));
+            lose_ticket(s, ticket_at(at), CALLSIGN_LOSS_STOPPED);
         }
     }
 }
@@ -325,7 +346,7 @@ struct ticket *tickets_take_acquire(struct tickets *s)
     if (t->state == TICKET_UNSENT) {
         t->state = TICKET_SENT;
         t->item.incarnation = s->incarnation;
-        t->deadline_ms = s->lease_end_ms;
+        set_deadline(s, t, s->lease_end_ms);
         t->revision = s->past.revision;
     }
     return t;
@@ -351,7 +372,9 @@ static void take_refusal(struct tickets *s, struct ticket *t, const struct calls
     if (t->state != TICKET_SENT) {
         return; /* a long poll has shown that an earlier attempt created the ticket */
     }
-    t->state = TICKET_UNSENT;
+    if (!t->may_have_arrived) {
+        t->state = TICKET_UNSENT; /* no release is needed */
+    }
     if (t->item.is_try || strcmp(why->code, "name_claimed") != 0) {
         refuse_ticket(s, t, why);
         return;
@@ -369,6 +392,10 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
 {
     struct ticket *t = find_ticket(s, r->process_id);
 
+    if (!tickets_is_own(s, r->process_id)) {
+        s->has_foreign = s->lists_foreign = true;
+        return;
+    }
     if (t == NULL && r->name != NULL && r->state != LOCK_CALL_OTHER) {
         const struct lock_call_item item = {.env_id = r->env_id,
                                             .name = r->name,
@@ -395,7 +422,7 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
         if (t->token == 0) {
             grant_ticket(s, t, r->token, now_ms);
         } else if (t->token != r->token) {
-            lose_ticket(s, t);
+            lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
         }
         break;
     case LOCK_CALL_REFUSED:
@@ -403,7 +430,7 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
         break;
     case LOCK_CALL_LOST:
     case LOCK_CALL_OTHER:
-        lose_ticket(s, t);
+        lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
         break;
     }
 }
@@ -438,14 +465,18 @@ void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t no
         s->past.revision = beat->revision;
     }
     s->incarnation = beat->incarnation;
+    s->ttl_ms = beat->ttl_ms;
     s->lease_end_ms = beat->sent_ms + s->ttl_ms;
-    s->needs_list = !matches_tally(s, &beat->tally);
-    if (s->needs_list) {
-        return;
-    }
+    /* In a tally, a ticket of another program could stand in for a missing one. */
+    s->needs_list = s->has_foreign || !matches_tally(s, &beat->tally);
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
-        if (is_confirmed(ticket_at(at)->state)) {
-            extend_deadline(s, ticket_at(at), s->lease_end_ms, now_ms);
+        struct ticket *t = ticket_at(at);
+
+        if (t->deadline_ms > s->lease_end_ms) {
+            set_deadline(s, t, s->lease_end_ms);
+        }
+        if (!s->needs_list && is_confirmed(t->state)) {
+            extend_deadline(s, t, s->lease_end_ms, now_ms);
         }
     }
 }
@@ -459,13 +490,14 @@ void tickets_lose_lease(struct tickets *s)
         struct ticket *t = ticket_at(at);
 
         if (!is_final(t) && (t->state != TICKET_UNSENT || t->is_single)) {
-            lose_ticket(s, t);
+            lose_ticket(s, t, CALLSIGN_LOSS_LEASE_ENDED);
         }
     }
 }
 
 uint64_t tickets_begin_list(struct tickets *s)
 {
+    s->lists_foreign = false;
     s->needs_list = false;
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         ticket_at(at)->listed = ticket_at(at)->state;
@@ -485,7 +517,7 @@ void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t
     }
     if (r->state == LOCK_CALL_WAITING &&
         (t->listed == TICKET_GRANTED || t->listed == TICKET_HELD)) {
-        lose_ticket(s, t); /* the cluster has forgotten the grant */
+        lose_ticket(s, t, CALLSIGN_LOSS_REMOVED); /* the cluster has forgotten the grant */
         return;
     }
     t->listed = TICKET_UNSENT;
@@ -494,11 +526,12 @@ void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t
 
 void tickets_end_list(struct tickets *s)
 {
+    s->has_foreign = s->lists_foreign;
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         struct ticket *t = ticket_at(at);
 
         if (is_confirmed(t->listed) && is_confirmed(t->state)) {
-            lose_ticket(s, t);
+            lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
         }
     }
 }

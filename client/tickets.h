@@ -1,5 +1,5 @@
 /*
- * tickets.h - the tickets of one node, as its client knows them: "Proof" in docs/locks.md, without
+ * tickets.h - the tickets of one node, as its client knows them: docs/internals/clients.md, without
  * requests and threads.
  *
  *     UNSENT   to be acquired                           -> SENT (tickets_take_acquire)
@@ -13,10 +13,12 @@
  * A ticket that the cluster loses before it is HELD becomes UNSENT, with another process id.
  *
  * Invariants
- *   1. Only a proof extends a deadline. The deadline of a HELD ticket is final once it has passed.
+ *   1. Only a proof extends a deadline. A HELD ticket is LOST a tenth of the TTL before it.
  *   2. A ticket that may exist in the cluster is released when it is no longer needed. A HELD or
  *      LOST ticket is needed until tickets_remove(), because the next grant waits for its work.
  *   3. A process id is used once. So a late response finds no ticket.
+ *   4. Process ids count up from a random one. A ticket outside of that range belongs to another
+ *      program, and is never released.
  *
  * Threads: one at a time. Memory: tickets belong to the caller; 16 bytes for each, and a copy of
  * the name for each release that is not answered yet.
@@ -54,6 +56,8 @@ struct ticket {
     bool may_have_arrived;    /* an earlier attempt of this acquire may have arrived */
     uint64_t token;
     uint64_t deadline_ms;
+    uint64_t stop_ms;                /* when its work is told to stop */
+    enum callsign_loss loss;         /* why the ticket is LOST */
     uint64_t revision;               /* the cluster's revision before the acquire */
     struct callsign_answer *refusal; /* why the ticket is REFUSED; NULL if out of memory */
     struct list link;                /* in `all` */
@@ -82,14 +86,17 @@ struct tickets_past {
 typedef void (*tickets_news_cb)(void *data, struct ticket *t);
 
 struct tickets {
-    uint32_t ttl_ms;
+    uint32_t asked_ttl_ms;
+    uint32_t ttl_ms; /* of the last heartbeat; at most asked_ttl_ms */
     tickets_news_cb on_news;
     void *data;
 
     struct list all;
     struct ticket **buckets; /* hash table by process id; omits REFUSED tickets */
     size_t buckets_count, count;
-    uint64_t last_id;
+    uint64_t base_id, last_id; /* the process ids after base_id, up to last_id, were used */
+    bool has_foreign;          /* the node may have tickets of another program */
+    bool lists_foreign;        /* one was reported since the last list began */
 
     struct list acquires; /* tickets whose acquire is to be sent */
     struct list paused;   /* tickets of claimed names, acquired again at resume_ms */
@@ -117,10 +124,12 @@ bool tickets_add(struct tickets *s, struct ticket *t);
 struct tickets_release *tickets_remove(struct tickets *s, struct ticket *t);
 /* Whether the cluster may have the ticket. */
 bool tickets_may_exist(const struct ticket *t);
+/* Whether this client has made the ticket with that process id. */
+bool tickets_is_own(const struct tickets *s, uint64_t process_id);
 
 /* Makes a GRANTED ticket HELD, if its work may begin now. */
 bool tickets_begin(struct tickets *s, struct ticket *t, uint64_t now_ms);
-/* Marks HELD tickets whose deadline has passed as LOST, queues the acquires in `paused` if they are
+/* Marks HELD tickets whose work has to stop as LOST, queues the acquires in `paused` if they are
  * due, and reports GRANTED tickets again. Call it at `due_ms`. */
 void tickets_tick(struct tickets *s, uint64_t now_ms);
 
@@ -148,7 +157,7 @@ void tickets_end_list(struct tickets *s);
 
 /* Refuses all tickets whose work has not begun. */
 void tickets_refuse_all(struct tickets *s, const struct callsign_answer *why);
-/* Marks all HELD tickets as LOST. */
+/* Marks all HELD tickets as LOST, because the keeper stops. */
 void tickets_lose_all(struct tickets *s);
 
 #endif

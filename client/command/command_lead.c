@@ -27,14 +27,15 @@
 
 #include "base/clock.h"
 #include "client/call.h"
+#include "client/candidate.h"
 #include "client/command/command.h"
 #include "client/command/command_state.h"
 #include "client/command/reaper.h"
 #include "client/command/shell.h"
 
 enum {
-    ASK_AT = 3,   /* SIGTERM when a third of the lease is left */
-    KILL_AT = 10, /* SIGKILL when a tenth of the lease is left */
+    ASK_AT = 3,              /* SIGTERM when a third of the lease is left */
+    KILL_AT = LEASE_STOP_AT, /* SIGKILL when a tenth of the lease is left */
     /* The timeout of poll() pauses while the machine is suspended, but the lease does not. So the
      * remaining time of the lease is checked at this interval. */
     POLL_INTERVAL_MS = 500,
@@ -43,6 +44,7 @@ enum {
 struct job {
     const struct options *o;
     struct reaper reaper;
+    uint32_t ttl_ms;       /* the shortest TTL that the lease has had */
     pid_t pid;             /* the command's process id, or 0 if it was not started */
     int status;            /* the command's status from waitpid() */
     bool has_ended;        /* the command has exited; descendants may be left */
@@ -222,6 +224,21 @@ static void resume(struct job *j)
 
 /* --- The command ----------------------------------------------------------------------------- */
 
+static const char *describe_loss(enum callsign_loss loss)
+{
+    switch (loss) {
+    case CALLSIGN_LOSS_REMOVED:
+        return "the entry was removed or replaced, so others may get the name";
+    case CALLSIGN_LOSS_LEASE_ENDED:
+        return "the lease has ended, so others may get the name";
+    case CALLSIGN_LOSS_NONE:
+    case CALLSIGN_LOSS_NO_PROOF:
+    case CALLSIGN_LOSS_STOPPED:
+        break;
+    }
+    return "the lock was not confirmed in time, so others may get the name";
+}
+
 static void kill_all(struct job *j, const char *why)
 {
     if (!j->has_killed) {
@@ -240,12 +257,14 @@ static uint64_t enforce(struct job *j, const struct callsign_leadership *l)
 {
     const uint64_t now_ms = clock_now_ms(); /* read first, so that the deadline is not late */
     const uint64_t left_ms = callsign_lead_left_ms(l);
-    const uint64_t ask_ms = j->o->ttl_ms / ASK_AT;
-    const uint64_t kill_ms = j->o->ttl_ms / KILL_AT;
-    uint64_t rest_ms;
+    const uint32_t ttl_ms = keeper_ttl_ms(l->keeper);
+    uint64_t ask_ms, kill_ms, rest_ms;
 
+    j->ttl_ms = MIN(j->ttl_ms, ttl_ms);
+    ask_ms = j->ttl_ms / ASK_AT;
+    kill_ms = j->ttl_ms / KILL_AT;
     if (left_ms <= kill_ms) {
-        kill_all(j, "others may get the name");
+        kill_all(j, describe_loss(callsign_lead_loss(l)));
         return UINT64_MAX;
     }
     reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - kill_ms);
@@ -311,7 +330,7 @@ static bool take_reports(struct job *j)
         if (m.word == REAPER_STATUS) {
             on_status(j, (int)m.value);
         } else if (m.word == REAPER_EXPIRED) {
-            kill_all(j, "others may get the name");
+            kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));
         } else {
             command_warn("a process of the command belongs to another user and cannot be killed",
                          "waiting for it to exit");
@@ -426,7 +445,7 @@ static enum callsign_result report_no_run(struct command_state *r)
 enum callsign_result command_lead(struct command_state *r)
 {
     const struct options *o = r->o;
-    struct job j = {.o = o};
+    struct job j = {.o = o, .ttl_ms = o->ttl_ms};
     struct callsign_lead lead = {.env_id = o->env_id,
                                  .name = o->name,
                                  .ttl_ms = o->ttl_ms,

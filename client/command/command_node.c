@@ -5,6 +5,7 @@
 
 #include "client/command/command_state.h"
 #include "client/command/print_table.h"
+#include "client/keeper.h"
 #include "client/lease.h"
 
 static void put_json_number(struct print_table *t, unsigned column, const struct json_doc *doc,
@@ -190,6 +191,9 @@ enum callsign_result command_node_keep(struct command_state *r)
 {
     struct callsign_node node = node_of(r->o);
     struct keeping k = {.form = r->form};
+    /* This command keeps the lease for other programs, so their locks are no earlier run. */
+    const struct keeper_owner owner = {
+        .on_event = on_node, .data = &k, .heartbeats = KEEPER_HEARTBEATS_N};
     enum callsign_result result;
     uint64_t removed = 0;
     sigset_t mask;
@@ -200,7 +204,7 @@ enum callsign_result command_node_keep(struct command_state *r)
         return command_fail(r);
     }
     catch_signals(&mask);
-    result = callsign_keeper_start(r->c, &node, on_node, &k, &k.keeper);
+    result = keeper_start(r->c, &node, &owner, &k.keeper, &r->answer);
     if (result != CALLSIGN_DONE) {
         (void)fprintf(stderr, "callsign: the lease could not be kept\n");
         return result;

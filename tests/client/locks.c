@@ -10,7 +10,8 @@
  *     hammer NAME ROUNDS                   threads take turns; prints "hammered NAME TURNS"
  *     leave                                prints "RESULT leave CODE", and exits
  *
- * A loss prints "lost NAME". At the end of the input, the keeper is stopped.
+ * A loss prints "lost NAME". At the end of the input, the keeper is stopped. The keeper has an
+ * incarnation unless NO_INCARNATION is set.
  */
 #include <inttypes.h>
 #include <poll.h>
@@ -223,6 +224,9 @@ int main(int argc, char **argv)
 
     if (argc < 3) {
         return 2;
+    }
+    if (getenv("NO_INCARNATION") != NULL) {
+        node.incarnation = 0;
     }
     node.node_id = strtoull(argv[1], NULL, 10);
     node.ttl_ms = (uint32_t)strtoul(argv[2], NULL, 10);

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import os
+import pathlib
 import queue
 import subprocess
 import threading
@@ -16,6 +17,7 @@ from command import url, wait_renewed
 from links import Link
 
 NODES = itertools.count(1)
+NO_INCARNATION = {"NO_INCARNATION": "1"}
 
 
 class Program:
@@ -166,7 +168,10 @@ def test_a_ticket_that_is_not_wanted_is_released(shared, start):
     """As after a late copy of an acquire."""
     program = start(shared[1], ttl_ms=3000)
     program.lock("i")
-    late = {"node_id": program.node_id, "acquire": [{"name": "late", "process_id": 1}]}
+    program.lock("late")
+    process_id = shared[2].ask("GET", "/api/registry/late").json()["process_id"]
+    program.ask("release late")
+    late = {"node_id": program.node_id, "acquire": [{"name": "late", "process_id": process_id}]}
     assert shared[2].ask("POST", "/api/locks", late).json()["acquire"][0]["state"] == "held"
     await_states(shared[2], "late")
     assert states(shared[2], "i") == ["held"]
@@ -202,6 +207,47 @@ def test_leaving_revokes_the_lease_only_if_all_work_has_ended(shared, start):
     assert holder.ask("leave") == ["lost", "l"]
     assert holder.next() == ["refused", "leave", "locks_held"]
     assert states(shared[3], "l") == ["held"]
+
+
+def test_copies_that_come_and_leave_free_no_lock(shared, start):
+    """The second copy ends the run of the first, so the third finds no ticket."""
+    first = start(shared[1], env=NO_INCARNATION)
+    first.lock("n")
+    for _ in range(2):
+        copy = start(shared[2], node_id=first.node_id, env=NO_INCARNATION)
+        assert copy.ask("try n") == ["refused", "n", "name_claimed"]
+        assert copy.ask("leave") == ["done", "leave"]
+        assert states(shared[3], "n") == ["expiring"]
+
+
+def test_leaving_frees_no_lock_of_a_later_copy(shared, start):
+    first = start(shared[1], env=NO_INCARNATION)
+    second = start(shared[2], node_id=first.node_id, env=NO_INCARNATION)
+    second.lock("o")
+    assert first.ask("leave") == ["refused", "leave", "locks_held"]
+    assert states(shared[3], "o") == ["held"]
+
+
+def test_a_restart_without_locks_keeps_the_names(shared, start):
+    first = start(shared[1], env=NO_INCARNATION)
+    shared[1].ask("PUT", "/api/registry/p", {"node_id": first.node_id, "process_id": 1})
+    start(shared[2], node_id=first.node_id, env=NO_INCARNATION)
+    assert shared[3].ask("GET", "/api/registry/p").status == 200
+
+
+def test_no_descriptor_survives_exec(shared, start):
+    program = start(shared[1])
+    program.lock("q")
+
+    def inheritable():
+        found = set()
+        for info in pathlib.Path(f"/proc/{program.process.pid}/fdinfo").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                flags = info.read_text().partition("flags:")[2].split()[0]
+                if not int(flags, 8) & os.O_CLOEXEC:
+                    found.add(int(info.name))
+        return found
+    eventually("only the standard streams are inherited", lambda: inheritable() == {0, 1, 2})
 
 
 def test_thousands_of_locks_are_cheap(shared, start):

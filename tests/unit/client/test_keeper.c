@@ -276,8 +276,9 @@ static void an_incarnation_follows_a_lost_lease(void **state)
 
 /* An answer to every request of this test. */
 #define ANY                                                                                        \
-    "HTTP/1.1 200 OK\r\nContent-Length: 78\r\n\r\n"                                                \
-    "{\"ttl_ms\":1000,\"node_id\":7,\"process_id\":1,\"name\":\"a\",\"env_id\":1,\"revision\":9 }"
+    "HTTP/1.1 200 OK\r\nContent-Length: 79\r\n\r\n"                                                \
+    "{\"ttl_ms\":60000,\"node_id\":7,\"process_id\":1,\"name\":\"a\",\"env_id\":1,\"revision\":9 " \
+    "}"
 
 static void await_requests(const struct scripted_server *s, unsigned count)
 {
@@ -289,13 +290,11 @@ static void await_requests(const struct scripted_server *s, unsigned count)
 /* No removal gets an answer: the keeper repeats it after its next heartbeat. */
 static void a_keeper_removes_the_rest(void **state)
 {
-    static const struct step steps[] = {{STEP_ANSWER, ANY},
-                                        {STEP_ANSWER, ANY},
-                                        {STEP_SILENCE, NULL},
-                                        {STEP_SILENCE, NULL},
-                                        {STEP_ANSWER, ANY}};
+    static const struct step steps[] = {{STEP_ANSWER, ANY},   {STEP_ANSWER, ANY},
+                                        {STEP_ANSWER, ANY},   {STEP_SILENCE, NULL},
+                                        {STEP_SILENCE, NULL}, {STEP_ANSWER, ANY}};
     const struct callsign_remove remove = {.env_id = ENV, .name = "a"};
-    struct scripted_server *s = scripted_server_start(steps, 5);
+    struct scripted_server *s = scripted_server_start(steps, 6);
     const char *url = scripted_server_url(s);
     const struct callsign_config config = {
         .size = sizeof(config), .endpoints = &url, .endpoints_count = 1, .timeout_ms = LOST_MS};
@@ -310,8 +309,8 @@ static void a_keeper_removes_the_rest(void **state)
     assert_int_equal(callsign_keeper_end_process(n.keeper, 1, &removed, &answer), CALLSIGN_UNKNOWN);
     assert_int_equal(removed, 5);
     assert_int_equal(callsign_keeper_remove(n.keeper, &remove, &answer), CALLSIGN_UNKNOWN);
-    /* The lease, the name, two lost removals, a heartbeat, the removal. */
-    await_requests(s, 6);
+    /* The lease, a heartbeat, the name, two lost removals, a heartbeat, the removal. */
+    await_requests(s, 7);
     assert_int_equal(strncmp(scripted_server_last(s), "DELETE ", 7), 0);
     assert_int_equal(callsign_keeper_end_process(n.keeper, 1, &removed, &answer), CALLSIGN_DONE);
     assert_int_equal(removed, 0);
@@ -339,12 +338,13 @@ static void ends_the_names_of_one_process(void **state)
 {
     static const struct step steps[] = {{STEP_ANSWER, ANY},
                                         {STEP_ANSWER, ANY},
+                                        {STEP_ANSWER, ANY},
                                         {STEP_DRIP, "HTTP/1.1 400 No\r\n\r\n"},
                                         {STEP_ANSWER, ANY}};
 
     (void)state;
     for (unsigned process = 1; process <= 2; process++) {
-        struct scripted_server *s = scripted_server_start(steps, 4);
+        struct scripted_server *s = scripted_server_start(steps, 5);
         const char *url = scripted_server_url(s);
         const struct callsign_config config = {
             .size = sizeof(config), .endpoints = &url, .endpoints_count = 1};
@@ -358,13 +358,13 @@ static void ends_the_names_of_one_process(void **state)
         start(&n, c, TTL_MS, 0);
         assert_int_equal(keep(&n, "a", 1), CALLSIGN_DONE);
         assert_int_equal(pthread_create(&thread, NULL, put_late, &late), 0);
-        await_requests(s, 3);
+        await_requests(s, 4);
         assert_int_equal(callsign_keeper_end_process(n.keeper, process, &removed, &answer),
                          CALLSIGN_DONE);
         assert_int_equal(pthread_join(thread, NULL), 0);
         assert_int_equal(late.answer.result, CALLSIGN_INVALID);
         assert_int_equal(removed, process == 1);
-        assert_int_equal(scripted_server_requests(s), process == 1 ? 4 : 3);
+        assert_int_equal(scripted_server_requests(s), process == 1 ? 5 : 4);
         callsign_keeper_stop(n.keeper);
         callsign_free(c);
         scripted_server_stop(s);
@@ -485,13 +485,14 @@ static void names_outlast_a_refused_token(void **state)
 {
     static const struct loss loss = {.steps = {{STEP_ANSWER, ANY},
                                                {STEP_ANSWER, ANY},
+                                               {STEP_ANSWER, ANY},
                                                {STEP_ANSWER, DOWN},
                                                {STEP_ANSWER, GONE},
                                                {STEP_ANSWER, ANY},
                                                {STEP_ANSWER, UNAUTHORIZED},
                                                {STEP_ANSWER, ANY}},
-                                     .steps_count = 7,
-                                     .requests = 7,
+                                     .steps_count = 8,
+                                     .requests = 8,
                                      .events = "LR"};
 
     (void)state;
@@ -499,19 +500,20 @@ static void names_outlast_a_refused_token(void **state)
 }
 
 #define RAISED                                                                                     \
-    "HTTP/1.1 200 OK\r\nCallsign-Revision: 1000000009\r\nContent-Length: 15\r\n\r\n"               \
-    "{\"ttl_ms\":1000}"
+    "HTTP/1.1 200 OK\r\nCallsign-Revision: 1000000009\r\nContent-Length: 16\r\n\r\n"               \
+    "{\"ttl_ms\":60000}"
 
 /* The lease continues, so only the revision shows that a backup was restored. */
 static void names_return_after_a_restore(void **state)
 {
     static const struct loss restore = {.steps = {{STEP_ANSWER, ANY},
                                                   {STEP_ANSWER, ANY},
+                                                  {STEP_ANSWER, ANY},
                                                   {STEP_ANSWER, DOWN},
                                                   {STEP_ANSWER, RAISED},
                                                   {STEP_ANSWER, ANY}},
-                                        .steps_count = 5,
-                                        .requests = 5,
+                                        .steps_count = 6,
+                                        .requests = 6,
                                         .events = "R"};
 
     (void)state;
@@ -525,12 +527,10 @@ static void names_return_after_a_restore(void **state)
  * meanwhile, so it has to know that no heartbeat is answered, and that this lease is lost too. */
 static void a_new_lease_is_lost_too(void **state)
 {
-    static const struct step steps[] = {{STEP_ANSWER, ANY},
-                                        {STEP_ANSWER, GONE},
-                                        {STEP_DRIP, SLOW},
-                                        {STEP_ANSWER, GONE},
-                                        {STEP_ANSWER, ANY}};
-    struct scripted_server *s = scripted_server_start(steps, 5);
+    static const struct step steps[] = {{STEP_ANSWER, ANY},  {STEP_ANSWER, ANY},
+                                        {STEP_ANSWER, GONE}, {STEP_DRIP, SLOW},
+                                        {STEP_ANSWER, GONE}, {STEP_ANSWER, ANY}};
+    struct scripted_server *s = scripted_server_start(steps, 6);
     const char *url = scripted_server_url(s);
     const struct callsign_config config = {
         .size = sizeof(config), .endpoints = &url, .endpoints_count = 1};

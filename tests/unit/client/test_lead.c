@@ -115,10 +115,12 @@ static void lead_until_replaced(void *data, const struct callsign_leadership *l)
 {
     struct office *o = data;
 
+    assert_int_equal(callsign_lead_loss(l), CALLSIGN_LOSS_NONE);
     put_other(o, true, CALLSIGN_REFUSED);
     put_other(o, false, CALLSIGN_DONE);
     assert_int_equal(sem_wait(&o->lost), 0);
     assert_int_equal(callsign_lead_left_ms(l), 0);
+    assert_int_equal(callsign_lead_loss(l), CALLSIGN_LOSS_REMOVED);
 }
 
 static void a_leader_notices_its_successor(void **state)
@@ -148,6 +150,7 @@ static void lead_without_node(void *data, const struct callsign_leadership *l)
     assert_int_equal(removed, 1);
     assert_int_equal(sem_wait(&o->lost), 0);
     assert_int_equal(callsign_lead_left_ms(l), 0);
+    assert_int_equal(callsign_lead_loss(l), CALLSIGN_LOSS_LEASE_ENDED);
 }
 
 static void a_leader_notices_the_end_of_its_node(void **state)

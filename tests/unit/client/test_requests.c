@@ -441,7 +441,7 @@ static void wait_heard(struct heard *h, size_t count)
     (void)pthread_mutex_unlock(&h->lock);
 }
 
-#define DONE "HTTP/1.1 200 OK\r\nContent-Length: 15\r\n\r\n{\"ttl_ms\":1000}"
+#define DONE "HTTP/1.1 200 OK\r\nContent-Length: 15\r\n\r\n{\"ttl_ms\":6000}"
 #define GONE "HTTP/1.1 404 No\r\nContent-Length: 25\r\n\r\n{\"code\":\"node_not_found\"}"
 #define BUSY "HTTP/1.1 503 No\r\nContent-Length: 21\r\n\r\n{\"code\":\"overloaded\"}"
 
@@ -452,12 +452,12 @@ enum { KEPT_MS = 6000 };
 static void keeps_a_lease(void **state)
 {
     static const struct step steps[] = {
-        {STEP_ANSWER, DONE}, {STEP_ANSWER, DONE}, {STEP_ANSWER, GONE},
+        {STEP_ANSWER, DONE}, {STEP_ANSWER, DONE}, {STEP_ANSWER, DONE},  {STEP_ANSWER, GONE},
         {STEP_ANSWER, BUSY}, {STEP_ANSWER, DONE}, {STEP_SILENCE, NULL},
     };
     struct heard heard = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
     struct callsign_node node = {.node_id = 3, .ttl_ms = KEPT_MS, .address = "a"};
-    struct scripted_server *s = scripted_server_start(steps, 6);
+    struct scripted_server *s = scripted_server_start(steps, 7);
     const char *url = scripted_server_url(s);
     struct callsign_config config = {
         .size = sizeof(config), .endpoints = &url, .endpoints_count = 1, .timeout_ms = 2000};
@@ -481,6 +481,7 @@ static void tells_when_to_stop(void **state)
 {
     static const struct step steps[] = {
         {STEP_ANSWER, DONE},
+        {STEP_ANSWER, DONE},
         {STEP_ANSWER, "HTTP/1.1 401 No\r\nContent-Length: 37\r\n\r\n"
                       "{\"code\":\"unauthorized\",\"message\":\"m\"}"},
         {STEP_SILENCE, NULL},
@@ -490,7 +491,7 @@ static void tells_when_to_stop(void **state)
         .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER, .keeper = &k};
     struct callsign_node node = {
         .node_id = 3, .ttl_ms = KEPT_MS, .last_event = CALLSIGN_NODE_REFUSED};
-    struct scripted_server *s = scripted_server_start(steps, 3);
+    struct scripted_server *s = scripted_server_start(steps, 4);
     const char *url = scripted_server_url(s);
     struct callsign_config config = {
         .size = sizeof(config), .endpoints = &url, .endpoints_count = 1, .timeout_ms = 2 * KEPT_MS};
@@ -516,11 +517,12 @@ static void tells_when_to_stop(void **state)
  * one before the lease ends, even if the timeout of the handle is longer. */
 static void keeps_a_lease_beside_a_silent_replica(void **state)
 {
-    static const struct step silent[] = {{STEP_ANSWER, DONE}, {STEP_SILENCE, NULL}};
+    static const struct step silent[] = {
+        {STEP_ANSWER, DONE}, {STEP_ANSWER, DONE}, {STEP_SILENCE, NULL}};
     static const struct step there = {STEP_ANSWER, GONE};
     struct heard heard = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
     struct callsign_node node = {.node_id = 3, .ttl_ms = KEPT_MS};
-    struct scripted_server *servers[] = {scripted_server_start(silent, 2),
+    struct scripted_server *servers[] = {scripted_server_start(silent, 3),
                                          scripted_server_start(&there, 1)};
     const char *urls[] = {scripted_server_url(servers[0]), scripted_server_url(servers[1])};
     struct callsign_config config = {

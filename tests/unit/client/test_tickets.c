@@ -23,7 +23,8 @@ static void ignore_news(void *data, struct ticket *ticket)
 static void beat(uint64_t sent_ms, uint64_t revision, struct lease_tally tally)
 {
     tickets_renew(&s,
-                  &(struct lease_beat){.sent_ms = sent_ms, .revision = revision, .tally = tally},
+                  &(struct lease_beat){
+                      .sent_ms = sent_ms, .revision = revision, .ttl_ms = TTL_MS, .tally = tally},
                   sent_ms + 1);
 }
 
@@ -173,6 +174,65 @@ static void an_acquire_that_may_have_arrived_is_released(void **state)
     assert_true(tickets_may_exist(&t));
 }
 
+static void a_refused_retry_is_released(void **state)
+{
+    const struct callsign_answer why = {.result = CALLSIGN_INVALID, .code = "unauthorized"};
+    struct lock_call_report refused = report_of(LOCK_CALL_REFUSED, 0);
+
+    (void)state;
+    tickets_repeat(&s, t.item.process_id, true);
+    assert_ptr_equal(tickets_take_acquire(&s), &t);
+    refused.refusal = &why;
+    tickets_learn(&s, &refused, START_MS);
+    assert_int_equal(t.state, TICKET_REFUSED);
+    assert_false(list_empty(&s.releases));
+}
+
+static void a_holder_has_a_tenth_to_stop(void **state)
+{
+    const uint64_t stop_ms = START_MS + TTL_MS - TTL_MS / 10;
+
+    (void)state;
+    hold();
+    tickets_tick(&s, stop_ms - 1);
+    assert_int_equal(t.state, TICKET_HELD);
+    assert_int_equal(s.due_ms, stop_ms);
+    tickets_tick(&s, stop_ms);
+    tickets_lose_lease(&s);
+    assert_int_equal(t.loss, CALLSIGN_LOSS_NO_PROOF);
+}
+
+static void a_shorter_ttl_limits_earlier_proofs(void **state)
+{
+    const struct lock_call_report held = report_of(LOCK_CALL_HELD, TOKEN);
+    const struct lease_beat shorter = {.sent_ms = START_MS, .ttl_ms = 500};
+    uint64_t deadline_ms;
+
+    (void)state;
+    hold();
+    deadline_ms = tickets_begin_list(&s);
+    tickets_renew(&s, &shorter, START_MS);
+    assert_int_equal(s.due_ms, START_MS + 450);
+    tickets_prove(&s, &held, deadline_ms, START_MS);
+    assert_int_equal(t.deadline_ms, START_MS + 500);
+}
+
+static void a_foreign_ticket_is_kept_and_proves_nothing(void **state)
+{
+    struct lock_call_report foreign = report_of(LOCK_CALL_HELD, TOKEN);
+
+    (void)state;
+    hold();
+    foreign.process_id++;
+    tickets_learn(&s, &foreign, START_MS);
+    assert_true(list_empty(&s.releases));
+    beat(START_MS + 100, TOKEN, (struct lease_tally){.held = 1, .tokens = TOKEN});
+    assert_true(s.needs_list);
+    (void)tickets_begin_list(&s);
+    tickets_end_list(&s);
+    assert_false(s.has_foreign);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -188,6 +248,10 @@ int main(void)
         TEST(no_work_begins_after_a_revision_has_fallen),
         TEST(a_token_shows_a_restore_before_a_heartbeat),
         TEST(an_acquire_that_may_have_arrived_is_released),
+        TEST(a_refused_retry_is_released),
+        TEST(a_holder_has_a_tenth_to_stop),
+        TEST(a_shorter_ttl_limits_earlier_proofs),
+        TEST(a_foreign_ticket_is_kept_and_proves_nothing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
