@@ -3,6 +3,8 @@
  */
 #include <inttypes.h>
 #include <poll.h>
+#include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -195,18 +197,166 @@ static void run_session(struct callsign *c, char **words)
     }
 }
 
+static uint64_t monotonic_ns(void)
+{
+    struct timespec t;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &t);
+    return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
+}
+
+/* A thread that takes a lock, holds it, and releases it. */
+struct lock_job {
+    struct lock_job *next;
+    struct callsign_keeper *keeper;
+    struct callsign *branch;
+    pthread_t thread;
+    sem_t announced; /* posted when "held" is printed, which must precede "lost" */
+    sem_t finished;  /* posted when the work has ended */
+    bool is_try;
+    char name[LINE_BYTES_MAX];
+};
+
+static void print_loss(void *data, struct callsign_lock *lock)
+{
+    static const char *const causes[] = {[CALLSIGN_LOSS_NONE] = "none",
+                                         [CALLSIGN_LOSS_REMOVED] = "removed",
+                                         [CALLSIGN_LOSS_LEASE_ENDED] = "lease_ended",
+                                         [CALLSIGN_LOSS_NO_PROOF] = "no_proof",
+                                         [CALLSIGN_LOSS_STOPPED] = "stopped"};
+    struct lock_job *job = data;
+
+    (void)sem_wait(&job->announced);
+    (void)printf("lost %s %" PRIu64 " %s\n", job->name, monotonic_ns(),
+                 causes[callsign_lock_loss(lock)]);
+}
+
+static void *run_lock_job(void *data)
+{
+    struct lock_job *job = data;
+    const struct callsign_locking locking = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                             .name = job->name,
+                                             .branch = job->branch,
+                                             .on_lost = print_loss,
+                                             .data = job};
+    struct callsign_lock *lock = NULL;
+    struct callsign_answer a;
+
+    if (job->is_try) {
+        (void)callsign_keeper_try_lock(job->keeper, &locking, &lock, &a);
+    } else {
+        (void)callsign_keeper_lock(job->keeper, &locking, &lock, &a);
+    }
+    if (a.result == CALLSIGN_DONE) {
+        (void)printf("held %s %" PRIu64 " %" PRIu64 "\n", job->name, callsign_lock_token(lock),
+                     monotonic_ns());
+        (void)sem_post(&job->announced);
+        (void)sem_wait(&job->finished);
+        (void)callsign_lock_release(lock, &a);
+        (void)printf("released %s\n", job->name);
+    } else if (strcmp(a.code, "cancelled") == 0) {
+        (void)printf("cancelled %s\n", job->name);
+    } else if (strcmp(a.code, "name_taken") == 0 || strcmp(a.code, "name_claimed") == 0) {
+        (void)printf("taken %s\n", job->name);
+    } else {
+        (void)printf("failed %s %s\n", job->name, a.message);
+    }
+    return NULL;
+}
+
+static struct lock_job *start_lock_job(struct callsign *c, struct callsign_keeper *keeper,
+                                       const char *name, bool is_try)
+{
+    struct lock_job *job = calloc(1, sizeof(*job));
+
+    if (job == NULL || callsign_branch(c, &job->branch) != CALLSIGN_DONE) {
+        abort();
+    }
+    job->keeper = keeper;
+    job->is_try = is_try;
+    (void)snprintf(job->name, sizeof(job->name), "%s", name);
+    (void)sem_init(&job->announced, 0, 0);
+    (void)sem_init(&job->finished, 0, 0);
+    if (pthread_create(&job->thread, NULL, run_lock_job, job) != 0) {
+        abort();
+    }
+    return job;
+}
+
+/* Returns the latest job for the name. */
+static struct lock_job *find_lock_job(struct lock_job *jobs, const char *name)
+{
+    for (struct lock_job *job = jobs; job != NULL; job = job->next) {
+        if (strcmp(job->name, name) == 0) {
+            return job;
+        }
+    }
+    abort();
+}
+
+static void end_lock_jobs(struct lock_job *jobs)
+{
+    while (jobs != NULL) {
+        struct lock_job *job = jobs;
+
+        jobs = job->next;
+        callsign_cancel(job->branch);
+        (void)sem_post(&job->finished);
+        (void)pthread_join(job->thread, NULL);
+        callsign_free(job->branch);
+        free(job);
+    }
+}
+
+/* The words are TTL_MS [NODE]. The keeper has the default options, and so no incarnation. */
+static void run_locks(struct callsign *c, char **words)
+{
+    struct callsign_node node = {.node_id = (uint64_t)getpid() << 16,
+                                 .ttl_ms = (uint32_t)strtoul(words[0], NULL, 10)};
+    struct callsign_keeper *keeper;
+    struct lock_job *jobs = NULL;
+    struct callsign_answer a;
+    char line[LINE_BYTES_MAX];
+    uint64_t removed;
+
+    if (words[1] != NULL) {
+        node.node_id = strtoull(words[1], NULL, 10);
+    }
+    if (callsign_keeper_start(c, &node, NULL, NULL, &keeper) != CALLSIGN_DONE) {
+        (void)puts("unavailable");
+        return;
+    }
+    (void)puts("ready");
+    while (fgets(line, sizeof(line), stdin) != NULL) {
+        char *rest = line;
+        const char *verb = strsep(&rest, " ");
+        const char *name = strsep(&rest, "\n");
+
+        if (strcmp(verb, "cancel") == 0) {
+            callsign_cancel(find_lock_job(jobs, name)->branch);
+        } else if (strcmp(verb, "release") == 0) {
+            (void)sem_post(&find_lock_job(jobs, name)->finished);
+        } else {
+            struct lock_job *job = start_lock_job(c, keeper, name, strcmp(verb, "try") == 0);
+
+            job->next = jobs;
+            jobs = job;
+        }
+    }
+    end_lock_jobs(jobs);
+    (void)callsign_keeper_leave(keeper, &removed, &a);
+}
+
 static void work(void *data, const struct callsign_leadership *l)
 {
     (void)data;
     while (!atomic_load(&stops)) {
-        struct timespec t;
+        const uint64_t before_ns = monotonic_ns();
 
-        (void)clock_gettime(CLOCK_MONOTONIC, &t);
         if (callsign_lead_left_ms(l) == 0) {
             return;
         }
-        (void)printf("work %" PRIu64 " %" PRIu64 "\n", callsign_lead_token(l),
-                     (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec);
+        (void)printf("work %" PRIu64 " %" PRIu64 "\n", callsign_lead_token(l), before_ns);
         (void)poll(NULL, 0, STEP_MS);
     }
 }
@@ -257,6 +407,8 @@ int main(int argc, char **argv)
         print_node(c, argv[2]);
     } else if (strcmp(argv[1], "session") == 0 && argc > 4) {
         run_session(c, argv + 2);
+    } else if (strcmp(argv[1], "locks") == 0) {
+        run_locks(c, argv + 2);
     } else if (strcmp(argv[1], "elect") == 0 && argc > 3) {
         elect(c, argv[2], argv[3]);
     } else {
