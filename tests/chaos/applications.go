@@ -143,7 +143,7 @@ func (a *applications) services() []service {
 	for _, c := range a.candidates {
 		c := c
 		take := func(from *process, line string) { a.takeWork(c, from, line) }
-		all = append(all, service{c.words, take, c.rest, c.outageStatus, !c.released})
+		all = append(all, service{c.words, take, c.rest, c.outageStatus, !c.lockless})
 	}
 	if a.hasLunatic() {
 		all = append(all, a.lunaticProxy())

@@ -13,14 +13,14 @@ const (
 	restMax          = 1500 * time.Millisecond // as in candidate/main.go
 )
 
-// lockNames are few enough for queues, and enough for gaps in which released candidates can win.
+// lockNames are few enough for queues, and enough for gaps in which lockless candidates can win.
 var lockNames = []string{appName, "lock/1", "lock/2"}
 
 // candidate is a program that competes for names, and prints when it works.
 type candidate struct {
 	kind string
-	// It uses no lock, or may not: its client is of the last release, or the replicas begin with it.
-	released     bool
+	// Its client is of a release without locks, or the replicas begin with such a release.
+	lockless     bool
 	words        func() []string
 	rest         time.Duration
 	outageStatus int // see service
@@ -32,7 +32,7 @@ type turn struct {
 	Token    uint64 `json:"token"`
 	Node     uint64 `json:"node,omitempty"` // only of a session, which has further turns
 	Kind     string `json:"kind"`
-	Released bool   `json:"released,omitempty"`
+	Lockless bool   `json:"lockless,omitempty"`
 	span
 
 	process *process
@@ -56,24 +56,24 @@ func (a *applications) candidatesInC() []*candidate {
 		lead = "stubborn"
 	}
 	var all []*candidate
-	own, released := a.built(ownProgram), a.run.o.released != ""
+	own, lockless := a.built(ownProgram), a.run.o.lockless
 	for i := 0; i < candidatesOfKind; i++ {
 		byCommand := append(a.runWords(a.built("callsign"), appName, i), own, "work")
 		byLibrary := append([]string{own, lead}, a.endpoints(i+1)...)
-		all = append(all, &candidate{kind: "run", released: released, words: fixed(byCommand...)},
-			&candidate{kind: "c-lead", released: released, words: fixed(byLibrary...)})
+		all = append(all, &candidate{kind: "run", lockless: lockless, words: fixed(byCommand...)},
+			&candidate{kind: "c-lead", lockless: lockless, words: fixed(byLibrary...)})
 	}
 	return all
 }
 
-// allCandidates returns one of each kind. The self-test has none of the last release, and no
+// allCandidates returns one of each kind. The self-test has none of a release, and no
 // lunatic node.
 func (a *applications) allCandidates() []*candidate {
 	path := func(name string) string { return filepath.Join(a.run.o.candidates, name) }
 	var all []*candidate
 	add := func(kind string, words func() []string, rest time.Duration) {
-		released := strings.HasPrefix(kind, "released-")
-		all = append(all, &candidate{kind: kind, released: released, words: words, rest: rest})
+		lockless := strings.HasPrefix(kind, "lockless-")
+		all = append(all, &candidate{kind: kind, lockless: lockless, words: words, rest: rest})
 	}
 	addLoop := func(program, mode string) {
 		endpoints := "CALLSIGN_ENDPOINTS=" + strings.Join(a.endpoints(len(all)), ",")
@@ -94,6 +94,8 @@ func (a *applications) allCandidates() []*candidate {
 	addRun("run", a.built("callsign"))
 	addLibrary("c-lead", a.built(ownProgram), "lead")
 	addLibrary("c-lock", a.built(ownProgram), "lock")
+	addLibrary("c-keeper", a.built(ownProgram), "told")
+	addLibrary("c-keeper-fixed", a.built(ownProgram), "fixed")
 	addLoop("go", "lead")
 	addLoop("go", "lock")
 	addLoop("go", "http")
@@ -101,9 +103,11 @@ func (a *applications) allCandidates() []*candidate {
 	addLoop("python", "lock")
 	if !a.run.o.selfTest {
 		addRun("released-run", path("released-callsign"))
-		addLibrary("released-c-lead", path("released-application"), "lead")
-		addLoop("released-go", "lead")
-		addLoop("released-python", "lead")
+		addLoop("released-go", "lock")
+		addRun("lockless-run", path("lockless-callsign"))
+		addLibrary("lockless-c-lead", path("lockless-application"), "lead")
+		addLoop("lockless-go", "lead")
+		addLoop("lockless-python", "lead")
 	}
 	if a.hasLunatic() {
 		all = append(all, a.lunaticCandidate())
@@ -116,7 +120,7 @@ func (a *applications) takeWork(c *candidate, from *process, line string) {
 	if c.kind == lunaticKind && strings.HasPrefix(line, "node ") {
 		return
 	}
-	t := &turn{Name: appName, Kind: c.kind, Released: c.released, process: from}
+	t := &turn{Name: appName, Kind: c.kind, Lockless: c.lockless, process: from}
 	n, err := fmt.Sscanf(line, "works %d %d %s %d", &t.Token, &t.To, &t.Name, &t.Node)
 	if n != 2 && err != nil {
 		a.run.find("application", "%s: %q: %v", c.kind, line, err)

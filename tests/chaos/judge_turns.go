@@ -69,7 +69,7 @@ func (a *applications) judgeOrder(v *verdict, first, next *turn) {
 			continue
 		}
 		deeds += fmt.Sprintf("; before: %v", d)
-		if first.Released || d.Action == revokeLease {
+		if first.Lockless || d.Action == revokeLease {
 			allowed = int64(leadTTL)
 		}
 	}

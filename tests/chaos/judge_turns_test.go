@@ -18,7 +18,7 @@ func inSession(node uint64, t *turn) *turn {
 }
 
 func withoutLock(t *turn) *turn {
-	t.Released = true
+	t.Lockless = true
 	return t
 }
 
@@ -55,7 +55,7 @@ func TestTurns(t *testing.T) {
 			"1 overlap"},
 		{"nor those of another", inSession(8, locked(2, 0, 20)), early, did(revokeLease, 10),
 			"1 overlap"},
-		{"a released leader is protected", old, early, nil, "1 overlap"},
+		{"a lockless leader is protected", old, early, nil, "1 overlap"},
 		{"also while it is paused", old, early, did(pauseHolder, 10), "1 overlap"},
 		{"but not after a removal", old, early, did(removeName, 10), "nothing"},
 		{"an overlap lasts one lease at most", withoutLock(locked(1, 0, 46)), early,

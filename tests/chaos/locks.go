@@ -45,12 +45,12 @@ func (a *applications) awaitProgress(ctx context.Context) {
 	a.healed = a.run.history.now()
 	a.mu.Unlock()
 	for wait(ctx, appPause) {
-		missing, released := a.missing()
+		missing, lockless := a.missing()
 		if len(missing) == 0 {
-			// Released candidates do not queue, so they may never win while others wait.
+			// Lockless candidates do not queue, so they may never win while others wait.
 			a.makeRoom()
 		}
-		missing = append(missing, released...)
+		missing = append(missing, lockless...)
 		if len(missing) == 0 {
 			a.run.note("all candidates have led")
 			return
@@ -64,22 +64,22 @@ func (a *applications) awaitProgress(ctx context.Context) {
 }
 
 // missing returns the turns and deeds that the run still needs. Candidates with locks are served in
-// order, so each has to lead after the faults. For a released one, any turn is enough; those
+// order, so each has to lead after the faults. For a lockless one, any turn is enough; those
 // are in the second list.
-func (a *applications) missing() (missing, released []string) {
+func (a *applications) missing() (missing, lockless []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	led := map[string]bool{}
 	for _, t := range a.Turns {
-		if t.Released || t.From > a.healed {
+		if t.Lockless || t.From > a.healed {
 			led[t.Kind] = true
 		}
 	}
 	for _, c := range a.candidates {
 		switch {
 		case led[c.kind]:
-		case c.released:
-			released = append(released, "turn of "+c.kind)
+		case c.lockless:
+			lockless = append(lockless, "turn of "+c.kind)
 		default:
 			missing = append(missing, "turn of "+c.kind)
 		}
@@ -87,7 +87,7 @@ func (a *applications) missing() (missing, released []string) {
 	for _, what := range a.missingActions() {
 		missing = append(missing, string(what)+" by the operator")
 	}
-	return missing, released
+	return missing, lockless
 }
 
 // missingActions returns those that have not succeeded yet. To be called with mu held.

@@ -65,6 +65,7 @@ const (
 type options struct {
 	bin          string
 	released     string
+	lockless     bool
 	mirror       string
 	applications string
 	candidates   string
@@ -97,6 +98,7 @@ func parse() *options {
 	flag.StringVar(&o.released, "released", "",
 		"a daemon of the last release: all replicas start with it, and are upgraded and "+
 			"downgraded during the run")
+	flag.BoolVar(&o.lockless, "lockless", false, "the daemon of --released has no locks")
 	flag.StringVar(&o.mirror, "mirror", "",
 		"the program tests/client/lookups: some names are looked up with it, in the memory of a client")
 	flag.StringVar(&o.applications, "applications", "",
@@ -232,6 +234,7 @@ func runNamespaced(o *options, extra ...string) (int, error) {
 	args := []string{"--inside", "--netns=yes", "--bin", o.bin, "--dir", o.dir,
 		"--released=" + o.released, "--mirror=" + o.mirror, "--applications=" + o.applications,
 		"--candidates=" + o.candidates, "--locks=" + strconv.FormatBool(o.locks),
+		"--lockless=" + strconv.FormatBool(o.lockless),
 		"--replicas", strconv.Itoa(o.replicas), "--seconds", strconv.Itoa(o.seconds),
 		"--seed", strconv.FormatInt(o.seed, 10), "--faults", o.faults,
 		"--self-test=" + strconv.FormatBool(o.selfTest), "--links=" + strconv.FormatBool(o.links),

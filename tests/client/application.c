@@ -5,14 +5,18 @@
  *     application lead URL...       leads once, with callsign_lead()
  *     application stubborn URL...   the same with a bug: it works on when it has lost
  *     application lock URL...       takes locks of one keeper, two at a time, until it is replaced
+ *     application told URL...       the same, but the work stops only after on_lost
+ *     application fixed URL...      as "told", with the same node id at each start; often crashes
  *     application keep URL...       keeps a lease until it is killed
  *
  * Each line is "WORD NUMBER TIME", with the time in nanoseconds of CLOCK_MONOTONIC: "works" with a
- * fencing token, or "event" with an event of the keeper. "lock" appends the name and the node.
+ * fencing token, or "event" with an event of the keeper. Locks append the name and the node.
  */
 #include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,7 +37,26 @@ enum {
     REST_MS_MAX = 1500,
 };
 
+enum {
+    NOTICE_MS = LEAD_TTL_MS / 10, /* on_lost comes at least this long before the deadline */
+    STOP_MS = NOTICE_MS / 3,      /* the work takes this long to stop */
+    PAUSE_MS = NOTICE_MS / 3,     /* a gap this long between two steps is a pause */
+    CRASH_PERCENT = 40,           /* of the turns of "fixed" */
+    NS_PER_MS = 1000000,
+};
+
+enum lock_mode { MODE_LOCK, MODE_TOLD, MODE_FIXED };
+
+/* The work under one lock. */
+struct lock_turn {
+    const char *name;
+    struct callsign_lock *lock;
+    _Atomic(uint64_t) stop_ns; /* when the work ends at the latest */
+    uint64_t last_step_ns;
+};
+
 struct lock_session {
+    enum lock_mode mode;
     struct callsign_keeper *keeper;
     uint64_t env_id;
     uint64_t node_id;
@@ -98,23 +121,49 @@ static uint32_t random_below(uint32_t limit)
     return (uint32_t)(now_ns() / 1000 % limit);
 }
 
-static void work_with_lock(const struct callsign_lock *lock, const char *name, uint64_t node_id)
+static void on_lost(void *data, struct callsign_lock *lock)
+{
+    struct lock_turn *t = data;
+
+    (void)lock;
+    t->stop_ns = now_ns() + (uint64_t)STOP_MS * NS_PER_MS;
+}
+
+static bool may_work_by_clock(struct lock_turn *t, uint64_t time_ns)
+{
+    if (callsign_lock_left_ms(t->lock) > WIND_DOWN_MS) {
+        t->stop_ns = time_ns + (uint64_t)WIND_DOWN_MS * NS_PER_MS;
+    }
+    return time_ns < t->stop_ns;
+}
+
+static bool may_work_until_told(struct lock_turn *t, uint64_t time_ns)
+{
+    const bool was_paused = time_ns - t->last_step_ns > (uint64_t)PAUSE_MS * NS_PER_MS;
+
+    t->last_step_ns = time_ns;
+    /* A pause of the process also delays on_lost. */
+    if (was_paused && callsign_lock_left_ms(t->lock) <= NOTICE_MS) {
+        return false;
+    }
+    return time_ns < t->stop_ns;
+}
+
+static void work_with_lock(const struct lock_session *s, struct lock_turn *t)
 {
     const int steps = random_below(100) < LONG_PERCENT ? STEPS_N : SHORT_STEPS_N;
-    const uint64_t token = callsign_lock_token(lock);
-    uint64_t allowed_ns = 0;
+    const uint64_t token = callsign_lock_token(t->lock);
 
     for (int i = 0; i < steps; i++) {
         const uint64_t time_ns = now_ns();
+        const bool may_work =
+            s->mode == MODE_LOCK ? may_work_by_clock(t, time_ns) : may_work_until_told(t, time_ns);
 
-        if (callsign_lock_left_ms(lock) > WIND_DOWN_MS) {
-            allowed_ns = time_ns + WIND_DOWN_MS * UINT64_C(1000000);
-        }
-        if (time_ns >= allowed_ns) {
+        if (!may_work) {
             return;
         }
-        (void)printf("works %" PRIu64 " %" PRIu64 " %s %" PRIu64 "\n", token, time_ns, name,
-                     node_id);
+        (void)printf("works %" PRIu64 " %" PRIu64 " %s %" PRIu64 "\n", token, time_ns, t->name,
+                     s->node_id);
         (void)fflush(stdout);
         (void)poll(NULL, 0, STEP_MS);
     }
@@ -126,16 +175,24 @@ static void *lock_until_replaced(void *data)
     const struct lock_session *s = data;
 
     for (;;) {
-        const struct callsign_locking locking = {.env_id = s->env_id,
-                                                 .name = names[random_below(3)],
-                                                 .wait_ms = 1 + random_below(PATIENCE_MS_MAX)};
-        struct callsign_lock *lock;
+        struct lock_turn t = {.name = names[random_below(3)]};
+        struct callsign_locking locking = {.env_id = s->env_id, .name = t.name, .data = &t};
         struct callsign_answer a;
-        const enum callsign_result result = callsign_keeper_lock(s->keeper, &locking, &lock, &a);
+        enum callsign_result result;
 
+        if (s->mode == MODE_LOCK) {
+            locking.wait_ms = 1 + random_below(PATIENCE_MS_MAX);
+        } else {
+            locking.on_lost = on_lost;
+            t.stop_ns = UINT64_MAX;
+        }
+        result = callsign_keeper_lock(s->keeper, &locking, &t.lock, &a);
         if (result == CALLSIGN_DONE) {
-            work_with_lock(lock, locking.name, s->node_id);
-            (void)callsign_lock_release(lock, NULL);
+            work_with_lock(s, &t);
+            if (s->mode == MODE_FIXED && random_below(100) < CRASH_PERCENT) {
+                _exit(0); /* the next start finds the tickets of this one */
+            }
+            (void)callsign_lock_release(t.lock, NULL);
         } else if (result == CALLSIGN_INVALID || result == CALLSIGN_FAILED) {
             (void)fprintf(stderr, "application lock: %s\n", a.message);
             _exit((int)result);
@@ -146,14 +203,19 @@ static void *lock_until_replaced(void *data)
     }
 }
 
-static enum callsign_result take_locks(struct callsign *c, uint64_t env_id)
+static enum callsign_result take_locks(struct callsign *c, uint64_t env_id, enum lock_mode mode)
 {
-    struct lock_session s = {.env_id = env_id, .node_id = keeper_node_id + (uint64_t)getpid()};
-    const struct callsign_node node = {
-        .node_id = s.node_id, .ttl_ms = LEAD_TTL_MS, .incarnation = CALLSIGN_INCARNATION_NEW};
-    const enum callsign_result result = callsign_keeper_start(c, &node, NULL, NULL, &s.keeper);
+    struct lock_session s = {.mode = mode, .env_id = env_id};
+    struct callsign_node node = {.node_id = keeper_node_id, .ttl_ms = LEAD_TTL_MS};
+    enum callsign_result result;
     pthread_t second;
 
+    if (mode != MODE_FIXED) {
+        node.node_id += (uint64_t)getpid();
+        node.incarnation = CALLSIGN_INCARNATION_NEW;
+    }
+    s.node_id = node.node_id;
+    result = callsign_keeper_start(c, &node, NULL, NULL, &s.keeper);
     if (result != CALLSIGN_DONE) {
         return result;
     }
@@ -184,13 +246,18 @@ int main(int argc, char **argv)
         return 0;
     }
     if (argc < 3 || callsign_new(&config, NULL, &c) != CALLSIGN_DONE) {
-        (void)fprintf(stderr, "usage: application work | lead|stubborn|lock|keep URL...\n");
+        (void)fprintf(stderr,
+                      "usage: application work | lead|stubborn|lock|told|fixed|keep URL...\n");
         return 2;
     }
     if (strcmp(argv[1], "keep") == 0) {
         result = keep(c);
     } else if (strcmp(argv[1], "lock") == 0) {
-        result = take_locks(c, env_id);
+        result = take_locks(c, env_id, MODE_LOCK);
+    } else if (strcmp(argv[1], "told") == 0) {
+        result = take_locks(c, env_id, MODE_TOLD);
+    } else if (strcmp(argv[1], "fixed") == 0) {
+        result = take_locks(c, env_id, MODE_FIXED);
     } else {
         result = callsign_lead(c, &lead, work, argv[1], &a);
     }

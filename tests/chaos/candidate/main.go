@@ -1,7 +1,7 @@
 // Candidate competes for names in environment 1 until it is killed, and prints when it works.
 //
 //	candidate lead NAME...   with Client.Lead
-//	candidate lock NAME...   with Session.Lock, two at a time; not with the build tag "released"
+//	candidate lock NAME...   with Session.Lock, two at a time; not with the build tag "lockless"
 //	candidate http NAME...   with plain HTTP, as docs/locks.md describes
 //	candidate work NAME      one turn, as the command of `callsign run`
 //
