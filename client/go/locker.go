@@ -68,7 +68,7 @@ func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock
 	if err != nil {
 		return nil, err
 	}
-	t := &ticket{ticketID: ticketID{EnvID: k.c.env, Name: name}, try: try, decided: make(chan error, 1)}
+	t := &ticket{ticketID: ticketID{EnvID: k.c.env, Name: name}, try: try, decided: make(chan struct{})}
 	k.update(func() {
 		err = k.ended
 		if err == nil {
@@ -80,13 +80,12 @@ func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock
 		return nil, err
 	}
 	select {
-	case err = <-t.decided:
+	case <-t.decided:
 	case <-ctx.Done():
 		k.update(func() { k.refuse(t, ctx.Err()) })
-		err = <-t.decided
 	}
-	if err != nil {
-		return nil, err
+	if t.refusal != nil {
+		return nil, t.refusal
 	}
 	return &Lock{locker: k, ticket: t}, nil
 }

@@ -47,7 +47,8 @@ type ticket struct {
 	isPending    bool // it is queued or in flight, so a release cannot overtake its acquire
 	needsRelease bool // the cluster may have it, even after the release that is in flight
 
-	decided    chan error    // gets one value when useAwaited ends; nil is a grant
+	decided    chan struct{} // closed when useAwaited ends
+	refusal    error         // nil after a grant
 	released   chan struct{} // made with useUnwanted; closed when the ticket is forgotten
 	releaseErr error
 }
@@ -109,7 +110,8 @@ func (ts *tickets) takeBatch() (b lockBatch) {
 
 // learn notes the state that the cluster has reported, in a request that was sent after proof.
 func (ts *tickets) learn(t *ticket, state ticketState, token uint64, proof renewal) {
-	t.needsRelease = true
+	isKnownGrant := token != 0 && token == t.token // a release in flight ends it
+	t.needsRelease = t.needsRelease || !isKnownGrant
 	if state == ticketHeld && t.state == ticketHeld && token != t.token {
 		state = ticketLost // this is a later grant, for a late copy of the acquire
 	}
@@ -151,7 +153,7 @@ func (ts *tickets) prove(t *ticket, proof renewal) {
 		t.proof = proof
 	}
 	now := leaseClock()
-	begins := t.isGrantDelayed() && ts.history.permits(t.token) && t.proof.end()-now >= t.proof.ttl/2
+	begins := t.isGrantDelayed() && ts.history.permits(t.token, now) && t.proof.end()-now >= t.proof.ttl/2
 	continues := t.use == useWorking && !t.work.isLost(now)
 	if begins || continues {
 		t.work.stopAt.Store(int64(t.proof.stopAt()))
@@ -160,7 +162,7 @@ func (ts *tickets) prove(t *ticket, proof renewal) {
 	if begins {
 		t.use, t.work.token = useWorking, t.token
 		ts.working++
-		t.decided <- nil
+		close(t.decided)
 	}
 }
 
@@ -238,7 +240,8 @@ func (ts *tickets) interrupt(t *ticket, cause, err error) {
 func (ts *tickets) refuse(t *ticket, err error) {
 	if t.use == useAwaited {
 		t.work.cancel(context.Canceled)
-		t.decided <- err
+		t.refusal = err
+		close(t.decided)
 		ts.discard(t)
 	}
 }
@@ -288,8 +291,8 @@ func (h *historyTracker) note(revision uint64) bool {
 
 // permits reports whether work may begin with a token. After a leap, the next heartbeat starts the
 // quiet time.
-func (h *historyTracker) permits(token uint64) bool {
-	return !h.isLeap(token) && leaseClock() >= h.quietUntil
+func (h *historyTracker) permits(token uint64, now time.Duration) bool {
+	return !h.isLeap(token) && now >= h.quietUntil
 }
 
 func (h *historyTracker) isLeap(revision uint64) bool {
