@@ -8,8 +8,8 @@
 #include "command.h"
 #include "http/cursor.h"
 #include "http/position.h"
-#include "http/restore_floor.h"
 #include "http/uri.h"
+#include "restore_floor.h"
 
 enum { ENV_ID_DEFAULT = 1, LIMIT_DEFAULT = 100 };
 

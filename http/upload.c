@@ -18,7 +18,7 @@
 #include "base/thread.h"
 #include "base/wakeup.h"
 #include "http/backup.h"
-#include "http/restore_floor.h"
+#include "restore_floor.h"
 #include "service.h"
 #include "snapshot_scan.h"
 

@@ -105,6 +105,7 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_LEVEL:
     case COMMAND_FOUND:
     case COMMAND_MARK:
+    case COMMAND_RAISE:
     case COMMAND_RUNTIME_JOIN:
     case COMMAND_AUTHORITY_SET:
     case COMMAND_MODULE_ADD:
@@ -146,6 +147,7 @@ static bool op_known(unsigned op)
     case COMMAND_LEVEL:
     case COMMAND_FOUND:
     case COMMAND_MARK:
+    case COMMAND_RAISE:
     case COMMAND_RUNTIME_JOIN:
     case COMMAND_RUNTIME_REMOVE:
     case COMMAND_AUTHORITY_SET:
@@ -414,6 +416,7 @@ static enum err check_members(const struct command *c)
     case COMMAND_LEVEL:
     case COMMAND_FOUND:
     case COMMAND_MARK:
+    case COMMAND_RAISE:
         return command_origin_check(c);
     case COMMAND_RUNTIME_JOIN:
     case COMMAND_RUNTIME_REMOVE:
@@ -505,6 +508,7 @@ static void code_members(struct codec x, struct command *c)
     case COMMAND_LEVEL:
     case COMMAND_FOUND:
     case COMMAND_MARK:
+    case COMMAND_RAISE:
         command_origin_code(x, c);
         break;
     case COMMAND_RUNTIME_JOIN:

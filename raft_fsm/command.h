@@ -70,6 +70,7 @@ enum command_op {
     COMMAND_LEVEL = 32, /* the cluster uses a new level of feature.def */
     COMMAND_FOUND = 33, /* the cluster gets its identity */
     COMMAND_MARK = 34,  /* further revisions are made by this leader: marks.h */
+    COMMAND_RAISE = 35, /* with FEATURE_RAISES: raises all revisions after a loss of data */
     /* Commands about lunatic nodes, with FEATURE_CONTROL: registry_control.h. */
     COMMAND_RUNTIME_JOIN = 40,   /* a lunatic node gets its id */
     COMMAND_RUNTIME_REMOVE = 41, /* invalidates the node's token and ends its lease */
@@ -171,7 +172,7 @@ struct command {
         struct command_node node;   /* NODE_UP */
         struct command_claim claim; /* commands about claims */
         struct command_restore restore;
-        struct command_origin origin;   /* LEVEL, FOUND, MARK */
+        struct command_origin origin;   /* LEVEL, FOUND, MARK, RAISE */
         struct command_control control; /* commands about lunatic nodes */
         struct vault_record record;     /* VAULT_SET */
     };
@@ -192,7 +193,7 @@ static inline bool command_restores(unsigned op)
 /* Whether the operation is about the cluster itself. */
 static inline bool command_originates(unsigned op)
 {
-    return op >= COMMAND_LEVEL && op <= COMMAND_MARK;
+    return op >= COMMAND_LEVEL && op <= COMMAND_RAISE;
 }
 
 /* Whether the operation is about locks. */

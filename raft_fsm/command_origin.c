@@ -4,6 +4,7 @@
  *   of a level:  u32 level
  *   of a found:  16 bytes of identity
  *   of a mark:   u64 mark
+ *   of a raise:  u64 revision, u64 term, u64 index
  */
 #include "command_origin.h"
 
@@ -26,6 +27,9 @@ enum err command_origin_check(const struct command *c)
     if (c->op == COMMAND_MARK) {
         return c->origin.mark != 0 ? ERR_OK : ERR_MALFORMED;
     }
+    if (c->op == COMMAND_RAISE) {
+        return c->origin.end.term != 0 ? ERR_OK : ERR_MALFORMED;
+    }
     if (c->origin.level > FEATURE_LEVEL_MAX) {
         return ERR_VERSION;
     }
@@ -43,6 +47,9 @@ void command_origin_code(struct codec x, struct command *c)
         codec_array(x, o->identity, sizeof o->identity);
     } else if (c->op == COMMAND_MARK) {
         o->mark = codec_u64(x, o->mark);
+    } else if (c->op == COMMAND_RAISE) {
+        o->revision = codec_u64(x, o->revision);
+        log_end_code(x, &o->end);
     } else {
         o->level = codec_u32(x, o->level);
     }

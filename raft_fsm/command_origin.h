@@ -11,6 +11,7 @@
 
 #include "base/codec.h"
 #include "base/err.h"
+#include "base/log_end.h"
 
 struct command;
 
@@ -20,6 +21,8 @@ struct command_origin {
     uint32_t level;                           /* LEVEL: 2 or more */
     uint8_t identity[COMMAND_IDENTITY_BYTES]; /* FOUND: random, not zero */
     uint64_t mark;                            /* MARK: random, not zero */
+    uint64_t revision;                        /* RAISE: from restore_floor_choose() */
+    struct log_end end;                       /* RAISE: of the leader's log; its term is not 0 */
 };
 
 /* Checks the members. Returns ERR_MALFORMED if they are not valid, and ERR_VERSION for a level that

@@ -34,7 +34,7 @@ struct command_restore {
     uint8_t kind;    /* PART: enum snapshot_kind of the items */
     union {
         struct {               /* BEGIN: the counters of the backup */
-            uint64_t revision; /* the replica may choose a higher one (http/restore_floor.h) */
+            uint64_t revision; /* the replica may choose a higher one (restore_floor.h) */
             uint64_t names;
             uint64_t claims_made; /* the highest number of a claim */
         };

@@ -63,7 +63,7 @@ static void clear_verdicts(struct fsm *f)
     f->result.count = 0;
 }
 
-/* The registry was replaced, so the earlier changes no longer apply. */
+/* All entries were replaced, so the earlier changes no longer apply. */
 static void restart_history(struct fsm *f)
 {
     registry_set_history(f->registry, f->history);
@@ -79,7 +79,7 @@ static enum history_cause cause_of(const struct command *c)
     if (c->op == COMMAND_NODE_UP) {
         return HISTORY_BY_INCARNATION;
     }
-    if (c->op == COMMAND_RESTORE_COMMIT) {
+    if (c->op == COMMAND_RESTORE_COMMIT || c->op == COMMAND_RAISE) {
         return HISTORY_BY_RESTORE;
     }
     return c->author.removes_environment ? HISTORY_BY_ENVIRONMENT : HISTORY_BY_REQUEST;
@@ -101,7 +101,13 @@ static void stamp_history(struct fsm *f, const struct command *c, struct history
 static void apply_command(struct fsm *f, const struct command *c, uint64_t now_ms,
                           struct verdict *v)
 {
-    if (!command_restores(c->op)) {
+    if (c->op == COMMAND_RAISE) {
+        if (registry_raise(f->registry, c, now_ms, v)) {
+            restore_drop(&f->restore);
+            restart_history(f);
+            registry_locks_settle(f->registry);
+        }
+    } else if (!command_restores(c->op)) {
         registry_apply(f->registry, c, now_ms, v);
     } else if (restore_apply(&f->restore, &f->registry, c, now_ms, v)) {
         restart_history(f);

@@ -1,5 +1,6 @@
 /*
- * In a snapshot: u32 level, then 16 bytes of identity, all zero if there is none yet.
+ * In a snapshot: u32 level, then 16 bytes of identity, all zero if there is none yet. After a
+ * COMMAND_RAISE, its u64 term and u64 index follow.
  */
 #include "origin.h"
 
@@ -34,18 +35,24 @@ void origin_apply(struct origin *o, const struct command *c)
 
 uint64_t origin_digest(const struct origin *o)
 {
-    const uint64_t level = o->level;
+    const uint64_t words[] = {o->level, o->raised.term, o->raised.index};
+    const size_t count = o->raised.term != 0 ? 3 : 1;
 
     if (o->level == FEATURE_LEVEL_RELEASED) {
         return 0;
     }
-    return siphash_1_3(digest_key, &level, 1, o->identity, sizeof o->identity);
+    return siphash_1_3(digest_key, words, count, o->identity, sizeof o->identity);
 }
 
 void origin_write(const struct origin *o, struct buf *out)
 {
+    struct log_end raised = o->raised;
+
     buf_put_u32(out, o->level);
     buf_put(out, o->identity, sizeof o->identity);
+    if (raised.term != 0) {
+        log_end_code(codec_writer(out), &raised);
+    }
 }
 
 enum err origin_read(struct cursor *in, struct origin *ret_origin)
@@ -59,6 +66,12 @@ enum err origin_read(struct cursor *in, struct origin *ret_origin)
     }
     if (o.level > FEATURE_LEVEL_MAX) {
         return ERR_VERSION;
+    }
+    if (o.level >= feature_level(FEATURE_RAISES) && cursor_left(in) > 0) {
+        log_end_code(codec_reader(in), &o.raised);
+        if (in->bad || o.raised.term == 0) {
+            return ERR_MALFORMED;
+        }
     }
     memcpy(o.identity, identity, sizeof o.identity);
     o.founded = memcmp(identity, zero, sizeof zero) != 0;

@@ -27,10 +27,11 @@ struct origin {
     unsigned level; /* 1 or more */
     bool founded;   /* `identity` is known */
     uint8_t identity[COMMAND_IDENTITY_BYTES];
+    struct log_end raised; /* from the last COMMAND_RAISE, which covers all losses up to there */
 };
 
-/* Size of the origin in a snapshot. */
-enum { ORIGIN_BYTES = 4 + COMMAND_IDENTITY_BYTES };
+/* Maximum size of the origin in a snapshot. */
+enum { ORIGIN_BYTES = 4 + COMMAND_IDENTITY_BYTES + LOG_END_BYTES };
 
 void origin_init(struct origin *o);
 void origin_apply(struct origin *o, const struct command *c);

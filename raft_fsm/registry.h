@@ -53,6 +53,11 @@ bool registry_free_some(struct registry *r);
 void registry_apply(struct registry *r, const struct command *c, uint64_t now_ms,
                     struct verdict *ret_verdict);
 
+/* Applies a COMMAND_RAISE. Returns true if the revision was raised. The registry then has no
+ * history: set one, and call registry_locks_settle(). */
+bool registry_raise(struct registry *r, const struct command *c, uint64_t now_ms,
+                    struct verdict *ret_verdict);
+
 /* Makes the registry append each further change to `h` (history.h), which is borrowed. If `h` is
  * NULL, changes are not recorded. The caller commits the changes. */
 void registry_set_history(struct registry *r, struct history *h);

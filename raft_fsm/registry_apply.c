@@ -121,6 +121,7 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
     case COMMAND_LEVEL:
     case COMMAND_FOUND:
     case COMMAND_MARK:
+    case COMMAND_RAISE:
     case COMMAND_RUNTIME_JOIN:
     case COMMAND_RUNTIME_REMOVE:
     case COMMAND_AUTHORITY_SET:
@@ -385,6 +386,9 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     case COMMAND_RESTORE_COMMIT:
     case COMMAND_RESTORE_ABORT:
         CHECK(!"restore_apply() must apply the commands of a restore");
+        break;
+    case COMMAND_RAISE:
+        CHECK(!"registry_raise() must apply this command");
         break;
     }
 }

@@ -22,7 +22,7 @@
  *   2. Until its commit, a restore changes nothing that readers see.
  *   3. The restored entries have a revision above all revisions that the registry had, here or
  *      where the backup was made, and above all that it reaches until the commit.
- *      http/restore_floor.h takes care of those that a lost cluster gave out after the backup.
+ *      restore_floor.h takes care of those that a lost cluster gave out after the backup.
  *   4. While a restore is open no snapshot may be taken. Snapshots do not contain the restore, so
  *      the log has to keep all of its commands.
  *   5. Repeating a part has no effect. Repeating a commit has none either, because of its key.

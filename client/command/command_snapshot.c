@@ -357,7 +357,7 @@ static void restore_above(struct command_state *r, const struct callsign_restore
     (void)call_end(&call);
 }
 
-/* Warns if the restored revision is far from the time in microseconds (http/restore_floor.h). A
+/* Warns if the restored revision is far from the time in microseconds (restore_floor.h). A
  * lower one may repeat revisions of a lost cluster; a later restore may not exceed a higher one. */
 static void compare_with_clock(const struct command_state *r)
 {

@@ -10,6 +10,7 @@
 #include "consensus/consensus_heap.h"
 #include "consensus/consensus_stats.h"
 #include "consensus/raftio_election.h"
+#include "origin.h"
 #include "registry.h"
 
 enum {
@@ -152,7 +153,7 @@ enum err consensus_propose(struct consensus *c, struct proposal *p)
     if (c->refusal != ERR_OK) {
         return c->refusal;
     }
-    if (c->queued >= CONSENSUS_QUEUE_MAX) {
+    if (c->queued >= CONSENSUS_QUEUE_MAX && !p->first) {
         return ERR_OVERLOADED;
     }
     p->slot = NULL;
@@ -265,10 +266,20 @@ bool consensus_leads(const struct consensus *c)
     return c->started && c->raft.state == RAFT_LEADER && c->raft.transfer == NULL;
 }
 
-bool consensus_leads_for_sure(const struct consensus *c)
+bool consensus_has_barrier(const struct consensus *c)
 {
     return c->started && c->raft.state == RAFT_LEADER &&
            c->raftio.guard.committed_term == c->raft.current_term;
+}
+
+bool consensus_must_raise(const struct consensus *c)
+{
+    return log_end_is_after(c->loss, registry_origin(c->fsm.registry)->raised);
+}
+
+bool consensus_leads_for_sure(const struct consensus *c)
+{
+    return consensus_has_barrier(c) && !consensus_must_raise(c);
 }
 
 uint64_t consensus_leader(struct consensus *c)

@@ -17,6 +17,7 @@
  *   4. The process ends (`fatal`) when libraft cannot continue.
  *   5. The configuration changes by one server at a time, and only after the
  *      barrier of this leader's term is applied (R10).
+ *   6. While consensus_must_raise() is true, only commands about the cluster itself enter the log.
  *
  * Threads: the core thread. Memory: CONSENSUS_QUEUE_MAX proposals, which belong
  * to the callers, and COMMAND_BATCH_BYTES_MAX bytes in flight.
@@ -32,6 +33,7 @@
 #include "base/err.h"
 #include "base/histogram.h"
 #include "base/list.h"
+#include "base/log_end.h"
 #include "consensus/logbound.h"
 #include "consensus/logclock.h"
 #include "consensus/proposal.h"
@@ -125,7 +127,8 @@ struct consensus {
     enum err change_end; /* result of the last change: ERR_OK, ERR_AGAIN (nothing changed),
                             ERR_OUTCOME_UNKNOWN */
     bool started, closing;
-    enum err refusal; /* reason to refuse all proposals, or ERR_OK. Set by the owner */
+    enum err refusal;    /* reason to refuse all proposals, or ERR_OK. Set by the owner */
+    struct log_end loss; /* acknowledged writes after this entry may be lost. Set by the owner */
     uint64_t seen_leader, seen_term;
     uint64_t life; /* random number of this process start. Set by the owner */
     /* Terms in which this leader last proposed a mark, and the LEVEL command that introduces marks
@@ -216,6 +219,10 @@ enum err consensus_remove(struct consensus *c, uint64_t id);
 bool consensus_leads(const struct consensus *c);
 /* Whether this replica leads and has applied the barrier of its term, so it knows everything that
  * was committed before. */
+bool consensus_has_barrier(const struct consensus *c);
+/* Whether writes may have been lost, and no COMMAND_RAISE was applied here since then. */
+bool consensus_must_raise(const struct consensus *c);
+/* Whether this replica may serve as the leader: it has its barrier, and need not raise. */
 bool consensus_leads_for_sure(const struct consensus *c);
 /* The leader that this replica knows; 0: none. */
 uint64_t consensus_leader(struct consensus *c);

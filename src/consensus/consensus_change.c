@@ -126,7 +126,7 @@ const struct member *consensus_find_member(const struct member_set *set, uint64_
 bool consensus_may_change(const struct consensus *c)
 {
     return c->started && !c->closing && !c->changing && !c->transferring && consensus_leads(c) &&
-           guard_may_change_configuration(&c->raftio.guard);
+           !consensus_must_raise(c) && guard_may_change_configuration(&c->raftio.guard);
 }
 
 static void on_changed(struct raft_change *req, int status)

@@ -95,6 +95,15 @@ static const struct command *add_time(const struct consensus *c, const struct co
     return copy;
 }
 
+/* Whether a proposal is queued that may enter the log now (invariant 6). */
+static bool has_next(const struct consensus *c)
+{
+    if (list_empty(&c->queue)) {
+        return false;
+    }
+    return LIST_ENTRY(c->queue.next, struct proposal, link)->first || !consensus_must_raise(c);
+}
+
 /* Encodes as many waiting proposals as one entry takes and binds them to `f`. */
 static void fill(struct consensus *c, struct consensus_flight *f, struct raft_buffer *ret_entry)
 {
@@ -105,7 +114,7 @@ static void fill(struct consensus *c, struct consensus_flight *f, struct raft_bu
     buf_init(&out, COMMAND_BATCH_BYTES_MAX);
     command_batch_begin(&batch, &out);
     f->count = 0;
-    while (!list_empty(&c->queue)) {
+    while (has_next(c)) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
         struct command mark, writable, timed;
         const struct command *command = p->command;
@@ -205,8 +214,8 @@ static bool may_follow(const struct consensus *c)
 
 bool consensus_flush(struct consensus *c)
 {
-    while (!list_empty(&c->queue) && !c->closing && consensus_leads(c) &&
-           consensus_mark_settled(c) && consensus_quota_settled(c)) {
+    while (has_next(c) && !c->closing && consensus_leads(c) && consensus_mark_settled(c) &&
+           consensus_quota_settled(c)) {
         if (c->window.count == 0) {
             c->draining_window = false;
             consensus_quota_refuse(c);

@@ -14,7 +14,7 @@ static bool has_marks(const struct consensus *c)
 
 bool consensus_mark_settled(const struct consensus *c)
 {
-    return has_marks(c) || consensus_leads_for_sure(c);
+    return has_marks(c) || consensus_has_barrier(c);
 }
 
 /* Returns a different history mark for each replica, process start and term. */
@@ -31,7 +31,7 @@ bool consensus_mark_due(struct consensus *c, const struct command *next, struct 
 {
     const uint64_t term = c->raft.current_term;
 
-    if (command_originates(next->op)) {
+    if (command_originates(next->op) && next->op != COMMAND_RAISE) {
         /* A replica that understands the LEVEL command also understands history marks. It applies
          * the next mark after LEVEL, so the mark need not wait for the commit of LEVEL. */
         if (next->op == COMMAND_LEVEL && next->origin.level >= feature_level(FEATURE_MARKS)) {

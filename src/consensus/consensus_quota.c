@@ -40,7 +40,7 @@ static bool refuses(const struct consensus *c, const struct command *command, st
 
 bool consensus_quota_settled(const struct consensus *c)
 {
-    return !c->config.require_leases || consensus_leads_for_sure(c);
+    return !c->config.require_leases || consensus_has_barrier(c);
 }
 
 static bool has_conditions(const struct consensus *c)

@@ -437,7 +437,7 @@ void core_turn(struct core *c)
         e = doubt_turn(&c->doubt);
     }
     if (e != ERR_OK) {
-        c->env.fatal(c->env.data, e, "cannot store the voter marker in the data directory");
+        c->env.fatal(c->env.data, e, "cannot store a marker in the data directory");
     }
     consent_turn(&c->consent);
     c->readgate.no_answers = !probation_over(&c->probation);
@@ -524,8 +524,11 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     c->probation.write_voter = env->write_voter;
     c->probation.data = env->data;
     doubt_init(&c->doubt, &c->probation, &config->doubt);
+    c->doubt.write_loss = env->write_loss;
     core_links_init(c, config, on_members_answer);
     preamble_init(&c->preamble, &c->consensus, config->identity);
+    c->preamble.time_ms = env->time_ms;
+    c->preamble.data = env->data;
     return ERR_OK;
 }
 

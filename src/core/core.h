@@ -73,10 +73,12 @@ struct core_env {
     const struct net *net;
     uint64_t (*now_ms)(void *data);   /* monotonic, also runs while the machine is suspended */
     uint64_t (*wall_ms)(void *data);  /* wall-clock time since 1970 */
+    uint64_t (*time_ms)(void *data);  /* like wall_ms, by the median of the voters' clocks */
     uint64_t (*clock_us)(void *data); /* monotonic time that also advances within an iteration */
     guard_fatal_cb fatal;             /* does not return */
     enum err (*write_voter)(void *data, uint64_t vote_floor);
     enum err (*write_note)(void *data, const struct consent_note *n); /* see consent.h */
+    enum err (*write_loss)(void *data, struct log_end loss);          /* see doubt.h */
     void (*answer)(void *data, struct service_request *r);
     void (*roster)(void *data, struct roster *made); /* takes over the only reference */
     members_places_cb places;                        /* may be NULL */

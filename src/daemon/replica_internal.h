@@ -177,6 +177,10 @@ struct replica {
  * was bootstrapped here may be a duplicate (replica_second.c). */
 #define REPLICA_MARKER_SECOND "second"
 
+/* Stores that acknowledged writes after this entry may be lost. `data` is the replica. Returns
+ * ERR_STORAGE on failure. */
+enum err replica_write_loss(void *data, struct log_end loss);
+
 /* Writes and reads a marker that is a number. If there is none, *ret_found and *ret_number are
  * unchanged. */
 enum err replica_write_number(struct replica *r, const char *name, uint64_t number);

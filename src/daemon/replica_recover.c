@@ -3,7 +3,8 @@
  * its cluster, which gets a new id.
  *
  * The new id is written first. With it, the replicas of the old cluster refuse this one, whatever
- * happens next. So after an interruption, the same command can simply be repeated.
+ * happens next. So after an interruption, the same command can simply be repeated. The loss is
+ * stored before the configuration, so the replica never leads without raising the revision.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -40,6 +41,9 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
         return ERR_CONFIG;
     }
     e = write_generation(r);
+    if (e == ERR_OK) {
+        e = replica_write_loss(r, storage_log_end(r->storage));
+    }
     if (e == ERR_OK) {
         /* This replica votes from now on, as no replica is left that could remember an earlier
          * vote. */

@@ -21,6 +21,9 @@
 /* This marker keeps the term of REPLICA_MARKER_VOTER while the replica is "in doubt": its log may
  * have lost acknowledged writes. */
 #define MARKER_DOUBT "doubt"
+/* The end of the log at the last loss of data. It is never removed: the replicated state says
+ * whether the revision was raised since. */
+#define MARKER_LOSS "loss"
 
 /* --- Environment of the core ---------------------------------------------------- */
 
@@ -41,6 +44,13 @@ static uint64_t wall_ms(void *data)
 {
     (void)data;
     return clock_wall_ms();
+}
+
+static uint64_t time_ms(void *data)
+{
+    const struct replica *r = data;
+
+    return service_time_ms(r->service);
 }
 
 static void fatal(void *data, enum err err, const char *what)
@@ -97,6 +107,36 @@ static enum err write_voter(void *data, uint64_t vote_floor)
         return e;
     }
     log_event(LOG_INFO, "votes", "above_term=%" PRIu64, vote_floor);
+    return ERR_OK;
+}
+
+enum err replica_write_loss(void *data, struct log_end loss)
+{
+    struct replica *r = data;
+    struct buf b;
+    enum err e;
+
+    buf_init(&b, LOG_END_BYTES);
+    log_end_code(codec_writer(&b), &loss);
+    e = datadir_marker_write(r->datadir, MARKER_LOSS, b.data, b.len);
+    buf_fini(&b);
+    return e;
+}
+
+static enum err read_loss(struct replica *r, struct log_end *ret_loss)
+{
+    struct datadir_marker marker;
+    struct cursor c;
+    const enum err e = datadir_marker_read(r->datadir, MARKER_LOSS, &marker);
+
+    if (e != ERR_OK || !marker.found) {
+        return e;
+    }
+    if (marker.len != LOG_END_BYTES) {
+        return ERR_STORAGE;
+    }
+    cursor_init(&c, marker.bytes, marker.len);
+    log_end_code(codec_reader(&c), ret_loss);
     return ERR_OK;
 }
 
@@ -303,6 +343,9 @@ static enum err read_markers(struct replica *r, struct core_config *config)
         e = replica_read_note(r, &config->note);
     }
     if (e == ERR_OK) {
+        e = read_loss(r, &config->doubt.loss);
+    }
+    if (e == ERR_OK) {
         e = replica_read_number(r, MARKER_DOUBT, &config->doubt.in_doubt,
                                 &config->doubt.vote_floor);
     }
@@ -441,10 +484,12 @@ int replica_start_core(struct replica *r)
         .net = &r->net,
         .now_ms = loop_ms,
         .wall_ms = wall_ms,
+        .time_ms = time_ms,
         .clock_us = clock_us,
         .fatal = fatal,
         .write_voter = write_voter,
         .write_note = replica_write_note,
+        .write_loss = replica_write_loss,
         .answer = replica_answer,
         .roster = replica_publish_roster,
         .places = replica_places,

@@ -76,7 +76,7 @@
 #include "peer/net.h"
 
 enum { RESULT_BYTES_MAX = 16 << 10 };
-enum { RESULT_VOTES = 1, RESULT_ACCEPTS = 2, RESULT_SETTLED = 4 };
+enum { RESULT_VOTES = 1, RESULT_ACCEPTS = 2, RESULT_SETTLED = 4, RESULT_NOTED = 8 };
 
 void doubt_init(struct doubt *d, struct probation *probation, const struct doubt_config *config)
 {
@@ -89,6 +89,21 @@ void doubt_init(struct doubt *d, struct probation *probation, const struct doubt
         .accepts = config->in_doubt && config->accepts,
         .vote_floor = config->vote_floor,
     };
+    d->consensus->loss = config->loss;
+}
+
+static enum err note_loss(struct doubt *d, struct log_end loss)
+{
+    enum err e;
+
+    if (!log_end_is_after(loss, d->consensus->loss)) {
+        return ERR_OK;
+    }
+    e = d->write_loss(d->probation->data, loss);
+    if (e == ERR_OK) {
+        d->consensus->loss = loss;
+    }
+    return e;
 }
 
 /* --- Asking and answering ----------------------------------------------------- */
@@ -103,20 +118,27 @@ static bool is_settled(const struct consensus *c)
 static void ask(struct doubt *d)
 {
     struct frame question = {.type = FRAME_DOUBT, .id = ++d->round};
+    struct buf b;
 
+    buf_init(&b, LOG_END_BYTES);
+    if (d->loss.term != 0) {
+        log_end_code(codec_writer(&b), &d->loss);
+        question.payload = b.data;
+        question.payload_len = b.len;
+    }
     d->asked_ms = d->probation->now_ms(d->probation->data);
     for (unsigned i = 0; i < d->others_count; i++) {
         /* If there is no link yet, doubt_turn() asks again. */
         (void)d->net->send(d->net->impl, d->others[i].id, &question);
     }
+    buf_fini(&b);
 }
 
-static void send_doubt_result(struct doubt *d, uint64_t to, uint64_t round)
+static void send_doubt_result(struct doubt *d, uint64_t to, uint64_t round, uint8_t flags)
 {
     struct consensus *c = d->consensus;
     struct frame result = {.type = FRAME_DOUBT_RESULT, .id = round};
     struct buf b;
-    uint8_t flags = 0;
 
     if (consensus_last_term(c) == 0 && consensus_last_index(c) != 0) {
         return; /* the log is being truncated; the other replica asks again */
@@ -142,6 +164,26 @@ static void send_doubt_result(struct doubt *d, uint64_t to, uint64_t round)
     buf_fini(&b);
 }
 
+static enum err on_question(struct doubt *d, uint64_t from, const struct frame *f)
+{
+    struct log_end loss = {0};
+    struct cursor in;
+    uint8_t flags = 0;
+
+    if (f->payload_len > 0) {
+        cursor_init(&in, f->payload, f->payload_len);
+        log_end_code(codec_reader(&in), &loss);
+        if (in.bad) {
+            return ERR_MALFORMED;
+        }
+        if (note_loss(d, loss) == ERR_OK) { /* otherwise the sender asks again */
+            flags = RESULT_NOTED;
+        }
+    }
+    send_doubt_result(d, from, f->id, flags);
+    return ERR_OK;
+}
+
 static enum err get_answer(const struct frame *f, struct doubt_answer *ret)
 {
     struct member_set members;
@@ -153,6 +195,7 @@ static enum err get_answer(const struct frame *f, struct doubt_answer *ret)
     ret->votes = (flags & RESULT_VOTES) != 0;
     ret->accepts = (flags & RESULT_ACCEPTS) != 0;
     ret->settled = (flags & RESULT_SETTLED) != 0;
+    ret->noted = (flags & RESULT_NOTED) != 0;
     ret->term = cursor_u64(&c);
     ret->last_term = cursor_u64(&c);
     ret->last_index = cursor_u64(&c);
@@ -170,8 +213,7 @@ enum err doubt_on_frame(struct doubt *d, uint64_t from, const struct frame *f)
     enum err e;
 
     if (f->type == FRAME_DOUBT) {
-        send_doubt_result(d, from, f->id);
-        return ERR_OK;
+        return on_question(d, from, f);
     }
     e = get_answer(f, &answer);
     for (unsigned i = 0; i < d->others_count && e == ERR_OK; i++) {
@@ -353,6 +395,34 @@ static bool all_ready(const struct doubt *d)
     return true;
 }
 
+/* Returns a member that has not stored the loss yet, or 0. */
+static uint64_t find_untold(const struct doubt *d)
+{
+    for (unsigned i = 0; i < d->others_count; i++) {
+        if (d->others[i].counts && !d->others[i].noted) {
+            return d->others[i].id;
+        }
+    }
+    return 0;
+}
+
+/* Accepts the loss, as soon as all members have stored it. */
+static enum err accept_loss(struct doubt *d, const struct raftio_gate *gate)
+{
+    enum err e;
+
+    if (d->loss.term == 0) {
+        d->loss = (struct log_end){gate->log_floor_term, gate->log_floor_index};
+        ask(d);
+    }
+    e = note_loss(d, d->loss);
+    if (e == ERR_OK && find_untold(d) == 0) {
+        d->accepted = true;
+        probation_accept(d->probation, gate);
+    }
+    return e;
+}
+
 enum err doubt_turn(struct doubt *d)
 {
     const struct probation *p = d->probation;
@@ -374,9 +444,13 @@ enum err doubt_turn(struct doubt *d)
     }
     survey(d);
     if (all_ready(d) && consensus_last_term(d->consensus) != 0 && find_best(d, &gate)) {
-        d->accepted = true;
-        probation_accept(d->probation, &gate);
-    } else if (d->asked_ms == 0 || p->now_ms(p->data) - d->asked_ms >= p->retry_ms) {
+        const enum err e = accept_loss(d, &gate);
+
+        if (e != ERR_OK || d->accepted) {
+            return e;
+        }
+    }
+    if (d->asked_ms == 0 || p->now_ms(p->data) - d->asked_ms >= p->retry_ms) {
         ask(d);
     }
     return ERR_OK;
@@ -396,6 +470,11 @@ static void why_not_decided(const struct doubt *d, char *ret_why, unsigned n)
         snprintf(ret_why, n,
                  "--accept-data-loss: a member without a vote holds more entries than any voter; "
                  "run callsignd recover on that member to continue with its data");
+    } else if (find_untold(d) != 0) {
+        snprintf(ret_why, n,
+                 "--accept-data-loss: waiting for replica %" PRIu64
+                 " to store the loss; it needs release 0.5.0 or later, and free disk space",
+                 find_untold(d));
     }
 }
 

@@ -10,6 +10,9 @@
  *   IDLE      not in doubt, or the loss is not accepted; answers the requests of others
  *   ASKING    asks the members of all reported configurations for the end of their logs, until all
  *             have responded, and each voter has persistent state or also accepts the loss
+ *     -> TELLING    has all of them store the end of the best log. So whichever replica leads
+ *                   next raises the revision first (consensus_must_raise())
+ *   TELLING
  *     -> ACCEPTED   votes only for candidates whose log is at least as good as the best of all
  *   ACCEPTED
  *     -> IDLE       leads, or has caught up with the leader (probation.h)
@@ -36,6 +39,7 @@ struct doubt_answer {
     bool answered; /* the fields below are valid */
     bool votes;    /* the sender has persistent state */
     bool accepts;  /* the sender is in doubt, and its operator accepts the loss */
+    bool noted;    /* the sender has stored the loss */
     uint64_t term;
     uint64_t last_term; /* term of the sender's last entry */
     uint64_t last_index;
@@ -52,6 +56,9 @@ struct doubt {
     bool accepts;        /* in doubt, and started with --accept-data-loss */
     bool accepted;       /* state ACCEPTED */
     uint64_t vote_floor; /* this replica may vote only in terms above this one */
+    struct log_end loss; /* what this replica tells the others; all zero before TELLING */
+    /* Stores consensus->loss durably. Set by the owner, and called with probation->data. */
+    enum err (*write_loss)(void *data, struct log_end loss);
     uint64_t round;
     uint64_t asked_ms;
     bool too_many; /* more members than fit into `others`: nothing is decided */
@@ -65,13 +72,14 @@ struct doubt_config {
     bool in_doubt;
     bool accepts;
     uint64_t vote_floor;
+    struct log_end loss; /* the last value of write_loss */
 };
 
 void doubt_init(struct doubt *d, struct probation *probation, const struct doubt_config *config);
 
 enum err doubt_on_frame(struct doubt *d, uint64_t from, const struct frame *f);
-/* Call it once per loop iteration, after probation_turn. Returns only errors of write_voter
- * (probation.h). */
+/* Call it once per loop iteration, after probation_turn. Returns only errors of write_loss and
+ * write_voter (probation.h). */
 enum err doubt_turn(struct doubt *d);
 
 /* Writes what the operator has to know in addition to probation_why, or "" if there is nothing to

@@ -7,6 +7,7 @@
 #include "feature.h"
 #include "origin.h"
 #include "registry.h"
+#include "restore_floor.h"
 
 static const struct registry *registry(const struct preamble *p)
 {
@@ -167,14 +168,13 @@ static bool members_change(const struct consensus *c)
     return c->changing || c->raft.configuration_uncommitted_index != 0;
 }
 
-void preamble_turn(struct preamble *p)
+static void propose_origin(struct preamble *p)
 {
     const struct origin *origin = registry_origin(registry(p));
     unsigned level;
     bool raise;
 
-    if (!consensus_leads(p->consensus) || p->consensus->closing ||
-        (origin->founded && origin->level == FEATURE_LEVEL_MAX)) {
+    if (origin->founded && origin->level == FEATURE_LEVEL_MAX) {
         return;
     }
     level = common_level(p);
@@ -187,5 +187,47 @@ void preamble_turn(struct preamble *p)
     if (raise) {
         p->level.command = (struct command){.op = COMMAND_LEVEL, .origin.level = level};
         propose(p, &p->level);
+    }
+}
+
+static void propose_raise(struct preamble *p)
+{
+    const struct consensus *c = p->consensus;
+    struct restore_floor floor = {.backup_revision = registry_revision(registry(p)),
+                                  .backup_time_ms = p->survived_ms,
+                                  .now_ms = p->time_ms(p->data)};
+    struct command_origin origin = {.end = {consensus_term(c), consensus_last_index(c)}};
+
+    if (restore_is_open(&c->fsm.restore)) {
+        floor.above = c->fsm.restore.revision; /* its commit may be among the lost writes */
+    }
+    if (restore_floor_choose(&floor, &origin.revision) != ERR_OK) {
+        origin.revision = floor.above; /* revisions above 2^53 are better than repeated ones */
+    }
+    p->raise.command = (struct command){.op = COMMAND_RAISE, .origin = origin};
+    propose(p, &p->raise);
+}
+
+void preamble_turn(struct preamble *p)
+{
+    const struct consensus *c = p->consensus;
+
+    if (!consensus_leads(c) || c->closing) {
+        return;
+    }
+    if (!consensus_must_raise(c)) {
+        p->survived_ms = 0;
+        propose_origin(p);
+        return;
+    }
+    if (!consensus_has_barrier(c)) {
+        return; /* the raise may be in the log already */
+    }
+    if (p->survived_ms == 0) {
+        p->survived_ms = registry_log_time_ms(registry(p));
+    }
+    propose_origin(p);
+    if (!p->raise.busy && registry_has(registry(p), FEATURE_RAISES)) {
+        propose_raise(p);
     }
 }

@@ -1,6 +1,7 @@
 /*
- * preamble.h - proposes the two commands that a leader writes into the log before those of clients:
- * the level of features that all members understand (feature.def), and the identity of the cluster.
+ * preamble.h - proposes the commands that a leader writes into the log before those of clients:
+ * the level of features that all members understand (feature.def), the identity of the cluster,
+ * and after a loss of data the raise of its revision (doubt.h).
  *
  * The leader proposes level n only if all of these hold:
  *   1. Every member of the newest configuration, voter or not, has sent this process a greeting
@@ -44,7 +45,11 @@ struct preamble {
     struct consensus *consensus;
     struct preamble_member members[2 * CONSENSUS_MEMBERS_MAX];
     uint8_t identity[COMMAND_IDENTITY_BYTES]; /* proposed if the cluster has none yet */
-    struct preamble_entry level, found;
+    struct preamble_entry level, found, raise;
+    uint64_t (*time_ms)(void *data); /* the time of the cluster. Set by the owner */
+    void *data;
+    /* The log time of the state that survived a loss, before a LEVEL command advanced it; or 0. */
+    uint64_t survived_ms;
 };
 
 /* `identity` is random. The cluster adopts it if this replica becomes the first leader. */

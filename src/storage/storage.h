@@ -39,6 +39,7 @@
 
 #include "base/err.h"
 #include "base/histogram.h"
+#include "base/log_end.h"
 
 enum { STORAGE_CLUSTER_ID_BYTES = 16, STORAGE_WHY_MAX = 2048 };
 
@@ -119,6 +120,9 @@ bool storage_suspect(const struct storage *s);
  * The result is borrowed, and valid until load is called. */
 const struct raft_entry *storage_last_change(const struct storage *s);
 const struct raft_configuration *storage_snapshot_configuration(const struct storage *s);
+
+/* The last stored entry. Valid until load is called. */
+struct log_end storage_log_end(const struct storage *s);
 
 /* Whether nothing was ever stored, so that raft_bootstrap is possible. */
 bool storage_pristine(const struct storage *s);

@@ -14,6 +14,7 @@
 #include "storage/logscan.h"
 #include "storage/recovery.h"
 #include "storage/storage.h"
+#include "storage/storage_state.h"
 
 static void print_pair(FILE *out, struct pair_file file, const char *const *labels, unsigned n)
 {
@@ -215,4 +216,11 @@ enum err storage_inspect(const char *path, FILE *out)
     err = print_verdict(out, dir, path);
     (void)close(dir);
     return err;
+}
+
+struct log_end storage_log_end(const struct storage *s)
+{
+    const struct recovery *r = &s->recovery;
+
+    return (struct log_end){last_term(r), r->start_index + r->n_entries - 1};
 }

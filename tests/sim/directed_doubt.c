@@ -14,7 +14,7 @@
 #include "directed.h"
 
 enum { SETTLE_MS = 20 };
-enum { VOTES = 1, ACCEPTS = 2, SETTLED = 4 };
+enum { VOTES = 1, ACCEPTS = 2, SETTLED = 4, NOTED = 8 };
 
 static struct world world;
 static struct world *const w = &world;
@@ -48,7 +48,8 @@ static void end(void)
     world_fini(w);
 }
 
-static void tell(uint64_t from, uint8_t flags, uint64_t last_index, const struct directed_conf *c)
+static void respond(uint64_t from, uint8_t flags, uint64_t last_index,
+                    const struct directed_conf *c)
 {
     struct buf b;
 
@@ -61,6 +62,12 @@ static void tell(uint64_t from, uint8_t flags, uint64_t last_index, const struct
     directed_say(w, from, FRAME_DOUBT_RESULT, 1, &b);
     buf_fini(&b);
     world_pass(w, MS(SETTLE_MS));
+}
+
+/* Responds as a replica that has stored the loss. */
+static void tell(uint64_t from, uint8_t flags, uint64_t last_index, const struct directed_conf *c)
+{
+    respond(from, flags | NOTED, last_index, c);
 }
 
 static bool accepted(void)
@@ -89,6 +96,23 @@ static void all_voters_are_asked(void **state)
     tell(3, ACCEPTS, 7, &three);
     assert_true(accepted());
     assert_int_equal(directed_node(w)->core->consensus.raftio.gate.log_floor_index, 7);
+    end();
+}
+
+/* Any of them may become the leader, also after a crash. */
+static void all_members_store_the_loss_before_a_vote(void **state)
+{
+    (void)state;
+    begin(&three);
+    respond(2, ACCEPTS, 1, &three);
+    assert_int_equal(directed_node(w)->disk.loss.index, 0);
+    respond(3, VOTES, 7, &three);
+    assert_int_equal(directed_node(w)->disk.loss.index, 7);
+    tell(2, ACCEPTS, 1, &three);
+    assert_false(accepted());
+    assert_non_null(strstr(why(), "waiting for replica 3 to store the loss"));
+    tell(3, VOTES, 7, &three);
+    assert_true(accepted());
     end();
 }
 
@@ -206,6 +230,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_voters_are_asked),
+        cmocka_unit_test(all_members_store_the_loss_before_a_vote),
         cmocka_unit_test(a_promotion_in_the_lost_tail),
         cmocka_unit_test(members_that_others_know),
         cmocka_unit_test(a_standby_that_has_most),

@@ -247,7 +247,7 @@ static void extend(struct history *h, struct node *n, uint64_t index, struct com
     h->world->seen[SEEN_BATCHED] += reader->count > 1;
     model_keys_advance(&h->keys, reader->now_ms);
     for (unsigned i = 0; command_reader_next(reader, &command) == ERR_OK; i++) {
-        if (command_originates(command.op)) { /* proposed by a leader; changes no name */
+        if (command_originates(command.op)) { /* proposed by a leader */
             model_originate(h, &command);
         } else {
             apply_first(h, &command, &verdicts[i], index);

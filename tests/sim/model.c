@@ -1,6 +1,7 @@
 #include "model.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "feature.h"
@@ -495,8 +496,41 @@ static struct verdict apply_restore(struct history *h, const struct command *c)
     return v;
 }
 
+static bool is_locked(const struct history *h, size_t name)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        const struct model_lock *t = &h->locks.rows[i];
+
+        if (t->name == name && t->state == MODEL_LOCK_HELD && !t->plain && !t->expiring) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Removes the names of locks, and gives all others a new revision. */
+static void apply_raise(struct history *h, const struct command *c)
+{
+    h->revision = MAX(h->revision, c->origin.revision) + RESTORE_REVISIONS;
+    for (size_t i = 0; i < h->names_count; i++) {
+        struct history_change now = now_of(&h->names[i]);
+
+        now.owner.revision = h->revision;
+        if (is_locked(h, i)) {
+            change(h, &h->names[i], false, (struct owner){0});
+        } else if (now.held) {
+            change(h, &h->names[i], true, now.owner);
+        }
+    }
+    model_restore_pass(&h->restore, UINT64_MAX);
+    model_locks_settle(h);
+}
+
 void model_originate(struct history *h, const struct command *c)
 {
+    if (c->op == COMMAND_RAISE) {
+        apply_raise(h, c);
+    }
     h->restore.keyed |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_KEYED_RESTORES);
     h->keys.scoped |=

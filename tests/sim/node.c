@@ -78,6 +78,14 @@ static void fatal(void *data, enum err err, const char *what)
     longjmp(n->escape, ESCAPE_FATAL);
 }
 
+static enum err write_loss(void *data, struct log_end loss)
+{
+    struct node *n = data;
+
+    n->disk.loss = loss;
+    return ERR_OK;
+}
+
 static enum err write_voter(void *data, uint64_t vote_floor)
 {
     struct node *n = data;
@@ -366,6 +374,7 @@ static void configure(struct node *n, struct core_config *config, uint64_t *memb
         .doubt = {.id = n->id,
                   .in_doubt = n->disk.doubt,
                   .accepts = n->disk.doubt,
+                  .loss = n->disk.loss,
                   .vote_floor = n->disk.vote_floor},
         .life = rng_next(&w->rng),
     };
@@ -387,9 +396,11 @@ static void start(struct node *n, void *arg)
         .net = &n->net,
         .now_ms = now_ms,
         .wall_ms = wall_ms,
+        .time_ms = wall_ms,
         .clock_us = clock_us,
         .fatal = fatal,
         .write_voter = write_voter,
+        .write_loss = write_loss,
         .write_note = write_note,
         .answer = on_answer,
         .roster = on_roster,

@@ -66,6 +66,7 @@ struct simdisk {
     bool doubt; /* entries at the end may be lost (doubt.h); set instead of voter */
     uint64_t vote_floor;
     struct consent_note note;
+    struct log_end loss;
     struct greeting identity; /* identity of the cluster, if `founded` */
     struct simdisk_undo undo;
 

@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 #include "command.h"
-#include "http/restore_floor.h"
 #include "registry.h"
+#include "restore_floor.h"
 #include "service.h"
 #include "snapshot.h"
 #include "tests/lib/httpfixture.h"

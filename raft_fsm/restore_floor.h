@@ -8,6 +8,8 @@
  * The result goes into the command `begin` in place of the backup's revision. So the state machine
  * needs no clock, and replicas of every release apply it in the same way.
  *
+ * COMMAND_RAISE uses it too, with the surviving state in place of the backup.
+ *
  * Invariants
  *   1. The restored revision is at least RESTORE_REVISIONS above the cluster's, the backup's and
  *      the operator's bound, and it is below 2^53.
@@ -16,8 +18,8 @@
  *
  * Threads: a pure function. Memory: none.
  */
-#ifndef CALLSIGN_HTTP_RESTORE_FLOOR_H
-#define CALLSIGN_HTTP_RESTORE_FLOOR_H
+#ifndef CALLSIGN_RAFT_FSM_RESTORE_FLOOR_H
+#define CALLSIGN_RAFT_FSM_RESTORE_FLOOR_H
 
 #include <stdint.h>
 

@@ -1,4 +1,4 @@
-#include "http/restore_floor.h"
+#include "restore_floor.h"
 
 #include <sys/param.h>
 
