@@ -359,9 +359,9 @@ bool auth_confirm(struct exchange *x, const struct vault *v)
     return true;
 }
 
-bool auth_permit(struct exchange *x)
+/* Changes nothing in x->request, which may belong to the core. */
+static bool check_bindings(struct exchange *x)
 {
-    x->request.names_max = x->token != NULL ? x->token->names_max : 0;
     if (x->token == &node_token && (x->route == ROUTE_NODE_BEAT || x->route == ROUTE_NODE_LOCKS) &&
         x->request.command.node_id != x->caller_id) {
         return forbid(x, "a lunatic node can only renew its own lease, and follow its own locks");
@@ -371,6 +371,70 @@ bool auth_permit(struct exchange *x)
     }
     return forbid(x, "this is outside of the environments or the node that the token is bound to; "
                      "one that is bound to a node removes with node_id and process_id as a guard");
+}
+
+/* Finds the node for which a COMMAND_LOCKS acquires. Returns false if it only releases. */
+static bool find_acquirer(const struct command *c, uint64_t *ret_node_id)
+{
+    struct command op;
+    size_t at = 0;
+
+    while (at < c->ops.len) {
+        command_ops_next(&c->ops, &at, &op);
+        if (op.op == COMMAND_PUT) {
+            *ret_node_id = op.node_id;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Tells the core what the request requires of the tickets of its node. */
+static void set_tenant(struct exchange *x)
+{
+    const struct token *t = x->token;
+    const bool is_the_node = t->node_bound && t->leases;
+    struct tenant *tenant = &x->request.tenant;
+
+    if (t->envs_count == 0 || is_the_node) {
+        return;
+    }
+    tenant->node_id = x->request.command.node_id;
+    tenant->envs_count = t->envs_count;
+    memcpy(tenant->envs, t->envs, sizeof(tenant->envs));
+    if (x->route == ROUTE_NODE_BEAT || x->route == ROUTE_NODE_LOCKS) {
+        tenant->rule = TENANT_SHARES;
+    } else if (x->route == ROUTE_NODE_PUT || x->route == ROUTE_NODE_DELETE) {
+        tenant->rule = TENANT_OWNS;
+    } else if (x->route == ROUTE_LOCKS && find_acquirer(&x->request.command, &tenant->node_id)) {
+        /* A node without tickets may be about to lead in another environment. */
+        tenant->rule = t->node_bound || t->leases ? TENANT_OWNS : TENANT_JOINS;
+    }
+}
+
+bool auth_permit(struct exchange *x)
+{
+    struct service_request *r = &x->request;
+
+    r->names_max = 0;
+    r->tenant.rule = TENANT_UNBOUND;
+    if (x->token == NULL) {
+        return true;
+    }
+    r->names_max = x->token->names_max;
+    set_tenant(x);
+    return check_bindings(x);
+}
+
+void auth_refuse_tenant(struct exchange *x)
+{
+    if (x->request.tenant.rule == TENANT_JOINS) {
+        (void)forbid(x, "without the binding leases or node, this token acquires only for a node "
+                        "that has tickets already, all in the token's environments");
+    } else {
+        (void)forbid(
+            x, "this node has tickets outside of the token's environments: use another node id");
+    }
 }
 
 /* --- When the tokens were read again ---------------------------------------- */
@@ -394,7 +458,7 @@ bool auth_renew(struct exchange *x)
     if (!admit_token(x)) {
         return false;
     }
-    return auth_permit(x);
+    return check_bindings(x);
 }
 
 const struct token *auth_renew_stream(const struct exchange_host *h, const struct token *token,
@@ -451,6 +515,11 @@ bool auth_permits_write(const struct exchange *x, const struct token *t)
     struct command op;
     size_t at = 0;
 
+    if (x->request.op == SERVICE_LOCKS_WAIT) {
+        /* The command names the ticket. The core may be changing its operation and flags. */
+        op = (struct command){.op = COMMAND_PUT, .env_id = c->env_id, .node_id = c->node_id};
+        return permits_one(&op, t);
+    }
     if (!command_has_ops(c->op)) {
         return permits_one(c, t);
     }

@@ -43,10 +43,13 @@ bool auth_knows_caller(const struct exchange *x, const struct roster *r);
  * still not known. */
 bool auth_admit_caller(struct exchange *x);
 
-/* Called when the handler has filled in x->request, to which it adds the limit of the token.
+/* Called when the handler has filled in x->request, to which it adds the limits of the token.
  * Returns false if the request was refused with 403, because the token is bound to another
  * environment or node. */
 bool auth_permit(struct exchange *x);
+
+/* Refuses a request with 403 that the core has found to violate x->request.tenant. */
+void auth_refuse_tenant(struct exchange *x);
 
 /* Checks that the token may make a backup with credentials. If it lacks the role admin, refuses the
  * request with 403 and returns false. */

@@ -41,6 +41,7 @@
 #include "registry_environments.h"
 #include "registry_locks.h"
 #include "registry_nodes.h"
+#include "registry_tenant.h"
 
 enum service_op {
     SERVICE_WRITE,      /* apply `command` through the log */
@@ -390,6 +391,7 @@ struct service_request {
     uint64_t since_ms;    /* when the timeout began, in the time of clock.h; 0: when the core
                           * receives the request */
     uint64_t names_max;   /* WRITE: approximate quota of names per environment; 0: unlimited */
+    struct tenant tenant; /* ERR_FORBIDDEN unless registry_tenant_permits() */
     void *owner;          /* the caller's own pointer */
     atomic_bool gone;     /* claims, reads: the client has gone; may be set after submit */
 

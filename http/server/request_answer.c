@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/hex.h"
+#include "http/auth.h"
 #include "http/backup.h"
 #include "http/control/node_call.h"
 #include "http/server/exchange.h"
@@ -43,6 +44,8 @@ void request_answer_core(struct exchange *x)
 
     if (x->call != NULL) {
         x->call->then(x);
+    } else if (r->err == ERR_FORBIDDEN) {
+        auth_refuse_tenant(x);
     } else if (class == ERR_CLASS_OK || class == ERR_CLASS_CALLER) {
         x->has_revision =
             r->op != SERVICE_CLUSTER && r->op != SERVICE_METRICS && r->op != SERVICE_MEMBERS;

@@ -175,6 +175,9 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     if (r->command.op == COMMAND_LOCKS && !registry_has(registry(c), FEATURE_LOCKS)) {
         return true; /* a wrong refusal would make the client use a weaker protocol */
     }
+    if (r->tenant.rule != TENANT_UNBOUND) {
+        return true; /* this replica may not know the last tickets of the node */
+    }
     return !c->was_caught_up && (r->names_max != 0 || (r->command.flags & COMMAND_BOUND) != 0);
 }
 
@@ -263,7 +266,11 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
         leases_confirmed(&c->leases);
         return;
     }
-    if (r->op != SERVICE_WRITE) {
+    if (r->lock_state == CORE_LOCK_NONE && !registry_tenant_permits(registry(c), &r->tenant)) {
+        core_answer(c, r, ERR_FORBIDDEN);
+    } else if (r->op == SERVICE_HEARTBEAT) {
+        core_nodes_beat(c, r);
+    } else if (r->op != SERVICE_WRITE) {
         core_reads_open(c, r);
     } else if (r->claim_state == CORE_CLAIM_NONE) {
         submit_write_confirmed(c, r);
@@ -273,6 +280,17 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
 }
 
 /* --- Requests ----------------------------------------------------------------------- */
+
+/* Like a write, a heartbeat is refused only after it has passed the read gate. */
+static void begin_heartbeat(struct core *c, struct service_request *r)
+{
+    if (registry_tenant_permits(registry(c), &r->tenant)) {
+        core_nodes_beat(c, r);
+        return;
+    }
+    r->waiter.from = 0;
+    readgate_submit(&c->readgate, &r->waiter);
+}
 
 /* Runs the first step of a request. */
 static void begin(struct core *c, struct service_request *r)
@@ -285,7 +303,7 @@ static void begin(struct core *c, struct service_request *r)
         /* Locks are checked after the read gate: see must_catch_up(). */
         core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
     } else if (r->op == SERVICE_HEARTBEAT) {
-        core_nodes_beat(c, r);
+        begin_heartbeat(c, r);
     } else if (r->op == SERVICE_MEMBERS) {
         members_submit(&c->members, r);
     } else if (r->op != SERVICE_WRITE) {
