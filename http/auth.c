@@ -423,6 +423,9 @@ bool auth_permit(struct exchange *x)
     }
     r->names_max = x->token->names_max;
     set_tenant(x);
+    if (x->token->own_names && r->op == SERVICE_WRITE && command_replaces(r->command.op)) {
+        r->command.flags |= COMMAND_BOUND;
+    }
     return check_bindings(x);
 }
 

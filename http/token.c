@@ -22,7 +22,7 @@
 #include "trust/base64url.h"
 
 enum {
-    WORDS_MAX = 7, /* name, role, hash, four bindings */
+    WORDS_MAX = 8, /* name, role, hash, five bindings */
     /* The width of tokens_digest(). The floating-point numbers of Prometheus hold it exactly. */
     DIGEST_BITS = 48,
 };
@@ -120,6 +120,10 @@ static bool read_binding(const char *word, struct token *t)
     if (strncmp(word, "names=", 6) == 0 && t->names_max == 0) {
         return decimal_parse(word + 6, strlen(word + 6), &t->names_max) && t->names_max > 0;
     }
+    if (strcmp(word, "own-names") == 0 && !t->own_names) {
+        t->own_names = true;
+        return true;
+    }
     if (strcmp(word, "leases") == 0 && !t->leases) {
         t->leases = true;
         return true;
@@ -169,12 +173,15 @@ static const char *read_words(char *const *words, bool with_digest, struct token
     }
     for (; *words != NULL; words++) {
         if (!read_binding(*words, t)) {
-            return "a binding must be env=ID,ID..., node=ID, names=N or leases, each once, with at "
-                   "most 16 environments";
+            return "a binding must be env=ID,ID..., node=ID, names=N, leases or own-names, each "
+                   "once, with at most 16 environments";
         }
     }
     if ((t->role == ROLE_ADMIN || t->role == ROLE_JOIN) && token_bound(t)) {
         return "a token with the role admin or join cannot be bound to environments or a node";
+    }
+    if (t->own_names && !t->node_bound) {
+        return "the binding own-names needs node=ID";
     }
     if (t->role == ROLE_BACKUP && token_bound(t)) {
         return "a token with the role backup cannot be bound to environments or a node";
@@ -188,7 +195,7 @@ const char *token_parse(char *line, struct token *ret_token)
     char *words[WORDS_MAX + 1];
 
     if (strchr(line, '#') != NULL || !split_words(line, words)) {
-        return "a token must be NAME ROLE [env=ID,ID...] [node=ID] [names=N] [leases]";
+        return "a token must be NAME ROLE [env=ID,ID...] [node=ID] [names=N] [leases] [own-names]";
     }
     return read_words(words, false, ret_token);
 }
@@ -229,7 +236,8 @@ static const char *add_line(struct tokens *t, char *line)
     const char *why;
 
     if (!split_words(line, words)) {
-        return "a line must be NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases]";
+        return "a line must be NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases] "
+               "[own-names]";
     }
     if (words[0] == NULL) {
         return NULL;
@@ -355,6 +363,9 @@ static uint64_t digest_of(const struct token *t)
                t->names_max, t->leases);
     for (unsigned i = 0; i < t->envs_count; i++) {
         buf_printf(&text, " %" PRIu64, t->envs[i]);
+    }
+    if (t->own_names) {
+        buf_put_string(&text, " own-names");
     }
     token_hash((const char *)text.data, text.len, digest);
     buf_fini(&text);

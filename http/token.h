@@ -3,7 +3,7 @@
  *
  * `callsignd token new` writes one line for each token:
  *
- *     NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases]
+ *     NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases] [own-names]
  *
  * NAME is for logs; several tokens may share a name, for example during a rotation. ROLE is
  * metrics, read, write or admin, each of which includes those before it, or join or backup, which
@@ -66,6 +66,7 @@ struct token {
     uint64_t envs[TOKEN_ENVS_MAX];
     uint64_t names_max; /* limit for the names in an environment, or 0 for no limit */
     bool leases;        /* may take leases although it is bound to environments */
+    bool own_names;     /* replaces no name of another node; only with node_bound */
     bool is_replicated; /* from the vault (token_vault.h), not from the file */
     bool has_expired;   /* it had expired when tokens_combine() was called */
     /* Seconds since 1970, set only for replicated tokens. expires_s is 0 if the token never

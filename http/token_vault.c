@@ -41,6 +41,9 @@ void token_vault_put_bindings(const struct token *t, struct buf *out)
     if (t->leases) {
         buf_printf(out, "%sleases", separator);
     }
+    if (t->own_names) {
+        buf_put_string(out, " own-names");
+    }
 }
 
 struct vault_record token_vault_change(const struct token *t, struct buf *value)

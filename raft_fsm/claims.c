@@ -140,6 +140,21 @@ bool claims_claimed(const struct claims *k, const struct record_key *name)
     return is_claimed(&s);
 }
 
+bool claims_exclude(const struct claims *k, const struct record_key *name, uint64_t node_id)
+{
+    const struct claims_search s = claims_search(k, name, 1);
+    const struct claim *holder;
+
+    if (!is_claimed(&s)) {
+        return false;
+    }
+    if (s.turn == NULL) {
+        return s.first->node_id != node_id;
+    }
+    holder = claims_find_number(k, s.turn->node_id);
+    return holder == NULL || holder->record.node_id != node_id;
+}
+
 unsigned claims_on(const struct claims *k, const struct record_key *name)
 {
     return claims_search(k, name, CLAIMS_QUEUE_MAX).count;

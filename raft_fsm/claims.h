@@ -126,6 +126,8 @@ void claims_swap(struct claims *a, struct claims *b);
 
 /* Whether the name is claimed: a ticket holds, or is offered the claim. */
 bool claims_claimed(const struct claims *k, const struct record_key *name);
+/* Whether the name is claimed, and that node does not hold the claim. */
+bool claims_exclude(const struct claims *k, const struct record_key *name, uint64_t node_id);
 /* Number of tickets on that name. */
 unsigned claims_on(const struct claims *k, const struct record_key *name);
 

@@ -72,12 +72,14 @@ static unsigned flags_of_op(enum command_op op)
 {
     switch (op) {
     case COMMAND_PUT:
-        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_INCARNATION | COMMAND_KEYED;
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_BOUND | COMMAND_INCARNATION |
+               COMMAND_KEYED;
     case COMMAND_REMOVE:
         return COMMAND_IF_REVISION | COMMAND_IF_OWNER | COMMAND_INCARNATION | COMMAND_KEYED;
     case COMMAND_GET:
         return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_IF_OWNER;
     case COMMAND_BATCH:
+        return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_KEYED;
     case COMMAND_NODE_UP:
     case COMMAND_CLAIM:
         return COMMAND_INCARNATION | COMMAND_KEYED;
@@ -261,7 +263,7 @@ static enum err decode_op(const uint8_t *bytes, size_t n, struct command *ret_op
     c.op = (enum command_op)op;
     code_named(codec_reader(&in), &c);
     if (in.bad || cursor_left(&in) != 0 ||
-        (c.flags & (COMMAND_KEYED | COMMAND_AUTHORED | COMMAND_INCARNATION)) != 0 ||
+        (c.flags & (COMMAND_KEYED | COMMAND_AUTHORED | COMMAND_INCARNATION | COMMAND_BOUND)) != 0 ||
         check_named(&c) != ERR_OK) {
         return ERR_MALFORMED;
     }

@@ -97,7 +97,8 @@ enum {
                                      remove: only if the module was last used at it */
     COMMAND_IF_OWNER = 1 << 2,    /* remove, get: only if (node_id, process_id) holds the name */
     COMMAND_BOUND = 1 << 3,       /* claim confirm, abort, with FEATURE_BOUND_CLAIMS: only if
-                                     claim.binding permits the claim */
+                                     claim.binding permits the claim; put, batch, with
+                                     FEATURE_OWN_NAMES: takes no name from another node */
     COMMAND_INCARNATION = 1 << 4, /* put, remove (with IF_OWNER), batch, claim, locks, node up and
                                      down, with FEATURE_INCARNATIONS: only if `incarnation` is the
                                      present one of the node; node up: 0 begins a new one */
@@ -200,6 +201,12 @@ static inline bool command_originates(unsigned op)
 static inline bool command_locks(unsigned op)
 {
     return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_SKIP;
+}
+
+/* Whether the operation can take a name from another node. Claims and locks get only free names. */
+static inline bool command_replaces(unsigned op)
+{
+    return op == COMMAND_PUT || op == COMMAND_BATCH;
 }
 
 /* Whether a command with this operation uses the member `ops`. */

@@ -233,6 +233,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
     if (command_locks(c->op)) {
         return registry_has(r, FEATURE_LOCKS);
     }
+    if (command_replaces(c->op) && (c->flags & COMMAND_BOUND) != 0) {
+        return registry_has(r, FEATURE_OWN_NAMES);
+    }
     return (c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS);
 }
 

@@ -38,7 +38,7 @@ static enum err judge_held(const struct command *c, const struct owner *held)
     return ERR_OK;
 }
 
-/* Only a put with IF_ABSENT respects a claim on the name, or the former holder of its lock. */
+/* A put with IF_ABSENT respects a claim on the name, or the former holder of its lock. */
 static enum err judge_absent(const struct registry *r, const struct command *c,
                              const struct owner *held)
 {
@@ -64,6 +64,21 @@ static enum err judge_absent(const struct registry *r, const struct command *c,
     return ERR_OK;
 }
 
+/* A put with BOUND takes no name that another node has, has claimed, or may still work under. */
+static enum err judge_bound(const struct registry *r, const struct command *c,
+                            const struct owner *held)
+{
+    const struct record_key key = {c->env_id, c->name, c->name_len};
+
+    if (held != NULL) {
+        return held->node_id == c->node_id ? ERR_OK : ERR_NOT_OWNER;
+    }
+    if (claims_exclude(&r->claims, &key, c->node_id) || registry_locks_await_former(r, &key)) {
+        return ERR_NAME_CLAIMED;
+    }
+    return ERR_OK;
+}
+
 static enum err judge_put(const struct registry *r, const struct command *c,
                           const struct owner *held, uint64_t bytes_max)
 {
@@ -78,6 +93,9 @@ static enum err judge_put(const struct registry *r, const struct command *c,
         err = judge_held(c, held);
     } else if ((c->flags & COMMAND_IF_REVISION) != 0) {
         err = ERR_PRECONDITION_FAILED;
+    }
+    if (err == ERR_OK && (c->flags & COMMAND_BOUND) != 0) {
+        err = judge_bound(r, c, held);
     }
     /* The names of one batch may exceed the limit, because none of them is counted yet. */
     if (err == ERR_OK && held == NULL && registry_entries_bytes(r) >= bytes_max) {

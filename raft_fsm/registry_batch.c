@@ -155,6 +155,7 @@ static bool plan(struct plan *p, const struct command *c, struct verdict *v)
 
     for (unsigned i = 0; i < p->count; i++) {
         command_ops_next(&c->ops, &offset, &p->steps[i].op);
+        p->steps[i].op.flags |= c->flags & COMMAND_BOUND;
         if (!plan_step(p, i, &v->results->at[i], v)) {
             return false;
         }

@@ -204,7 +204,7 @@ static int make_token(char **words)
 
     if (!is_new || words[1] == NULL || asked) {
         return print_usage("token new FILE NAME metrics|read|write|admin|join|backup "
-                           "[env=ID,ID...] [node=ID] [names=N] [leases]",
+                           "[env=ID,ID...] [node=ID] [names=N] [leases] [own-names]",
                            asked);
     }
     if (token_new(words[1], words + 2, stdout, why, sizeof why) != ERR_OK) {

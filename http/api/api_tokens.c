@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/hex.h"
+#include "feature.h"
 #include "http/api/api.h"
 #include "http/api/invitations.h"
 #include "http/api/vault_call.h"
@@ -126,6 +127,11 @@ static void create(struct exchange *x)
     struct token_call *c = x->call->state;
     struct vault_record change;
 
+    /* An older replica could neither accept nor revoke the token. */
+    if (c->token.own_names && x->request.cluster->level < feature_level(FEATURE_OWN_NAMES)) {
+        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
+        return;
+    }
     if (c->ttl_s != 0 && !vault_call_check_time(x)) {
         return;
     }
