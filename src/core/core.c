@@ -284,6 +284,8 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
 /* Like a write, a heartbeat is refused only after it has passed the read gate. */
 static void begin_heartbeat(struct core *c, struct service_request *r)
 {
+    list_init(&r->ask.item.link);
+    list_init(&r->waiter.link);
     if (registry_tenant_permits(registry(c), &r->tenant)) {
         core_nodes_beat(c, r);
         return;
