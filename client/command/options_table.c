@@ -67,7 +67,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                                  "list the invitations, and their state"},
     [OPTIONS_INVITATION_REVOKE] = {"invitation", "revoke", "ID", 1, 1,
                                    "revoke the invitation for the replica ID"},
-    [OPTIONS_TOKEN_CREATE] = {"token", "create", "NAME ROLE [BINDING...]", 2, 6,
+    [OPTIONS_TOKEN_CREATE] = {"token", "create", "NAME ROLE [BINDING...]", 2, 7,
                               "print a new token for the whole cluster"},
     [OPTIONS_TOKEN_LIST] = {"token", "list", "", 0, 0, "list the tokens of the cluster"},
     [OPTIONS_TOKEN_REVOKE] = {"token", "revoke", "NAME|FINGERPRINT", 1, 1,
