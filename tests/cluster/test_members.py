@@ -195,11 +195,7 @@ def test_a_lost_majority_is_recovered(three):
     for n in range(20):
         assert survivor.ask("GET", f"/api/registry/kept-{n}").json()["process_id"] == n
     # The revisions of the lost writes are not used again.
-    saved = survivor.ask("GET", "/api/snapshot")
-    with survivor.api() as a:
-        back = a.request("PUT", "/api/snapshot?replace=true", saved.body)
-    assert back.status == 200 and back.json()["revision"] > saved.revision + 10**8
-    assert survivor.ask("GET", "/api/registry/kept-7").json()["process_id"] == 7
+    assert survivor.ask("GET", "/api/registry/kept-7").json()["revision"] > 10**9
     assert survivor.ask("PUT", "/api/registry/new", {"node_id": 1, "process_id": 1}).status == 201
     # A replica of the old cluster that returns is refused.
     for replica in lost:

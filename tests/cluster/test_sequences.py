@@ -166,9 +166,7 @@ class Story:
         done = clusters.run(survivor.daemon, "recover", "--config", survivor.dir / "callsignd.conf")
         assert done.returncode == 0, done.stderr
         survivor.start()
-        backup = self.cluster.folder / "recovered.backup"
-        self.cluster.wait_ready().output("snapshot", "save", backup)
-        self.cluster.output("snapshot", "restore", backup, "--replace")
+        self.cluster.wait_ready()
 
     def restart(self):
         self.rng.choice(self.members).restart()

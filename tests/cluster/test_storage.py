@@ -11,6 +11,7 @@ import cluster as clusters
 import faults
 import writers
 from faults import EXIT_BROKEN, refuses
+from test_recover import JUMP
 
 ADVICE = "docs/operations/troubleshooting.md"
 # Small segments and frequent snapshots, so that every kind of file exists.
@@ -205,13 +206,16 @@ def test_a_single_replica_in_doubt(new_cluster):
     replica.flags.append("--accept-data-loss")
     replica.start()
     replica.wait_ready()
-    load.check(cluster)
+    raised = replica.state()["revision"]
+    assert raised > JUMP
+    load.check(cluster, raised)
     assert replica.terminate() == 0
     # The option is for one start: later the log has no doubtful write.
     replica.flags.remove("--accept-data-loss")
     replica.start()
     replica.wait_ready()
-    load.check(cluster)
+    assert replica.state()["revision"] == raised
+    load.check(cluster, raised)
 
 
 def test_a_member_in_doubt(cluster):
@@ -318,6 +322,7 @@ def check_all_but_a_tail(cluster, loads):
     kept = {}
     for replica in cluster:
         with replica.api() as a:
+            assert a.get("any").revision > max(revision for _, revision in acked.values()) + JUMP
             there = {name: revision for name, (_, revision) in acked.items()
                      if a.get(name).status == 200}
         assert not kept or kept == there
@@ -490,4 +495,4 @@ def test_in_doubt_and_a_voter_never_returns(cluster):
     assert recovered.returncode == 0, recovered.stdout + recovered.stderr
     survivor.start()
     survivor.wait_ready()
-    load.check([survivor])
+    load.check([survivor], survivor.state()["revision"])

@@ -82,6 +82,9 @@ static void apply(struct side *s, const struct command *c, uint64_t now_ms)
     if (command_restores(c->op)) {
         (void)restore_apply(&s->restore, &s->registry, c, now_ms, &s->verdict);
         registry_locks_settle(s->registry);
+    } else if (c->op == COMMAND_RAISE) {
+        (void)registry_raise(s->registry, c, now_ms, &s->verdict);
+        registry_locks_settle(s->registry);
     } else {
         registry_apply(s->registry, c, now_ms, &s->verdict);
     }

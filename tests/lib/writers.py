@@ -106,8 +106,9 @@ class Writers:
         """The names so far, even while the writers continue."""
         return {k: v for w in self.all for k, v in getattr(w, kind).copy().items()}
 
-    def check(self, replicas):
-        """Compares the recorded outcomes with the names that each replica has."""
+    def check(self, replicas, raised: int | None = None):
+        """Compares the recorded outcomes with the names that each replica has. `raised` is the
+        revision that all names got after a loss of data."""
         acked, refused, unknown = (self.merged(k) for k in ("acked", "refused", "unknown"))
         assert [w.wrong for w in self.all if w.wrong] == []
         assert acked
@@ -116,6 +117,9 @@ class Writers:
         for writer in self.all:
             own = [revision for _, revision in writer.acked.values()]
             assert own == sorted(own), "revisions went back"
+        if raised is not None:
+            assert raised > max(revisions)
+            acked = {name: (process_id, raised) for name, (process_id, _) in acked.items()}
         # The first replica answers with a linearizable read, the others from their own state as
         # soon as it has all acknowledged writes.
         suffix = b""
