@@ -9,7 +9,7 @@ import time
 import api
 import cluster as clusters
 import pytest
-from services import EXAMPLES, PYTHON, RECIPES, Service, Visitor
+from services import EXAMPLES, GEVENT, PYTHON, RECIPES, Recipe, Service, Visitor
 
 REQUEST_TIMEOUT_S = 5  # the default of both clients
 RELEASED = [("put", "request"), ("remove", "request")]  # the history of a name that never expired
@@ -229,6 +229,41 @@ def test_gunicorn_starts_during_an_outage_and_replaces_its_workers(new_managed):
             service.wait_exit()
     for name in old | new:
         assert site.history(name) == RELEASED, name
+
+
+ELECTING_CONFIG = """
+import os
+import callsign
+
+bind = os.environ["ADDRESS"]
+
+def {hook}({parameters}):
+    worker.election = callsign.Client().elect(
+        "{hook}", ttl=600, on_elected=lambda _: worker.log.info("elected"))
+
+def worker_exit(server, worker):
+    worker.election.resign()
+    worker.election.wait()
+"""
+
+
+def test_gevent_workers_elect_before_and_after_their_patches(new_managed):
+    site = Site(new_managed().init("--http-name", "localhost"))
+    recipes = []
+    for hook, parameters in ("post_fork", "server, worker"), ("post_worker_init", "worker"):
+        config = site.cluster.folder / f"{hook}.py"
+        config.write_text(ELECTING_CONFIG.format(hook=hook, parameters=parameters))
+        command = (*GEVENT, "--preload", "--workers", "1", "--config", config)
+        recipes.append(Recipe(hook, command, warning="MonkeyPatchWarning"))
+    with site.running(recipes):
+        for service in site.services:
+            clusters.eventually(f"{service} leads", lambda s=service: "elected" in s.log,
+                                clusters.LONG_WAIT_S)
+            clusters.eventually(f"{service} serves", lambda s=service: s.look_up("none")[0] == 404)
+            service.process.terminate()
+        for service in site.services:
+            service.wait_exit()
+            assert site.read(f"/api/registry/{service.recipe.title}").status == 404
 
 
 def test_readmes_show_the_recipes():

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp.abc import AbstractResolver
 
-from . import _threads
+from . import _green, _threads
 from ._system import now
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class _Host:
         addresses: list[ResolveResult] = []
         failure = "it has no address"
         try:
-            getaddrinfo = _threads.original("socket", "getaddrinfo")
+            getaddrinfo = _green.original("socket", "getaddrinfo")
             for family, _, proto, _, address in getaddrinfo(self._name, self._port,
                                                             type=socket.SOCK_STREAM):
                 scope = f"%{address[3]}" if family == socket.AF_INET6 and address[3] else ""

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
-from . import _system, _threads
+from . import _green, _system, _threads
 from ._errors import Closed, Unavailable
 
 T = TypeVar("T")
@@ -57,8 +57,7 @@ class Runner:
         self._stop = asyncio.Event()
         self._ended = False
         try:
-            selector = _threads.original("selectors", "DefaultSelector")()
-            self._loop = asyncio.SelectorEventLoop(selector)
+            self._loop = asyncio.SelectorEventLoop(_green.new_selector())
             _threads.start_own(self._serve)
         except (OSError, RuntimeError) as error:
             raise Unavailable("no_resources", f"cannot start the client: {error}") from error
