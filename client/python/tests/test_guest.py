@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from support import LIMIT, by_name, end_lease, run_python, spawn, tickets_on, until
 
-from callsign import AsyncClient, Client, Error, Unavailable
+from callsign import AsyncClient, Client, Conflict, Error, NotFound, Unavailable
 
 pytestmark = pytest.mark.each_aiohttp
 
@@ -106,7 +106,7 @@ def test_gevent_signal_handler_can_close_the_client(program, client):
 def test_a_signal_that_interrupts_no_wait_is_handled(program, client, shared, env_id, prelude):
     """Another thread receives it. The same happens to one that arrives just before the wait."""
     source = prelude + program("""
-        from callsign._threads import original
+        from callsign._green import original
         original("_thread", "start_new_thread")(original("time", "sleep"), (600,))
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
@@ -390,6 +390,27 @@ def test_close_gives_waiting_calls_an_error_of_the_package(shared, env_id):
         return await asyncio.gather(*calls, return_exceptions=True)
 
     assert all(isinstance(result, Error) for result in asyncio.run(main()))
+
+
+def test_waits_beyond_the_limit_get_their_results(shared, env_id, monkeypatch):
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (8, 8))
+
+    async def main():
+        async with shared.async_client(env_id=env_id, timeout=LIMIT) as own:
+            entry = await own.put("present", 1, 1)
+            held = [asyncio.create_task(own.get("last", wait=30)) for _ in range(2)]
+            later = asyncio.create_task(own.get("later", wait=30))
+            claim = await own.claim("later", 1, ttl=600)
+            assert await own.get("present", wait=1) == entry
+            assert await own.claim("present", 1, wait=1) == entry
+            with pytest.raises(NotFound):
+                await own.get("absent", wait=0.1)
+            with pytest.raises(Conflict, match="name_claimed"):
+                await own.claim("later", 2, wait=0.1)
+            assert await own.confirm(claim, 1) == await later
+            assert [await own.put("last", 1, 1)] * 2 == await asyncio.gather(*held)
+
+    asyncio.run(main())
 
 
 def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from . import _system
-from ._errors import Closed
+from ._errors import Closed, Error
 from ._threads import log
 from ._transport import Cleanup, Request, Transport, cancel_all
 
@@ -17,6 +17,9 @@ T = TypeVar("T")
 
 # Timers stop while the machine is suspended, so the lease clock is read at this interval.
 CLOCK_POLL_INTERVAL = 0.5
+_NOT_YET = ("process_not_found", "name_claimed")  # results that a wait would have delayed
+_ASK_INTERVAL = 0.5  # of a waiting call that has no connection of its own
+_ASKS_PER_SECOND = 100  # of all such calls together
 
 
 @dataclass(eq=False)
@@ -29,6 +32,7 @@ class Scope:
     post_log: Callable[..., None] | None = None  # calls a function where it may block
     activities: set["Activity"] = field(default_factory=set)
     closing: bool = False
+    _asking: int = 0  # waiting calls without a connection of their own
     _callbacks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def log(self, level: int, message: str) -> None:
@@ -56,6 +60,27 @@ class Scope:
         if timeout is None:
             timeout = self.timeout
         return await self.transport.send(request, timeout)
+
+    async def send_waiting(self, make: Callable[[float], Request[T]], wait: float) -> T:
+        """Sends `make(wait)`. While too many requests are held, it asks at intervals instead."""
+        request, end = make(wait), _system.now() + wait
+        while request.wait and not self.transport.can_hold:
+            try:
+                return await self.send(make(0))
+            except Error as error:
+                if error.code not in _NOT_YET:
+                    raise
+            await self._pause_asking(end)
+            request = make(max(end - _system.now(), 0))
+        return await self.send(request)
+
+    async def _pause_asking(self, end: float) -> None:
+        self._asking += 1
+        try:
+            pause = max(_ASK_INTERVAL, self._asking / _ASKS_PER_SECOND)
+            await asyncio.wait([self.transport.closing], timeout=min(pause, end - _system.now()))
+        finally:
+            self._asking -= 1
 
 
 class Activity:

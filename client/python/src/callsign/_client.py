@@ -113,7 +113,9 @@ class AsyncClient:
         needs no majority.
         """
         addresses = addresses or address
-        entry = await self._open().send(_requests.get(self._env_id, name, wait, stale, addresses))
+        entry = await self._open().send_waiting(
+            lambda rest: _requests.get(self._env_id, name, rest, stale, addresses), wait
+        )
         if addresses:
             return with_node(entry)
         return entry
@@ -176,7 +178,9 @@ class AsyncClient:
 
         Raises `Conflict` if another client still has the claim after `wait` (up to 30).
         """
-        return await self._open().send(_requests.claim(self._env_id, name, node_id, ttl, wait))
+        return await self._open().send_waiting(
+            lambda rest: _requests.claim(self._env_id, name, node_id, ttl, rest), wait
+        )
 
     async def confirm(self, claim: Claim, process_id: int) -> Entry:
         """Registers the name of a claim. After `Conflict` the claim has ended: stop the process."""

@@ -134,8 +134,9 @@ class AsyncSession(Activity):
     async def claim(self, name: str, *, ttl: float = 10.0, wait: float = 0) -> Entry | Claim:
         """As the `claim` of the client, for the node of this session."""
         self._check_open()
-        return await self._scope.send(
-            _requests.claim(self._scope.env_id, name, self.node_id, ttl, wait, self.incarnation)
+        env_id, incarnation = self._scope.env_id, self.incarnation
+        return await self._scope.send_waiting(
+            lambda rest: _requests.claim(env_id, name, self.node_id, ttl, rest, incarnation), wait
         )
 
     async def confirm(self, claim: Claim, process_id: int | None = None) -> Entry:

@@ -17,6 +17,7 @@ import errno
 import itertools
 import json
 import resource
+import ssl
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
 from types import SimpleNamespace
@@ -149,6 +150,11 @@ class _Connector(aiohttp.TCPConnector):
     async def connect(self, *args: Any, **kwargs: Any) -> aiohttp.connector.Connection:
         connection = await super().connect(*args, **kwargs)
         if (transport := connection.transport) and transport not in self._sockets:
+            context = transport.get_extra_info("sslcontext")
+            if context and context.verify_mode == ssl.CERT_NONE:
+                # aiohttp's choice if a patch has replaced `ssl.SSLContext` during the attempt
+                connection.close()
+                raise ssl.SSLError("the certificate was not verified")
             self._sockets = {t: s for t, s in self._sockets.items() if s and s.fileno() >= 0}
             self._sockets[transport] = transport.get_extra_info("socket")
         return connection
@@ -209,6 +215,11 @@ class Transport:
     def patience(self) -> float:
         """After this much silence, another endpoint is probably faster."""
         return max(_PATIENCE, 3 * self._round_trip)
+
+    @property
+    def can_hold(self) -> bool:
+        """Whether another request with a wait would be sent immediately."""
+        return not self._held_calls.locked()
 
     def note_round_trip(self, seconds: float) -> None:
         self._round_trip += (seconds - self._round_trip) / 8
@@ -390,7 +401,7 @@ class _Call(Generic[T]):
 
         self._reasons.setdefault(index, "no response")
         if request.wait:
-            # Without a wait, a claim would be another request with the same key.
+            # A retried claim keeps a wait, because its key must describe the same request.
             rest = max(request.wait - int(begun - self._begun), 1 if request.key else 0)
             request.query = {**request.query, "wait": rest}
         try:
