@@ -122,6 +122,34 @@ def test_lost_lock_cancels_the_body(run):
     run(check)
 
 
+def test_lock_serves_one_block(run):
+    async def check(client):
+        async with client.session() as session:
+            async with session.lock("a") as lock:
+                with pytest.raises(RuntimeError):
+                    async with lock:
+                        pytest.fail("the block has begun")
+                assert (await client.get("a")).revision == lock.token
+            with pytest.raises(LockLost, match="released"):
+                async with lock:
+                    pytest.fail("the block has begun")
+
+    run(check)
+
+
+def test_loss_of_one_name_cancels_the_body_of_all(run):
+    async def check(client):
+        async with client.session(ttl=600) as session:
+            with pytest.raises(LockLost, match="shard/7") as raised:
+                async with session.lock_all(f"shard/{i}" for i in range(300)) as locks:
+                    assert len(locks.tokens) == 300
+                    await client.remove("shard/7")
+                    await asyncio.Event().wait()
+            assert raised.value.cause == "removed" and await client.list() == []
+
+    run(check)
+
+
 def test_blocked_loop_ends_a_lock(run):
     async def check(client):
         async with client.session(ttl=1) as session:
@@ -133,10 +161,11 @@ def test_blocked_loop_ends_a_lock(run):
     run(check)
 
 
-def test_lock_that_is_cancelled_at_any_point_is_released(run):
+@pytest.mark.parametrize("several", [False, True])
+def test_lock_that_is_cancelled_at_any_point_is_released(run, several):
     async def check(client):
         async def hold():
-            async with session.lock("a"):
+            async with session.lock_all(["a", "b"]) if several else session.lock("a"):
                 pass
 
         async with client.session(ttl=600) as session:
@@ -146,6 +175,6 @@ def test_lock_that_is_cancelled_at_any_point_is_released(run):
                     await asyncio.sleep(0)
                 task.cancel()
                 await asyncio.wait([task])
-                await (await session.lock("a")).release()
+                await (await session.lock_all(["a", "b"])).release()
 
     run(check)

@@ -48,6 +48,17 @@ def test_leadership_ends_when_it_is_taken_away(client, fault):
             client.put("job", 1, 1)
         assert watch.next(LIMIT) is None
         assert leader.wait_lost(LIMIT) and leader.time_left == 0
+    assert leader.cause == "removed"
+
+
+def test_shortened_lease_shortens_the_leadership(shared, client):
+    with client.lead("job", ttl=600) as leader:
+        subprocess.run(command("node", "up", leader.node_id, "--ttl", 60), check=True,
+                       env=os.environ | shared.environ, stdout=subprocess.DEVNULL)
+        client._runner().post(leader._core._heartbeat_due.set)
+        until(lambda: leader.time_left <= 54)
+        assert leader.cause is None
+    assert leader.cause == "released"
 
 
 def test_leadership_ends_before_its_lease(shared, client):
@@ -144,7 +155,7 @@ def test_leadership_ends_without_a_quorum_and_stays_ended(sandbox, own_client):
         assert leader.wait_lost(LIMIT)
         sandbox.heal()
         own_client.put("available", 1, 1)
-        assert not leader.leading
+        assert not leader.leading and leader.cause == "no_proof"
     assert lead_once(own_client) > leader.token
 
 

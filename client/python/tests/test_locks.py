@@ -2,8 +2,11 @@
 
 import asyncio
 import dataclasses
+import gc
+import itertools
 import os
 import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -21,7 +24,7 @@ from support import (
     until,
 )
 
-from callsign import AsyncClient, Client, Closed, Conflict, Refused, Unavailable
+from callsign import AsyncClient, Client, Closed, Conflict, LockLost, Refused, Unavailable
 from callsign._tickets import Tickets
 from callsign._transport import Transport
 
@@ -93,6 +96,121 @@ def test_bad_arguments(session):
         session.lock("")
     with pytest.raises(ValueError):
         session.lock("a", margin=201)
+    with pytest.raises(TypeError):
+        session.lock_all("ab")
+    with pytest.raises(ValueError):
+        session.lock_all([])
+
+
+def test_lock_serves_one_block(session, states, pool):
+    def enter():
+        with guard:
+            pytest.fail("the block has begun")
+
+    with session.lock("a") as guard:
+        with pytest.raises(RuntimeError):
+            enter()
+        assert isinstance(pool.submit(enter).exception(LIMIT), RuntimeError)
+        assert guard.cause is None and states() == ["held"]
+    with pytest.raises(LockLost) as raised:
+        enter()
+    assert raised.value.cause == "released"
+
+
+def test_lost_lock_is_released_instead_of_entered(client, session, states):
+    lock = session.lock("a")
+    client.remove("a")
+    assert lock.wait_lost(LIMIT)
+    with pytest.raises(LockLost, match="removed"), lock:
+        pytest.fail("the block has begun")
+    assert lock.cause == "removed" and states() == []
+
+
+def test_interrupt_at_any_point_of_a_release(session, states):
+    def interrupt(frame, event, _):
+        """Signal handlers run at these events. Nothing can guard the entry of the first call."""
+        nonlocal left
+        if frame.f_globals["__name__"] == "_weakrefset":  # a finalizer
+            return
+        if event in ("call", "c_return") and frame.f_code.co_name != "__exit__":
+            left -= 1
+            if left == 0:
+                raise KeyboardInterrupt
+
+    gc.disable()  # an exception in a finalizer would only be printed
+    try:
+        for point in itertools.count(1):
+            left = point
+            try:
+                with session.lock("a", LIMIT) as lock:
+                    sys.setprofile(interrupt)
+                sys.setprofile(None)
+                break
+            except KeyboardInterrupt:
+                assert not lock.held
+    finally:
+        gc.enable()
+    assert point > 10 and states() == []
+
+
+@pytest.mark.parametrize("wait", [0, 0.3])
+def test_lock_all_gets_all_or_none(client, session, other, states, wait):
+    names = ["c", "a", "b", "a"]
+    with other.lock("b"):
+        with pytest.raises(TimeoutError):
+            session.lock_all(names, wait)
+        lock_once(session, "after the releases")
+        assert [states(name) for name in "abc"] == [[], ["held"], []]
+    with session.lock_all(names, wait=0) as locks:
+        assert locks.tokens == {name: client.get(name).revision for name in "abc"}
+        client.remove("b")
+        assert locks.wait_lost(LIMIT) and states("c") == ["held"]
+    assert locks.cause == "removed" and not any(map(states, names))
+
+
+def test_lock_all_waits_without_later_names_and_repairs_a_loss(client, session, other, states,
+                                                               pool):
+    with other.lock("b"):
+        waiter = pool.submit(session.lock_all, ["c", "b", "a"])
+        until(lambda: states("b") == ["held", "waiting"])
+        assert states("c") == []
+        removed = client.remove("a")
+        until(lambda: states() == ["held"])
+    with waiter.result(LIMIT) as locks:
+        assert locks.tokens["a"] > removed.revision
+
+
+def test_lock_all_in_any_order_does_not_deadlock(session, other, pool):
+    inside = threading.Lock()
+
+    def work(caller, names):
+        for _ in range(5):
+            with caller.lock_all(names, LIMIT):
+                assert inside.acquire(blocking=False)
+                caller.put("step")
+                inside.release()
+
+    list(pool.map(work, [session, other] * 3, itertools.permutations("abc", 2)))
+
+
+def test_close_ends_a_partial_lock_all(client, other, states, pool):
+    with other.lock("b"):
+        with client.session(ttl=600) as session:
+            waiter = pool.submit(session.lock_all, ["a", "b"])
+            until(lambda: states("b") == ["held", "waiting"])
+        assert isinstance(waiter.exception(LIMIT), Closed)
+        until(lambda: states() == [] and states("b") == ["held"])
+
+
+def test_close_leaves_the_lock_of_another_client(shared, env_id, client, states):
+    with client.session(ttl=600) as session:
+        item = {"env_id": env_id, "name": "foreign", "process_id": 7}
+        http_json(shared, "/api/locks", {"node_id": session.node_id, "acquire": [item]})
+        own = session.lock("a")
+        client.remove("a")
+        assert own.wait_lost(LIMIT)  # so the poll has listed both
+    own.release()
+    assert states() == [] and states("foreign") == ["held"]
 
 
 def test_waiters_are_served_in_order(session, other, states, pool):
@@ -228,7 +346,7 @@ def test_close_keeps_the_node_until_all_work_has_ended(shared, env_id, client, o
             if closed == "client":
                 own.close()
         assert isinstance(waiter.exception(LIMIT), Closed) and states("taken") == ["held"]
-        assert not first.held and last.wait_lost()
+        assert not first.held and last.wait_lost() and last.cause == "closed"
         with pytest.raises(Closed):
             session.lock("c")
         first.release()
