@@ -73,7 +73,10 @@ static enum err judge_bound(const struct registry *r, const struct command *c,
     if (held != NULL) {
         return held->node_id == c->node_id ? ERR_OK : ERR_NOT_OWNER;
     }
-    if (claims_exclude(&r->claims, &key, c->node_id) || registry_locks_await_former(r, &key)) {
+    if (registry_locks_await_former(r, &key)) {
+        return ERR_NAME_LOCKED;
+    }
+    if (claims_exclude(&r->claims, &key, c->node_id)) {
         return ERR_NAME_CLAIMED;
     }
     return ERR_OK;

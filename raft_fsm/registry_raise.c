@@ -1,5 +1,5 @@
 /*
- * COMMAND_RAISE: continues after a loss of data with revisions that the lost writes cannot have had.
+ * COMMAND_RAISE: continues after a loss of data with revisions above those of the lost writes.
  *
  * Any name may have had a later owner with a higher fencing token. So, as in a restore, each held
  * lock is lost, and all other names get the new revision. This takes linear time, in which the

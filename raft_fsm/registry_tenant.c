@@ -47,7 +47,6 @@ static void survey_session(struct tenant_survey *s, const struct lock_session *s
 
 bool registry_tenant_permits(const struct registry *r, const struct tenant *t)
 {
-    const struct list *closing = &r->locks->closing;
     struct tenant_survey s = {.tenant = t};
     const struct lock_session *session;
 
@@ -58,11 +57,12 @@ bool registry_tenant_permits(const struct registry *r, const struct tenant *t)
     if (session != NULL) {
         survey_session(&s, session);
     }
-    for (struct list *at = closing->next; at != closing && !is_survey_decided(&s); at = at->next) {
-        session = LIST_ENTRY(at, struct lock_session, link);
-        if (session->terms.node_id == t->node_id && session->terms.state == LOCK_SESSION_LINGERS) {
+    session = locks_next_closing(r->locks, t->node_id, 0);
+    while (session != NULL) {
+        if (session->terms.state == LOCK_SESSION_LINGERS) {
             survey_session(&s, session);
         }
+        session = locks_next_closing(r->locks, t->node_id, session->terms.number);
     }
     if (s.has_outside) {
         return t->rule == TENANT_SHARES && s.has_inside;
