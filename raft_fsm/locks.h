@@ -95,7 +95,8 @@ struct lock_session_terms {
     enum lock_presence presence;
 };
 
-/* When the leader ends a session that is not live, or skips one whose client is missed. Other replicas do not use it. */
+/* When the leader ends a session that is not live, or skips one whose client is missed.
+ * Other replicas do not use it. */
 struct lock_clock {
     uint64_t term; /* the Raft term in which the clock was set */
     uint64_t due_ms;

@@ -38,8 +38,8 @@ void core_locks_init(struct core_locks *k);
 /* Handles SERVICE_LOCKS and SERVICE_LOCKS_WAIT once the state of this replica is new enough. */
 void core_locks_read(struct core *c, struct service_request *r);
 
-/* Ends the wait of a request in CORE_LOCK_WAITING if its time is over, its client has gone, its node
- * has a new ticket, or this replica cannot continue. Call it regularly. */
+/* Ends the wait of a request in CORE_LOCK_WAITING if its time is over, its client has gone, its
+ * node has a new ticket, or this replica cannot continue. Call it regularly. */
 void core_locks_check_wait(struct core *c, struct service_request *r);
 
 /* Continues a request in state CORE_LOCK_TELLING after its proposal has finished. */
