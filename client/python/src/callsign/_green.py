@@ -70,17 +70,34 @@ def new_selector() -> selectors.BaseSelector:
     return PollSelector()
 
 
-def end_thread() -> None:
-    """Waits for the greenlets of this thread, and frees its hub. eventlet's is collected."""
-    if gevent := _gevent():
-        gevent.wait()
-        gevent.get_hub().destroy()
+def _gevent_hub() -> Any:
+    """Returns the hub of this thread, or None. Only the main thread gets a new one."""
+    gevent = _gevent()
+    if not gevent:
+        return None
+    if original("_thread", "get_ident")() == gevent.hub.MAIN_THREAD_IDENT:
+        return gevent.get_hub()
+    return gevent.hub._get_hub()
+
+
+def free_hub() -> None:
+    """Frees the hub that patched sockets have created for a thread. eventlet's is collected."""
+    hub = _gevent_hub()
+    if hub is not None:
+        hub.destroy()
+
+
+def join_greenlets() -> None:
+    """Lets the greenlets finish that a callback has spawned in a real thread under gevent."""
+    hub = _gevent_hub()
+    if hub is not None:
+        hub.join()
 
 
 class Event(Protocol):
     def set(self) -> None: ...
 
-    def wait(self, timeout: float) -> bool: ...
+    def wait(self, timeout: float) -> None: ...
 
 
 class Hub(Protocol):
@@ -95,6 +112,21 @@ class Hub(Protocol):
 
     def new_event(self) -> Event | None:
         """Returns None in the hub itself, where a signal handler or finalizer cannot switch."""
+
+
+class _GeventEvent:
+    def __init__(self, hub: Any) -> None:
+        self._hub, self._event = hub, importlib.import_module("gevent.event").Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    def wait(self, timeout: float) -> None:
+        # After the exception of a signal handler, gevent's own timeout could hit a later wait.
+        with self._hub.loop.timer(timeout, timeout) as timer:
+            timer.start(self.set)
+            self._event.wait()
+        self._event.clear()
 
 
 class _GeventHub:
@@ -112,8 +144,7 @@ class _GeventHub:
     def new_event(self) -> Event | None:
         if self._gevent.getcurrent() is self._hub:
             return None
-        event: Event = importlib.import_module("gevent.event").Event()
-        return event
+        return _GeventEvent(self._hub)
 
 
 class _EventletEvent:
@@ -124,9 +155,9 @@ class _EventletEvent:
         if not self._event.ready():
             self._event.send(True)
 
-    def wait(self, timeout: float) -> bool:
+    def wait(self, timeout: float) -> None:
         self._on_wait()
-        return bool(self._event.wait(timeout))
+        self._event.wait(timeout)
 
 
 class _EventletHub:
@@ -191,9 +222,9 @@ _thread_state = original("_thread", "_local")()
 
 
 def find_hub() -> Hub | None:
-    """Returns the hub of the calling thread, or None if the process is not patched."""
-    if gevent := _gevent():
-        return _GeventHub(gevent)
+    """Returns the hub of the calling thread, or None if it has no greenlets to run."""
+    if _gevent_hub() is not None:
+        return _GeventHub(_gevent())
     eventlet = _eventlet()
     if not eventlet:
         return None

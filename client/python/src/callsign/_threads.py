@@ -55,7 +55,7 @@ def start_own(function: Callable[[], None]) -> None:
         try:
             function()
         finally:
-            _green.end_thread()
+            _green.free_hub()
             _own.discard(threading.get_native_id())
 
     original("_thread", "start_new_thread")(run, ())
@@ -71,10 +71,8 @@ class _Thread(threading.Thread):
 
 def _start_thread(function: Callable[[], None]) -> None:
     def run() -> None:
-        try:
-            function()
-        finally:
-            _green.end_thread()
+        function()
+        _green.join_greenlets()
 
     if _green.has_green_threads():
         original("_thread", "start_new_thread")(run, ())
