@@ -1,4 +1,4 @@
-"""The tests of release 0.4.0 that are not about the public behaviour of a client, with reasons."""
+"""The tests of release 0.4.0 that use internals or expect a corrected bug, each with its reason."""
 
 # Files of client/go.
 GO = {
@@ -46,6 +46,8 @@ ERLANG_FUNCTIONS = {
 
 # In tests/cluster.
 C = {
+    "test_keeper_locks.py::test_a_ticket_that_is_not_wanted_is_released":
+        "expects the release of a ticket that another program made, which allows two holders",
     "test_library.py::test_a_documented_program_without_one_line": "runs make install",
     "test_library.py::test_only_our_names_are_exported": "runs make install",
     "test_library.py::test_ten_lines": "runs make install",
