@@ -342,9 +342,9 @@ def test_a_forgotten_poll_is_replaced(scene, client):
     forgotten = time.monotonic()
     scene.wait_requests(POLL, 1, since=forgotten)
     assert scene.gateway.seen(POLL, forgotten)[0].arrived < forgotten + 10
+    assert scene.tickets("a")[1]["process_id"] == ticket["process_id"]
     scene.release("a")
     locker.expect_grant("a")
-    assert scene.tickets("a")[0]["process_id"] == ticket["process_id"]
 
 
 @each_client
