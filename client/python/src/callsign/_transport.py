@@ -277,16 +277,16 @@ class Transport:
             headers["Idempotency-Key"] = request.key
         tls = self.target.load_tls()
         options: dict[str, Any] = {"ssl": tls} if tls else {}
-        http = self._vital_http if request.vital else self._http
-        return await http.request(
-            request.method,
-            URL(f"{self.target.urls[index]}{request.path}?{query}".rstrip("?"), encoded=True),
-            json=None if request.body is None else without_none(request.body),
-            headers=headers,
-            allow_redirects=False,
-            trace_request_ctx=on_send,
-            **options,
-        )
+        url = URL(f"{self.target.urls[index]}{request.path}?{query}".rstrip("?"), encoded=True)
+        body = None if request.body is None else without_none(request.body)
+        options.update(json=body, headers=headers, allow_redirects=False, trace_request_ctx=on_send)
+        if request.vital:
+            try:
+                return await self._vital_http.request(request.method, url, **options)
+            except OSError as error:
+                if not _is_shortage(error):  # otherwise the other pool may have an idle connection
+                    raise
+        return await self._http.request(request.method, url, **options)
 
     async def send(self, request: Request[T], timeout: float) -> T:
         """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
