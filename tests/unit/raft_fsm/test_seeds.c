@@ -322,6 +322,21 @@ static struct command lock_items(struct buf *ops)
     return (struct command){.op = COMMAND_LOCKS, .ops = {ops->data, ops->len, count}};
 }
 
+static void settle_raise(const struct command *items)
+{
+    const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 10},
+        {.op = COMMAND_NODE_UP, .node_id = 1, .node.ttl_ms = 10000},
+        {.op = COMMAND_NODE_UP, .node_id = 2, .node.ttl_ms = 10000},
+        testlocks_put("b", 1, 9),
+        *items,
+        {.op = COMMAND_RAISE, .origin = {.revision = 77, .end = {2, 9}}},
+        {.op = COMMAND_PUT, .flags = COMMAND_BOUND, .env_id = 1, .name = "b", .name_len = 1},
+    };
+
+    settle_commands("raise", all, sizeof all / sizeof all[0]);
+}
+
 static void settle_locks(const struct command *items)
 {
     static const uint8_t key[16] = "test_seeds";
@@ -347,6 +362,7 @@ static void settle_locks(const struct command *items)
     struct registry *r = registry_new(key);
     struct buf b;
 
+    settle_raise(items);
     settle_commands("lock", all, count);
     for (unsigned i = 0; i < count; i++) {
         testlocks_apply(r, &all[i]);
