@@ -80,6 +80,9 @@ class Etcd(systems.Etcd):
     def metrics_url(self, member: Member) -> str:
         return f"http://{member.host}:{member.extra_port}"
 
+    def is_ready(self, member: Member) -> bool:
+        return systems.get_json(f"{self.metrics_url(member)}/health").get("health") == "true"
+
     def prepare(self) -> None:
         """There are no users to create."""
 

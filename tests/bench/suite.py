@@ -11,6 +11,7 @@ Modes, up to million by default:
     distance      rates with round trips of 2, 30 and 150 ms between the members (as root)
     handshakes    CPU of a new HTTPS connection, and 4,000 clients that reconnect at once
     million       RSS, disk and restart with 1,000,000 names
+    fleet         3,000 programs with locks while one member fails, next to etcd: 20 minutes
     compare       CPU time of a plain put, next to that of another callsignd (--other)
     connections   1 to 1024 of them
     replicas      1, 3 and 5
@@ -48,6 +49,7 @@ import compare  # noqa: E402
 import crowd  # noqa: E402
 import distance  # noqa: E402
 import erlang  # noqa: E402
+import fleet  # noqa: E402
 import gaps  # noqa: E402
 import handshakes  # noqa: E402
 import jobs  # noqa: E402
@@ -71,6 +73,7 @@ MODES = {
     "distance": distance.run,
     "handshakes": handshakes.run,
     "million": modes.million,
+    "fleet": fleet.run,
     "compare": compare.run,
     "connections": modes.connections,
     "replicas": modes.replicas,
@@ -103,6 +106,7 @@ def arguments():
     parser.add_argument("--loads", help="of crowd, with commas between; all by default")
     parser.add_argument("--other", type=pathlib.Path, help="of compare: the other callsignd")
     jobs.add_options(parser)
+    fleet.add_options(parser)
     parser.add_argument("--let-idle", action="store_true",
                         help="do not keep the CPUs awake, for example under a profiler")
     parser.add_argument("--publish", action="store_true")
@@ -143,7 +147,7 @@ def awake(wanted):
 
 def machine(chosen, options):
     with_peers = {"side-by-side", "gap", "distance", "handshakes", "million", "features"} & chosen
-    if "jobs" in chosen and options.systems != ["callsign"]:
+    if {"jobs", "fleet"} & chosen and options.systems != ["callsign"]:
         with_peers = True
     return (f"{systems.versions() + '; ' if with_peers else ''}{os.cpu_count()} CPUs, "
             f"Linux {platform.release().partition('-')[0]}")

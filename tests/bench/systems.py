@@ -73,6 +73,12 @@ def versions():
             f"etcd {last_word(TOOLS / 'etcd', '--version')}, ZooKeeper {zookeeper}")
 
 
+def cpu_s(pid: int) -> float:
+    """User and system time so far."""
+    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2]
+    return sum(map(int, fields.split()[11:13])) / TICKS
+
+
 class Member:
     """One process of a system."""
 
@@ -124,9 +130,7 @@ class Member:
             self.process.wait()
 
     def cpu_s(self):
-        """User and system time so far."""
-        fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2]
-        return sum(map(int, fields.split()[11:13])) / TICKS
+        return cpu_s(self.process.pid)
 
     def memory_mb(self, which: str) -> float:
         """VmRSS: now, VmHWM: the most so far."""

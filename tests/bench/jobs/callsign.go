@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"strings"
 	"time"
 
 	"callsign.example/callsign"
@@ -15,7 +17,8 @@ type callsignLock struct{ *callsign.Lock }
 
 func startCallsign() (program, error) {
 	client, err := callsign.New(callsign.Config{
-		Endpoints: []string{*endpoint}, CAFile: *caFile, Token: *token, Timeout: time.Minute,
+		Endpoints: strings.Split(*endpoint, ","), CAFile: *caFile, Token: *token,
+		Timeout: time.Minute,
 	})
 	if err != nil {
 		return nil, err
@@ -53,6 +56,22 @@ func (p callsignProgram) count(prefix string) (int, error) {
 func (p callsignProgram) stop(locks []lock) error {
 	releaseAll(locks)
 	return p.session.Close()
+}
+
+func (p callsignProgram) watch(ctx context.Context, prefix string, report func(int64)) {
+	err := p.client.Watch(ctx, prefix, func(event callsign.Event) {
+		if event.Kind == callsign.EventPut {
+			report(int64(event.Entry.ProcessID))
+		}
+	})
+	if ctx.Err() == nil {
+		check(err)
+	}
+}
+
+func (p callsignProgram) close() {
+	p.session.Close()
+	p.client.Close()
 }
 
 func (l callsignLock) lost() bool { return l.Context().Err() != nil }

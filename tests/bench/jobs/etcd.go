@@ -3,9 +3,11 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -34,7 +36,9 @@ func startEtcd() (program, error) {
 		return nil, err
 	}
 	client, err := etcd.New(etcd.Config{
-		Endpoints: []string{*endpoint}, TLS: secured, Logger: zap.NewNop(),
+		Endpoints: strings.Split(*endpoint, ","), TLS: secured, Logger: zap.NewNop(),
+		// So that it leaves a frozen member. gRPC allows no shorter interval.
+		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 3 * time.Second,
 	})
 	if err != nil {
 		return nil, err
@@ -93,6 +97,16 @@ func (p etcdProgram) count(prefix string) (int, error) {
 
 // Close revokes the lease, which releases all locks with one commit.
 func (p etcdProgram) stop([]lock) error { return p.session.Close() }
+
+func (p etcdProgram) watch(ctx context.Context, prefix string, report func(int64)) {
+	for response := range p.client.Watch(ctx, prefix, etcd.WithPrefix()) {
+		for _, event := range response.Events {
+			report(must(strconv.ParseInt(string(event.Kv.Value), 10, 64)))
+		}
+	}
+}
+
+func (p etcdProgram) close() { p.client.Close() }
 
 func (l etcdLock) lost() bool { return l.session.Ctx().Err() != nil }
 

@@ -15,7 +15,7 @@ const (
 	rivals     = 16   // programs that compete for one lock
 )
 
-// The jobs are the same as in ../jobs_client.py.
+// ../jobs_client.py has the same jobs, except for the last two.
 var jobs = map[string]func(start func() program) figures{
 	"one-put":   func(start func() program) figures { return puts(start(), 1) },
 	"put":       func(start func() program) figures { return puts(start(), goroutines) },
@@ -26,6 +26,7 @@ var jobs = map[string]func(start func() program) figures{
 	"shards":    holdShards,
 	"takeover":  func(start func() program) figures { return takeOver(start, stop) },
 	"handover":  func(start func() program) figures { return takeOver(start, releaseEach) },
+	"fleet":     runFleet,
 }
 
 func name(number int) string {

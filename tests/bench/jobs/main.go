@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	endpoint = flag.String("endpoint", "", "https://HOST:PORT")
+	endpoint = flag.String("endpoint", "", "https://HOST:PORT, or several with commas")
 	caFile   = flag.String("ca", "", "the certificate of the CA")
 	token    = flag.String("token", "", "for callsign")
 	certFile = flag.String("cert", "", "for etcd: the client's certificate")
@@ -50,6 +50,10 @@ type program interface {
 	count(prefix string) (int, error)
 	// stop gives up the locks and the session, in the fastest way that the system has.
 	stop(locks []lock) error
+	// watch reports each value that is put under prefix, until ctx ends.
+	watch(ctx context.Context, prefix string, report func(value int64))
+	// close ends the client, whatever has become of its session.
+	close()
 }
 
 type lock interface {

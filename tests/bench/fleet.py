@@ -1,0 +1,202 @@
+"""Thousands of small programs, and the failure of one member: ./bench fleet.
+
+jobs/fleet.go runs the programs. docs/performance.md describes the method.
+"""
+
+import argparse
+import collections
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import sys
+import time
+from collections.abc import Callable
+
+import jobs
+import jobs_run
+import jobs_systems
+import report
+import systems
+
+Options = argparse.Namespace
+Figures = jobs_run.Figures
+System = jobs_systems.Callsign | jobs_systems.Etcd
+
+PROCESSES = 4  # among which the programs are divided
+LIMIT_S = 900  # of one run
+SETTLE_S = 10  # until connections that only the start needed are closed
+IDLE_S = 10
+FAULT_S = 12  # longer than a lease
+WATCHES_S = 30  # after which a watch that lacks a change counts as stale
+SIGNALS = {"kill": signal.SIGKILL, "stop": signal.SIGTERM, "freeze": signal.SIGSTOP}
+FAULTS = {"kill": "a member is killed", "stop": "a member is stopped",
+          "freeze": "a member is frozen", "rolling": "rolling restart"}
+COSTS = {"start_s": "time to start all, s",
+         "idle_cores": "idle: CPU of all members, cores",
+         "idle_mb": "idle: RSS of all members, MB",
+         "descriptors": "idle: descriptors of the busiest member",
+         "client_cores": "idle: CPU of all programs, cores"}
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("options of fleet, which also takes --systems")
+    group.add_argument("--programs", type=int, default=3000, help="3000 by default")
+    group.add_argument("--faults", type=jobs.list_of(FAULTS), default=list(FAULTS),
+                       help=f"some of {','.join(FAULTS)}")
+
+
+class Fleet:
+    """The processes that run the programs. They end with `stack`."""
+
+    def __init__(self, stack: contextlib.ExitStack, system: System, size: int) -> None:
+        self.size = size
+        self.value = 0  # of the watched name
+        self.processes = []
+        endpoints = ",".join(member.url for member in system.members)
+        self.errors = system.folder / "programs.log"
+        errors = stack.enter_context(open(self.errors, "a", encoding="utf-8"))
+        for number in range(PROCESSES):
+            share = len(range(number, size, PROCESSES))
+            line = [*jobs_run.PROGRAMS["go"], "--endpoint", endpoints, "--ca", system.members[0].ca,
+                    *system.credentials(), "--prefix", f"/{number}", "--programs", share,
+                    system.name, "fleet"]
+            started = jobs_run.started([str(part) for part in line], errors, LIMIT_S)
+            self.processes.append(stack.enter_context(started))
+
+    def ask(self, command: str) -> collections.Counter[str]:
+        for process in self.processes:
+            print(command, self.value, file=process.stdin, flush=True)
+        total: collections.Counter[str] = collections.Counter()
+        for process in self.processes:
+            line = process.stdout.readline()
+            if not line:
+                raise jobs_run.Failed(self.errors.read_text()[-2000:])
+            total.update(json.loads(line))
+        return total
+
+    def count_stale_watches(self) -> int:
+        """Changes the watched name until all programs have seen it. A watch of etcd does not report
+        a change from before its start."""
+        self.value += 1
+        deadline = time.monotonic() + WATCHES_S
+        current = 0
+        while current < self.size and time.monotonic() < deadline:
+            self.ask("put")
+            time.sleep(0.5)
+            current = self.ask("count")["current"]
+        return self.size - current
+
+    def cpu_s(self) -> float:
+        return sum(systems.cpu_s(process.pid) for process in self.processes)
+
+
+def descriptors(member: systems.Member) -> int:
+    return len(os.listdir(f"/proc/{member.process.pid}/fd"))
+
+
+def measure_idle(system: System, fleet: Fleet) -> Figures:
+    time.sleep(SETTLE_S)
+    members_s, clients_s = system.cpu_s(), fleet.cpu_s()
+    time.sleep(IDLE_S)
+    return {"idle_cores": (system.cpu_s() - members_s) / IDLE_S,
+            "client_cores": (fleet.cpu_s() - clients_s) / IDLE_S,
+            "idle_mb": sum(member.rss_mb() for member in system.members),
+            "descriptors": max(map(descriptors, system.members))}
+
+
+def wait_ready(system: System, member: systems.Member) -> None:
+    systems.eventually(f"a member of {system.name} is ready", lambda: system.is_ready(member), 120)
+
+
+def restart(system: System, member: systems.Member) -> None:
+    member.process.wait()
+    system.launch(member)
+    wait_ready(system, member)
+
+
+def restart_all(system: System) -> None:
+    for member in system.members:
+        member.process.terminate()
+        restart(system, member)
+    time.sleep(FAULT_S)
+
+
+def fail_one(system: System, member: systems.Member, fault: str) -> None:
+    member.process.send_signal(SIGNALS[fault])
+    time.sleep(FAULT_S)
+    if fault == "freeze":
+        member.process.send_signal(signal.SIGCONT)
+        wait_ready(system, member)
+    else:
+        restart(system, member)
+
+
+def measure(options: Options, system: System, hits_leader: bool) -> Figures:
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(system)
+        fleet = Fleet(stack, system, options.programs)
+        began = time.monotonic()
+        fleet.ask("start")
+        figures = {"start_s": time.monotonic() - began}
+        figures["stale"] = fleet.count_stale_watches()
+        figures |= measure_idle(system, fleet)
+        figures["none"] = fleet.ask("count")["lost"]
+        for fault in options.faults:
+            fleet.ask("start")
+            if fault == "rolling":
+                restart_all(system)
+            elif hits_leader:
+                fail_one(system, system.leader(), fault)
+            else:
+                fail_one(system, max(system.members, key=descriptors), fault)
+            figures["stale"] += fleet.count_stale_watches()
+            figures[fault] = fleet.ask("count")["lost"]
+        figures["final_descriptors"] = max(map(descriptors, system.members))
+        return figures
+
+
+def figure_of(key: str) -> Callable[[Figures], float]:
+    return lambda figures: figures[key]
+
+
+def tables(options: Options, measured: jobs.BySystem) -> list[str]:
+    ratio = ["ratio"] if len(measured) > 1 else []
+    costs = [jobs.compared(label, measured, figure_of(key)) for key, label in COSTS.items()]
+    labels = {"none": "no fault", **{fault: FAULTS[fault] for fault in options.faults}}
+    losses = []
+    for key, label in labels.items():
+        cells = [", ".join(f"{one[key]:.0f}" for one in series.runs)
+                 for series in measured.values()]
+        losses.append([label, *cells])
+    return [report.table([f"{options.programs:,} programs", *measured, *ratio], costs),
+            report.table(["locks lost in each run", *measured], losses)]
+
+
+def new_system(name: str, folder: pathlib.Path) -> System:
+    if name == "etcd":
+        return jobs_systems.Etcd(folder)
+    system = jobs_systems.Callsign(folder)
+    system.flags += ["--http-connections-per-client", 0]  # all programs have the same address
+    return system
+
+
+def run(options: Options, folder: pathlib.Path) -> None:
+    measured = {name: jobs.Series() for name in ("callsign", "etcd") if name in options.systems}
+    for number in range(options.runs):
+        for name, series in measured.items():
+            series.runs.append(measure(options, new_system(name, folder), number % 2 == 1))
+            print(f"{name}: {series.runs[-1]}", file=sys.stderr, flush=True)
+
+    page = report.Report(options.results, "fleet", "Fleet")
+    for table in tables(options, measured):
+        page.say(table)
+    page.say(f"The first table has the medians of {options.runs} runs.")
+    for name, series in measured.items():
+        if stale := sum(one["stale"] for one in series.runs):
+            page.say(f"{stale:.0f} watches of {name} lacked a change after {WATCHES_S} s.")
+    page.end({name: series.runs for name, series in measured.items()})
+    ours = measured.get("callsign", jobs.Series()).runs
+    if any(one[key] for one in ours for key in ("stale", "none", *options.faults)):
+        sys.exit("fleet: FAILED")
