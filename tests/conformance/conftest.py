@@ -29,6 +29,9 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
         A lock or try that fails prints failed NAME MESSAGE. A holder that is told to stop prints
         lost NAME NS CAUSE, where CAUSE is removed, lease_ended or no_proof. Its work counts as
         running until the line release; only Erlang's is killed. NS is CLOCK_MONOTONIC
+    lookups
+        prints ready. For each line, which is a name, it begins a lookup without waiting for the
+        others (C and Rust may wait). Each prints found NAME, not_found NAME or failed NAME MESSAGE
     settings
         prints "refused MESSAGE", or with tabs between them: the endpoints, the files of the token,
         CA, certificate and key, insecure-token, and (not Python) the timeout in ms. It does not

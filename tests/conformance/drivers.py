@@ -121,11 +121,11 @@ Grant = collections.namedtuple("Grant", "token time")
 Loss = collections.namedtuple("Loss", "cause time")
 
 
-class Locker(Running):
-    """A session with locks."""
+class Concurrent(Running):
+    """A driver whose calls overlap. The second word of each result is a name."""
 
-    def __init__(self, client, env, path, ttl_s, *node):
-        super().__init__(client, env, path, "locks", ttl_s * 1000, *node)
+    def __init__(self, client, env, path, *words):
+        super().__init__(client, env, path, *words)
         self.consumed = collections.Counter()  # lines, by name
 
     def news(self, name):
@@ -139,6 +139,13 @@ class Locker(Running):
         self.consumed[name] += 1
         assert line[0] == kind, line
         return line[2:]
+
+
+class Locker(Concurrent):
+    """A session with locks."""
+
+    def __init__(self, client, env, path, ttl_s, *node):
+        super().__init__(client, env, path, "locks", ttl_s * 1000, *node)
 
     def expect_grant(self, name):
         token, time_ns = self.expect("held", name)

@@ -32,6 +32,7 @@ class Exchange:
     request: str  # the request line and the body
     arrived: float  # by time.monotonic()
     fault: str
+    connection: int  # the client's port
     status: int = 0  # until the replica has responded
     body: bytes = b""
 
@@ -40,7 +41,7 @@ class Exchange:
 
 
 class Gateway(http.server.ThreadingHTTPServer):
-    """A context manager. It does not pass on event streams."""
+    """A context manager."""
 
     request_queue_size = 128
 
@@ -52,6 +53,8 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.faults = {}  # by pattern
         self.latency_s = 0  # of each response
         self.exchanges = []
+        self.connections = set()  # the open ones
+        self.dead_connections = set()  # whose requests are ignored
         self.delayed = 0  # requests that the replica has not yet responded to
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
@@ -72,11 +75,13 @@ class Gateway(http.server.ThreadingHTTPServer):
         with self.lock:
             self.faults[pattern] = fault
 
-    def begin_exchange(self, request):
-        exchange = Exchange(request, time.monotonic(), PASS)
+    def begin_exchange(self, request, connection):
+        exchange = Exchange(request, time.monotonic(), PASS, connection)
         with self.lock:
             pattern = next((one for one in self.faults if re.search(one, request)), None)
             exchange.fault = self.faults.get(pattern, PASS)
+            if connection in self.dead_connections:
+                exchange.fault = IGNORE
             if exchange.fault in (DELAY, DUPLICATE):
                 self.delayed += 1
             if exchange.fault == DELAY:
@@ -97,6 +102,14 @@ class Gateway(http.server.ThreadingHTTPServer):
         for exchange in waiting:
             exchange.fault = fault
         return waiting
+
+    def forget_connections(self):
+        """All open connections go silent. New ones work."""
+        with self.lock:
+            self.dead_connections = set(self.connections)
+            for exchange in self.exchanges:
+                if exchange.status == 0:
+                    exchange.fault = IGNORE
 
     def release(self):
         """Returns when the replica has responded to all delayed requests."""
@@ -121,11 +134,18 @@ class Gateway(http.server.ThreadingHTTPServer):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
+    def handle(self):
+        self.server.connections.add(self.client_address[1])
+        try:
+            super().handle()
+        finally:
+            self.server.connections.discard(self.client_address[1])
+
     def forward(self):
         gateway = self.server
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         request = (self.command, self.path, body, dict(self.headers))
-        exchange = gateway.begin_exchange(self.requestline + body.decode())
+        exchange = gateway.begin_exchange(self.requestline + body.decode(), self.client_address[1])
         self.close_connection = True  # unless the client gets a response
         if exchange.fault == DELAY:
             gateway.send_late(request)
@@ -142,7 +162,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.respond(response, exchange)
 
     def ask_replica(self, request, exchange):
-        """Returns None if the client has left, or the exchange was interrupted."""
+        """Returns None if there is nothing left to pass on."""
         replica = self.server.send(request)
         replica.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         response = None
@@ -150,6 +170,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             readable, _, _ = select.select([replica.sock, self.connection], [], [], POLL_S)
             if replica.sock in readable:
                 response = replica.getresponse()
+                if response.headers["Content-Type"] == "text/event-stream":
+                    self.pass_stream(response, exchange)
+                    return None
                 exchange.body = response.read()
                 exchange.status = response.status
             elif readable:
@@ -162,11 +185,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.server.released.wait()
         time.sleep(self.server.latency_s)
         self.close_connection = False
+        self.pass_head(response)
+        self.wfile.write(exchange.body)
+
+    def pass_stream(self, response, exchange):
+        with response:
+            self.pass_head(response)
+            while (data := response.fp.read1()) and exchange.fault == PASS:
+                self.wfile.write(data)
+
+    def pass_head(self, response):
         self.send_response_only(response.status)
         for name, value in response.headers.items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(exchange.body)
 
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True

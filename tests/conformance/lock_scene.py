@@ -32,14 +32,23 @@ class LockScene:
     def __init__(self, stack, folder):
         self.stack, self.folder = stack, folder
         self.replica = stack.enter_context(clusters.Cluster(folder, 1)).start().wait_ready()[1]
-        endpoint = f"http://127.0.0.1:{self.replica.http_port}"
-        self.gateway = stack.enter_context(gateways.Gateway(endpoint))
+        self.gateways = []
+        self.gateway = self.add_gateway()
         self.numbers = itertools.count()
         self.ask("PUT", f"/api/nodes/{RIVAL}", {"ttl_ms": LONG_TTL_S * 1000})
 
+    def add_gateway(self):
+        """To later sessions, it is another replica."""
+        gateway = gateways.Gateway(f"http://127.0.0.1:{self.replica.http_port}")
+        self.gateways.append(self.stack.enter_context(gateway))
+        return gateway
+
+    def environment(self, timeout_s=clusters.WAIT_S):
+        return {**sandboxes.environment(self.folder), "DRIVER_TIMEOUT_MS": str(timeout_s * 1000),
+                "CALLSIGN_ENDPOINTS": ",".join(one.endpoint for one in self.gateways)}
+
     def start(self, client, ttl_s, *node, timeout_s=clusters.WAIT_S):
-        env = {**sandboxes.environment(self.folder), "CALLSIGN_ENDPOINTS": self.gateway.endpoint,
-               "DRIVER_TIMEOUT_MS": str(timeout_s * 1000)}
+        env = self.environment(timeout_s)
         path = self.folder / f"locker-{next(self.numbers)}"
         locker = self.stack.enter_context(drivers.Locker(client, env, path, ttl_s, *node))
         locker.wait_for("ready")
