@@ -4,7 +4,7 @@
 //
 //	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 //	driver watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-//	driver elect NAME TTL_MS | locks TTL_MS [NODE] | settings
+//	driver elect NAME TTL_MS | locks TTL_MS [NODE] | lookups | settings
 //
 // It reads the CALLSIGN_* variables, and the time limit of a call from DRIVER_TIMEOUT_MS.
 package main
@@ -110,6 +110,8 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 		return runSession(ctx, c, args[1], args[2], args[3])
 	case is("locks", 1), is("locks", 2): // a session chooses its node id
 		return runLocks(ctx, c, args[1])
+	case is("lookups", 0):
+		return runLookups(ctx, c)
 	case is("elect", 2):
 		opts := callsign.LeadOptions{TTL: time.Duration(number(args[2])) * time.Millisecond}
 		for {
@@ -119,6 +121,25 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 		}
 	}
 	return errors.New("usage: driver put|get|remove|list|watch|node|session|elect|locks ARGUMENT")
+}
+
+func runLookups(ctx context.Context, c *callsign.Client) error {
+	fmt.Println("ready")
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		go func(name string) {
+			_, err := c.Get(ctx, name)
+			switch {
+			case err == nil:
+				fmt.Println("found", name)
+			case errors.Is(err, callsign.ErrNotFound):
+				fmt.Println("not_found", name)
+			default:
+				fmt.Println("failed", name, err)
+			}
+		}(lines.Text())
+	}
+	return lines.Err()
 }
 
 func printOK(err error, values ...any) error {
