@@ -45,7 +45,8 @@ type attempt struct {
 	cut      bool // the request ended before this attempt had a response
 	// uncertain is set in the result of a request: another attempt may have had an effect.
 	uncertain bool
-	code      string // of a problem that a replica has reported
+	code      string        // of a problem that a replica has reported
+	sent      time.Duration // on leaseClock; set if there is a response
 	status    int
 	header    http.Header
 	body      []byte
@@ -64,7 +65,8 @@ func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time
 	if r.hold > 0 {
 		r = r.withWait(hold)
 	}
-	if r.hold > 0 && time.Until(deadline) > probeInterval+silenceMax { // else the deadline comes first
+	isPoll := r.lane == laneSession                                               // it ends before the next heartbeat
+	if r.hold > 0 && !isPoll && time.Until(deadline) > probeInterval+silenceMax { // else the deadline comes first
 		var cancel context.CancelFunc
 		limited, cancel = context.WithCancel(limited)
 		defer cancel()
@@ -87,6 +89,7 @@ func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with
 	a := attempt{endpoint: endpoint, verdict: lost, err: err}
 	if err == nil {
 		a = judge(endpoint, resp)
+		a.sent = resp.Body.(*responseBody).sent
 	} else if copies == 0 {
 		a = unsent(endpoint, err)
 	}

@@ -21,7 +21,7 @@
 // A request is retried until the deadline of its context. Without a deadline, [Config].Timeout
 // applies. If no endpoint accepts a connection, the request fails immediately. A client runs up to
 // 64 requests and 256 waiting claims at a time; further ones wait, within their time limit.
-// Heartbeats, locks and watches have their own connections.
+// Heartbeats, locks and watches never wait for them.
 package callsign
 
 import (

@@ -54,13 +54,31 @@ type hiddenDeadline struct{ context.Context }
 
 func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
+// detached has the values of its context, but never ends.
+type detached struct{ hiddenDeadline }
+
+func (detached) Done() <-chan struct{} { return nil }
+func (detached) Err() error            { return nil }
+
 // backoff returns a random pause that grows with the number of failures, up to a second.
 func backoff(failures int) time.Duration {
 	d := time.Second
 	if failures < 5 {
 		d = 50 * time.Millisecond << failures
 	}
-	return d - time.Duration(random()%uint64(d/2))
+	return between(d/2, d)
+}
+
+// between returns a random time in a range.
+func between(low, high time.Duration) time.Duration {
+	return low + time.Duration(random()%uint64(high-low+1))
+}
+
+func longer(a, b time.Duration) time.Duration {
+	if a > b {
+		return a
+	}
+	return b
 }
 
 func shorter(a, b time.Duration) time.Duration {

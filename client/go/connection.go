@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -34,8 +35,7 @@ type dialer struct {
 }
 
 func (d *dialer) dial(ctx context.Context) (*connection, error) {
-	// With the deadline, the dial could fail a moment before ctx has ended.
-	tcp, err := d.tcp.DialContext(hiddenDeadline{ctx}, "tcp", d.address)
+	tcp, err := d.tcp.DialContext(ctx, "tcp", d.address)
 	if err != nil {
 		return nil, err
 	}
@@ -70,16 +70,36 @@ func (d *dialer) handshake(ctx context.Context, tcp net.Conn) (*tls.Conn, error)
 
 // connection carries one HTTP/1.1 request at a time.
 type connection struct {
-	tcp, stream net.Conn // stream is tcp, or TLS on it
-	limited     io.LimitedReader
-	reader      *bufio.Reader
-	idleSince   time.Time // zero before the first response
+	tcp, stream  net.Conn // stream is tcp, or TLS on it
+	limited      io.LimitedReader
+	reader       *bufio.Reader
+	idleSince    time.Time // zero if it was never idle
+	lane         lane      // of its last request
+	hasResponded bool
 }
 
 // isUsable reports whether the other side has left an idle connection open. A write on a closed one
 // would get an unknown outcome, though it had no effect.
 func (c *connection) isUsable() bool {
-	return time.Since(c.idleSince) < trustedIdleMax || isSilent(c.tcp)
+	if time.Since(c.idleSince) < trustedIdleMax {
+		return true
+	}
+	if !c.hasNewHandshake() {
+		return isSilent(c.tcp)
+	}
+	// Session tickets may follow a handshake, and only TLS can read them.
+	if c.tcp.SetReadDeadline(time.Now().Add(time.Millisecond)) != nil {
+		return false
+	}
+	_, err := c.stream.Read(make([]byte, 1))
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
+	}
+	return c.tcp.SetReadDeadline(time.Time{}) == nil
+}
+
+func (c *connection) hasNewHandshake() bool {
+	return c.stream != c.tcp && !c.hasResponded
 }
 
 // abort closes the connection without blocking, and interrupts its request.
@@ -110,28 +130,78 @@ func (c *connection) exchange(method string, message []byte) (*http.Response, er
 
 // roundTrip sends a request, and counts the copies that may have arrived. There are two if a
 // connection that was idle ends without a response. The caller closes the body.
-func (p *pool) roundTrip(ctx context.Context, method string, message []byte) (_ *http.Response, copies int, _ error) {
+func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *http.Response, copies int, _ error) {
 	for {
-		c, err := p.take(ctx)
+		c, err := p.take(ctx, r.lane)
 		if err != nil {
 			return nil, copies, err
 		}
 		copies++
-		stop := afterDone(ctx, c.abort)
-		resp, err := c.exchange(method, message)
+		exchange := p.exchange
+		if c.hasNewHandshake() && r.hold == 0 && r.lane != laneStream {
+			exchange = p.exchangeToEnd
+		}
+		began := time.Now()
+		resp, err := exchange(ctx, c, r.method, message)
 		if err == nil {
-			resp.Body = &responseBody{
-				content: resp.Body, pool: p, connection: c, stop: stop,
-				isLast: resp.Close, hasEnded: resp.Body == http.NoBody,
-			}
 			return resp, copies, nil
 		}
-		stop()
-		wasStale := !c.idleSince.IsZero() && c.limited.N == headerBytesMax
-		p.give(c, false)
-		if !wasStale || copies == 2 || ctx.Err() != nil {
+		if ctx.Err() != nil {
+			if silence := time.Since(began); silence >= r.hold+patience {
+				p.closeIdle(silence) // they may be dead too
+			}
 			return nil, copies, err
 		}
+		wasStale := !c.idleSince.IsZero() && c.limited.N == headerBytesMax
+		if !wasStale || copies == 2 {
+			return nil, copies, err
+		}
+	}
+}
+
+// exchange passes the connection to the body of the response, or closes it.
+func (p *pool) exchange(ctx context.Context, c *connection, method string, message []byte) (*http.Response, error) {
+	stop := afterDone(ctx, c.abort)
+	sent := leaseClock()
+	resp, err := c.exchange(method, message)
+	if err != nil {
+		stop()
+		p.give(c, false)
+		return nil, err
+	}
+	resp.Body = &responseBody{
+		content: resp.Body, pool: p, connection: c, stop: stop, sent: sent,
+		isLast: resp.Close, hasEnded: resp.Body == http.NoBody,
+	}
+	return resp, nil
+}
+
+// exchangeToEnd is exchange, but if ctx ends, it awaits the response in the background and keeps the
+// connection. Otherwise, a time limit that suffices only for the handshake would waste each one.
+func (p *pool) exchangeToEnd(ctx context.Context, c *connection, method string, message []byte) (*http.Response, error) {
+	extended, abort := context.WithCancel(context.Background())
+	var resp *http.Response
+	result := make(chan error)
+	go func() {
+		var err error
+		resp, err = p.exchange(extended, c, method, message)
+		select {
+		case result <- err:
+			<-ctx.Done() // the caller reads the body
+		case <-ctx.Done():
+			if err == nil {
+				_, _ = io.CopyN(io.Discard, resp.Body, bodyBytesMax)
+				resp.Body.Close()
+			}
+		}
+		abort()
+	}()
+	select {
+	case err := <-result:
+		return resp, err
+	case <-ctx.Done():
+		time.AfterFunc(silenceMax, abort)
+		return nil, ctx.Err()
 	}
 }
 
@@ -143,6 +213,7 @@ type responseBody struct {
 	stop       func() bool // false if the context has aborted the connection
 	isLast     bool        // the server closes the connection
 	hasEnded   bool
+	sent       time.Duration // on leaseClock: just before the request was written
 }
 
 func (b *responseBody) Read(p []byte) (int, error) {

@@ -218,7 +218,8 @@ func (l *leadership) keepLease(ctx context.Context) {
 	period := l.lastProof().interval()
 	for pause := l.left() - 5*period; sleep(ctx, pause); {
 		sent := leaseClock()
-		r, _, err := l.k.c.heartbeat(ctx, l.nodeID, 0, l.k.ttl, 2*period)
+		last := renewal{sent: leaseClock() - period, ttl: l.k.ttl}
+		r, _, err := l.k.c.heartbeat(ctx, leaseID{nodeID: l.nodeID, ttl: l.k.ttl}, laneLease, last)
 		if leaseEnded(err) {
 			l.lose(ErrLeaseEnded)
 			l.k.health.set(dutyLease, err)
@@ -271,7 +272,7 @@ func (l *leadership) run(entry Entry, mark string, work func(context.Context, ui
 	clock := spawn(l.Context, func(ctx context.Context) {
 		for l.Err() == nil { // cancels the work when its time is over
 			left := l.lastProof().stopAt() - leaseClock()
-			if !sleep(ctx, shorter(left, clockPollInterval)) {
+			if !sleep(ctx, shorter(left, clockPollInterval/2)) { // the TTL may shrink to a second
 				return
 			}
 		}

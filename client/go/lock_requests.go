@@ -12,7 +12,6 @@ import (
 const (
 	batchItemsMax = 128              // the limit of the replicas
 	holdMax       = 30 * time.Second // the longest wait that replicas accept
-	pollOverdue   = 2 * time.Second  // a poll that is this late is replaced
 )
 
 // ticketID identifies a ticket among those of a node.
@@ -60,9 +59,10 @@ type listedTicket struct {
 }
 
 type ticketPage struct {
-	Locks []listedTicket `json:"locks"`
-	After *uint64        `json:"after"`
-	More  bool           `json:"more"`
+	Locks   []listedTicket `json:"locks"`
+	After   *uint64        `json:"after"`
+	More    bool           `json:"more"`
+	Summary *lockSummary   `json:"summary"` // on the last page, unless the replica is older
 }
 
 // send sends a batch, and stores its results in it. Releases are valid after the lease has ended.
@@ -126,30 +126,28 @@ func (r *acquireResult) refusal(name string) error {
 	return &RefusedError{Status: status, Code: r.Code, Message: message, Current: r.Current}
 }
 
-// list returns the tickets that have changed since a position.
-func (k *locker) list(after uint64, hold, limit time.Duration) (*ticketPage, error) {
-	ctx, cancel := context.WithTimeout(k.ctx, limit)
-	defer cancel()
-	page := &ticketPage{}
-	r := &request{method: http.MethodGet, path: nodePath(k.nodeID) + "/locks", query: url.Values{}, lane: laneLease}
+// newList returns a request for the tickets that have changed since a position.
+func (k *locker) newList(after uint64, page *ticketPage) *request {
+	r := &request{method: http.MethodGet, path: nodePath(k.nodeID) + "/locks", query: url.Values{}, lane: laneSession}
 	r.accept = into(page, func() bool { return page.Locks != nil && page.After != nil })
-	if hold > 0 {
-		r.hold, r.lane = hold, laneStream
-	}
 	if k.incarnation != 0 {
 		r.query.Set("incarnation", decimal(k.incarnation))
 	}
 	if after != 0 {
 		r.query.Set("after", decimal(after))
 	}
-	_, err := k.c.t.do(ctx, r)
-	return page, err
+	return r
 }
 
-// pollHold returns the wait of a poll for an interval of heartbeats. Replicas take whole seconds.
-func pollHold(interval time.Duration) time.Duration {
-	if interval < time.Second {
-		return time.Second
-	}
-	return shorter(interval.Truncate(time.Second), holdMax)
+// list returns one page for the proof of a renewal. It leaves enough of the lease for the next
+// heartbeat.
+func (k *locker) list(after uint64, proof renewal) (*ticketPage, error) {
+	limit := shorter(proof.ttl/3, proof.end()-proof.ttl/3-leaseClock())
+	ctx, cancel := context.WithTimeout(k.ctx, shorter(limit, k.c.t.timeout))
+	defer cancel()
+	page := &ticketPage{}
+	r := k.newList(after, page)
+	r.lease = proof
+	_, err := k.c.t.do(ctx, r)
+	return page, err
 }

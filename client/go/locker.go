@@ -11,7 +11,7 @@ const (
 	sendersMax = 4 // requests of one locker in flight; further items wait and travel together
 	// clockPollInterval is the longest time between two readings of leaseClock. Timers stop while
 	// the machine is suspended, and the lease does not.
-	clockPollInterval = 100 * time.Millisecond
+	clockPollInterval = time.Second
 )
 
 // locker keeps one lease and its tickets, for a session or a call of Lead. It follows
@@ -21,15 +21,16 @@ const (
 // heartbeats, so that neither delays the other. The number of goroutines and timers does not depend
 // on the number of tickets.
 type locker struct {
-	c           *Client
-	nodeID      uint64
-	incarnation uint64        // set by begin
-	ttl         time.Duration // as requested
-	health      *health
-	ctx         context.Context // ends with the lease, or with stop
-	cancel      context.CancelFunc
+	c       *Client
+	leaseID // begin sets the incarnation
+	health  *health
+	ctx     context.Context // ends with the lease, or with stop
+	cancel  context.CancelFunc
 
 	clockOnce, pollOnce sync.Once
+	poller              poller
+	firstBatch          chan struct{} // starts the polls
+	senderEnded         chan struct{}
 
 	mu sync.Mutex
 	tickets
@@ -38,10 +39,12 @@ type locker struct {
 	isClosed         bool
 	senders          int
 	isSenderStarting bool // a sender has not yet taken its first batch
+	isPaused         bool // batches wait for a proof
 }
 
 func (c *Client) newLocker(nodeID uint64, ttl time.Duration, h *health, history *historyTracker) *locker {
-	k := &locker{c: c, nodeID: nodeID, ttl: ttl, health: h, tickets: newTickets(history)}
+	k := &locker{c: c, leaseID: leaseID{nodeID: nodeID, ttl: ttl}, health: h, tickets: newTickets(history)}
+	k.firstBatch, k.senderEnded = make(chan struct{}, 1), make(chan struct{}, 1)
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	return k
 }
@@ -198,31 +201,15 @@ func (k *locker) keepLease(ctx context.Context, onRenewal func(renewal)) error {
 	return k.ended
 }
 
-// awaitHeartbeat waits until the next heartbeat is due. A lease that never had a ticket skips every
-// second one.
-func (k *locker) awaitHeartbeat() {
-	due := k.renewal.sent + k.renewal.interval()
-	timer := time.NewTimer(due - leaseClock())
-	defer timer.Stop()
-	select {
-	case <-k.beatNow:
-		return
-	case <-k.ctx.Done():
-	case <-timer.C:
-	}
-	k.mu.Lock()
-	skips := !k.hadTickets()
-	k.mu.Unlock()
-	if skips {
-		sleepOrWake(k.ctx, due+k.renewal.interval()-leaseClock(), k.beatNow)
-	}
-}
-
 // renew sends one heartbeat, and proves the tickets with it.
 func (k *locker) renew(onRenewal func(renewal)) error {
 	var expected lockSummary
 	k.update(func() { expected = k.expect() })
-	r, summary, err := k.c.heartbeat(k.ctx, k.nodeID, k.incarnation, k.ttl, k.renewal.ttl/3)
+	l := laneLease
+	if k.poller.isWanted {
+		l = laneSession
+	}
+	r, summary, err := k.c.heartbeat(k.ctx, k.leaseID, l, k.renewal)
 	if err != nil {
 		if !leaseEnded(err) { // the owner reports that
 			k.health.note(k.ctx, dutyLease, err)
@@ -234,7 +221,9 @@ func (k *locker) renew(onRenewal func(renewal)) error {
 	isProven := summary == expected && summary.Lost == 0
 	k.update(func() {
 		k.renewal = r
-		k.history.note(r.revision)
+		if k.history.note(r.revision) {
+			k.cursor = 0 // it may be a position of the former cluster
+		}
 		if k.senders == 0 {
 			k.health.set(dutyLocks, nil)
 		}
@@ -251,66 +240,9 @@ func (k *locker) renew(onRenewal func(renewal)) error {
 	return err
 }
 
-// audit lists all tickets, and proves those that the cluster still has. It leaves enough of the
-// lease for the next heartbeat.
-func (k *locker) audit(r renewal) error {
-	for after, more := uint64(0), true; more; {
-		limit := shorter(r.ttl/3, r.end()-r.ttl/3-leaseClock())
-		page, err := k.list(after, 0, shorter(limit, k.c.t.timeout))
-		if err != nil {
-			return err
-		}
-		k.update(func() { k.proveListed(page.Locks, r) })
-		after, more = *page.After, page.More
-	}
-	k.update(k.loseUnlisted)
-	return nil
-}
-
-// poll learns of grants, losses and late copies of acquires. It only shortens the time until they are
-// noticed; the guarantee does not depend on it, and the heartbeats report its problems.
-func (k *locker) poll() {
-	var after uint64
-	var more bool
-	var quietUntil time.Duration
-	for failures := 0; ; {
-		k.mu.Lock()
-		if k.ended != nil { // the history now belongs to the next locker
-			k.mu.Unlock()
-			return
-		}
-		if quietUntil != k.history.quietUntil {
-			after, quietUntil = 0, k.history.quietUntil // the position may be one of the former cluster
-		}
-		hold := pollHold(k.renewal.interval())
-		k.mu.Unlock()
-		if more {
-			hold = 0
-		}
-		page, err := k.list(after, hold, hold+pollOverdue)
-		if err != nil {
-			if permanent(err) {
-				notify(k.beatNow)
-			}
-			if leaseEnded(err) {
-				k.noteFailure(err)
-			}
-			sleep(k.ctx, backoff(failures))
-			failures++
-			continue
-		}
-		k.update(func() {
-			for _, item := range page.Locks {
-				k.learnListed(item)
-			}
-		})
-		after, more, failures = *page.After, page.More, 0
-	}
-}
-
 // watchClock is the one timer for all locks.
 func (k *locker) watchClock() {
-	for pause := time.Duration(0); sleep(k.ctx, shorter(pause, clockPollInterval)); {
+	for pause := time.Duration(0); sleepOrWake(k.ctx, shorter(pause, clockPollInterval), k.stopSooner); {
 		k.mu.Lock()
 		pause = k.stopUnproven(leaseClock())
 		k.mu.Unlock()
@@ -319,7 +251,7 @@ func (k *locker) watchClock() {
 
 // startSender starts a sender if there is something to send. The caller holds the mutex.
 func (k *locker) startSender() {
-	if len(k.outbox) > 0 && k.hasBegun() && !k.isSenderStarting && k.senders < sendersMax {
+	if len(k.outbox) > 0 && k.hasBegun() && !k.isPaused && !k.isSenderStarting && k.senders < sendersMax {
 		k.senders++
 		k.isSenderStarting = true
 		go k.runSender(k.c.t.background.context())
@@ -333,14 +265,18 @@ func (k *locker) runSender(client context.Context) {
 	defer k.mu.Unlock()
 	k.isSenderStarting = false
 	failures := 0
-	for b := k.takeBatch(); b.size() > 0; b = k.takeBatch() {
+	for !k.isPaused {
+		b := k.takeBatch()
+		if b.size() == 0 {
+			break
+		}
 		proof := k.renewal
 		k.startSender()
 		k.mu.Unlock()
 		k.clockOnce.Do(func() { go k.watchClock() })
 		err := k.send(&b)
 		if !permanent(err) { // a cluster without locks gets no polls
-			k.pollOnce.Do(func() { go k.poll() })
+			k.pollOnce.Do(func() { notify(k.firstBatch) })
 		}
 		k.mu.Lock()
 		givesUp := k.ended != nil && (client.Err() != nil || leaseClock() > proof.sent+removeLaterMax)
@@ -358,6 +294,7 @@ func (k *locker) runSender(client context.Context) {
 		failures++
 	}
 	k.senders--
+	notify(k.senderEnded)
 }
 
 // settleReleases applies the outcome of a batch. If a refused release leaves a ticket in the

@@ -115,16 +115,23 @@ func newLease(id uint64, ttl time.Duration, address string, attributes map[strin
 	return r
 }
 
+// leaseID is a lease as its owner has requested it.
+type leaseID struct {
+	nodeID, incarnation uint64
+	ttl                 time.Duration
+}
+
 // renewal is a successful heartbeat or request for a lease.
 type renewal struct {
 	sent     time.Duration // on leaseClock
 	ttl      time.Duration // the smaller of the requested and the granted one
 	revision uint64        // of the registry; 0 if the response has none
+	took     time.Duration // the response time
 }
 
 func newRenewal(sent, requested time.Duration, grantedMillis int64, a attempt) renewal {
 	revision, _ := a.revision()
-	return renewal{sent, shorter(requested, time.Duration(grantedMillis)*time.Millisecond), revision}
+	return renewal{sent, shorter(requested, time.Duration(grantedMillis)*time.Millisecond), revision, leaseClock() - a.sent}
 }
 
 func (r renewal) end() time.Duration { return r.sent + r.ttl }
@@ -132,13 +139,15 @@ func (r renewal) end() time.Duration { return r.sent + r.ttl }
 // stopAt returns when work must begin to stop.
 func (r renewal) stopAt() time.Duration { return r.end() - r.ttl/4 }
 
-// interval returns the time between the heartbeats of a holder. With a longer one, an election among
-// the replicas could end the work.
+// interval returns the time between the heartbeats of a holder, unless they alternate with polls.
 func (r renewal) interval() time.Duration { return r.ttl / 6 }
 
-// heartbeat renews a lease. It needs no key, because a repeated or late one is harmless.
-func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, ttl, limit time.Duration) (renewal, lockSummary, error) {
-	sent := leaseClock()
+// heartbeat renews a lease after its last renewal. It needs no key, because a repeated or late one is
+// harmless. It does not give up on slow attempts while they can still save the work.
+func (c *Client) heartbeat(ctx context.Context, of leaseID, l lane, last renewal) (renewal, lockSummary, error) {
+	c.t.home.heartbeats.Add(1)
+	defer c.t.home.heartbeats.Add(-1)
+	limit := longer(last.ttl/3, last.stopAt()-leaseClock())
 	ctx, cancel := context.WithTimeout(ctx, shorter(limit, c.t.timeout))
 	defer cancel()
 	var body struct {
@@ -146,10 +155,11 @@ func (c *Client) heartbeat(ctx context.Context, id, incarnation uint64, ttl, lim
 		Locks     lockSummary `json:"locks"`
 	}
 	a, err := c.t.do(ctx, &request{
-		method: http.MethodPost, path: nodePath(id) + "/heartbeat", query: incarnationQuery(incarnation),
-		lane: laneLease, accept: into(&body, func() bool { return body.TTLMillis != 0 }),
+		method: http.MethodPost, path: nodePath(of.nodeID) + "/heartbeat", query: incarnationQuery(of.incarnation),
+		lane: l, lease: last, isHeartbeat: true,
+		accept: into(&body, func() bool { return body.TTLMillis != 0 }),
 	})
-	return newRenewal(sent, ttl, body.TTLMillis, a), body.Locks, err
+	return newRenewal(a.sent, of.ttl, body.TTLMillis, a), body.Locks, err
 }
 
 // removeNode ends a lease, removes the names of its node and releases its locks.

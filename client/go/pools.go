@@ -5,102 +5,140 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
 const (
-	idleConnectionsMax = 64               // of one pool
-	idleTimeMax        = 20 * time.Second // shorter than that of the replicas
+	idleConnectionsMax = 128 // of one pool
+	idleTimeMax        = 4 * time.Second
+	spareTimeMax       = 20 * time.Second // shorter than the idle time of the replicas
+	dialTimeMin        = 10 * time.Second // that a handshake gets, whatever the time limit of its request
+	// A request takes over the dial of an earlier one, unless that is so old that it may be stuck.
+	adoptionAgeMax = time.Second
+	dialsMax       = 64 // from this number on, it takes over a dial of any age
 )
 
-// lane is a class of requests with its own connections. Requests of one lane never wait for those
-// of another.
+// lane is a class of requests. All lanes share the idle connections, but requests of one lane never
+// wait for those of another.
 type lane int
 
 const (
 	laneRequest lane = iota // lookups and changes
-	laneLease               // requests that renew or revoke a lease
+	laneLease               // requests that take, renew or revoke a lease
+	laneSession             // heartbeats and polls of a lease with tickets, and repeated heartbeats
 	laneClaim               // claims that wait
 	laneLock                // acquires and releases
-	laneProbe               // checks of a replica that holds a request
-	laneStream              // one connection for each watch, candidate and session with locks
+	laneProbe               // checks of a replica
+	laneStream              // watches, and candidates in a cluster without locks
 	laneCount
 )
+
+func (l lane) keepsLease() bool { return l == laneLease || l == laneSession }
 
 // laneWidth limits the connections of a lane to each endpoint; 0 is no limit. For the requests of
 // the program, it also limits how many run at a time.
 var laneWidth = [laneCount]int{laneRequest: 64, laneLease: 32, laneClaim: 256, laneLock: 32, laneProbe: 32}
 
-// pools has the connections of each endpoint and lane.
+// pools has the connections of each endpoint.
 type pools struct {
-	byEndpoint [][laneCount]pool
+	byEndpoint []pool
+	// The connections that were last used for a lease and for anything else stay open for spareTimeMax.
+	ofLease, spare atomic.Pointer[connection]
 }
 
 // newPools returns empty pools. If guarded is set, http connects only to loopback.
 func newPools(targets []target, tlsConfig *tls.Config, timeout time.Duration, guarded bool) *pools {
-	ps := &pools{byEndpoint: make([][laneCount]pool, len(targets))}
+	ps := &pools{byEndpoint: make([]pool, len(targets))}
 	for i, to := range targets {
-		d := &dialer{tcp: net.Dialer{Timeout: timeout}, address: to.address}
+		d := &dialer{tcp: net.Dialer{Timeout: longer(timeout, dialTimeMin)}, address: to.address}
 		if to.isSecure {
 			d.tls = tlsConfig.Clone()
 			d.tls.ServerName = to.serverName
 		} else if guarded {
 			d.tcp.Control = permitLoopback // checks the addresses of host names
 		}
+		p := &ps.byEndpoint[i]
+		p.owner, p.dialer = ps, d
 		for l, width := range laneWidth {
-			p := &ps.byEndpoint[i][l]
-			p.dialer = d
 			if width > 0 {
-				p.busy = make(chan struct{}, width)
+				p.busy[l] = make(chan struct{}, width)
 			}
 		}
 	}
 	return ps
 }
 
+// closeIdle closes the connections that no request uses or waits for.
 func (ps *pools) closeIdle() {
 	for i := range ps.byEndpoint {
-		for l := range laneWidth {
-			ps.byEndpoint[i][l].closeIdle(0)
-		}
+		ps.byEndpoint[i].cancelUnwantedDials()
+		ps.byEndpoint[i].closeIdle(0)
 	}
 }
 
-// pool has the connections of one lane to one endpoint.
+func (ps *pools) hasExpired(c *connection) bool {
+	if c == ps.ofLease.Load() || c == ps.spare.Load() {
+		return time.Since(c.idleSince) >= spareTimeMax
+	}
+	return time.Since(c.idleSince) >= idleTimeMax
+}
+
+// pool has the connections to one endpoint.
 type pool struct {
+	owner  *pools
 	dialer *dialer
-	busy   chan struct{} // a value for each connection in use; nil without a limit
+	busy   [laneCount]chan struct{} // a value for each connection in use; nil without a limit
 
 	mu    sync.Mutex
 	idle  []*connection // the longest unused first
+	dials []*dial       // the oldest first
 	sweep *time.Timer   // runs while there are idle connections
 }
 
-// take returns an idle connection, or else a new one. Call give after a success.
-func (p *pool) take(ctx context.Context) (*connection, error) {
+// dial is a connection that is being opened. It continues if its request ends, or gets another
+// connection first.
+type dial struct {
+	began  time.Time
+	cancel context.CancelFunc
+	waiter chan dialResult // nil if no request waits
+	lane   lane            // of the waiter
+}
+
+type dialResult struct {
+	connection *connection
+	err        error
+}
+
+// take returns an idle connection, or else the next one that is ready. Call give after a success.
+func (p *pool) take(ctx context.Context, l lane) (*connection, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if p.busy != nil && !acquire(ctx, p.busy) {
+	if p.busy[l] != nil && !acquire(ctx, p.busy[l]) {
 		return nil, ctx.Err()
 	}
-	for c := p.takeIdle(); c != nil; c = p.takeIdle() {
-		if c.isUsable() {
-			return c, nil
-		}
+	c := p.takeIdle()
+	for c != nil && !c.isUsable() {
 		c.abort()
+		c = p.takeIdle()
 	}
-	c, err := p.dialer.dial(ctx)
-	if err != nil {
-		p.leave()
+	if c == nil {
+		var err error
+		c, err = p.connect(ctx, l)
+		if err != nil {
+			p.leave(l)
+			return nil, err
+		}
 	}
-	return c, err
+	c.lane = l
+	return c, nil
 }
 
-func (p *pool) leave() {
-	if p.busy != nil {
-		<-p.busy
+func (p *pool) leave(l lane) {
+	if p.busy[l] != nil {
+		<-p.busy[l]
 	}
 }
 
@@ -117,44 +155,125 @@ func (p *pool) takeIdle() *connection {
 	return c
 }
 
-// give ends the use of a connection.
-func (p *pool) give(c *connection, isReusable bool) {
-	defer p.leave()
-	if !isReusable {
-		c.abort()
-	} else if !p.keep(c) {
-		c.close()
+func (p *pool) connect(ctx context.Context, l lane) (*connection, error) {
+	waiter := make(chan dialResult, 1)
+	p.mu.Lock()
+	d := p.findDial(ctx, l)
+	d.waiter, d.lane = waiter, l
+	p.mu.Unlock()
+	select {
+	case result := <-waiter:
+		return result.connection, result.err
+	case <-ctx.Done():
 	}
-}
-
-func (p *pool) keep(c *connection) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.idle) == idleConnectionsMax {
-		return false
+	if d.waiter == waiter {
+		d.waiter = nil
+	} else if result := <-waiter; result.err == nil {
+		p.keep(result.connection)
 	}
-	c.idleSince = time.Now()
-	p.idle = append(p.idle, c)
-	p.startSweep()
-	return true
+	return nil, ctx.Err()
 }
 
-// startSweep closes the oldest idle connection when its time is over. The caller holds the mutex.
+// findDial returns a dial without a waiter, and starts one if necessary. The caller holds the mutex.
+func (p *pool) findDial(ctx context.Context, l lane) *dial {
+	isFull := len(p.dials) >= dialsMax && l != laneSession
+	for i := len(p.dials) - 1; i >= 0; i-- {
+		if d := p.dials[i]; d.waiter == nil && (isFull || time.Since(d.began) < adoptionAgeMax) {
+			return d
+		}
+	}
+	ctx, cancel := context.WithCancel(detached{hiddenDeadline{ctx}})
+	d := &dial{began: time.Now(), cancel: cancel}
+	p.dials = append(p.dials, d)
+	go p.runDial(ctx, d)
+	return d
+}
+
+func (p *pool) runDial(ctx context.Context, d *dial) {
+	defer d.cancel()
+	c, err := p.dialer.dial(ctx)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dials, _ = partition(p.dials, func(other *dial) bool { return other != d })
+	switch {
+	case d.waiter != nil:
+		d.waiter <- dialResult{c, err}
+		d.waiter = nil
+	case err != nil:
+	case ctx.Err() != nil:
+		c.abort()
+	default:
+		p.owner.spare.Store(c)
+		p.keep(c)
+	}
+}
+
+func (p *pool) cancelUnwantedDials() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var unwanted []*dial
+	unwanted, p.dials = partition(p.dials, func(d *dial) bool { return d.waiter == nil })
+	for _, d := range unwanted {
+		d.cancel()
+	}
+}
+
+// give ends the use of a connection.
+func (p *pool) give(c *connection, isReusable bool) {
+	defer p.leave(c.lane)
+	if !isReusable {
+		c.abort()
+		return
+	}
+	c.hasResponded = true
+	if c.lane.keepsLease() {
+		p.owner.ofLease.Store(c)
+	} else {
+		p.owner.spare.Store(c)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keep(c)
+}
+
+// keep passes a connection to a request that waits for one, or makes it idle. That of a lease is
+// passed only to a lease. The caller holds the mutex.
+func (p *pool) keep(c *connection) {
+	c.idleSince = time.Now()
+	for _, d := range p.dials {
+		if d.waiter != nil && (d.lane.keepsLease() || !c.lane.keepsLease()) {
+			d.waiter <- dialResult{connection: c}
+			d.waiter = nil
+			return
+		}
+	}
+	if len(p.idle) == idleConnectionsMax {
+		c.abort()
+		return
+	}
+	p.idle = append(p.idle, c)
+	p.startSweep()
+}
+
+// startSweep closes idle connections when their time is over. The caller holds the mutex.
 func (p *pool) startSweep() {
 	if p.sweep == nil && len(p.idle) > 0 {
-		p.sweep = time.AfterFunc(idleTimeMax-time.Since(p.idle[0].idleSince), func() { p.closeIdle(idleTimeMax) })
+		pause := longer(idleTimeMax-time.Since(p.idle[0].idleSince), time.Second)
+		p.sweep = time.AfterFunc(pause, func() { p.closeMatching(p.owner.hasExpired) })
 	}
 }
 
 // closeIdle closes the connections that have been idle for at least the given time.
 func (p *pool) closeIdle(age time.Duration) {
+	p.closeMatching(func(c *connection) bool { return time.Since(c.idleSince) >= age })
+}
+
+func (p *pool) closeMatching(match func(*connection) bool) {
 	p.mu.Lock()
-	count := 0
-	for count < len(p.idle) && time.Since(p.idle[count].idleSince) >= age {
-		count++
-	}
-	old := p.idle[:count]
-	p.idle = append([]*connection(nil), p.idle[count:]...)
+	var old []*connection
+	old, p.idle = partition(p.idle, match)
 	if p.sweep != nil {
 		p.sweep.Stop()
 		p.sweep = nil
@@ -164,6 +283,17 @@ func (p *pool) closeIdle(age time.Duration) {
 	for _, c := range old {
 		c.close()
 	}
+}
+
+func partition[T any](items []T, match func(T) bool) (matching, others []T) {
+	for _, item := range items {
+		if match(item) {
+			matching = append(matching, item)
+		} else {
+			others = append(others, item)
+		}
+	}
+	return matching, others
 }
 
 func isLocal(ip net.IP) bool { return ip.IsLoopback() || ip.IsUnspecified() }

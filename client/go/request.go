@@ -21,6 +21,8 @@ const (
 	// writeAgainMin is the time that another round of a write needs. An attempt that the deadline
 	// interrupts would turn "unavailable" into "unknown".
 	writeAgainMin = 100 * time.Millisecond
+	// pendingMax is the number of running attempts at which no endpoint gets a second one.
+	pendingMax = 12
 )
 
 // request is safe to send any number of times: it has no effect, or it has a key.
@@ -36,6 +38,10 @@ type request struct {
 	// needsUpgrade marks a route that older clusters lack. If a replica says so, and no other one
 	// decides the request in the same round, it is refused with errNeedsUpgrade.
 	needsUpgrade bool
+	// lease is the last renewal of the lease that depends on this request, or empty. It sets the pace of
+	// the attempts.
+	lease       renewal
+	isHeartbeat bool
 }
 
 var errNeedsUpgrade = RefusedError{
@@ -81,15 +87,20 @@ func into[T any](v *T, valid func() bool) func(*attempt) bool {
 // notTried stands for the last attempt at an endpoint that has had none. It is never modified.
 var notTried attempt
 
-// call has the attempts of one request. At most one runs at each endpoint.
+// call has the attempts of one request.
 type call struct {
 	t       *transport
 	r       *request
 	began   time.Duration
 	results chan *attempt
-	running []bool     // for each endpoint
+	order   []int      // of the endpoints
+	running []int      // attempts at each endpoint
 	pending int        // attempts that run
 	last    []*attempt // for each endpoint
+
+	isSurvey bool          // the first endpoint is only being measured
+	silences int           // intervals that have passed without a decision
+	repeatAt time.Duration // on leaseClock: when a silent endpoint gets another attempt
 
 	lost     bool // an attempt may have had an effect
 	admitted bool // a replica has accepted the token
@@ -97,15 +108,15 @@ type call struct {
 	decision *attempt
 }
 
-// do sends r until a replica decides it. It also returns the attempt if that is a refusal. No
-// goroutine of the request outlives it.
+// do sends r until a replica decides it. It also returns the attempt if that is a refusal. Only
+// the opening of a connection outlives it.
 func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	r.hold = (r.hold + time.Second - 1).Truncate(time.Second) // replicas take whole seconds
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
 	n := len(t.endpoints)
-	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, n),
-		running: make([]bool, n), last: make([]*attempt, n)}
+	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, n+pendingMax),
+		running: make([]int, n), last: make([]*attempt, n)}
 	for i := range c.last {
 		c.last[i] = &notTried
 	}
@@ -113,34 +124,83 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		return attempt{}, err
 	}
 	defer t.leave(r.lane)
-	first := t.first.Load()
-	cause := c.begin(ctx, cancel, int(first))
+	c.chooseOrder()
+	cause := c.begin(ctx, cancel)
 	for c.pending > 0 {
 		c.record(<-c.results)
 	}
 	if c.decision != nil {
-		t.first.Store(int32(c.decision.endpoint))
+		c.preferDecider()
 		t.lastFailure.Store(nil)
 		c.decision.uncertain = c.lost
 		return *c.decision, c.decision.err
 	}
 	// Otherwise, requests with a short time limit might never get past the silent endpoints.
-	t.first.CompareAndSwap(first, (first+1)%int32(n))
+	t.first.CompareAndSwap(int32(c.order[0]), int32((c.order[0]+1)%n))
+	if r.lane.keepsLease() && cause != context.Canceled {
+		t.home.pass(c.order[0])
+	}
 	return attempt{uncertain: c.lost}, c.failure(cause)
+}
+
+// doOnce makes a single attempt of a request without an effect.
+func (t *transport) doOnce(ctx context.Context, endpoint int, r *request) error {
+	ctx, cancel := t.limit(ctx, r.hold)
+	defer cancel()
+	a := t.try(ctx, endpoint, r, r.hold)
+	if a.err == nil && !r.accept(&a) {
+		return invalidResponse(a.status)
+	}
+	return a.err
+}
+
+func invalidResponse(status int) error {
+	return fmt.Errorf("status %d, not a valid response of callsign", status)
+}
+
+func (c *call) chooseOrder() {
+	switch {
+	case c.r.isHeartbeat:
+		c.order, c.isSurvey = c.t.home.heartbeatOrder(c.r.lease.ttl)
+	case c.r.lane.keepsLease():
+		c.order = c.t.home.order()
+	default:
+		c.order = c.t.rotation[c.t.first.Load():][:len(c.last)]
+	}
+}
+
+// preferDecider lets later requests begin at the endpoint that has decided. Ordinary requests follow
+// the leases, and so share their connections, unless they have an endpoint of their own.
+func (c *call) preferDecider() {
+	t, endpoint := c.t, c.decision.endpoint
+	hadDecided := t.hasDecided.Swap(true)
+	if !hadDecided || !c.r.lane.keepsLease() {
+		t.first.Store(int32(endpoint))
+	}
+	if !c.r.lane.keepsLease() {
+		return
+	}
+	t.home.measure(endpoint, leaseClock()-c.decision.sent)
+	if !c.isSurvey {
+		former := t.home.use(endpoint)
+		t.first.CompareAndSwap(int32(former), int32(endpoint))
+	}
 }
 
 // begin makes the first attempt on this goroutine, because it decides most requests. If it takes
 // too long, another goroutine makes the further ones meanwhile. begin ends all attempts with cancel,
 // and returns the error that ctx had before.
-func (c *call) begin(ctx context.Context, cancel context.CancelFunc, first int) (cause error) {
+func (c *call) begin(ctx context.Context, cancel context.CancelFunc) (cause error) {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	c.running[first], c.pending = true, 1
+	first := c.order[0]
+	c.running[first], c.pending = 1, 1
+	c.repeatAt = leaseClock() + c.interval()
 	var finished sync.WaitGroup
 	finished.Add(1)
 	finish := func() {
-		c.run(ctx, first)
+		c.run(ctx)
 		cause = ctx.Err()
 		cancel()
 		finished.Done()
@@ -157,8 +217,11 @@ func (c *call) begin(ctx context.Context, cancel context.CancelFunc, first int) 
 	return cause
 }
 
-// patience returns how long an attempt runs before the next one begins.
+// patience returns how long an attempt runs before one at the next endpoint begins.
 func (c *call) patience(ctx context.Context) time.Duration {
+	if c.isPaced() {
+		return c.interval()
+	}
 	if c.r.hold == 0 {
 		return patience
 	}
@@ -166,21 +229,52 @@ func (c *call) patience(ctx context.Context) time.Duration {
 	return time.Until(deadline) // the probe detects silence
 }
 
+func (c *call) isPaced() bool { return c.r.lease.ttl != 0 }
+
+// mayBeBalanced reports whether there are too few endpoints for each to be one replica.
+func (c *call) mayBeBalanced() bool { return len(c.order) < 3 }
+
+// interval returns the silence after which the request takes another connection. It grows, because
+// the replicas may only be slow. For a lease, it shrinks again as the time runs out.
+func (c *call) interval() time.Duration {
+	const doublingsMax = 4
+	growth := time.Duration(1 << doublingsMax)
+	if c.silences < doublingsMax {
+		growth = 1 << c.silences
+	}
+	if !c.isPaced() {
+		return between(growth*responseMax, growth*responseMax*3/2)
+	}
+	lease := c.r.lease
+	d := shorter(lease.ttl/10, responseMax)
+	d = shorter(d, c.t.timeout/4)
+	d = growth * longer(d, shorter(2*lease.took, 2*d))
+	left := lease.stopAt() - leaseClock()
+	if left < 0 {
+		left = lease.end() - leaseClock()
+	}
+	share := left / 2
+	if c.mayBeBalanced() {
+		share = left / 4 // each new connection may reach the same frozen replica
+	}
+	if left > 0 {
+		d = shorter(d, longer(share, lease.ttl/50))
+	}
+	return between(d*3/4, d*5/4)
+}
+
 // run makes rounds over the endpoints until the request is decided or cannot succeed. The attempt at
 // the first endpoint has begun.
-func (c *call) run(ctx context.Context, first int) {
+func (c *call) run(ctx context.Context) {
 	deadline, _ := ctx.Deadline()
-	n := len(c.last)
+	c.awaitElection(ctx)
 	for round := 0; ; round++ {
-		for i := 0; i < n; i++ {
-			endpoint := (first + i) % n
+		for i, endpoint := range c.order {
 			if ctx.Err() != nil || c.decision != nil || c.mustNotRepeat() {
 				return
 			}
-			hasBegun := c.running[endpoint] || (round == 0 && i == 0)
-			if !hasBegun {
-				c.start(ctx, endpoint)
-				c.collect(ctx, c.patience(ctx), func() bool { return !c.running[endpoint] })
+			if round > 0 || i > 0 {
+				c.visit(ctx, endpoint)
 			}
 		}
 		if c.decision != nil || c.tooOld {
@@ -198,6 +292,64 @@ func (c *call) run(ctx context.Context, first int) {
 	}
 }
 
+// awaitElection keeps a lease at a replica without a leader for one interval. The others probably
+// have none either, and each would cost a handshake.
+func (c *call) awaitElection(ctx context.Context) {
+	first := c.order[0]
+	for c.isPaced() && c.pending == 0 && c.last[first].code == "no_leader" {
+		pause := backoff(2)
+		if leaseClock()+pause >= c.repeatAt || !sleep(ctx, pause) {
+			return
+		}
+		c.start(ctx, first)
+		c.collect(ctx, c.repeatAt-leaseClock(), func() bool { return c.pending == 0 })
+	}
+}
+
+// visit makes an attempt at an endpoint, unless one runs there and it is too early for another.
+func (c *call) visit(ctx context.Context, endpoint int) {
+	isDue := leaseClock() >= c.repeatAt
+	isRepeat := c.running[endpoint] > 0
+	if isRepeat && !(isDue && c.mayRepeat() && c.hasFewestAttempts(endpoint)) {
+		return
+	}
+	// Behind a balancer, the open connections may lead to a replica that is cut off.
+	isStuck := isDue && c.isPaced() && c.mayBeBalanced() && c.last[endpoint].status >= 500
+	if isStuck {
+		c.t.distrust(ctx, endpoint, 0)
+	} else if isRepeat {
+		c.t.distrust(ctx, endpoint, leaseClock()-c.began)
+	}
+	isNew := c.isPaced() && c.last[endpoint] == &notTried
+	if isRepeat || isStuck || (isNew && c.pending > 0) {
+		c.silences++
+	}
+	if isRepeat || isStuck || isNew || (isDue && c.pending == 0) {
+		c.repeatAt = leaseClock() + c.interval()
+	}
+	c.start(ctx, endpoint)
+	if !isRepeat {
+		c.collect(ctx, c.patience(ctx), func() bool { return c.running[endpoint] == 0 })
+	}
+}
+
+// mayRepeat reports whether a silent endpoint may get another attempt. In a crowded lane, that would
+// only take the connection of another request.
+func (c *call) mayRepeat() bool {
+	isCrowded := 2*len(c.t.running[c.r.lane]) > laneWidth[c.r.lane]
+	return c.r.hold == 0 && c.pending > 0 && c.pending < pendingMax && !isCrowded
+}
+
+// hasFewestAttempts lets the silent endpoints take turns.
+func (c *call) hasFewestAttempts(endpoint int) bool {
+	for _, count := range c.running {
+		if count > 0 && count < c.running[endpoint] {
+			return false
+		}
+	}
+	return true
+}
+
 func (c *call) start(ctx context.Context, endpoint int) {
 	// Only the rest of the wait is requested. A claim without a wait would be another request with
 	// the same key, so the minimum is a second.
@@ -208,10 +360,14 @@ func (c *call) start(ctx context.Context, endpoint int) {
 			hold = time.Second
 		}
 	}
-	c.running[endpoint] = true
+	r := *c.r
+	if c.isPaced() && c.running[endpoint] > 0 {
+		r.lane = laneSession // silent attempts may fill laneLease
+	}
+	c.running[endpoint]++
 	c.pending++
 	go func() {
-		a := c.t.try(ctx, endpoint, c.r, hold)
+		a := c.t.try(ctx, endpoint, &r, hold)
 		c.results <- &a
 	}()
 }
@@ -233,7 +389,7 @@ func (c *call) collect(ctx context.Context, d time.Duration, enough func() bool)
 }
 
 func (c *call) record(a *attempt) {
-	c.running[a.endpoint] = false
+	c.running[a.endpoint]--
 	c.pending--
 	if c.decision != nil {
 		c.lost = c.lost || a.verdict >= lost
@@ -243,7 +399,7 @@ func (c *call) record(a *attempt) {
 		c.tooOld = true
 	}
 	if a.err == nil && !c.r.accept(a) {
-		a.verdict, a.err = lost, fmt.Errorf("status %d, not a valid response of callsign", a.status)
+		a.verdict, a.err = lost, invalidResponse(a.status)
 		if c.r.key == "" {
 			a.verdict = unreachable
 		}
@@ -286,6 +442,12 @@ func (c *call) isExhausted() bool {
 // reached demands it.
 func (c *call) pause(round int) time.Duration {
 	pause, demanded := backoff(round), time.Duration(-1)
+	if c.isPaced() {
+		pause = shorter(pause, c.interval())
+	}
+	if c.mayRepeat() {
+		pause = shorter(pause, c.repeatAt-leaseClock())
+	}
 	for _, a := range c.last {
 		if d := a.retryAfter(); a.verdict > denied && (demanded < 0 || d < demanded) {
 			demanded = d

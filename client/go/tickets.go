@@ -63,16 +63,24 @@ type tickets struct {
 	history         *historyTracker
 	nextStop        time.Duration // no work has to stop before this time
 	beatNow         chan struct{} // asks for a heartbeat
+	stopSooner      chan struct{} // reports that nextStop has fallen
+	firstTicket     chan struct{} // reports that hadTickets has become true
+	cursor          uint64        // the record has all changes up to this position of the list
+	forgotten       uint64        // counts the calls of forget
 }
 
 func newTickets(history *historyTracker) tickets {
 	id := 1<<52 + random()%(1<<51) // far above pids and counters, and below 2^53 for JavaScript
 	return tickets{
 		byID: map[ticketID]*ticket{}, firstID: id, nextID: id, history: history, beatNow: make(chan struct{}, 1),
+		stopSooner: make(chan struct{}, 1), firstTicket: make(chan struct{}, 1),
 	}
 }
 
 func (ts *tickets) add(t *ticket) {
+	if !ts.hadTickets() {
+		notify(ts.firstTicket)
+	}
 	t.ProcessID = ts.nextID
 	ts.nextID++
 	ts.byID[t.ticketID] = t
@@ -157,7 +165,10 @@ func (ts *tickets) prove(t *ticket, proof renewal) {
 	continues := t.use == useWorking && !t.work.isLost(now)
 	if begins || continues {
 		t.work.stopAt.Store(int64(t.proof.stopAt()))
-		ts.nextStop = shorter(ts.nextStop, t.proof.stopAt())
+		if t.proof.stopAt() < ts.nextStop {
+			ts.nextStop = t.proof.stopAt()
+			notify(ts.stopSooner)
+		}
 	}
 	if begins {
 		t.use, t.work.token = useWorking, t.token
@@ -254,6 +265,7 @@ func (ts *tickets) discard(t *ticket) {
 // forget removes an unwanted ticket, with err as the result of its release.
 func (ts *tickets) forget(t *ticket, err error) {
 	delete(ts.byID, t.ticketID)
+	ts.forgotten++
 	t.releaseErr = err
 	close(t.released)
 }

@@ -20,6 +20,9 @@ type transport struct {
 	endpoints   []string
 	targets     []target     // for each endpoint
 	first       atomic.Int32 // the endpoint to begin with
+	hasDecided  atomic.Bool  // any request
+	rotation    []int        // all endpoints, twice
+	home        *home
 	timeout     time.Duration
 	logger      *log.Logger
 	credentials *credentials
@@ -52,6 +55,10 @@ func newTransport(cfg Config) (*transport, error) {
 		}
 		t.endpoints = append(t.endpoints, u.Scheme+"://"+u.Host)
 		t.targets = append(t.targets, newTarget(u))
+	}
+	t.home = newHome(len(t.endpoints))
+	for i := 0; i < 2*len(t.endpoints); i++ {
+		t.rotation = append(t.rotation, i%len(t.endpoints))
 	}
 	var err error
 	t.credentials, err = newCredentials(cfg, t.targets)
@@ -170,7 +177,12 @@ func (t *transport) send(ctx context.Context, endpoint int, r *request, with acc
 	if err != nil {
 		return nil, 0, err
 	}
-	return with.pools.byEndpoint[endpoint][r.lane].roundTrip(ctx, r.method, message)
+	return with.pools.byEndpoint[endpoint].roundTrip(ctx, r, message)
+}
+
+// distrust closes the connections to an endpoint that have been idle throughout a silence.
+func (t *transport) distrust(ctx context.Context, endpoint int, silence time.Duration) {
+	t.credentials.get(ctx).pools.byEndpoint[endpoint].closeIdle(silence)
 }
 
 // limit applies the default time limit, plus extra, if ctx has no deadline.

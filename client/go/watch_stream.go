@@ -3,6 +3,7 @@ package callsign
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,7 +16,11 @@ const (
 	idleMax = 15 * time.Second
 	// beginMax is the time in which a replica begins or refuses a stream.
 	beginMax = 4 * time.Second
+	// returnMin is the shortest time for which a watch stays away from its home.
+	returnMin = 10 * time.Second
 )
+
+var errHomeIsBack = errors.New("the watch returns to its home")
 
 // run reads the stream of one endpoint after the other.
 func (w *watcher) run(ctx context.Context) error {
@@ -23,7 +28,8 @@ func (w *watcher) run(ctx context.Context) error {
 	var denial error // since a replica last accepted the token
 	denials := 0     // attempts since the first denial
 	w.reasons = make([]string, n)
-	for endpoint := int(w.t.first.Load()); ; endpoint = (endpoint + 1) % n {
+	for order := w.t.home.order(); ; {
+		endpoint := order[0]
 		a := w.t.authorized(ctx, func(with access) attempt { return w.follow(ctx, endpoint, with) })
 		switch {
 		case ctx.Err() != nil:
@@ -31,12 +37,16 @@ func (w *watcher) run(ctx context.Context) error {
 				w.reasons[endpoint] = w.t.endpoints[endpoint] + ": " + a.err.Error()
 			}
 			return withCause(ctx, w.outage())
+		case a.err == errHomeIsBack:
+			order = withFirst(order, w.t.home.endpoint())
+			denial, denials, w.failures = nil, 0, 0
+			continue
 		case a.verdict == decided:
 			w.setProblem(a.err)
 			return a.err
 		case a.verdict == denied:
 			denial = a.err
-		case a.fromReplica():
+		case a.fromReplica(), a.status == http.StatusOK:
 			denial, denials = nil, 0
 		}
 		if denial != nil {
@@ -52,7 +62,38 @@ func (w *watcher) run(ctx context.Context) error {
 			pause = a.retryAfter()
 		}
 		sleep(ctx, pause)
+		if w.served && w.failures == 1 {
+			w.yieldToHeartbeats(ctx)
+			order = withFirst(w.t.home.order(), endpoint)
+		}
+		order = append(order[1:], endpoint)
 	}
+}
+
+// yieldToHeartbeats waits for the heartbeats in flight. The longer they take, the more clients are
+// probably reconnecting, so it then leaves some time to theirs.
+func (w *watcher) yieldToHeartbeats(ctx context.Context) {
+	var waited time.Duration
+	for i := 0; w.t.home.heartbeats.Load() > 0 && waited < silenceMax/2; i++ {
+		pause := backoff(i / 2)
+		sleep(ctx, pause)
+		waited += pause
+	}
+	sleep(ctx, between(0, shorter(4*waited, silenceMax)))
+}
+
+// awaitHome returns true when the home is ready and differs from the given endpoint, or false when
+// ctx ends. The next stream uses the connection of the check.
+func (w *watcher) awaitHome(ctx context.Context, endpoint int) bool {
+	r := &request{method: http.MethodGet, path: "/readyz", lane: laneProbe}
+	r.accept = func(a *attempt) bool { return a.status == http.StatusOK }
+	for sleep(ctx, between(returnMin, 3*returnMin)) {
+		home := w.t.home.endpoint()
+		if home != endpoint && w.t.doOnce(ctx, home, r) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // noteFailure reports an outage once every endpoint has failed.
@@ -101,10 +142,15 @@ func (w *watcher) setProblem(err error) {
 }
 
 // beginLimit returns how long an endpoint may take to begin its stream. It doubles after each pass
-// over all endpoints, which may only be slow.
+// over all endpoints, which may only be slow. That is likely after the failure of a replica.
 func (w *watcher) beginLimit() time.Duration {
-	if n := len(w.t.endpoints); n > 1 && w.failures/n < 4 {
-		return 2 * patience << (w.failures / n)
+	n := len(w.t.endpoints)
+	doublings := w.failures / n
+	if w.served {
+		doublings += 2
+	}
+	if n > 1 && doublings < 4 {
+		return 2 * patience << doublings
 	}
 	return beginMax
 }
@@ -146,7 +192,20 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	if resp.Header.Get("Callsign-Ping") != "" {
 		body.limit = silenceMax
 	}
-	return attempt{verdict: lost, header: resp.Header, err: w.readEvents(ctx, body)}
+	var isHomeBack bool
+	homing := spawn(streamCtx, func(ctx context.Context) {
+		isHomeBack = w.awaitHome(ctx, endpoint)
+		cancel()
+	})
+	err = w.readEvents(ctx, body)
+	wasSilent := streamCtx.Err() != nil && ctx.Err() == nil
+	homing.stop()
+	if isHomeBack {
+		err = errHomeIsBack
+	} else if wasSilent {
+		w.t.distrust(ctx, endpoint, body.limit)
+	}
+	return attempt{verdict: lost, status: resp.StatusCode, header: resp.Header, err: err}
 }
 
 // judgeRefusal lets other replicas decide if this one is too old for WithNode. A watch that has been

@@ -1,0 +1,91 @@
+package callsign
+
+import (
+	"context"
+	"time"
+)
+
+// comparisonsMax is the number of summaries that must differ before all tickets are listed.
+const comparisonsMax = 3
+
+// audit proves the tickets after a heartbeat whose summary differs from the record.
+func (k *locker) audit(r renewal) error {
+	for comparisons := 0; comparisons < comparisonsMax; comparisons++ {
+		if comparisons > 1 {
+			sleep(k.ctx, backoff(0)) // for the releases that the last list has caused
+		}
+		if comparisons > 0 {
+			k.pauseSenders(shorter(r.ttl/10, time.Second))
+		}
+		page, isProven, err := k.proveChanges(r)
+		k.update(func() { k.isPaused = false })
+		for err == nil && page.More {
+			page, isProven, err = k.proveChanges(r)
+		}
+		if err != nil || isProven {
+			return err
+		}
+		if page.Summary == nil { // an older replica
+			break
+		}
+	}
+	return k.proveAll(r)
+}
+
+// pauseSenders holds further batches back, and waits for those in flight.
+func (k *locker) pauseSenders(limit time.Duration) {
+	ctx, cancel := context.WithTimeout(k.ctx, limit)
+	defer cancel()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.isPaused = true
+	for k.senders > 0 && ctx.Err() == nil {
+		k.mu.Unlock()
+		sleepOrWake(ctx, limit, k.senderEnded)
+		k.mu.Lock()
+	}
+}
+
+// proveChanges applies one page of changes. After the last page, the record has every ticket that
+// the cluster has, so an equal summary shows that the cluster lacks none. That does not hold if the
+// record has forgotten a ticket meanwhile, which the summary may still count.
+func (k *locker) proveChanges(r renewal) (page *ticketPage, isProven bool, err error) {
+	k.mu.Lock()
+	after, forgotten := k.cursor, k.forgotten
+	k.mu.Unlock()
+	page, err = k.list(after, r)
+	if err != nil {
+		return nil, false, err
+	}
+	k.update(func() {
+		k.proveListed(page.Locks, r)
+		k.cursor = *page.After
+		if page.More || page.Summary == nil || k.forgotten != forgotten {
+			return
+		}
+		isProven = *page.Summary == k.expect()
+		if isProven {
+			k.proveExpected(r)
+		}
+	})
+	return page, isProven, nil
+}
+
+// proveAll lists all tickets, and proves those that the cluster still has.
+func (k *locker) proveAll(r renewal) error {
+	k.update(func() { k.expect() })
+	var after uint64
+	for more := true; more; {
+		page, err := k.list(after, r)
+		if err != nil {
+			return err
+		}
+		k.update(func() { k.proveListed(page.Locks, r) })
+		after, more = *page.After, page.More
+	}
+	k.update(func() {
+		k.loseUnlisted()
+		k.cursor = after
+	})
+	return nil
+}
