@@ -389,26 +389,19 @@ static bool find_acquirer(const struct command *c, uint64_t *ret_node_id)
     return false;
 }
 
-/* Tells the core what the request requires of the tickets of its node. */
+/* Tells the core which environments the token is bound to. */
 static void set_tenant(struct exchange *x)
 {
     const struct token *t = x->token;
-    const bool is_the_node = t->node_bound && t->leases;
     struct tenant *tenant = &x->request.tenant;
 
-    if (t->envs_count == 0 || is_the_node) {
+    if (t->envs_count == 0) {
         return;
     }
-    tenant->node_id = x->request.command.node_id;
     tenant->envs_count = t->envs_count;
     memcpy(tenant->envs, t->envs, sizeof(tenant->envs));
-    if (x->route == ROUTE_NODE_BEAT || x->route == ROUTE_NODE_LOCKS) {
-        tenant->rule = TENANT_SHARES;
-    } else if (x->route == ROUTE_NODE_PUT || x->route == ROUTE_NODE_DELETE) {
-        tenant->rule = TENANT_OWNS;
-    } else if (x->route == ROUTE_LOCKS && find_acquirer(&x->request.command, &tenant->node_id)) {
-        /* A node without tickets may be about to lead in another environment. */
-        tenant->rule = t->node_bound || t->leases ? TENANT_OWNS : TENANT_JOINS;
+    if (x->request.command.op == COMMAND_LOCKS && !t->node_bound && !t->leases) {
+        tenant->is_guest = find_acquirer(&x->request.command, &tenant->node_id);
     }
 }
 
@@ -417,7 +410,6 @@ bool auth_permit(struct exchange *x)
     struct service_request *r = &x->request;
 
     r->names_max = 0;
-    r->tenant.rule = TENANT_UNBOUND;
     if (x->token == NULL) {
         return true;
     }
@@ -431,13 +423,8 @@ bool auth_permit(struct exchange *x)
 
 void auth_refuse_tenant(struct exchange *x)
 {
-    if (x->request.tenant.rule == TENANT_JOINS) {
-        (void)forbid(x, "without the binding leases or node, this token acquires only for a node "
-                        "that has tickets already, all in the token's environments");
-    } else {
-        (void)forbid(
-            x, "this node has tickets outside of the token's environments: use another node id");
-    }
+    (void)forbid(x,
+                 "this node has tickets outside of the token's environments: use another node id");
 }
 
 /* --- When the tokens were read again ---------------------------------------- */

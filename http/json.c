@@ -31,7 +31,24 @@ static bool read_object(struct json_scan *s, struct sink *sink)
     return json_scan_value(s, read_member, sink, &value);
 }
 
-/* Reads one object of a list and gives it to the list's take(). */
+static bool read_item(struct json_scan *s, struct sink *sink)
+{
+    struct json_value value;
+
+    if (sink->schema != NULL) {
+        return read_object(s, sink);
+    }
+    if (!json_scan_is_next(s, '"')) {
+        return json_scan_fail(s, "not a string");
+    }
+    if (!json_scan_value(s, NULL, NULL, &value)) {
+        return false;
+    }
+    memcpy(sink->values, &value.text, sizeof(value.text));
+    return true;
+}
+
+/* Reads one item of a list and gives it to the list's take(). */
 static bool read_list_item(struct json_scan *s, const struct json_text *name, void *data)
 {
     struct list_sink *to = data;
@@ -40,7 +57,7 @@ static bool read_list_item(struct json_scan *s, const struct json_text *name, vo
     enum err err;
 
     (void)name;
-    if (!read_object(s, &sink)) {
+    if (!read_item(s, &sink)) {
         return false;
     }
     err = to->list.take(to->list.data, sink.seen, &why);

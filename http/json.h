@@ -55,10 +55,10 @@ struct json_schema {
     unsigned count; /* at most 32 */
 };
 
-/* A list of objects, and the function that takes them. */
+/* A list of objects or strings, and the function that takes them. */
 struct json_list {
-    const struct json_schema *schema; /* the members of each object */
-    void *values;                     /* the current object */
+    const struct json_schema *schema; /* the members of each object; NULL for strings */
+    void *values;                     /* the current object, or struct json_text */
     /* Takes the object in `values`; `seen` is as in struct json_result. An error ends the reading,
      * and *ret_why, static text, says what is wrong. The rest of the text is not checked yet. */
     enum err (*take)(void *data, uint32_t seen, const char **ret_why);

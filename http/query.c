@@ -49,6 +49,7 @@ static const struct param params[] = {
     {"unleased", QUERY_UNLEASED, ERR_BAD_QUERY, 0, "unleased= is neither true nor false"},
     {"state", QUERY_STATE, ERR_BAD_QUERY, 0, "state= is neither up nor down"},
     {"replace", QUERY_REPLACE, ERR_BAD_QUERY, 0, "replace= is neither true nor false"},
+    {"if_unlocked", QUERY_IF_UNLOCKED, ERR_BAD_QUERY, 0, "if_unlocked= is neither true nor false"},
     {"above", QUERY_ABOVE, ERR_BAD_QUERY, 0, "above= is not an integer from 0 to 8000000000000000"},
     {"authority", QUERY_AUTHORITY, ERR_BAD_QUERY, 0, "authority= is neither true nor false"},
     {"credentials", QUERY_CREDENTIALS, ERR_BAD_QUERY, 0, "credentials= is neither true nor false"},
@@ -184,6 +185,8 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
         return q->is_up || equals(value, len, "down");
     case QUERY_REPLACE:
         return read_boolean(value, len, &q->replace);
+    case QUERY_IF_UNLOCKED:
+        return read_boolean(value, len, &q->if_unlocked);
     case QUERY_CREDENTIALS:
         return read_boolean(value, len, &q->with_credentials);
     case QUERY_AUTHORITY:

@@ -48,6 +48,7 @@ enum {
     QUERY_ABOVE = 1 << 22,
     QUERY_CREDENTIALS = 1 << 23,
     QUERY_STATE = 1 << 24,
+    QUERY_IF_UNLOCKED = 1 << 25,
 };
 
 enum { QUERY_WAIT_MAX = 30 };
@@ -74,6 +75,7 @@ struct query {
     bool ids_are_strings;    /* ids=string: ids in JSON are written as strings */
     bool ids_are_positions;  /* ids=positions: the ids of events are positions */
     bool replace;
+    bool if_unlocked;
     bool with_node; /* node=true: each entry of the response has its node */
     bool unleased;
     bool is_up;             /* true for state=up, false for state=down */

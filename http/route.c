@@ -23,7 +23,7 @@ const struct route *route_get(enum route_id id)
 
 bool route_changes(const struct route *r)
 {
-    return strcmp(r->method, "GET") != 0;
+    return r->kind != ROUTE_READ && strcmp(r->method, "GET") != 0;
 }
 
 static bool is_number(const char *placeholder)

@@ -91,7 +91,8 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_CLAIM_OPEN:
         return 0;
     case COMMAND_NODE_DOWN:
-        return COMMAND_IF_REVISION | COMMAND_INCARNATION | COMMAND_EARLY | COMMAND_KEYED;
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_INCARNATION | COMMAND_EARLY |
+               COMMAND_KEYED;
     case COMMAND_LOCKS:
         return COMMAND_INCARNATION;
     case COMMAND_RUNTIME_REMOVE:

@@ -91,7 +91,8 @@ enum command_op {
 
 enum {
     COMMAND_IF_ABSENT = 1 << 0,   /* put, get: only if the name is free; restore begin,
-                                     commit: only if no name is registered */
+                                     commit: only if no name is registered; node down, with
+                                     FEATURE_IF_UNLOCKED: only if the lease has no tickets */
     COMMAND_IF_REVISION = 1 << 1, /* only if the entry has the revision if_revision; node
                                      down: only if the running lease has it; module
                                      remove: only if the module was last used at it */
@@ -213,6 +214,12 @@ static inline bool command_replaces(unsigned op)
 static inline bool command_has_ops(unsigned op)
 {
     return op == COMMAND_BATCH || op == COMMAND_LOCKS;
+}
+
+/* Whether the command deletes a node on condition that this ends no lock. */
+static inline bool command_spares_locks(const struct command *c)
+{
+    return c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_ABSENT) != 0;
 }
 
 /* Whether an idempotency key has 1 to 64 bytes, each printable ASCII or a space. */

@@ -230,6 +230,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
     if (c->op == COMMAND_LOCKS_SKIP) {
         return registry_has(r, FEATURE_ROLL_CALLS);
     }
+    if (command_spares_locks(c)) {
+        return registry_has(r, FEATURE_IF_UNLOCKED);
+    }
     if (command_locks(c->op)) {
         return registry_has(r, FEATURE_LOCKS);
     }

@@ -417,7 +417,7 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
 /* Applies any command, without regard to its idempotency key. `v` must be all zero on entry. */
 static void apply(struct registry *r, const struct command *c, struct verdict *v)
 {
-    const bool releases_formers = registry_locks_releases_formers(r, c);
+    const bool releases_formers = !command_spares_locks(c) && registry_locks_releases_formers(r, c);
 
     if ((c->flags & COMMAND_INCARNATION) != 0 && !command_has_ops(c->op)) {
         v->err = registry_nodes_judge(r, c->node_id, c->incarnation);

@@ -188,6 +188,11 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
 static enum err judge_down(const struct registry *r, const struct command *c,
                            const struct node *node, bool removes)
 {
+    const struct lock_proof tickets = registry_locks_proof(r, c->node_id);
+
+    if (command_spares_locks(c) && lock_proof_any(&tickets)) {
+        return ERR_LOCKS_HELD;
+    }
     if ((c->flags & COMMAND_IF_REVISION) != 0) {
         if (has_lease(node) && node->lease->up && node->lease->revision == c->if_revision) {
             return ERR_OK;

@@ -2,12 +2,6 @@
 
 #include "registry_internal.h"
 
-struct tenant_survey {
-    const struct tenant *tenant;
-    bool has_inside;  /* the node has a ticket in the tenant's environments */
-    bool has_outside; /* it has one in another environment */
-};
-
 static bool has_env(const struct tenant *t, uint64_t env_id)
 {
     for (unsigned i = 0; i < t->envs_count; i++) {
@@ -18,54 +12,72 @@ static bool has_env(const struct tenant *t, uint64_t env_id)
     return false;
 }
 
-static bool is_survey_decided(const struct tenant_survey *s)
+/* Whether it is known without a walk that the session has no tickets of other tenants. */
+static bool is_within(const struct registry *r, const struct tenant *t)
 {
-    if (s->tenant->rule == TENANT_SHARES) {
-        return s->has_inside;
-    }
-    return s->has_outside;
+    return t->envs_count == 1 && shares_of(&r->locks->shares, t->envs[0]).count == r->locks->weight;
 }
 
-/* Tickets of plain entries do not count: any token can cause them, for any node. */
-static void survey_session(struct tenant_survey *s, const struct lock_session *session)
+/* Sums up the tickets outside of the tenant's environments. Tickets of plain entries do not count:
+ * any token can cause them, for any node. `s` may be NULL. */
+static struct lock_proof sum_foreign(const struct registry *r, const struct lock_session *s,
+                                     const struct tenant *t)
 {
-    const struct list *end = &session->tickets;
+    struct lock_proof sum = {.held = 0};
 
-    for (struct list *at = end->next; at != end && !is_survey_decided(s); at = at->next) {
+    if (s == NULL || is_within(r, t)) {
+        return sum;
+    }
+    for (struct list *at = s->tickets.next; at != &s->tickets; at = at->next) {
         const struct lock *l = locks_of_record(LIST_ENTRY(at, struct record, link));
 
-        if (lock_is_plain(l)) {
+        if (lock_is_plain(l) || has_env(t, l->record.env_id)) {
             continue;
         }
-        if (has_env(s->tenant, l->record.env_id)) {
-            s->has_inside = true;
+        if (l->stage == LOCK_HOLDS) {
+            sum.held++;
+            sum.tokens += l->token;
+        } else if (l->stage == LOCK_LOST) {
+            sum.lost++;
         } else {
-            s->has_outside = true;
+            sum.waiting++;
         }
     }
+    return sum;
 }
 
 bool registry_tenant_permits(const struct registry *r, const struct tenant *t)
 {
-    struct tenant_survey s = {.tenant = t};
-    const struct lock_session *session;
+    const struct lock_session *s;
+    struct lock_proof foreign;
 
-    if (t->rule == TENANT_UNBOUND) {
+    if (!t->is_guest) {
         return true;
     }
-    session = locks_find_live(r->locks, t->node_id);
-    if (session != NULL) {
-        survey_session(&s, session);
-    }
-    session = locks_next_closing(r->locks, t->node_id, 0);
-    while (session != NULL) {
-        if (session->terms.state == LOCK_SESSION_LINGERS) {
-            survey_session(&s, session);
+    foreign = sum_foreign(r, locks_find_live(r->locks, t->node_id), t);
+    s = locks_next_closing(r->locks, t->node_id, 0);
+    while (s != NULL && !lock_proof_any(&foreign)) {
+        if (s->terms.state == LOCK_SESSION_LINGERS) {
+            foreign = sum_foreign(r, s, t);
         }
-        session = locks_next_closing(r->locks, t->node_id, session->terms.number);
+        s = locks_next_closing(r->locks, t->node_id, s->terms.number);
     }
-    if (s.has_outside) {
-        return t->rule == TENANT_SHARES && s.has_inside;
+    return !lock_proof_any(&foreign);
+}
+
+struct lock_proof registry_tenant_proof(const struct registry *r, const struct tenant *t,
+                                        uint64_t node_id)
+{
+    struct lock_proof proof = registry_locks_proof(r, node_id);
+    struct lock_proof foreign;
+
+    if (t->envs_count == 0) {
+        return proof;
     }
-    return t->rule != TENANT_JOINS || s.has_inside;
+    foreign = sum_foreign(r, locks_find_live(r->locks, node_id), t);
+    proof.held -= foreign.held;
+    proof.waiting -= foreign.waiting;
+    proof.lost -= foreign.lost;
+    proof.tokens -= foreign.tokens;
+    return proof;
 }

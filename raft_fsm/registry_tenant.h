@@ -1,11 +1,11 @@
 /*
  * registry_tenant.h - keeps a token that is bound to environments from the locks of other ones.
  *
- * All tickets of a node share its lease, its proof, its limit of tickets and its mark of
- * disconnection. So such a token must not act for a node that has tickets in other environments.
- * The replica that takes a request decides this after the read gate, at every feature level.
+ * A node can have tickets in several environments. The summary that such a token gets covers only
+ * its own ones, so no other tenant can change its proof. The replica that takes a request decides
+ * this, at every feature level.
  *
- * Threads: as registry.h. Memory: none. A call takes time linear in the tickets of the node.
+ * Threads: as registry.h. Memory: none. A call may take time linear in the tickets of the node.
  */
 #ifndef CALLSIGN_RAFT_FSM_REGISTRY_TENANT_H
 #define CALLSIGN_RAFT_FSM_REGISTRY_TENANT_H
@@ -14,25 +14,21 @@
 #include <stdint.h>
 
 #include "command_claim.h"
-
-struct registry;
-
-/* What a request requires of the tickets of its node. */
-enum tenant_rule {
-    TENANT_UNBOUND, /* nothing */
-    TENANT_SHARES,  /* there are none, or some are in the token's environments */
-    TENANT_OWNS,    /* none is in another environment */
-    TENANT_JOINS,   /* there are some, and none is in another environment */
-};
+#include "registry_locks.h"
 
 struct tenant {
-    enum tenant_rule rule;
-    uint64_t node_id;
-    unsigned envs_count;
+    unsigned envs_count; /* 0: all environments */
     uint64_t envs[COMMAND_BINDING_ENVS_MAX];
+    bool is_guest; /* the request acquires for node_id, and the token has no right to that node */
+    uint64_t node_id;
 };
 
-/* Whether the tickets of t->node_id fulfil t->rule, including those of its earlier leases. */
+/* Returns false for a guest whose node has a ticket in another environment, even of an earlier
+ * lease. */
 bool registry_tenant_permits(const struct registry *r, const struct tenant *t);
+
+/* Like registry_locks_proof(), but counts only tickets in the tenant's environments. */
+struct lock_proof registry_tenant_proof(const struct registry *r, const struct tenant *t,
+                                        uint64_t node_id);
 
 #endif

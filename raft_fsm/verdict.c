@@ -69,6 +69,7 @@ static const struct {
     {57, ERR_TOO_MANY_NAMES},
     {58, ERR_NAME_LOCKED},
     {59, ERR_CLAIM_LOCKED},
+    {60, ERR_LOCKS_HELD},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

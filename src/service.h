@@ -45,7 +45,7 @@
 
 enum service_op {
     SERVICE_WRITE,      /* apply `command` through the log */
-    SERVICE_READ,       /* look up (command.env_id, command.name) */
+    SERVICE_READ,       /* look up (command.env_id, command.name), or the names of `lookup` */
     SERVICE_LIST,       /* a page of the names of command.env_id, as `list` says */
     SERVICE_WATCH,      /* begin a watch: returns a view of the registry, or only waits for a
                         * revision */
@@ -83,8 +83,9 @@ static inline bool service_op_reports(enum service_op op)
 /* The queue of the next step of a request on the core thread (core_lanes.h). */
 enum core_lane {
     CORE_LANE_NONE,
-    CORE_LANE_NEW,    /* submitted, not begun yet */
-    CORE_LANE_LOOKUP, /* one name or one node */
+    CORE_LANE_BEAT,   /* a heartbeat that is not begun yet */
+    CORE_LANE_NEW,    /* any other request that is not begun yet */
+    CORE_LANE_LOOKUP, /* the names of a lookup, or one node */
     CORE_LANE_PAGE,   /* a page of names or nodes, or a view for a watch */
     CORE_LANE_SCAN,   /* a filtered page of names; examines up to SERVICE_PAGE_SCAN_MAX entries */
     CORE_LANES,
@@ -189,6 +190,19 @@ struct service_list {
     unsigned limit; /* 1 to SERVICE_PAGE_MAX */
 };
 
+enum {
+    SERVICE_LOOKUP_MAX = 128,             /* names of one lookup */
+    SERVICE_LOOKUP_NAMES_MAX = 32 * 1024, /* bytes of all these names */
+};
+
+/* Names to look up together. The core sets each owner; its revision is 0 if the name is free. */
+struct service_lookup {
+    unsigned count;
+    size_t names_bytes;
+    struct entry at[SERVICE_LOOKUP_MAX];
+    char names[];
+};
+
 /* The address of a node; empty if it has none. */
 struct service_address {
     const char *text; /* not NUL-terminated */
@@ -240,6 +254,7 @@ struct service_locks {
     unsigned count;
     bool more;
     uint64_t after; /* the next page of a node's tickets has the changes after this version */
+    struct lock_proof summary; /* on the last page of a node: registry_tenant_proof() */
     struct lock_info at[];
 };
 
@@ -377,6 +392,7 @@ struct service_request {
      * response includes the node that has the name. */
     struct service_list list;
     enum service_consistency consistency; /* READ, LIST, WATCH, NODES */
+    struct service_lookup *lookup;        /* READ: NULL for one name; owned by the caller */
     struct service_members *members;      /* MEMBERS; owned by the caller */
     uint64_t at_least;    /* the response reflects at least this revision; not with SERVICE_STALE */
     bool fresh;           /* WATCH: the view includes everything that is committed now, like a
@@ -391,7 +407,7 @@ struct service_request {
     uint64_t since_ms;    /* when the timeout began, in the time of clock.h; 0: when the core
                           * receives the request */
     uint64_t names_max;   /* WRITE: approximate quota of names per environment; 0: unlimited */
-    struct tenant tenant; /* ERR_FORBIDDEN unless registry_tenant_permits() */
+    struct tenant tenant; /* limits summaries of tickets; a WRITE may get ERR_FORBIDDEN */
     void *owner;          /* the caller's own pointer */
     atomic_bool gone;     /* claims, reads: the client has gone; may be set after submit */
 
@@ -419,7 +435,8 @@ struct service_request {
      * the history. */
     struct registry_view *view;
     /* Result of a successful LOCKS, or LOCKS_WAIT with a name. The caller calls free(). After a
-     * wait, the page has the awaited ticket if that still exists. */
+     * wait, the page has the awaited ticket if that still exists. A wait without a name has a
+     * page only if that is empty. */
     struct service_locks *locks;
     struct service_metrics *metrics; /* result of METRICS; the caller calls free() */
 

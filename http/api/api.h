@@ -32,8 +32,12 @@ void api_list_compare(struct exchange *x);
 /* Responds with the page that the core has returned. */
 void api_list_reply(struct exchange *x);
 
-/* Appends the member "node" to the unfinished entry in x->out, if the request has node=true. */
-void api_nodes_add_holder(struct exchange *x);
+/* Appends the member "node" to the unfinished entry in x->out, if the request has node=true.
+ * `index` counts the entries of the response from 0. */
+void api_nodes_add_holder(struct exchange *x, unsigned index);
+
+/* Appends the summary of a node's tickets as a JSON object. */
+void api_nodes_put_proof(struct buf *out, const struct lock_proof *p);
 
 /* Appends the members "state" and, if the ticket has one, "token" to a JSON object. */
 void api_locks_put_state(struct buf *out, enum lock_state state, uint64_t token);

@@ -306,7 +306,6 @@ static void begin_wait(struct exchange *x)
                           .node_id = op.node_id,
                           .process_id = op.process_id,
                           .incarnation = c->incarnation};
-    x->request.tenant.rule = TENANT_UNBOUND; /* the ticket exists, so it is too late to refuse */
     x->request.wait_ms = (uint32_t)x->query.wait * 1000;
     exchange_ask(x, SERVICE_LOCKS_WAIT);
 }

@@ -2,7 +2,7 @@
  * GET /api/locks and GET /api/nodes/{node_id}/locks: the tickets on a name, and those of a node.
  *
  * With wait=, the core gets two requests: one waits, and the next reads the page. So no memory is
- * reserved for the page during the wait.
+ * reserved for the page during the wait. An empty page comes with the first response.
  */
 #include "base/buf.h"
 #include "http/api/api.h"
@@ -103,6 +103,10 @@ static void put_page(struct exchange *x)
     json_put_bool(out, page->more);
     buf_put_string(out, ",\"revision\":");
     buf_put_decimal(out, x->request.revision);
+    if (x->route == ROUTE_NODE_LOCKS && !page->more) {
+        buf_put_string(out, ",\"summary\":");
+        api_nodes_put_proof(out, &page->summary);
+    }
     buf_put_string(out, "}\n");
 }
 
@@ -116,7 +120,7 @@ void api_locks_get_answer(struct exchange *x)
     if (!exchange_has_succeeded(x)) {
         return;
     }
-    if (r->op == SERVICE_LOCKS_WAIT) {
+    if (r->locks == NULL) {
         r->wait_ms = 0;
         /* The first request, which waited, has already passed the read gate. */
         r->consistency = SERVICE_AT_LEAST;

@@ -138,11 +138,10 @@ void api_nodes_beat(struct exchange *x)
     }
 }
 
-/* Appends the member "locks". The sum of the tokens is truncated to 53 bits, which every parser of
- * JSON reads exactly. */
-static void put_proof(struct buf *out, const struct lock_proof *p)
+/* The sum of the tokens is truncated to 53 bits, which every parser of JSON reads exactly. */
+void api_nodes_put_proof(struct buf *out, const struct lock_proof *p)
 {
-    buf_put_string(out, ",\"locks\":{\"held\":");
+    buf_put_string(out, "{\"held\":");
     buf_put_decimal(out, p->held);
     buf_put_string(out, ",\"waiting\":");
     buf_put_decimal(out, p->waiting);
@@ -164,7 +163,8 @@ void api_nodes_beat_answer(struct exchange *x)
     buf_put_string(&x->out, "{\"ttl_ms\":");
     buf_put_decimal(&x->out, r->ask.ttl_ms);
     if (lock_proof_any(&r->ask.locks)) {
-        put_proof(&x->out, &r->ask.locks);
+        buf_put_string(&x->out, ",\"locks\":");
+        api_nodes_put_proof(&x->out, &r->ask.locks);
     }
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, JSON_CONTENT_TYPE);
@@ -178,6 +178,9 @@ void api_nodes_delete(struct exchange *x)
         return;
     }
     x->request.command.op = COMMAND_NODE_DOWN;
+    if (x->query.if_unlocked) {
+        x->request.command.flags |= COMMAND_IF_ABSENT;
+    }
     exchange_ask(x, SERVICE_WRITE);
 }
 
@@ -259,13 +262,13 @@ static void put_node(struct buf *out, const struct service_node *n)
     buf_put_char(out, '}');
 }
 
-void api_nodes_add_holder(struct exchange *x)
+void api_nodes_add_holder(struct exchange *x, unsigned index)
 {
     struct buf *out = &x->out;
 
     if (x->request.nodes != NULL) {
         buf_put_string(out, ",\"node\":");
-        put_node(out, &x->request.nodes->at[0]);
+        put_node(out, &x->request.nodes->at[index]);
     }
 }
 

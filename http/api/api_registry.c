@@ -73,7 +73,7 @@ static void reply_entry(struct exchange *x, int status, const struct owner *owne
     struct entry e = make_entry(x, owner);
 
     entry_put_fields(&x->out, &e);
-    api_nodes_add_holder(x);
+    api_nodes_add_holder(x, 0);
     buf_put_string(&x->out, "}\n");
     /* A response with the node gets no ETag: the node may change while the entry does not. */
     x->has_etag = x->request.nodes == NULL;

@@ -14,6 +14,9 @@
 
 /* Interval between two scans of the deadlines. */
 enum { SCAN_MS = 20 };
+/* The same for waits for locks. The polls that one scan ends, and the heartbeats that follow them,
+ * share wake-ups and rounds of the read gate. */
+enum { POLLS_SCAN_MS = 50 };
 /* Requests whose deadlines are checked in one iteration: about 0.2 ms. */
 enum { SCAN_REQUESTS = 4096 };
 /* Entries of dead nodes that are freed in one iteration: about a millisecond. */
@@ -34,6 +37,11 @@ static struct registry *registry(const struct core *c)
     return c->consensus.fsm.registry;
 }
 
+static struct core_requests *requests_of(struct core *c, const struct service_request *r)
+{
+    return r->op == SERVICE_LOCKS_WAIT ? &c->polls : &c->requests;
+}
+
 /* --- Answering --------------------------------------------------------------- */
 
 void core_answer(struct core *c, struct service_request *r, enum err e)
@@ -45,6 +53,7 @@ void core_answer(struct core *c, struct service_request *r, enum err e)
     }
     r->leader_id = consensus_leader(&c->consensus);
     list_remove(&r->link);
+    requests_of(c, r)->count--;
     c->live_count--;
     if (e == ERR_NO_LEADER) {
         c->stats.refused_no_leader++;
@@ -168,14 +177,20 @@ static bool add_limits(struct core *c, struct service_request *r)
     return registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
 }
 
+/* Whether a wrong ERR_UPGRADE_IN_PROGRESS would make the client use a weaker protocol. */
+static bool has_fallback(const struct command *k)
+{
+    return k->op == COMMAND_LOCKS || command_spares_locks(k);
+}
+
 /* After a start this replica does not know yet how many names there are, and whether the cluster
  * has a level at which the token's bindings can be sent (registry_writable). */
 static bool must_catch_up(const struct core *c, const struct service_request *r)
 {
-    if (r->command.op == COMMAND_LOCKS && !registry_has(registry(c), FEATURE_LOCKS)) {
-        return true; /* a wrong refusal would make the client use a weaker protocol */
+    if (has_fallback(&r->command) && !registry_permits(registry(c), &r->command)) {
+        return true;
     }
-    if (r->tenant.rule != TENANT_UNBOUND) {
+    if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */
     }
     return !c->was_caught_up && (r->names_max != 0 || (r->command.flags & COMMAND_BOUND) != 0);
@@ -205,6 +220,8 @@ static void submit_write_confirmed(struct core *c, struct service_request *r)
     (void)add_limits(c, r);
     if (!registry_permits(registry(c), &r->command)) {
         core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
+    } else if (!registry_tenant_permits(registry(c), &r->tenant)) {
+        core_answer(c, r, ERR_FORBIDDEN);
     } else if (exceeds_quota(c, r, &v)) {
         on_verdict(c, r, &v);
     } else {
@@ -266,10 +283,8 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
         leases_confirmed(&c->leases);
         return;
     }
-    if (r->lock_state == CORE_LOCK_NONE && !registry_tenant_permits(registry(c), &r->tenant)) {
-        core_answer(c, r, ERR_FORBIDDEN);
-    } else if (r->op == SERVICE_HEARTBEAT) {
-        core_nodes_beat(c, r);
+    if (r->op == SERVICE_HEARTBEAT) {
+        core_nodes_caught_up(c, r);
     } else if (r->op != SERVICE_WRITE) {
         core_reads_open(c, r);
     } else if (r->claim_state == CORE_CLAIM_NONE) {
@@ -281,19 +296,6 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
 
 /* --- Requests ----------------------------------------------------------------------- */
 
-/* Like a write, a heartbeat is refused only after it has passed the read gate. */
-static void begin_heartbeat(struct core *c, struct service_request *r)
-{
-    list_init(&r->ask.item.link);
-    list_init(&r->waiter.link);
-    if (registry_tenant_permits(registry(c), &r->tenant)) {
-        core_nodes_beat(c, r);
-        return;
-    }
-    r->waiter.from = 0;
-    readgate_submit(&c->readgate, &r->waiter);
-}
-
 /* Runs the first step of a request. */
 static void begin(struct core *c, struct service_request *r)
 {
@@ -301,11 +303,11 @@ static void begin(struct core *c, struct service_request *r)
         core_fill(c, r);
     } else if (c->draining) {
         core_answer(c, r, ERR_SHUTTING_DOWN);
-    } else if (r->command.op != COMMAND_LOCKS && !registry_permits(registry(c), &r->command)) {
-        /* Locks are checked after the read gate: see must_catch_up(). */
+    } else if (!has_fallback(&r->command) && !registry_permits(registry(c), &r->command)) {
+        /* The others are checked after the read gate: see must_catch_up(). */
         core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
     } else if (r->op == SERVICE_HEARTBEAT) {
-        begin_heartbeat(c, r);
+        core_nodes_beat(c, r);
     } else if (r->op == SERVICE_MEMBERS) {
         members_submit(&c->members, r);
     } else if (r->op != SERVICE_WRITE) {
@@ -319,6 +321,7 @@ void core_submit(struct core *c, struct service_request *r)
 {
     uint64_t now_ms = now(c);
     const uint64_t since_ms = r->since_ms != 0 ? r->since_ms : now_ms;
+    struct core_requests *q = requests_of(c, r);
 
     r->core = c;
     r->revision = 0;
@@ -328,9 +331,12 @@ void core_submit(struct core *c, struct service_request *r)
     r->lane = CORE_LANE_NONE;
     r->deadline_ms = since_ms + r->timeout_ms;
     r->wait_end_ms = now_ms + r->wait_ms;
-    list_push_back(&c->live, &r->link);
+    list_push_back(&q->live, &r->link);
+    q->count++;
     c->live_count++;
-    if (c->live_count > CORE_REQUESTS_MAX) {
+    if (r->op == SERVICE_HEARTBEAT && q->count <= CORE_REQUESTS_MAX + CORE_HEARTBEATS_RESERVE) {
+        core_lanes_add(c, r, CORE_LANE_BEAT);
+    } else if (q->count > CORE_REQUESTS_MAX) {
         core_answer(c, r, ERR_OVERLOADED);
     } else {
         core_lanes_add(c, r, CORE_LANE_NEW);
@@ -394,27 +400,27 @@ static bool waits_for_missing_leader(const struct core *c, const struct service_
            core_leader_wait_expired(c);
 }
 
-/* Checks all requests every SCAN_MS, over several iterations if there are many. Checked ones move
+/* Checks the requests at an interval, over several iterations if there are many. Checked ones move
  * to the end of the list. */
-static void scan_deadlines(struct core *c)
+static void scan_deadlines(struct core *c, struct core_requests *q, unsigned interval_ms)
 {
     uint64_t now_ms = now(c);
 
-    if (c->unscanned == 0 && now_ms >= c->next_scan_ms) {
-        c->next_scan_ms = now_ms + SCAN_MS;
-        c->unscanned = c->live_count;
+    if (q->unscanned == 0 && now_ms >= q->next_scan_ms) {
+        q->next_scan_ms = now_ms - now_ms % interval_ms + interval_ms;
+        q->unscanned = q->count;
         core_note_leading(c);
     }
-    for (unsigned left = SCAN_REQUESTS; left > 0 && c->unscanned > 0; left--) {
-        struct list *link = list_pop_front(&c->live);
+    for (unsigned left = SCAN_REQUESTS; left > 0 && q->unscanned > 0; left--) {
+        struct list *link = list_pop_front(&q->live);
         struct service_request *r;
 
         if (link == NULL) {
-            c->unscanned = 0;
+            q->unscanned = 0;
             return;
         }
-        c->unscanned--;
-        list_push_back(&c->live, link);
+        q->unscanned--;
+        list_push_back(&q->live, link);
         r = LIST_ENTRY(link, struct service_request, link);
         if (is_past_deadline(r, now_ms) || waits_for_missing_leader(c, r) ||
             core_claims_must_leave(c, r)) {
@@ -468,6 +474,7 @@ void core_turn(struct core *c)
     core_confirm_turn(c);
     core_space_turn(c);
     reroute(c);
+    core_lanes_run(c, CORE_LANE_BEAT, begin);
     core_lanes_run(c, CORE_LANE_NEW, begin);
     leases_turn(&c->leases, c->seen_leader);
     c->busy = readgate_turn(&c->readgate);
@@ -475,11 +482,12 @@ void core_turn(struct core *c)
     core_view_turn(&c->view, registry(c), now(c));
     core_claims_turn(c);
     core_locks_turn(c);
-    scan_deadlines(c);
+    scan_deadlines(c, &c->requests, SCAN_MS);
+    scan_deadlines(c, &c->polls, POLLS_SCAN_MS);
     c->busy |= registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
     c->busy |= fsm_reclaim(&c->consensus.fsm);
     c->busy |= core_runtimes_turn(c);
-    c->busy |= c->unscanned > 0;
+    c->busy |= c->requests.unscanned > 0 || c->polls.unscanned > 0;
     c->hurried = core_lanes_wait(&c->lanes);
     /* During a pause of this replica another one may have become leader, and links may have been
      * lost. Until a leader is confirmed, writes wait here: their outcome would be unknown. */
@@ -512,7 +520,8 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     c->env = *env;
     c->id = id;
     c->election_timeout_ms = config->consensus.election_timeout_ms;
-    list_init(&c->live);
+    list_init(&c->requests.live);
+    list_init(&c->polls.live);
     list_init(&c->parked);
     core_space_set(c, false);
     core_lanes_init(&c->lanes);
@@ -588,17 +597,18 @@ bool core_idle(const struct core *c)
     return c->live_count == 0 && !c->consensus.transferring;
 }
 
+static void expire_all(struct core *c, struct core_requests *q)
+{
+    while (!list_empty(&q->live)) {
+        expire(c, LIST_ENTRY(q->live.next, struct service_request, link), ERR_SHUTTING_DOWN);
+    }
+}
+
 void core_close(struct core *c, void (*closed)(void *data))
 {
-    struct list *link = c->live.next;
-
     c->draining = true;
-    while (link != &c->live) {
-        struct service_request *r = LIST_ENTRY(link, struct service_request, link);
-
-        link = link->next;
-        expire(c, r, ERR_SHUTTING_DOWN);
-    }
+    expire_all(c, &c->requests);
+    expire_all(c, &c->polls);
     list_remove(&c->confirm.waiter.link);
     core_view_drop(&c->view);
     leases_close(&c->leases);

@@ -21,8 +21,7 @@
  *      the consistency it asked for. A stale read is not answered from a state
  *      that is older than the one before the start.
  *
- * Threads: the core thread. Memory: at most CORE_REQUESTS_MAX requests, the
- * callers' memory.
+ * Threads: the core thread. Memory: requests belong to the callers; see CORE_REQUESTS_MAX.
  */
 #ifndef CALLSIGN_CORE_H
 #define CALLSIGN_CORE_H
@@ -52,7 +51,10 @@
 
 struct roster;
 
-enum { CORE_REQUESTS_MAX = 65536 };
+enum {
+    CORE_REQUESTS_MAX = 65536,       /* limit on the waits for locks, and on all other requests */
+    CORE_HEARTBEATS_RESERVE = 65536, /* heartbeats may exceed that limit by this number */
+};
 
 struct core_config {
     struct consensus_config consensus;
@@ -106,6 +108,14 @@ struct core_confirm {
     bool has_level;          /* this replica does not wait for the feature level any more */
 };
 
+/* Unfinished requests that share a limit, and whose deadlines are checked together. */
+struct core_requests {
+    struct list live; /* linked by `link` */
+    unsigned count;
+    unsigned unscanned; /* requests that are still to be checked in this round */
+    uint64_t next_scan_ms;
+};
+
 struct core {
     struct consensus consensus;
     struct readgate readgate;
@@ -120,18 +130,17 @@ struct core {
     struct core_env env;
     uint64_t id;
     unsigned election_timeout_ms;
-    struct list live; /* all unfinished requests, linked by `link` */
-    unsigned live_count;
-    struct list parked;   /* proposals that wait for a leader */
-    struct list catching; /* reads with at_least that wait for a revision */
+    struct core_requests polls;    /* SERVICE_LOCKS_WAIT: each idle session has one */
+    struct core_requests requests; /* all others */
+    unsigned live_count;           /* both together */
+    struct list parked;            /* proposals that wait for a leader */
+    struct list catching;          /* reads with at_least that wait for a revision */
     uint64_t seen_revision;
     struct core_confirm confirm;
     bool is_caught_up;  /* this replica has caught up with the current leader */
     bool was_caught_up; /* this replica has caught up at least once, so it may serve stale reads */
     uint64_t seen_leader;
     struct core_heard heard[CONSENSUS_MEMBERS_MAX];
-    uint64_t next_scan_ms;
-    unsigned unscanned;         /* requests whose deadlines are still to be checked in this round */
     uint64_t leader_seen_ms;    /* when this replica last knew a leader */
     uint64_t leader_contact_ms; /* when the last message from a leader arrived; 0: never */
     struct clock_pause pause;

@@ -100,6 +100,8 @@ void core_links_turn(struct core *c);
 
 /* Handles SERVICE_HEARTBEAT. */
 void core_nodes_beat(struct core *c, struct service_request *r);
+/* Continues a heartbeat whose summary had to wait for the read gate. */
+void core_nodes_caught_up(struct core *c, struct service_request *r);
 /* Handles SERVICE_NODES once this replica's state is new enough. Responds immediately, or after the
  * leader has reported the remaining lease times. */
 void core_nodes_read(struct core *c, struct service_request *r);

@@ -50,7 +50,7 @@ static bool is_abandoned(const struct core *c, const struct service_request *r)
 /* Whether to read the clock after this step. */
 static bool is_due(struct core_lanes *l, enum core_lane lane)
 {
-    bool is_short = lane == CORE_LANE_NEW || lane == CORE_LANE_LOOKUP;
+    bool is_short = lane == CORE_LANE_BEAT || lane == CORE_LANE_NEW || lane == CORE_LANE_LOOKUP;
 
     l->steps++;
     if (is_short && l->steps < CORE_LANE_UNSEEN) {

@@ -65,9 +65,30 @@ static bool is_gone(const struct service_request *r)
     return atomic_load_explicit(&r->gone, memory_order_relaxed);
 }
 
+static bool on_new_ticket(void *data, const struct lock_info *info)
+{
+    bool *is_found = data;
+
+    (void)info;
+    *is_found = true;
+    return false;
+}
+
+/* Whether the page of a poll would have a ticket. */
+static bool has_changes(const struct core *c, const struct service_request *r)
+{
+    bool is_found = false;
+
+    if (r->locks_after < registry_locks_version(registry(c))) {
+        registry_locks_walk_node(registry(c), r->command.node_id, r->locks_after, on_new_ticket,
+                                 &is_found);
+    }
+    return is_found;
+}
+
 static void finish(struct core *c, struct service_request *r, enum err err)
 {
-    const bool has_page = r->op == SERVICE_LOCKS || r->command.name_len > 0;
+    const bool has_page = r->op == SERVICE_LOCKS || r->command.name_len > 0 || !has_changes(c, r);
 
     list_remove(&r->waiter.link);
     r->lock_state = CORE_LOCK_NONE;
@@ -184,25 +205,12 @@ static void lose_client(struct core *c, struct service_request *r)
     }
 }
 
-static bool on_new_ticket(void *data, const struct lock_info *info)
-{
-    bool *is_found = data;
-
-    (void)info;
-    *is_found = true;
-    return false;
-}
-
 /* Completes a poll if its page would not be empty. This is how a client learns of a ticket that a
  * late copy of an acquire has made. */
 static void look_for_tickets(struct core *c, struct service_request *r)
 {
-    bool is_found = false;
-
     r->locks_look_ms = now(c) + LOOK_MS;
-    registry_locks_walk_node(registry(c), r->command.node_id, r->locks_after, on_new_ticket,
-                             &is_found);
-    if (is_found) {
+    if (has_changes(c, r)) {
         finish(c, r, judge_lease(c, &r->command));
     }
 }

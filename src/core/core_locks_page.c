@@ -72,5 +72,8 @@ struct service_locks *core_locks_page(const struct registry *registry,
     } else {
         page->after = registry_locks_version(registry);
     }
+    if (!f.more && r->command.name_len == 0) {
+        page->summary = registry_tenant_proof(registry, &r->tenant, r->command.node_id);
+    }
     return page;
 }

@@ -57,6 +57,36 @@ static bool on_node(void *data, const struct node_info *i)
     return true;
 }
 
+static void allocate_page(struct node_paging *g, size_t texts)
+{
+    const unsigned limit = g->list->limit;
+
+    g->page = mem_zalloc(1, sizeof *g->page + limit * sizeof g->page->at[0] + texts);
+    g->texts = (char *)(g->page->at + limit);
+    g->texts_left = texts;
+}
+
+struct service_nodes *core_nodelist_holders(const struct registry *r,
+                                            const struct service_lookup *lookup)
+{
+    const struct service_list list = {.limit = lookup->count};
+    struct node_paging g = {.list = &list};
+    struct node_info info;
+
+    allocate_page(&g, (size_t)list.limit * SERVICE_NODE_TEXT_MAX);
+    for (unsigned i = 0; i < lookup->count; i++) {
+        const struct owner *owner = &lookup->at[i].owner;
+
+        if (owner->revision != 0) {
+            const bool is_known = registry_nodes_find(r, owner->node_id, &info);
+
+            CHECK(is_known);
+            on_node(&g, &info);
+        }
+    }
+    return g.page;
+}
+
 struct service_nodes *core_nodelist(const struct registry *r, const struct service_list *list)
 {
     size_t texts = (size_t)list->limit * SERVICE_NODE_TEXT_MAX;
@@ -64,10 +94,7 @@ struct service_nodes *core_nodelist(const struct registry *r, const struct servi
     struct node_info info;
 
     CHECK(list->limit > 0 && list->limit <= SERVICE_PAGE_MAX);
-    texts = MIN(texts, SERVICE_PAGE_NAMES_MAX);
-    g.page = mem_zalloc(1, sizeof *g.page + list->limit * sizeof g.page->at[0] + texts);
-    g.texts = (char *)(g.page->at + list->limit);
-    g.texts_left = texts;
+    allocate_page(&g, MIN(texts, SERVICE_PAGE_NAMES_MAX));
     if (!list->by_node) {
         registry_nodes_walk(r, list->node_id, on_node, &g);
     } else if (registry_nodes_find(r, list->node_id, &info)) {

@@ -15,4 +15,8 @@ struct registry;
  * NULL; if the node does not exist, the page is empty. */
 struct service_nodes *core_nodelist(const struct registry *r, const struct service_list *list);
 
+/* Returns a page with the node of each name that `lookup` has found. The caller calls free(). */
+struct service_nodes *core_nodelist_holders(const struct registry *r,
+                                            const struct service_lookup *lookup);
+
 #endif

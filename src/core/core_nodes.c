@@ -6,13 +6,54 @@
 
 /* --- Heartbeats ---------------------------------------------------------------- */
 
+static void answer_tenant(struct core *c, struct service_request *r)
+{
+    r->ask.locks = registry_tenant_proof(c->consensus.fsm.registry, &r->tenant, r->ask.node_id);
+    core_answer(c, r, ERR_OK);
+}
+
+/* Whether this replica has the leader's summary. Tokens only rise, so it then has the same held
+ * locks. This is always true on the leader. */
+static bool has_same_proof(const struct core *c, const struct lease_ask *a)
+{
+    const struct lock_proof own = registry_locks_proof(c->consensus.fsm.registry, a->node_id);
+
+    return own.held == a->locks.held && own.tokens == a->locks.tokens &&
+           own.waiting == a->locks.waiting && own.lost == a->locks.lost;
+}
+
+/* The leader sums up all environments. For a token that is bound to some, the summary comes from
+ * the state of this replica, which may have to catch up first. */
 static void on_beat(struct lease_ask *a, enum err err)
 {
     struct service_request *r = LIST_ENTRY(a, struct service_request, ask);
+    struct core *c = r->core;
 
     /* The leader's revision, which this replica may not have applied yet. */
     r->revision = a->revision;
-    core_answer(r->core, r, err);
+    if (err != ERR_OK || r->tenant.envs_count == 0 || !lock_proof_any(&a->locks)) {
+        core_answer(c, r, err);
+    } else if (has_same_proof(c, a)) {
+        answer_tenant(c, r);
+    } else {
+        r->waiter.from = 0;
+        readgate_submit(&c->readgate, &r->waiter);
+    }
+}
+
+void core_nodes_caught_up(struct core *c, struct service_request *r)
+{
+    const struct registry *registry = c->consensus.fsm.registry;
+    struct node_info lease;
+    const bool is_up = registry_nodes_clock(registry, r->ask.node_id, &lease) != NULL;
+
+    if (!is_up || lease.revision > r->ask.revision) {
+        /* The renewed lease has ended or was replaced, so the heartbeat begins again. */
+        core_lanes_add(c, r, CORE_LANE_BEAT);
+        return;
+    }
+    r->revision = registry_revision(registry);
+    answer_tenant(c, r);
 }
 
 void core_nodes_beat(struct core *c, struct service_request *r)

@@ -17,6 +17,20 @@ static struct registry *registry(const struct core *c)
 
 /* --- Looking up ------------------------------------------------------------------ */
 
+static void look_up_many(struct core *c, struct service_request *r)
+{
+    for (unsigned i = 0; i < r->lookup->count; i++) {
+        struct entry *e = &r->lookup->at[i];
+
+        if (!registry_find(registry(c), e->env_id, e->name, e->name_len, &e->owner)) {
+            e->owner.revision = 0;
+        }
+    }
+    if (r->list.by_node) {
+        r->nodes = core_nodelist_holders(registry(c), r->lookup);
+    }
+}
+
 static void look_up(struct core *c, struct service_request *r)
 {
     const struct command *k = &r->command;
@@ -51,6 +65,8 @@ static void look_up(struct core *c, struct service_request *r)
         const struct entry name = {.env_id = k->env_id, .name = k->name, .name_len = k->name_len};
 
         found = registry_find_last(registry(c), &name, &r->found);
+    } else if (r->lookup != NULL) {
+        look_up_many(c, r);
     } else if (r->op != SERVICE_CATCH_UP) {
         found = registry_find(registry(c), k->env_id, k->name, k->name_len, &r->found);
         if (found && r->list.by_node) {

@@ -436,7 +436,7 @@ static void refuse_remote(struct readgate *g, struct list *queue)
 {
     struct list *link = queue->next;
 
-    while (link != queue) {
+    while (link != queue && g->remote > 0) {
         struct readgate_waiter *w = LIST_ENTRY(link, struct readgate_waiter, link);
 
         link = link->next;

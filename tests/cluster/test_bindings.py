@@ -24,12 +24,13 @@ FOR_ALL = {"getNode", "listNodes", "getCluster", "getMetrics", "getLivez", "getR
 FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnapshot"}
 # Values for the path, the query and the body.
 VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "ttl_ms": 60_000,
-          "id": 99, "token": "admin", "file": "console.js",
+          "id": 99, "token": "admin", "file": "console.js", "names": ["theirs"],
           "ops": [{"op": "put", "name": "theirs", "node_id": NODE, "process_id": 1}]}
 
 # Parameters that cannot select another environment.
 NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wait", "ids",
-           "replace", "authority", "credentials", "above", "unleased", "node", "incarnation"}
+           "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
+           "if_unlocked"}
 
 
 class Theirs:

@@ -36,25 +36,54 @@ def items(node: Node, name: str, kind: str = "acquire", env_id: int = 2) -> dict
     return {"node_id": node.id, "env_id": env_id, kind: [{"name": name, "process_id": 7}]}
 
 
-@pytest.mark.parametrize("bindings", ["env=2", "env=2 leases", "env=2 node={}"])
-def test_a_leader_in_another_environment(guarded, name: str, bindings: str) -> None:
+def test_a_guest_is_refused_beside_another_environment(guarded, name: str) -> None:
     leader = Node(guarded.leader())
     follower = guarded.followers()[0]
-    tenant = create(follower, bindings.format(leader.id))
+    acquire = ("POST", "/api/locks", items(leader, name), create(follower, "env=2"))
     token = leader.acquire(name)["token"]
-    lease = f"/api/nodes/{leader.id}"
-    for request in [("POST", "/api/locks", items(leader, name)), ("PUT", lease, {"ttl_ms": 1000}),
-                    ("DELETE", lease, None), ("POST", f"{lease}/heartbeat", None),
-                    ("GET", f"{lease}/locks?wait=1", None)]:
-        assert follower.ask(*request, tenant).code == "forbidden", request
+    assert follower.ask(*acquire).code == "forbidden"
     assert leader.proof() == {"held": 1, "waiting": 0, "lost": 0, "tokens": token}
     leader.lease(TTL_MS, "?incarnation=new")  # its former holder may still work
-    assert follower.ask("DELETE", lease, None, tenant).code == "forbidden"
+    assert follower.ask(*acquire).code == "forbidden"
+
+
+@pytest.mark.parametrize("bindings", ["env=1 leases", "env=1,3 node={} leases"])
+def test_no_tenant_changes_the_proof_of_another(guarded, name: str, bindings: str) -> None:
+    """Tickets change at the leader, so a follower may get the next heartbeat before the change."""
+    for replica in guarded:
+        node = Node(guarded.leader())
+        owner = create(replica, bindings.format(node.id))
+        lease = f"/api/nodes/{node.id}"
+        beat = ("POST", f"{lease}/heartbeat", None, owner)
+        guest = create(replica, "env=2")
+        assert replica.ask("POST", "/api/locks", items(node, name), guest).status == 200
+        assert replica.ask(*beat).json() == {"ttl_ms": TTL_MS}
+        assert replica.ask("PUT", lease, {"ttl_ms": TTL_MS}, owner).status == 200
+        proof = {"held": 0, "waiting": 0, "lost": 0, "tokens": 0}
+        for env_id in range(4, 9):
+            node.acquire(name, 1, env_id=env_id)
+            node.acquire(name, 2, env_id=env_id)
+            proof["tokens"] += node.acquire(f"{name}-{env_id}")["token"]
+            proof["held"] += 1
+            assert replica.ask(*beat).json()["locks"] == proof
+        removed = node.ask("DELETE", f"/api/registry/{api.quote(name)}?env_id=2")
+        assert removed.status == 200
+        page = replica.ask("GET", f"{lease}/locks", None, owner).json()
+        assert page["summary"] == proof
+        assert [ticket["env_id"] for ticket in page["locks"]] == [1] * 5
+        assert replica.ask("DELETE", f"{lease}?if_unlocked=true", None, owner).code == "locks_held"
+        assert replica.ask("DELETE", lease, None, owner).status == 200
+
+
+def test_a_lookup_keeps_to_the_environments(guarded) -> None:
+    request = ({"names": ["a"]}, create(guarded[1], "env=2"))
+    assert guarded[1].ask("POST", "/api/lookup", *request).code == "forbidden"
+    assert guarded[1].ask("POST", "/api/lookup?env_id=2", *request).status == 200
 
 
 @pytest.mark.parametrize("bindings, statuses", [
-    ("env=2", [403, 200, 403]), ("env=2 leases", [200, 200, 403]),
-    ("env=2 node={}", [200, 200, 403]), ("env=2 node={} leases", [200, 200, 200])])
+    ("env=2", [200, 200, 403]), ("env=2 leases", [200, 200, 200]),
+    ("env=2 node={}", [200, 200, 200]), ("env=2 node={} leases", [200, 200, 200])])
 def test_for_which_nodes_a_token_acquires(guarded, name: str, bindings: str, statuses) -> None:
     """The node has no tickets, then some in the token's environment, then also in another."""
     node = Node(guarded[1])
