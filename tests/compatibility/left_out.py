@@ -1,8 +1,11 @@
-"""The tests of release 0.4.0 that use internals or expect a corrected bug, each with its reason."""
+"""The tests of release 0.4.0 that depend on internals or expect a corrected bug, with reasons."""
 
-# Files of client/go.
+# Files of client/go, and tests in the other files.
 GO = {
     "transport_test.go": "is part of the package, and calls private functions",
+}
+GO_TESTS = {
+    "TestLookupsAreBoundedAndDelayNoHeartbeat": "counts one request for each concurrent lookup",
 }
 
 # In client/python/tests.

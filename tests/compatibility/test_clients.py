@@ -98,7 +98,8 @@ def test_go(tree: Tree) -> None:
     tree.replace_go_packages()
     for name in left_out.GO:
         (tree.top / "client/go" / name).unlink()
-    tree.run("go", "test", "-count=1", "-parallel", JOBS, "./...", cwd="client/go")
+    tree.run("go", "test", "-count=1", "-parallel", JOBS, "-skip", "|".join(left_out.GO_TESTS),
+             "./...", cwd="client/go")
 
 
 def test_python(tree: Tree, python: str) -> None:
