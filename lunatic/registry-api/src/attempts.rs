@@ -40,6 +40,8 @@ const AT_A_TIME_MAX: usize = 3;
 const DENIALS_MAX: u32 = 3;
 /// Between two replacements of the kept connections, each of which loads the certificates.
 const REPLACE_MIN: Duration = Duration::from_secs(1);
+/// A connection without use is closed after this time, unless heartbeats are further apart.
+const IDLE: Duration = Duration::from_secs(4);
 
 pub(crate) enum Outcome<T> {
     Decided(T),
@@ -74,6 +76,12 @@ fn retry_after(response: &Response) -> Option<Duration> {
     }
 }
 
+/// Adds up to a quarter, so that nodes which have failed together do not retry together.
+pub(crate) fn with_jitter(time: Duration) -> Duration {
+    let random_byte = uuid::Uuid::new_v4().as_bytes()[0];
+    time + time * u32::from(random_byte) / 1024
+}
+
 pub(crate) struct Attempts {
     state: Mutex<State>,
     pub late_min: Duration,
@@ -81,6 +89,8 @@ pub(crate) struct Attempts {
 
 struct State {
     kept: Client,
+    /// How long `kept` keeps a connection without use.
+    idle: Duration,
     /// For all attempts but the first. It keeps no connections, which may all lead to one replica.
     fresh: Client,
     /// The CA certificates that `fresh` was made with.
@@ -90,11 +100,13 @@ struct State {
     has_warned: bool,
 }
 
-fn new_client(idle_max: usize) -> Client {
+fn new_client(idle: Option<Duration>) -> Client {
+    let idle_max = if idle.is_some() { usize::MAX } else { 0 };
     // A redirected POST would arrive as GET and without its token.
     Client::builder()
         .redirect(Policy::none())
         .pool_max_idle_per_host(idle_max)
+        .pool_idle_timeout(idle)
         .build()
         .expect("the node made an HTTP client when it registered")
 }
@@ -108,13 +120,23 @@ impl Attempts {
     pub fn new() -> Self {
         let state = State {
             trusted: read_trusted(),
-            kept: new_client(usize::MAX),
-            fresh: new_client(0),
+            kept: new_client(Some(IDLE)),
+            idle: IDLE,
+            fresh: new_client(None),
             replaced: Instant::now(),
             round_trip: Duration::ZERO,
             has_warned: false,
         };
         Self { state: Mutex::new(state), late_min: LATE_MIN }
+    }
+
+    /// Keeps unused connections for at least this time.
+    pub fn keep_connections(&self, idle: Duration) {
+        let mut state = self.state.lock().unwrap();
+        if state.idle < idle {
+            state.idle = idle;
+            state.kept = new_client(Some(idle));
+        }
     }
 
     /// The first decision within `patience`. A replica may hold each attempt for `wait`.
@@ -142,7 +164,7 @@ impl Attempts {
                 let client = kept.take().unwrap_or_else(|| self.fresh());
                 let answer = timeout((deadline - began).min(wait + ATTEMPT), attempt(&client));
                 running.spawn(async move { (is_first, began, answer.await) });
-                next = began + held + late;
+                next = began + held + with_jitter(late);
                 late = late.max(ATTEMPT.min(late * 2));
                 is_first = false;
             }
@@ -165,7 +187,7 @@ impl Attempts {
                 Ok(Err(why)) => error = why.into(),
                 Err(_) => error = anyhow!("no answer in time"),
             }
-            next = not_before.max(Instant::now() + pause);
+            next = not_before.max(Instant::now() + with_jitter(pause * 4 / 5));
             pause = (pause * 2).min(PAUSE_MAX);
             if (overdue..deadline).contains(&next) {
                 self.warn(&error);
@@ -178,7 +200,7 @@ impl Attempts {
         let trusted = read_trusted();
         let mut state = self.state.lock().unwrap();
         if trusted.is_some() && trusted != state.trusted {
-            (state.fresh, state.trusted) = (new_client(0), trusted);
+            (state.fresh, state.trusted) = (new_client(None), trusted);
         }
         state.fresh.clone()
     }
@@ -209,7 +231,7 @@ impl Attempts {
             state.round_trip = (state.round_trip * (SMOOTHING - 1) + last) / SMOOTHING;
         }
         if !was_first && state.replaced.elapsed() >= REPLACE_MIN {
-            (state.kept, state.replaced) = (new_client(usize::MAX), Instant::now());
+            (state.kept, state.replaced) = (new_client(Some(state.idle)), Instant::now());
         }
     }
 }

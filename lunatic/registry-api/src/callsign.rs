@@ -72,7 +72,7 @@ pub enum Claimed {
 }
 
 pub struct Callsign {
-    attempts: Attempts,
+    pub(crate) attempts: Attempts,
     api: Url,
     token: String,
     node_name: String,

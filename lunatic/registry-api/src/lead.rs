@@ -14,7 +14,7 @@ use anyhow::{bail, ensure, Context, Result};
 use reqwest::Method;
 use serde_json::{json, Value};
 use tokio::{
-    sync::{watch, Notify},
+    sync::{watch, Mutex as AsyncMutex, Notify},
     time::{sleep, timeout},
 };
 
@@ -22,8 +22,8 @@ pub use crate::tickets::{Loss, Turn};
 use crate::{
     attempts::{ATTEMPT, PAUSE_MAX},
     bid::Candidate,
-    callsign::{holder, number, Answer, Callsign, Request, NAME_WAIT, PATIENCE},
-    lease::{is_lease_over, is_node_gone, now, Lease, Tenure},
+    callsign::{holder, number, Answer, Callsign, Request, PATIENCE},
+    lease::{is_lease_over, is_node_gone, now, Lease, Summary, Tenure},
     tickets::{Acquired, Item, List, State, Tickets},
 };
 
@@ -40,6 +40,9 @@ pub struct Locks {
     tickets: Mutex<Tickets>,
     /// There may be something to send.
     changed: Notify,
+    /// Where the next changes begin. It is locked during each request that changes `tickets`,
+    /// except for the complete list of a proof.
+    cursor: AsyncMutex<Option<u64>>,
 }
 
 /// One call of `lead`.
@@ -47,6 +50,15 @@ pub struct Entrant {
     /// The process has asked for this name before.
     pub is_repeated: bool,
     told: watch::Receiver<Option<Turn>>,
+}
+
+/// From the last page of a list. It is empty if the lease has ended.
+#[derive(Default)]
+struct ListEnd {
+    /// Where the next changes begin.
+    after: Option<u64>,
+    /// Replicas of 0.4.0 send none.
+    summary: Option<Summary>,
 }
 
 enum Polled {
@@ -74,7 +86,12 @@ impl Entrant {
 
 impl Locks {
     pub fn new(node: u64) -> Self {
-        Self { node, tickets: Mutex::default(), changed: Notify::new() }
+        Self {
+            node,
+            tickets: Mutex::default(),
+            changed: Notify::new(),
+            cursor: AsyncMutex::default(),
+        }
     }
 
     /// Asks for the lock. Call `release` after every turn, or without one.
@@ -100,7 +117,7 @@ impl Locks {
         // is first, so that the first acquire finds a heartbeat.
         tokio::join!(
             self.prove(callsign, tenure),
-            self.exchange(callsign),
+            self.exchange(callsign, tenure),
             self.keep_deadlines(),
             self.follow_ends(tenure)
         );
@@ -147,23 +164,40 @@ impl Locks {
                 self.changed.notify_one(); // a new lease needs a poll
                 continue;
             }
-            if let Err(error) = self.list(callsign, None, Some(beat.lease)).await {
+            if let Err(error) = self.prove_by_list(callsign, beat.lease).await {
                 log::warn!("the locks of this node cannot be confirmed: {error:#}");
             }
             self.changed.notify_one();
         }
     }
 
+    /// Lists all tickets only if the changes do not explain the summary.
+    async fn prove_by_list(&self, callsign: &Callsign, lease: Lease) -> Result<()> {
+        // A request that is stuck must not prevent the proof.
+        if let Ok(cursor) = timeout(lease.ttl / 5, self.cursor.lock()).await {
+            let end = self.list(callsign, *cursor, Some(lease)).await?;
+            if cursor.is_none() {
+                return Ok(()); // the list was complete
+            }
+            if end.summary.is_some_and(|summary| self.tickets().on_summary(summary, lease)) {
+                return Ok(());
+            }
+        }
+        self.list(callsign, None, Some(lease)).await?;
+        Ok(())
+    }
+
     /// Sends acquires and releases, and reads the news. It does one at a time, so that no news
     /// arrives before the response to its acquire. The long poll only says that there is news.
-    async fn exchange(&self, callsign: &Callsign) {
-        let mut after = None;
+    async fn exchange(&self, callsign: &Callsign, tenure: &Tenure) {
         // It is never dropped early: the replicas would pass over the tickets of this node.
-        let mut poll = Box::pin(self.wait_for_news(callsign, after));
+        let mut poll = Box::pin(self.wait_for_news(callsign, tenure, None));
         loop {
+            let cursor = self.cursor.lock().await;
             if self.send_next(callsign).await {
                 self.changed.notify_one();
             }
+            drop(cursor);
             let resumption = self.tickets().resumption();
             let pause = resumption.unwrap_or_default().saturating_sub(now());
             let expects_news = self.tickets().expects_news();
@@ -171,29 +205,36 @@ impl Locks {
                 () = self.changed.notified() => {}
                 () = sleep(pause), if resumption.is_some() => {}
                 polled = &mut poll, if expects_news => {
-                    after = match polled {
-                        Polled::News => self.read_news(callsign, after).await,
+                    let mut cursor = self.cursor.lock().await;
+                    *cursor = match polled {
+                        Polled::News => self.read_news(callsign, *cursor).await,
                         Polled::NothingUntil(next) => next,
                     };
-                    poll = Box::pin(self.wait_for_news(callsign, after));
+                    poll = Box::pin(self.wait_for_news(callsign, tenure, *cursor));
                 }
             }
         }
     }
 
     /// An outage is no news, but a refusal is.
-    async fn wait_for_news(&self, callsign: &Callsign, after: Option<u64>) -> Polled {
+    async fn wait_for_news(
+        &self,
+        callsign: &Callsign,
+        tenure: &Tenure,
+        after: Option<u64>,
+    ) -> Polled {
         let path = self.list_path();
         let mut request = list_request(&path, after);
-        let interval = self.tickets().lease().map_or(Duration::ZERO, |lease| lease.interval());
-        let seconds = interval.as_secs().clamp(1, NAME_WAIT.as_secs());
-        request.query.push(("wait", seconds.to_string()));
-        request.wait = Duration::from_secs(seconds);
+        request.wait = tenure.begin_poll();
+        request.query.push(("wait", request.wait.as_secs().to_string()));
         let Ok(answer) = callsign.ask_if_supported(&request, request.wait + PATIENCE).await else {
             return Polled::NothingUntil(after);
         };
         match answer.body["locks"].as_array() {
-            Some(locks) if locks.is_empty() => Polled::NothingUntil(answer.body["after"].as_u64()),
+            Some(locks) if locks.is_empty() => {
+                tenure.yield_to_heartbeat().await;
+                Polled::NothingUntil(answer.body["after"].as_u64())
+            }
             Some(_) => Polled::News,
             None if is_lease_over(&answer) || is_node_gone(&answer) => Polled::News,
             None => {
@@ -206,7 +247,7 @@ impl Locks {
     /// Returns where the next news begins.
     async fn read_news(&self, callsign: &Callsign, after: Option<u64>) -> Option<u64> {
         match self.list(callsign, after, None).await {
-            Ok(next) => next,
+            Ok(end) => end.after,
             Err(error) => {
                 log::warn!("processes that want to lead have to wait: {error:#}");
                 self.tickets().repeat_acquires();
@@ -216,13 +257,13 @@ impl Locks {
         }
     }
 
-    /// Reads all tickets, or those that have changed. Returns where the next changes begin.
+    /// Reads all tickets, or those that have changed.
     async fn list(
         &self,
         callsign: &Callsign,
         mut after: Option<u64>,
         proof: Option<Lease>,
-    ) -> Result<Option<u64>> {
+    ) -> Result<ListEnd> {
         let path = self.list_path();
         let patience = proof.map_or(PATIENCE, |lease| (lease.ttl / 2).min(ATTEMPT));
         let is_complete = after.is_none();
@@ -231,7 +272,7 @@ impl Locks {
             let answer = callsign.ask_if_supported(&list_request(&path, after), patience).await?;
             if is_lease_over(&answer) || is_node_gone(&answer) {
                 self.tickets().on_lease_over(list.requested);
-                return Ok(None);
+                return Ok(ListEnd::default());
             }
             let page = answer.success()?.body;
             for ticket in page["locks"].as_array().context("the answer has no locks")? {
@@ -240,7 +281,7 @@ impl Locks {
             after = Some(number(&page, "after")?);
             if page["more"] != true {
                 self.tickets().on_list(&list, proof);
-                return Ok(after);
+                return Ok(ListEnd { after, summary: page.get("summary").map(Summary::of) });
             }
         }
     }
@@ -292,7 +333,7 @@ impl Locks {
         });
         let mut tickets = self.tickets();
         if answer.status.is_success() {
-            tickets.on_accepted();
+            tickets.on_accepted(items);
         }
         for (index, candidate) in acquires.enumerate() {
             let result = result_of(answer, index)

@@ -2,19 +2,20 @@
 //!
 //! A lease lasts at least its full time from when a heartbeat was sent, if that was answered.
 
-use std::time::Duration;
+use std::{sync::Mutex, time::Duration};
 
 use anyhow::Result;
 use reqwest::{Method, StatusCode};
 use rustix::time::{clock_gettime, ClockId};
+use serde_json::Value;
 use tokio::{
-    sync::watch,
+    sync::{watch, Notify},
     time::{sleep, timeout},
 };
 
 use crate::{
     attempts::{ATTEMPT, PAUSE_MAX},
-    callsign::{Answer, Callsign, Request},
+    callsign::{Answer, Callsign, Request, NAME_WAIT},
 };
 
 /// Between heartbeats that were not confirmed.
@@ -22,6 +23,11 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// One more than the rules require, because each timer is a little late.
 const HEARTBEATS_PER_TTL: u32 = 5;
+
+/// How late a poll may be and still share its connection with the next heartbeat.
+const POLL_SLACK: Duration = Duration::from_millis(100);
+/// The route takes whole seconds.
+const POLL_MIN: Duration = Duration::from_secs(1);
 
 /// If the revision rises by this much after a heartbeat, the cluster may have been rebuilt.
 const REVISION_LEAP: u64 = 500_000_000;
@@ -32,6 +38,8 @@ pub(crate) struct Lease {
     pub ttl: Duration,
     /// When the next heartbeat is sent.
     pub renew: Duration,
+    /// That heartbeat waits for a poll that ends before this time: a quarter of the lease.
+    poll_until: Duration,
     /// Work that depends on the lease begins only before this time: half of the lease.
     pub begin: Duration,
     /// When what depends on the lease has to end: a tenth of the lease before its end.
@@ -65,6 +73,10 @@ pub struct Tenure {
     pub(crate) last_beat: watch::Sender<Option<Beat>>,
     /// When the last heartbeat was sent that has found no lease.
     last_end: watch::Sender<Duration>,
+    /// When the wait of the last poll is over.
+    poll_end: Mutex<Duration>,
+    /// A poll has left its connection to the next heartbeat.
+    heartbeat_turn: Notify,
 }
 
 #[derive(Default)]
@@ -89,24 +101,33 @@ impl Lease {
     pub fn new(sent: Duration, beat: &Answer, ttl_max: Duration) -> Result<Self> {
         let ttl = Duration::from_millis(beat.number("ttl_ms")?).min(ttl_max);
         let renew = sent + ttl / HEARTBEATS_PER_TTL;
-        Ok(Self { ttl, renew, begin: sent + ttl / 2, stop: sent + ttl - ttl / 10 })
+        let poll_until = sent + ttl / 4 + POLL_SLACK;
+        Ok(Self { ttl, renew, poll_until, begin: sent + ttl / 2, stop: sent + ttl - ttl / 10 })
     }
 
-    /// The time between two heartbeats.
-    pub fn interval(&self) -> Duration {
-        self.ttl / HEARTBEATS_PER_TTL
+    /// For all attempts of one heartbeat. Silent attempts must not use up the lease, so new ones
+    /// follow sooner as its end nears.
+    fn patience(&self) -> Duration {
+        let left = self.stop.checked_sub(now()).unwrap_or(self.ttl);
+        (self.ttl / 4).min(left / 2).clamp(PAUSE_MAX, ATTEMPT)
+    }
+}
+
+impl Summary {
+    pub fn of(object: &Value) -> Self {
+        let count = |member: &str| object[member].as_u64().unwrap_or(0);
+        Self {
+            held: count("held"),
+            waiting: count("waiting"),
+            lost: count("lost"),
+            tokens: count("tokens"),
+        }
     }
 }
 
 impl Beat {
     fn new(lease: Lease, answer: &Answer, last: Option<Beat>) -> Self {
-        let count = |member: &str| answer.body["locks"][member].as_u64().unwrap_or(0);
-        let tickets = Summary {
-            held: count("held"),
-            waiting: count("waiting"),
-            lost: count("lost"),
-            tokens: count("tokens"),
-        };
+        let tickets = Summary::of(&answer.body["locks"]);
         let revision = answer.position.revision;
         let mut doubt_until = Duration::ZERO;
         if let Some(last) = last {
@@ -142,6 +163,45 @@ impl Tenure {
         *self.last_end.borrow()
     }
 
+    /// Returns the wait for a poll that begins now.
+    pub(crate) fn begin_poll(&self) -> Duration {
+        let until = self.lease().map_or(Duration::ZERO, |lease| lease.poll_until);
+        let seconds = until.saturating_sub(now()).as_secs();
+        let wait = Duration::from_secs(seconds).clamp(POLL_MIN, NAME_WAIT);
+        *self.poll_end.lock().unwrap() = now() + wait;
+        wait
+    }
+
+    /// After a poll without news: lets the heartbeat use the connection, unless there is time for
+    /// another poll.
+    pub(crate) async fn yield_to_heartbeat(&self) {
+        let mut beats = self.last_beat.subscribe();
+        let Some(lease) = self.lease() else { return };
+        if now() < lease.renew && now() + POLL_MIN <= lease.poll_until {
+            return;
+        }
+        self.heartbeat_turn.notify_waiters();
+        let _ = timeout(POLL_MIN, beats.changed()).await;
+    }
+
+    async fn wait_for_renewal(&self, lease: Lease) {
+        let due = async {
+            sleep(lease.renew.saturating_sub(now())).await;
+            let poll_end = *self.poll_end.lock().unwrap();
+            if poll_end <= lease.poll_until {
+                sleep((poll_end + POLL_SLACK).saturating_sub(now())).await;
+            }
+        };
+        tokio::select! {
+            () = due => {}
+            () = self.heartbeat_turn.notified() => {}
+        }
+    }
+
+    fn lease(&self) -> Option<Lease> {
+        self.last_beat.borrow().map(|beat| beat.lease)
+    }
+
     fn set_end(&self, until: Duration) {
         self.period.send_modify(|period| {
             if period.until.is_some_and(|last| last <= now()) {
@@ -155,23 +215,22 @@ impl Tenure {
 impl Callsign {
     /// Renews the lease of a lunatic node, and takes it again when it has ended. Never returns.
     pub async fn keep_lease(&self, node: u64, tenure: &Tenure) {
-        let mut patience = ATTEMPT;
         let mut has_warned = false;
         loop {
             let sent = now();
             let last = *tenure.last_beat.borrow();
+            let patience = last.map_or(ATTEMPT, |beat| beat.lease.patience());
             let next = match self.renew(node, last, patience).await {
                 Ok(Some(beat)) => {
-                    let Lease { renew, stop, ttl, .. } = beat.lease;
+                    self.attempts.keep_connections(beat.lease.ttl / 4);
                     tenure.last_beat.send_replace(Some(beat));
-                    tenure.set_end(stop);
+                    tenure.set_end(beat.lease.stop);
                     if has_warned {
                         has_warned = false;
                         log::warn!("the lease of this node is renewed again");
                     }
-                    // Silent attempts must not use up a short lease.
-                    patience = (ttl / 4).clamp(PAUSE_MAX, ATTEMPT);
-                    renew
+                    tenure.wait_for_renewal(beat.lease).await;
+                    continue;
                 }
                 Ok(None) => {
                     tenure.set_end(Duration::ZERO);

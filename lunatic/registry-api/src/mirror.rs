@@ -32,7 +32,7 @@ use tokio::{
 };
 
 use crate::{
-    attempts::PAUSE_MAX,
+    attempts::{with_jitter, PAUSE_MAX},
     callsign::{holder, number, Callsign, Holder, Request, PATIENCE},
     lease::now,
 };
@@ -150,7 +150,7 @@ impl Callsign {
             if let Err(error) = ended {
                 log::warn!("names are looked up without a copy: {error:#}");
                 pause = if now() - began > pause { PAUSE_MAX } else { RETRY_MAX.min(pause * 2) };
-                sleep(pause).await;
+                sleep(with_jitter(pause)).await;
             }
         }
         self.mirrors.lock().unwrap().remove(&mirror.env);

@@ -117,8 +117,8 @@ struct Ticket {
 #[derive(Default)]
 pub(crate) struct Tickets {
     all: HashMap<Candidate, Ticket>,
-    /// Listed tickets that count in the summary, and need no proof: those of other clients, and
-    /// those of leaders that have yet to end.
+    /// Tickets that count in the summary, and need no proof: those of other clients, those of
+    /// leaders that have yet to end, and those whose release is not answered yet.
     passive: HashMap<Candidate, State>,
     /// The lowest and the highest process that has entered.
     processes: Option<(u64, u64)>,
@@ -187,10 +187,6 @@ impl Tickets {
         self.passive.keys().any(|candidate| !self.is_own(candidate))
     }
 
-    pub fn lease(&self) -> Option<Lease> {
-        self.beat.map(|beat| beat.lease)
-    }
-
     /// Queues an acquire, unless the candidate has a ticket.
     pub fn enter(&mut self, candidate: &Candidate) -> watch::Receiver<Option<Turn>> {
         if let Some(ticket) = self.all.get(candidate) {
@@ -210,7 +206,9 @@ impl Tickets {
     /// Queues a release. The process must have ended.
     pub fn remove(&mut self, candidate: &Candidate) {
         let Some(ticket) = self.all.remove(candidate) else { return };
-        self.passive.remove(candidate);
+        if let Some(state) = ticket.state() {
+            self.passive.insert(candidate.clone(), state);
+        }
         let token = match ticket.stage {
             Stage::Unsent | Stage::Waiting => None,
             Stage::Granted(token) | Stage::Leading(token) | Stage::Lost(token) => Some(token),
@@ -266,8 +264,13 @@ impl Tickets {
     }
 
     /// The cluster has carried out a request with acquires or releases.
-    pub fn on_accepted(&mut self) {
+    pub fn on_accepted(&mut self, items: &[Item]) {
         self.is_in_use = true;
+        for item in items {
+            if let Item::Release(candidate, _) = item {
+                self.passive.remove(candidate);
+            }
+        }
     }
 
     pub fn on_acquired(&mut self, candidate: &Candidate, result: Acquired) {
@@ -287,13 +290,18 @@ impl Tickets {
         }
     }
 
-    /// True: the heartbeat proves all tickets. False: that needs a complete list.
+    /// True: the heartbeat proves all tickets. False: that needs a list.
     pub fn on_beat(&mut self, beat: Beat) -> bool {
         self.beat = Some(beat);
-        if beat.tickets != self.summary() {
+        self.on_summary(beat.tickets, beat.lease)
+    }
+
+    /// Proves all tickets if they match a summary from after the heartbeat of `proof` arrived.
+    pub fn on_summary(&mut self, summary: Summary, proof: Lease) -> bool {
+        if summary != self.summary() {
             return false;
         }
-        self.prove(self.candidates(Ticket::exists), beat.lease);
+        self.prove(self.candidates(Ticket::exists), proof);
         true
     }
 
@@ -432,7 +440,7 @@ impl Tickets {
     fn is_passive(&self, candidate: &Candidate) -> bool {
         match self.all.get(candidate) {
             Some(ticket) => matches!(ticket.stage, Stage::Lost(_)),
-            None => !self.is_own(candidate),
+            None => true,
         }
     }
 
