@@ -39,6 +39,10 @@ run([<<"locks">>, Ttl | _Node]) ->
     each_line(fun(Line) -> callsign_lock_driver:call(string:lexemes(Line, " \n")) end),
     callsign_lock_driver:stop(),
     ok = application:stop(callsign);
+run([<<"lookups">>]) ->
+    start(),
+    print("ready"),
+    each_line(fun(Line) -> spawn_link(fun() -> print(look_up(string:chomp(Line))) end) end);
 run([<<"elect">>, Name, Ttl]) ->
     start(Ttl),
     {ok, _} = supervisor:start_link(?MODULE, Name),
@@ -93,6 +97,15 @@ read_entry(Name) ->
             "not_found";
         {error, Reason} ->
             failure(Reason)
+    end.
+
+look_up(Name) ->
+    try callsign:whereis_name(Name) of
+        undefined -> ["not_found ", Name];
+        _Pid -> ["found ", Name]
+    catch
+        exit:{callsign, {foreign_holder, _}} -> ["found ", Name];
+        exit:{callsign, Reason} -> ["failed ", Name, " ", failure(Reason)]
     end.
 
 uses_tls() ->

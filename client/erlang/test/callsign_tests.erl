@@ -15,6 +15,7 @@ names_test_() ->
         fun a_process_can_register_again/0,
         fun one_of_many_starts_succeeds/0,
         fun many_callers_share_few_connections/0,
+        fun concurrent_lookups_get_their_own_results/0,
         fun a_restart_keeps_the_name_ahead_of_waiters/0,
         fun an_operator_takes_names_away/0,
         fun a_restore_ends_holders/0,
@@ -75,6 +76,25 @@ many_callers_share_few_connections() ->
     ?assertEqual(killed, exit_reason(First)),
     {ok, _} = start_link(1),
     ?assertEqual(Others, [callsign:whereis_name(N) || N <- lists:seq(2, 1500)]).
+
+%% The long names exceed the size of one request. The empty one makes the replica refuse a request.
+concurrent_lookups_get_their_own_results() ->
+    command("put $E taken 9 1"),
+    Key = fun
+        (150) -> <<>>;
+        (N) when N rem 7 =:= 0 -> <<"taken">>;
+        (_) -> binary:copy(<<"x">>, 1000)
+    end,
+    Deadline = callsign_clock:now() + callsign_config:get(timeout_ms),
+    Results = concurrently(fun(N) -> {Key(N), callsign_lookup:entry(Key(N), Deadline)} end, 300),
+    ?assertMatch(
+        [
+            {<<>>, {error, {refused, <<"bad_name">>, _}}},
+            {<<"taken">>, {ok, #{<<"node_id">> := 9}}},
+            {<<"x", _/binary>>, {ok, none}}
+        ],
+        lists:usort(Results)
+    ).
 
 a_restart_keeps_the_name_ahead_of_waiters() ->
     restart(#{restart_ms => 60000}),

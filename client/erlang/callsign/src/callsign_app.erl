@@ -14,6 +14,7 @@ start(_Type, []) ->
     case callsign_config:load() of
         ok ->
             callsign_codec:init(),
+            callsign_home:init(),
             callsign_table:init(),
             {ok, _} = supervisor:start_link({local, callsign_sup}, ?MODULE, top);
         {error, Message} ->

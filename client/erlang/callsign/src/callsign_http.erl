@@ -1,13 +1,14 @@
 %% @private
 %% One HTTP/1.1 connection, on OTP's parser. Failures are thrown as {http, Reason}; the caller then
-%% closes the connection. Decision 0117 says why this is not httpc.
+%% exits, which closes the connection. Decision 0117 says why this is not httpc.
 -module(callsign_http).
 
--export([connect/2, close/1, exchange/5, read_part/2, read_body/2]).
+-export([connect/2, exchange/5, read_part/2, read_body/2]).
 -export_type([connection/0]).
 
 -define(BODY_BYTES_MAX, (8 bsl 20)).
 -define(LINE_BYTES_MAX, 16384).
+-define(HANDSHAKE_MS, 10000).
 
 -record(connection, {
     transport :: gen_tcp | ssl,
@@ -22,10 +23,11 @@
 -opaque connection() :: #connection{}.
 -type time() :: callsign_clock:time().
 
+%% The last address of the host is tried before `Soon', and gets the full time for its handshake.
 -spec connect(callsign_config:endpoint(), time()) -> connection().
-connect(#{transport := Transport, host := Host, authority := Authority} = Endpoint, Deadline) ->
+connect(#{transport := Transport, host := Host, authority := Authority} = Endpoint, Soon) ->
     Headers = ["Host: ", Authority, "\r\nCallsign-Ping: 1\r\n" | callsign_credentials:headers()],
-    Socket = connect_any(resolve(Host, Deadline), Endpoint, Deadline),
+    Socket = connect_any(resolve(Host, Soon), Endpoint, Soon),
     #connection{transport = Transport, socket = Socket, headers = fun() -> Headers end}.
 
 %% If the name server fails or is slow, the last addresses are used.
@@ -42,11 +44,15 @@ resolve(Host, Deadline) ->
             Found
     end.
 
-connect_any([Address | Others], #{transport := Transport, port := Port} = Endpoint, Deadline) ->
+connect_any([Address | Others], #{transport := Transport, port := Port} = Endpoint, Soon) ->
     %% With this linger, closing never waits for a replica that does not read.
     Common = [binary, {active, false}, {nodelay, true}, {buffer, 65536}, {linger, {true, 0}}],
     Options = Common ++ [{send_timeout, 1000} | tls_options(Endpoint)],
-    Timeout = callsign_clock:left(Deadline) div min(2, 1 + length(Others)),
+    Timeout =
+        case Others of
+            [] -> ?HANDSHAKE_MS;
+            _ -> callsign_clock:left(Soon) div 2
+        end,
     case Transport:connect(Address, Port, Options, Timeout) of
         {ok, Socket} ->
             Socket;
@@ -54,7 +60,7 @@ connect_any([Address | Others], #{transport := Transport, port := Port} = Endpoi
             throw({http, Reason});
         {error, Reason} ->
             try
-                connect_any(Others, Endpoint, Deadline)
+                connect_any(Others, Endpoint, Soon)
             catch
                 throw:{http, _} -> throw({http, Reason})
             end
@@ -66,14 +72,6 @@ tls_options(#{host := Address}) when is_tuple(Address) ->
     callsign_credentials:tls_options();
 tls_options(#{host := Host}) ->
     [{server_name_indication, Host} | callsign_credentials:tls_options()].
-
--spec close(connection()) -> ok.
-close(#connection{transport = gen_tcp, socket = Socket}) ->
-    gen_tcp:close(Socket);
-close(#connection{transport = ssl, socket = Socket}) ->
-    %% ssl:close/1 may wait for a silent replica.
-    _ = spawn(ssl, close, [Socket]),
-    ok.
 
 %% Sends a request, and reads the head of the response. Header names are in lower case.
 -spec exchange(connection(), string(), iodata(), iodata(), time()) ->

@@ -5,6 +5,9 @@
 %% This process sends one request at a time, so a heartbeat always describes a known set of tickets.
 %% It may block: callsign_holders, which never does, ends the holders in time.
 %%
+%% Only the poll runs concurrently. It causes a heartbeat as soon as a ticket or the lease has
+%% changed; safety does not depend on it. In an idle node, the two alternate on one connection.
+%%
 %% The persistent term of this module is the node whose lease is revoked at the end, or after a
 %% crash. It is `none' while another client has tickets under that lease, which then expires.
 -module(callsign_lease).
@@ -16,6 +19,9 @@
 -define(HEARTBEATS_PER_TTL, 6).
 -define(RETRY_MS, 100).
 -define(POLL_S_MAX, 10).
+%% How late a poll may be and still share its connection with the next heartbeat.
+-define(POLL_SLACK_MS, 100).
+-define(POLL_PAUSE_MS_MAX, 2000).
 -define(REVOKE_MS, 1000).
 %% A restore raises the revision by at least this much.
 -define(RESTORE_LEAP, 500000000).
@@ -28,7 +34,19 @@
     lease :: unused | new | ended | map(),
     %% The configured time of the lease, unless the cluster has reported a shorter one.
     ttl_ms :: pos_integer(),
-    poller = none :: pid() | none,
+    survey :: callsign_home:survey(),
+    heartbeat_to = anywhere :: callsign_config:endpoint() | anywhere,
+    poll = none :: callsign_request:pending() | paused | none,
+    poll_end :: callsign_clock:time(),
+    %% After the next poll, if that fails.
+    poll_pause_ms = 0 :: non_neg_integer(),
+    %% Values of `after': the polls have reported the changes up to the first, and the record of the
+    %% tickets has those up to the second.
+    polled = 0 :: non_neg_integer(),
+    cursor = 0 :: non_neg_integer(),
+    %% When the heartbeat of the last proof was sent, and its round trip.
+    proven_at :: callsign_clock:time(),
+    round_trip_ms = 0 :: non_neg_integer(),
     heartbeat_at :: callsign_clock:time(),
     timer = none :: reference() | none,
     %% Whether the message `work' is in the mailbox. Changes that are before it share a batch.
@@ -62,7 +80,7 @@ revoke() ->
         NodeId ->
             Deadline = callsign_clock:now() + ?REVOKE_MS,
             {_, Client} = callsign_request:send(callsign_request:new(), deletion(NodeId), Deadline),
-            _ = callsign_request:abandon(Client),
+            _ = callsign_request:disconnect(Client),
             persistent_term:put(?MODULE, none)
     end.
 
@@ -70,11 +88,14 @@ revoke() ->
 init([]) ->
     process_flag(priority, high),
     State = #state{
-        client = callsign_request:new(),
+        client = callsign_home:client(),
+        survey = callsign_home:new(),
         tickets = callsign_tickets:new(callsign_config:get(env_id)),
         ttl_ms = callsign_config:get(ttl_ms),
         node_id = new_node_id(),
         lease = unused,
+        poll_end = callsign_clock:now(),
+        proven_at = callsign_clock:now() - callsign_config:get(ttl_ms),
         heartbeat_at = callsign_clock:now()
     },
     %% After a crash, callsign_holders has already killed the holders of the former lease.
@@ -93,15 +114,20 @@ handle_cast({acquire, _, _, _} = Acquire, #state{lease = unused} = State) ->
 handle_cast({acquire, Ref, Ticket, Mode}, #state{tickets = Tickets} = State) ->
     {noreply, wake(State#state{tickets = callsign_tickets:acquire(Ref, Ticket, Mode, Tickets)})};
 handle_cast({release, Ref}, #state{tickets = Tickets} = State) ->
-    {noreply, wake(State#state{tickets = callsign_tickets:release(Ref, Tickets)})};
-handle_cast(news, State) ->
-    {noreply, schedule(callsign_clock:now(), State)}.
+    {noreply, wake(State#state{tickets = callsign_tickets:release(Ref, Tickets)})}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(work, State) ->
     {noreply, work(State#state{is_woken = false})};
 handle_info({timeout, Timer, heartbeat}, #state{timer = Timer} = State) ->
     {noreply, wake(State)};
+handle_info(resume_polls, #state{poll = paused} = State) ->
+    {noreply, wake(State#state{poll = none})};
+handle_info(Message, #state{poll = {Monitor, _} = Poll} = State) when
+    element(2, Message) =:= Monitor
+->
+    {Result, Client} = callsign_request:finish(Message, Poll, State#state.client),
+    {noreply, wake(on_polled(Result, State#state{client = Client, poll = none}))};
 handle_info(_Other, State) ->
     {noreply, State}.
 
@@ -119,7 +145,7 @@ work(#state{lease = unused} = State) ->
     confirm_releases(State);
 work(State) ->
     try
-        flush(renew(State))
+        poll(flush(renew(State)))
     catch
         throw:{Duty, Reason, Failed} -> on_failure(Duty, Reason, Failed)
     end.
@@ -137,18 +163,26 @@ on_failure(Duty, Reason, #state{tickets = Tickets} = State) ->
             Queued = callsign_tickets:queued(Tickets),
             callsign_holders:update([{Ref, {error, Reason}} || Ref <- Queued])
     end,
-    timer:sleep(?RETRY_MS),
-    wake(State).
+    case Duty of
+        heartbeat ->
+            timer:sleep(callsign_clock:jitter(?RETRY_MS)),
+            wake(State);
+        locks ->
+            timer:sleep(?RETRY_MS),
+            wake(poll(State))
+    end.
 
 end_lease(#state{lease = ended} = State) ->
     State#state{lease = new, node_id = new_node_id(), ttl_ms = callsign_config:get(ttl_ms)};
-end_lease(#state{tickets = Tickets, poller = Poller} = State) ->
+end_lease(#state{tickets = Tickets, poll = Poll} = State) ->
     Refs = callsign_tickets:known(Tickets) ++ callsign_tickets:queued(Tickets),
     callsign_holders:update([{Ref, {lost, lease_ended}} || Ref <- Refs]),
-    unlink(Poller),
-    exit(Poller, shutdown),
+    cancel_poll(Poll),
     Releasing = lists:foldl(fun callsign_tickets:release/2, Tickets, Refs),
-    State#state{lease = ended, poller = none, tickets = Releasing}.
+    State#state{lease = ended, poll = none, polled = 0, cursor = 0, tickets = Releasing}.
+
+cancel_poll({_Monitor, _} = Poll) -> callsign_request:cancel(Poll);
+cancel_poll(_None) -> ok.
 
 %% The next grants may wait for the release of a lease that has ended.
 renew(#state{lease = ended, tickets = Tickets} = State) ->
@@ -156,12 +190,9 @@ renew(#state{lease = ended, tickets = Tickets} = State) ->
         #{release := []} -> renew(end_lease(delete_node(State)));
         Batch -> renew(send_batch(Batch#{acquire := []}, State))
     end;
-renew(#state{lease = new, node_id = NodeId} = State0) ->
+renew(#state{lease = new, node_id = NodeId} = State) ->
     persistent_term:put(?MODULE, NodeId),
-    State = publish(State0),
-    WaitS = poll_s(State#state.ttl_ms),
-    Poller = proc_lib:spawn_link(fun() -> poll(callsign_request:new(), NodeId, 0, WaitS) end),
-    heartbeat(State#state{poller = Poller});
+    heartbeat(publish(State));
 renew(#state{lease = #{address := Address}, heartbeat_at = Time} = State) ->
     %% Distribution may be started after this application.
     IsRenamed = Address =/= atom_to_binary(node()),
@@ -187,25 +218,27 @@ publish(#state{node_id = NodeId} = State0) ->
     {_, State} = request(heartbeat, Put, State0),
     State#state{lease = Node, heartbeat_at = callsign_clock:now()}.
 
-heartbeat(#state{node_id = NodeId} = State0) ->
+heartbeat(#state{node_id = NodeId, heartbeat_to = Endpoint, client = Client} = State0) ->
     Post = #{method => "POST", target => [path(NodeId), "/heartbeat"], expect => <<"ttl_ms">>},
-    {#{body := Body, sent := Sent}, State1} = request(heartbeat, Post, State0),
+    Steered = callsign_request:prefer(Endpoint, Client),
+    State1 = State0#state{client = Steered, heartbeat_to = anywhere},
+    {#{body := Body, sent := Sent}, State2} = request(heartbeat, Post, State1),
     Ttl = min(callsign_config:get(ttl_ms), map_get(<<"ttl_ms">>, Body)),
-    State2 = set_ttl(Ttl, State1),
-    State =
-        case callsign_tickets:is_proven(Body, State2#state.tickets) of
-            true -> State2;
-            false -> note_sharing(audit(0, [], State2))
-        end,
+    State3 = note_round_trip(callsign_clock:now() - Sent, State2#state{ttl_ms = Ttl}),
+    State = prove(maps:get(<<"locks">>, Body, #{}), State3),
     callsign_holders:proven(Sent, Ttl),
     callsign_log:report(heartbeat, ok),
-    schedule(Sent + Ttl div ?HEARTBEATS_PER_TTL, State).
+    schedule(Sent + Ttl div ?HEARTBEATS_PER_TTL, State#state{proven_at = Sent}).
 
-set_ttl(Ttl, #state{ttl_ms = Ttl} = State) ->
-    State;
-set_ttl(Ttl, #state{poller = Poller} = State) ->
-    Poller ! {wait_s, poll_s(Ttl)},
-    State#state{ttl_ms = Ttl}.
+note_round_trip(Ms, #state{client = Client, survey = Survey0} = State) ->
+    {Next, Survey} = callsign_home:steer(callsign_request:endpoint(Client), Ms, Survey0),
+    State#state{survey = Survey, heartbeat_to = Next, round_trip_ms = Ms}.
+
+prove(Summary, #state{tickets = Tickets, polled = Polled, cursor = Cursor} = State) ->
+    case callsign_tickets:is_proven(Summary, Tickets) of
+        true -> State#state{cursor = max(Cursor, Polled)};
+        false -> note_sharing(audit(Cursor, State))
+    end.
 
 note_sharing(#state{node_id = NodeId, tickets = Tickets} = State) ->
     case callsign_tickets:is_shared(Tickets) of
@@ -214,13 +247,36 @@ note_sharing(#state{node_id = NodeId, tickets = Tickets} = State) ->
     end,
     State.
 
-audit(After, Items, #state{node_id = NodeId, tickets = Tickets} = State0) ->
+%% Lists all tickets only if the changes do not explain the summary. Replicas of 0.4.0 send none.
+audit(After, #state{tickets = Tickets} = State0) ->
+    {Items, LastPage, State} = list(After, [], State0#state{cursor = After}),
+    Audited =
+        case LastPage of
+            _ when After =:= 0 -> callsign_tickets:audit(Items, Tickets);
+            #{<<"summary">> := Summary} -> callsign_tickets:audit_changes(Items, Summary, Tickets);
+            #{} -> unexplained
+        end,
+    case Audited of
+        unexplained -> audit(0, State);
+        _ -> advance(LastPage, announce(Audited, State))
+    end.
+
+%% The record does not have undecided acquires and lost tickets, so they must be listed again.
+advance(#{<<"summary">> := Summary, <<"after">> := After}, State) ->
+    case callsign_tickets:is_proven(Summary, State#state.tickets) of
+        true -> State#state{cursor = After};
+        false -> State
+    end;
+advance(_LastPage, State) ->
+    State.
+
+list(After, Items, #state{node_id = NodeId} = State0) ->
     {#{body := Page}, State} = request(heartbeat, listing(NodeId, After, 0), State0),
     case Page of
         #{<<"locks">> := More, <<"more">> := true, <<"after">> := Next} ->
-            audit(Next, Items ++ More, State);
+            list(Next, Items ++ More, State);
         #{<<"locks">> := Last} ->
-            announce(callsign_tickets:audit(Items ++ Last, Tickets), State)
+            {Items ++ Last, Page, State}
     end.
 
 flush(#state{tickets = Tickets} = State) ->
@@ -258,19 +314,32 @@ announce({Events, Tickets}, #state{revision = Revision} = State0) ->
     callsign_holders:update(Events),
     State#state{tickets = Tickets}.
 
-%% The time is short, so that a batch that does not succeed cannot keep heartbeats from being sent.
-request(Duty, Request, #state{client = Client0, ttl_ms = Ttl} = State0) ->
-    Deadline = callsign_clock:now() + Ttl div 3,
+request(Duty, Request, #state{client = Client0} = State0) ->
+    Deadline = callsign_clock:now() + time_limit_ms(Duty, State0),
     Reporting = Request#{on_failure => fun callsign_holders:failing/1},
-    {Result, Client} = callsign_request:send(Client0, Reporting, Deadline),
+    {Result, Client} = callsign_request:send(Client0, urge(Duty, Reporting, State0), Deadline),
     State =
-        case callsign_request:disconnections(Client) - callsign_request:disconnections(Client0) of
+        case callsign_request:unanswered(Client) - callsign_request:unanswered(Client0) of
             0 -> State0#state{client = Client};
             _ -> note_unanswered(Request, State0#state{client = Client})
         end,
     case Result of
         {ok, Response} -> {Response, note_history(Response, State)};
         {error, Reason} -> throw({Duty, Reason, State})
+    end.
+
+%% A batch that does not succeed must not keep heartbeats from being sent.
+time_limit_ms(locks, #state{ttl_ms = Ttl, round_trip_ms = RoundTrip}) ->
+    min(max(Ttl div 5, 3 * RoundTrip), Ttl div 3);
+time_limit_ms(heartbeat, #state{ttl_ms = Ttl}) ->
+    Ttl div 3.
+
+%% A proof is needed before the holders are killed.
+urge(Duty, Request, #state{proven_at = ProvenAt, ttl_ms = Ttl}) ->
+    StopAt = ProvenAt + Ttl - Ttl div 10,
+    case Duty =:= heartbeat andalso callsign_clock:left(StopAt) > 0 of
+        true -> Request#{needed_by => StopAt};
+        false -> Request
     end.
 
 %% The heartbeat finds the tickets of acquires that were carried out and then cancelled.
@@ -299,36 +368,48 @@ hold_off(Revision, State) ->
     callsign_holders:hold_off(),
     State#state{revision = Revision}.
 
-%% Causes a heartbeat as soon as a ticket or the lease has changed. Safety does not depend on this.
--spec poll(callsign_request:client(), pos_integer(), non_neg_integer(), pos_integer()) ->
-    no_return().
-poll(Client0, NodeId, After, WaitS) ->
-    Due = callsign_clock:now() + 1000 * WaitS,
-    Deadline = Due + 1000 * ?POLL_S_MAX,
-    {Result, Client} = callsign_request:send(Client0, listing(NodeId, After, WaitS), Deadline),
-    IsDue = callsign_clock:left(Due) < ?RETRY_MS,
-    case Result of
-        {ok, #{body := #{<<"locks">> := [], <<"after">> := Next}}} when IsDue ->
-            poll(Client, NodeId, Next, latest_wait(WaitS));
-        {ok, #{body := #{<<"after">> := Next}}} ->
-            gen_server:cast(?MODULE, news),
-            poll(Client, NodeId, Next, latest_wait(WaitS));
-        {error, _} ->
-            gen_server:cast(?MODULE, news),
-            timer:sleep(10 * ?RETRY_MS),
-            poll(Client, NodeId, 0, latest_wait(WaitS))
-    end.
+%% The next heartbeat waits for a poll that ends within a quarter of the ttl after the last one.
+poll(#state{poll = none, lease = #{}, node_id = NodeId, heartbeat_at = HeartbeatAt} = State0) ->
+    Seconds = seconds_for_poll(State0),
+    WaitS = min(max(Seconds, 1), ?POLL_S_MAX),
+    Request = listing(NodeId, State0#state.polled, WaitS),
+    {Poll, Client} = callsign_request:start(State0#state.client, Request),
+    End = callsign_clock:now() + 1000 * WaitS,
+    State = State0#state{client = Client, poll = Poll, poll_end = End},
+    case Seconds > 0 andalso callsign_clock:left(HeartbeatAt) > 0 of
+        true -> schedule(max(HeartbeatAt, End + ?POLL_SLACK_MS), State);
+        false -> State
+    end;
+poll(State) ->
+    State.
 
-latest_wait(WaitS) ->
-    receive
-        {wait_s, Later} -> latest_wait(Later)
-    after 0 -> WaitS
-    end.
+%% The route takes whole seconds.
+seconds_for_poll(#state{proven_at = ProvenAt, ttl_ms = Ttl}) ->
+    callsign_clock:left(ProvenAt + Ttl div 4 + ?POLL_SLACK_MS) div 1000.
 
-%% The interval of heartbeats, in the whole seconds that the route takes.
-poll_s(Ttl) ->
-    Seconds = Ttl div ?HEARTBEATS_PER_TTL div 1000,
-    min(max(Seconds, 1), ?POLL_S_MAX).
+on_polled({ok, #{body := #{<<"locks">> := Changes, <<"after">> := After}}}, State0) ->
+    State = State0#state{polled = After, poll_pause_ms = 0},
+    IsEarly = callsign_clock:left(State#state.poll_end) > ?POLL_SLACK_MS,
+    HasNews = Changes =/= [] orelse IsEarly,
+    case HasNews orelse seconds_for_poll(State) =:= 0 of
+        true -> heartbeat_now(State);
+        false -> State
+    end;
+%% The heartbeat finds a replica that works.
+on_polled(undecided, #state{poll_pause_ms = 0} = State) ->
+    heartbeat_now(State#state{poll_pause_ms = 2 * ?RETRY_MS});
+on_polled(undecided, #state{proven_at = ProvenAt, ttl_ms = Ttl} = State) ->
+    Usual = ProvenAt + Ttl div ?HEARTBEATS_PER_TTL,
+    pause_polls(schedule(min(State#state.heartbeat_at, Usual), State));
+on_polled(_Refusal, State) ->
+    pause_polls(heartbeat_now(State#state{polled = 0})).
+
+pause_polls(#state{poll_pause_ms = Ms} = State) ->
+    _ = erlang:send_after(callsign_clock:jitter(Ms), self(), resume_polls),
+    State#state{poll = paused, poll_pause_ms = min(2 * Ms + ?RETRY_MS, ?POLL_PAUSE_MS_MAX)}.
+
+heartbeat_now(State) ->
+    State#state{heartbeat_at = callsign_clock:now()}.
 
 listing(NodeId, After, WaitS) ->
     Query = io_lib:format("/locks?after=~b&wait=~b", [After, WaitS]),

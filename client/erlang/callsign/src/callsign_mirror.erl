@@ -63,7 +63,7 @@ position() ->
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     ?MODULE = ets:new(?MODULE, [named_table, {read_concurrency, true}]),
-    _ = proc_lib:spawn_link(fun() -> probe(callsign_request:new()) end),
+    _ = proc_lib:spawn_link(fun() -> probe(callsign_home:client()) end),
     {ok, reset()}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.

@@ -2,37 +2,69 @@
 %% Sends a request to one replica after the other, until one decides it or the deadline passes.
 %% All requests of this application are safe to retry.
 %%
-%% A client keeps one connection, and belongs to one process.
+%% An attempt that is silent continues, and the next one begins on a new connection, also to the
+%% same endpoint. A client belongs to one process.
 -module(callsign_request).
 
--export([new/0, send/3, read_stream/2, abandon/1, disconnections/1]).
--export_type([client/0, request/0, response/0, result/0]).
+-export([new/0, new/1, send/3, start/2, finish/3, cancel/1, read_stream/2]).
+-export([endpoint/1, prefer/2, abandon/1, disconnect/1, unanswered/1]).
+-export_type([client/0, request/0, response/0, result/0, pending/0]).
 
-%% Limits of the silence after which the next replica is tried.
--define(PATIENCE_MS_MIN, 300).
+%% Limits of the silence after which the next attempt begins.
+-define(PATIENCE_MS_MIN, 250).
 -define(PATIENCE_MS_MAX, 5000).
--define(PAUSE_MS, 100).
+%% No silence takes more than this part of the time until `needed_by'.
+-define(URGENT_PARTS, 6).
+%% After each round of failures. It doubles.
+-define(PAUSE_MS_MIN, 50).
+-define(PAUSE_MS_MAX, 200).
+%% How late the response to start/2 may be, in addition to the patience.
+-define(OVERDUE_MS, 1500).
 
 -record(client, {
-    %% The first one is in use.
+    %% The first one gets the next attempt.
     endpoints :: [callsign_config:endpoint(), ...],
-    connection = none :: callsign_http:connection() | none,
-    disconnections = 0 :: non_neg_integer(),
+    %% The first one was used last. There is a second one only after start/2 or prefer/2.
+    idle = [] :: [connection()],
+    unanswered = 0 :: non_neg_integer(),
     patience_ms = ?PATIENCE_MS_MIN :: pos_integer()
 }).
 
+-record(attempt, {number :: pos_integer(), connection :: connection(), is_reused :: boolean()}).
+
+-record(call, {
+    request :: request(),
+    deadline :: callsign_clock:time(),
+    running = #{} :: #{reference() => #attempt{}},
+    attempts = 0 :: non_neg_integer(),
+    next_at :: callsign_clock:time(),
+    %% The endpoint of the last attempt, until that has failed or is late.
+    awaited = none :: callsign_config:endpoint() | none,
+    pause_ms = ?PAUSE_MS_MIN :: pos_integer(),
+    %% The last failure of each endpoint.
+    failures = #{} :: #{callsign_config:endpoint() => tuple()},
+    reason = {unavailable, <<"no time was left for a request">>} :: callsign:reason()
+}).
+
+-type connection() :: callsign_connection:connection().
 -opaque client() :: #client{}.
-%% `expect' is a member that a successful response must have. `wait_ms' is how long the replica may
-%% hold the request. `on_failure' is called after each failed attempt.
+-type pending() :: {Monitor :: reference(), connection()}.
+%% `expect' is a member that a successful response must have; with `any', a refusal is returned as a
+%% response too, whatever its status. `wait_ms' is how long the replica may hold the request of
+%% start/2. `on_failure' is called after each failed or late attempt. While attempts are silent, the
+%% request continues beyond its deadline until `needed_by', and they follow sooner as that nears.
+%% `pause_ms' replaces the pause after each round of failures.
 -type request() :: #{
     target := iodata(),
-    expect := binary() | stream,
+    expect := binary() | stream | any,
     method => string(),
     body => map(),
     wait_ms => non_neg_integer(),
+    pause_ms => pos_integer(),
+    needed_by => callsign_clock:time(),
     on_failure => fun((callsign:reason()) -> ok)
 }.
-%% `sent' is the start of the attempt that succeeded.
+%% `sent' is the start of the attempt that succeeded, after its handshake.
 -type response() :: #{
     status := integer(), body := map(), revision := integer() | none, sent := callsign_clock:time()
 }.
@@ -40,33 +72,139 @@
 
 -spec new() -> client().
 new() ->
-    #client{endpoints = callsign_config:get(endpoints)}.
+    new(callsign_config:get(endpoints)).
+
+-spec new([callsign_config:endpoint(), ...]) -> client().
+new(Endpoints) ->
+    #client{endpoints = Endpoints}.
 
 -spec send(client(), request(), callsign_clock:time()) -> {result(), client()}.
 send(Client, Request, Deadline) ->
-    send(Client, Request, Deadline, 1, #{}).
+    proceed(Client, #call{request = Request, deadline = Deadline, next_at = callsign_clock:now()}).
 
-%% Failures has the last failure of each endpoint.
-send(#client{endpoints = [Endpoint | _] = All} = Client0, Request, Deadline, Number, Failures0) ->
-    case attempt(Client0, Request, Deadline) of
-        {{decided, Result}, Client} ->
-            {Result, Client};
-        {{failed, Failure}, Client1} ->
-            Client = abandon(Client1),
-            Failures = note(Endpoint, Failure, Failures0),
-            Reason = conclude(Failure, Failures),
-            notify(Request, Reason),
-            Pause = pause_ms(Number rem length(All), maps:values(Failures)),
-            %% Only a new connection has the present token, and one replica may not know it yet.
-            IsDenied = Number > length(All) andalso element(1, Failure) =:= denied,
-            case IsDenied orelse callsign_clock:left(Deadline) =< Pause of
-                true ->
-                    {{error, Reason}, Client};
-                false ->
-                    timer:sleep(Pause),
-                    send(Client, Request, Deadline, Number + 1, Failures)
-            end
+proceed(Client, #call{running = Running, next_at = NextAt} = Call) ->
+    Now = callsign_clock:now(),
+    IsWaiting = map_size(Running) > 0,
+    End =
+        case IsWaiting of
+            true -> last_moment(Call);
+            false -> Call#call.deadline
+        end,
+    if
+        Now >= End -> give_up(Client, Call);
+        NextAt >= End, not IsWaiting -> give_up(Client, Call);
+        Now >= NextAt -> attempt(Client, Call);
+        true -> await(Client, Call, min(NextAt, End))
     end.
+
+last_moment(#call{request = Request, deadline = Deadline}) ->
+    max(Deadline, maps:get(needed_by, Request, Deadline)).
+
+attempt(Client0, Call0) ->
+    {Client1, #call{running = Running} = Call} = note_silence(Client0, Call0),
+    {Connection, IsReused, Client} = take_connection(Client1),
+    Number = Call#call.attempts + 1,
+    Attempt = #attempt{number = Number, connection = Connection, is_reused = IsReused},
+    NextAt = callsign_clock:now() + silence_ms(Attempt, Client, Call),
+    Monitor = run(Connection, Call#call.request, last_moment(Call)),
+    proceed(Client, Call#call{
+        running = Running#{Monitor => Attempt},
+        attempts = Number,
+        next_at = NextAt,
+        awaited = endpoint(Client)
+    }).
+
+silence_ms(#attempt{connection = Connection, is_reused = IsReused}, Client, Call) ->
+    Usual = callsign_clock:jitter(Client#client.patience_ms),
+    IsConnecting = callsign_connection:is_connecting(Connection),
+    Ms =
+        case endpoint(Client) of
+            %% The handshake has outlasted a request, and must not use up this one too.
+            _ when IsConnecting, IsReused ->
+                min(Usual, callsign_clock:left(Call#call.deadline) div 2);
+            #{transport := ssl} when IsConnecting ->
+                2 * Usual;
+            _ ->
+                Usual
+        end,
+    case Call#call.request of
+        #{needed_by := Time} -> min(Ms, patience(callsign_clock:left(Time) div ?URGENT_PARTS));
+        #{} -> Ms
+    end.
+
+note_silence(Client, #call{awaited = none} = Call) ->
+    {Client, Call};
+note_silence(#client{patience_ms = Patience} = Client, #call{awaited = Endpoint} = Call) ->
+    Moved = abandon(Client#client{patience_ms = patience(2 * Patience)}),
+    {Moved, note_failure(Endpoint, {http, timeout}, Call#call{awaited = none})}.
+
+note_failure(Endpoint, Failure, Call) ->
+    Failures = note(Endpoint, Failure, Call#call.failures),
+    Reason = conclude(Failure, Failures),
+    notify(Call#call.request, Reason),
+    Call#call{failures = Failures, reason = Reason}.
+
+await(Client, #call{running = Running} = Call, Until) ->
+    receive
+        Message when is_map_key(element(2, Message), Running) ->
+            {Attempt, Others} = maps:take(element(2, Message), Running),
+            on_outcome(outcome(Message), Attempt, Client, Call#call{running = Others})
+    after callsign_clock:left(Until) ->
+        proceed(Client, Call)
+    end.
+
+outcome(Message) ->
+    case callsign_connection:result(Message) of
+        {ok, {Result, Ms}} -> {decided, Result, Ms};
+        {failed, Failure} -> {failed, Failure}
+    end.
+
+on_outcome({decided, Result, Ms}, #attempt{connection = Connection}, Client0, Call) ->
+    Client1 = cancel_all(Call#call.running, Client0#client{patience_ms = patience(4 * Ms)}),
+    Client2 = prefer(callsign_connection:endpoint(Connection), Client1),
+    {Result, keep(Connection, Client2)};
+on_outcome({failed, Failure}, Attempt, #client{unanswered = Count} = Client, Call) ->
+    on_failure(Failure, Attempt, Client#client{unanswered = Count + 1}, Call).
+
+on_failure(Failure, #attempt{number = Number} = Attempt, Client, Call) when
+    Number < Call#call.attempts
+->
+    Endpoint = callsign_connection:endpoint(Attempt#attempt.connection),
+    proceed(Client, note_failure(Endpoint, Failure, Call));
+%% Replicas close connections that are idle.
+on_failure({http, closed}, #attempt{number = Number, is_reused = true}, Client, Call) ->
+    attempt(disconnect(Client), Call#call{attempts = Number - 1, awaited = none});
+on_failure(Failure, #attempt{number = Number}, #client{endpoints = All} = Client, Call0) ->
+    Call = note_failure(endpoint(Client), Failure, Call0#call{awaited = none}),
+    case Failure of
+        %% Only a new connection has the present token, and one replica may not know it yet.
+        {denied, _} when Number > length(All) -> give_up(abandon(Client), Call);
+        _ when Number rem length(All) =:= 0 -> proceed(abandon(Client), pause(Call));
+        _ -> proceed(abandon(Client), Call#call{next_at = callsign_clock:now()})
+    end.
+
+%% The oldest handshake continues, for the next request.
+give_up(Client0, Call0) ->
+    {Client1, #call{running = Running, reason = Reason}} = note_silence(Client0, Call0),
+    Handshakes = [
+        {Number, Monitor, Connection}
+     || {Monitor, #attempt{number = Number, connection = Connection}} <- maps:to_list(Running),
+        callsign_connection:is_connecting(Connection)
+    ],
+    case lists:sort(Handshakes) of
+        [{_, Monitor, Oldest} | _] when element(1, Reason) =:= unavailable ->
+            forget(Monitor),
+            Client2 = cancel_all(maps:remove(Monitor, Running), Client1),
+            Client3 = prefer(callsign_connection:endpoint(Oldest), Client2),
+            {{error, Reason}, keep(Oldest, Client3)};
+        _ ->
+            {{error, Reason}, cancel_all(Running, Client1)}
+    end.
+
+cancel_all(Running, #client{unanswered = Count} = Client) ->
+    Cancel = fun(Monitor, #attempt{connection = Connection}) -> cancel({Monitor, Connection}) end,
+    maps:foreach(Cancel, Running),
+    Client#client{unanswered = Count + map_size(Running)}.
 
 notify(#{on_failure := Fun}, Reason) -> Fun(Reason);
 notify(#{}, _Reason) -> ok.
@@ -75,77 +213,120 @@ notify(#{}, _Reason) -> ok.
 note(Endpoint, {http, timeout}, Failures) when is_map_key(Endpoint, Failures) -> Failures;
 note(Endpoint, Failure, Failures) -> Failures#{Endpoint => Failure}.
 
-%% There is a pause after each round of all endpoints.
-pause_ms(0, Failures) ->
-    Demanded = lists:min([retry_after_ms(Failure) || Failure <- Failures]),
-    max(Demanded, ?PAUSE_MS div 2 + rand:uniform(?PAUSE_MS));
-pause_ms(_Position, _Failures) ->
-    0.
+pause(#call{failures = Failures, pause_ms = Ms} = Call) ->
+    Demanded = lists:min([retry_after_ms(Failure) || Failure <- maps:values(Failures)]),
+    Own = callsign_clock:jitter(maps:get(pause_ms, Call#call.request, Ms)),
+    NextAt = callsign_clock:now() + max(Demanded, Own),
+    Call#call{next_at = NextAt, pause_ms = min(2 * Ms, ?PAUSE_MS_MAX)}.
 
 retry_after_ms({gateway, 429, Seconds}) when is_integer(Seconds) -> 1000 * Seconds;
 retry_after_ms(_Failure) -> 0.
 
-%% Closes the connection, and moves on to the next replica.
--spec abandon(client()) -> client().
-abandon(#client{endpoints = [First | Others]} = Client) ->
-    disconnect(Client#client{endpoints = Others ++ [First]}).
+%% Begins a single attempt. The caller gets a message for finish/3, whose second element is the
+%% monitor.
+-spec start(client(), request()) -> {pending(), client()}.
+start(#client{patience_ms = Patience} = Client0, #{wait_ms := Wait} = Request) ->
+    {Connection, _IsReused, Client} = take_connection(Client0),
+    Job = fun(Http) -> exchange(Http, Request, Wait + Patience + ?OVERDUE_MS) end,
+    {{callsign_connection:run(Connection, Job, infinity), Connection}, Client}.
 
-%% If this count rises during a request, a copy of that request may still reach a replica.
--spec disconnections(client()) -> non_neg_integer().
-disconnections(#client{disconnections = Count}) ->
-    Count.
+-spec finish(tuple(), pending(), client()) -> {result() | undecided, client()}.
+finish(Message, {_Monitor, Connection}, Client) ->
+    case outcome(Message) of
+        {decided, Result, _Ms} -> {Result, keep(Connection, Client)};
+        {failed, _} -> {undecided, Client}
+    end.
 
-disconnect(#client{connection = none} = Client) ->
-    Client;
-disconnect(#client{connection = Connection, disconnections = Count} = Client) ->
-    callsign_http:close(Connection),
-    Client#client{connection = none, disconnections = Count + 1}.
+-spec cancel(pending()) -> ok.
+cancel({Monitor, Connection}) ->
+    callsign_connection:close(Connection),
+    forget(Monitor).
+
+forget(Monitor) ->
+    demonitor(Monitor),
+    receive
+        Message when element(2, Message) =:= Monitor -> ok
+    after 0 -> ok
+    end.
 
 %% Reads more of the response to a request that expects a stream.
--spec read_stream(client(), callsign_clock:time()) -> {binary(), client()} | ended.
-read_stream(#client{connection = Connection0} = Client, Deadline) ->
-    try callsign_http:read_part(Connection0, Deadline) of
-        {done, _} -> ended;
-        {Part, Connection} -> {Part, Client#client{connection = Connection}}
-    catch
-        throw:{http, _} -> ended
+-spec read_stream(client(), callsign_clock:time()) -> binary() | ended.
+read_stream(#client{idle = [Connection | _]}, Deadline) ->
+    Read = fun(Http) -> callsign_http:read_part(Http, Deadline) end,
+    Monitor = callsign_connection:run(Connection, Read, infinity),
+    receive
+        Message when element(2, Message) =:= Monitor ->
+            case callsign_connection:result(Message) of
+                {ok, Part} when is_binary(Part) -> Part;
+                _ -> ended
+            end
     end.
 
-attempt(#client{connection = none, endpoints = [Endpoint | _]} = Client, Request, Deadline) ->
-    Limit = min(Deadline, callsign_clock:now() + 2 * Client#client.patience_ms),
-    try callsign_http:connect(Endpoint, Limit) of
-        Connection -> exchange(Client#client{connection = Connection}, Request, Deadline)
-    catch
-        throw:Failure -> failed(Failure, Client)
-    end;
-attempt(Client0, Request, Deadline) ->
-    case exchange(Client0, Request, Deadline) of
-        %% Replicas close connections that are idle.
-        {{failed, {http, closed}}, Client} -> attempt(disconnect(Client), Request, Deadline);
-        Outcome -> Outcome
+%% After a success, it is the one that has responded.
+-spec endpoint(client()) -> callsign_config:endpoint().
+endpoint(#client{endpoints = [First | _]}) ->
+    First.
+
+%% The next request tries this endpoint first.
+-spec prefer(callsign_config:endpoint() | anywhere, client()) -> client().
+prefer(anywhere, Client) ->
+    Client;
+prefer(Endpoint, #client{endpoints = All} = Client) ->
+    Client#client{endpoints = [Endpoint | lists:delete(Endpoint, All)]}.
+
+%% Closes the connections to the present endpoint, and moves on to the next.
+-spec abandon(client()) -> client().
+abandon(#client{endpoints = [First | Others]} = Client) ->
+    {Here, Elsewhere} = partition_idle(Client),
+    lists:foreach(fun callsign_connection:close/1, Here),
+    Client#client{endpoints = Others ++ [First], idle = Elsewhere}.
+
+-spec disconnect(client()) -> client().
+disconnect(#client{idle = Idle} = Client) ->
+    lists:foreach(fun callsign_connection:close/1, Idle),
+    Client#client{idle = []}.
+
+%% If this count rises during a request, a copy of that request may still reach a replica.
+-spec unanswered(client()) -> non_neg_integer().
+unanswered(#client{unanswered = Count}) ->
+    Count.
+
+take_connection(#client{patience_ms = Patience} = Client) ->
+    case partition_idle(Client) of
+        {[Connection | Here], Elsewhere} ->
+            {Connection, true, Client#client{idle = Here ++ Elsewhere}};
+        {[], _} ->
+            Soon = callsign_clock:now() + 2 * Patience,
+            {callsign_connection:open(endpoint(Client), Soon), false, Client}
     end.
 
-exchange(#client{connection = C0} = Client, #{target := Target} = Request, Deadline) ->
+%% Only connections to the present endpoint stay open.
+keep(Connection, #client{idle = Idle} = Client) ->
+    {Here, Elsewhere} = partition_idle(Client#client{idle = [Connection | Idle]}),
+    lists:foreach(fun callsign_connection:close/1, Elsewhere),
+    Client#client{idle = Here}.
+
+partition_idle(#client{endpoints = [Endpoint | _], idle = Idle}) ->
+    lists:partition(fun(One) -> callsign_connection:endpoint(One) =:= Endpoint end, Idle).
+
+run(Connection, Request, Deadline) ->
+    Job = fun(Http) -> exchange(Http, Request, ?PATIENCE_MS_MAX) end,
+    callsign_connection:run(Connection, Job, Deadline).
+
+%% Runs in the process of the connection.
+exchange(C0, #{target := Target} = Request, TimeoutMs) ->
     Sent = callsign_clock:now(),
-    Due = Sent + maps:get(wait_ms, Request, 0),
-    Limit = min(Deadline, Due + Client#client.patience_ms),
+    Limit = Sent + TimeoutMs,
     Method = maps:get(method, Request, "GET"),
-    try
-        {Status, Headers, C1} = callsign_http:exchange(C0, Method, Target, body(Request), Limit),
-        Type = maps:get(<<"content-type">>, Headers, <<>>),
-        {Body, C2} = read_object(C1, Type, Request, Limit),
-        Revision = number(<<"callsign-revision">>, Headers),
-        Response = #{status => Status, body => Body, revision => Revision, sent => Sent},
-        Patience = patience(4 * (callsign_clock:now() - Due)),
-        {judge(Response, Headers, Request), Client#client{connection = C2, patience_ms = Patience}}
-    catch
-        throw:Failure -> failed(Failure, Client)
+    {Status, Headers, C1} = callsign_http:exchange(C0, Method, Target, body(Request), Limit),
+    Type = maps:get(<<"content-type">>, Headers, <<>>),
+    {Body, C2} = read_object(C1, Type, Request, Limit),
+    Revision = number(<<"callsign-revision">>, Headers),
+    Response = #{status => Status, body => Body, revision => Revision, sent => Sent},
+    case judge(Response, Headers, Request) of
+        {decided, Result} -> {{Result, callsign_clock:now() - Sent}, C2};
+        {failed, Failure} -> throw(Failure)
     end.
-
-failed({http, timeout} = Failure, #client{patience_ms = Patience} = Client) ->
-    {{failed, Failure}, Client#client{patience_ms = patience(Patience * 3 div 2)}};
-failed(Failure, Client) ->
-    {{failed, Failure}, Client}.
 
 patience(Ms) ->
     min(max(Ms, ?PATIENCE_MS_MIN), ?PATIENCE_MS_MAX).
@@ -171,6 +352,8 @@ number(Header, Headers) ->
     end.
 
 %% Only a response that comes from callsign decides a request. A gateway's 404 does not.
+judge(Response, _Headers, #{expect := any}) ->
+    {decided, {ok, Response}};
 judge(#{status := Status, body := Body, revision := Revision} = Response, Headers, Request) ->
     #{expect := Expected} = Request,
     case Body of

@@ -7,36 +7,51 @@
 
 %% A replica sends something every second.
 -define(SILENCE_MS, 3000).
--define(RETRY_MS, 200).
+%% The pause before the next stream lets the heartbeats go first. It doubles while streams fail.
+-define(PAUSE_MS_MIN, 200).
+-define(PAUSE_MS_MAX, 3000).
 
 -spec start_link() -> {ok, pid()}.
 start_link() ->
-    {ok, proc_lib:spawn_link(fun() -> connect(callsign_request:new()) end)}.
+    {ok, proc_lib:spawn_link(fun() -> connect(callsign_home:client(), ?PAUSE_MS_MIN) end)}.
 
--spec connect(callsign_request:client()) -> no_return().
-connect(Client0) ->
+-spec connect(callsign_request:client(), pos_integer()) -> no_return().
+connect(Client0, PauseMs) ->
     Target = ["/api/watch?node=true&ids=positions&", callsign_mirror:filter()],
-    Request = #{target => Target, expect => stream},
+    Request = #{target => Target, expect => stream, pause_ms => PauseMs * 2},
     {Result, Client} = callsign_request:send(Client0, Request, callsign_clock:now() + ?SILENCE_MS),
     case Result of
         {ok, _} ->
             callsign_log:report(watch, ok),
-            follow(Client, <<>>);
+            Next = follow(Client, <<>>, callsign_home:return_time()),
+            connect(Next, ?PAUSE_MS_MIN);
         {error, Reason} ->
-            callsign_log:report(watch, {error, Reason})
-    end,
-    Next = callsign_request:abandon(Client),
-    timer:sleep(rand:uniform(?RETRY_MS)),
-    connect(Next).
+            callsign_log:report(watch, {error, Reason}),
+            timer:sleep(callsign_clock:jitter(PauseMs)),
+            connect(after_error(Reason, Client), min(2 * PauseMs, ?PAUSE_MS_MAX))
+    end.
 
-follow(Client0, Unparsed) ->
-    case callsign_request:read_stream(Client0, callsign_clock:now() + ?SILENCE_MS) of
-        {Part, Client} ->
+after_error({unavailable, _}, Client) -> Client;
+after_error(_Refusal, Client) -> callsign_request:abandon(Client).
+
+%% Returns the client for the next stream.
+follow(Client, Unparsed, ReturnAt) ->
+    Home = callsign_home:endpoint(),
+    IsAway = callsign_request:endpoint(Client) =/= Home,
+    case IsAway andalso callsign_clock:left(ReturnAt) =:= 0 of
+        true -> callsign_request:prefer(Home, callsign_request:disconnect(Client));
+        false -> read(Client, Unparsed, ReturnAt)
+    end.
+
+read(Client, Unparsed, ReturnAt) ->
+    case callsign_request:read_stream(Client, callsign_clock:now() + ?SILENCE_MS) of
+        ended ->
+            timer:sleep(callsign_clock:jitter(?PAUSE_MS_MIN)),
+            callsign_request:abandon(Client);
+        Part ->
             Blocks = binary:split(<<Unparsed/binary, Part/binary>>, <<"\n\n">>, [global]),
             callsign_mirror:apply_events([parse(Block) || Block <- lists:droplast(Blocks)]),
-            follow(Client, lists:last(Blocks));
-        ended ->
-            ok
+            follow(Client, lists:last(Blocks), ReturnAt)
     end.
 
 parse(Block) ->

@@ -6,7 +6,8 @@
 %% are harmless, because a grant is released by its token, and before any later acquire is sent.
 -module(callsign_tickets).
 
--export([new/1, acquire/4, release/2, batch/1, doubt/2, settle/2, is_proven/2, audit/2]).
+-export([new/1, acquire/4, release/2, batch/1, doubt/2, settle/2, is_proven/2]).
+-export([audit/2, audit_changes/3]).
 -export([known/1, queued/1, has_releases/1, is_shared/1]).
 -export_type([tickets/0, ref/0, ticket/0, mode/0, event/0]).
 
@@ -18,6 +19,7 @@
 -type ticket() :: {callsign_codec:key(), ProcessId :: non_neg_integer()}.
 -type mode() :: queue | once | {replace, ref()}.
 -type standing() :: {ticket(), callsign:token() | waiting}.
+-type listed() :: {State :: binary(), callsign:token() | waiting}.
 -type event() :: {ref(), outcome()}.
 -type outcome() ::
     {granted, callsign:token()} | {lost, callsign:loss()} | taken | {error, callsign:reason()}.
@@ -33,7 +35,7 @@
     made = callsign_recent:new(?ACQUIRES_KEPT) :: callsign_recent:recent(ticket(), true),
     unanswered = callsign_recent:new(?ACQUIRES_KEPT) :: callsign_recent:recent(ticket(), true),
     %% The tickets of other clients in the last list. They count in the summary of a heartbeat.
-    foreign = [] :: [callsign:token() | waiting | lost]
+    foreign = [] :: [{ticket() | {elsewhere, integer(), ticket()}, listed()}]
 }).
 
 -opaque tickets() :: #tickets{}.
@@ -137,16 +139,25 @@ refusal(Code) when Code =:= <<"name_taken">>; Code =:= <<"name_claimed">> -> tak
 refusal(Code) when Code =:= <<"node_down">>; Code =:= <<"node_not_found">> -> {lost, lease_ended};
 refusal(Code) -> {error, {refused, Code, <<"the cluster has not granted the name">>}}.
 
-%% Whether the response to a heartbeat proves that the record is right.
+%% Whether the cluster's summary proves that the record is right.
 -spec is_proven(map(), tickets()) -> boolean().
-is_proven(Heartbeat, #tickets{known = Known, releases = Releases} = T) ->
-    Own = maps:values(Known) ++ replaced(T) ++ Releases,
-    All = T#tickets.foreign ++ [State || {_, State} <- Own],
+is_proven(Summary, T) ->
+    is_summary(Summary, expected(T)).
+
+%% What the cluster would list, according to the record.
+expected(#tickets{known = Known, releases = Releases, foreign = Foreign} = T) ->
+    Own = Releases ++ replaced(T) ++ maps:values(Known),
+    Foreign ++ [{Ticket, as_listed(Token)} || {Ticket, Token} <- Own].
+
+as_listed(waiting) -> {<<"waiting">>, waiting};
+as_listed(Token) -> {<<"held">>, Token}.
+
+is_summary(Summary, Listed) ->
+    All = lists:map(fun counted_as/1, Listed),
     Tokens = [Token || Token <- All, is_integer(Token)],
     Waiting = length([waiting || waiting <- All]),
     Lost = length([lost || lost <- All]),
     Expected = [length(Tokens), Waiting, Lost, lists:sum(Tokens) rem (1 bsl 53)],
-    Summary = maps:get(<<"locks">>, Heartbeat, #{}),
     Members = [<<"held">>, <<"waiting">>, <<"lost">>, <<"tokens">>],
     [maps:get(Member, Summary, 0) || Member <- Members] =:= Expected.
 
@@ -156,9 +167,23 @@ replaced(#tickets{acquires = Acquires}) ->
 %% Corrects the record by the cluster's complete list, and queues the release of own tickets that
 %% are lost or unwanted. The caller must stop the lost holders before it sends the next batch.
 -spec audit([map()], tickets()) -> {[event()], tickets()}.
-audit(Items, #tickets{known = Known0, acquires = Acquires} = T) ->
-    {Here, Elsewhere} = lists:partition(fun(Item) -> is_in_env(Item, T) end, Items),
-    Listed = maps:from_list([listed(Item) || Item <- Here]),
+audit(Items, T) ->
+    correct(maps:from_list([listed(Item, T) || Item <- Items]), T).
+
+%% As audit/2, with the tickets that have changed since the record was last proven, and the summary
+%% at the end of that list. The releases of a batch without a response may have been carried out.
+-spec audit_changes([map()], map(), tickets()) -> {[event()], tickets()} | unexplained.
+audit_changes(Items, Summary, #tickets{releases = Releases} = T) ->
+    Changes = [listed(Item, T) || Item <- Items],
+    Unsent = lists:nthtail(min(?BATCH_MAX, length(Releases)), Releases),
+    Records = [T | [T#tickets{releases = Unsent} || Releases =/= []]],
+    Lists = [maps:from_list(expected(Record) ++ Changes) || Record <- Records],
+    case [Listed || Listed <- Lists, is_summary(Summary, maps:to_list(Listed))] of
+        [Explained | _] -> correct(Explained, T);
+        [] -> unexplained
+    end.
+
+correct(Listed, #tickets{known = Known0, acquires = Acquires} = T) ->
     Judged = [{Ref, Was, judge(Was, Listed)} || {Ref, Was} <- maps:to_list(Known0)],
     Known = maps:from_list([{Ref, Is} || {Ref, {Ticket, _}, {Ticket, _} = Is} <- Judged]),
     Events = [{Ref, event(Is)} || {Ref, Was, Is} <- Judged, Is =/= Was],
@@ -166,13 +191,9 @@ audit(Items, #tickets{known = Known0, acquires = Acquires} = T) ->
     Ended = [Was || {_, Was, {lost, _}} <- Judged] ++ T#tickets.releases,
     Wanted = maps:values(Known) ++ replaced(T) ++ gb_trees:values(Acquires),
     Unwanted = maps:to_list(maps:without([element(1, Tuple) || Tuple <- Wanted], Listed)),
-    {Own, Others} = partition_own(Unwanted, maps:from_list(Ended), T),
+    {Own, Foreign} = partition_own(Unwanted, maps:from_list(Ended), T),
     Releases = lists:usort([{Ticket, Token} || {Ticket, {_State, Token}} <- Own] ++ Ended),
-    Foreign = [counted_as(Other) || Other <- Others ++ lists:map(fun listed/1, Elsewhere)],
     {Events, T#tickets{known = Known, releases = Releases, foreign = Foreign}}.
-
-is_in_env(#{<<"env_id">> := EnvId}, T) ->
-    EnvId =:= T#tickets.env_id.
 
 partition_own(Listed, Ended, #tickets{made = Made, unanswered = Unanswered}) ->
     IsOwn = fun({Ticket, _}) ->
@@ -185,8 +206,12 @@ partition_own(Listed, Ended, #tickets{made = Made, unanswered = Unanswered}) ->
 counted_as({_Ticket, {<<"lost">>, _}}) -> lost;
 counted_as({_Ticket, {_State, Token}}) -> Token.
 
-listed(#{<<"name">> := Key, <<"process_id">> := Id, <<"state">> := State} = Item) ->
-    {{Key, Id}, {State, maps:get(<<"token">>, Item, waiting)}}.
+listed(#{<<"name">> := Key, <<"process_id">> := Id, <<"state">> := State} = Item, T) ->
+    Listed = {State, maps:get(<<"token">>, Item, waiting)},
+    case map_get(<<"env_id">>, Item) of
+        EnvId when EnvId =:= T#tickets.env_id -> {{Key, Id}, Listed};
+        EnvId -> {{elsewhere, EnvId, {Key, Id}}, Listed}
+    end.
 
 judge({Ticket, Was}, Listed) ->
     case maps:get(Ticket, Listed, missing) of

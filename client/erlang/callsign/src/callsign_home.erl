@@ -1,0 +1,79 @@
+%% @private
+%% The replica that serves the lease and the watch of this node. It is drawn at random, so that the
+%% nodes spread over the replicas. The heartbeats show whether it is too far away.
+-module(callsign_home).
+
+-export([init/0, endpoint/0, client/0, return_time/0, new/0, steer/3]).
+-export_type([survey/0]).
+
+%% An endpoint is too far away if it takes this much more than twice the time of another.
+-define(NEAR_MS, 20).
+
+-record(survey, {
+    fastest_ms = #{} :: #{callsign_config:endpoint() => non_neg_integer()},
+    %% Each of these gets one of the next heartbeats.
+    visits = [] :: [callsign_config:endpoint()],
+    return_at :: callsign_clock:time()
+}).
+
+-opaque survey() :: #survey{}.
+
+-spec init() -> ok.
+init() ->
+    draw(callsign_config:get(endpoints)).
+
+-spec endpoint() -> callsign_config:endpoint().
+endpoint() ->
+    persistent_term:get(?MODULE).
+
+%% It tries the home first, and then the others in a random order.
+-spec client() -> callsign_request:client().
+client() ->
+    Client = callsign_request:new(shuffle(callsign_config:get(endpoints))),
+    callsign_request:prefer(endpoint(), Client).
+
+%% When a client that is elsewhere tries the home again.
+-spec return_time() -> callsign_clock:time().
+return_time() ->
+    Ttl = callsign_config:get(ttl_ms),
+    callsign_clock:now() + Ttl + rand:uniform(2 * Ttl).
+
+-spec new() -> survey().
+new() ->
+    #survey{return_at = return_time()}.
+
+%% Notes the round trip of a heartbeat, and says where the next one goes.
+-spec steer(callsign_config:endpoint(), non_neg_integer(), survey()) ->
+    {callsign_config:endpoint() | anywhere, survey()}.
+steer(Endpoint, Ms, #survey{fastest_ms = Fastest} = Survey0) ->
+    Least = min(Ms, maps:get(Endpoint, Fastest, Ms)),
+    Survey = Survey0#survey{fastest_ms = Fastest#{Endpoint => Least}},
+    case {callsign_clock:left(Survey#survey.return_at), Survey#survey.visits} of
+        {0, []} -> visit(unmeasured(Survey), Survey);
+        {0, [_Visited | Others]} -> visit(Others, Survey);
+        _ -> {anywhere, Survey}
+    end.
+
+unmeasured(#survey{fastest_ms = Fastest}) ->
+    case maps:get(endpoint(), Fastest, 0) > ?NEAR_MS of
+        true -> callsign_config:get(endpoints) -- maps:keys(Fastest);
+        false -> []
+    end.
+
+visit([Next | _] = Visits, Survey) ->
+    {Next, Survey#survey{visits = Visits}};
+visit([], #survey{fastest_ms = Fastest} = Survey) ->
+    Limit = 2 * lists:min(maps:values(Fastest)) + ?NEAR_MS,
+    Near = [One || One <- callsign_config:get(endpoints), maps:get(One, Fastest, 0) =< Limit],
+    case lists:member(endpoint(), Near) of
+        true -> ok;
+        false -> draw(Near)
+    end,
+    {endpoint(), Survey#survey{visits = [], return_at = return_time()}}.
+
+draw(Endpoints) ->
+    persistent_term:put(?MODULE, hd(shuffle(Endpoints))).
+
+shuffle(Endpoints) ->
+    Numbered = [{rand:uniform(), Endpoint} || Endpoint <- Endpoints],
+    [Endpoint || {_, Endpoint} <- lists:sort(Numbered)].
