@@ -11,13 +11,36 @@
 #include "table/slab.h"
 #include "ticket_key.h"
 
-enum { SESSIONS_MIN = 16 };
+enum { SESSIONS_MIN = 16, ROW_MIN = 2 };
 
 _Static_assert(sizeof(struct lock) + TICKET_KEY_BYTES_MAX <= SLAB_OBJECT_MAX,
                "a ticket fits the slab");
 
 /* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t digest_key[16] = "callsign locks";
+
+/* A sorted array of tickets. */
+struct lock_row {
+    struct lock **at; /* owned */
+    unsigned count;
+    unsigned capacity;
+};
+
+struct lock_index {
+    struct lock_row by_owner; /* all tickets, sorted by (node, process, number) */
+    /* Sorted by (stage, number). Waiters whose session is not live may be missing. */
+    struct lock_row by_stage;
+    struct record record; /* last, because the name follows; linked in locks.indexes */
+};
+
+_Static_assert(LOCK_WAITS == 0 && LOCK_PASSED == 1 && LOCK_HOLDS == 2, "waiters are sorted first");
+
+static void free_index(struct lock_index *x)
+{
+    free(x->by_owner.at);
+    free(x->by_stage.at);
+    free(x);
+}
 
 struct locks *locks_new(struct registry_heap *heap, const uint8_t hash_key[16])
 {
@@ -28,11 +51,20 @@ struct locks *locks_new(struct registry_heap *heap, const uint8_t hash_key[16])
     list_init(&k->closing);
     list_init(&k->missed);
     shares_init(&k->shares, hash_key);
+    list_init(&k->indexes);
+    registry_hash_init(&k->indexes_by_name, hash_key);
     return k;
 }
 
 void locks_free(struct locks *k)
 {
+    struct list *next;
+
+    for (struct list *at = k->indexes.next; at != &k->indexes; at = next) {
+        next = at->next;
+        free_index(LIST_ENTRY(at, struct lock_index, record.link));
+    }
+    registry_hash_fini(&k->indexes_by_name);
     for (unsigned i = 0; i < k->sessions_count; i++) {
         free(k->sessions[i]);
     }
@@ -208,6 +240,192 @@ void locks_remove_session(struct locks *k, struct lock_session *s)
     free(s);
 }
 
+/* --- The index of a name ------------------------------------------------------- */
+
+typedef bool (*lock_precedes_cb)(const struct lock *a, const struct lock *b);
+
+static bool precedes_by_owner(const struct lock *a, const struct lock *b)
+{
+    if (a->record.node_id != b->record.node_id) {
+        return a->record.node_id < b->record.node_id;
+    }
+    if (a->record.process_id != b->record.process_id) {
+        return a->record.process_id < b->record.process_id;
+    }
+    return a->number < b->number;
+}
+
+static bool precedes_by_stage(const struct lock *a, const struct lock *b)
+{
+    if (a->stage != b->stage) {
+        return a->stage < b->stage;
+    }
+    return a->number < b->number;
+}
+
+/* The position of the first ticket that does not precede `l`. */
+static unsigned search_row(const struct lock_row *row, const struct lock *l,
+                           lock_precedes_cb precedes)
+{
+    unsigned low = 0, high = row->count;
+
+    /* Most tickets leave a queue at its head. */
+    if (high > 0 && row->at[0] == l) {
+        return 0;
+    }
+    while (low < high) {
+        const unsigned middle = (low + high) / 2;
+
+        if (precedes(row->at[middle], l)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static void resize_row(struct lock_row *row, unsigned capacity)
+{
+    row->capacity = capacity;
+    row->at = mem_resize(row->at, capacity, sizeof(void *));
+}
+
+static void add_to_row(struct lock_row *row, struct lock *l, lock_precedes_cb precedes)
+{
+    const unsigned at = search_row(row, l, precedes);
+
+    if (row->count == row->capacity) {
+        resize_row(row, MAX(2 * row->capacity, ROW_MIN));
+    }
+    memmove(row->at + at + 1, row->at + at, (row->count - at) * sizeof(void *));
+    row->at[at] = l;
+    row->count++;
+}
+
+/* Does nothing if the ticket is not in the row. */
+static void remove_from_row(struct lock_row *row, const struct lock *l, lock_precedes_cb precedes)
+{
+    const unsigned at = search_row(row, l, precedes);
+
+    if (at == row->count || row->at[at] != l) {
+        return;
+    }
+    row->count--;
+    memmove(row->at + at, row->at + at + 1, (row->count - at) * sizeof(void *));
+    if (row->count < row->capacity / 4) {
+        resize_row(row, row->capacity / 2);
+    }
+}
+
+struct lock_index *locks_find_index(const struct locks *k, const struct record_key *name)
+{
+    struct record *found;
+    uint64_t hash;
+
+    if (list_empty(&k->indexes)) {
+        return NULL;
+    }
+    hash = registry_hash_value(&k->indexes_by_name, name);
+    found = registry_hash_find(&k->indexes_by_name, hash, name);
+    if (found == NULL) {
+        return NULL;
+    }
+    return LIST_ENTRY(found, struct lock_index, record);
+}
+
+static struct lock_index *add_index(struct locks *k, const struct record_key *name)
+{
+    const uint64_t hash = registry_hash_value(&k->indexes_by_name, name);
+    struct lock_index *x = mem_zalloc(1, sizeof *x + name->name_len);
+
+    x->record.env_id = name->env_id;
+    x->record.name_len = (uint16_t)name->name_len;
+    memcpy(x->record.name, name->name, name->name_len);
+    list_push_back(&k->indexes, &x->record.link);
+    registry_hash_insert(&k->indexes_by_name, hash, &x->record);
+    return x;
+}
+
+static void remove_index(struct locks *k, struct lock_index *x)
+{
+    const struct record_key name = record_key(&x->record);
+    const uint64_t hash = registry_hash_value(&k->indexes_by_name, &name);
+
+    CHECK(x->by_stage.count == 0);
+    registry_hash_remove(&k->indexes_by_name, hash, &x->record);
+    list_remove(&x->record.link);
+    free_index(x);
+}
+
+void locks_index_ticket(struct locks *k, struct lock *l)
+{
+    const struct record_key name = ticket_key_name(&l->record);
+
+    l->index = locks_find_index(k, &name);
+    if (l->index == NULL) {
+        l->index = add_index(k, &name);
+    }
+    add_to_row(&l->index->by_owner, l, precedes_by_owner);
+    add_to_row(&l->index->by_stage, l, precedes_by_stage);
+}
+
+static void unindex_ticket(struct locks *k, const struct lock *l)
+{
+    remove_from_row(&l->index->by_owner, l, precedes_by_owner);
+    remove_from_row(&l->index->by_stage, l, precedes_by_stage);
+    if (l->index->by_owner.count == 0) {
+        remove_index(k, l->index);
+    }
+}
+
+unsigned locks_count_tickets(const struct lock_index *x)
+{
+    return x->by_owner.count;
+}
+
+struct lock_span locks_find_holders(const struct lock_index *x)
+{
+    const struct lock_row *row = &x->by_stage;
+    unsigned first = row->count;
+
+    while (first > 0 && row->at[first - 1]->stage >= LOCK_HOLDS) {
+        first--;
+    }
+    return (struct lock_span){row->at + first, row->count - first};
+}
+
+struct lock *locks_first_waiter(struct lock_index *x)
+{
+    struct lock_row *row = &x->by_stage;
+
+    while (row->count > 0 && row->at[0]->stage < LOCK_HOLDS) {
+        struct lock *l = row->at[0];
+
+        if (l->session->terms.state == LOCK_SESSION_LIVE) {
+            return l;
+        }
+        remove_from_row(row, l, precedes_by_stage); /* its session never becomes live again */
+    }
+    return NULL;
+}
+
+struct lock_span locks_find_owned(const struct locks *k, const struct record_key *name,
+                                  uint64_t node_id, uint64_t process_id)
+{
+    const struct lock_index *x = locks_find_index(k, name);
+    struct lock bound = {.record = {.node_id = node_id, .process_id = process_id}};
+    unsigned first, end;
+
+    if (x == NULL) {
+        return (struct lock_span){.count = 0};
+    }
+    first = search_row(&x->by_owner, &bound, precedes_by_owner);
+    bound.number = UINT64_MAX;
+    end = search_row(&x->by_owner, &bound, precedes_by_owner);
+    return (struct lock_span){x->by_owner.at + first, end - first};
+}
+
 /* --- Tickets ------------------------------------------------------------------- */
 
 struct lock_terms locks_terms_of(const struct lock *l)
@@ -280,6 +498,7 @@ struct lock *locks_make(struct locks *k, const struct lock_terms *terms, uint64_
 
     l->birth = birth;
     l->session = NULL;
+    l->index = NULL;
     list_init(&l->passed_link);
     l->lost_ms = 0;
     l->number = terms->number;
@@ -311,10 +530,8 @@ void locks_link(struct lock_session *s, struct lock *l)
     s->counts[l->stage]++;
 }
 
-/* Frees a ticket that is not in the tree any more. */
-static void retire(struct locks *k, struct lock *l)
+static void unlink_ticket(struct lock *l)
 {
-    const struct lock_terms terms = locks_terms_of(l);
     struct lock_session *s = l->session;
 
     list_remove(&l->record.link);
@@ -324,8 +541,6 @@ static void retire(struct locks *k, struct lock *l)
     }
     s->count--;
     s->counts[l->stage]--;
-    subtract_from_totals(k, &terms);
-    registry_heap_retire(k->heap, l);
 }
 
 struct lock *locks_add(struct locks *k, struct lock_session *s, const struct lock_terms *terms,
@@ -340,32 +555,68 @@ struct lock *locks_add(struct locks *k, struct lock_session *s, const struct loc
     made.node_id = s->terms.node_id;
     l = locks_make(k, &made, birth);
     registry_tree_insert(&k->tree, &l->record);
+    locks_index_ticket(k, l);
     locks_link(s, l);
     return l;
+}
+
+/* Replaces a ticket by a copy that no view can see. The ticket must not be in the lists of its
+ * session, nor in by_stage. */
+static struct lock *copy_ticket(struct locks *k, struct lock *l, uint64_t birth)
+{
+    const size_t size = offsetof(struct lock, record) + record_bytes(l->record.name_len);
+    struct lock_row *row = &l->index->by_owner;
+    const unsigned at = search_row(row, l, precedes_by_owner);
+    struct lock *copy = registry_heap_alloc(k->heap, size);
+
+    CHECK(at < row->count && row->at[at] == l);
+    memcpy(copy, l, size);
+    copy->birth = birth;
+    copy->record.revision = birth;
+    list_init(&copy->passed_link);
+    row->at[at] = copy;
+    registry_tree_replace(&k->tree, &copy->record);
+    registry_heap_retire(k->heap, l);
+    return copy;
 }
 
 struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_terms *terms,
                           uint64_t birth)
 {
-    struct lock_terms changed = locks_terms_of(l);
-    struct lock *made;
+    const struct lock_terms before = locks_terms_of(l);
+    struct lock_terms after;
 
-    changed.version = ++k->version;
-    changed.token = terms->token;
-    changed.stage = terms->stage;
-    made = locks_make(k, &changed, birth);
-    registry_tree_replace(&k->tree, &made->record);
-    locks_link(l->session, made);
-    retire(k, l);
-    return made;
+    k->digest -= mix_ticket(&before);
+    k->counts[l->stage]--;
+    unlink_ticket(l);
+    remove_from_row(&l->index->by_stage, l, precedes_by_stage);
+    if (registry_heap_shared(k->heap, l->birth)) {
+        l = copy_ticket(k, l, birth);
+    }
+
+    l->version = ++k->version;
+    l->token = terms->token;
+    l->stage = terms->stage;
+    l->lost_ms = 0;
+
+    after = locks_terms_of(l);
+    k->digest += mix_ticket(&after);
+    k->counts[l->stage]++;
+    locks_link(l->session, l);
+    add_to_row(&l->index->by_stage, l, precedes_by_stage);
+    return l;
 }
 
 void locks_remove(struct locks *k, struct lock *l, uint64_t birth)
 {
     const struct record_key key = record_key(&l->record);
+    const struct lock_terms terms = locks_terms_of(l);
 
     registry_tree_remove(&k->tree, &key, birth);
-    retire(k, l);
+    unindex_ticket(k, l);
+    unlink_ticket(l);
+    subtract_from_totals(k, &terms);
+    registry_heap_retire(k->heap, l);
 }
 
 struct name_walk {

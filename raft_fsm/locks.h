@@ -18,7 +18,8 @@
  *   4. The lists of a session are in the order of the versions, also after a snapshot was loaded.
  *
  * Threads: one changes and finds; any other may walk a view at the same time.
- * Memory: about 150 bytes and the name for each ticket, and 170 bytes for each session.
+ * Memory: about 180 bytes and the name for each ticket, 170 bytes and the name for each name with
+ * tickets, and 170 bytes for each session.
  */
 #ifndef CALLSIGN_RAFT_FSM_LOCKS_H
 #define CALLSIGN_RAFT_FSM_LOCKS_H
@@ -31,8 +32,10 @@
 #include "base/list.h"
 #include "shares.h"
 #include "table/record.h"
+#include "table/registry_hash.h"
 #include "table/registry_tree.h"
 
+struct lock_index;
 struct registry_heap;
 
 enum {
@@ -123,6 +126,7 @@ static inline uint32_t locks_count_waiters(const struct lock_session *s)
 struct lock {
     uint64_t birth;               /* must be first (registry_heap.h) */
     struct lock_session *session; /* views must not read this */
+    struct lock_index *index;     /* views must not read this */
     struct list passed_link;      /* views must not read this */
     uint64_t lost_ms;             /* log time when its entry was taken away; only for metrics */
     uint64_t number;
@@ -147,7 +151,9 @@ struct locks {
     uint64_t weight;
     uint64_t counts[LOCK_STAGES];
     uint64_t version;
-    uint64_t digest; /* covers the tickets and the sessions */
+    uint64_t digest;     /* covers the tickets and the sessions */
+    struct list indexes; /* owned; one struct lock_index for each name with tickets */
+    struct registry_hash indexes_by_name;
 };
 
 /* shares_init() describes `hash_key`. The tickets themselves are freed with the heap. */
@@ -200,6 +206,30 @@ typedef bool (*locks_visit_cb)(void *data, struct lock *l);
  * view. */
 void locks_walk_name(const struct registry_node *root, const struct record_key *name,
                      locks_visit_cb visit, void *data);
+
+/* --- The index of a name, which finds tickets without a walk of the queue --------- */
+
+/* Some tickets on one name. The array is valid until the next call that changes the index. */
+struct lock_span {
+    struct lock *const *at;
+    unsigned count;
+};
+
+/* Returns NULL if the name has no tickets. The index is freed with the last one. */
+struct lock_index *locks_find_index(const struct locks *k, const struct record_key *name);
+
+unsigned locks_count_tickets(const struct lock_index *x);
+
+/* The tickets that do not wait, sorted by (stage, number). */
+struct lock_span locks_find_holders(const struct lock_index *x);
+
+/* Of the tickets of live sessions, returns the first in LOCK_WAITS, or else the first in
+ * LOCK_PASSED, or else NULL. Changes the index, so that other waiters are skipped only once. */
+struct lock *locks_first_waiter(struct lock_index *x);
+
+/* The tickets of a process on the name, of any session, in the order of the queue. */
+struct lock_span locks_find_owned(const struct locks *k, const struct record_key *name,
+                                  uint64_t node_id, uint64_t process_id);
 
 /* --- Views and loading (locks_view.c) -------------------------------------------- */
 

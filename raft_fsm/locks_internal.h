@@ -15,6 +15,9 @@ struct lock_session *locks_make_session(struct locks *k, const struct lock_sessi
 /* Creates a ticket with exactly these terms. It is counted, but not in the tree or a session. */
 struct lock *locks_make(struct locks *k, const struct lock_terms *terms, uint64_t birth);
 
+/* Adds the ticket to the index of its name. */
+void locks_index_ticket(struct locks *k, struct lock *l);
+
 /* Adds the ticket to the end of the session's lists. */
 void locks_link(struct lock_session *s, struct lock *l);
 

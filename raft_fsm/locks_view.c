@@ -131,6 +131,7 @@ enum err locks_load(struct locks *k, const struct lock_terms *terms)
     }
     l = locks_make(k, terms, 0);
     registry_tree_append(&k->tree, &l->record);
+    locks_index_ticket(k, l);
     return ERR_OK;
 }
 

@@ -38,28 +38,26 @@ static void note_former(struct lock_queue *q, struct lock *l)
     }
 }
 
-static bool on_ticket(void *data, struct lock *l)
-{
-    struct lock_queue *q = data;
-    const bool is_live = lock_is_live(l);
-
-    q->count++;
-    if (is_live && (l->stage == LOCK_HOLDS || l->stage == LOCK_PLAIN)) {
-        q->holder = l;
-    } else if (lock_blocks(l)) {
-        note_former(q, l);
-    } else if (is_live) {
-        q->has_waiters = true;
-    }
-    return true;
-}
-
 struct lock_queue registry_locks_queue(const struct registry *r, const struct record_key *name)
 {
+    struct lock_index *index = locks_find_index(r->locks, name);
     struct lock_queue q = {.count = 0};
+    struct lock_span holders;
 
-    if (r->locks->weight > 0) {
-        locks_walk_name(r->locks->tree.root, name, on_ticket, &q);
+    if (index == NULL) {
+        return q;
+    }
+    q.count = locks_count_tickets(index);
+    q.waiter = locks_first_waiter(index);
+    holders = locks_find_holders(index);
+    for (unsigned i = 0; i < holders.count; i++) {
+        struct lock *l = holders.at[i];
+
+        if (lock_is_live(l) && (l->stage == LOCK_HOLDS || l->stage == LOCK_PLAIN)) {
+            q.holder = l;
+        } else if (lock_blocks(l)) {
+            note_former(&q, l);
+        }
     }
     return q;
 }
@@ -73,32 +71,21 @@ bool registry_locks_want(const struct registry *r, const struct record_key *name
 {
     const struct lock_queue q = registry_locks_queue(r, name);
 
-    return q.holder != NULL || q.formers > 0 || q.has_waiters;
-}
-
-struct own_search {
-    const struct owner *owner;
-    struct lock *found;
-};
-
-static bool on_own(void *data, struct lock *l)
-{
-    struct own_search *s = data;
-
-    if (l->record.node_id == s->owner->node_id && l->record.process_id == s->owner->process_id &&
-        lock_is_live(l) && !lock_is_plain(l)) {
-        s->found = l;
-    }
-    return s->found == NULL;
+    return q.holder != NULL || q.formers > 0 || q.waiter != NULL;
 }
 
 struct lock *registry_locks_find_own(const struct registry *r, const struct entry *ticket)
 {
     const struct record_key name = {ticket->env_id, ticket->name, ticket->name_len};
-    struct own_search s = {.owner = &ticket->owner};
+    const struct lock_span owned =
+        locks_find_owned(r->locks, &name, ticket->owner.node_id, ticket->owner.process_id);
 
-    locks_walk_name(r->locks->tree.root, &name, on_own, &s);
-    return s.found;
+    for (unsigned i = 0; i < owned.count; i++) {
+        if (lock_is_live(owned.at[i]) && !lock_is_plain(owned.at[i])) {
+            return owned.at[i];
+        }
+    }
+    return NULL;
 }
 
 /* --- Changes of tickets -------------------------------------------------------------- */
@@ -274,12 +261,12 @@ static void follow_entry(struct registry *r, const struct record_key *name,
                                      .stage = LOCK_PLAIN};
 
     if (q->holder == NULL) {
-        if (q->has_waiters) {
+        if (q->waiter != NULL) {
             struct lock_session *s = registry_locks_open_session(r, owner->node_id);
 
             locks_add(r->locks, s, &terms, r->revision);
         }
-    } else if (q->holder->stage == LOCK_PLAIN && !q->has_waiters &&
+    } else if (q->holder->stage == LOCK_PLAIN && q->waiter == NULL &&
                !is_legacy_leader(r, owner->node_id)) {
         remove_ticket(r, q->holder);
     }
@@ -301,41 +288,19 @@ static struct lock *choose_owner(struct registry *r, const struct entry *e,
     return own;
 }
 
-struct waiter_search {
-    struct lock *found;
-    unsigned away_count;
-    struct lock *away[LOCKS_QUEUE_MAX]; /* waiters before `found` that have disconnected */
-};
-
-static bool on_waiter(void *data, struct lock *l)
+/* Passes over the waiters that have disconnected, beginning with the first waiter `l`. */
+static struct lock *choose_waiter(struct registry *r, struct lock *l)
 {
-    struct waiter_search *s = data;
+    struct lock_index *index = l->index;
 
-    if (l->stage != LOCK_WAITS || !lock_is_live(l)) {
-        return true;
+    while (l->stage == LOCK_WAITS && l->session->terms.presence == LOCK_CLIENT_AWAY) {
+        registry_locks_set_stage(r, l, LOCK_PASSED);
+        l = locks_first_waiter(index);
     }
-    if (l->session->terms.presence != LOCK_CLIENT_AWAY) {
-        s->found = l;
-        return false;
-    }
-    s->away[s->away_count++] = l;
-    return s->away_count < LOCKS_QUEUE_MAX;
-}
-
-static struct lock *choose_waiter(struct registry *r, const struct record_key *name)
-{
-    struct waiter_search s;
-
-    s.found = NULL;
-    s.away_count = 0;
-    locks_walk_name(r->locks->tree.root, name, on_waiter, &s);
-    for (unsigned i = 0; i < s.away_count; i++) {
-        registry_locks_set_stage(r, s.away[i], LOCK_PASSED);
-    }
-    if (s.found != NULL && lock_session_reserves(s.found->session)) {
+    if (l->stage == LOCK_PASSED || lock_session_reserves(l->session)) {
         return NULL;
     }
-    return s.found;
+    return l;
 }
 
 /* Returns the ticket that gets the name now, or NULL. */
@@ -355,10 +320,10 @@ static struct lock *choose_next(struct registry *r, const struct record_key *nam
         return NULL;
     }
     if (!registry_find(r, e.env_id, e.name, e.name_len, &e.owner)) {
-        if (q.formers > 0 || !q.has_waiters) {
+        if (q.formers > 0 || q.waiter == NULL) {
             return NULL;
         }
-        return choose_waiter(r, name);
+        return choose_waiter(r, q.waiter);
     }
     own = choose_owner(r, &e, &q);
     if (own == NULL) {

@@ -46,12 +46,6 @@ static struct lock *find_own(const struct registry *r, const struct command *op)
 
 /* --- Releases --------------------------------------------------------------------- */
 
-struct release_search {
-    const struct command *op;
-    uint64_t incarnation;
-    struct lock *found;
-};
-
 /* A restarted node may use the same process ids, and cannot know whether the work of its previous
  * incarnation has stopped. So a request must name that incarnation to release one of its
  * tickets. */
@@ -63,28 +57,23 @@ static bool is_of_incarnation(const struct lock *l, uint64_t incarnation)
     return l->session->terms.incarnation == incarnation;
 }
 
-static bool on_released(void *data, struct lock *l)
-{
-    struct release_search *s = data;
-    const struct command *op = s->op;
-    const bool is_same = l->record.node_id == op->node_id && l->record.process_id == op->process_id;
-    const bool has_token = (op->flags & COMMAND_IF_REVISION) == 0 || l->token == op->if_revision;
-    const bool counts = lock_is_live(l) || lock_blocks(l);
-
-    if (is_same && has_token && counts && !lock_is_plain(l) &&
-        is_of_incarnation(l, s->incarnation)) {
-        s->found = l;
-    }
-    return s->found == NULL;
-}
-
 static struct lock *find_released(const struct locking *k, const struct command *op)
 {
     const struct record_key name = name_of(op);
-    struct release_search s = {.op = op, .incarnation = k->incarnation};
+    const struct lock_span owned =
+        locks_find_owned(k->registry->locks, &name, op->node_id, op->process_id);
 
-    locks_walk_name(k->registry->locks->tree.root, &name, on_released, &s);
-    return s.found;
+    for (unsigned i = 0; i < owned.count; i++) {
+        struct lock *l = owned.at[i];
+        const bool has_token =
+            (op->flags & COMMAND_IF_REVISION) == 0 || l->token == op->if_revision;
+        const bool counts = lock_is_live(l) || lock_blocks(l);
+
+        if (has_token && counts && !lock_is_plain(l) && is_of_incarnation(l, k->incarnation)) {
+            return l;
+        }
+    }
+    return NULL;
 }
 
 static void remove_entry(struct locking *k, const struct command *op)

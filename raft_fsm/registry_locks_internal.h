@@ -80,7 +80,7 @@ bool registry_locks_are_loadable(const struct registry *r);
 struct lock_queue {
     unsigned count;
     unsigned formers;    /* former holders: tickets that block but do not own the entry */
-    bool has_waiters;    /* includes waiters that are passed over */
+    struct lock *waiter; /* locks_first_waiter(), so it may be one that is passed over */
     struct lock *holder; /* the ticket that has the entry, in LOCK_HOLDS or LOCK_PLAIN */
     struct lock *timer;  /* the last ticket in LOCK_PLAIN_LOST whose session lingers */
     struct lock *stray;  /* a ticket in LOCK_PLAIN_LOST whose live session also has real locks */
