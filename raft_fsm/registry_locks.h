@@ -28,6 +28,7 @@
 #include "base/histogram.h"
 #include "values.h"
 
+struct command;
 struct lock_session;
 struct registry;
 
@@ -104,6 +105,10 @@ void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb v
 void registry_locks_walk_missed(struct registry *r, registry_locks_session_cb visit, void *data);
 
 /* --- Not part of the state ------------------------------------------------------- */
+
+/* Estimates how many tickets the command would add, remove or take back into their queues. A
+ * command of a few bytes can stand for hundreds, so the leader limits log entries by this too. */
+unsigned registry_locks_estimate(const struct registry *r, const struct command *c);
 
 struct lock_stats {
     /* Numbers of tickets; `blocking` counts those of former holders. */

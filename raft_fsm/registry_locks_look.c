@@ -3,7 +3,10 @@
  */
 #include "registry_locks_internal.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
+#include "command.h"
 #include "registry_internal.h"
 
 struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_id)
@@ -163,6 +166,49 @@ void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb v
 void registry_locks_walk_missed(struct registry *r, registry_locks_session_cb visit, void *data)
 {
     walk_sessions(&r->locks->missed, visit, data);
+}
+
+/* --- The work of a command ---------------------------------------------------------- */
+
+static unsigned estimate_step(const struct lock_session *s)
+{
+    if (s == NULL) {
+        return 0;
+    }
+    return MIN(s->count, REGISTRY_LOCKS_STEP);
+}
+
+/* An acquire also brings its client back. The items of a request are all of one node. */
+static unsigned estimate_items(const struct registry *r, const struct command *c)
+{
+    struct command first;
+    size_t at = 0;
+
+    command_ops_next(&c->ops, &at, &first);
+    if (!registry_locks_standing(r, first.node_id).is_away) {
+        return c->ops.count;
+    }
+    return c->ops.count + estimate_step(locks_find_live(r->locks, first.node_id));
+}
+
+unsigned registry_locks_estimate(const struct registry *r, const struct command *c)
+{
+    unsigned tickets = 0;
+
+    if (c->op == COMMAND_LOCKS) {
+        return estimate_items(r, c);
+    }
+    if (c->op == COMMAND_LOCKS_END) {
+        return estimate_step(locks_find_session(r->locks, c->node_id, c->session));
+    }
+    if (c->op == COMMAND_NODE_DOWN && locks_next_closing(r->locks, c->node_id, 0) != NULL) {
+        tickets += REGISTRY_LOCKS_STEP;
+    }
+    if (c->op == COMMAND_NODE_DOWN || c->op == COMMAND_NODE_UP || c->op == COMMAND_LOCKS_BACK ||
+        c->op == COMMAND_LOCKS_SKIP) {
+        tickets += estimate_step(locks_find_live(r->locks, c->node_id));
+    }
+    return tickets;
 }
 
 /* --- Counters ---------------------------------------------------------------------- */

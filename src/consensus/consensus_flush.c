@@ -11,6 +11,7 @@
 #include "consensus/consensus_quota.h"
 #include "consensus/consensus_stats.h"
 #include "registry.h"
+#include "registry_locks.h"
 
 static uint64_t now(struct consensus *c)
 {
@@ -104,17 +105,19 @@ static bool has_next(const struct consensus *c)
     return LIST_ENTRY(c->queue.next, struct proposal, link)->first || !consensus_must_raise(c);
 }
 
-/* Encodes as many waiting proposals as one entry takes and binds them to `f`. */
-static void fill(struct consensus *c, struct consensus_flight *f, struct raft_buffer *ret_entry)
+/* Encodes as many waiting proposals as one entry takes and binds them to `f`. Returns the
+ * estimate of the tickets that they change. */
+static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raft_buffer *ret_entry)
 {
     struct command_batch batch;
     struct buf out;
     uint8_t *bytes;
+    unsigned tickets = 0;
 
     buf_init(&out, COMMAND_BATCH_BYTES_MAX);
     command_batch_begin(&batch, &out);
     f->count = 0;
-    while (has_next(c)) {
+    while (has_next(c) && c->window.tickets + tickets < WINDOW_TICKETS_MAX) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
         struct command mark, writable, timed;
         const struct command *command = p->command;
@@ -134,6 +137,7 @@ static void fill(struct consensus *c, struct consensus_flight *f, struct raft_bu
         if (!add_command(c, f, &batch, command)) {
             break;
         }
+        tickets += registry_locks_estimate(c->fsm.registry, command);
         list_remove(&p->link);
         c->queued--;
         p->slot = &f->slots[f->count - 1];
@@ -146,6 +150,7 @@ static void fill(struct consensus *c, struct consensus_flight *f, struct raft_bu
     memcpy(bytes, out.data, out.len);
     *ret_entry = (struct raft_buffer){.base = bytes, .len = out.len};
     buf_fini(&out);
+    return tickets;
 }
 
 /* libraft refused the entry, so nothing happened. Puts the proposals back at the head of the queue,
@@ -177,12 +182,13 @@ static bool submit(struct consensus *c)
 {
     struct consensus_flight *f = &c->flights[window_next(&c->window)];
     struct raft_buffer entry;
+    unsigned tickets;
     int rv;
 
     if (f->slots == NULL) {
         f->slots = mem_zalloc(COMMAND_BATCH_COUNT_MAX, sizeof(struct proposal *));
     }
-    fill(c, f, &entry);
+    tickets = fill(c, f, &entry);
     f->consensus = c;
     f->apply.data = f;
     f->began_ns = consensus_stats_now_ns();
@@ -196,7 +202,7 @@ static bool submit(struct consensus *c)
         }
         return false;
     }
-    window_add(&c->window, &(struct window_entry){now(c), f->count, entry.len});
+    window_add(&c->window, &(struct window_entry){now(c), f->count, entry.len, tickets});
     c->stats.entries_proposed++;
     c->stats.commands_proposed += f->count;
     return true;

@@ -36,6 +36,7 @@ enum window_state window_state(const struct window *w, uint64_t now_ms)
     }
     /* An open window has room for any command, and for a mark before it. */
     if (w->count == WINDOW_ENTRIES_MAX || w->commit_us < SLOW_US ||
+        w->tickets >= WINDOW_TICKETS_MAX ||
         !window_fits(w, 2, COMMAND_ENCODED_MAX + OVERHEAD_BYTES) ||
         age_us(&w->entries[w->first], now_ms) > OVERDUE_COMMITS * w->commit_us) {
         return WINDOW_CLOSED;
@@ -65,6 +66,7 @@ void window_add(struct window *w, const struct window_entry *e)
     w->count++;
     w->commands += e->commands;
     w->bytes += e->bytes;
+    w->tickets += e->tickets;
 }
 
 void window_remove(struct window *w, bool applied, uint64_t now_ms)
@@ -77,6 +79,7 @@ void window_remove(struct window *w, bool applied, uint64_t now_ms)
     }
     w->commands -= e->commands;
     w->bytes -= e->bytes;
+    w->tickets -= e->tickets;
     w->count--;
     /* With one entry at a time, the same place is used again, and its memory stays in the cache. */
     if (w->count == 0) {

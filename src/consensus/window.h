@@ -11,6 +11,8 @@
  *      leader, and the amount by which a limit can be exceeded, do not depend on their number.
  *   3. Nothing is added while the oldest entry is overdue. A leader that has lost its majority
  *      keeps later writes in its queue, where they certainly had no effect.
+ *   4. No command is added once those in flight change WINDOW_TICKETS_MAX tickets of locks. A
+ *      replica may have to apply them all in one iteration.
  *
  * Threads: the core thread. Memory: none of its own.
  */
@@ -21,12 +23,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { WINDOW_ENTRIES_MAX = 32 };
+enum {
+    WINDOW_ENTRIES_MAX = 32,
+    WINDOW_TICKETS_MAX = 8192, /* each takes a few microseconds */
+};
 
 struct window_entry {
     uint64_t submitted_ms;
     unsigned commands;
     size_t bytes;
+    unsigned tickets; /* registry_locks_estimate() of its commands */
 };
 
 /* A new window is all zeros. */
@@ -35,6 +41,7 @@ struct window {
     unsigned first, count;
     unsigned commands; /* total number of commands in the entries in flight */
     size_t bytes;
+    unsigned tickets;
     uint64_t commit_us; /* moving average of the time from submitting an entry to applying it */
 };
 

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "clients_nodes.h"
+#include "core/core_internal.h"
 #include "directed.h"
 #include "model.h"
 #include "registry_locks.h"
@@ -321,6 +322,37 @@ static void a_new_leader_restarts_a_timer_and_heartbeats_do_not(void **state)
     end();
 }
 
+static bool has_applied_all(struct world *of, void *data)
+{
+    const struct consensus *c = data;
+
+    (void)of;
+    assert_in_range(c->window.tickets, 0, WINDOW_TICKETS_MAX + REGISTRY_LOCKS_STEP);
+    return c->queued == 0 && c->window.count == 0;
+}
+
+static void commands_about_many_tickets_are_spread_over_entries(void **state)
+{
+    enum { TICKETS = 16, ENTRIES = 3 };
+    const struct command back = {.op = COMMAND_LOCKS_BACK, .node_id = FIRST};
+    struct core *leader;
+    uint64_t before;
+
+    (void)state;
+    begin(TTL_MS);
+    for (unsigned i = 1; i < TICKETS; i++) {
+        acquire(FIRST);
+    }
+    leader = world_leader(w)->core;
+    before = leader->consensus.stats.entries_proposed;
+    for (unsigned i = 0; i < ENTRIES * WINDOW_TICKETS_MAX / TICKETS; i++) {
+        assert_true(core_decree(leader, &back));
+    }
+    assert_true(world_run(w, MS(TIMEOUT_MS), has_applied_all, &leader->consensus));
+    assert_int_equal(leader->consensus.stats.entries_proposed - before, ENTRIES);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -333,6 +365,7 @@ int main(void)
         cmocka_unit_test(a_new_leader_ends_the_roll_call_of_a_dead_waiter),
         cmocka_unit_test(the_order_outlasts_the_leader),
         cmocka_unit_test(a_new_leader_restarts_a_timer_and_heartbeats_do_not),
+        cmocka_unit_test(commands_about_many_tickets_are_spread_over_entries),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,7 +12,7 @@
 
 static void add(struct window *w, uint64_t now_ms, unsigned commands, size_t bytes)
 {
-    window_add(w, &(struct window_entry){now_ms, commands, bytes});
+    window_add(w, &(struct window_entry){now_ms, commands, bytes, 0});
 }
 
 /* An empty window that has seen commits of this duration. */
@@ -79,6 +79,19 @@ static void test_lost_entries_say_nothing_about_commits(void **state)
     assert_int_equal(window_state(&w, 5100), WINDOW_CLOSED);
 }
 
+static void test_many_tickets_in_flight_close_the_window(void **state)
+{
+    const struct window_entry half = {1000, 1, 100, WINDOW_TICKETS_MAX / 2};
+    struct window w = after_commits_of(150);
+
+    (void)state;
+    window_add(&w, &half);
+    window_add(&w, &half);
+    assert_int_equal(window_state(&w, 1150), WINDOW_CLOSED);
+    window_remove(&w, true, 1150);
+    assert_int_equal(window_state(&w, 1150), WINDOW_OPEN);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -86,6 +99,7 @@ int main(void)
         cmocka_unit_test(test_entries_are_spread_until_one_is_overdue),
         cmocka_unit_test(test_all_entries_together_are_no_larger_than_one),
         cmocka_unit_test(test_lost_entries_say_nothing_about_commits),
+        cmocka_unit_test(test_many_tickets_in_flight_close_the_window),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

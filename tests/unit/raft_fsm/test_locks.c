@@ -3,6 +3,8 @@
  */
 #include "testlocks.h"
 
+#include <time.h>
+
 enum { MANY = 10000 };
 
 static const struct command node_1_down = {.op = COMMAND_NODE_DOWN, .node_id = 1};
@@ -437,6 +439,76 @@ static void an_older_level_has_no_locks(void **state)
     registry_free(r);
 }
 
+/* --- Work ---------------------------------------------------------------------- */
+
+enum { FLEET = LOCKS_QUEUE_MAX, FLEET_SHARDS = 8 };
+
+static void apply_to_fleet(struct registry *r, enum command_op op)
+{
+    for (uint64_t id = 1; id <= FLEET; id++) {
+        testlocks_apply(r, &(struct command){.op = op, .node_id = id});
+    }
+}
+
+/* The nodes acquire names in groups of `queue_length`, disconnect and end. Returns the CPU time. */
+static clock_t run_fleet(unsigned queue_length)
+{
+    struct registry *r = testlocks_new(FLEET);
+    const clock_t began = clock();
+    clock_t spent;
+    char name[32];
+
+    for (unsigned i = 0; i < FLEET; i++) {
+        for (unsigned shard = 0; shard < FLEET_SHARDS; shard++) {
+            snprintf(name, sizeof name, "%u/%u", i / queue_length, shard);
+            assert_int_equal(testlocks_acquire(r, name, i + 1, 1), ERR_OK);
+            assert_int_equal(testlocks_release(r, name, i + 1, 2), ERR_PROCESS_NOT_FOUND);
+        }
+    }
+    apply_to_fleet(r, COMMAND_LOCKS_AWAY);
+    apply_to_fleet(r, COMMAND_LOCKS_SKIP);
+    apply_to_fleet(r, COMMAND_NODE_DOWN);
+    spent = clock() - began;
+    registry_free(r);
+    return spent;
+}
+
+static void long_queues_cost_little_more_than_short_ones(void **state)
+{
+    enum { ATTEMPTS = 5, RATIO_MAX = 3 };
+
+    (void)state;
+    for (unsigned i = 0; i < ATTEMPTS; i++) {
+        const clock_t with_short = run_fleet(10);
+        const clock_t with_long = run_fleet(LOCKS_QUEUE_MAX);
+
+        if (with_long <= RATIO_MAX * with_short) {
+            return;
+        }
+    }
+    fail_msg("the cost of a ticket grows with its queue");
+}
+
+static void the_estimate_counts_a_step_for_each_command_on_a_session(void **state)
+{
+    const struct command put = testlocks_put("a", 1, 1);
+    struct registry *r = new_with_standby();
+    struct command end;
+
+    (void)state;
+    assert_int_equal(registry_locks_estimate(r, &put), 0);
+    assert_int_equal(registry_locks_estimate(r, &node_1_down), REGISTRY_LOCKS_STEP);
+    assert_int_equal(registry_locks_estimate(r, &node_1_restart), REGISTRY_LOCKS_STEP);
+    assert_int_equal(registry_locks_estimate(r, &node_2_back), REGISTRY_LOCKS_STEP);
+    assert_int_equal(registry_locks_estimate(r, &node_2_skip), REGISTRY_LOCKS_STEP);
+    testlocks_apply(r, &node_1_down);
+    end = testlocks_next_end(r);
+    assert_int_equal(registry_locks_estimate(r, &end), REGISTRY_LOCKS_STEP);
+    testlocks_end_all(r);
+    assert_int_equal(registry_locks_estimate(r, &node_1_down), 0);
+    registry_free(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -460,6 +532,8 @@ int main(void)
         cmocka_unit_test(one_step_grants_all_reserved_names),
         cmocka_unit_test(the_first_level_with_locks_keeps_its_rules),
         cmocka_unit_test(an_older_level_has_no_locks),
+        cmocka_unit_test(long_queues_cost_little_more_than_short_ones),
+        cmocka_unit_test(the_estimate_counts_a_step_for_each_command_on_a_session),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
