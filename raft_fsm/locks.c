@@ -516,8 +516,30 @@ struct lock *locks_make(struct locks *k, const struct lock_terms *terms, uint64_
     return l;
 }
 
+static void note_env(struct lock_session *s, uint64_t env_id)
+{
+    if (s->count == 0) {
+        s->envs_count = 0;
+    }
+    if (s->envs_count > LOCKS_ENVS_MAX) {
+        return;
+    }
+    for (unsigned i = 0; i < s->envs_count; i++) {
+        if (s->envs[i] == env_id) {
+            return;
+        }
+    }
+    if (s->envs_count < LOCKS_ENVS_MAX) {
+        s->envs[s->envs_count] = env_id;
+    }
+    s->envs_count++;
+}
+
 void locks_link(struct lock_session *s, struct lock *l)
 {
+    if (l->stage != LOCK_PLAIN && l->stage != LOCK_PLAIN_LOST) {
+        note_env(s, l->record.env_id);
+    }
     l->session = s;
     list_push_back(&s->tickets, &l->record.link);
     if (l->stage == LOCK_PASSED) {

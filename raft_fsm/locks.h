@@ -46,6 +46,7 @@ enum {
     LOCKS_SHARE = 2,          /* an environment may have this many times the free weight */
     LOCKS_QUEUE_MAX = 1000,   /* limit on the tickets on one name */
     LOCKS_NODE_MAX = 65536,   /* limit on the tickets of one session */
+    LOCKS_ENVS_MAX = 4,       /* environments that a session keeps track of */
 };
 
 /* The numbers are part of the format. */
@@ -115,6 +116,10 @@ struct lock_session {
     uint64_t tokens;   /* the sum of the tokens of the tickets in LOCK_HOLDS */
     uint64_t ended_ms; /* log time from which its holders count as gone; only for metrics */
     struct lock_clock clock;
+    /* The environments in which its client has had tickets since it last had none. If envs_count
+     * exceeds LOCKS_ENVS_MAX, there are others. Replicas may differ in this. */
+    uint64_t envs[LOCKS_ENVS_MAX];
+    unsigned envs_count;
 };
 
 /* The number of waiting tickets of the session, including those that are passed over. */
