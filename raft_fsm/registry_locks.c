@@ -64,7 +64,16 @@ struct lock_queue registry_locks_queue(const struct registry *r, const struct re
 
 bool registry_locks_await_former(const struct registry *r, const struct record_key *name)
 {
-    return registry_locks_queue(r, name).formers > 0;
+    const struct lock_queue q = registry_locks_queue(r, name);
+    struct owner owner;
+
+    if (q.formers > 0) {
+        return true;
+    }
+    if (q.waiter == NULL || q.waiter->stage != LOCK_WAITS || !registry_has(r, FEATURE_ROLL_CALLS)) {
+        return false;
+    }
+    return !registry_find(r, name->env_id, name->name, name->name_len, &owner);
 }
 
 bool registry_locks_want(const struct registry *r, const struct record_key *name)

@@ -38,7 +38,7 @@ void registry_locks_apply(struct registry *r, const struct command *c, struct ve
 /* Call this before a command other than COMMAND_LOCKS puts or removes the name. */
 void registry_locks_note_change(struct registry *r, const struct record_key *name);
 
-/* Whether the name waits for a former holder. */
+/* Whether the name waits for a former holder, or is free although it is the turn of a waiter. */
 bool registry_locks_await_former(const struct registry *r, const struct record_key *name);
 /* Whether a ticket blocks the name or waits for it. */
 bool registry_locks_want(const struct registry *r, const struct record_key *name);

@@ -97,7 +97,10 @@ static void drop(struct history *h, struct model_lock *t)
 
 bool model_locks_await_former(struct history *h, const struct command *c)
 {
-    return first(h, model_name(h, c), is_former) != NULL;
+    const size_t name = model_name(h, c);
+    const bool is_reserved = !model_now(h, name).held && first(h, name, is_next) != NULL;
+
+    return is_reserved || first(h, name, is_former) != NULL;
 }
 
 bool model_locks_wanted(struct history *h, const struct command *c)

@@ -45,7 +45,7 @@ struct model_locks {
 
 void model_locks_fini(struct model_locks *k);
 
-/* Whether the next grant of the name in `c` waits for a former holder. */
+/* Whether the next grant of the name in `c` waits for a former holder or a roll call. */
 bool model_locks_await_former(struct history *h, const struct command *c);
 /* Whether the name has a holder, a former one or a waiter. */
 bool model_locks_wanted(struct history *h, const struct command *c);

@@ -377,6 +377,23 @@ static void each_end_of_a_roll_call_grants_the_reserved_name(void **state)
     }
 }
 
+static void if_absent_does_not_take_a_reserved_name(void **state)
+{
+    struct registry *r = new_with_disconnect(FEATURE_LEVEL_MAX);
+    struct command put = testlocks_put("a", 1, 2);
+    struct verdict v;
+
+    (void)state;
+    put.flags = COMMAND_IF_ABSENT;
+    assert_int_equal(testlocks_release(r, "a", 3, 1), ERR_OK);
+    assert_int_equal(testlocks_release(r, "a", 1, 1), ERR_OK);
+    registry_apply(r, &put, 1, &v);
+    assert_int_equal(v.err, ERR_NAME_LOCKED);
+    testlocks_apply(r, &node_2_skip);
+    testlocks_apply(r, &put);
+    registry_free(r);
+}
+
 static void a_late_skip_does_not_affect_a_client_that_is_back(void **state)
 {
     struct registry *r = new_with_disconnect(FEATURE_LEVEL_MAX);
@@ -528,6 +545,7 @@ int main(void)
         cmocka_unit_test(a_deletion_ends_many_expiring_locks_in_steps),
         cmocka_unit_test(a_deletion_leaves_the_timer_that_covers_another_node),
         cmocka_unit_test(each_end_of_a_roll_call_grants_the_reserved_name),
+        cmocka_unit_test(if_absent_does_not_take_a_reserved_name),
         cmocka_unit_test(a_late_skip_does_not_affect_a_client_that_is_back),
         cmocka_unit_test(one_step_grants_all_reserved_names),
         cmocka_unit_test(the_first_level_with_locks_keeps_its_rules),
