@@ -492,6 +492,10 @@ void core_turn(struct core *c)
     /* During a pause of this replica another one may have become leader, and links may have been
      * lost. Until a leader is confirmed, writes wait here: their outcome would be unknown. */
     if (c->before_pause_ms != 0) {
+        /* No leader is confirmed before the raise, and no write of a client can precede it. */
+        if (consensus_must_raise(&c->consensus)) {
+            flush(c);
+        }
         return;
     }
     flush(c);
