@@ -213,6 +213,34 @@ static void the_only_voter_continues_alone(void **state)
     end();
 }
 
+static bool is_ready(struct world *of, void *data)
+{
+    (void)data;
+    return core_ready(of->nodes[0].core);
+}
+
+/* After a pause, writes wait until a leader is confirmed, which in turn waits for the raise. */
+static void a_leader_that_was_paused_raises_the_revision(void **state)
+{
+    enum { REPLICAS = 3 };
+
+    (void)state;
+    directed_begin_real(w, REPLICAS);
+    world_pass(w, SECONDS(1));
+    for (unsigned i = 0; i < REPLICAS; i++) {
+        node_crash(&w->nodes[i]);
+        simdisk_doubt(&w->nodes[i].disk, false);
+    }
+    for (unsigned i = 0; i < REPLICAS; i++) {
+        node_start(&w->nodes[i]);
+        world_pass(w, MS(SETTLE_MS));
+        node_pause(&w->nodes[i], SECONDS(2));
+    }
+    assert_true(world_run(w, SECONDS(30), is_ready, NULL));
+    assert_false(w->failed);
+    world_fini(w);
+}
+
 static void nonsense_is_refused(void **state)
 {
     uint8_t bytes[40] = {0};
@@ -238,6 +266,7 @@ int main(void)
         cmocka_unit_test(a_majority_that_kept_its_data_decides),
         cmocka_unit_test(replicas_that_kept_their_data_cannot_elect),
         cmocka_unit_test(the_only_voter_continues_alone),
+        cmocka_unit_test(a_leader_that_was_paused_raises_the_revision),
         cmocka_unit_test(nonsense_is_refused),
     };
 
