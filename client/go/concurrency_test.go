@@ -95,7 +95,7 @@ func TestUndecidedNameDelaysOnlyItself(t *testing.T) {
 	}
 }
 
-func TestLookupsAreBoundedAndDelayNoHeartbeat(t *testing.T) {
+func TestRequestsAreBoundedAndDelayNoHeartbeat(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
 	var heartbeats, connections atomic.Int32
@@ -111,10 +111,10 @@ func TestLookupsAreBoundedAndDelayNoHeartbeat(t *testing.T) {
 	})
 	s := newSession(t, c, callsign.SessionOptions{TTL: 3 * time.Second})
 	ok(c.Put(ctx, "a", 1, 1))(t)
-	wait := together(t, 1500, func(int) error { _, err := c.Get(ctx, "a"); return err })
+	wait := together(t, 1500, func(int) error { _, err := c.List(ctx, "a"); return err })
 	g.await(64)
 	before := heartbeats.Load()
-	eventually(t, "a heartbeat has passed the lookups", func() bool { return heartbeats.Load() > before })
+	eventually(t, "a heartbeat has passed the lists", func() bool { return heartbeats.Load() > before })
 	result(c.Put(timeout(t, 50*time.Millisecond), "queued", 1, 1))(t, "unavailable")
 	result(nil, s.Close())(t, "ok")
 	g.open()

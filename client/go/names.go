@@ -51,16 +51,15 @@ func withOptions(q url.Values, opts []ReadOption) url.Values {
 	return q
 }
 
-// Get returns the entry of a name, or [ErrNotFound].
+// Get returns the entry of a name, or [ErrNotFound]. Concurrent calls share requests.
 func (c *Client) Get(ctx context.Context, name string, opts ...ReadOption) (Entry, error) {
-	e, _, err := c.get(ctx, laneRequest, name, opts...)
-	return e, err
+	if err := checkName(name); err != nil {
+		return Entry{}, err
+	}
+	return c.lookUp(ctx, name, opts)
 }
 
 func (c *Client) get(ctx context.Context, l lane, name string, opts ...ReadOption) (Entry, attempt, error) {
-	if err := checkName(name); err != nil {
-		return Entry{}, attempt{}, err
-	}
 	var w wireEntry
 	a, err := c.t.do(ctx, &request{
 		method: http.MethodGet, path: "/api/registry", query: withOptions(c.query("name", name), opts),

@@ -42,6 +42,8 @@ type request struct {
 	// the attempts.
 	lease       renewal
 	isHeartbeat bool
+	// isOptional ends the request with its first failed attempt, because the caller has another way.
+	isOptional bool
 }
 
 var errNeedsUpgrade = RefusedError{
@@ -128,6 +130,9 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	cause := c.begin(ctx, cancel)
 	for c.pending > 0 {
 		c.record(<-c.results)
+	}
+	if c.decision != nil && c.decision.verdict != decided {
+		return *c.decision, c.decision.err
 	}
 	if c.decision != nil {
 		c.preferDecider()
@@ -404,7 +409,7 @@ func (c *call) record(a *attempt) {
 			a.verdict = unreachable
 		}
 	}
-	if a.verdict == decided {
+	if a.verdict == decided || (c.r.isOptional && !a.cut) {
 		c.decision = a
 	}
 	c.lost = c.lost || a.verdict == lost || a.resent

@@ -28,6 +28,7 @@ type transport struct {
 	credentials *credentials
 	running     [laneCount]chan struct{} // a value for each running request; nil without a limit
 	background  background
+	lookups     lookups
 	lastFailure atomic.Pointer[string] // of any attempt since the last decision
 }
 
@@ -134,7 +135,12 @@ func (t *transport) enter(ctx context.Context, l lane) error {
 	if acquire(ctx, t.running[l]) {
 		return nil
 	}
-	detail := fmt.Sprintf("%v, behind %d running requests", ctx.Err(), len(t.running[l]))
+	return t.interrupted(ctx, fmt.Sprintf("behind %d running requests", len(t.running[l])))
+}
+
+// interrupted returns the error of a call whose context has ended while it waited for other requests.
+func (t *transport) interrupted(ctx context.Context, where string) error {
+	detail := fmt.Sprintf("%v, %s", ctx.Err(), where)
 	failure := t.lastFailure.Load()
 	if failure != nil {
 		detail += "; last cause: " + *failure
