@@ -2,12 +2,15 @@ package callsign_test
 
 import (
 	"bufio"
+	"context"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -83,4 +86,37 @@ func TestTokenWithLineBreakIsNotSent(t *testing.T) {
 	defer server.Close()
 	c := newClient(t, callsign.Config{Endpoints: []string{server.URL}, Token: "abc\n"})
 	result(c.Get(testContext(t), "a"))(t, "unavailable")
+}
+
+func TestNewConnectionOutlastsItsFirstRequest(t *testing.T) {
+	t.Parallel()
+	var cancelCall atomic.Value
+	var ports sync.Map
+	returned := make(chan struct{})
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, isReused := ports.LoadOrStore(r.RemoteAddr, true); !isReused {
+			cancelCall.Load().(context.CancelFunc)()
+			select {
+			case <-returned:
+			case <-r.Context().Done():
+			}
+		}
+		reply(200, entryJSON)(w, r)
+	}))
+	defer server.Close()
+	defer close(returned)
+	ca := t.TempDir() + "/ca"
+	replaceFile(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	c := ok(callsign.New(callsign.Config{Endpoints: []string{server.URL}, CAFile: ca}))(t)
+	defer c.Close()
+	eventually(t, "a lookup succeeds", func() bool {
+		ctx, cancel := context.WithCancel(testContext(t))
+		cancelCall.Store(cancel)
+		_, err := c.Get(ctx, "a")
+		select {
+		case returned <- struct{}{}:
+		default:
+		}
+		return err == nil
+	})
 }

@@ -475,3 +475,17 @@ func TestManyLocksAreCheap(t *testing.T) {
 		t.Fatal(requests.Load(), "requests on", connections.Load(), "connections")
 	}
 }
+
+// The changes do not list a ticket that another client has released.
+func TestLockReleasedByAnotherClientIsLost(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	c := box.Client()
+	s := newSession(t, c, callsign.SessionOptions{})
+	kept, released := ok(s.Lock(ctx, "kept"))(t), ok(s.Lock(ctx, "a"))(t)
+	e := ok(c.Get(ctx, "a"))(t)
+	ask(t, box, http.MethodPost, "/api/locks",
+		fmt.Sprintf(`{"node_id":%d,"release":[{"name":"a","process_id":%d}]}`, e.NodeID, e.ProcessID))
+	awaitLoss(t, released.Context(), callsign.ErrNameRemoved)
+	result(nil, kept.Context().Err())(t, "ok")
+}
