@@ -201,8 +201,23 @@ func (k *locker) keepLease(ctx context.Context, onRenewal func(renewal)) error {
 	return k.ended
 }
 
-// renew sends one heartbeat, and proves the tickets with it.
+// renew extends the lease, and proves the tickets.
 func (k *locker) renew(onRenewal func(renewal)) error {
+	isProven, err := k.beat(onRenewal)
+	if err != nil {
+		return err
+	}
+	if !isProven {
+		err = k.audit(onRenewal)
+	}
+	if !leaseEnded(err) {
+		k.health.note(k.ctx, dutyProof, err)
+	}
+	return err
+}
+
+// beat sends one heartbeat, which proves the tickets if its summary matches the record.
+func (k *locker) beat(onRenewal func(renewal)) (isProven bool, _ error) {
 	var expected lockSummary
 	k.update(func() { expected = k.expect() })
 	l := laneLease
@@ -214,30 +229,24 @@ func (k *locker) renew(onRenewal func(renewal)) error {
 		if !leaseEnded(err) { // the owner reports that
 			k.health.note(k.ctx, dutyLease, err)
 		}
-		return err
+		return false, err
 	}
 	onRenewal(r)
 	k.health.set(dutyLease, nil)
-	isProven := summary == expected && summary.Lost == 0
+	isProven = summary == expected && summary.Lost == 0
 	k.update(func() {
 		k.renewal = r
 		if k.history.note(r.revision) {
 			k.cursor = 0 // it may be a position of the former cluster
 		}
-		if k.senders == 0 {
+		if k.senders == 0 && !k.isPaused {
 			k.health.set(dutyLocks, nil)
 		}
 		if isProven {
 			k.proveExpected(r)
 		}
 	})
-	if !isProven {
-		err = k.audit(r)
-	}
-	if !leaseEnded(err) {
-		k.health.note(k.ctx, dutyProof, err)
-	}
-	return err
+	return isProven, nil
 }
 
 // watchClock is the one timer for all locks.

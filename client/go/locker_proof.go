@@ -5,35 +5,50 @@ import (
 	"time"
 )
 
-// comparisonsMax is the number of summaries that must differ before all tickets are listed.
-const comparisonsMax = 3
+// audit proves the tickets after a heartbeat whose summary differs from the record. It tries the
+// cheapest way first.
+func (k *locker) audit(onRenewal func(renewal)) error {
+	page, isProven, err := k.proveChanges(k.renewal)
+	if err != nil || isProven {
+		return err
+	}
 
-// audit proves the tickets after a heartbeat whose summary differs from the record.
-func (k *locker) audit(r renewal) error {
-	for comparisons := 0; comparisons < comparisonsMax; comparisons++ {
-		if comparisons > 1 {
-			sleep(k.ctx, backoff(0)) // for the releases that the last list has caused
-		}
-		if comparisons > 0 {
-			k.pauseSenders(shorter(r.ttl/10, time.Second))
-		}
-		page, isProven, err := k.proveChanges(r)
-		k.update(func() { k.isPaused = false })
-		for err == nil && page.More {
-			page, isProven, err = k.proveChanges(r)
-		}
+	// Batches in flight may explain the difference. If a list would be long, or the replica is too old
+	// to summarize it, another heartbeat is the quicker way to find out.
+	k.pauseSenders()
+	defer k.resumeSenders()
+	if page.Summary == nil {
+		isProven, err = k.beat(onRenewal)
 		if err != nil || isProven {
 			return err
 		}
-		if page.Summary == nil { // an older replica
-			break
+	}
+	const comparisonsMax = 2
+	for comparisons := 0; comparisons < comparisonsMax && (page.More || page.Summary != nil); {
+		if comparisons > 0 && !page.More {
+			k.resumeSenders()
+			sleep(k.ctx, backoff(0)) // for the releases that the lists have caused
+			k.pauseSenders()
+		}
+		page, isProven, err = k.proveChanges(k.renewal)
+		if err != nil || isProven {
+			return err
+		}
+		if !page.More {
+			comparisons++
 		}
 	}
-	return k.proveAll(r)
+	k.resumeSenders()
+	return k.proveAll(k.renewal)
+}
+
+func (k *locker) resumeSenders() {
+	k.update(func() { k.isPaused = false })
 }
 
 // pauseSenders holds further batches back, and waits for those in flight.
-func (k *locker) pauseSenders(limit time.Duration) {
+func (k *locker) pauseSenders() {
+	limit := shorter(k.renewal.ttl/10, time.Second)
 	ctx, cancel := context.WithTimeout(k.ctx, limit)
 	defer cancel()
 	k.mu.Lock()
