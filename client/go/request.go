@@ -248,7 +248,9 @@ func (c *call) interval() time.Duration {
 		growth = 1 << c.silences
 	}
 	if !c.isPaced() {
-		return between(growth*responseMax, growth*responseMax*3/2)
+		// A program with a long time limit expects slow responses.
+		d := growth * shorter(longer(c.t.timeout/5, responseMax), 5*responseMax)
+		return between(d, d*3/2)
 	}
 	lease := c.r.lease
 	d := shorter(lease.ttl/10, responseMax)
