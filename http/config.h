@@ -12,7 +12,7 @@ struct http_config {
     /* "127.0.0.1:8101", "[::1]:8101" or "host:8101". Port 0 selects any free port. */
     const char *listen_address;
     unsigned threads;           /* 1 to 16 */
-    unsigned connections_max;   /* limit for all threads together; event streams do not count */
+    unsigned connections_max;   /* over all threads, without event streams and long polls */
     unsigned watch_streams_max; /* event streams and long polls, over all threads */
     uint32_t bookmark_ms;       /* an idle stream gets a bookmark this often */
     /* Limit for the connections from one address, over all threads. 0 means no limit. */

@@ -323,9 +323,23 @@ static void put_histogram(struct buf *out, const struct metrics_http *const *thr
     }
 }
 
+static void put_capacity(struct buf *out, const struct metrics_http *const *threads, unsigned count)
+{
+    put_head(out, "callsign_http_connections", "gauge", "Open HTTP connections.");
+    put_value(out, "callsign_http_connections", SUM(connections));
+    put_head(out, "callsign_http_connections_max", "gauge",
+             "Limit of connections without an event stream or a long poll.");
+    put_value(out, "callsign_http_connections_max", SUM(connections_max));
+    put_head(out, "callsign_http_streams", "gauge",
+             "Connections with an event stream, or a long poll for a name, claim or lock.");
+    put_value(out, "callsign_http_streams", SUM(streams));
+    put_head(out, "callsign_http_streams_max", "gauge", "Limit of event streams and long polls.");
+    put_value(out, "callsign_http_streams_max", SUM(streams_max));
+}
+
 static void put_watches(struct buf *out, const struct metrics_http *const *threads, unsigned count)
 {
-    put_head(out, "callsign_watches", "gauge", "Event streams and long polls open.");
+    put_head(out, "callsign_watches", "gauge", "Open event streams and long polls for names.");
     put_value(out, "callsign_watches", SUM(watches));
     put_head(out, "callsign_watch_events_total", "counter", "Changes handed to event streams.");
     put_value(out, "callsign_watch_events_total", SUM(watch_events));
@@ -408,8 +422,7 @@ void metrics_put(struct buf *out, const struct service_metrics *core,
              "Bytes of requests and responses currently buffered for clients.");
     put_value(out, "callsign_http_held_bytes", SUM(held));
     put_credentials(out, threads, count);
-    put_head(out, "callsign_http_connections", "gauge", "Open HTTP connections.");
-    put_value(out, "callsign_http_connections", SUM(connections));
+    put_capacity(out, threads, count);
     put_head(out, "callsign_http_requests_waiting", "gauge",
              "HTTP requests that wait for the core.");
     put_value(out, "callsign_http_requests_waiting", SUM(waiting));

@@ -35,10 +35,12 @@ struct metrics_http {
     atomic_uint_fast64_t tokens_digest; /* tokens_digest(); 0: there are no tokens */
     atomic_uint_fast64_t reload_failed; /* 1 if a file could not be reloaded */
     atomic_uint_fast64_t connections;   /* open now */
-    atomic_uint_fast64_t watches;       /* streams and long polls now */
-    atomic_uint_fast64_t watch_events;  /* changes handed to streams */
-    atomic_uint_fast64_t watch_drops;   /* streams cut because their client did not read */
-    atomic_uint_fast64_t watch_resets;  /* streams that began again */
+    atomic_uint_fast64_t streams;       /* hub_count_places() */
+    atomic_uint_fast64_t connections_max, streams_max;
+    atomic_uint_fast64_t watches;      /* streams and long polls now */
+    atomic_uint_fast64_t watch_events; /* changes handed to streams */
+    atomic_uint_fast64_t watch_drops;  /* streams cut because their client did not read */
+    atomic_uint_fast64_t watch_resets; /* streams that began again */
     atomic_uint_fast64_t
         watch_releases;           /* views released before their client had read all entries */
     atomic_uint_fast64_t waiting; /* requests in the core now */

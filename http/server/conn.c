@@ -20,9 +20,22 @@ enum { SILENCE_MS = 1000 };
 /* The sweeper runs twice a second. If it is later than this, the process was suspended. */
 enum { PAUSE_MS = 1500 };
 
-/* Connections that are checked in one iteration. Idle ones cost a system call of about 2 us
- * each. */
-enum { SWEEP_BATCH = 64 };
+/* A connection counts as a session's for this long after a heartbeat. Leases with rarer heartbeats
+ * have enough time to connect again. */
+enum { SESSION_MS = 20000 };
+
+/* Fewer connections than this without a complete request are never a flood. libmicrohttpd accepts
+ * ten before it reads from any. */
+enum { FLOOD_MIN = 32 };
+
+/* Connections that are checked in one iteration. Some cost a system call of about 2 us. */
+enum { SWEEP_BATCH = 256 };
+
+/* A connection that has been idle for RESTING_MS is checked only once in RESTING_SWEEPS. */
+enum { RESTING_MS = 2000, RESTING_SWEEPS = 4 };
+
+/* Memory is trimmed after this time without a request, so that busy connections keep theirs. */
+enum { TRIM_AFTER_MS = 100 };
 
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms)
 {
@@ -54,29 +67,54 @@ static struct conn *longest_in(const struct conn_table *t, enum conn_phase phase
     return LIST_ENTRY(first, struct conn, phase_link);
 }
 
+static unsigned count_open(const struct conn_table *t)
+{
+    return t->count - t->counts[CONN_CUT];
+}
+
+/* Counts the connections that `max` limits. */
+static unsigned count_limited(const struct conn_table *t)
+{
+    return count_open(t) - t->counts[CONN_STREAM] - t->counts[CONN_POLL];
+}
+
+static unsigned count_incomplete(const struct conn_table *t)
+{
+    return t->counts[CONN_SILENT] + t->counts[CONN_REQUEST];
+}
+
+static bool is_slow(const struct conn_table *t, const struct conn *c)
+{
+    if (c->phase == CONN_SILENT && tls_link_has_begun(c->tls)) {
+        return false;
+    }
+    return t->now_ms - c->since_ms > SILENCE_MS;
+}
+
 /* Returns the connection to close when the limit is reached, or NULL. */
 static struct conn *least_useful(const struct conn_table *t)
 {
-    struct conn *oldest = longest_in(t, CONN_SILENT);
+    const bool is_flood = count_incomplete(t) >= MAX(t->max / 2, (unsigned)FLOOD_MIN);
+    struct conn *silent = longest_in(t, CONN_SILENT);
+    struct conn *oldest = NULL;
 
-    if (oldest != NULL && t->now_ms - oldest->since_ms > SILENCE_MS) {
-        return oldest;
+    if (silent != NULL && is_slow(t, silent)) {
+        return silent;
     }
-    for (enum conn_phase phase = CONN_IDLE; phase <= CONN_REQUEST; phase++) {
+    for (enum conn_phase phase = CONN_SILENT; phase <= CONN_REQUEST; phase++) {
         struct conn *c = longest_in(t, phase);
+        const bool may_close = c != NULL && (phase == CONN_IDLE || is_flood || is_slow(t, c));
 
-        if (c != NULL && (oldest == NULL || c->since_ms < oldest->since_ms)) {
+        if (may_close && (oldest == NULL || c->since_ms < oldest->since_ms)) {
             oldest = c;
         }
     }
     return oldest;
 }
 
-/* There is one connection too many: closes another one if possible. */
-static bool evict_one(struct conn_table *t)
+/* Closes a connection to admit another one. Returns false if `c` is NULL. */
+static bool evict(struct conn_table *t, struct conn *c)
 {
-    struct conn *c = least_useful(t);
-
     if (c == NULL) {
         return false;
     }
@@ -98,12 +136,13 @@ void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_
             c->tls = tls_link_new(t->tls, connection, c->fd);
         }
         list_init(&c->phase_link);
-        if (t->count - t->cut_count - t->streams_count >= t->max) {
-            c->surplus = !evict_one(t);
+        if (count_limited(t) >= t->max) {
+            (void)evict(t, least_useful(t));
         }
         c->sweep = t->sweep;
         list_push_back(&t->conns, &c->link);
         t->count++;
+        t->counts[c->phase]++;
         conn_enter(t, c, CONN_SILENT);
         *socket_context = c;
     } else {
@@ -117,12 +156,7 @@ void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_
         list_remove(&c->link);
         t->may_accept_again = t->may_accept_again || t->count > t->max;
         t->count--;
-        if (c->phase == CONN_CUT) {
-            t->cut_count--;
-        }
-        if (c->phase == CONN_STREAM) {
-            t->streams_count--;
-        }
+        t->counts[c->phase]--;
         tls_link_free(c->tls);
         free(c);
         *socket_context = NULL;
@@ -138,6 +172,17 @@ struct conn *conn_of(struct MHD_Connection *connection)
     return info->socket_context;
 }
 
+void conn_forget_memory(struct MHD_Connection *connection)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    struct conn *c = info->socket_context;
+
+    if (c != NULL) {
+        c->memory.len = 0;
+    }
+}
+
 void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase)
 {
     if (c->phase == CONN_CUT) {
@@ -145,25 +190,54 @@ void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase)
     }
     list_remove(&c->phase_link);
     list_push_back(&t->phases[phase], &c->phase_link);
-    if (phase == CONN_CUT) {
-        t->cut_count++;
-    }
-    if (c->phase == CONN_STREAM) {
-        t->streams_count--;
-    }
-    if (phase == CONN_STREAM) {
-        t->streams_count++;
-    }
+    t->counts[c->phase]--;
+    t->counts[phase]++;
     c->phase = phase;
     c->since_ms = t->now_ms;
     c->large_ms = 0;
     c->sampled = false;
+    c->trimmed = false;
     c->receiving_ms = 0;
+}
+
+/* Closes idle connections until one more can be served. Returns false if there are too few. */
+static bool free_place(struct conn_table *t)
+{
+    while (count_limited(t) - count_incomplete(t) >= t->max) {
+        if (!evict(t, longest_in(t, CONN_IDLE))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void conn_begin_request(struct conn_table *t, struct conn *c)
+{
+    if (c->phase == CONN_SILENT) {
+        c->surplus = !free_place(t);
+    }
+    conn_enter(t, c, CONN_REQUEST);
+}
+
+/* Whether connections use the reserve that libmicrohttpd needs to accept new ones. */
+static bool uses_reserve(const struct conn_table *t)
+{
+    return count_open(t) > t->max + t->streams_max;
+}
+
+void conn_note_renewal(struct conn_table *t, struct conn *c)
+{
+    const bool is_session = t->now_ms < c->session_end_ms;
+
+    if (is_session || !uses_reserve(t)) {
+        c->session_end_ms = t->now_ms + SESSION_MS;
+        c->surplus = false;
+    }
 }
 
 void conn_end_request(struct conn_table *t, struct conn *c)
 {
-    conn_enter(t, c, CONN_IDLE);
+    conn_enter(t, c, t->now_ms < c->session_end_ms ? CONN_SESSION : CONN_IDLE);
     if (!tls_link_flush(c->tls)) {
         cut(t, c);
     }
@@ -212,10 +286,14 @@ bool conn_was_unread(const struct conn_table *t, const struct conn *c, uint32_t 
  * connections do not cost the system call. */
 static bool should_close_idle(struct conn_table *t, struct conn *c)
 {
+    const bool is_resting = c->sampled && t->now_ms - c->since_ms > RESTING_MS;
     struct tcp_info info;
 
     if (c->receiving_ms != 0) {
         return t->now_ms - c->receiving_ms > t->request_timeout_ms;
+    }
+    if (is_resting && (t->sweep + (unsigned)c->fd) % RESTING_SWEEPS != 0) {
+        return false;
     }
     if (!get_tcp_info(c->fd, &info)) {
         return false;
@@ -238,6 +316,7 @@ static bool overdue(struct conn_table *t, struct conn *c)
 
     switch (c->phase) {
     case CONN_IDLE:
+    case CONN_SESSION:
         return should_close_idle(t, c);
     case CONN_SILENT:
     case CONN_REQUEST:
@@ -246,6 +325,7 @@ static bool overdue(struct conn_table *t, struct conn *c)
         return t->now_ms - since_ms > t->idle_timeout_ms + c->large_ms;
     case CONN_BUSY:
     case CONN_STREAM:
+    case CONN_POLL:
     case CONN_CUT:
     case CONN_PHASE_N:
         return false;
@@ -253,9 +333,42 @@ static bool overdue(struct conn_table *t, struct conn *c)
     return false;
 }
 
+/* At its idle timeout, libmicrohttpd frees the memory of a connection one run before it reports
+ * that. So memory is trimmed only well before the timeout. */
+static void trim_if_quiet(const struct conn_table *t, struct conn *c)
+{
+    const bool is_quiet =
+        c->phase == CONN_IDLE || c->phase == CONN_SESSION || c->phase == CONN_POLL;
+    const uint64_t quiet_ms = t->now_ms - c->since_ms;
+    const bool is_due = quiet_ms >= TRIM_AFTER_MS && quiet_ms < t->idle_timeout_ms / 2;
+
+    if (is_quiet && is_due && !c->trimmed) {
+        c->trimmed = true;
+        conn_memory_trim(&c->memory);
+    }
+}
+
+static void sweep_connection(struct conn_table *t, struct conn *c)
+{
+    if (overdue(t, c)) {
+        t->cut_total++;
+        cut(t, c);
+    } else if (c->phase == CONN_SESSION && t->now_ms >= c->session_end_ms) {
+        conn_enter(t, c, CONN_IDLE);
+        c->trimmed = true; /* libmicrohttpd's timeout does not restart */
+    } else {
+        trim_if_quiet(t, c);
+    }
+}
+
 void conn_sweep_begin(struct conn_table *t)
 {
     t->sweep++;
+    while (uses_reserve(t)) {
+        if (!evict(t, least_useful(t))) {
+            return;
+        }
+    }
 }
 
 bool conn_sweep(struct conn_table *t)
@@ -269,10 +382,7 @@ bool conn_sweep(struct conn_table *t)
         c->sweep = t->sweep;
         list_remove(&c->link);
         list_push_back(&t->conns, &c->link);
-        if (overdue(t, c)) {
-            t->cut_total++;
-            cut(t, c);
-        }
+        sweep_connection(t, c);
     }
     return true;
 }

@@ -14,14 +14,19 @@
  *   BUSY     none: the core answers in time
  *   SENDING  idle_timeout_ms; more for a large response
  *   STREAM   none: an event stream, which has this phase instead of SENDING (watches.h)
+ *   POLL     none: a long poll, which has this phase instead of BUSY
  *   IDLE     libmicrohttpd's timeout. A client is disconnected earlier if it sends bytes that do
  *            not become a request line in request_timeout_ms, or if it has closed its sending side
+ *   SESSION  as IDLE, which it replaces for some time after the connection has renewed a lease
  *
- * If there are more than `max` connections, one is closed for each new one: one that has been
- * SILENT for a second, otherwise the one that has been SILENT, IDLE or in REQUEST for the longest
- * time. So clients that send nothing, or slowly, cannot keep others out. If all connections are
- * being served, the new one is `surplus`: its request is answered 503, unless it is a probe, and it
- * is closed.
+ * If there are more than `max` connections outside of STREAM and POLL, one is closed for each new
+ * one: one that has sent nothing for a second, otherwise the one that has been SILENT, IDLE or in
+ * REQUEST for the longest time. So clients that send nothing, or slowly, cannot keep others out. A
+ * handshake or a recent request may bring a heartbeat, so it is closed only in a flood of them.
+ *
+ * If `max` connections are being served or in SESSION when the first request of another one
+ * arrives, that one is `surplus`: it gets one response (request_admit.h), and is closed. If it
+ * renews a lease, it can take the place of a stream and stay.
  *
  * Threads: one. Memory: one struct conn for each connection.
  */
@@ -34,6 +39,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "http/server/conn_memory.h"
 #include "http/server/tls_link.h"
 
 struct exchange;
@@ -42,9 +48,11 @@ enum conn_phase {
     CONN_SILENT, /* no request line has arrived yet */
     CONN_IDLE,
     CONN_REQUEST,
+    CONN_SESSION,
     CONN_BUSY,
     CONN_SENDING,
     CONN_STREAM, /* an event stream; `max` does not limit these */
+    CONN_POLL,   /* a long poll; `max` does not limit these */
     CONN_CUT,
     CONN_PHASE_N
 };
@@ -57,9 +65,13 @@ struct conn {
     int fd; /* belongs to libmicrohttpd; valid until its CLOSED notification returns */
     struct tls_link *tls; /* owned; NULL for plain HTTP */
     enum conn_phase phase;
-    uint64_t since_ms;         /* when the phase began */
-    uint64_t large_ms;         /* REQUEST, SENDING: additional time for a large body or response */
-    bool surplus;              /* accepted beyond the connection limit */
+    uint64_t since_ms;  /* when the phase began */
+    uint64_t large_ms;  /* REQUEST, SENDING: additional time for a large body or response */
+    bool surplus;       /* accepted beyond the connection limit */
+    bool has_keepalive; /* TCP probes the client's machine (disconnect.h) */
+    bool trimmed;       /* `memory` was trimmed in this phase */
+    struct conn_memory memory;
+    uint64_t session_end_ms;   /* until then it is in SESSION between requests */
     bool sampled;              /* an idle connection has a value in bytes_seen */
     uint64_t bytes_seen;       /* IDLE: bytes received when the sweeper first looked */
     uint64_t receiving_ms;     /* IDLE: when bytes began to arrive, or 0 if none have */
@@ -71,10 +83,10 @@ struct conn_table {
     struct list phases[CONN_PHASE_N];
     struct tls_links *tls; /* NULL for plain HTTP */
     unsigned count;
-    unsigned sweep;         /* the number of the current sweep */
-    unsigned cut_count;     /* connections that are being closed */
-    unsigned streams_count; /* connections in STREAM; hub->watchers_max limits them */
+    unsigned sweep; /* the number of the current sweep */
+    unsigned counts[CONN_PHASE_N];
     unsigned max;
+    unsigned streams_max;  /* limit of STREAM and POLL together, which the hub enforces */
     bool may_accept_again; /* a surplus connection has closed: libmicrohttpd may accept again */
     uint32_t request_timeout_ms;
     uint32_t idle_timeout_ms;
@@ -88,7 +100,7 @@ struct conn_table {
     void (*lost)(struct exchange *x);
 };
 
-/* The caller sets `lost`, `max` and `tls`. */
+/* The caller sets `lost`, `max`, `streams_max` and `tls`. */
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms);
 
 /* For MHD_OPTION_NOTIFY_CONNECTION, with the table as cls. Stores the struct conn as the socket
@@ -106,9 +118,18 @@ bool conn_was_unread(const struct conn_table *t, const struct conn *c, uint32_t 
 
 struct conn *conn_of(struct MHD_Connection *connection);
 
+/* Call it when a request has failed: libmicrohttpd frees the memory of its connection early. */
+void conn_forget_memory(struct MHD_Connection *connection);
+
 void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase);
 
-/* Makes the connection IDLE. Call it when libmicrohttpd has sent the response or given up. */
+/* Call it when a request line has arrived. Decides whether a new connection is `surplus`. */
+void conn_begin_request(struct conn_table *t, struct conn *c);
+
+/* Protects a connection that has renewed a lease from being closed for others. */
+void conn_note_renewal(struct conn_table *t, struct conn *c);
+
+/* Enters IDLE or SESSION. Call it when libmicrohttpd has sent the response or given up. */
 void conn_end_request(struct conn_table *t, struct conn *c);
 
 /* Begins to look for connections that have timed out. */

@@ -25,6 +25,9 @@ void exchange_host_init(struct exchange_host *h, struct service *service,
     decimal_format(service_replica_id(service), h->served_by);
     conn_table_init(&h->conns, config->header_timeout_ms, config->idle_timeout_ms);
     h->conns.max = (config->connections_max + threads - 1) / threads;
+    h->conns.streams_max = (config->watch_streams_max + threads - 1) / threads;
+    metrics_set(&h->metrics.connections_max, h->conns.max);
+    metrics_set(&h->metrics.streams_max, h->conns.streams_max);
     h->conns.now_ms = h->started_ms;
     /* Allow two requests per connection: while the core is blocked, abandoned exchanges outlive
      * their connections. */

@@ -4,8 +4,8 @@
  * Handlers (api.h) read the request from a struct exchange and leave the response in it. request.h
  * describes the life cycle of an exchange.
  *
- * Threads: the HTTP thread that owns the host. Memory: about 10 KiB for an exchange, of which a
- * short request touches 2 KiB. A body adds up to EXCHANGE_BODY_MAX; a batch adds up to
+ * Threads: the HTTP thread that owns the host. Memory: about 3 KiB for an exchange, and a copy of a
+ * long target. A body adds up to EXCHANGE_BODY_MAX; a batch adds up to
  * EXCHANGE_BATCH_MAX and its encoded operations. exchange_budget.h limits the sum.
  */
 #ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_H
@@ -43,16 +43,13 @@ struct wakeup;
 
 enum {
     EXCHANGE_LINE_MAX = 8 * 1024,     /* bytes of a request line */
+    EXCHANGE_SHORT_URI_BYTES = 256,   /* a longer target is allocated */
     EXCHANGE_HEADERS_MAX = 8 * 1024,  /* bytes of the headers */
     EXCHANGE_BODY_MAX = 64 * 1024,    /* bytes of a body */
     EXCHANGE_BATCH_MAX = 1024 * 1024, /* bytes of the body of a batch */
     /* Bytes of a response. The longest is a page of names in which each byte is escaped. */
     EXCHANGE_ANSWER_MAX = 2 * 1024 * 1024,
 };
-
-/* libmicrohttpd's memory for a connection: request line and headers, their index, and the headers
- * of the response. */
-enum { EXCHANGE_CONNECTION_BYTES = 20 * 1024 };
 
 /* Lines of one kind that were logged in a second (access_may_log). */
 struct exchange_logged {
@@ -179,6 +176,8 @@ struct exchange {
     const char *name; /* from the path or the query, or NULL */
     size_t name_len;
     const char *uri_end; /* the end of libmicrohttpd's copy of the target */
+    char *uri;           /* the raw target, decoded in place: short_uri or long_uri */
+    char *long_uri;      /* owned, or NULL */
     size_t uri_len;
     struct service_request request;
     char key[COMMAND_KEY_MAX]; /* the value of Idempotency-Key */
@@ -209,7 +208,7 @@ struct exchange {
 
     char name_buffer[COMMAND_NAME_MAX]; /* a name from a JSON body */
     char author[COMMAND_AUTHOR_MAX];    /* the author's name in request.command */
-    char uri[EXCHANGE_LINE_MAX + 1];    /* the raw target, decoded in place */
+    char short_uri[EXCHANGE_SHORT_URI_BYTES];
 };
 
 void exchange_host_init(struct exchange_host *h, struct service *service,

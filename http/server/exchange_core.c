@@ -21,6 +21,11 @@ enum {
     LONG_PAGE = 100, /* the number of entries or nodes that makes a page long */
 };
 
+bool exchange_core_is_full(const struct exchange_host *h)
+{
+    return h->in_core >= h->in_core_max + h->conns.counts[CONN_POLL];
+}
+
 void exchange_core_enter(struct exchange *x)
 {
     x->in_core = true;
@@ -135,7 +140,7 @@ void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
 
 void exchange_core_admit(struct exchange_host *h)
 {
-    while (!list_empty(&h->unreserved) && h->in_core < h->in_core_max) {
+    while (!list_empty(&h->unreserved) && !exchange_core_is_full(h)) {
         struct exchange *x = LIST_ENTRY(h->unreserved.next, struct exchange, link);
 
         /* After a pause of this process the client may have given up. So an expired request is not

@@ -4,6 +4,7 @@
 #ifndef CALLSIGN_HTTP_SERVER_EXCHANGE_CORE_H
 #define CALLSIGN_HTTP_SERVER_EXCHANGE_CORE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct exchange;
@@ -39,5 +40,8 @@ void exchange_core_take(struct exchange_host *h, struct list *ret_answered);
 
 /* Submits the requests in h->unreserved for whose responses there is memory now. */
 void exchange_core_admit(struct exchange_host *h);
+
+/* Whether the core has in_core_max requests of this thread, in addition to long polls. */
+bool exchange_core_is_full(const struct exchange_host *h);
 
 #endif

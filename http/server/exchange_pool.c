@@ -11,7 +11,7 @@
 #include "http/upload.h"
 #include "modules/modstore.h"
 
-enum { FREE_MAX = 256 }; /* exchanges kept for reuse, 2.5 MiB at most */
+enum { FREE_MAX = 256 }; /* exchanges kept for reuse */
 
 static void dispose(struct exchange *x)
 {
@@ -36,6 +36,8 @@ struct exchange *exchange_pool_take(struct exchange_host *h)
     }
     memset(&x->host, 0, offsetof(struct exchange, name_buffer) - offsetof(struct exchange, host));
     x->host = h;
+    x->short_uri[0] = '\0';
+    x->uri = x->short_uri;
     x->route = ROUTE_OTHER;
     list_init(&x->request.link);
     list_init(&x->job_link);
@@ -74,6 +76,8 @@ void exchange_pool_release(struct exchange *x)
     exchange_budget_return(x);
     free(x->request.members);
     x->request.members = NULL;
+    free(x->long_uri);
+    x->long_uri = NULL;
     free(x->location);
     x->location = NULL;
     free(x->node_refusal);

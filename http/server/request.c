@@ -5,6 +5,7 @@
 #include <uv.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "http/access.h"
 #include "http/auth.h"
 #include "http/backup.h"
@@ -12,6 +13,7 @@
 #include "http/server/exchange_call.h"
 #include "http/server/exchange_core.h"
 #include "http/server/exchange_pool.h"
+#include "http/server/request_admit.h"
 #include "http/server/request_answer.h"
 #include "http/server/request_body.h"
 #include "http/server/request_target.h"
@@ -262,8 +264,12 @@ static enum MHD_Result send_answer(struct exchange *x)
 {
     struct exchange_host *h = x->host;
     const struct backup *b = x->backup;
-    enum MHD_Result queued = request_answer_queue(x);
+    enum MHD_Result queued;
 
+    if (x->route == ROUTE_NODE_BEAT && x->status == MHD_HTTP_OK) {
+        conn_note_renewal(&h->conns, x->conn);
+    }
+    queued = request_answer_queue(x);
     if (queued == MHD_YES) {
         uint64_t duration_ns = uv_hrtime() - x->complete_ns;
 
@@ -286,6 +292,15 @@ static enum MHD_Result send_answer(struct exchange *x)
 
 /* --- The request ---------------------------------------------------------- */
 
+static void copy_target(struct exchange *x, const char *uri)
+{
+    if (x->uri_len >= sizeof x->short_uri) {
+        x->long_uri = mem_alloc(x->uri_len + 1);
+        x->uri = x->long_uri;
+    }
+    memcpy(x->uri, uri, x->uri_len + 1);
+}
+
 void *request_on_uri(void *cls, const char *uri, struct MHD_Connection *connection)
 {
     struct exchange_host *h = cls;
@@ -296,12 +311,12 @@ void *request_on_uri(void *cls, const char *uri, struct MHD_Connection *connecti
     h->live++;
     CHECK(x->conn->exchange == NULL);
     x->conn->exchange = x;
-    conn_enter(&h->conns, x->conn, CONN_REQUEST);
+    conn_begin_request(&h->conns, x->conn);
     if (uri != NULL) {
         x->uri_len = strlen(uri);
         x->uri_end = uri + x->uri_len;
         if (x->uri_len <= EXCHANGE_LINE_MAX) {
-            memcpy(x->uri, uri, x->uri_len + 1);
+            copy_target(x, uri);
         }
         request_target_hide_query(uri);
     }
@@ -416,6 +431,7 @@ static enum MHD_Result dispatch(struct exchange *x)
 
     x->complete_ns = uv_hrtime();
     conn_enter(&h->conns, x->conn, CONN_BUSY);
+    conn_memory_find(&x->conn->memory, x->connection);
     if (x->status == 0 && x->body_bytes > request_body_max(x)) {
         exchange_refuse(x, ERR_BODY_TOO_LARGE, NULL);
     }
@@ -431,13 +447,11 @@ static enum MHD_Result dispatch(struct exchange *x)
         CHECK(x->asked || x->call != NULL);
         if (h->draining) {
             exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
-        } else if (h->in_core >= h->in_core_max) {
-            exchange_refuse(x, ERR_OVERLOADED, NULL);
         } else if (is_outdated(x)) {
             exchange_refuse(
                 x, ERR_OVERLOADED,
                 "this replica was suspended when the request came; nothing was started");
-        } else {
+        } else if (request_admit_to_core(x)) {
             return ask_core(x);
         }
         list_remove(&x->link); /* x was in the list of waiting calls */
@@ -543,7 +557,9 @@ void request_on_completed(void *cls, struct MHD_Connection *connection, void **c
     struct exchange *x = *context;
 
     (void)cls;
-    (void)connection;
+    if (code != MHD_REQUEST_TERMINATED_COMPLETED_OK) {
+        conn_forget_memory(connection);
+    }
     if (x != NULL) {
         *context = NULL;
         if (x->backup != NULL && x->status == MHD_HTTP_OK &&

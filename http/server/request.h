@@ -30,7 +30,8 @@
  *   3. An exchange goes back to the free list when libmicrohttpd and the core are both done with
  *      it. If the core does not answer in time, the exchange is abandoned: its client gets an
  *      answer, and its memory is kept until the core is done.
- *   4. At most in_core_max exchanges are in the core.
+ *   4. At most in_core_max exchanges are in the core, in addition to long polls and the reserve
+ *      for leases (request_admit.h).
  *   5. Bodies and responses take at most config->held_bytes_max bytes in a thread, without the
  *      small buffers that each exchange keeps. Memory for a response is reserved before the core is
  *      asked. If none becomes free within half of the timeout, the response is 503 and nothing was

@@ -6,6 +6,7 @@
 #include "command.h"
 #include "http/auth.h"
 #include "http/server/exchange.h"
+#include "http/server/request_admit.h"
 #include "http/site.h"
 #include "http/uri.h"
 #include "http/write.h"
@@ -75,7 +76,6 @@ static void find_name(struct exchange *x, const struct route_match *m)
     }
 }
 
-/* Probes are answered even if there are too many connections. */
 static bool is_probe(enum route_id route)
 {
     return route == ROUTE_LIVEZ || route == ROUTE_READYZ;
@@ -131,11 +131,10 @@ void request_target_read(struct exchange *x, const char *method)
         exchange_reply(x, MHD_HTTP_NO_CONTENT, NULL);
         return;
     }
-    if (x->conn->surplus && !is_probe(x->route)) {
-        exchange_refuse(x, ERR_OVERLOADED, "too many connections are open");
+    if (!auth_admit(x)) {
         return;
     }
-    if (!auth_admit(x)) {
+    if (!request_admit_head(x)) {
         return;
     }
     if (is_write && !write_check_headers(x)) {

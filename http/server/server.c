@@ -16,7 +16,7 @@
 #include "http/server/server_thread.h"
 
 /* The length of the listen queue. If it is full, a client retries its connection a second later. */
-enum { BACKLOG = 4096 };
+enum { BACKLOG = 16384 }; /* the clients of a failed replica; net.core.somaxconn may be lower */
 
 struct http_server {
     struct http_config config; /* a copy; listen_address is not kept */

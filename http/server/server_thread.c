@@ -186,6 +186,7 @@ static void update_gauges(struct exchange_host *h)
     metrics_set(&h->metrics.waiting, h->in_core);
     metrics_set(&h->metrics.connections, h->conns.count);
     metrics_set(&h->metrics.watches, h->hub->watchers);
+    metrics_set(&h->metrics.streams, hub_count_places(h->hub));
     metrics_set(&h->metrics.cut, h->conns.cut_total);
     metrics_set(&h->metrics.pushed, h->conns.pushed_total);
     metrics_set(&h->metrics.held, h->held_bytes);
@@ -427,13 +428,12 @@ static void init_host(struct server_thread *t, struct service *service,
                       const struct http_config *config)
 {
     struct exchange_host *h = &t->host;
-    unsigned watchers_max = (config->watch_streams_max + config->threads - 1) / config->threads;
 
     exchange_host_init(h, service, config);
     h->conns.lost = request_complete;
     h->wake = &t->answered;
     h->hub = &t->hub;
-    hub_init(h->hub, h, watchers_max);
+    hub_init(h->hub, h, h->conns.streams_max);
     h->disconnect = &t->disconnect;
     disconnect_table_init(h->disconnect);
     h->disconnect->deliver = request_deliver;

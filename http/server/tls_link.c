@@ -4,6 +4,7 @@
 #include <gnutls/gnutls.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -36,6 +37,7 @@ struct tls_link {
     int fd;
     enum state state;
     bool has_step; /* RUNNING: the handshake may read until the socket is empty */
+    bool has_read; /* bytes of the handshake were read */
     bool holds;
     uint32_t window; /* see direct_window(); 0: not known yet */
     size_t credit;   /* bytes that definitely fit into the socket */
@@ -70,11 +72,25 @@ static ssize_t read_ahead(struct tls_link *l, void *to, size_t len)
     return (ssize_t)len;
 }
 
+/* Whether the client has closed its side before it got a message, so the handshake cannot end. */
+static bool is_abandoned(const struct tls_link *l)
+{
+    struct pollfd p = {.fd = l->fd, .events = POLLRDHUP};
+
+    if (l->has_read) {
+        return false;
+    }
+    return poll(&p, 1, 0) == 1;
+}
+
 static ssize_t read_handshake(struct tls_link *l, void *to, size_t len)
 {
     struct tls_links *all = l->all;
     ssize_t got = -1;
 
+    if (is_abandoned(l)) {
+        return 0;
+    }
     if (l->state == RUNNING && !l->has_step && all->steps > 0) {
         all->steps--;
         l->has_step = true;
@@ -82,6 +98,7 @@ static ssize_t read_handshake(struct tls_link *l, void *to, size_t len)
     errno = EAGAIN;
     if (l->has_step) {
         got = read_ahead(l, to, len);
+        l->has_read = l->has_read || got > 0;
     }
     if (got < 0 && errno == EAGAIN && l->state == RUNNING) {
         l->state = l->has_step ? WAITING : QUEUED;
@@ -180,12 +197,29 @@ void tls_links_on_event(struct tls_links *all)
 
 bool tls_links_turn(struct tls_links *all)
 {
-    all->steps = TLS_LINK_STEPS;
-    while (all->steps > 0 && !list_empty(&all->queued)) {
-        resume(pop(&all->queued));
-        all->steps--;
+    unsigned resumed = 0;
+
+    all->steps = TLS_LINK_STEPS + all->extra_steps;
+    while (all->steps > 0 && resumed < EVENTS_MAX && !list_empty(&all->queued)) {
+        struct tls_link *l = pop(&all->queued);
+
+        if (!is_abandoned(l)) {
+            all->steps--;
+        }
+        resume(l);
+        resumed++;
     }
-    return all->steps != TLS_LINK_STEPS;
+    if (list_empty(&all->queued)) {
+        all->extra_steps = 0;
+    } else if (TLS_LINK_STEPS + all->extra_steps < TLS_LINK_STEPS_MAX) {
+        all->extra_steps++;
+    }
+    return resumed > 0;
+}
+
+bool tls_link_has_begun(const struct tls_link *l)
+{
+    return l != NULL && (l->has_read || l->state == QUEUED);
 }
 
 bool tls_links_have_work(const struct tls_links *all)

@@ -4,8 +4,9 @@
  *
  * Handshakes. While it waits for the client's next message, libmicrohttpd tries again without a
  * pause, so a handshake would cost a round trip of CPU time. Here the connection is suspended until
- * its socket is readable. Only TLS_LINK_STEPS handshakes advance in each iteration of the loop, so
- * that thousands of new connections do not delay the requests of the others.
+ * its socket is readable. Only a few handshakes advance in each iteration of the loop, so
+ * that thousands of new connections do not delay the requests of the others. No key is computed
+ * for a client that has closed its connection before its turn.
  *
  *   RUNNING --nothing to read--> WAITING --readable--> QUEUED --its turn--> RUNNING ... --> OPEN
  *      '----------------- no step left in this iteration --^
@@ -24,7 +25,9 @@
 
 #include "base/list.h"
 
-enum { TLS_LINK_STEPS = 2 };
+/* Handshake steps in one iteration. The number rises while handshakes stay queued, so that long
+ * iterations of a busy thread do not starve them. */
+enum { TLS_LINK_STEPS = 2, TLS_LINK_STEPS_MAX = 8 };
 
 struct tls_link;
 
@@ -33,7 +36,8 @@ struct tls_links {
     struct list stopped; /* links to suspend after this run of libmicrohttpd */
     struct list waiting;
     struct list queued;
-    unsigned steps; /* handshake steps that are left in this iteration */
+    unsigned extra_steps; /* steps beyond TLS_LINK_STEPS in the next iteration */
+    unsigned steps;       /* handshake steps that are left in this iteration */
 };
 
 /* Returns false if no descriptor is free. */
@@ -54,8 +58,11 @@ void tls_links_resume_all(struct tls_links *all);
 
 /* Creates the link for a newly accepted connection. Returns NULL if it does not use TLS. */
 struct tls_link *tls_link_new(struct tls_links *all, struct MHD_Connection *connection, int fd);
-/* Call when the connection is closed. This and the next two functions accept NULL. */
+/* Call when the connection is closed. This and the following functions accept NULL. */
 void tls_link_free(struct tls_link *l);
+
+/* Whether the client has begun its handshake, or the link waits for its turn to find out. */
+bool tls_link_has_begun(const struct tls_link *l);
 
 /* Call it before libmicrohttpd sends a response. `body_bytes` is SIZE_MAX if the body is not in
  * memory. If the response is small and the socket definitely has space, GnuTLS holds it until

@@ -65,7 +65,10 @@ void disconnect_watch(struct exchange *x)
     }
     list_init(&x->disconnect.link);
     x->disconnect.watched = true;
-    enable_keepalive(x->conn->fd);
+    if (!x->conn->has_keepalive) {
+        x->conn->has_keepalive = true;
+        enable_keepalive(x->conn->fd);
+    }
     /* If this fails, disconnect_withhold() still detects a disconnect before the grant. */
     (void)epoll_ctl(x->host->disconnect->fd, EPOLL_CTL_ADD, x->conn->fd, &event);
 }

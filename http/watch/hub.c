@@ -37,9 +37,28 @@ void hub_fini(struct hub *h)
     close(h->gone_fd);
 }
 
+unsigned hub_count_places(const struct hub *h)
+{
+    return h->streams_count + h->host->conns.counts[CONN_POLL];
+}
+
 bool hub_has_capacity(const struct hub *h)
 {
-    return h->watchers < h->watchers_max;
+    return hub_count_places(h) < h->watchers_max;
+}
+
+bool hub_admit_poll(struct hub *h, struct exchange *x)
+{
+    if (x->conn->phase == CONN_POLL) {
+        return true;
+    }
+    if (!hub_has_capacity(h)) {
+        exchange_refuse(x, ERR_OVERLOADED,
+                        "this replica has reached its limit of watches and long polls");
+        return false;
+    }
+    conn_enter(&h->host->conns, x->conn, CONN_POLL);
+    return true;
 }
 
 bool hub_is_stale(const struct hub *h)

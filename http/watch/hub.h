@@ -16,6 +16,7 @@
 #include "http/watch/watchset.h"
 #include "service.h"
 
+struct exchange;
 struct exchange_host;
 
 struct hub {
@@ -23,7 +24,7 @@ struct hub {
     struct history *history;
     struct watchset set;   /* finds the watchers that a change concerns */
     unsigned watchers;     /* streams and polls in all states */
-    unsigned watchers_max; /* new watchers are refused at this number */
+    unsigned watchers_max; /* the limit of hub_count_places() */
     unsigned streams_count;
     struct list streams;
     struct list polls;
@@ -50,8 +51,12 @@ void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max);
 /* Requires that no watcher is left. */
 void hub_fini(struct hub *h);
 
-/* Whether one more watcher may begin. */
+/* Counts streams and all long polls, also those for claims and locks, which are no watchers. */
+unsigned hub_count_places(const struct hub *h);
+/* Whether one more stream or long poll may begin. */
 bool hub_has_capacity(const struct hub *h);
+/* Counts x as a long poll until its response. At the limit, refuses x and returns false. */
+bool hub_admit_poll(struct hub *h, struct exchange *x);
 
 /* Whether this replica cannot know if it is up to date (core_confirm.c). Then only clients that
  * have asked for stale data may watch; the others get HUB_STALE_ERR and HUB_STALE_DETAIL. */

@@ -236,8 +236,7 @@ bool longpoll_begin(struct exchange *x, longpoll_found_cb found)
         exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
         return true;
     }
-    if (!hub_has_capacity(h)) {
-        exchange_refuse(x, ERR_OVERLOADED, NULL);
+    if (!hub_admit_poll(h, x)) {
         return true;
     }
     p = mem_zalloc(1, sizeof(*p));

@@ -36,8 +36,9 @@ def victim(tmp_path_factory):
         pytest.skip(f"12000 open files are needed, the limit is {hard}")
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     calm = ["--election-timeout-ms", "2000", "--heartbeat-ms", "200"]
+    flags = [*calm, "--http-connections", str(CONNECTIONS)]
     try:
-        with clusters.Cluster(tmp_path_factory.mktemp("overload"), flags=calm) as three:
+        with clusters.Cluster(tmp_path_factory.mktemp("overload"), flags=flags) as three:
             three.start().wait_ready()
             leader = three.leader()
             with leader.api() as a:
@@ -384,7 +385,7 @@ def test_few_files_are_no_danger(folder):
     replica.start()
     replica.wait_ready()
     assert "event=file_limit_low files=400" in replica.log
-    assert "http_connections=24 watch_streams=57 " in replica.log
+    assert "http_connections=27 watch_streams=54 " in replica.log
     idle = flood(replica, 1000, pace=100)
     try:
         for i in range(100):

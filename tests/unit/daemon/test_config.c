@@ -171,8 +171,8 @@ static void test_defaults(void **state)
     assert_string_equal(config.members.at[0].address, "127.0.0.1:7101");
     assert_string_equal(config.cluster_name, "callsign");
     assert_int_equal(config.http_threads, 1);
-    assert_int_equal(config.http_connections, 4096);
-    assert_int_equal(config.watch_streams, 10000);
+    assert_int_equal(config.http_connections, 6500);
+    assert_int_equal(config.watch_streams, 13000);
     assert_int_equal(config.request_timeout_ms, 3000);
     assert_int_equal(config.election_timeout_ms, 400);
     assert_int_equal(config.heartbeat_ms, 40);
