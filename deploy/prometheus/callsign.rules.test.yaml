@@ -250,3 +250,36 @@ tests:
               action: >-
                 Its log grows and its restarts take longer. Check its free disk space, and whether
                 --snapshot-threshold is meant to be so large.
+
+  - name: clients that two replicas could hardly carry
+    interval: 1m
+    input_series:
+      - {series: 'callsign_http_streams{job="callsign", instance="a"}', values: 100x10 120x10}
+      - {series: 'callsign_http_streams{job="callsign", instance="b"}', values: 100x10 120x10}
+      - {series: 'callsign_http_streams{job="callsign", instance="c"}', values: 100x10 120x10}
+      - {series: 'callsign_http_streams_max{job="callsign", instance="a"}', values: 200x21}
+      - {series: 'callsign_http_streams_max{job="callsign", instance="b"}', values: 200x21}
+      - {series: 'callsign_http_streams_max{job="callsign", instance="c"}', values: 200x21}
+      - {series: 'callsign_http_connections{job="callsign", instance="a"}', values: 150x10 180x10}
+      - {series: 'callsign_http_connections{job="callsign", instance="b"}', values: 150x10 180x10}
+      - {series: 'callsign_http_connections{job="callsign", instance="c"}', values: 150x10 180x10}
+      - {series: 'callsign_http_connections_max{job="callsign", instance="a"}', values: 100x21}
+      - {series: 'callsign_http_connections_max{job="callsign", instance="b"}', values: 100x21}
+      - {series: 'callsign_http_connections_max{job="callsign", instance="c"}', values: 100x21}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: CallsignStreamsShort, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CallsignStreamsShort
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign}
+            exp_annotations:
+              summary: Without one replica, the clients of callsign need 90% of --watch-streams.
+              action: Raise the option on each replica, and the limit of open files with it.
+      - {eval_time: 10m, alertname: CallsignConnectionsShort, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CallsignConnectionsShort
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign}
+            exp_annotations:
+              summary: Without one replica, the clients of callsign need 90% of --http-connections.
+              action: Raise the option on each replica, and the limit of open files with it.

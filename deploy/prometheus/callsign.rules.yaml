@@ -151,6 +151,26 @@ groups:
         annotations:
           summary: Replica {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open file limit.
           action: Raise LimitNOFILE of the service, or lower --http-connections.
+      - alert: CallsignStreamsShort
+        # Two replicas that respond are taken for three of which one is down.
+        expr: >-
+          sum by (job) (callsign_http_streams) / min by (job) (callsign_http_streams_max)
+          / clamp_min(count by (job) (callsign_http_streams_max) - 1, 2) > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --watch-streams.
+          action: Raise the option on each replica, and the limit of open files with it.
+      - alert: CallsignConnectionsShort
+        expr: >-
+          sum by (job) (callsign_http_connections - callsign_http_streams)
+          / min by (job) (callsign_http_connections_max)
+          / clamp_min(count by (job) (callsign_http_connections_max) - 1, 2) > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --http-connections.
+          action: Raise the option on each replica, and the limit of open files with it.
       - alert: CallsignCertificateEnds
         expr: >-
           min by (job, instance) ({__name__=~"callsign_(http|peer)_certificate_expiry_seconds"} > 0)

@@ -6,6 +6,7 @@
  *   doctor_again    reads the state again, to see what changes
  *   doctor_judge    derives the findings                      (doctor_judge.c,
  *                                                              doctor_ca.c,
+ *                                                              doctor_capacity.c,
  *                                                              doctor_clock.c,
  *                                                              doctor_level.c,
  *                                                              doctor_link.c,
@@ -55,6 +56,10 @@ enum doctor_metric {
     DOCTOR_STORAGE_SPACE,
     DOCTOR_OVERLOADED,
     DOCTOR_PUSHED,
+    DOCTOR_CONNECTIONS,
+    DOCTOR_CONNECTIONS_MAX,
+    DOCTOR_STREAMS,
+    DOCTOR_STREAMS_MAX,
     DOCTOR_LINES_DROPPED,
     DOCTOR_OPEN_FILES,
     DOCTOR_MAX_FILES,
@@ -251,6 +256,8 @@ void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
 void doctor_judge_credentials(struct doctor *d, const struct doctor_look *l);
 /* Finds keys of former members, and rotations that cannot continue. */
 void doctor_judge_ca(struct doctor *d, const struct doctor_view *v);
+/* Finds limits that the clients would nearly reach after the loss of a replica. */
+void doctor_judge_capacity(struct doctor *d, const struct doctor_view *v);
 /* Finds clocks that differ from those of most replicas, also that of this machine. */
 void doctor_judge_clocks(struct doctor *d);
 /* Finds endpoints with http in place of https, or the other way round. */

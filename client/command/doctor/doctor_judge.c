@@ -376,6 +376,7 @@ static void judge_cluster(struct doctor *d, const struct doctor_look *first)
     judge_unleased(d, v.source);
     doctor_judge_levels(d, v.source);
     doctor_judge_ca(d, &v);
+    doctor_judge_capacity(d, &v);
 }
 
 /* Whether the replica `l` is a member of a known cluster. */

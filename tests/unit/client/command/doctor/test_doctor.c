@@ -113,6 +113,33 @@ static void finds_names_without_a_lease(void **state)
            "callsign list --unleased --endpoint http://127.0.0.1:8101");
 }
 
+static void set_clients(uint64_t streams, uint64_t others)
+{
+    make_healthy();
+    for (unsigned i = 0; i < 3; i++) {
+        uint64_t *m = d.looks[i].first.metrics;
+
+        m[DOCTOR_STREAMS] = streams;
+        m[DOCTOR_STREAMS_MAX] = 300;
+        m[DOCTOR_CONNECTIONS] = streams + others;
+        m[DOCTOR_CONNECTIONS_MAX] = 150;
+    }
+}
+
+static void finds_too_many_clients_for_two_replicas(void **state)
+{
+    (void)state;
+    set_clients(160, 80);
+    assert_null(judge("capacity_short"));
+    set_clients(161, 80);
+    expect("capacity_short", DOCTOR_WARNING, "watch-streams");
+    set_clients(160, 81);
+    expect("capacity_short", DOCTOR_WARNING, "http-connections");
+    set_clients(160, 80);
+    d.looks[2].first.metrics[DOCTOR_STREAMS_MAX] = 299;
+    expect("capacity_short", DOCTOR_WARNING, "the limit is 598");
+}
+
 static void finds_who_is_cut_off(void **state)
 {
     (void)state;
@@ -599,6 +626,7 @@ int main(void)
         cmocka_unit_test(the_healthy_have_nothing),
         cmocka_unit_test(finds_what_differs),
         cmocka_unit_test(finds_names_without_a_lease),
+        cmocka_unit_test(finds_too_many_clients_for_two_replicas),
         cmocka_unit_test(finds_who_is_cut_off),
         cmocka_unit_test(counts_voters),
         cmocka_unit_test(reads_the_numbers),
