@@ -97,6 +97,9 @@ static void touch(struct stream *s)
  * continue reading when libmicrohttpd asks for bytes. */
 static bool can_write_directly(const struct stream *s)
 {
+    if (s->dirty) {
+        return false; /* only stream_read() can release the buffer */
+    }
     return s->window > 0 && s->watcher.state == WATCHER_LIVE && s->queue.count > 0 &&
            direct_fits(s->conn->fd, s->window, stream_queue_bytes(&s->queue));
 }
@@ -444,7 +447,6 @@ static ssize_t stream_read(void *cls, uint64_t offset, char *to, size_t room)
     struct stream *s = cls;
     size_t taken;
 
-    (void)offset;
     touch(s);
     if (s->cut) {
         return MHD_CONTENT_READER_END_WITH_ERROR;
@@ -461,7 +463,8 @@ static ssize_t stream_read(void *cls, uint64_t offset, char *to, size_t room)
     if (s->watcher.state == WATCHER_ENDED) {
         return MHD_CONTENT_READER_END_OF_STREAM;
     }
-    if (s->dirty && !is_catching_up(s)) {
+    /* A stream that has sent much and is still behind needs its buffer again soon. */
+    if (s->dirty && (offset < DIRTY_BYTES || !is_catching_up(s))) {
         s->dirty = false;
         direct_release_pages(to, room);
     }
