@@ -109,6 +109,19 @@ static size_t batch_bytes(const struct command_ops *ops)
     return bytes;
 }
 
+/* Memory for a lookup of many names: the names, their nodes if requested, and the JSON. */
+static size_t lookup_bytes(const struct service_request *r)
+{
+    size_t each = ENTRY_BYTES_MAX;
+
+    if (r->list.by_node) {
+        each += sizeof(struct service_node) + NODE_BYTES + SERVICE_NODE_TEXT_MAX +
+                escaped(SERVICE_NODE_TEXT_MAX);
+    }
+    return r->lookup->count * each + r->lookup->names_bytes + escaped(r->lookup->names_bytes) +
+           FRAME_BYTES;
+}
+
 static size_t locks_bytes(void)
 {
     return SERVICE_PAGE_MAX * (sizeof(struct lock_info) + TICKET_BYTES) + SERVICE_LOCKS_NAMES_MAX +
@@ -147,6 +160,9 @@ static size_t answer_bytes(const struct exchange *x)
     case SERVICE_METRICS:
         return sizeof(struct service_metrics) + METRICS_BYTES;
     case SERVICE_READ:
+        if (r->lookup != NULL) {
+            return lookup_bytes(r);
+        }
         if (r->list.by_node) {
             return nodes_bytes(r->list.limit);
         }
