@@ -110,8 +110,12 @@ def test_a_late_grant_waits_for_a_proof(scene, client):
 
 
 @each_client
-def test_four_heartbeats_in_a_ttl(scene, client):
-    scene.start(client, TTL_S).lock("a")
+@pytest.mark.parametrize("next_acquire", [gateways.PASS, gateways.IGNORE])
+def test_four_heartbeats_in_a_ttl(scene, client, next_acquire):
+    locker = scene.start(client, TTL_S)
+    locker.lock("a")
+    scene.gateway.set(next_acquire, ACQUIRE)
+    locker.tell("lock", "b")
     times = [one.arrived for one in scene.wait_heartbeats(6)]
     intervals = [later - earlier for earlier, later in itertools.pairwise(times)]
     assert round(TTL_S / statistics.median(intervals)) >= 4
