@@ -13,19 +13,26 @@ static bool has_env(const struct tenant *t, uint64_t env_id)
 }
 
 /* Whether it is known without a walk that the session has no tickets of other tenants. */
-static bool is_within(const struct registry *r, const struct tenant *t)
+static bool is_within(const struct lock_session *s, const struct tenant *t)
 {
-    return t->envs_count == 1 && shares_of(&r->locks->shares, t->envs[0]).count == r->locks->weight;
+    if (s->envs_count > LOCKS_ENVS_MAX) {
+        return false;
+    }
+    for (unsigned i = 0; i < s->envs_count; i++) {
+        if (!has_env(t, s->envs[i])) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Sums up the tickets outside of the tenant's environments. Tickets of plain entries do not count:
  * any token can cause them, for any node. `s` may be NULL. */
-static struct lock_proof sum_foreign(const struct registry *r, const struct lock_session *s,
-                                     const struct tenant *t)
+static struct lock_proof sum_foreign(const struct lock_session *s, const struct tenant *t)
 {
     struct lock_proof sum = {.held = 0};
 
-    if (s == NULL || is_within(r, t)) {
+    if (s == NULL || is_within(s, t)) {
         return sum;
     }
     for (struct list *at = s->tickets.next; at != &s->tickets; at = at->next) {
@@ -54,11 +61,11 @@ bool registry_tenant_permits(const struct registry *r, const struct tenant *t)
     if (!t->is_guest) {
         return true;
     }
-    foreign = sum_foreign(r, locks_find_live(r->locks, t->node_id), t);
+    foreign = sum_foreign(locks_find_live(r->locks, t->node_id), t);
     s = locks_next_closing(r->locks, t->node_id, 0);
     while (s != NULL && !lock_proof_any(&foreign)) {
         if (s->terms.state == LOCK_SESSION_LINGERS) {
-            foreign = sum_foreign(r, s, t);
+            foreign = sum_foreign(s, t);
         }
         s = locks_next_closing(r->locks, t->node_id, s->terms.number);
     }
@@ -74,7 +81,7 @@ struct lock_proof registry_tenant_proof(const struct registry *r, const struct t
     if (t->envs_count == 0) {
         return proof;
     }
-    foreign = sum_foreign(r, locks_find_live(r->locks, node_id), t);
+    foreign = sum_foreign(locks_find_live(r->locks, node_id), t);
     proof.held -= foreign.held;
     proof.waiting -= foreign.waiting;
     proof.lost -= foreign.lost;
