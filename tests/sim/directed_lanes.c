@@ -191,9 +191,43 @@ static void expired_and_abandoned_reads_are_refused(void **state)
     directed_end(&w);
 }
 
+static void count_answer(void *data, struct service_request *r)
+{
+    (void)data;
+    (void)r;
+    answered_count++;
+}
+
+static void a_heartbeat_passes_a_full_queue(void **state)
+{
+    enum { READS = CORE_REQUESTS_MAX + 1 };
+    struct service_request *reads = calloc(READS + 1, sizeof *reads);
+    struct service_request *beat = &reads[READS];
+    struct world w;
+
+    (void)state;
+    begin(&w);
+    directed_node(&w)->core->env.answer = count_answer;
+    for (unsigned i = 0; i < READS; i++) {
+        reads[i] = (struct service_request){.op = SERVICE_CATCH_UP, .timeout_ms = TIMEOUT_MS};
+    }
+    *beat = (struct service_request){
+        .op = SERVICE_HEARTBEAT, .command = {.node_id = 9}, .timeout_ms = TIMEOUT_MS};
+    give(&w, reads, READS + 1);
+    assert_int_equal(reads[READS - 1].err, ERR_OVERLOADED);
+    assert_int_equal(beat->err, ERR_NODE_NOT_FOUND);
+    assert_in_range(answered_count, 2, SCANS);
+    while (answered_count <= READS) {
+        give(&w, NULL, 0);
+    }
+    directed_end(&w);
+    free(reads);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_heartbeat_passes_a_full_queue),
         cmocka_unit_test(scans_do_not_delay_other_requests),
         cmocka_unit_test(a_page_is_as_new_as_its_revision),
         cmocka_unit_test(expired_and_abandoned_reads_are_refused),
