@@ -41,7 +41,7 @@ OTHERS_MAX_PERCENT = 5  # of the processors; beyond, a failure may not be the re
 BACKUP_S, REPEAT_S = 5, 1
 
 # What docs/operations (Overload, Options) lets a replica take besides its names: bodies and
-# answers, 50 KiB for each connection that --http-connections allows, the log in memory.
+# answers, 50 KiB for each connection of the loads, the log in memory.
 MEMORY_MAX_MB = 128 + 4096 * 50 / 1024 + 128
 
 
@@ -60,7 +60,7 @@ class Crowd(NamedTuple):
 
 
 # The rates are such that replicas which treat each request as cheaply as quiet ones do leave a
-# third of two cores idle. --http-connections allows 4096 in all.
+# third of two cores idle. They use fewer than 4096 connections.
 FULL = Crowd(320000, 30, {
     "scan": Load(2000, 4000, 0),
     "list": Load(2000, 4000, 0),

@@ -24,6 +24,7 @@ Options = argparse.Namespace
 Figures = jobs_run.Figures
 System = jobs_systems.Callsign | jobs_systems.Etcd
 
+SYSTEMS: dict[str, type[System]] = {"callsign": jobs_systems.Callsign, "etcd": jobs_systems.Etcd}
 PROCESSES = 4  # among which the programs are divided
 LIMIT_S = 900  # of one run
 SETTLE_S = 10  # until connections that only the start needed are closed
@@ -174,19 +175,12 @@ def tables(options: Options, measured: jobs.BySystem) -> list[str]:
             report.table(["locks lost in each run", *measured], losses)]
 
 
-def new_system(name: str, folder: pathlib.Path) -> System:
-    if name == "etcd":
-        return jobs_systems.Etcd(folder)
-    system = jobs_systems.Callsign(folder)
-    system.flags += ["--http-connections-per-client", 0]  # all programs have the same address
-    return system
-
-
 def run(options: Options, folder: pathlib.Path) -> None:
-    measured = {name: jobs.Series() for name in ("callsign", "etcd") if name in options.systems}
+    measured = {name: jobs.Series() for name in SYSTEMS if name in options.systems}
     for number in range(options.runs):
         for name, series in measured.items():
-            series.runs.append(measure(options, new_system(name, folder), number % 2 == 1))
+            system = SYSTEMS[name](folder)
+            series.runs.append(measure(options, system, hits_leader=number % 2 == 1))
             print(f"{name}: {series.runs[-1]}", file=sys.stderr, flush=True)
 
     page = report.Report(options.results, "fleet", "Fleet")

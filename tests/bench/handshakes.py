@@ -160,7 +160,7 @@ def run(options, folder):
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 1 << 16), hard))
     kinds = {"X25519": ("X25519", False), "X25519, resumed": ("X25519", True),
              "P-384": ("secp384r1", False)}
-    flags = ("--http-connections", 2 * NODES, "--http-connections-per-client", 0)
+    flags = ("--http-connections", 2 * NODES)
     with systems.Etcd(folder, secured=True) as system:
         theirs = {what: cpu_ms(system, "/version", *how) for what, how in kinds.items()}
     with systems.Callsign(folder, flags=flags, secured=True) as system:

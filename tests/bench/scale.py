@@ -21,7 +21,7 @@ CLIENTS = 4
 TTL_S = 300  # long, because one client sends the heartbeats of all nodes
 RENEW_S = 20
 TIMEOUT_S = 900
-FLAGS = ("--watch-streams", 20000, "--http-connections-per-client", 0)
+FLAGS = ("--watch-streams", 20000)
 HEAD = ("after", "took s", "longest iteration, CPU ms", "elections", "RSS MB", "peak MB")
 
 

@@ -1,6 +1,7 @@
 """./bench jobs works with the present clients. etcd and ZooKeeper take no part."""
 
 import argparse
+import contextlib
 import json
 import pathlib
 import subprocess
@@ -12,6 +13,7 @@ import pytest
 TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests" / "bench"))
 
+import fleet  # noqa: E402
 import jobs  # noqa: E402
 import jobs_run  # noqa: E402
 import jobs_systems  # noqa: E402
@@ -78,6 +80,19 @@ def test_refused_job_has_no_figure_and_fails_the_run(folder, monkeypatch):
     text = (folder / "results" / "jobs.md").read_text()
     assert "| puts per second, 64 goroutines | failed |" in text
     assert "callsign failed at put (go): " in text
+
+
+def test_fleet_counts_and_replaces_programs_that_lose_their_lock(folder):
+    with contextlib.ExitStack() as stack:
+        system = stack.enter_context(jobs_systems.Callsign(folder))
+        programs = fleet.Fleet(stack, system, 6)
+        assert programs.ask("start")["lost"] == 0
+        request = system.request(system.leader(), "/api/registry?name=%2Flocks%2F0%2F0")
+        request.method = "DELETE"
+        systems.OPENER.open(request).close()
+        systems.eventually("the loss is counted", lambda: programs.ask("count")["lost"] == 1)
+        assert programs.ask("start")["lost"] == 0
+        assert programs.count_stale_watches() == 0
 
 
 def test_ratio_of_medians_is_above_one_if_callsign_is_better():
