@@ -2,7 +2,7 @@
 
 driver.py put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 driver.py watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-driver.py elect NAME TTL_MS | lock NAME TTL_MS | locks TTL_MS [NODE] | settings
+driver.py elect NAME TTL_MS | lock NAME TTL_MS | locks TTL_MS [NODE] | lookups | settings
 driver.py many      reads lines of JSON: [DIRECTORY, VARIABLES, ARGUMENTS]
 """
 
@@ -181,6 +181,26 @@ async def run_locks(ttl: float, timeout: float) -> None:
             task.cancel()
 
 
+async def look_up(client: callsign.AsyncClient, name: str) -> None:
+    try:
+        await client.get(name)
+        say(f"found {name}")
+    except callsign.NotFound:
+        say(f"not_found {name}")
+    except callsign.Error as error:
+        say(f"failed {name} {error}")
+
+
+async def run_lookups(timeout: float) -> None:
+    lines = asyncio.StreamReader()
+    protocol = asyncio.StreamReaderProtocol(lines)
+    await asyncio.get_running_loop().connect_read_pipe(lambda: protocol, sys.stdin)
+    async with callsign.AsyncClient(timeout=timeout) as client, asyncio.TaskGroup() as group:
+        say("ready")
+        async for line in lines:
+            group.create_task(look_up(client, line.decode().strip()))
+
+
 def describe_settings() -> str:
     """Does not connect."""
     try:
@@ -200,6 +220,9 @@ def run(arguments: list[str]) -> str:
     try:
         if arguments[:1] == ["locks"]:
             asyncio.run(run_locks(int(arguments[1]) / 1000, timeout))
+            sys.exit(0)
+        if arguments == ["lookups"]:
+            asyncio.run(run_lookups(timeout))
             sys.exit(0)
         with callsign.Client(timeout=timeout) as client:
             return call(client, arguments)

@@ -104,11 +104,11 @@ def problem(status, code):
 
 
 @contextlib.contextmanager
-def scripted(*responses, tls=None):
+def scripted(*responses, tls=None, by_path=None):
     """A server for responses that a replica cannot be made to give. It repeats the last one.
 
     A response is (status, body[, headers]), or None to close the connection. The server has the
-    attributes `url` and `requests`.
+    attributes `url` and `requests`. `by_path` has fixed responses for some paths.
     """
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -116,6 +116,8 @@ def scripted(*responses, tls=None):
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
             server.requests.append((self.path, self.headers))
             response = responses[min(len(server.requests), len(responses)) - 1]
+            if by_path:
+                response = by_path.get(self.path.partition("?")[0], response)
             if response is not None:
                 status, body, *headers = response
                 self.send_response(status)

@@ -258,6 +258,30 @@ def test_lock_that_the_cluster_does_not_know_is_lost(shared, env_id, client, no_
         assert lock.wait_lost(LIMIT) and kept.held
 
 
+def test_unanswered_release_hides_no_missing_lock(shared, env_id, monkeypatch):
+    send = Transport.send
+
+    async def withhold_releases(transport, request, timeout):
+        if request.body and request.body.get("release"):
+            await asyncio.Event().wait()
+        return await send(transport, request, timeout)
+
+    async def main():
+        async with (shared.async_client(env_id=env_id, timeout=LIMIT) as client,
+                    client.session(ttl=6) as session):
+            missing, released = await asyncio.gather(session.lock("a"), session.lock("b"))
+            assert missing.token == released.token
+            item = {"env_id": env_id, "name": "a", "process_id": (await client.get("a")).process_id}
+            with monkeypatch.context() as patch:
+                patch.setattr(Transport, "send", withhold_releases)
+                release = asyncio.create_task(released.release())
+                http_json(shared, "/api/locks", {"node_id": session.node_id, "release": [item]})
+                assert await missing.wait_lost(LIMIT) and missing.cause == "removed"
+        await asyncio.gather(release, missing.release())
+
+    asyncio.run(main())
+
+
 def test_late_copy_of_an_acquire_is_released(shared, env_id, client):
     with client.session(ttl=3) as session:
         with session.lock("a"):

@@ -1,5 +1,6 @@
 """What a call reports when replicas, or the servers in front of them, fail."""
 
+import asyncio
 import dataclasses
 import socket
 from pathlib import Path
@@ -7,7 +8,7 @@ from pathlib import Path
 import pytest
 from support import LIMIT, problem, scripted
 
-from callsign import Client, NotFound, OutcomeUnknown, Refused, Unavailable
+from callsign import AsyncClient, Client, NotFound, OutcomeUnknown, Refused, Unavailable
 
 ENTRY = {"name": "a", "env_id": 1, "node_id": 1, "process_id": 2, "revision": 3}
 
@@ -137,3 +138,51 @@ def test_addresses_from_an_older_replica():
         with Client(server.url, timeout=LIMIT) as client:
             assert [entry.address for entry in client.list(addresses=True)] == ["host:1"] * 2
         assert len(server.requests) == 3
+
+
+@pytest.mark.each_aiohttp
+def test_silent_address_of_a_host_is_passed_over(shared, env_id, monkeypatch):
+    port = int(shared.endpoints[0].rpartition(":")[2])
+    addresses = [socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+                 for host in ("127.0.0.2", "127.0.0.1")]
+    with socket.create_server(("127.0.0.2", port)), monkeypatch.context() as patch:
+        patch.setattr(socket, "getaddrinfo", lambda *_, **__: addresses)
+        with Client(f"localhost:{port}", env_id=env_id, timeout=LIMIT) as client:
+            assert client.put("a", 1, 2).process_id == 2
+
+
+@pytest.mark.each_aiohttp
+def test_concurrent_lookups_have_their_own_results(shared, env_id):
+    async def main():
+        async with (shared.async_client(env_id=env_id, timeout=LIMIT) as client,
+                    client.session(ttl=600, address="host:1") as session):
+            await session.put("a")
+            entry = await client.get("a", addresses=True)
+            names = ["a", "x" * 1024, "", "a"] * 50
+            calls = [asyncio.create_task(client.get(name, addresses=True)) for name in names]
+            await asyncio.sleep(0)
+            for call in calls[3::4]:
+                call.cancel()
+            results = await asyncio.gather(*calls, return_exceptions=True)
+            assert results[::4] == [entry] * 50
+            assert {type(result) for result in results[1::4]} == {NotFound}
+            assert {result.code for result in results[2::4]} == {"bad_name"}
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("response", [
+    problem(404, "route_not_found"),
+    problem(404, "process_not_found"),
+    problem(403, "forbidden"),
+    (200, {"revision": 3, "entries": [None]}),
+    (502, "<html>"),
+])
+def test_lookups_outlast_the_failure_of_a_shared_request(response):
+    async def main():
+        async with AsyncClient(server.url, timeout=LIMIT) as client:
+            return await asyncio.gather(*(client.get("a") for _ in range(5)))
+
+    with scripted((200, ENTRY), by_path={"/api/lookup": response}) as server:
+        assert [entry.revision for entry in asyncio.run(main())] == [3] * 5
+        assert any(path.startswith("/api/lookup") for path, _ in server.requests)

@@ -8,8 +8,22 @@ import pytest
 from support import LIMIT, command, problem, scripted, take, until, warnings_of
 
 from callsign import Client, Put, Refused, Remove, Unavailable
+from callsign._stream import Stream
 
 SYNCED = ("synced", "")
+
+
+@pytest.fixture
+def tried(monkeypatch):
+    """The replicas to which watches have tried to connect."""
+    replicas, connect = [], Stream._connect
+
+    async def record(stream, index, begin):
+        replicas.append(index + 1)
+        return await connect(stream, index, begin)
+
+    monkeypatch.setattr(Stream, "_connect", record)
+    return replicas
 
 
 def test_current_names_and_changes(client):
@@ -46,11 +60,11 @@ def test_slow_reader_misses_nothing(client):
 
 
 @pytest.mark.parametrize("fault", ["kill", "pause", "isolate"])
-def test_resumes_on_another_replica(sandbox, own_client, fault):
+def test_resumes_on_another_replica(sandbox, own_client, tried, fault):
     own_client.put("old", 1, 1)
     with sandbox.client() as watcher, watcher.watch() as watch:
         take(watch, 2)
-        getattr(sandbox, fault)(1)
+        getattr(sandbox, fault)(tried[-1])
         own_client.put("brief", 1, 1)
         own_client.remove("brief")
         own_client.remove("old")
@@ -182,3 +196,17 @@ def test_addresses_need_one_newer_replica(shared, env_id):
         with Client(old.url) as client, client.watch(addresses=True) as watch:
             with pytest.raises(Refused, match="release 0.4.0"):
                 watch.next(LIMIT)
+
+
+def test_watch_returns_to_its_home(sandbox, own_client, tried, monkeypatch):
+    monkeypatch.setattr("callsign._stream._RETURN", (0.1, 0.2))
+    with own_client.watch() as watch:
+        assert take(watch, 1) == [SYNCED]
+        home = tried[0]
+        sandbox.kill(home)
+        own_client.put("a", 1, 1)
+        assert take(watch, 1) == [("put", "a")]
+        sandbox.restart(home)
+        until(lambda: tried[-1] == home)
+        own_client.put("b", 1, 1)
+        assert take(watch, 1) == [("put", "b")]

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 from . import _system
 from ._errors import Closed, Error
+from ._lookups import Lookups
 from ._threads import log
 from ._transport import Cleanup, Request, Transport, cancel_all
 
@@ -33,6 +34,7 @@ class Scope:
     activities: set["Activity"] = field(default_factory=set)
     closing: bool = False
     _asking: int = 0  # waiting calls without a connection of their own
+    _lookups: dict[tuple[bool, bool], Lookups] = field(default_factory=dict)
     _callbacks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def log(self, level: int, message: str) -> None:
@@ -55,6 +57,11 @@ class Scope:
         task = asyncio.create_task(call(), name="callsign.callback")
         self._callbacks.add(task)
         task.add_done_callback(self._callbacks.discard)
+
+    def lookups(self, stale: bool, addresses: bool) -> Lookups:
+        if (stale, addresses) not in self._lookups:
+            self._lookups[stale, addresses] = Lookups(self.transport, self.env_id, stale, addresses)
+        return self._lookups[stale, addresses]
 
     async def send(self, request: Request[T], timeout: float | None = None) -> T:
         if timeout is None:
@@ -197,6 +204,13 @@ async def race(*coroutines: Coroutine[Any, Any, object]) -> None:
             if not task.cancelled():
                 task.exception()  # otherwise asyncio logs those that are not raised
     done.pop().result()
+
+
+async def wait_at_most(event: asyncio.Event, seconds: float) -> None:
+    if not event.is_set():
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await event.wait()
 
 
 async def sleep_until(moment: float) -> None:

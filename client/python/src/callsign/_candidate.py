@@ -11,7 +11,7 @@ from ._health import Health
 from ._lock_requests import Summary
 from ._system import now, random_id
 from ._tenure import HEARTBEATS, History, Tenure, with_identity
-from ._transport import Request
+from ._transport import Request, Urgency
 
 T = TypeVar("T")
 
@@ -44,7 +44,7 @@ class Candidate:
 
     @property
     def heartbeat_timeout(self) -> float:
-        return min(self.scope.timeout, self.lease_ttl / 3)
+        return min(self.scope.timeout, self.lease_ttl / 2)
 
     @property
     def heartbeat_retry(self) -> float:
@@ -65,8 +65,10 @@ class Candidate:
         self.history.history_changed(request)
         return sent, request
 
-    async def heartbeat(self) -> tuple[Summary, Request[_requests.Renewal]]:
-        request = _requests.heartbeat(self.node_id)
+    async def heartbeat(
+        self, urgency: Urgency | None = None
+    ) -> tuple[Summary, Request[_requests.Renewal]]:
+        request = _requests.heartbeat(self.node_id, None, urgency)
         ttl, summary = await self.send("lease", request, self.heartbeat_timeout)
         self.lease_ttl = min(ttl, self.ttl)
         self.health.recover("refusal")  # a refused node does not last until a heartbeat

@@ -113,9 +113,12 @@ class AsyncClient:
         needs no majority.
         """
         addresses = addresses or address
-        entry = await self._open().send_waiting(
-            lambda rest: _requests.get(self._env_id, name, rest, stale, addresses), wait
-        )
+        if wait == 0:
+            entry = await self._open().lookups(stale, addresses).get(name, self._timeout)
+        else:
+            entry = await self._open().send_waiting(
+                lambda rest: _requests.get(self._env_id, name, rest, stale, addresses), wait
+            )
         if addresses:
             return with_node(entry)
         return entry

@@ -11,13 +11,13 @@ import itertools
 from typing import Any
 
 from . import _requests
-from ._activity import Activity, Scope, race, sleep_until
+from ._activity import Activity, Scope, race
 from ._candidate import Candidate
 from ._errors import Cause, Conflict, Error, LeadershipLost, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
 from ._old_election import OldElection
 from ._system import backoff, now
-from ._tenure import CAUSES, HEARTBEATS, check_margin, during, send_last, send_last_late
+from ._tenure import CAUSES, check_margin, during, send_last, send_last_late
 from ._tickets import Ticket, Tickets
 from ._transport import Request
 
@@ -180,7 +180,7 @@ class AsyncLeadership(Activity):
                           candidate.health, self._heartbeat_due.set)
         self._tickets = tickets
         tickets.renew(None, sent, candidate.lease_ttl, request)
-        await race(self._lead(tickets), tickets.run(), self._keep_lease(tickets, sent))
+        await race(self._lead(tickets), tickets.run(), self._keep_lease(tickets))
 
     async def _lead(self, tickets: Tickets) -> None:
         candidate = self._candidate
@@ -202,25 +202,25 @@ class AsyncLeadership(Activity):
         candidate.begin()
         await asyncio.Event().wait()
 
-    async def _keep_lease(self, tickets: Tickets, renewed: float) -> None:
+    async def _keep_lease(self, tickets: Tickets) -> None:
         candidate = self._candidate
-        due = renewed + tickets.ttl / HEARTBEATS
+        retry = None
         while True:
-            await race(sleep_until(due), self._heartbeat_due.wait())
+            await race(tickets.await_heartbeat(retry), self._heartbeat_due.wait())
             self._heartbeat_due.clear()
             sent = now()
             try:
-                summary, request = await candidate.heartbeat()
+                summary, request = await candidate.heartbeat(tickets.begin_heartbeat())
             except (Refused, Unavailable) as error:
                 if error.code == "node_not_found":
                     tickets.end_lease()
                     return
                 tickets.note_failure(error)
-                due = sent + candidate.heartbeat_retry
+                retry = sent + candidate.heartbeat_retry
                 continue
             tickets.renew(None, sent, candidate.lease_ttl, request)
             tickets.prove(summary)
-            due = sent + tickets.ttl / HEARTBEATS
+            retry = None
 
     async def _release(self) -> None:
         candidate, has_led = self._candidate, self._started.done()

@@ -1,6 +1,7 @@
 """The requests for locks, and how their responses are read."""
 
 import contextlib
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
@@ -9,7 +10,7 @@ from ._model import member, parse_entry
 from ._transport import Request, Response
 
 ITEMS_MAX = 128  # in one request
-TOKENS_MODULUS = 1 << 53
+_TOKENS_MODULUS = 1 << 53
 NO_LOCKS = ("upgrade_in_progress", "route_not_found")
 NO_LEASE = ("node_down", "node_not_found", "incarnation_ended")
 _CONFLICTS = {"name_taken": "the name is registered",
@@ -31,12 +32,6 @@ class State(NamedTuple):
     token: int
 
 
-class Page(NamedTuple):
-    tickets: dict[Key, State]
-    after: int
-    more: bool
-
-
 class Summary(NamedTuple):
     """The tickets of a node, as the response to a heartbeat has them."""
 
@@ -44,6 +39,19 @@ class Summary(NamedTuple):
     waiting: int = 0
     lost: int = 0
     tokens: int = 0
+
+
+class Page(NamedTuple):
+    tickets: dict[Key, State]
+    after: int
+    more: bool
+    summary: Summary | None  # on the last page, except from older replicas
+
+
+def summarize(states: Sequence[State]) -> Summary:
+    counts = Counter(state for state, _ in states)
+    tokens = sum(token for state, token in states if state == "held")
+    return Summary(counts["held"], counts["waiting"], counts["lost"], tokens % _TOKENS_MODULUS)
 
 
 def change(
@@ -73,19 +81,21 @@ def page(node_id: int, incarnation: int | None, after: int | None, wait: int) ->
     def parse(response: Response) -> Page:
         tickets = {_parse_key(t): _parse_state(t) for t in member(response.body, "locks", list)}
         body = response.body
-        result = Page(tickets, member(body, "after", int), member(body, "more", bool))
+        summary = parse_summary(body, "summary") if "summary" in body else None
+        result = Page(tickets, member(body, "after", int), member(body, "more", bool), summary)
         if result.more and result.after == after:
             raise ValueError("the cursor does not advance")
         return result
 
     return Request("GET", f"/api/nodes/{node_id}/locks", parse,
-                   {"incarnation": incarnation, "after": after}, wait=wait, vital=True)
+                   {"incarnation": incarnation, "after": after}, wait=wait, vital=True,
+                   probed=False)
 
 
-def parse_summary(heartbeat: Any) -> Summary:
-    if "locks" not in heartbeat:
+def parse_summary(body: Any, key: str = "locks") -> Summary:
+    if key not in body:
         return Summary()
-    return Summary(*(member(heartbeat["locks"], field, int) for field in Summary._fields))
+    return Summary(*(member(body[key], field, int) for field in Summary._fields))
 
 
 def _parse_key(ticket: Any) -> Key:

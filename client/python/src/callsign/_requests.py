@@ -20,7 +20,7 @@ from ._model import (
     parse_node,
 )
 from ._system import new_key, now
-from ._transport import Request, Response, without_none
+from ._transport import Request, Response, Urgency, without_none
 
 WAIT_MAX = 30
 RESTORE_REVISIONS_MIN = 500_000_000  # a restore raises the revision by about twice as much
@@ -82,6 +82,21 @@ def get(
     query = {"env_id": env_id, "name": check_name(name), **_read_options(stale, address)}
     return Request("GET", "/api/registry", lambda r: parse_entry(r.body, name), query,
                    wait=_check_wait(wait))
+
+
+def lookup(
+    env_id: int, names: Sequence[str], stale: bool, address: bool
+) -> Request[dict[str, Entry | None]]:
+    """The result has None for each name that is not registered."""
+
+    def parse(response: Response) -> dict[str, Entry | None]:
+        member(response.body, "revision", int)
+        pairs = zip(names, member(response.body, "entries", list), strict=True)
+        return {name: None if entry is None else parse_entry(entry, name) for name, entry in pairs}
+
+    query = {"env_id": env_id, **_read_options(stale, address)}
+    return Request("POST", "/api/lookup", parse, query, {"names": names}, optional=True,
+                   refusals=("route_not_found",))
 
 
 def poll(env_id: int, holder: Entry, mark: str | None, wait: float) -> Request[Entry | None]:
@@ -205,7 +220,7 @@ class Renewal(NamedTuple):
     summary: Summary
 
 
-def heartbeat(node_id: int, incarnation: int | None = None) -> Request[Renewal]:
+def heartbeat(node_id: int, incarnation: int | None, urgency: Urgency | None) -> Request[Renewal]:
     """Has no key: it may be repeated, and a lost one has no effect that matters."""
 
     def parse(response: Response) -> Renewal:
@@ -215,7 +230,7 @@ def heartbeat(node_id: int, incarnation: int | None = None) -> Request[Renewal]:
         return Renewal(ttl_ms / 1000, parse_summary(response.body))
 
     return Request("POST", f"/api/nodes/{node_id}/heartbeat", parse, {"incarnation": incarnation},
-                   vital=True)
+                   vital=True, urgency=urgency)
 
 
 def drop_lease(node_id: int, incarnation: int | None = None) -> Request[int]:

@@ -72,13 +72,20 @@ class Resolver(AbstractResolver):
 
     def __init__(self) -> None:
         self._hosts: dict[tuple[str, int], _Host] = {}
+        self._turn = 0
+
+    def rotate(self) -> None:
+        """Prefers the next address of each host, because a frozen replica accepts connections."""
+        self._turn += 1
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_UNSPEC
     ) -> "list[ResolveResult]":
         if (host, port) not in self._hosts:
             self._hosts[host, port] = _Host(host, port)
-        return await self._hosts[host, port].resolve()
+        addresses = await self._hosts[host, port].resolve()
+        first = self._turn % len(addresses)
+        return addresses[first:] + addresses[:first]
 
     async def close(self) -> None:
         """A lookup cannot be interrupted. Its thread ends by itself."""

@@ -21,7 +21,7 @@ from ._lock import Acquisition, AsyncLock, AsyncLockSet, G
 from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
 from ._system import backoff, now, random_id
-from ._tenure import HEARTBEATS, History, check_margin, send_last, send_last_late, with_identity
+from ._tenure import History, check_margin, send_last, send_last_late, with_identity
 from ._tickets import Ticket, Tickets
 from ._transport import Cleanup, Request
 
@@ -387,23 +387,22 @@ class AsyncSession(Activity):
 
     async def _await_heartbeat(self, retry: float | None) -> None:
         """Sleeps until `retry`, or for an interval, which the first lock shortens."""
-        if retry is not None:
-            await sleep_until(retry)
-            return
-        ttl = self._tickets.ttl
-        await race(sleep_until(self._renewed + ttl / _HEARTBEATS), self._uses_locks.wait())
-        await sleep_until(self._renewed + ttl / HEARTBEATS)
+        if retry is None and not self._uses_locks.is_set():
+            due = self._renewed + self._tickets.ttl / _HEARTBEATS
+            await race(sleep_until(due), self._uses_locks.wait())
+        await self._tickets.await_heartbeat(retry)
 
     async def _keep_lease(self) -> None:
         retry = None
         while True:
             await race(self._await_heartbeat(retry), self._heartbeat_due.wait())
             self._heartbeat_due.clear()
-            sent, period = now(), self._tickets.ttl / _HEARTBEATS
-            retry = sent + min(_RETRY, period / 2)
-            request = _requests.heartbeat(self.node_id, self.incarnation)
+            sent, urgency = now(), self._tickets.begin_heartbeat()
+            retry = sent + min(_RETRY, urgency.ttl / _HEARTBEATS / 2)
+            timeout = min(self._scope.timeout, urgency.ttl / 2)
+            request = _requests.heartbeat(self.node_id, self.incarnation, urgency)
             try:
-                ttl, summary = await self._scope.send(request, min(self._scope.timeout, period))
+                ttl, summary = await self._scope.send(request, timeout)
             except (Refused, Unavailable) as error:
                 if error.code == "incarnation_ended":
                     raise  # another program uses the id, and must not be evicted

@@ -17,12 +17,14 @@ import aiohttp
 from ._activity import Scope
 from ._errors import Closed, Error, Refused, Unavailable
 from ._model import Entry, Event, member, parse_entry, with_node
-from ._system import backoff, now
+from ._system import backoff, between, now
 from ._transport import NETWORK_ERRORS, Request, Response
 
 _SILENCE = 3.0  # of a replica that has promised a ping every second
 _IDLE = 15.0  # without an event; replicas send a bookmark every 5 to 10 s
 _BEGIN_MAX = 4.0  # a replica begins or refuses a stream within 3 s
+_AFTER_FAILURE = (0.1, 0.5)  # the pause in which heartbeats reconnect first
+_RETURN = (10.0, 30.0)  # until a watch at another endpoint tries the home again
 _EVENT_BYTES_MAX = 64 << 10
 _KINDS = ("put", "remove", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced")
 
@@ -35,6 +37,10 @@ class _NodeChange(NamedTuple):
 
 # A put, the name that is removed, the id of the node that is down, or new values of a node.
 _Change = Entry | str | int | _NodeChange
+
+
+class _HomeIsBack(Exception):
+    """Ends a healthy stream at another endpoint."""
 
 
 class _Names:
@@ -117,10 +123,10 @@ class Stream:
     async def follow(self) -> None:
         """Never returns. Raises an `Error` if no endpoint will ever serve the watch."""
         transport, count = self._transport, len(self._transport.target.urls)
-        index, failures = transport.first, 0
+        order, failures = transport.home.order(), 0
         verdicts: list[Error | None] = []  # of the last attempts
         while not transport.closed:
-            passes = failures // count
+            index, passes = order[0], failures // count
             begin = _BEGIN_MAX
             if count > 1:
                 begin = 2 * transport.patience * (1 << min(passes, 4))
@@ -128,7 +134,14 @@ class Stream:
             try:
                 response = await self._connect(index, min(begin, _BEGIN_MAX))
                 cause = _describe(response)
+            except _HomeIsBack:
+                order.remove(transport.home.index)
+                order.insert(0, transport.home.index)
+                failures, verdicts = 0, []
+                continue
             except NETWORK_ERRORS as error:
+                if isinstance(error, TimeoutError):
+                    transport.pools.distrust(index, now() - min(begin, _SILENCE))
                 code = "broken_stream" if self.connected else "unreachable"
                 response, cause = None, Unavailable(code, transport.describe(error))
             except ValueError as error:
@@ -149,12 +162,16 @@ class Stream:
                 raise verdict
             if not self._advanced and token == transport.target.token:
                 self._note_failure(index, cause)
-            index = (index + 1) % count
+            order = [*order[1:], index]
             pause: float | None = None
             if response and count == 1:
                 pause = response.number("Retry-After")
-            if not pause:
-                pause = backoff(passes if failures else 0) / count
+            if pause:
+                pause *= between(1.0, 1.5)
+            elif failures:
+                pause = 2 * backoff(passes) / count
+            else:
+                pause = between(*_AFTER_FAILURE)
             await asyncio.sleep(pause)
         raise Closed("closed", "the client was closed")
 
@@ -203,14 +220,28 @@ class Stream:
             # If this server's last stream broke without progress, only an event ends the outage.
             if index not in self._causes or self._causes[index].code != "broken_stream":
                 self._note_success()
-            await self._read(response)
+            home_is_back = self._transport.spawn(self._await_home(index))
+            stack.callback(home_is_back.cancel)
+            await self._read(response, home_is_back)
         return None
 
-    async def _read(self, response: aiohttp.ClientResponse) -> None:
+    async def _await_home(self, index: int) -> None:
+        """Returns when the home is another endpoint, and a connection to it is ready."""
+        home = self._transport.home
+        while True:
+            await asyncio.sleep(between(*_RETURN))
+            if index != home.index and await self._transport.responds(home.index):
+                return
+
+    async def _read(
+        self, response: aiohttp.ClientResponse, home_is_back: asyncio.Task[None]
+    ) -> None:
         silence = _SILENCE if "Callsign-Ping" in response.headers else _IDLE
         fields: dict[str, str] = {}
         rest, heard = b"", now()
         while now() - heard < _IDLE and len(rest) + len(fields.get("data", "")) < _EVENT_BYTES_MAX:
+            if home_is_back.done() and self._advanced:
+                raise _HomeIsBack
             async with asyncio.timeout(silence):
                 chunk = await response.content.readany()
             if not chunk:

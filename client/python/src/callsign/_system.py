@@ -5,6 +5,7 @@ import os
 import secrets
 import time
 import weakref
+from collections.abc import Iterable
 
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 _ID_BITS = 53  # JavaScript misreads more
@@ -25,6 +26,16 @@ def random_id() -> int:
 def new_key() -> str:
     """Returns an Idempotency-Key."""
     return secrets.token_hex(16)
+
+
+def between(low: float, high: float) -> float:
+    return _random.uniform(low, high)
+
+
+def shuffled(numbers: Iterable[int]) -> list[int]:
+    result = list(numbers)
+    _random.shuffle(result)
+    return result
 
 
 def backoff(failures: int) -> float:

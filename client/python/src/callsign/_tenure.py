@@ -15,7 +15,7 @@ from ._errors import Cause, Error, OutcomeUnknown, Unavailable
 from ._system import backoff, now
 from ._transport import Request, Transport
 
-HEARTBEATS = 6  # per lease TTL, so that a tenure outlasts an election of replicas
+HEARTBEATS = 6  # per TTL unless polls set the pace, so that a tenure outlasts a change of leader
 CAUSES: dict[Cause, str] = {
     "removed": "the name was removed or replaced",
     "lease_ended": "the lease has ended",
@@ -37,7 +37,7 @@ class Tenure:
         self.begun = False  # the program may work
         self.ended: asyncio.Future[None] = scope.transport.loop.create_future()
         self._cause: Cause | None = None
-        self._margin = self._full_margin = margin
+        self.margin = self._full_margin = margin
 
     @property
     def cause(self) -> Cause | None:
@@ -47,7 +47,7 @@ class Tenure:
 
     def time_left(self) -> float:
         """Once the work has begun, a result of 0 is final. Any thread may call this."""
-        left = self.deadline - self._margin - now()
+        left = self.deadline - self.margin - now()
         if left <= 0 and self.begun and self._cause is None:
             self._cause = "no_proof"
         if self._cause:
@@ -59,11 +59,11 @@ class Tenure:
         if self.begun and self.time_left() == 0:
             self.lose("no_proof")  # the proof is too late
         self.deadline = max(self.deadline, renewed + ttl)
-        self._margin = min(self._full_margin, ttl / 3)
+        self.margin = min(self._full_margin, ttl / 3)
 
     def shorten(self, renewed: float, ttl: float) -> None:
         """Keeps the deadline within a lease that another client may have shortened."""
-        self._margin = min(self._margin, ttl / 3)
+        self.margin = min(self.margin, ttl / 3)
         self.deadline = min(self.deadline, renewed + ttl)
 
     def stop(self, cause: Cause) -> None:

@@ -2,10 +2,11 @@
 
     _send_changes   sends the queued releases and acquires together, one request at a time
     _follow_news    the long poll for grants and losses
-    _check_lists    lists all tickets if a heartbeat does not prove them
+    _check_lists    lists the changes, or else all tickets, if a heartbeat does not prove them
     _expire         ends the locks whose time has run out
 
-The owner keeps the lease, and reports it with `renew`, `prove` and `end_lease`.
+The owner keeps the lease, and reports it with `renew`, `prove` and `end_lease`. The end of the last
+poll that fits into the interval of heartbeats asks for the next one, so both use one connection.
 
 Until its work has begun, a ticket survives every loss: it queues again with a new process id.
 Afterwards a loss is final, and the ticket stays in the cluster until the program releases it.
@@ -20,15 +21,19 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from . import _lock_requests, _requests
-from ._activity import Scope, race, sleep_until
+from ._activity import Scope, race, sleep_until, wait_at_most
 from ._errors import Cause, Error, Refused, Unavailable
 from ._health import Health
-from ._lock_requests import ITEMS_MAX, NO_LEASE, NO_LOCKS, TOKENS_MODULUS, Key, State, Summary
+from ._lock_requests import ITEMS_MAX, NO_LEASE, NO_LOCKS, Key, Page, State, Summary, summarize
 from ._system import backoff, now, random_id
 from ._tenure import HEARTBEATS, History, Tenure
-from ._transport import Request
+from ._transport import Request, Urgency
 
 _CLAIMED_PAUSE = 0.25
+_POLL_WAIT_MAX = 5  # a frozen replica is noticed only when its poll is overdue
+_ALTERNATE_TTL_MIN = 4  # a quarter of it is the shortest poll
+_YIELD_MAX = 0.5  # for which one kind of request waits for another
+_CHANGE_LISTS = 3  # before all tickets are listed; news can overtake a list
 
 
 class Ticket(Tenure):
@@ -43,6 +48,10 @@ class Ticket(Tenure):
         self.state: str | None = None  # in the cluster, as far as that is known
         self.decided = asyncio.Event()  # it has begun, or has `error`
         self.error: Error | None = None
+
+    @property
+    def record(self) -> State:
+        return State(self.state or "unknown", self.token)
 
 
 class _Release(NamedTuple):
@@ -71,7 +80,16 @@ class Tickets:
         self._releases: dict[Key, _Release] = {}  # the same
         self._lost: dict[Key, int | None] = {}  # incarnations of lost locks, until their release
         self._relisted: set[Key] = set()  # seen since their release was sent
-        self._foreign: set[Key] = set()  # tickets of this node that other clients have made
+        self._foreign: dict[Key, State] = {}  # tickets of this node that other clients have made
+        self._leaving: dict[Key, State] = {}  # withdrawn, until their release is answered
+        self._undecided: set[Key] = set()  # releases that were sent and not answered
+        self._cursor: int | None = None  # the record has all changes up to here
+        self._poll_end = 0.0
+        self._renewal = asyncio.Event()  # clear from the start of a heartbeat until one succeeds
+        self._not_sending = asyncio.Event()
+        self._not_sending.set()
+        self._not_listing = asyncio.Event()
+        self._not_listing.set()
         self._shortened = asyncio.Event()
         self._changes_due = asyncio.Event()
         self._supported = asyncio.Event()  # the cluster has accepted a request for locks
@@ -90,6 +108,21 @@ class Tickets:
         self.working.discard(ticket)
         return self._withdraw(ticket)
 
+    async def await_heartbeat(self, retry: float | None) -> None:
+        """Sleeps until `retry`, or else until a heartbeat is due even without `on_doubt`."""
+        if retry is not None:
+            await sleep_until(retry)
+            return
+        due = self._heartbeat_time()
+        await sleep_until(due)
+        if due - _YIELD_MAX <= self._poll_end <= due + self._grace():
+            await sleep_until(due + self._grace())
+
+    def begin_heartbeat(self) -> Urgency:
+        self._renewal.clear()
+        margin = max((ticket.margin for ticket in self.working), default=self.ttl / 10)
+        return Urgency(self.ttl, self._renewed + self.ttl - margin)
+
     def renew(
         self, incarnation: int | None, sent: float, ttl: float, request: Request[Any]
     ) -> None:
@@ -102,19 +135,16 @@ class Tickets:
         self._incarnation, self._renewed = incarnation, sent
         self._history.history_changed(request)
         self._leased.set()
+        self._renewal.set()
         self._changes_due.set()
 
     def prove(self, summary: Summary) -> None:
         """Takes the result of the heartbeat that `renew` has just got."""
-        held = [ticket for ticket in self._tickets.values() if ticket.state == "held"]
-        waiting = [ticket for ticket in self._tickets.values() if ticket.state == "waiting"]
-        tokens = sum(ticket.token for ticket in held) % TOKENS_MODULUS
-        if self._foreign or summary != Summary(len(held), len(waiting), 0, tokens):
+        if self._matches(summary):
+            self._health.recover("proof")
+            self._extend_all(self._renewed, self.ttl)
+        else:
             self._list_due.set()
-            return
-        self._health.recover("proof")
-        for ticket in held + waiting:
-            self._extend(ticket, self._renewed, self.ttl)
 
     def end_lease(self) -> None:
         """Ends the locks. The other tickets wait for the next lease."""
@@ -125,6 +155,8 @@ class Tickets:
         self._foreign.clear()
         for ticket in list(self._tickets.values()):
             self._on_missing(ticket, "lease_ended")
+        self._leaving.clear()
+        self._cursor = None
 
     async def run(self) -> None:
         """Works until it is cancelled."""
@@ -175,6 +207,34 @@ class Tickets:
             requests.append(_requests.drop_lease(self._node_id, self._incarnation))
         return requests
 
+    def _heartbeat_time(self) -> float:
+        if self.ttl < _ALTERNATE_TTL_MIN:
+            return self._renewed + self.ttl / HEARTBEATS
+        return self._renewed + self.ttl / 4
+
+    def _grace(self) -> float:
+        """How long a heartbeat waits for a poll that is about to end."""
+        if self.ttl < _ALTERNATE_TTL_MIN:
+            return 0.0
+        return min(self.ttl / 40, _YIELD_MAX)
+
+    def _matches(self, summary: Summary) -> bool:
+        """Whether the record explains a summary, with or without the unanswered releases."""
+        own = [ticket.record for ticket in self._tickets.values()]
+        queued = [state for key, state in self._leaving.items() if key not in self._undecided]
+        sent = [state for key, state in self._leaving.items() if key in self._undecided]
+        certain = [*own, *queued, *self._foreign.values()]
+        if summary == summarize(certain + sent):
+            return True
+        # Locks that were granted together have one token, so either could be the missing one.
+        released = {state for state in sent if state.state == "held"}
+        return released.isdisjoint(own) and summary == summarize(certain)
+
+    def _extend_all(self, renewed: float, ttl: float) -> None:
+        for ticket in self._tickets.values():
+            if ticket.state in ("held", "waiting"):
+                self._extend(ticket, renewed, ttl)
+
     def _queue_acquire(self, key: Key) -> None:
         if key in self._tickets:
             self._acquires[key] = self._tickets[key]
@@ -194,16 +254,20 @@ class Tickets:
 
     def _finish_releases(self, keys: Sequence[Key]) -> None:
         for key in keys:
+            self._leaving.pop(key, None)
+            self._undecided.discard(key)
             release = self._releases.pop(key, None)
             if release:
                 release.done.set_result(None)
 
     def _withdraw(self, ticket: Ticket) -> asyncio.Future[None] | None:
-        self._tickets.pop(ticket.key, None)
+        exists = self._tickets.pop(ticket.key, None) is not None
         self._acquires.pop(ticket.key, None)
         if not ticket.sent:
             return None
         ticket.sent = False
+        if exists:
+            self._leaving[ticket.key] = ticket.record
         return self._queue_release(ticket.key, ticket.incarnation)
 
     def _refuse(self, ticket: Ticket, error: Error) -> None:
@@ -226,12 +290,14 @@ class Tickets:
         del self._tickets[ticket.key]
         self._on_lost(ticket, cause)
 
-    def _on_unexpected(self, key: Key) -> None:
+    def _on_unexpected(self, key: Key, news: State) -> None:
         """Releases what a late copy of an acquire may have made, and nothing else."""
         if not self._first_id <= key.process_id < self._next_id:
-            self._foreign.add(key)
+            self._foreign[key] = news
         elif key in self._releases:
             self._relisted.add(key)
+            if key in self._leaving:
+                self._leaving[key] = news
         elif key not in self._lost:  # otherwise its work still runs
             self._queue_release(key, self._incarnation)
 
@@ -239,7 +305,7 @@ class Tickets:
         """Responses can overtake each other, so a ticket never returns to an earlier state."""
         ticket = self._tickets.get(key)
         if ticket is None:
-            self._on_unexpected(key)
+            self._on_unexpected(key, news)
         elif news.state == "waiting":
             ticket.state = ticket.state or "waiting"
         elif news.state != "held" or ticket.token not in (0, news.token):
@@ -270,6 +336,7 @@ class Tickets:
     async def _send_changes(self) -> None:
         failures = 0
         while True:
+            await wait_at_most(self._not_listing, self._hold_time())
             self._changes_due.clear()
             incarnation, releases = self._next_releases()
             may_acquire = self._leased.is_set() and incarnation == self._incarnation
@@ -307,6 +374,8 @@ class Tickets:
         items = [(key, ticket.once) for key, ticket in tickets.items()]
         request = _lock_requests.change(self._node_id, incarnation, releases, items)
         outcomes: Sequence[State | Error]
+        self._undecided.update(releases)
+        self._not_sending.clear()
         try:
             outcomes = await self._scope.send(request)
             self._supported.set()
@@ -319,6 +388,8 @@ class Tickets:
                 return
             else:  # if a ticket remains, the next heartbeat shows it
                 outcomes = [error] * len(items)
+        finally:
+            self._not_sending.set()
         self._finish_releases(releases)
         for key in releases:
             self._lost.pop(key, None)
@@ -347,9 +418,12 @@ class Tickets:
             ticket.sent = ticket.state is not None  # a refusal makes no ticket
             self._refuse(ticket, outcome)
 
-    def _poll_wait(self) -> int:
-        """A replica that has seen the connection end skips the waiters until the next poll."""
-        return min(max(int(self.ttl / HEARTBEATS), 1), _requests.WAIT_MAX)
+    def _poll_time(self) -> int:
+        """The whole seconds that are left until the next heartbeat."""
+        return int(self._heartbeat_time() + self._grace() / 2 - now())
+
+    def _hold_time(self) -> float:
+        return max(min(_YIELD_MAX, self.ttl / 10), self._scope.transport.patience)
 
     def _list_timeout(self) -> float:
         return min(self._scope.timeout, self.ttl / 3)
@@ -361,10 +435,11 @@ class Tickets:
             await self._leased.wait()
             leases_ended, after, more = self._leases_ended, None, False
             while leases_ended == self._leases_ended:
-                wait = 0 if more else self._poll_wait()
+                wait = 0 if more else min(max(self._poll_time(), 1), _POLL_WAIT_MAX)
+                self._poll_end = now() + wait
                 request = _lock_requests.page(self._node_id, self._incarnation, after, wait)
                 try:
-                    news, after, more = await self._scope.send(request, self._list_timeout())
+                    page = await self._scope.send(request, self._list_timeout())
                 except (Refused, Unavailable) as error:
                     if error.code in NO_LEASE:
                         self._on_no_lease(leases_ended)
@@ -372,9 +447,24 @@ class Tickets:
                     failures += 1
                     await asyncio.sleep(backoff(failures))
                     continue
-                failures = 0
-                for key, state in news.items():
-                    self._update(key, state)
+                failures, after, more = 0, page.after, page.more
+                self._apply(page, leases_ended)
+                if not page.tickets:
+                    await self._yield_to_heartbeat()
+
+    async def _yield_to_heartbeat(self) -> None:
+        if self.ttl < _ALTERNATE_TTL_MIN or self._poll_time() >= 1:
+            return
+        if self._renewal.is_set():
+            self._renewal.clear()
+            self._on_doubt()
+        await wait_at_most(self._renewal, _YIELD_MAX)
+
+    def _apply(self, page: Page, leases_ended: int) -> None:
+        for key, state in page.tickets.items():
+            self._update(key, state)
+        if leases_ended == self._leases_ended:
+            self._cursor = page.after
 
     async def _check_lists(self) -> None:
         while True:
@@ -382,7 +472,8 @@ class Tickets:
             self._list_due.clear()
             leases_ended = self._leases_ended
             try:
-                await self._check_list()
+                if not await self._check_changes():
+                    await self._check_list()
             except (Refused, Unavailable) as error:  # the next heartbeat leads to another attempt
                 if error.code in NO_LEASE:
                     self._on_no_lease(leases_ended)
@@ -391,13 +482,36 @@ class Tickets:
             else:
                 self._health.recover("proof")
 
+    async def _check_changes(self) -> bool:
+        """Returns whether the changes since the cursor have proved the tickets."""
+        for _ in range(_CHANGE_LISTS):
+            if self._cursor is None:
+                break
+            renewed, ttl, leases_ended = self._renewed, self.ttl, self._leases_ended
+            self._not_listing.clear()
+            try:
+                await wait_at_most(self._not_sending, self._hold_time())
+                page = await self._list(self._cursor)
+            finally:
+                self._not_listing.set()
+            self._apply(page, leases_ended)
+            if page.summary is None or leases_ended != self._leases_ended:
+                break
+            if self._matches(page.summary):
+                self._extend_all(renewed, min(ttl, self.ttl))
+                return True
+            await asyncio.sleep(0)  # lets the next batch begin
+        return False
+
     async def _check_list(self) -> None:
+        leases_ended = self._leases_ended
         renewed, ttl, foreign = self._renewed, self.ttl, set(self._foreign)
         known = {key: ticket.state for key, ticket in self._tickets.items() if ticket.state}
-        found = await self._list()
-        self._foreign -= foreign
-        for key, state in found.items():
-            self._update(key, state)
+        page = await self._list(None)
+        found = page.tickets
+        for key in foreign:
+            self._foreign.pop(key, None)
+        self._apply(page, leases_ended)
         for key, ticket in list(self._tickets.items()):
             if key not in found:
                 if key in known:
@@ -407,14 +521,17 @@ class Tickets:
             else:
                 self._extend(ticket, renewed, min(ttl, self.ttl))
 
-    async def _list(self) -> dict[Key, State]:
+    async def _list(self, after: int | None) -> Page:
+        """Returns the last page, with the tickets of all pages."""
         found: dict[Key, State] = {}
-        incarnation, after, more = self._incarnation, None, True
-        while more:
+        incarnation = self._incarnation
+        while True:
             request = _lock_requests.page(self._node_id, incarnation, after, 0)
-            tickets, after, more = await self._scope.send(request, self._list_timeout())
-            found.update(tickets)
-        return found
+            page = await self._scope.send(request, self._list_timeout())
+            found.update(page.tickets)
+            if not page.more:
+                return page._replace(tickets=found)
+            after = page.after
 
     async def _expire(self) -> None:
         while True:

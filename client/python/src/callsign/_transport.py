@@ -4,7 +4,8 @@
     no connection; a foreign 4xx; 401; 403            next endpoint
     503 of a replica; 408; 425; 429                   next endpoint, and another round
     sent without a valid response; 504; foreign 5xx   the same, and a write is "lost"
-    200 ms of silence                                 next endpoint as well
+    200 ms of silence (a heartbeat: about 1 s)        next endpoint as well
+    about 1 s of silence, then twice as much          a new connection to the same one as well
     any other response of a replica                   it is the result
 
 Every write has an Idempotency-Key, so all its attempts together take effect once. A lost write has
@@ -17,11 +18,9 @@ import errno
 import itertools
 import json
 import resource
-import ssl
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
-from types import SimpleNamespace
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
 
 import aiohttp
@@ -29,19 +28,21 @@ from yarl import URL
 
 from . import _system
 from ._errors import Closed, Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
+from ._home import Home
 from ._model import parse_entry
-from ._resolver import Resolver
+from ._pool import Pools
 from ._target import Target
 
 T = TypeVar("T")
 
 NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
+_SILENCE = 1.0  # until the same endpoint is asked again
 REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
 _WRITE_AGAIN_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
 _WAIT_LATE = 0.5  # a replica checks twice a second whether a wait is over
 _PROBE_EVERY = 1.0  # while a replica holds a request
-_CALLS_MAX = 64  # at a time, each with at most one connection to each endpoint
+_CALLS_MAX = 64  # at a time, each with at most two connections to each endpoint
 _BODY_BYTES_MAX = 8 << 20
 _BUSY_CODES = ("no_leader", "overloaded", "shutting_down", "not_caught_up", "disk_low")
 _ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found")
@@ -116,6 +117,13 @@ class Response:
         return error
 
 
+class Urgency(NamedTuple):
+    """The lease that a heartbeat renews. Without a result, its holders must stop at `stop`."""
+
+    ttl: float
+    stop: float
+
+
 @dataclass
 class Request(Generic[T]):
     """`parse` gets a successful response, and raises ValueError if it is not one of callsign."""
@@ -128,55 +136,13 @@ class Request(Generic[T]):
     headers: Mapping[str, str] = field(default_factory=dict)
     key: str | None = None  # the Idempotency-Key of a write
     wait: int = 0  # seconds for which a replica may hold the request
-    vital: bool = False  # a lease depends on it, so it never waits for other requests
+    vital: bool = False  # a lease depends on it: it goes to the home, and waits for no other
+    urgency: Urgency | None = None  # of a heartbeat
+    probed: bool = True  # during the wait; otherwise only an overdue response counts as silence
+    optional: bool = False  # it fails as soon as each endpoint has failed once
     refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
     response: Response | None = None  # the one that decided; set by the transport
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
-
-
-async def _on_send(_: object, context: SimpleNamespace, __: object) -> None:
-    if context.trace_request_ctx is not None:
-        context.trace_request_ctx()
-
-
-class _Connector(aiohttp.TCPConnector):
-    """Can end its connections immediately. Older aiohttp leaves TLS to finish after `close`."""
-
-    def __init__(self, resolver: Resolver) -> None:
-        # The transport limits calls instead, so that a queue does not look like a slow replica.
-        super().__init__(limit=0, resolver=resolver, use_dns_cache=False)
-        self._sockets: dict[asyncio.Transport, Any] = {}
-
-    async def connect(self, *args: Any, **kwargs: Any) -> aiohttp.connector.Connection:
-        connection = await super().connect(*args, **kwargs)
-        if (transport := connection.transport) and transport not in self._sockets:
-            context = transport.get_extra_info("sslcontext")
-            if context and context.verify_mode == ssl.CERT_NONE:
-                # aiohttp's choice if a patch has replaced `ssl.SSLContext` during the attempt
-                connection.close()
-                raise ssl.SSLError("the certificate was not verified")
-            self._sockets = {t: s for t, s in self._sockets.items() if s and s.fileno() >= 0}
-            self._sockets[transport] = transport.get_extra_info("socket")
-        return connection
-
-    def abort_all(self) -> None:
-        for transport in self._sockets:
-            with contextlib.suppress(AttributeError):  # asyncio has already taken it apart
-                transport.abort()
-
-
-def _make_http(connector: _Connector) -> aiohttp.ClientSession:
-    # The type of an exception does not show whether a request was sent: aiohttp may have sent it
-    # on an old connection before it fails to make a new one.
-    trace = aiohttp.TraceConfig()
-    trace.on_request_headers_sent.append(_on_send)
-    return aiohttp.ClientSession(
-        connector=connector,
-        timeout=aiohttp.ClientTimeout(),
-        cookie_jar=aiohttp.DummyCookieJar(),
-        trace_configs=[trace],
-        trust_env=False,
-    )
 
 
 class Transport:
@@ -185,18 +151,16 @@ class Transport:
     def __init__(self, target: Target) -> None:
         self.target = target
         self.loop = asyncio.get_running_loop()
-        self.first = 0  # the endpoint that gave the last result
+        self.first = 0  # the endpoint that gave the last result of a request that is not vital
+        self.home = Home(len(target.urls))
+        self.pools = Pools()
+        self.last_round_trip = 0.0
         self._round_trip = 0.0
         self._process = _system.process()
         self.last_failure: str | None = None  # of an attempt, if no result has arrived since
         self._tasks: set[asyncio.Task[Any]] = set()
         self._probes: dict[int, tuple[asyncio.Task[bool], float]] = {}  # with when they began
         self.closing: asyncio.Future[None] = self.loop.create_future()
-        # Vital requests have their own connections, which also serve while the program has used
-        # up all file descriptors.
-        resolver = Resolver()
-        self._connectors = _Connector(resolver), _Connector(resolver)
-        self._http, self._vital_http = map(_make_http, self._connectors)
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         share = (files if files > 0 else 1 << 16) // 4
         self._calls = asyncio.Semaphore(max(min(share // len(target.urls), _CALLS_MAX), 1))
@@ -222,6 +186,7 @@ class Transport:
         return not self._held_calls.locked()
 
     def note_round_trip(self, seconds: float) -> None:
+        self.last_round_trip = seconds
         self._round_trip += (seconds - self._round_trip) / 8
 
     async def close(self) -> None:
@@ -229,9 +194,7 @@ class Transport:
             self.closing.set_result(None)
             # What aiohttp raises in a request whose session is closed depends on its version.
             await cancel_all(*self._tasks)
-            for connector in self._connectors:
-                connector.abort_all()
-            await asyncio.wait([Cleanup(http.close()) for http in (self._http, self._vital_http)])
+            await asyncio.wait([Cleanup(self.pools.close())])
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Starts a task that `close` cancels."""
@@ -281,12 +244,13 @@ class Transport:
         body = None if request.body is None else without_none(request.body)
         options.update(json=body, headers=headers, allow_redirects=False, trace_request_ctx=on_send)
         if request.vital:
+            http = self.pools.http(index, vital=True)
             try:
-                return await self._vital_http.request(request.method, url, **options)
+                return await http.request(request.method, url, **options)
             except OSError as error:
                 if not _is_shortage(error):  # otherwise the other pool may have an idle connection
                     raise
-        return await self._http.request(request.method, url, **options)
+        return await self.pools.http(index, vital=False).request(request.method, url, **options)
 
     async def send(self, request: Request[T], timeout: float) -> T:
         """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
@@ -319,15 +283,24 @@ def without_none(values: Mapping[str, object]) -> dict[str, object]:
     return {key: value for key, value in values.items() if value is not None}
 
 
+class _Attempt(NamedTuple):
+    endpoint: int
+    task: asyncio.Task[None]
+    begun: float
+    overdue: float  # when another attempt at this endpoint may begin
+
+
 class _Call(Generic[T]):
-    """The attempts of one request: at most one at a time for each endpoint."""
+    """The attempts of one request. A silent one continues, because it may only be slow."""
 
     def __init__(self, transport: Transport, request: Request[T], timeout: float) -> None:
         self._transport = transport
         self._request = request
         self._begun = _system.now()
         self._deadline = self._begun + timeout
-        self._attempts: dict[int, asyncio.Task[None]] = {}
+        self._attempts: list[_Attempt] = []
+        self._latest: dict[int, _Attempt] = {}  # by endpoint
+        self._repeats = 0  # attempts at an endpoint that was silent
         self._result: asyncio.Future[Callable[[], T]] = transport.loop.create_future()
         self._lost = False  # a write may have taken effect
         self._worth_a_round = False
@@ -341,7 +314,11 @@ class _Call(Generic[T]):
         try:
             await self._try_rounds()
         finally:
-            await cancel_all(*self._attempts.values())
+            running = self._running()
+            for attempt in running:
+                if _system.now() >= attempt.overdue:
+                    self._transport.pools.distrust(attempt.endpoint, attempt.begun)
+            await cancel_all(*(attempt.task for attempt in running))
         if self._result.done():
             return self._result.result()()
         urls = self._transport.target.urls
@@ -352,28 +329,104 @@ class _Call(Generic[T]):
             raise self._denial.to_error()
         raise Unavailable(self._code, f"no replica could serve the request: {why}")
 
+    def _running(self) -> list[_Attempt]:
+        return [attempt for attempt in self._attempts if not attempt.task.done()]
+
+    def _order(self) -> list[int]:
+        transport, urgency = self._transport, self._request.urgency
+        if not self._request.vital:
+            count = len(transport.target.urls)
+            return [(transport.first + i) % count for i in range(count)]
+        order = transport.home.order()
+        if urgency and not self._attempts and urgency.stop - self._begun > urgency.ttl / 3:
+            trial = transport.home.take_trial(urgency.ttl)
+            order.remove(trial)
+            order.insert(0, trial)
+        return order
+
+    def _silence(self) -> float:
+        """Returns an interval that doubles, but shrinks as holders get close to their end."""
+        transport, urgency = self._transport, self._request.urgency
+        interval = max(_SILENCE, transport.patience, 2 * transport.last_round_trip)
+        interval *= 1 << min(self._repeats, 4)
+        if urgency and urgency.stop > _system.now():
+            share = (urgency.stop - _system.now()) / 4
+            interval = min(interval, max(share, urgency.ttl / 40))
+        return interval * _system.between(0.8, 1.2)
+
+    def _patience(self, attempt: _Attempt) -> float:
+        """Returns the time until the next endpoint is asked as well."""
+        silence = attempt.overdue - attempt.begun
+        if self._request.wait:
+            return silence
+        share = (self._deadline - self._begun) / len(self._transport.target.urls)
+        if self._request.urgency:
+            return min(silence, share)
+        return min(self._transport.patience, share)
+
+    def _rest_of_wait(self) -> int:
+        # A retried claim keeps a wait, because its key must describe the same request.
+        least = 1 if self._request.key else 0
+        return max(self._request.wait - int(_system.now() - self._begun), least)
+
+    def _repeat_if_overdue(self) -> None:
+        """If all attempts are overdue, asks the endpoint again that was asked least recently."""
+        running = self._running()
+        unanswered = [attempt for attempt in self._latest.values() if attempt in running]
+        if not unanswered or any(_system.now() < attempt.overdue for attempt in running):
+            return
+        silent = min(unanswered, key=lambda attempt: attempt.begun)
+        first = next(attempt for attempt in running if attempt.endpoint == silent.endpoint)
+        if silent is not first and not self._request.vital:
+            silent.task.cancel()
+        self._transport.pools.distrust(silent.endpoint, silent.begun)
+        self._repeats += 1
+        self._begin_attempt(silent.endpoint)
+
+    def _begin_attempt(self, index: int) -> _Attempt:
+        request, begun = self._request, _system.now()
+        overdue = begun + self._silence()
+        if request.wait and request.probed:
+            overdue += request.wait + _WAIT_LATE
+        elif request.wait:
+            overdue += self._rest_of_wait()
+        attempt = _Attempt(index, self._transport.spawn(self._attempt(index)), begun, overdue)
+        self._attempts = [*self._running(), attempt]
+        self._latest[index] = attempt
+        return attempt
+
     async def _try_rounds(self) -> None:
-        transport, count = self._transport, len(self._transport.target.urls)
         spare = _WRITE_AGAIN_MIN if self._request.key else 0
         for rounds in itertools.count():
             self._worth_a_round, self._retry_after = False, []
-            for index in [(transport.first + i) % count for i in range(count)]:
-                if index in self._attempts and not self._attempts[index].done():
+            for index in self._order():
+                latest = self._latest.get(index)
+                if latest and not latest.task.done():
                     continue
-                attempt = self._attempts[index] = transport.spawn(self._attempt(index))
-                patience = min(transport.patience, (self._deadline - self._begun) / count)
-                if await self._wait(None if self._request.wait else patience, attempt):
+                attempt = self._begin_attempt(index)
+                if await self._wait(self._patience(attempt), attempt.task):
                     return
-            running = [attempt for attempt in self._attempts.values() if not attempt.done()]
-            if not (running or self._worth_a_round or self._lost):
+            self._repeat_if_overdue()
+            running = self._running()
+            may_succeed = self._worth_a_round and not self._request.optional
+            if not (running or may_succeed or self._lost):
                 return
-            pause = max(_system.backoff(rounds), min(self._retry_after, default=0))
+            pause = self._pause(rounds)
             if _system.now() + pause + spare >= self._deadline:
                 for attempt in running:
-                    await self._wait(None, attempt)
+                    await self._wait(None, attempt.task)
                 return
             if await self._wait(pause):
                 return
+
+    def _pause(self, rounds: int) -> float:
+        """Returns the time until the next round."""
+        pause = min(_system.backoff(rounds), self._silence())
+        overdue = [attempt.overdue for attempt in self._running()]
+        until_repeat = max(overdue, default=0.0) - _system.now()
+        if until_repeat > 0:
+            pause = min(pause, until_repeat)
+        return max(pause, min(self._retry_after, default=0))
 
     async def _wait(self, timeout: float | None, *attempts: asyncio.Task[None]) -> bool:
         """Waits for the result or the end of an attempt. Returns whether the call is over."""
@@ -392,22 +445,22 @@ class _Call(Generic[T]):
     async def _attempt(self, index: int) -> None:
         request, target, begun = self._request, self._transport.target, _system.now()
         token, sent, harmless = target.token, False, False
+        connected = begun
 
         def on_send() -> None:
-            nonlocal sent
+            nonlocal sent, connected
+            connected = _system.now()
             if request.key and not sent:
                 request.copies += 1
             sent = True
 
         self._reasons.setdefault(index, "no response")
         if request.wait:
-            # A retried claim keeps a wait, because its key must describe the same request.
-            rest = max(request.wait - int(begun - self._begun), 1 if request.key else 0)
-            request.query = {**request.query, "wait": rest}
+            request.query = {**request.query, "wait": self._rest_of_wait()}
         try:
             async with asyncio.timeout(None) as limit:
                 probes = []
-                if request.wait:
+                if request.wait and request.probed:
                     probes.append(asyncio.create_task(self._probe(index, limit)))
                 try:
                     opened = await self._transport.open(index, request, on_send)
@@ -419,7 +472,11 @@ class _Call(Generic[T]):
                     await cancel_all(*probes)
             if request.response is response and not request.wait:
                 self._transport.note_round_trip(_system.now() - begun)
+                if request.urgency and response.status == 200:
+                    self._transport.home.note_response(index, _system.now() - connected)
         except NETWORK_ERRORS as error:
+            if request.vital and not _is_shortage(error):
+                self._transport.home.note_failure(index)
             self._note(index, self._transport.describe(error))
             self._worth_a_round |= sent or isinstance(error, TimeoutError) or _is_shortage(error)
         finally:
@@ -439,6 +496,7 @@ class _Call(Generic[T]):
         await asyncio.sleep(self._transport.patience)
         while await self._transport.responds(index):
             await asyncio.sleep(_PROBE_EVERY)
+        self._transport.pools.distrust(index, _system.now() - _PROBE_EVERY)
         limit.reschedule(0)
 
     def _judge(self, index: int, response: Response, token: str | None) -> bool:
@@ -474,7 +532,12 @@ class _Call(Generic[T]):
 
     def _decide(self, index: int, response: Response, result: Callable[[], T]) -> None:
         if not self._result.done():
-            self._transport.first, self._transport.last_failure = index, None
+            home = self._transport.home
+            if not self._request.vital:
+                self._transport.first = index
+            elif home.current in self._latest:
+                home.current = index
+            self._transport.last_failure = None
             self._request.response = response
             self._result.set_result(result)
 

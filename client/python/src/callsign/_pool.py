@@ -1,0 +1,238 @@
+"""The connections of a client.
+
+The pool of aiohttp ends a handshake with its request, cannot close chosen connections, and in some
+versions takes turns among the idle ones, which keeps all of them open. So each connection has a
+connector of its own, a line, and this module chooses the line for a request.
+"""
+
+import asyncio
+import contextlib
+import math
+import ssl
+from collections.abc import Awaitable, Callable
+from types import SimpleNamespace
+from typing import Any
+
+import aiohttp
+from aiohttp.client_proto import ResponseHandler
+from aiohttp.connector import Connection
+
+from ._resolver import Resolver
+from ._system import now
+
+_HANDSHAKE_MAX = 10.0  # after its request has ended
+_ADOPT_MAX = 1.0  # an older handshake may be with a frozen replica, so no request waits for it
+_ORPHANS_MAX = 8  # handshakes without a request, in one pool
+_IDLE_MAX = 3.0
+_SWEEP_EVERY = 2.0
+
+
+class _Line(aiohttp.TCPConnector):
+    """Has at most one connection."""
+
+    def __init__(self, resolver: Resolver) -> None:
+        super().__init__(limit=0, resolver=resolver, use_dns_cache=False)
+        self.dialed = 0.0
+        self.used = 0.0  # infinite during a request
+        self._own_protocol: ResponseHandler | None = None
+        self._own_transport: asyncio.Transport | None = None
+
+    @property
+    def is_open(self) -> bool:
+        return self._own_protocol is not None and self._own_protocol.is_connected()
+
+    async def connect(self, *args: Any, **kwargs: Any) -> Connection:
+        connection = await super().connect(*args, **kwargs)
+        transport = connection.transport
+        if transport and transport is not self._own_transport:
+            self.abort()
+            self._own_protocol, self._own_transport = connection.protocol, transport
+            context = transport.get_extra_info("sslcontext")
+            if context and context.verify_mode == ssl.CERT_NONE:
+                # aiohttp's choice if a patch has replaced `ssl.SSLContext` during the attempt
+                connection.close()
+                raise ssl.SSLError("the certificate was not verified")
+        return connection
+
+    def abort(self) -> None:
+        """Ends the connection immediately, whereas `close` may leave TLS to finish."""
+        if self._own_transport is not None:
+            with contextlib.suppress(AttributeError):  # asyncio has already taken it apart
+                self._own_transport.abort()
+        self._own_protocol = self._own_transport = None
+
+
+class _Pool(aiohttp.BaseConnector):
+    """Lines to one endpoint. A request gets the one that was used last."""
+
+    def __init__(self, resolver: Resolver, on_idle: Callable[[], None]) -> None:
+        super().__init__()
+        self.lines: list[_Line] = []
+        self._name_resolver, self._on_idle = resolver, on_idle
+        self._idle: list[_Line] = []
+        self._empty: list[_Line] = []
+        self._handshakes: set[asyncio.Task[Connection]] = set()
+        self._orphans: dict[asyncio.Task[Connection], tuple[_Line, asyncio.TimerHandle]] = {}
+
+    async def connect(self, *args: Any, **kwargs: Any) -> Connection:
+        line = self._take_idle()
+        if line is None:
+            line, connection = await self._dial(lambda new: new.connect(*args, **kwargs))
+        else:
+            try:
+                connection = await line.connect(*args, **kwargs)
+            except BaseException:
+                self._put_back(line)
+                raise
+        line.used = math.inf
+        connection.add_callback(lambda: self._put_back(line))
+        return connection
+
+    async def close_lines(self) -> None:
+        for handshake in self._handshakes:
+            handshake.cancel()
+        if self._handshakes:
+            await asyncio.wait(self._handshakes)
+        for line in self.lines:
+            line.abort()
+        for line in self.lines:
+            await line.close()
+
+    def _take_idle(self) -> _Line | None:
+        while self._idle:
+            line = self._idle.pop()
+            if line.is_open:
+                return line
+            self._empty.append(line)
+        return None
+
+    def _put_back(self, line: _Line) -> None:
+        line.used = now()
+        self._idle.append(line)
+        self._on_idle()
+
+    async def _dial(
+        self, connect: Callable[[_Line], Awaitable[Connection]]
+    ) -> tuple[_Line, Connection]:
+        line, handshake = self._adopt() or self._begin_handshake(connect)
+        try:
+            await asyncio.wait([handshake])
+        except asyncio.CancelledError:
+            limit = _HANDSHAKE_MAX if len(self._orphans) < _ORPHANS_MAX else 0
+            timer = handshake.get_loop().call_later(limit, handshake.cancel)
+            self._orphans[handshake] = line, timer
+            handshake.add_done_callback(self._on_orphan_done)
+            raise
+        try:
+            return line, handshake.result()
+        except BaseException:
+            self._put_back(line)
+            raise
+
+    def _begin_handshake(
+        self, connect: Callable[[_Line], Awaitable[Connection]]
+    ) -> tuple[_Line, asyncio.Task[Connection]]:
+        if self._empty:
+            line = self._empty.pop()
+        else:
+            line = _Line(self._name_resolver)
+            self.lines.append(line)
+        line.dialed, line.used = now(), math.inf
+        handshake = asyncio.ensure_future(connect(line))
+        self._handshakes.add(handshake)
+        handshake.add_done_callback(self._handshakes.discard)
+        return line, handshake
+
+    def _adopt(self) -> tuple[_Line, asyncio.Task[Connection]] | None:
+        for handshake, (line, timer) in self._orphans.items():
+            is_running = not handshake.done() and not handshake.cancelling()
+            if is_running and now() - line.dialed < _ADOPT_MAX:
+                del self._orphans[handshake]
+                timer.cancel()
+                handshake.remove_done_callback(self._on_orphan_done)
+                return line, handshake
+        return None
+
+    def _on_orphan_done(self, handshake: asyncio.Task[Connection]) -> None:
+        line, timer = self._orphans.pop(handshake)
+        timer.cancel()
+        if not handshake.cancelled() and handshake.exception() is None:
+            handshake.result().release()
+        self._put_back(line)
+
+
+async def _on_send(_: object, context: SimpleNamespace, __: object) -> None:
+    if context.trace_request_ctx is not None:
+        context.trace_request_ctx()
+
+
+def _make_http(pool: _Pool) -> aiohttp.ClientSession:
+    # The type of an exception does not show whether a request was sent: aiohttp may have sent it
+    # on an old connection before it fails to make a new one.
+    trace = aiohttp.TraceConfig()
+    trace.on_request_headers_sent.append(_on_send)
+    return aiohttp.ClientSession(
+        connector=pool,
+        timeout=aiohttp.ClientTimeout(),
+        cookie_jar=aiohttp.DummyCookieJar(),
+        trace_configs=[trace],
+        trust_env=False,
+    )
+
+
+class Pools:
+    """Two pools for each endpoint.
+
+    Vital requests have their own connections, which also serve while the program has used up all
+    file descriptors.
+    """
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._resolver = Resolver()
+        self._pools: dict[tuple[int, bool], _Pool] = {}
+        self._http: dict[tuple[int, bool], aiohttp.ClientSession] = {}
+        self._timer: asyncio.TimerHandle | None = None
+
+    def http(self, index: int, vital: bool) -> aiohttp.ClientSession:
+        key = index, vital
+        if key not in self._http:
+            self._pools[key] = _Pool(self._resolver, self._plan_sweep)
+            self._http[key] = _make_http(self._pools[key])
+        return self._http[key]
+
+    def distrust(self, index: int, since: float) -> None:
+        """Closes the connections to an endpoint that have been idle since a silence began."""
+        self._resolver.rotate()
+        for line in self._open_lines(lambda its_index, _: its_index == index):
+            if line.used <= since:
+                line.abort()
+
+    async def close(self) -> None:
+        for key, pool in self._pools.items():
+            await pool.close_lines()
+            await self._http[key].close()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _open_lines(self, selects: Callable[[int, bool], bool]) -> list[_Line]:
+        """Returns them in the order of their last use."""
+        pools = [pool for key, pool in self._pools.items() if selects(*key)]
+        lines = [line for pool in pools for line in pool.lines if line.is_open]
+        return sorted(lines, key=lambda line: line.used)
+
+    def _plan_sweep(self) -> None:
+        if self._timer is None and not self._loop.is_closed():
+            self._timer = self._loop.call_later(_SWEEP_EVERY, self._sweep)
+
+    def _sweep(self) -> None:
+        """Closes unused connections, except the one for heartbeats and one spare."""
+        self._timer = None
+        for_heartbeats = self._open_lines(lambda _, vital: vital)[-1:]
+        lines = self._open_lines(lambda *_: True)
+        idle = [line for line in lines if line.used < math.inf and line not in for_heartbeats]
+        for line in idle[:-1]:
+            if now() - line.used > _IDLE_MAX:
+                line.abort()
+            else:
+                self._plan_sweep()
