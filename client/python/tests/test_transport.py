@@ -141,6 +141,18 @@ def test_addresses_from_an_older_replica():
 
 
 @pytest.mark.each_aiohttp
+def test_server_that_closes_new_connections_is_unavailable():
+    async def main():
+        asyncio.get_running_loop().add_reader(server, lambda: server.accept()[0].close())
+        async with AsyncClient(f"127.0.0.1:{server.getsockname()[1]}", timeout=0.5) as client:
+            with pytest.raises(Unavailable):
+                await client.get("a")
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        asyncio.run(main())
+
+
+@pytest.mark.each_aiohttp
 def test_silent_address_of_a_host_is_passed_over(shared, env_id, monkeypatch):
     port = int(shared.endpoints[0].rpartition(":")[2])
     addresses = [socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]

@@ -86,6 +86,9 @@ class _Pool(aiohttp.BaseConnector):
                 raise
         line.used = math.inf
         connection.add_callback(lambda: self._put_back(line))
+        if not line.is_open:  # closed right after the handshake; older aiohttp asserts otherwise
+            connection.close()
+            raise aiohttp.ServerDisconnectedError()
         return connection
 
     async def close_lines(self) -> None:

@@ -36,6 +36,7 @@ from ._target import Target
 T = TypeVar("T")
 
 NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
+_TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
 _SILENCE = 1.0  # until the same endpoint is asked again
 REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
@@ -478,7 +479,7 @@ class _Call(Generic[T]):
             if request.vital and not _is_shortage(error):
                 self._transport.home.note_failure(index)
             self._note(index, self._transport.describe(error))
-            self._worth_a_round |= sent or isinstance(error, TimeoutError) or _is_shortage(error)
+            self._worth_a_round |= sent or isinstance(error, _TRANSIENT) or _is_shortage(error)
         finally:
             if request.key and sent:
                 if harmless:
