@@ -94,6 +94,16 @@ uint32_t keeper_ttl_ms(const struct callsign_keeper *k)
     return atomic_load(&k->ttl_ms);
 }
 
+static uint64_t heartbeat_interval_ms(const struct callsign_keeper *k, uint32_t ttl_ms)
+{
+    const uint32_t interval_ms = ttl_ms / atomic_load(&k->heartbeats);
+
+    if (k->alone_ms != 0) {
+        return transport_jitter_ms(interval_ms); /* in step, they would hide those of another run */
+    }
+    return interval_ms;
+}
+
 /* Returns when EXPIRED is due if no heartbeat is answered. */
 static uint64_t expiry_ms(const struct callsign_keeper *k)
 {
@@ -164,6 +174,7 @@ static bool pause_keeper(struct callsign_keeper *k)
 static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
 {
     k->renewed_ms = beat.sent_ms;
+    k->answered_ms = clock_now_ms();
     atomic_store(&k->ttl_ms, beat.ttl_ms);
     atomic_store(&k->end_ms, beat.sent_ms + beat.ttl_ms);
     beat.revision = 0;
@@ -201,7 +212,7 @@ static void notice_restore(struct callsign_keeper *k)
  * if the request was retried for so long that the lease may have expired. */
 static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
 {
-    const uint64_t due_ms = beat.sent_ms + beat.ttl_ms / atomic_load(&k->heartbeats);
+    const uint64_t due_ms = beat.sent_ms + heartbeat_interval_ms(k, beat.ttl_ms);
     const uint64_t now_ms = clock_now_ms();
     bool must_report = has_lease(k) && (k->silent || k->refused);
 
@@ -423,6 +434,8 @@ static void *run(void *data)
             k->asked_ms = clock_now_ms();
             if (k->phase == KEEPER_LOST) {
                 wait_ms = take_again(k);
+            } else if (keeper_end_crashed_run(k)) {
+                wait_ms = lose(k);
             } else {
                 wait_ms = heartbeat(k);
             }

@@ -1,11 +1,18 @@
 /*
  * The calls for the locks of a keeper. Its locker (locker.h) does the work.
  */
+#include <string.h>
+
 #include "base/clock.h"
 #include "client/keeper.h"
 #include "client/locker.h"
 
-enum { RESERVED_N = 4 };
+enum {
+    RESERVED_N = 4,
+    CRASHED_AFTER_TTLS = 2, /* another run that renews nothing for this long has crashed */
+    LOOKS_PER_TTL = 12,     /* looking for another run delays a heartbeat by at most TTL / 12 */
+    CLOCK_ERROR_MS = 20,
+};
 
 /* --- Between the keeper and its locker --------------------------------------------------- */
 
@@ -102,6 +109,47 @@ void keeper_end_earlier_run(struct callsign_keeper *k)
     }
 }
 
+/* Whether the lease definitely ends when it would with the heartbeats of this keeper alone. */
+static bool renews_alone(struct callsign_keeper *k)
+{
+    const uint64_t now_ms = clock_now_ms();
+    struct callsign c = k->steady;
+    struct callsign_node_info info;
+    struct callsign_answer a;
+
+    c.timeout_ms = keeper_ttl_ms(k) / LOOKS_PER_TTL;
+    if (callsign_node_get(&c, k->node.node_id, &info, &a) != CALLSIGN_DONE) {
+        return false;
+    }
+    return info.has_lease_left &&
+           now_ms + info.lease_left_ms <= k->answered_ms + info.ttl_ms + CLOCK_ERROR_MS;
+}
+
+/* Safety does not depend on this guess: the locks of an incarnation that has ended expire. */
+bool keeper_end_crashed_run(struct callsign_keeper *k)
+{
+    const bool may_share = k->owner.checks_other_runs && k->node.incarnation == 0;
+    const bool is_healthy = k->answer.result == CALLSIGN_DONE;
+    const uint64_t now_ms = clock_now_ms();
+    struct callsign_node node = k->node;
+
+    if (!may_share || !is_healthy || !locker_minds_foreign(k->locker) || !renews_alone(k)) {
+        k->alone_ms = 0;
+        return false;
+    }
+    if (k->alone_ms == 0) {
+        k->alone_ms = now_ms;
+    }
+    if (now_ms - k->alone_ms < (uint64_t)CRASHED_AFTER_TTLS * keeper_ttl_ms(k)) {
+        return false;
+    }
+    k->alone_ms = 0;
+    node.incarnation = CALLSIGN_INCARNATION_NEW;
+    node.timeout_ms = 0;
+    (void)lease_take(&k->hurried, &node, NULL, &k->answer);
+    return k->answer.result == CALLSIGN_DONE || k->answer.result == CALLSIGN_UNKNOWN;
+}
+
 static bool is_unanswered(const struct callsign_answer *a)
 {
     if (lock_call_is_unsupported(a)) {
@@ -110,14 +158,12 @@ static bool is_unanswered(const struct callsign_answer *a)
     return a->result == CALLSIGN_UNAVAILABLE || a->result == CALLSIGN_FAILED;
 }
 
-enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_removed,
-                                   struct callsign_answer *a)
+/* For older replicas. Another run can take a lock between the list and the revocation. */
+static enum callsign_result list_and_revoke(struct callsign_keeper *k, uint64_t *ret_removed,
+                                            struct callsign_answer *a)
 {
     struct callsign_node_info info = {.incarnation = callsign_keeper_incarnation(k)};
 
-    if (!k->owner.checks_other_runs) {
-        return lease_drop(&k->steady, k->node.node_id, info.incarnation, ret_removed, a);
-    }
     /* A request without an incarnation would also end the expiring locks of earlier ones. */
     if (info.incarnation == 0) {
         (void)callsign_node_get(&k->steady, k->node.node_id, &info, a);
@@ -135,6 +181,25 @@ enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_remo
         return a->result;
     }
     return lease_drop(&k->steady, k->node.node_id, info.incarnation, ret_removed, a);
+}
+
+enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_removed,
+                                   struct callsign_answer *a)
+{
+    const uint64_t incarnation = callsign_keeper_incarnation(k);
+
+    if (!k->owner.checks_other_runs) {
+        return lease_drop(&k->steady, k->node.node_id, incarnation, ret_removed, a);
+    }
+    (void)lease_drop_unlocked(&k->steady, k->node.node_id, incarnation, ret_removed, a);
+    if (lease_lacks_condition(a)) {
+        return list_and_revoke(k, ret_removed, a);
+    }
+    /* The ticket may be its own, after a failed release or a late copy of an acquire. */
+    if (strcmp(a->code, "locks_held") == 0 && locker_sweep(k->locker, &k->steady, incarnation)) {
+        (void)lease_drop_unlocked(&k->steady, k->node.node_id, incarnation, ret_removed, a);
+    }
+    return a->result;
 }
 
 /* --- Calls of the program ------------------------------------------------------------------ */

@@ -62,7 +62,9 @@ struct callsign_keeper {
     bool silent, expired, refused; /* these events were reported */
     uint64_t renewed_ms;           /* send time of the last successful heartbeat */
     uint64_t asked_ms;             /* send time of the last heartbeat */
-    uint64_t send_ms;              /* when the next heartbeat is due; UINT64_MAX: never */
+    uint64_t answered_ms;          /* when the last successful heartbeat was answered */
+    uint64_t alone_ms; /* since when another run with tickets has renewed nothing, or 0 */
+    uint64_t send_ms;  /* when the next heartbeat is due; UINT64_MAX: never */
     /* When the next request about names is due. UINT64_MAX means after the next heartbeat. */
     uint64_t tend_ms;
     size_t together;    /* how many lost names the next request registers */
@@ -132,6 +134,10 @@ void keeper_add_origin(struct callsign_keeper *k);
 /* Called after the first lease was taken. Ends an earlier run of the node if that has tickets. The
  * result is in k->answer. */
 void keeper_end_earlier_run(struct callsign_keeper *k);
+
+/* Called before each heartbeat. Ends another run that has tickets and has stopped renewing the
+ * lease. Returns true if the lease may have ended with it. */
+bool keeper_end_crashed_run(struct callsign_keeper *k);
 
 /* Revokes the lease of a stopped keeper, unless that would release a lock of another run. */
 enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_removed,

@@ -250,3 +250,24 @@ enum callsign_result lease_drop(struct callsign *c, uint64_t node_id, uint64_t i
     (void)call_send(&call, "DELETE", TRANSPORT_KEYED, take_removed, &ret_removed);
     return call_end(&call);
 }
+
+enum callsign_result lease_drop_unlocked(struct callsign *c, uint64_t node_id, uint64_t incarnation,
+                                         uint64_t *ret_removed, struct callsign_answer *ret_answer)
+{
+    struct call call;
+
+    if (!call_check(c, ret_answer, NULL, 0) || !call_begin(&call, c, 0, ret_answer)) {
+        return ret_answer->result;
+    }
+    call_put_number(call.target, "/api/nodes/", node_id);
+    text_put_string(call.target, "?if_unlocked=true");
+    call_put_incarnation(call.target, incarnation);
+    call.request.http.is_optional = true;
+    (void)call_send(&call, "DELETE", TRANSPORT_KEYED, take_removed, &ret_removed);
+    return call_end(&call);
+}
+
+bool lease_lacks_condition(const struct callsign_answer *a)
+{
+    return strcmp(a->code, "bad_query") == 0 || strcmp(a->code, "upgrade_in_progress") == 0;
+}

@@ -74,4 +74,11 @@ enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t 
 enum callsign_result lease_drop(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                 uint64_t *ret_removed, struct callsign_answer *ret_answer);
 
+/* The same, but REFUSED "locks_held" if the lease has a ticket. Older replicas cannot check that:
+ * see lease_lacks_condition(). Not for local mode. */
+enum callsign_result lease_drop_unlocked(struct callsign *c, uint64_t node_id, uint64_t incarnation,
+                                         uint64_t *ret_removed, struct callsign_answer *ret_answer);
+/* Whether the response says that the cluster does not support lease_drop_unlocked(). */
+bool lease_lacks_condition(const struct callsign_answer *a);
+
 #endif

@@ -254,16 +254,28 @@ void locker_keep_quiet(struct locker *l, uint64_t until_ms)
     leave_locker(l);
 }
 
-static bool has_work_left(struct locker *l)
+static bool has_ticket(struct locker *l, enum ticket_state state)
 {
     const struct list *all = &l->tickets.all;
 
     for (struct list *at = all->next; at != all; at = at->next) {
-        if (LIST_ENTRY(at, struct ticket, link)->state == TICKET_LOST) {
+        if (LIST_ENTRY(at, struct ticket, link)->state == state) {
             return true;
         }
     }
     return false;
+}
+
+bool locker_minds_foreign(struct locker *l)
+{
+    bool minds = false;
+
+    enter_locker(l);
+    if (l->tickets.has_foreign) {
+        minds = has_ticket(l, TICKET_WAITING) || !has_ticket(l, TICKET_HELD);
+    }
+    leave_locker(l);
+    return minds;
 }
 
 bool locker_close(struct locker *l)
@@ -282,7 +294,7 @@ bool locker_close(struct locker *l)
         (void)pthread_join(l->threads[LOCKER_NOTIFIER], NULL);
     }
     enter_locker(l);
-    has_work = has_work_left(l);
+    has_work = has_ticket(l, TICKET_LOST);
     leave_locker(l);
     return has_work;
 }

@@ -97,6 +97,11 @@ void locker_lose(struct locker *l, const struct callsign_answer *end);
 struct tickets_past locker_past(struct locker *l);
 /* Whether a list or a poll has shown that another program has tickets with this node. */
 bool locker_has_foreign(struct locker *l);
+/* The same, but false while the locker holds locks and waits for none. */
+bool locker_minds_foreign(struct locker *l);
+/* Lists the tickets of the node with `c`, and releases one batch of its own. The locker must be
+ * stopped, and have no work left. Returns whether it has released any. */
+bool locker_sweep(struct locker *l, struct callsign *c, uint64_t incarnation);
 /* Lists the tickets of the node with `c`, to update locker_has_foreign(). The locker must be
  * stopped. The results are those of lock_call_list(). */
 enum callsign_result locker_find_foreign(struct locker *l, struct callsign *c, uint64_t incarnation,

@@ -168,6 +168,40 @@ enum callsign_result locker_find_foreign(struct locker *l, struct callsign *c, u
     return a->result;
 }
 
+struct lock_sweep {
+    const struct tickets *tickets;
+    struct lock_call_batch batch;
+};
+
+static void note_leftover(void *data, const struct lock_call_report *report)
+{
+    struct lock_sweep *sweep = data;
+    const struct lock_call_item item = {
+        .env_id = report->env_id, .name = report->name, .process_id = report->process_id};
+    const bool fits = sweep->batch.releases_count < LOCK_CALL_ITEMS_MAX;
+
+    if (fits && tickets_is_own(sweep->tickets, report->process_id)) {
+        lock_call_add_release(&sweep->batch, &item);
+    }
+}
+
+bool locker_sweep(struct locker *l, struct callsign *c, uint64_t incarnation)
+{
+    struct lock_call_page page = {.node_id = l->node_id, .incarnation = incarnation};
+    struct lock_sweep sweep = {.tickets = &l->tickets};
+    struct callsign_answer a;
+    bool has_released = false;
+
+    lock_call_init(&sweep.batch, l->node_id, incarnation);
+    while (lock_call_list(c, &page, note_leftover, &sweep, &a) == CALLSIGN_DONE && page.more) {
+    }
+    if (sweep.batch.releases_count > 0) {
+        has_released = lock_call_send(c, &sweep.batch, NULL, NULL, &a) == CALLSIGN_DONE;
+    }
+    lock_call_fini(&sweep.batch);
+    return has_released;
+}
+
 /* --- Acquires and releases ----------------------------------------------------------------- */
 
 static struct tickets_release *release_at(struct list *link)

@@ -228,6 +228,17 @@ def test_leaving_frees_no_lock_of_a_later_copy(shared, start):
     assert states(shared[3], "o") == ["held"]
 
 
+def test_a_waiter_outlasts_a_copy_that_has_stopped_renewing(shared, start):
+    first = start(shared[1], ttl_ms=3000, env=NO_INCARNATION)
+    second = start(shared[2], ttl_ms=3000, node_id=first.node_id, env=NO_INCARNATION)
+    token = first.lock("r")
+    second.tell("request r")
+    wait_renewed(shared.leader(), first.node_id, 28)  # more than two leases
+    assert states(shared[3], "r") == ["held", "waiting"]
+    assert first.ask("leave") == ["lost", "r"]  # as after a crash, the ticket stays
+    assert second.granted("r") > token
+
+
 def test_a_restart_without_locks_keeps_the_names(shared, start):
     first = start(shared[1], env=NO_INCARNATION)
     shared[1].ask("PUT", "/api/registry/p", {"node_id": first.node_id, "process_id": 1})
