@@ -163,6 +163,14 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     return call_end(&call);
 }
 
+bool lease_read_tally(const struct json_doc *doc, unsigned node, struct lease_tally *tally)
+{
+    return json_doc_u64(doc, node, "held", &tally->held) &&
+           json_doc_u64(doc, node, "waiting", &tally->waiting) &&
+           json_doc_u64(doc, node, "lost", &tally->lost) &&
+           json_doc_u64(doc, node, "tokens", &tally->tokens);
+}
+
 static bool read_tally(const struct json_doc *doc, struct lease_tally *tally)
 {
     const unsigned locks = json_doc_member(doc, 0, "locks");
@@ -171,10 +179,7 @@ static bool read_tally(const struct json_doc *doc, struct lease_tally *tally)
     if (locks == JSON_DOC_NONE) {
         return true;
     }
-    return json_doc_u64(doc, locks, "held", &tally->held) &&
-           json_doc_u64(doc, locks, "waiting", &tally->waiting) &&
-           json_doc_u64(doc, locks, "lost", &tally->lost) &&
-           json_doc_u64(doc, locks, "tokens", &tally->tokens);
+    return lease_read_tally(doc, locks, tally);
 }
 
 static bool take_beat(struct call *call, const void *data)

@@ -11,6 +11,8 @@
 
 #include "client/callsign.h"
 
+struct json_doc;
+
 enum { LEASE_ATTRIBUTES_MAX = 16, LEASE_HOST_MAX = 256 };
 
 enum { LEASE_STOP_AT = 10 }; /* a holder is told to stop when a tenth of its lease is left */
@@ -40,6 +42,9 @@ struct lease_origin {
 /* Returns `attributes`, which may be NULL, with callsign.host and callsign.pid added if they are
  * missing and fit. The result borrows from both arguments. */
 const char *const *lease_add_origin(struct lease_origin *o, const char *const *attributes);
+
+/* Returns false if the object lacks a member. *tally is changed even then. */
+bool lease_read_tally(const struct json_doc *doc, unsigned node, struct lease_tally *tally);
 
 /* An id for a node or process that is not 0, and that JavaScript reads exactly. */
 uint64_t lease_random_id(void);

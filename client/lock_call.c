@@ -250,6 +250,7 @@ static void report_page(const struct json_doc *doc, struct lock_call_page *page,
     }
     page->has_after = json_doc_u64(doc, 0, "after", &page->after);
     (void)json_doc_bool(doc, 0, "more", &page->more);
+    page->has_tally = lease_read_tally(doc, json_doc_member(doc, 0, "summary"), &page->tally);
 }
 
 enum callsign_result lock_call_list(struct callsign *c, struct lock_call_page *page,

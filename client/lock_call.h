@@ -13,6 +13,7 @@
 #include <stdint.h>
 
 #include "client/callsign.h"
+#include "client/lease.h"
 #include "client/text.h"
 
 enum { LOCK_CALL_ITEMS_MAX = 128 };
@@ -76,7 +77,9 @@ struct lock_call_page {
     uint32_t wait_ms;     /* how long to wait for a change; 0: no wait */
     bool has_after;
     uint64_t after;
-    bool more; /* after the call: there is another page */
+    bool more;      /* after the call: there is another page */
+    bool has_tally; /* after the call; only a last page has one, and not from older replicas */
+    struct lease_tally tally;
 };
 
 /* With DONE, `report` has got each ticket of the page, and *page is the next one. NOT_FOUND,

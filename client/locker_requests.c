@@ -127,9 +127,17 @@ static void list_tickets(struct lock_sender *sender)
     struct callsign c = hurried_handle(l);
     struct lock_call_page page = {.node_id = l->node_id, .incarnation = l->tickets.incarnation};
     struct lock_request r = {.locker = l, .leases = l->tickets.leases};
+    const uint64_t histories = l->tickets.histories;
+    const bool lists_changes = tickets_may_list_changes(&l->tickets);
     struct callsign_answer a;
 
-    r.deadline_ms = tickets_begin_list(&l->tickets);
+    if (lists_changes) {
+        page.has_after = true;
+        page.after = l->tickets.cursor;
+        r.deadline_ms = tickets_begin_changes(&l->tickets);
+    } else {
+        r.deadline_ms = tickets_begin_list(&l->tickets);
+    }
     (void)pthread_mutex_unlock(&l->mutex);
     while (lock_call_list(&c, &page, on_report, &r, &a) == CALLSIGN_DONE && page.more) {
     }
@@ -139,11 +147,18 @@ static void list_tickets(struct lock_sender *sender)
     if (r.leases != l->tickets.leases) {
         return;
     }
-    if (a.result == CALLSIGN_DONE) {
-        tickets_end_list(&l->tickets);
-    } else {
+    if (a.result != CALLSIGN_DONE) {
         l->tickets.needs_list = true;
+        return;
     }
+    if (!lists_changes) {
+        tickets_end_list(&l->tickets);
+    } else if (page.has_tally && histories == l->tickets.histories) {
+        tickets_end_changes(&l->tickets, &page.tally, r.deadline_ms, clock_now_ms());
+    } else {
+        tickets_end_changes(&l->tickets, NULL, r.deadline_ms, clock_now_ms());
+    }
+    tickets_advance(&l->tickets, page.after, histories);
 }
 
 static void note_foreign(void *data, const struct lock_call_report *report)
@@ -271,6 +286,7 @@ static void repeat_batch(struct locker *l, const struct lock_call_batch *b,
 static void refuse_batch(struct locker *l, const struct lock_call_batch *b,
                          const struct callsign_answer *a)
 {
+    l->tickets.needs_all |= b->releases_count > 0; /* their tickets remain */
     finish_releases(&l->releasing, a);
     for (size_t i = 0; i < b->acquires_count; i++) {
         const struct lock_call_report report = {
@@ -400,7 +416,7 @@ void *locker_run_sender(void *data)
 struct lock_listener {
     struct locker *locker;
     struct lock_call_page page;
-    uint64_t leases, quiet_ms; /* copies from the tickets; a change resets `page` */
+    uint64_t histories; /* a copy from the tickets; a change resets `page` */
     struct lock_retry retry;
     bool has_failed;
 };
@@ -429,9 +445,8 @@ static void poll_tickets(struct lock_listener *listener)
     struct callsign_answer a;
     bool is_early;
 
-    if (listener->leases != r.leases || listener->quiet_ms != l->tickets.past.quiet_ms) {
-        listener->leases = r.leases;
-        listener->quiet_ms = l->tickets.past.quiet_ms;
+    if (listener->histories != l->tickets.histories) {
+        listener->histories = l->tickets.histories;
         page->has_after = page->more = false;
     }
     page->incarnation = l->tickets.incarnation;
@@ -444,6 +459,9 @@ static void poll_tickets(struct lock_listener *listener)
         tickets_refuse_all(&l->tickets, &a);
     }
     listener->has_failed = a.result != CALLSIGN_DONE;
+    if (!listener->has_failed) {
+        tickets_advance(&l->tickets, page->after, listener->histories);
+    }
     /* A server that keeps answering early without news must not cause a busy loop. */
     is_early = r.reports == 0 && clock_now_ms() - sent_ms < page->wait_ms / 2;
     note_attempt(&listener->retry, !listener->has_failed && !is_early);

@@ -8,8 +8,10 @@
 
 enum {
     BUCKETS_MIN = 16,
-    CLAIM_PAUSE_MS = 250, /* pause before retrying the acquire of a claimed name */
-    TOKENS_BITS = 53,     /* width of the sum of tokens in a heartbeat */
+    CLAIM_PAUSE_MS = 250,    /* pause before retrying the acquire of a claimed name */
+    TOKENS_BITS = 53,        /* width of the sum of tokens in a heartbeat */
+    RECENT_RELEASES_N = 256, /* a report is compared with this many releases */
+    DOUBTS_MAX = 3,
 };
 
 static struct ticket *ticket_at(struct list *link)
@@ -97,6 +99,80 @@ static bool grow_index(struct tickets *s)
     return true;
 }
 
+/* --- The record ------------------------------------------------------------------------- */
+
+static struct tickets_release *queued_release_at(struct list *link)
+{
+    return LIST_ENTRY(link, struct tickets_release, link);
+}
+
+/* Returns NULL if neither a ticket nor a recent release has the id. An older release is then
+ * queued twice, which can only make a tally differ. */
+static struct ticket_record *find_record(struct tickets *s, uint64_t process_id)
+{
+    struct ticket *t = find_ticket(s, process_id);
+    struct list *at = s->releases.prev;
+
+    if (t != NULL) {
+        return &t->record;
+    }
+    for (unsigned i = 0; i < RECENT_RELEASES_N && at != &s->releases; i++) {
+        if (queued_release_at(at)->item.process_id == process_id) {
+            return &queued_release_at(at)->record;
+        }
+        at = at->prev;
+    }
+    return NULL;
+}
+
+static struct ticket_sighting sighting_of(const struct lock_call_report *r)
+{
+    switch (r->state) {
+    case LOCK_CALL_WAITING:
+        return (struct ticket_sighting){.stage = TICKET_SEEN_WAITING};
+    case LOCK_CALL_HELD:
+        return (struct ticket_sighting){.stage = TICKET_SEEN_HELD, .token = r->token};
+    case LOCK_CALL_LOST:
+        return (struct ticket_sighting){.stage = TICKET_SEEN_LOST};
+    case LOCK_CALL_REFUSED:
+    case LOCK_CALL_OTHER:
+        break;
+    }
+    return (struct ticket_sighting){.stage = TICKET_UNSEEN};
+}
+
+static void count_sighting(struct lease_tally *tally, struct ticket_sighting seen)
+{
+    switch (seen.stage) {
+    case TICKET_UNSEEN:
+        break;
+    case TICKET_SEEN_WAITING:
+        tally->waiting++;
+        break;
+    case TICKET_SEEN_HELD:
+        tally->held++;
+        tally->tokens += seen.token;
+        break;
+    case TICKET_SEEN_LOST:
+        tally->lost++;
+        break;
+    }
+}
+
+static void forget_cursor(struct tickets *s)
+{
+    s->has_cursor = false;
+    s->histories++;
+}
+
+void tickets_advance(struct tickets *s, uint64_t cursor, uint64_t histories)
+{
+    if (histories == s->histories) {
+        s->has_cursor = true;
+        s->cursor = cursor;
+    }
+}
+
 /* --- Transitions ------------------------------------------------------------------------ */
 
 static struct tickets_release *queue_release(struct tickets *s, const struct lock_call_item *item)
@@ -105,12 +181,14 @@ static struct tickets_release *queue_release(struct tickets *s, const struct loc
     struct tickets_release *r = malloc(sizeof(*r) + bytes);
 
     if (r == NULL) {
+        s->needs_all = true;
         return NULL;
     }
     memcpy(r->name, item->name, bytes);
     r->item = *item;
     r->item.name = r->name;
     r->item.is_try = false;
+    r->record = (struct ticket_record){.latest.stage = TICKET_UNSEEN};
     r->waiter = NULL;
     list_push_back(&s->releases, &r->link);
     return r;
@@ -119,11 +197,17 @@ static struct tickets_release *queue_release(struct tickets *s, const struct loc
 /* Retires the ticket's process id, and queues a release if the cluster may know that id. */
 static struct tickets_release *withdraw(struct tickets *s, struct ticket *t)
 {
+    struct tickets_release *release = NULL;
+
     unindex_ticket(s, t);
-    if (!tickets_may_exist(t)) {
-        return NULL;
+    if (tickets_may_exist(t)) {
+        release = queue_release(s, &t->item);
     }
-    return queue_release(s, &t->item);
+    if (release != NULL) {
+        release->record = t->record;
+    }
+    t->record = (struct ticket_record){.latest.stage = TICKET_UNSEEN};
+    return release;
 }
 
 static void queue_acquire(struct tickets *s, struct ticket *t, struct list *queue)
@@ -175,6 +259,7 @@ static bool has_half_left(const struct tickets *s, const struct ticket *t, uint6
 static void begin_quiet(struct tickets *s, uint64_t now_ms)
 {
     s->past.quiet_ms = now_ms + s->asked_ttl_ms;
+    forget_cursor(s);
 }
 
 /* Marks the ticket as GRANTED. Also checks the fencing token, which can reveal a rebuilt cluster
@@ -387,6 +472,28 @@ static void take_refusal(struct tickets *s, struct ticket *t, const struct calls
     queue_acquire(s, t, &s->paused);
 }
 
+/* Also queues the release of a ticket that is not wanted. */
+static void record_report(struct tickets *s, const struct lock_call_report *r)
+{
+    const struct ticket_sighting seen = sighting_of(r);
+    struct ticket_record *record = find_record(s, r->process_id);
+
+    if (record == NULL && r->name != NULL && r->state != LOCK_CALL_OTHER) {
+        const struct lock_call_item item = {.env_id = r->env_id,
+                                            .name = r->name,
+                                            .process_id = r->process_id,
+                                            .incarnation = r->incarnation};
+
+        (void)queue_release(s, &item);
+        record = find_record(s, r->process_id);
+    }
+    if (record == NULL) {
+        s->needs_all |= r->state != LOCK_CALL_REFUSED;
+    } else if (seen.stage >= record->latest.stage) {
+        record->latest = seen;
+    }
+}
+
 /* Responses arrive in any order, so a report never takes a ticket back to an earlier state. */
 void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t now_ms)
 {
@@ -396,14 +503,7 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
         s->has_foreign = s->lists_foreign = true;
         return;
     }
-    if (t == NULL && r->name != NULL && r->state != LOCK_CALL_OTHER) {
-        const struct lock_call_item item = {.env_id = r->env_id,
-                                            .name = r->name,
-                                            .process_id = r->process_id,
-                                            .incarnation = r->incarnation};
-
-        (void)queue_release(s, &item);
-    }
+    record_report(s, r);
     if (t == NULL || t->state == TICKET_UNSENT || is_final(t)) {
         return;
     }
@@ -437,6 +537,14 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
 
 /* --- Proof -------------------------------------------------------------------------------- */
 
+static bool is_same_tally(const struct lease_tally *own, const struct lease_tally *tally)
+{
+    const uint64_t tokens = own->tokens & ((UINT64_C(1) << TOKENS_BITS) - 1);
+
+    return tally->lost == own->lost && tally->held == own->held && tally->waiting == own->waiting &&
+           tally->tokens == tokens;
+}
+
 static bool matches_tally(struct tickets *s, const struct lease_tally *tally)
 {
     struct lease_tally own = {.held = 0};
@@ -451,9 +559,7 @@ static bool matches_tally(struct tickets *s, const struct lease_tally *tally)
             own.tokens += t->token;
         }
     }
-    own.tokens &= (UINT64_C(1) << TOKENS_BITS) - 1;
-    return tally->lost == 0 && tally->held == own.held && tally->waiting == own.waiting &&
-           tally->tokens == own.tokens;
+    return is_same_tally(&own, tally);
 }
 
 void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t now_ms)
@@ -485,6 +591,7 @@ void tickets_lose_lease(struct tickets *s)
 {
     s->lease_end_ms = 0;
     s->leases++;
+    forget_cursor(s);
     s->needs_list = false;
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         struct ticket *t = ticket_at(at);
@@ -501,6 +608,7 @@ uint64_t tickets_begin_list(struct tickets *s)
     s->needs_list = false;
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         ticket_at(at)->listed = ticket_at(at)->state;
+        ticket_at(at)->record.counted.stage = TICKET_UNSEEN;
     }
     return s->lease_end_ms;
 }
@@ -508,9 +616,14 @@ uint64_t tickets_begin_list(struct tickets *s)
 void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t deadline_ms,
                    uint64_t now_ms)
 {
+    struct ticket_record *record;
     struct ticket *t;
 
     tickets_learn(s, r, now_ms);
+    record = find_record(s, r->process_id);
+    if (record != NULL) {
+        record->counted = sighting_of(r);
+    }
     t = find_ticket(s, r->process_id);
     if (t == NULL || !is_confirmed(t->state)) {
         return;
@@ -527,11 +640,71 @@ void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t
 void tickets_end_list(struct tickets *s)
 {
     s->has_foreign = s->lists_foreign;
+    s->needs_all = false;
+    s->doubts = 0;
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        struct ticket *t = ticket_at(at);
+
+        if (is_confirmed(t->listed) || t->listed == TICKET_LOST) {
+            t->record.latest = t->record.counted;
+        }
+        if (is_confirmed(t->listed) && is_confirmed(t->state)) {
+            lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
+        }
+    }
+}
+
+bool tickets_may_list_changes(const struct tickets *s)
+{
+    return s->has_cursor && !s->has_foreign && !s->needs_all;
+}
+
+uint64_t tickets_begin_changes(struct tickets *s)
+{
+    const uint64_t deadline_ms = tickets_begin_list(s);
+
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        ticket_at(at)->record.counted = ticket_at(at)->record.latest;
+    }
+    for (struct list *at = s->releases.next; at != &s->releases; at = at->next) {
+        queued_release_at(at)->record.counted = queued_release_at(at)->record.latest;
+    }
+    return deadline_ms;
+}
+
+static bool matches_record(struct tickets *s, const struct lease_tally *tally)
+{
+    struct lease_tally own = {.held = 0};
+
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        count_sighting(&own, ticket_at(at)->record.counted);
+    }
+    for (struct list *at = s->releases.next; at != &s->releases; at = at->next) {
+        count_sighting(&own, queued_release_at(at)->record.counted);
+    }
+    return is_same_tally(&own, tally);
+}
+
+void tickets_end_changes(struct tickets *s, const struct lease_tally *tally, uint64_t deadline_ms,
+                         uint64_t now_ms)
+{
+    if (tally == NULL || !tickets_may_list_changes(s)) {
+        s->needs_list = s->needs_all = true;
+        return;
+    }
+    if (!matches_record(s, tally)) {
+        /* The ticket of a queued release may be gone. The next batch settles that. */
+        s->doubts++;
+        s->needs_all = list_empty(&s->releases) || s->doubts > DOUBTS_MAX;
+        s->needs_list = true;
+        return;
+    }
+    s->doubts = 0;
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         struct ticket *t = ticket_at(at);
 
         if (is_confirmed(t->listed) && is_confirmed(t->state)) {
-            lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
+            extend_deadline(s, t, deadline_ms, now_ms);
         }
     }
 }

@@ -19,6 +19,9 @@
  *   3. A process id is used once. So a late response finds no ticket.
  *   4. Process ids count up from a random one. A ticket outside of that range belongs to another
  *      program, and is never released.
+ *   5. Unless `has_foreign` or `needs_all` is set, each ticket of the cluster that has not changed
+ *      since `cursor` is in the record of a ticket or a release. So after a list of the changes,
+ *      no unknown ticket can stand in for a missing one.
  *
  * Threads: one at a time. Memory: tickets belong to the caller; 16 bytes for each, and a copy of
  * the name for each release that is not answered yet.
@@ -45,6 +48,17 @@ enum ticket_state {
     TICKET_REFUSED,
 };
 
+/* What the cluster has reported about a ticket. The stages only advance. */
+struct ticket_sighting {
+    enum { TICKET_UNSEEN, TICKET_SEEN_WAITING, TICKET_SEEN_HELD, TICKET_SEEN_LOST } stage;
+    uint64_t token;
+};
+
+struct ticket_record {
+    struct ticket_sighting latest;
+    struct ticket_sighting counted; /* as the current list sees it; a poll may know more */
+};
+
 struct ticket {
     /* Set by the caller. `name` is borrowed; `process_id` is chosen here. */
     struct lock_call_item item;
@@ -55,6 +69,7 @@ struct ticket {
     bool was_answered;        /* the cluster has responded to an acquire */
     bool may_have_arrived;    /* an earlier attempt of this acquire may have arrived */
     uint64_t token;
+    struct ticket_record record;
     uint64_t deadline_ms;
     uint64_t stop_ms;                /* when its work is told to stop */
     enum callsign_loss loss;         /* why the ticket is LOST */
@@ -69,6 +84,7 @@ struct ticket {
 struct tickets_release {
     struct list link;
     struct lock_call_item item;
+    struct ticket_record record;
     void *waiter; /* for the caller */
     char name[];
 };
@@ -97,6 +113,12 @@ struct tickets {
     uint64_t base_id, last_id; /* the process ids after base_id, up to last_id, were used */
     bool has_foreign;          /* the node may have tickets of another program */
     bool lists_foreign;        /* one was reported since the last list began */
+
+    bool has_cursor;
+    uint64_t cursor;    /* all changes up to this `after` are applied */
+    uint64_t histories; /* how often cursors have become invalid */
+    bool needs_all;     /* a list of the changes cannot prove the tickets */
+    unsigned doubts;    /* successive lists of changes that releases have left undecided */
 
     struct list acquires; /* tickets whose acquire is to be sent */
     struct list paused;   /* tickets of claimed names, acquired again at resume_ms */
@@ -154,6 +176,16 @@ uint64_t tickets_begin_list(struct tickets *s);
 void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t deadline_ms,
                    uint64_t now_ms);
 void tickets_end_list(struct tickets *s);
+
+/* The same for a list of the changes since `cursor`. No release may be in flight either.
+ * tickets_end_changes() proves all tickets if `tally` matches the record, and otherwise asks for
+ * another list. `tally` is NULL if the replica has sent none. */
+bool tickets_may_list_changes(const struct tickets *s);
+uint64_t tickets_begin_changes(struct tickets *s);
+void tickets_end_changes(struct tickets *s, const struct lease_tally *tally, uint64_t deadline_ms,
+                         uint64_t now_ms);
+/* Records that all changes up to `cursor` are applied. `histories` is from before the request. */
+void tickets_advance(struct tickets *s, uint64_t cursor, uint64_t histories);
 
 /* Refuses all tickets whose work has not begun. */
 void tickets_refuse_all(struct tickets *s, const struct callsign_answer *why);

@@ -233,6 +233,57 @@ static void a_foreign_ticket_is_kept_and_proves_nothing(void **state)
     assert_false(s.has_foreign);
 }
 
+/* A heartbeat has proved nothing. Returns the deadline that the list of changes would prove. */
+static uint64_t begin_changes(void)
+{
+    tickets_advance(&s, 1, s.histories);
+    beat(START_MS + 100, TOKEN, (struct lease_tally){.lost = 1});
+    assert_true(tickets_may_list_changes(&s));
+    return tickets_begin_changes(&s);
+}
+
+static void changes_prove_a_ticket_that_they_omit(void **state)
+{
+    uint64_t deadline_ms;
+
+    (void)state;
+    learn(LOCK_CALL_WAITING, 0, START_MS);
+    deadline_ms = begin_changes();
+    hold(); /* from a poll that is newer than the list */
+    tickets_end_changes(&s, &(struct lease_tally){.waiting = 1}, deadline_ms, START_MS);
+    assert_false(s.needs_list);
+    assert_int_equal(t.deadline_ms, START_MS + 100 + TTL_MS);
+}
+
+static void a_queued_release_stands_in_for_no_ticket(void **state)
+{
+    const struct lease_tally one = {.held = 1, .tokens = TOKEN};
+    const struct lease_tally both = {.held = 2, .tokens = TOKEN + TOKEN};
+    struct lock_call_report held = report_of(LOCK_CALL_HELD, TOKEN);
+    struct ticket other = {.item = {.name = "b"}};
+
+    (void)state;
+    hold();
+    assert_true(tickets_add(&s, &other));
+    held.process_id = tickets_take_acquire(&s)->item.process_id;
+    tickets_learn(&s, &held, START_MS);
+    (void)tickets_remove(&s, &other);
+    tickets_end_changes(&s, &one, begin_changes(), START_MS);
+    assert_int_equal(t.deadline_ms, START_MS + TTL_MS);
+    tickets_end_changes(&s, &both, begin_changes(), START_MS);
+    assert_int_equal(t.deadline_ms, START_MS + 100 + TTL_MS);
+}
+
+static void changes_without_a_tally_prove_nothing(void **state)
+{
+    (void)state;
+    hold();
+    tickets_end_changes(&s, NULL, begin_changes(), START_MS);
+    assert_int_equal(t.deadline_ms, START_MS + TTL_MS);
+    assert_true(s.needs_list);
+    assert_false(tickets_may_list_changes(&s));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -252,6 +303,9 @@ int main(void)
         TEST(a_holder_has_a_tenth_to_stop),
         TEST(a_shorter_ttl_limits_earlier_proofs),
         TEST(a_foreign_ticket_is_kept_and_proves_nothing),
+        TEST(changes_prove_a_ticket_that_they_omit),
+        TEST(a_queued_release_stands_in_for_no_ticket),
+        TEST(changes_without_a_tally_prove_nothing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
