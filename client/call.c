@@ -129,7 +129,8 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
         (void)call_finish(a, CALLSIGN_INVALID, "bad_request", "there is no cluster in local mode");
         return false;
     }
-    *call = (struct call){.c = c, .answer = a, .channel = transport_take(c->transport)};
+    *call = (struct call){.c = c, .answer = a, .request.session = c->session};
+    call->channel = transport_take(c->transport, &c->session);
     if (call->channel == NULL) {
         (void)call_finish(a, CALLSIGN_FAILED, "no_memory", "out of memory");
         return false;

@@ -38,6 +38,7 @@ struct callsign {
     bool is_branch;        /* does not own `transport`, `local` and `troubles` */
     struct cancel *cancel; /* NULL if the calls of this handle cannot be cancelled */
     uint64_t until_ms;     /* the latest deadline of any request, or 0 for no limit */
+    struct transport_session session; /* set in a copy of the handle, for one request */
     /* Ids of the nodes that callsign_lead() could not remove; 0: unused. Shared with branches. */
     _Atomic(uint64_t) *leftovers;
     unsigned forks; /* call_count_forks() when the handle was created */

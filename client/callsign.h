@@ -556,7 +556,7 @@ struct callsign_keeper;
 
 /*
  * Registers the node as callsign_node_register() does, and starts a thread that
- * sends three heartbeats per lease, and six once it uses locks. With DONE *ret_keeper is set,
+ * sends three heartbeats per lease, and four or more with locks. With DONE *ret_keeper is set,
  * before the first event. `on_event` may be NULL.
  *
  * When to stop working: a lease lasts at least ttl_ms after its last heartbeat was

@@ -1,7 +1,7 @@
 /*
  * The keeper of a lease: a thread that sends heartbeats.
  *
- *     HELD       a heartbeat every third of the lease, or every sixth with locks -> heartbeat
+ *     HELD       a heartbeat every third of the lease, or after each poll for locks -> heartbeat
  *     LOST       the registry said that the lease has ended: tries to take it again until that
  *                succeeds -> take_again
  *     RETURNING  there is a new lease, and the names are being registered again -> tend_names
@@ -100,6 +100,9 @@ static uint64_t heartbeat_interval_ms(const struct callsign_keeper *k, uint32_t 
 
     if (k->alone_ms != 0) {
         return transport_jitter_ms(interval_ms); /* in step, they would hide those of another run */
+    }
+    if (locker_alternates(k->locker)) {
+        return locker_interval_ms(ttl_ms);
     }
     return interval_ms;
 }
@@ -297,9 +300,12 @@ static uint64_t heartbeat(struct callsign_keeper *k)
 {
     const uint64_t incarnation = callsign_keeper_incarnation(k);
     struct lease_beat beat = {.sent_ms = clock_now_ms(), .ttl_ms = k->node.ttl_ms};
+    struct callsign c = k->steady;
 
-    k->hurried.timeout_ms = patience_ms(k, beat.sent_ms);
-    switch (lease_prove(&k->hurried, k->node.node_id, incarnation, &beat, &k->answer)) {
+    c.timeout_ms = patience_ms(k, beat.sent_ms);
+    c.session.ttl_ms = keeper_ttl_ms(k);
+    c.session.renewed_ms = k->renewed_ms;
+    switch (lease_prove(&c, k->node.node_id, incarnation, &beat, &k->answer)) {
     case CALLSIGN_DONE:
         if (!owner_agrees(k)) {
             return fail(k);

@@ -210,6 +210,7 @@ void locker_renew(struct locker *l, const struct lease_beat *beat)
 {
     enter_locker(l);
     tickets_renew(&l->tickets, beat, clock_now_ms());
+    l->renewals++;
     (void)pthread_cond_signal(&l->wakes[LOCKER_LISTENER]);
     leave_locker(l);
 }

@@ -3,7 +3,7 @@
  * locker.c has the calls of the keeper and the program, and locker_requests.c talks to the cluster.
  *
  *     sender     sends queued acquires and releases together, and lists the tickets for a proof
- *     listener   has the long poll
+ *     listener   has the long poll, and asks for a heartbeat between two of them
  *     notifier   watches the deadlines and calls the program, so that it waits for no request
  *
  * They start with the first lock. Until then, a locker only follows the lease.
@@ -23,8 +23,8 @@
 #include "client/cancel.h"
 #include "client/tickets.h"
 
-/* Heartbeats and polls per lease TTL. A holder must begin to stop before its lease expires, and an
- * election in the cluster should not cause that. */
+/* Heartbeats per lease TTL, before the interval is rounded to that of the polls. A holder must
+ * begin to stop before its lease expires, and an election in the cluster should not cause that. */
 enum { LOCKER_HEARTBEATS_N = 6 };
 
 /* These are called with the mutex held, and not after locker_close(). */
@@ -58,6 +58,7 @@ struct locker {
     struct list releasing;          /* releases that are being sent */
     struct callsign_answer failure; /* the error of the sender's last request, or DONE */
     struct callsign_answer end;     /* why new locks are refused; DONE: they are accepted */
+    uint64_t renewals;              /* calls of locker_renew() */
     bool is_used;                   /* the cluster has accepted a ticket */
     bool needs_poll;                /* an acquire or a late copy of it may create a ticket */
     bool is_closed;                 /* tells the notifier to exit */
@@ -93,6 +94,11 @@ void locker_renew(struct locker *l, const struct lease_beat *beat);
 /* Reports that the lease has ended. `end` is NULL if the keeper will take a new lease, and
  * otherwise the reason why it will not. */
 void locker_lose(struct locker *l, const struct callsign_answer *end);
+
+/* Whether the listener asks for the heartbeats, so that they use the connection of its polls. The
+ * keeper then sends one on its own only after locker_interval_ms(), when a poll is overdue. */
+bool locker_alternates(struct locker *l);
+uint32_t locker_interval_ms(uint32_t ttl_ms);
 
 struct tickets_past locker_past(struct locker *l);
 /* Whether a list or a poll has shown that another program has tickets with this node. */

@@ -11,7 +11,12 @@
 #include "base/clock.h"
 #include "client/locker.h"
 
-enum { POLL_UNIT_MS = 1000 }; /* replicas wait for whole seconds */
+enum {
+    POLL_UNIT_MS = 1000, /* replicas wait for whole seconds */
+    ALTERNATING_TTL_MIN_MS = 4 * POLL_UNIT_MS,
+    MOMENTS_PER_TTL = 40, /* a heartbeat and a poll wait for each other for a moment */
+    MOMENT_MAX_MS = 250,
+};
 
 /* The context of on_report() for one request. */
 struct lock_request {
@@ -421,18 +426,74 @@ struct lock_listener {
     bool has_failed;
 };
 
-/* Behind a load balancer, a replica that never answers is not noticed by a probe. So polls are
- * short. After a failure the first one does not wait, so that the recovery is reported
- * immediately. */
+/* A sixth of the TTL in whole seconds. From ALTERNATING_TTL_MIN_MS, that is at most a quarter. */
+static uint32_t poll_period_ms(uint32_t ttl_ms)
+{
+    const uint32_t units = (ttl_ms / LOCKER_HEARTBEATS_N + POLL_UNIT_MS / 2) / POLL_UNIT_MS;
+
+    return MAX(units, 1) * POLL_UNIT_MS;
+}
+
+static uint32_t moment_ms(uint32_t ttl_ms)
+{
+    return MIN(ttl_ms / MOMENTS_PER_TTL, MOMENT_MAX_MS);
+}
+
+uint32_t locker_interval_ms(uint32_t ttl_ms)
+{
+    if (ttl_ms < ALTERNATING_TTL_MIN_MS) {
+        return ttl_ms / LOCKER_HEARTBEATS_N;
+    }
+    return poll_period_ms(ttl_ms) + moment_ms(ttl_ms);
+}
+
+/* With foreign tickets, the keeper chooses the times (keeper_end_crashed_run()). */
+static bool alternates(const struct locker *l)
+{
+    return l->needs_poll && l->tickets.ttl_ms >= ALTERNATING_TTL_MIN_MS && !l->tickets.has_foreign;
+}
+
+bool locker_alternates(struct locker *l)
+{
+    bool result;
+
+    (void)pthread_mutex_lock(&l->mutex);
+    result = alternates(l);
+    (void)pthread_mutex_unlock(&l->mutex);
+    return result;
+}
+
+/* After a failure the first poll does not wait, so that the recovery is reported immediately. */
 static uint32_t poll_wait_ms(const struct lock_listener *listener)
 {
-    const uint32_t interval_ms = listener->locker->tickets.ttl_ms / LOCKER_HEARTBEATS_N;
-    const uint32_t wait_ms = MAX(interval_ms - interval_ms % POLL_UNIT_MS, POLL_UNIT_MS);
+    const uint32_t period_ms = poll_period_ms(listener->locker->tickets.ttl_ms);
 
     if (listener->has_failed || listener->page.more) {
         return 0;
     }
-    return MIN(wait_ms, CALLSIGN_WAIT_MAX_MS);
+    return MIN(period_ms, CALLSIGN_WAIT_MAX_MS);
+}
+
+/* After a poll without news: lends the connection to the heartbeat that would be due during the
+ * next poll. If the poll was overdue, the keeper has sent that one already. */
+static void yield_to_heartbeat(struct locker *l, uint64_t sent_ms, uint32_t wait_ms)
+{
+    const uint32_t ttl_ms = l->tickets.ttl_ms;
+    const uint64_t now_ms = clock_now_ms();
+    const uint64_t until_ms = now_ms + moment_ms(ttl_ms);
+    const uint64_t renewals = l->renewals;
+    const bool was_overdue = now_ms >= sent_ms + wait_ms + moment_ms(ttl_ms);
+    const bool is_due =
+        now_ms + wait_ms + ttl_ms > l->tickets.lease_end_ms + poll_period_ms(ttl_ms);
+
+    if (!alternates(l) || was_overdue || !is_due) {
+        return;
+    }
+    l->tickets.needs_heartbeat = true;
+    locker_wake(l);
+    while (!l->is_stopped && l->renewals == renewals && clock_now_ms() < until_ms) {
+        (void)transport_wait(&l->wakes[LOCKER_LISTENER], &l->mutex, until_ms);
+    }
 }
 
 static void poll_tickets(struct lock_listener *listener)
@@ -449,6 +510,7 @@ static void poll_tickets(struct lock_listener *listener)
         listener->histories = l->tickets.histories;
         page->has_after = page->more = false;
     }
+    c.session.ttl_ms = l->tickets.ttl_ms;
     page->incarnation = l->tickets.incarnation;
     page->wait_ms = poll_wait_ms(listener);
     (void)pthread_mutex_unlock(&l->mutex);
@@ -467,6 +529,9 @@ static void poll_tickets(struct lock_listener *listener)
     note_attempt(&listener->retry, !listener->has_failed && !is_early);
     if (!listener->has_failed && listener->retry.failures == 1) {
         listener->retry.at_ms = 0;
+    }
+    if (!listener->has_failed && !is_early && r.reports == 0 && page->wait_ms != 0) {
+        yield_to_heartbeat(l, sent_ms, page->wait_ms);
     }
 }
 

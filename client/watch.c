@@ -38,6 +38,7 @@
 enum {
     IDLE_MS = 15000,     /* replicas send a bookmark every 5 s; those of release 0.1.0 every 10 s */
     BEGIN_MAX_MS = 4000, /* a replica begins a stream, or refuses it, within 3 s by default */
+    YIELD_MAX_MS = 200,  /* after a stream has broken, heartbeats reconnect first */
 };
 
 struct event_stream {
@@ -502,13 +503,14 @@ static bool note_end(struct event_stream *s, size_t failed, size_t addresses)
 }
 
 /* Returns the pause before the next attempt. It grows with each pass over all addresses. */
-static uint64_t plan_pause(const struct event_stream *s, const struct channel *ch, size_t addresses)
+static uint64_t plan_pause(const struct event_stream *s, const struct channel *ch,
+                           enum channel_attempt attempt, size_t addresses)
 {
     const uint64_t ms = transport_pause_ms(s->failures / addresses);
     const uint64_t wanted_ms = channel_answer(ch)->retry_after_ms;
 
     if (s->failures == 0) {
-        return 0;
+        return attempt == CHANNEL_LOST ? transport_jitter_ms(YIELD_MAX_MS) : 0;
     }
     return addresses == 1 && wanted_ms > ms ? wanted_ms : ms / addresses;
 }
@@ -517,7 +519,7 @@ static uint64_t plan_pause(const struct event_stream *s, const struct channel *c
 static void follow(struct event_stream *s, struct channel *ch)
 {
     struct watch *w = s->watch;
-    const struct transport *t = w->c->transport;
+    struct transport *t = w->c->transport;
     size_t index = transport_first(t);
 
     while (!atomic_load(&w->stopping)) {
@@ -550,7 +552,7 @@ static void follow(struct event_stream *s, struct channel *ch)
         if (continues && s->loss_told) {
             report_loss(s, ch, why);
         }
-        if (!continues || !pause_ms(w, plan_pause(s, ch, addresses))) {
+        if (!continues || !pause_ms(w, plan_pause(s, ch, attempt, addresses))) {
             return;
         }
     }

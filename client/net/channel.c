@@ -27,7 +27,7 @@ enum {
 
 struct channel {
     const struct channel_config *config;
-    struct connection connection;
+    struct connection *connection; /* on the heap, so that it can pass to another channel */
     struct text_buf target;
     struct text_buf body;
     struct text_buf common; /* headers of each request over the connection */
@@ -60,8 +60,13 @@ struct channel *channel_new(const struct channel_config *config)
     if (ch == NULL) {
         return NULL;
     }
+    ch->connection = malloc(sizeof(*ch->connection));
+    if (ch->connection == NULL) {
+        free(ch);
+        return NULL;
+    }
     ch->config = config;
-    connection_init(&ch->connection, config);
+    connection_init(ch->connection, config);
     text_init(&ch->target, REQUEST_MAX);
     text_init(&ch->body, REQUEST_MAX);
     text_init(&ch->common, HEADERS_MAX);
@@ -80,7 +85,8 @@ void channel_free(struct channel *ch)
     if (ch == NULL) {
         return;
     }
-    connection_fini(&ch->connection);
+    connection_fini(ch->connection);
+    free(ch->connection);
     text_fini(&ch->target);
     text_fini(&ch->body);
     text_fini(&ch->common);
@@ -92,20 +98,55 @@ void channel_free(struct channel *ch)
 
 void channel_interrupt(struct channel *ch)
 {
-    connection_interrupt(&ch->connection);
+    connection_interrupt(ch->connection);
 }
 
 void channel_resume(struct channel *ch)
 {
-    connection_resume(&ch->connection);
+    connection_resume(ch->connection);
 }
 
 void channel_steer(struct channel *ch, const struct channel *other, enum channel_course course)
 {
-    if (other->connection.host != NULL) {
-        ch->connection.hint = other->connection.to;
-        ch->connection.skips_hint = course == CHANNEL_ELSEWHERE;
+    if (other->connection->host != NULL) {
+        ch->connection->hint = other->connection->to;
+        ch->connection->skips_hint = course == CHANNEL_ELSEWHERE;
     }
+}
+
+void channel_take_connection(struct channel *ch, struct channel *from, const char *endpoint)
+{
+    struct connection *old = ch->connection;
+    struct connection *taken = from->connection;
+    struct host *known = old->hosts;
+    const struct text_buf common = ch->common;
+
+    ch->connection = taken;
+    from->connection = old;
+    ch->common = from->common;
+    from->common = common;
+    memcpy(ch->token, from->token, sizeof(ch->token));
+    /* The channel keeps its resolvers, whose addresses outlast an outage of the name servers. */
+    old->hosts = taken->hosts;
+    taken->hosts = known;
+    taken->host = host_find(&taken->hosts, endpoint);
+    channel_steer(ch, ch, CHANNEL_SAME_ADDRESS);
+    connection_resume(taken);
+}
+
+bool channel_is_at(const struct channel *ch, const char *endpoint)
+{
+    return ch->connection->endpoint != NULL && strcmp(ch->connection->endpoint, endpoint) == 0;
+}
+
+uint64_t channel_used_ms(const struct channel *ch)
+{
+    return ch->connection->used_ms;
+}
+
+void channel_disconnect(struct channel *ch)
+{
+    connection_close(ch->connection);
 }
 
 void channel_swap_answers(struct channel *a, struct channel *b)
@@ -148,17 +189,17 @@ struct text_buf *channel_body(struct channel *ch)
 
 void channel_keep_certificate(struct channel *ch)
 {
-    ch->connection.keeps_certificate = true;
+    ch->connection->keeps_certificate = true;
 }
 
 int64_t channel_certificate_end(const struct channel *ch)
 {
-    return ch->connection.certificate_end;
+    return ch->connection->certificate_end;
 }
 
 const char *channel_last_certificate(const struct channel *ch)
 {
-    return ch->connection.last_certificate;
+    return ch->connection->last_certificate;
 }
 
 /* --- The request ------------------------------------------------------------------ */
@@ -415,29 +456,29 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     /* A kept connection may turn out to be closed only after the request was sent. */
     do {
         reset_answer(&ch->answer);
-        x = (struct roundtrip){.connection = &ch->connection,
+        x = (struct roundtrip){.connection = ch->connection,
                                .request = request,
                                .out = &ch->out,
                                .answer = &ch->answer,
                                .until_ms = until_ms};
-        ch->connection.alarm = request->alarm;
-        kept = connection_is_idle(&ch->connection, endpoint, now_ms) && !request->fresh;
+        ch->connection->alarm = request->alarm;
+        kept = connection_is_idle(ch->connection, endpoint, now_ms) && !request->fresh;
         answered = send_request(ch, &x, endpoint, kept);
         is_outdated = answered && kept && has_old_token(ch);
         if (is_outdated) {
-            connection_close(&ch->connection);
+            connection_close(ch->connection);
         } else {
             sent = sent || x.sent; /* a refused request had no effect */
         }
     } while (is_outdated || (!answered && kept && x.ended && !x.heard));
-    ch->connection.alarm = NULL;
+    ch->connection->alarm = NULL;
     if (ch->out.cap > CHANNEL_KEEP_MAX) {
         text_fini(&ch->out);
     }
     if (!answered) {
         channel_explain(ret_why, endpoint, x.why, 0);
         if (sent) {
-            connection_avoid(&ch->connection);
+            connection_avoid(ch->connection);
             return CHANNEL_LOST;
         }
         return CHANNEL_UNREACHABLE;
@@ -445,19 +486,19 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     read_answer(&ch->answer);
     attempt = judge(request, &ch->answer, endpoint, ret_why);
     if (attempt != CHANNEL_ANSWERED || ch->answer.denied) {
-        connection_avoid(&ch->connection);
+        connection_avoid(ch->connection);
     }
     return attempt;
 }
 
 unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t timeout_ms)
 {
-    return connection_addresses(&ch->connection, endpoint, timeout_ms);
+    return connection_addresses(ch->connection, endpoint, timeout_ms);
 }
 
 unsigned channel_known_addresses(struct channel *ch, const char *endpoint)
 {
-    struct resolver *host = host_find(&ch->connection.hosts, endpoint);
+    struct resolver *host = host_find(&ch->connection->hosts, endpoint);
     unsigned count;
 
     if (host == NULL) {

@@ -50,6 +50,15 @@ enum channel_course { CHANNEL_SAME_ADDRESS, CHANNEL_ELSEWHERE };
  * address that `other` has used, or with the one after it. */
 void channel_steer(struct channel *ch, const struct channel *other, enum channel_course course);
 
+/* Moves the connection to `endpoint` from `from`, which can only be freed afterwards. No other
+ * thread may interrupt either channel meanwhile. */
+void channel_take_connection(struct channel *ch, struct channel *from, const char *endpoint);
+/* Whether the channel has a connection or an unfinished handshake with the endpoint. */
+bool channel_is_at(const struct channel *ch, const char *endpoint);
+/* When the last attempt began. */
+uint64_t channel_used_ms(const struct channel *ch);
+void channel_disconnect(struct channel *ch);
+
 const struct channel_answer *channel_answer(const struct channel *ch);
 void channel_swap_answers(struct channel *a, struct channel *b);
 

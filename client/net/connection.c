@@ -25,6 +25,7 @@
 enum {
     CONNECT_TIMEOUT_MS = 1300,     /* for one address; a lost SYN is repeated after 1 s */
     TLS_CONNECT_TIMEOUT_MS = 3000, /* a busy server may need seconds for the handshake */
+    HANDSHAKE_AGE_MAX_MS = 30000,  /* including the pauses between attempts */
     PATIENCE_MS = 300,             /* wait for a name server if older addresses are known */
     STEP_MS = 100,                 /* interval of checks for an interrupt while connecting */
     /* Firewalls and load balancers may silently drop a connection that is idle for longer. */
@@ -57,6 +58,7 @@ void connection_close(struct connection *c)
     (void)curl_multi_cleanup(c->multi);
     c->curl = NULL;
     c->multi = NULL;
+    c->handshake_ms = 0;
     free(c->endpoint);
     c->endpoint = NULL;
 }
@@ -312,10 +314,13 @@ static bool set_path(CURL *curl, CURLoption option, const char *path)
 static bool set_options(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
     CURL *curl = c->curl;
-    uint64_t most_ms = c->is_tls ? TLS_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
+    uint64_t most_ms = MIN(timeout_ms, CONNECT_TIMEOUT_MS);
 
+    if (c->is_tls) {
+        most_ms = HANDSHAKE_AGE_MAX_MS; /* perform() keeps the timeout */
+    }
     (void)curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
-    (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)MIN(timeout_ms, most_ms));
+    (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)most_ms);
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     (void)curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     (void)curl_easy_setopt(curl, CURLOPT_CERTINFO, c->keeps_certificate ? 1L : 0L);
@@ -374,23 +379,34 @@ static struct curl_slist *redirect(const struct connection *c)
     return curl_slist_append(NULL, text);
 }
 
-/* As curl_easy_perform(), but the alarm can ring meanwhile. */
-static CURLcode perform(struct connection *c)
+static bool is_accepted(const struct connection *c)
+{
+    struct sockaddr_storage peer;
+    socklen_t peer_len = sizeof(peer);
+
+    return c->fd >= 0 && getpeername(c->fd, (struct sockaddr *)&peer, &peer_len) == 0;
+}
+
+/* As curl_easy_perform(), but the alarm can ring meanwhile. With TLS, it returns CURLE_AGAIN at
+ * until_ms. */
+static CURLcode perform(struct connection *c, uint64_t until_ms)
 {
     const CURLMsg *done;
     int running = 1;
 
-    c->multi = new_multi();
-    if (c->multi == NULL || curl_multi_add_handle(c->multi, c->curl) != CURLM_OK) {
-        return CURLE_OUT_OF_MEMORY;
-    }
     while (curl_multi_perform(c->multi, &running) == CURLM_OK && running > 0) {
+        const uint64_t now_ms = clock_now_ms();
         uint64_t wait_ms = STEP_MS;
 
+        if (now_ms < until_ms) {
+            wait_ms = MIN(wait_ms, until_ms - now_ms);
+        } else if (c->is_tls) {
+            return CURLE_AGAIN;
+        }
         if (is_interrupted(c)) {
             return CURLE_ABORTED_BY_CALLBACK;
         }
-        if (!connection_ring(c, clock_now_ms(), &wait_ms)) {
+        if (!connection_ring(c, now_ms, &wait_ms)) {
             return CURLE_OPERATION_TIMEDOUT;
         }
         (void)curl_multi_poll(c->multi, NULL, 0, (int)wait_ms, NULL);
@@ -400,6 +416,33 @@ static CURLcode perform(struct connection *c)
         return CURLE_OUT_OF_MEMORY;
     }
     return done->data.result;
+}
+
+/* Waits for up to timeout_ms of the handshake_ms that a TLS connection may still take. */
+static CURLcode finish_connecting(struct connection *c, uint64_t timeout_ms, uint64_t handshake_ms)
+{
+    const uint64_t wait_ms = MIN(timeout_ms, handshake_ms);
+    const CURLcode code = perform(c, clock_now_ms() + wait_ms);
+
+    c->handshake_ms = 0;
+    if (c->keeps_certificate) {
+        read_certificates(c);
+    }
+    if (code == CURLE_AGAIN) {
+        if (is_accepted(c)) {
+            c->accepted = true;
+            c->handshake_ms = handshake_ms - wait_ms;
+        }
+        (void)snprintf(c->error, sizeof(c->error), "connection timeout");
+        return CURLE_OPERATION_TIMEDOUT;
+    }
+    if (code == CURLE_PEER_FAILED_VERIFICATION) {
+        explain_period(c);
+    }
+    if (code != CURLE_OK) {
+        return code;
+    }
+    return take_socket(c);
 }
 
 /* Connects to one address. */
@@ -418,16 +461,10 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
     if (c->endpoint != NULL && c->curl != NULL && (c->host == NULL || address != NULL) &&
         curl_easy_setopt(c->curl, CURLOPT_CONNECT_TO, address) == CURLE_OK &&
         set_options(c, endpoint, timeout_ms)) {
-        code = perform(c);
+        c->multi = new_multi();
     }
-    if (c->keeps_certificate && c->curl != NULL) {
-        read_certificates(c);
-    }
-    if (code == CURLE_PEER_FAILED_VERIFICATION) {
-        explain_period(c);
-    }
-    if (code == CURLE_OK) {
-        code = take_socket(c);
+    if (c->multi != NULL && curl_multi_add_handle(c->multi, c->curl) == CURLM_OK) {
+        code = finish_connecting(c, timeout_ms, TLS_CONNECT_TIMEOUT_MS);
     }
     if (c->curl != NULL) {
         (void)curl_easy_setopt(c->curl, CURLOPT_CONNECT_TO, NULL);
@@ -497,11 +534,30 @@ static CURLcode connect_any(struct connection *c, const char *endpoint, uint64_t
     return code;
 }
 
+static CURLcode connect_endpoint(struct connection *c, const char *endpoint, uint64_t timeout_ms)
+{
+    if (c->handshake_ms != 0 && strcmp(c->endpoint, endpoint) == 0) {
+        const uint64_t begun_ms = clock_now_ms();
+        const CURLcode code = finish_connecting(c, timeout_ms, c->handshake_ms);
+        const uint64_t spent_ms = clock_now_ms() - begun_ms;
+
+        if (code == CURLE_OK || spent_ms >= timeout_ms) {
+            return code;
+        }
+        timeout_ms -= spent_ms;
+    }
+    connection_close(c);
+    c->accepted = false;
+    if (c->host != NULL) {
+        return connect_any(c, endpoint, timeout_ms);
+    }
+    return connect_once(c, endpoint, timeout_ms);
+}
+
 bool connection_open(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
     CURLcode code;
 
-    connection_close(c);
     c->error[0] = '\0';
     c->guarded = false;
     c->tried = false;
@@ -510,11 +566,7 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
     c->block_ms = 0;
     c->is_tls = strncmp(endpoint, "https:", 6) == 0;
     c->host = host_find(&c->hosts, endpoint);
-    if (c->host != NULL) {
-        code = connect_any(c, endpoint, timeout_ms);
-    } else {
-        code = connect_once(c, endpoint, timeout_ms);
-    }
+    code = connect_endpoint(c, endpoint, timeout_ms);
     c->untrusted = is_trouble_with_tls(code);
     c->guarded = c->guarded && !c->tried;
     if (code != CURLE_OK) {
@@ -523,7 +575,9 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
         } else if (c->error[0] == '\0') {
             (void)snprintf(c->error, sizeof(c->error), "%s", curl_easy_strerror(code));
         }
-        connection_close(c);
+        if (c->handshake_ms == 0) {
+            connection_close(c);
+        }
     }
     c->stalled = code == CURLE_OPERATION_TIMEDOUT && c->accepted;
     return code == CURLE_OK;
@@ -656,6 +710,9 @@ bool connection_is_idle(struct connection *c, const char *endpoint, uint64_t now
     char byte;
 
     c->used_ms = now_ms;
+    if (c->handshake_ms != 0) {
+        return false;
+    }
     return c->curl != NULL && strcmp(c->endpoint, endpoint) == 0 && rest_ms < REST_MAX_MS &&
            receive_now(c, &byte, 1) == CONNECTION_LATER;
 }

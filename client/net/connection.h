@@ -10,6 +10,7 @@
  *   4. All addresses of a host name are tried, beginning with the one that worked last.
  *   5. After connection_interrupt() nothing is sent or received, and no connection is made,
  *      until connection_resume().
+ *   6. A TLS handshake that has run out of time is continued by the next connection_open().
  *
  * Threads: one at a time, except for connection_interrupt(). Memory: that of libcurl.
  */
@@ -48,6 +49,7 @@ struct connection {
     struct sockaddr_storage hint; /* address to try first next time; unset if its family is 0 */
     bool skips_hint;              /* begin with the address after `hint` instead */
     uint64_t used_ms;             /* when the last request began */
+    uint64_t handshake_ms;        /* time that an unfinished handshake has left; 0: there is none */
     bool is_tls;                  /* libcurl has to read and write */
     uint64_t block_ms;            /* receive timeout of the socket; 0: none */
     bool untrusted;               /* the last attempt failed because of TLS */
@@ -69,7 +71,7 @@ struct connection {
 void connection_init(struct connection *c, const struct channel_config *config);
 void connection_fini(struct connection *c);
 
-/* Closes the connection and opens a new one. Returns false if connecting fails. */
+/* Opens a new connection in place of the current one. Returns false if connecting fails. */
 bool connection_open(struct connection *c, const char *endpoint, uint64_t timeout_ms);
 void connection_close(struct connection *c);
 /* The last address was connected, but is of no use now. If its host has others, closes the

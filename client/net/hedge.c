@@ -7,9 +7,14 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "client/net/jitter.h"
 
 /* A replica is probed after this long without a byte, and has as long to answer. */
 enum { PROBE_MS = 1500 };
+
+/* The first repeat waits for at most a third of the time until a request is urgent, and later ones
+ * for a sixth. That makes about ten attempts. */
+enum { FIRST_REPEAT_PARTS = 3, REPEAT_PARTS = 6 };
 
 /* An attempt in progress, made by the caller or by a helper thread. */
 struct hedge_flight {
@@ -46,6 +51,8 @@ void hedge_begin_round(struct hedge *h, size_t first)
     h->first = first;
     h->tried = 0;
     h->helped = 0;
+    h->repeats = 0;
+    h->repeat_ms = 0;
     h->over = false;
     (void)pthread_mutex_unlock(&h->lock);
 }
@@ -53,13 +60,12 @@ void hedge_begin_round(struct hedge *h, size_t first)
 size_t hedge_next(const struct hedge *h, size_t *ret_left)
 {
     *ret_left = h->count - h->tried;
-    return (h->first + h->tried) % h->count;
+    return (h->first + h->tried * h->step) % h->count;
 }
 
-void hedge_interrupt(void *data)
+/* `winner` may be NULL. */
+static void interrupt_others(struct hedge *h, const struct hedge_flight *winner)
 {
-    struct hedge *h = data;
-
     (void)pthread_mutex_lock(&h->lock);
     h->over = true;
     if (h->trying) {
@@ -69,9 +75,18 @@ void hedge_interrupt(void *data)
         channel_interrupt(h->probe);
     }
     for (struct list *at = h->helpers.next; at != &h->helpers; at = at->next) {
-        channel_interrupt(LIST_ENTRY(at, struct hedge_flight, link)->channel);
+        const struct hedge_flight *f = LIST_ENTRY(at, struct hedge_flight, link);
+
+        if (f != winner) {
+            channel_interrupt(f->channel);
+        }
     }
     (void)pthread_mutex_unlock(&h->lock);
+}
+
+void hedge_interrupt(void *data)
+{
+    interrupt_others(data, NULL);
 }
 
 /* --- Other addresses --------------------------------------------------------------- */
@@ -96,18 +111,39 @@ static bool choose_target(struct hedge *h, const struct hedge_flight *before,
     return f->address < channel_known_addresses(before->channel, url);
 }
 
-/* Starts the helper that follows an attempt, in the thread of that attempt. Without memory or a
- * thread, the caller tries the next endpoint later. */
-static void start_successor(struct hedge_flight *before)
+/* With the lock held. Chooses the endpoint with the fewest attempts in progress. If several
+ * endpoints are all silent, they are probably slow, and get only one more attempt in total. */
+static bool choose_repeat(struct hedge *h, const struct hedge_flight *before,
+                          struct hedge_flight *f)
+{
+    size_t best = (h->first + h->repeats * h->step) % h->count;
+    size_t running = 0;
+
+    for (size_t i = 0; i < h->count; i++) {
+        running += h->running[i];
+        if (h->running[i] < h->running[best]) {
+            best = i;
+        }
+    }
+    f->result.index = best;
+    f->address = 1;
+    f->has_successor = true;
+    if (best == before->result.index) {
+        channel_steer(f->channel, before->channel, CHANNEL_ELSEWHERE);
+    }
+    return h->tried == h->count && (h->count == 1 || running <= h->count);
+}
+
+/* Starts a helper, in the thread of the attempt `before`. Without memory or a thread, the caller
+ * tries the next endpoint later. */
+static void start_helper(struct hedge_flight *before,
+                         bool (*choose)(struct hedge *h, const struct hedge_flight *before,
+                                        struct hedge_flight *f))
 {
     struct hedge *h = before->hedge;
     struct helper *next;
     bool may_start, started = false;
 
-    if (before->has_successor) {
-        return;
-    }
-    before->has_successor = true;
     next = calloc(1, sizeof(*next));
     if (next == NULL) {
         return;
@@ -116,7 +152,7 @@ static void start_successor(struct hedge_flight *before)
     (void)pthread_mutex_lock(&h->lock);
     may_start = next->flight.channel != NULL && !h->over && h->helped < HEDGE_HELPERS_MAX &&
                 clock_now_ms() < h->deadline_ms;
-    if (may_start && choose_target(h, before, &next->flight)) {
+    if (may_start && choose(h, before, &next->flight)) {
         started = thread_create(&next->thread, NULL, run_helper, next) == 0;
     }
     if (started) {
@@ -124,6 +160,7 @@ static void start_successor(struct hedge_flight *before)
             h->tried++;
         }
         h->helped++;
+        h->running[next->flight.result.index]++;
         list_push_back(&h->helpers, &next->flight.link);
     }
     (void)pthread_mutex_unlock(&h->lock);
@@ -133,9 +170,56 @@ static void start_successor(struct hedge_flight *before)
     }
 }
 
+static void start_successor(struct hedge_flight *before)
+{
+    if (!before->has_successor) {
+        before->has_successor = true;
+        start_helper(before, choose_target);
+    }
+}
+
+/* With the lock held. Returns when the next repeat is due, or UINT64_MAX for never. */
+static uint64_t plan_repeat(const struct hedge *h, uint64_t since_ms)
+{
+    const struct hedge_pace *pace = &h->pace;
+    uint64_t interval_ms = pace->interval_ms << h->repeats;
+
+    if (pace->urgent_ms != 0) {
+        const uint64_t left_ms = pace->urgent_ms - MIN(since_ms, pace->urgent_ms);
+        const unsigned parts = h->repeats == 0 ? FIRST_REPEAT_PARTS : REPEAT_PARTS;
+
+        interval_ms = MIN(interval_ms, left_ms / parts);
+        interval_ms = MAX(interval_ms, pace->least_ms);
+    }
+    if (h->repeats == HEDGE_HELPERS_MAX) {
+        return UINT64_MAX;
+    }
+    return since_ms + interval_ms - jitter_below(interval_ms / 4 + 1);
+}
+
+/* All silent attempts wait for the next repeat, and the first that wakes up starts it. */
 static bool on_late(void *data)
 {
-    start_successor(data);
+    struct hedge_flight *f = data;
+    struct hedge *h = f->hedge;
+    const uint64_t now_ms = clock_now_ms();
+    bool is_due;
+
+    start_successor(f);
+    (void)pthread_mutex_lock(&h->lock);
+    if (h->repeat_ms == 0) {
+        h->repeat_ms = plan_repeat(h, f->result.begun_ms);
+    }
+    is_due = now_ms >= h->repeat_ms;
+    if (is_due) {
+        h->repeats++;
+        h->repeat_ms = plan_repeat(h, now_ms);
+    }
+    f->alarm.at_ms = h->repeat_ms;
+    (void)pthread_mutex_unlock(&h->lock);
+    if (is_due && now_ms < h->pace.until_ms) {
+        start_helper(f, choose_repeat);
+    }
     return true;
 }
 
@@ -205,20 +289,26 @@ static void *run_helper(void *data)
     const uint64_t left_ms = now_ms < h->deadline_ms ? h->deadline_ms - now_ms : 1;
 
     run_attempt(f, MIN(left_ms, h->attempt_ms), helper->why);
+    (void)pthread_mutex_lock(&h->lock);
+    h->running[f->result.index]--;
+    (void)pthread_mutex_unlock(&h->lock);
     if (f->result.attempt == CHANNEL_ANSWERED && a->served_by != 0 && !a->denied) {
-        hedge_interrupt(h);
+        interrupt_others(h, f);
     } else {
         start_successor(f);
     }
     return NULL;
 }
 
-static void set_trying(struct hedge *h, bool trying)
+static void set_trying(struct hedge *h, size_t index, bool trying)
 {
     (void)pthread_mutex_lock(&h->lock);
     h->trying = trying;
     if (trying) {
         h->tried++;
+        h->running[index]++;
+    } else {
+        h->running[index]--;
     }
     if (trying && h->over) {
         channel_interrupt(h->channel);
@@ -233,9 +323,9 @@ void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge
 
     f.result.index = hedge_next(h, &left);
     h->attempt_ms = timeout_ms;
-    set_trying(h, true);
+    set_trying(h, f.result.index, true);
     run_attempt(&f, timeout_ms, ret_why);
-    set_trying(h, false);
+    set_trying(h, f.result.index, false);
     channel_resume(h->channel);
     *ret = f.result;
 }
@@ -276,9 +366,9 @@ bool hedge_collect(struct hedge *h, char *ret_why, struct hedge_result *ret)
     *ret = helper->flight.result;
     channel_swap_answers(h->channel, helper->flight.channel);
     if (ret->attempt == CHANNEL_ANSWERED) {
-        channel_steer(h->channel, helper->flight.channel, CHANNEL_SAME_ADDRESS);
+        channel_take_connection(h->channel, helper->flight.channel, h->urls[ret->index]);
     }
-    if (helper->why[0] != '\0') {
+    if (strstr(ret_why, helper->why) == NULL) {
         (void)snprintf(ret_why + len, CHANNEL_WHY_MAX - len, "%s%s", len > 0 ? "; " : "",
                        helper->why);
     }

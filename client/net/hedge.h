@@ -4,12 +4,14 @@
  * The calling thread makes an attempt itself. If nothing arrives for a while:
  *
  *   HEDGE_OTHERS  a helper thread sends the request to the next address as well, and so on. The
- *                 first decision of a replica interrupts the other attempts.
+ *                 first decision of a replica interrupts the other attempts. One address may be
+ *                 several replicas, so the request is then repeated on new connections, at
+ *                 growing intervals.
  *   HEDGE_PROBE   for requests that a replica may hold for long: asks the same address for /livez
  *                 on another connection, and ends the attempt if that is not answered either.
  *
  * The caller gets the results one by one, in the order in which the attempts began, and always in
- * its own channel.
+ * its own channel, which also keeps the connection that was answered.
  *
  * Invariant: no helper runs after hedge_collect() has returned false.
  *
@@ -27,9 +29,17 @@
 #include "base/list.h"
 #include "client/net/channel.h"
 
-enum { HEDGE_HELPERS_MAX = 16 };
+enum { HEDGE_HELPERS_MAX = 16, HEDGE_URLS_MAX = 16 };
 
 enum hedge_kind { HEDGE_NONE, HEDGE_OTHERS, HEDGE_PROBE };
+
+/* When a request is repeated at an endpoint that has got it already. */
+struct hedge_pace {
+    uint64_t interval_ms; /* before the first repeat; it doubles */
+    uint64_t urgent_ms;   /* the intervals shrink as this time nears; 0: they do not */
+    uint64_t least_ms;    /* they shrink no further */
+    uint64_t until_ms;    /* no repeat begins later */
+};
 
 struct hedge {
     /* Set by the caller, before hedge_init(). All are borrowed. */
@@ -38,6 +48,8 @@ struct hedge {
     const struct channel_request *request; /* must not change while helpers run */
     char *const *urls;
     size_t count;
+    size_t step; /* from one endpoint to the next; coprime to `count` */
+    struct hedge_pace pace;
     uint64_t patience_ms; /* HEDGE_OTHERS: the next attempt begins after this much silence */
     uint64_t deadline_ms;
 
@@ -45,9 +57,12 @@ struct hedge {
     pthread_mutex_t lock; /* protects the members below */
     size_t first, tried;  /* the endpoint with which the round began, and how many have begun */
     unsigned helped;      /* helpers in this round */
-    bool trying;          /* the caller makes an attempt */
-    bool over;            /* no more helpers begin in this round */
-    struct list helpers;  /* helpers whose results are not collected yet */
+    unsigned repeats;     /* repeats in this round */
+    uint64_t repeat_ms;   /* when the next one is due; 0: not planned yet */
+    uint8_t running[HEDGE_URLS_MAX]; /* attempts in progress at each endpoint */
+    bool trying;                     /* the caller makes an attempt */
+    bool over;                       /* no more helpers begin in this round */
+    struct list helpers;             /* helpers whose results are not collected yet */
     struct channel *probe;
 };
 

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/random.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -15,6 +14,8 @@
 #include "client/cancel.h"
 #include "client/net/credentials.h"
 #include "client/net/hedge.h"
+#include "client/net/home.h"
+#include "client/net/jitter.h"
 #include "client/net/loopback.h"
 
 enum {
@@ -27,20 +28,32 @@ enum {
     PAUSE_MAX_MS = 1000, /* as in Retry-After */
     PATIENCE_MIN_MS = 200,
     PATIENCE_ROUND_TRIPS = 3,
-    SMOOTHING = 8, /* a new sample has weight 1/8 in the average round trip, as in TCP */
+    SMOOTHING = 8,    /* a new sample has weight 1/8 in the average round trip, as in TCP */
+    REPEAT_MS = 1500, /* a silent endpoint gets an ordinary request again after this long */
+    HEARTBEAT_REPEAT_PARTS = 16, /* the same for a heartbeat, as a part of the TTL */
+    HEARTBEAT_HURRY_PARTS = 32,  /* the shortest interval of its repeats */
+    IDLE_KEPT_N = 2,             /* one for sessions, and one for other requests */
+    IDLE_MAX_MS = 5000,          /* for the others */
+    MEASURED_N = 8,              /* ordinary responses that measure the distance of an endpoint */
     KEY_BYTES = 16,
     TARGET_BYTES_MAX = 16 << 10, /* a name takes 3 KiB */
 };
+
+_Static_assert((int)TRANSPORT_ENDPOINTS_MAX <= (int)HEDGE_URLS_MAX, "a hedge has all endpoints");
+_Static_assert((int)TRANSPORT_ENDPOINTS_MAX <= (int)HOME_ENDPOINTS_MAX, "so has the home");
 
 struct transport {
     struct channel_config config;
     char *urls[TRANSPORT_ENDPOINTS_MAX];
     /* The last replica that answered at each endpoint; 0: not known. */
     _Atomic(uint64_t) replicas[TRANSPORT_ENDPOINTS_MAX];
-    _Atomic(uint64_t) round_trips_ms; /* SMOOTHING times the average; 0: not known */
+    _Atomic(uint64_t) round_trips_ms;              /* SMOOTHING times the average; 0: not known */
+    _Atomic(uint64_t) heartbeat_ms;                /* how long the last answered heartbeat took */
+    atomic_uint measured[TRANSPORT_ENDPOINTS_MAX]; /* up to MEASURED_N */
     size_t count;
     atomic_size_t current; /* the endpoint to begin with */
-    pthread_mutex_t lock;  /* protects the idle channels */
+    pthread_mutex_t lock;  /* protects the home and the idle channels */
+    struct home home;
     struct channel *idle[TRANSPORT_IDLE_MAX];
     size_t idle_count;
     atomic_uint_fast64_t seen;
@@ -60,24 +73,9 @@ bool transport_wait(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t u
     return pthread_cond_timedwait(condition, lock, &until) == 0;
 }
 
-/* Parent and child get different bytes after a fork. Early in boot, the clock is the fallback. */
-static void fill_random(void *bytes, size_t n)
-{
-    struct timespec ts;
-
-    if (getrandom(bytes, n, 0) != (ssize_t)n) {
-        (void)clock_gettime(CLOCK_MONOTONIC, &ts);
-        memset(bytes, 0, n);
-        memcpy(bytes, &ts, MIN(sizeof(ts), n));
-    }
-}
-
 uint64_t transport_jitter_ms(uint64_t ms)
 {
-    uint64_t random = 0;
-
-    fill_random(&random, sizeof(random));
-    return ms - random % (ms / 2 + 1);
+    return ms - jitter_below(ms / 2 + 1);
 }
 
 uint64_t transport_pause_ms(size_t failures)
@@ -92,7 +90,7 @@ void transport_make_key(char *ret_key)
 {
     uint8_t bytes[KEY_BYTES];
 
-    fill_random(bytes, sizeof(bytes));
+    jitter_fill(bytes, sizeof(bytes));
     hex_format(bytes, sizeof(bytes), ret_key);
 }
 
@@ -167,6 +165,7 @@ bool transport_new(const char *const *endpoints, size_t count, struct channel_co
         transport_free(t);
         return false;
     }
+    home_init(&t->home, t->count);
     *ret_transport = t;
     return true;
 }
@@ -202,15 +201,89 @@ bool transport_awaits_files(const struct transport *t, const struct channel *ch)
     return credentials_are_changing(t->config.credentials, channel_answer(ch));
 }
 
-/* Takes the channel that was used last, because its connection is the most likely to be open. */
-struct channel *transport_take(struct transport *t)
+static size_t current_endpoint(const struct transport *t)
 {
-    struct channel *ch = NULL;
+    return atomic_load_explicit(&t->current, memory_order_relaxed);
+}
+
+size_t transport_first(struct transport *t)
+{
+    size_t index = current_endpoint(t);
 
     (void)pthread_mutex_lock(&t->lock);
-    if (t->idle_count > 0) {
-        ch = t->idle[--t->idle_count];
+    if (t->home.is_used) {
+        index = t->home.at;
     }
+    (void)pthread_mutex_unlock(&t->lock);
+    return index;
+}
+
+static size_t choose_first(struct transport *t, const struct transport_session *session)
+{
+    size_t index;
+
+    if (session->ttl_ms == 0) {
+        return current_endpoint(t);
+    }
+    if (session->renewed_ms == 0) {
+        return transport_first(t);
+    }
+    (void)pthread_mutex_lock(&t->lock);
+    index = home_choose(&t->home, clock_now_ms());
+    (void)pthread_mutex_unlock(&t->lock);
+    return index;
+}
+
+/* These two functions need the lock. */
+static struct channel *remove_idle(struct transport *t, size_t at)
+{
+    struct channel *ch = t->idle[at];
+
+    t->idle_count--;
+    for (size_t i = at; i < t->idle_count; i++) {
+        t->idle[i] = t->idle[i + 1];
+    }
+    return ch;
+}
+
+/* Takes the last channel that was used with `url`, or else one whose connection is not needed. */
+static struct channel *take_idle(struct transport *t, const char *url)
+{
+    for (size_t i = t->idle_count; i > 0; i--) {
+        if (channel_is_at(t->idle[i - 1], url)) {
+            return remove_idle(t, i - 1);
+        }
+    }
+    for (size_t i = t->idle_count; i > 0; i--) {
+        const struct channel *ch = t->idle[i - 1];
+        const bool serves_sessions = t->home.is_used && channel_is_at(ch, t->urls[t->home.at]);
+
+        if (!serves_sessions && !channel_is_at(ch, t->urls[current_endpoint(t)])) {
+            return remove_idle(t, i - 1);
+        }
+    }
+    return NULL;
+}
+
+/* After a silence, the other connections to the endpoint are probably dead too. */
+static void distrust_idle(struct transport *t, const char *url)
+{
+    (void)pthread_mutex_lock(&t->lock);
+    for (size_t i = 0; i < t->idle_count; i++) {
+        if (channel_is_at(t->idle[i], url)) {
+            channel_disconnect(t->idle[i]);
+        }
+    }
+    (void)pthread_mutex_unlock(&t->lock);
+}
+
+struct channel *transport_take(struct transport *t, const struct transport_session *session)
+{
+    const size_t first = choose_first(t, session);
+    struct channel *ch;
+
+    (void)pthread_mutex_lock(&t->lock);
+    ch = take_idle(t, t->urls[first]);
     (void)pthread_mutex_unlock(&t->lock);
     if (ch == NULL) {
         ch = channel_new(&t->config);
@@ -226,6 +299,10 @@ struct channel *transport_new_channel(struct transport *t)
 void transport_give(struct transport *t, struct channel *ch)
 {
     (void)pthread_mutex_lock(&t->lock);
+    while (t->idle_count >= IDLE_KEPT_N &&
+           channel_used_ms(t->idle[0]) + IDLE_MAX_MS < channel_used_ms(ch)) {
+        channel_free(remove_idle(t, 0));
+    }
     if (t->idle_count < TRANSPORT_IDLE_MAX) {
         t->idle[t->idle_count++] = ch;
         ch = NULL;
@@ -242,11 +319,6 @@ void transport_note_leader(struct transport *t, uint64_t id)
             return;
         }
     }
-}
-
-size_t transport_first(const struct transport *t)
-{
-    return atomic_load_explicit(&t->current, memory_order_relaxed);
 }
 
 atomic_uint_fast64_t *transport_seen(struct transport *t)
@@ -332,7 +404,7 @@ static void add_wait(struct attempts *j)
 
 /* Divides the remaining time by the number of remaining endpoints. Each address of a host name
  * counts as one, because it may belong to another replica. A request that is sent only once gets
- * all of the time after it is connected. */
+ * all of the time after it is connected. So does a heartbeat, whose attempts overlap. */
 static uint64_t plan_attempt(struct attempts *j, const char *url, size_t endpoints_left)
 {
     uint64_t left_ms = time_left_ms(j);
@@ -341,6 +413,9 @@ static uint64_t plan_attempt(struct attempts *j, const char *url, size_t endpoin
     uint64_t hold, share;
 
     left_ms = time_left_ms(j);
+    if (j->wanted->session.renewed_ms != 0) {
+        parts = 1;
+    }
     hold = MIN(j->hold_ms, left_ms);
     share = hold + (left_ms - hold) / parts;
     share = MAX(share, ATTEMPT_MIN_MS);
@@ -415,6 +490,42 @@ static bool keep_denial(struct attempts *j, size_t index, char *why)
     return ++j->denials[index] < channel_known_addresses(j->channel, url);
 }
 
+static void measure_endpoint(struct transport *t, const struct hedge_result *r)
+{
+    (void)pthread_mutex_lock(&t->lock);
+    home_measure(&t->home, r->index, r->took_ms);
+    (void)pthread_mutex_unlock(&t->lock);
+}
+
+/* Makes later requests begin with the endpoint that has answered. */
+static void note_success(struct attempts *j, const struct hedge_result *r)
+{
+    struct transport *t = j->transport;
+    const struct transport_session *session = &j->wanted->session;
+    const bool is_heartbeat = session->renewed_ms != 0;
+    const bool has_moved = r->index != j->hedge.first;
+
+    if (session->ttl_ms == 0 || j->hedge.first == current_endpoint(t)) {
+        atomic_store_explicit(&t->current, r->index, memory_order_relaxed);
+    }
+    if (is_heartbeat || (session->ttl_ms != 0 && has_moved)) {
+        (void)pthread_mutex_lock(&t->lock);
+        home_move(&t->home, r->index, session->ttl_ms, clock_now_ms());
+        (void)pthread_mutex_unlock(&t->lock);
+    }
+    if (j->hedge.kind != HEDGE_OTHERS) {
+        return;
+    }
+    note_round_trip(t, r->took_ms);
+    if (is_heartbeat) {
+        atomic_store(&t->heartbeat_ms, r->took_ms);
+        measure_endpoint(t, r);
+    } else if (atomic_load(&t->measured[r->index]) < MEASURED_N) {
+        atomic_fetch_add(&t->measured[r->index], 1);
+        measure_endpoint(t, r);
+    }
+}
+
 /* What one attempt means for the round. */
 static enum round judge_attempt(struct attempts *j, const struct hedge_result *r, char *why)
 {
@@ -422,6 +533,8 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
     const struct channel_answer *a = channel_answer(j->channel);
     const enum channel_attempt attempt = accept_answer(j, r, why);
     const bool is_changing = transport_awaits_files(t, j->channel);
+    const bool was_silent =
+        attempt == CHANNEL_LOST && a->status == 0 && r->took_ms >= j->hedge.patience_ms;
 
     note_answer(j, r->index);
     if (attempt == CHANNEL_ANSWERED && a->denied) {
@@ -430,12 +543,12 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
         return has_others || is_changing ? ROUND_REFUSED : ROUND_NO_REPLICA;
     }
     if (attempt == CHANNEL_ANSWERED) {
-        if (j->hedge.kind == HEDGE_OTHERS) {
-            note_round_trip(t, r->took_ms);
-        }
-        atomic_store_explicit(&t->current, r->index, memory_order_relaxed);
+        note_success(j, r);
         j->result->outcome = TRANSPORT_ANSWERED;
         return ROUND_OVER;
+    }
+    if (was_silent && !cancel_is_set(j->wanted->cancel)) {
+        distrust_idle(t, t->urls[r->index]);
     }
     if (attempt == CHANNEL_LOST && j->lost_since_ms == 0) {
         j->lost_since_ms = r->begun_ms;
@@ -483,7 +596,7 @@ static enum round try_round(struct attempts *j)
     j->guarded = 0;
     j->limited_ms = UINT64_MAX;
     why[0] = '\0'; /* clearing the whole buffer would slow down each call */
-    hedge_begin_round(&j->hedge, transport_first(j->transport));
+    hedge_begin_round(&j->hedge, choose_first(j->transport, &j->wanted->session));
     while (round != ROUND_OVER && next_attempt(j, why, &r)) {
         const enum round of_attempt = judge_attempt(j, &r, why);
 
@@ -550,7 +663,36 @@ static enum hedge_kind choose_hedge(const struct transport_request *r)
     if (r->kind == TRANSPORT_ONCE || r->kind == TRANSPORT_IDEMPOTENT || r->http.source != NULL) {
         return HEDGE_NONE;
     }
+    if (r->hold_ms != 0 && r->session.ttl_ms != 0) {
+        return HEDGE_NONE; /* heartbeats show whether the replica lives */
+    }
     return r->hold_ms != 0 || r->http.sink != NULL ? HEDGE_PROBE : HEDGE_OTHERS;
+}
+
+/* Sets the order and the times of further attempts. */
+static void plan_hedge(struct attempts *j)
+{
+    const struct transport_session *session = &j->wanted->session;
+    const uint64_t ttl_ms = session->ttl_ms;
+    struct hedge *h = &j->hedge;
+    uint64_t slow_ms;
+
+    h->step = ttl_ms != 0 ? j->transport->home.step : 1;
+    h->pace.interval_ms = MAX(REPEAT_MS, 2 * h->patience_ms);
+    h->pace.until_ms = j->begun_ms + TRANSPORT_REPEAT_MS;
+    if (session->renewed_ms == 0) {
+        return;
+    }
+    slow_ms = 2 * atomic_load(&j->transport->heartbeat_ms);
+    h->pace.interval_ms = MIN(ttl_ms / HEARTBEAT_REPEAT_PARTS, REPEAT_MS);
+    h->patience_ms = MAX(h->patience_ms, h->pace.interval_ms / 2);
+    /* After slow responses too, all endpoints are tried before the deadline. */
+    h->patience_ms = MIN(h->patience_ms, time_left_ms(j) / MAX(h->count, 2));
+    h->pace.interval_ms = MAX(h->pace.interval_ms, slow_ms);
+    if (j->begun_ms < session->renewed_ms + ttl_ms) {
+        h->pace.urgent_ms = session->renewed_ms + ttl_ms * 2 / 3; /* holders need time to stop */
+        h->pace.least_ms = MIN(ttl_ms / HEARTBEAT_HURRY_PARTS, REPEAT_MS);
+    }
 }
 
 void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
@@ -584,6 +726,7 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
         transport_make_key(key);
         j.request.key = key;
     }
+    plan_hedge(&j);
     hedge_init(&j.hedge);
     cancel_enter(request->cancel, &waiter, hedge_interrupt, &j.hedge);
     try_rounds(&j);

@@ -3,7 +3,9 @@
  * reports whether it may have taken effect.
  *
  * The first endpoint is that of the leader, if it is known, otherwise the one that answered
- * last. The result of an attempt decides whether the next endpoint is tried:
+ * last. Sessions have their own (home.h).
+ *
+ * The result of an attempt decides whether the next endpoint is tried:
  *
  *     what happened                        READ      REPEATABLE  ONCE
  *     no connection, or nothing was sent   next      next        next
@@ -32,7 +34,8 @@
  *   2. A request ends at its deadline, or when it is cancelled.
  *
  * Threads: any number. Each call uses its own channel; up to TRANSPORT_IDLE_MAX
- * channels are kept for later calls. Memory: that of the channels.
+ * channels are kept for later calls, but only two of them for more than 5 s without use.
+ * Memory: that of the channels.
  */
 #ifndef CALLSIGN_CLIENT_NET_TRANSPORT_H
 #define CALLSIGN_CLIENT_NET_TRANSPORT_H
@@ -68,8 +71,15 @@ enum transport_outcome {
     TRANSPORT_UNKNOWN,      /* a write that may have taken effect, now or later */
 };
 
+/* Marks the heartbeats and polls of a session. It is zero for other requests. */
+struct transport_session {
+    uint32_t ttl_ms;
+    uint64_t renewed_ms; /* only for a heartbeat: when the last successful one was sent */
+};
+
 struct transport_request {
     enum transport_kind kind;
+    struct transport_session session;
     struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
     struct cancel *cancel;       /* may be NULL */
     uint64_t deadline_ms;        /* in the time of clock_now_ms() */
@@ -110,7 +120,7 @@ bool transport_follows_token(const struct transport *t);
 bool transport_awaits_files(const struct transport *t, const struct channel *ch);
 
 /* Takes a channel, to be returned with transport_give(). Returns NULL if out of memory. */
-struct channel *transport_take(struct transport *t);
+struct channel *transport_take(struct transport *t, const struct transport_session *session);
 void transport_give(struct transport *t, struct channel *ch);
 
 /* Makes a channel that the caller frees. */
@@ -120,7 +130,7 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
                   struct transport_result *ret_result);
 
 /* For streams, which make their own attempts: the endpoint to begin with, and the URL of one. */
-size_t transport_first(const struct transport *t);
+size_t transport_first(struct transport *t);
 const char *transport_url(const struct transport *t, size_t index);
 /* After this long without a byte, another endpoint is probably faster: 200 ms, or three times as
  * long as answers usually take. */

@@ -73,6 +73,25 @@ static void call_once(struct callsign *c, int count, char **words)
     }
 }
 
+static void run_lookups(struct callsign *c)
+{
+    char name[LINE_BYTES_MAX];
+    const struct callsign_get get = {.env_id = CALLSIGN_ENV_DEFAULT, .name = name};
+    struct callsign_answer a;
+
+    (void)puts("ready");
+    while (fgets(name, sizeof(name), stdin) != NULL) {
+        name[strcspn(name, "\n")] = '\0';
+        if (callsign_get(c, &get, &a) == CALLSIGN_DONE) {
+            (void)printf("found %s\n", name);
+        } else if (a.result == CALLSIGN_NOT_FOUND) {
+            (void)printf("not_found %s\n", name);
+        } else {
+            (void)printf("failed %s %s\n", name, a.message);
+        }
+    }
+}
+
 static void print_node(struct callsign *c, const char *id)
 {
     struct callsign_node_info node;
@@ -396,12 +415,16 @@ int main(int argc, char **argv)
     while (rest != NULL && config.endpoints_count < CALLSIGN_ENDPOINTS_MAX) {
         endpoints[config.endpoints_count++] = strsep(&rest, ",");
     }
-    if (argc < 3 || callsign_new(&config, why, &c) != CALLSIGN_DONE) {
+    if (argc < 2 || callsign_new(&config, why, &c) != CALLSIGN_DONE) {
         (void)fprintf(stderr, "driver: %s\n", why);
         return 2;
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    if (strcmp(argv[1], "watch") == 0) {
+    if (strcmp(argv[1], "lookups") == 0) {
+        run_lookups(c);
+    } else if (argc < 3) {
+        abort();
+    } else if (strcmp(argv[1], "watch") == 0) {
         watch_names(c, argv[2], argv + 3);
     } else if (strcmp(argv[1], "node") == 0) {
         print_node(c, argv[2]);

@@ -99,7 +99,7 @@ static void rig_open(struct rig *r, const char *first, const char *second, uint3
     char why[CHANNEL_WHY_MAX];
 
     assert_true(transport_new(endpoints, second != NULL ? 2 : 1, &config, why, &r->transport));
-    r->channel = transport_take(r->transport);
+    r->channel = transport_take(r->transport, &(struct transport_session){.ttl_ms = 0});
     assert_non_null(r->channel);
     r->answer = channel_answer(r->channel);
     r->timeout_ms = timeout_ms;
@@ -601,7 +601,7 @@ static void sends_the_token(void **state)
 
     (void)state;
     assert_true(transport_new(&url, 1, &config, why, &r.transport));
-    r.channel = transport_take(r.transport);
+    r.channel = transport_take(r.transport, &(struct transport_session){.ttl_ms = 0});
     for (int kind = TRANSPORT_READ; kind <= TRANSPORT_ONCE; kind++) {
         assert_int_equal(rig_do(&r, kind == TRANSPORT_READ ? &read_request : &write_request, kind),
                          TRANSPORT_ANSWERED);
