@@ -25,6 +25,7 @@
 enum {
     CONNECT_TIMEOUT_MS = 1300,     /* for one address; a lost SYN is repeated after 1 s */
     TLS_CONNECT_TIMEOUT_MS = 3000, /* a busy server may need seconds for the handshake */
+    HANDSHAKE_ATTEMPTS_N = 3,      /* if an alarm tries other connections meanwhile */
     HANDSHAKE_AGE_MAX_MS = 30000,  /* including the pauses between attempts */
     PATIENCE_MS = 300,             /* wait for a name server if older addresses are known */
     STEP_MS = 100,                 /* interval of checks for an interrupt while connecting */
@@ -421,7 +422,8 @@ static CURLcode perform(struct connection *c, uint64_t until_ms)
 /* Waits for up to timeout_ms of the handshake_ms that a TLS connection may still take. */
 static CURLcode finish_connecting(struct connection *c, uint64_t timeout_ms, uint64_t handshake_ms)
 {
-    const uint64_t wait_ms = MIN(timeout_ms, handshake_ms);
+    const uint64_t most_ms = MIN(handshake_ms, TLS_CONNECT_TIMEOUT_MS);
+    const uint64_t wait_ms = MIN(timeout_ms, most_ms);
     const CURLcode code = perform(c, clock_now_ms() + wait_ms);
 
     c->handshake_ms = 0;
@@ -464,7 +466,9 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
         c->multi = new_multi();
     }
     if (c->multi != NULL && curl_multi_add_handle(c->multi, c->curl) == CURLM_OK) {
-        code = finish_connecting(c, timeout_ms, TLS_CONNECT_TIMEOUT_MS);
+        const uint64_t attempts = c->alarm != NULL ? HANDSHAKE_ATTEMPTS_N : 1;
+
+        code = finish_connecting(c, timeout_ms, attempts * TLS_CONNECT_TIMEOUT_MS);
     }
     if (c->curl != NULL) {
         (void)curl_easy_setopt(c->curl, CURLOPT_CONNECT_TO, NULL);
@@ -541,7 +545,7 @@ static CURLcode connect_endpoint(struct connection *c, const char *endpoint, uin
         const CURLcode code = finish_connecting(c, timeout_ms, c->handshake_ms);
         const uint64_t spent_ms = clock_now_ms() - begun_ms;
 
-        if (code == CURLE_OK || spent_ms >= timeout_ms) {
+        if (code == CURLE_OK || c->handshake_ms != 0 || spent_ms >= timeout_ms) {
             return code;
         }
         timeout_ms -= spent_ms;

@@ -47,8 +47,8 @@ struct transport {
     char *urls[TRANSPORT_ENDPOINTS_MAX];
     /* The last replica that answered at each endpoint; 0: not known. */
     _Atomic(uint64_t) replicas[TRANSPORT_ENDPOINTS_MAX];
-    _Atomic(uint64_t) round_trips_ms;              /* SMOOTHING times the average; 0: not known */
-    _Atomic(uint64_t) heartbeat_ms;                /* how long the last answered heartbeat took */
+    _Atomic(uint64_t) round_trips_ms; /* SMOOTHING times the average; 0: not known */
+    _Atomic(uint64_t) slowest_ms;     /* the slowest recent response; each later one halves it */
     atomic_uint measured[TRANSPORT_ENDPOINTS_MAX]; /* up to MEASURED_N */
     size_t count;
     atomic_size_t current; /* the endpoint to begin with */
@@ -265,12 +265,13 @@ static struct channel *take_idle(struct transport *t, const char *url)
     return NULL;
 }
 
-/* After a silence, the other connections to the endpoint are probably dead too. */
-static void distrust_idle(struct transport *t, const char *url)
+/* After a silence, the other connections to the endpoint are probably dead too, unless they were
+ * used meanwhile. */
+static void distrust_idle(struct transport *t, const char *url, uint64_t since_ms)
 {
     (void)pthread_mutex_lock(&t->lock);
     for (size_t i = 0; i < t->idle_count; i++) {
-        if (channel_is_at(t->idle[i], url)) {
+        if (channel_is_at(t->idle[i], url) && channel_used_ms(t->idle[i]) <= since_ms) {
             channel_disconnect(t->idle[i]);
         }
     }
@@ -353,7 +354,9 @@ uint64_t transport_patience_ms(const struct transport *t)
 static void note_round_trip(struct transport *t, uint64_t ms)
 {
     const uint64_t sum = atomic_load_explicit(&t->round_trips_ms, memory_order_relaxed);
+    const uint64_t slowest_ms = atomic_load_explicit(&t->slowest_ms, memory_order_relaxed);
 
+    atomic_store_explicit(&t->slowest_ms, MAX(ms, slowest_ms / 2), memory_order_relaxed);
     atomic_store_explicit(&t->round_trips_ms, sum - sum / SMOOTHING + ms, memory_order_relaxed);
 }
 
@@ -518,7 +521,6 @@ static void note_success(struct attempts *j, const struct hedge_result *r)
     }
     note_round_trip(t, r->took_ms);
     if (is_heartbeat) {
-        atomic_store(&t->heartbeat_ms, r->took_ms);
         measure_endpoint(t, r);
     } else if (atomic_load(&t->measured[r->index]) < MEASURED_N) {
         atomic_fetch_add(&t->measured[r->index], 1);
@@ -548,7 +550,7 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
         return ROUND_OVER;
     }
     if (was_silent && !cancel_is_set(j->wanted->cancel)) {
-        distrust_idle(t, t->urls[r->index]);
+        distrust_idle(t, t->urls[r->index], r->begun_ms);
     }
     if (attempt == CHANNEL_LOST && j->lost_since_ms == 0) {
         j->lost_since_ms = r->begun_ms;
@@ -683,15 +685,17 @@ static void plan_hedge(struct attempts *j)
     if (session->renewed_ms == 0) {
         return;
     }
-    slow_ms = 2 * atomic_load(&j->transport->heartbeat_ms);
+    slow_ms = atomic_load(&j->transport->slowest_ms);
     h->pace.interval_ms = MIN(ttl_ms / HEARTBEAT_REPEAT_PARTS, REPEAT_MS);
     h->patience_ms = MAX(h->patience_ms, h->pace.interval_ms / 2);
     /* After slow responses too, all endpoints are tried before the deadline. */
     h->patience_ms = MIN(h->patience_ms, time_left_ms(j) / MAX(h->count, 2));
-    h->pace.interval_ms = MAX(h->pace.interval_ms, slow_ms);
+    h->pace.interval_ms = MAX(h->pace.interval_ms, 2 * slow_ms);
     if (j->begun_ms < session->renewed_ms + ttl_ms) {
         h->pace.urgent_ms = session->renewed_ms + ttl_ms * 2 / 3; /* holders need time to stop */
         h->pace.least_ms = MIN(ttl_ms / HEARTBEAT_HURRY_PARTS, REPEAT_MS);
+        /* More handshakes would make a slow replica even slower. */
+        h->pace.least_ms = MAX(h->pace.least_ms, MIN(slow_ms, ttl_ms / 4));
     }
 }
 
