@@ -182,6 +182,8 @@ void head_add(struct head *h, const char *name, const char *value)
         }
     } else if (strcasecmp(name, "Callsign-Ping") == 0) {
         h->wants_pings = true;
+    } else if (strcasecmp(name, "Callsign-Names-Only") == 0) {
+        h->names_only = true;
     } else if (strcasecmp(name, "Idempotency-Key") == 0) {
         add_once(h, &h->idempotency_key, value, "Idempotency-Key appears twice");
     } else if (condition_is_header(name)) {

@@ -35,6 +35,7 @@ struct head {
     bool expects_continue;
     bool accepts_events; /* Accept has text/event-stream, as browsers send it for an EventSource */
     bool wants_pings;    /* the client asked for pings with Callsign-Ping */
+    bool names_only;     /* the request has Callsign-Names-Only */
     uint64_t content_length;
     const char *host;   /* NULL if absent */
     const char *origin; /* the origin of the page that sent the request; NULL if absent */

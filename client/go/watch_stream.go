@@ -159,7 +159,7 @@ func (w *watcher) beginLimit() time.Duration {
 func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt {
 	r := &request{
 		method: http.MethodGet, path: "/api/watch", query: w.query, lane: laneStream,
-		header: map[string]string{"Callsign-Ping": "1"},
+		header: map[string]string{"Callsign-Ping": "1", "Callsign-Names-Only": "1"},
 	}
 	w.partial, w.listing = nil, nil
 	if w.resumable {

@@ -104,6 +104,7 @@ void api_watch_get_answer(struct exchange *x)
         .caller_id = x->caller_id,
         .accepts_stale = x->query.consistency == SERVICE_STALE,
         .pings = x->head.wants_pings,
+        .names_only = x->head.names_only,
     };
 
     if (!auth_renew(x)) {

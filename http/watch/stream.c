@@ -158,6 +158,18 @@ static bool shows_node(const struct stream *s, const struct history_change *c)
     return s->with_nodes && c->node != NULL && may_read;
 }
 
+/* Without names_only, the start of N programs with a lease and a watch each causes N * N / 2
+ * events. */
+static bool is_wanted(const struct stream *s, const struct history_change *c)
+{
+    const bool is_of_lease = c->kind == HISTORY_NODE_UP || c->kind == HISTORY_NODE_CHANGED;
+
+    if (s->names_only && is_of_lease) {
+        return shows_node(s, c) && c->node_has_names;
+    }
+    return !c->is_quiet || shows_node(s, c);
+}
+
 static void on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
 {
     struct stream *s = stream_of(w);
@@ -165,7 +177,7 @@ static void on_change(struct watcher *w, const struct history_change *c, struct 
     const bool with_node = shows_node(s, c);
     struct event **event = with_node ? &forms->with_node : &forms->plain;
 
-    if (s->cut || comes_as_entry(s, c) || (c->is_quiet && !with_node)) {
+    if (s->cut || comes_as_entry(s, c) || !is_wanted(s, c)) {
         return;
     }
     if (*event == NULL) {
@@ -507,6 +519,7 @@ struct stream *stream_new(struct hub *h, const struct stream_start *start)
     s->accepts_stale = start->accepts_stale;
     s->with_nodes = start->with_nodes;
     s->pings = start->pings;
+    s->names_only = start->names_only;
     s->queue.ids_are_positions = start->ids_are_positions;
     s->ids_are_strings = start->ids_are_strings;
     list_push_back(&h->streams, &s->link);

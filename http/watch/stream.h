@@ -59,7 +59,7 @@ struct stream {
     bool overflowed; /* too much is unsent, so the stream will be cut */
     bool cut;        /* its connection is closing */
     bool ids_are_strings;
-    bool with_nodes, accepts_stale, pings; /* see stream_start */
+    bool with_nodes, accepts_stale, pings, names_only; /* see stream_start */
 
     /* The source of entries in state ENTRIES. NULL if it was released and a newer view is
      * needed. */
@@ -90,6 +90,7 @@ struct stream_start {
     uint64_t caller_id;        /* the lunatic node that owns the token, or 0 */
     bool accepts_stale;        /* the stream continues while the replica is not up to date */
     bool pings;                /* the client wants at least a comment every second */
+    bool names_only;           /* it wants no events about leases that change no entry */
 };
 
 struct stream *stream_new(struct hub *h, const struct stream_start *start);

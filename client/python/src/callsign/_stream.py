@@ -204,7 +204,7 @@ class Stream:
 
     async def _connect(self, index: int, begin: float) -> Response | None:
         """Reads one stream until it ends. Returns a response that is not a stream."""
-        headers = {"Callsign-Ping": "1"}
+        headers = {"Callsign-Ping": "1", "Callsign-Names-Only": "1"}
         if self._place is not None and self._mark:
             headers["Callsign-Mark"] = self._mark
         query = {**self._query, "after": self._place}

@@ -1,0 +1,20 @@
+"""A stream with Callsign-Names-Only has the events that change entries, and no others."""
+
+import pytest
+
+import watch
+
+
+@pytest.mark.parametrize("query, of_holder", [("", []), ("node=true", ["node_changed"])])
+def test_leases_without_names_cause_no_events(new_cluster, query, of_holder):
+    replica = new_cluster(1).start().wait_ready()[1]
+    lease = {"ttl_ms": 60000, "address": "first:1"}
+    with watch.Stream(replica.http_port, query, headers={"Callsign-Names-Only": "1"}) as stream:
+        stream.until("synced")
+        replica.ask("PUT", "/api/nodes/3", lease)
+        replica.ask("PUT", "/api/registry/a", {"node_id": 3, "process_id": 1})
+        replica.ask("PUT", "/api/nodes/3", {**lease, "address": "second:1"})
+        replica.ask("PUT", "/api/nodes/3?incarnation=new", lease, {"Idempotency-Key": "restart"})
+        events = stream.until("node_down")
+    assert [event.kind for event in events] == ["put", *of_holder, "node_down"]
+    assert all(event.id is not None for event in events)
