@@ -38,10 +38,14 @@ static bool serves_lease(const struct exchange *x)
     return may_serve_lease(x);
 }
 
-/* Probes are answered even if there are too many connections. */
+/* Probes are answered even if there are too many connections. So are requests for the metrics, which
+ * report that. */
 static bool is_surplus(const struct exchange *x)
 {
-    return x->conn->surplus && x->route != ROUTE_LIVEZ && x->route != ROUTE_READYZ;
+    const bool monitors =
+        x->route == ROUTE_LIVEZ || x->route == ROUTE_READYZ || x->route == ROUTE_METRICS;
+
+    return x->conn->surplus && !monitors;
 }
 
 /* Whether the queue to the core has a place for x. */

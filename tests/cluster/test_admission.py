@@ -69,7 +69,9 @@ def test_polls_count_as_streams(limited: clusters.Replica, stack: contextlib.Exi
     assert session.request("POST", HEARTBEAT).status == 200
     assert limited.ask("PUT", "/api/nodes/3", LEASE).status == 200
     stack.close()
-    clusters.eventually("the places are free", lambda: limited.metric("callsign_http_streams") == 0)
+    # The polls end together, and may fill the queue to the core for a moment.
+    free = b"\ncallsign_http_streams 0\n"
+    clusters.eventually("the places are free", lambda: free in limited.ask("GET", "/metrics").body)
 
 
 def test_full_replica_serves_leases(limited: clusters.Replica, stack: contextlib.ExitStack) -> None:
@@ -78,6 +80,7 @@ def test_full_replica_serves_leases(limited: clusters.Replica, stack: contextlib
     check_refused(limited.ask("PUT", "/api/nodes/3", LEASE))
     check_refused(limited.ask("POST", "/api/locks", {"node_id": 2, "acquire": [TICKET]}))
     assert limited.ask("GET", "/readyz").status == 200
+    assert limited.metric("callsign_http_streams") == STREAMS
     assert limited.ask("POST", HEARTBEAT).status == 200
     assert limited.ask("GET", "/api/nodes/1/locks").status == 200
     released = limited.ask("POST", "/api/locks", {"node_id": 1, "release": [TICKET]})
