@@ -26,5 +26,9 @@ def post_worker_init(worker: Any) -> None:
     threading.Thread(target=keep_name, args=[worker]).start()
 
 
+def worker_int(worker: Any) -> None:
+    raise SystemExit(0)  # gunicorn would raise it later, which can interrupt the wait for keep_name
+
+
 def worker_exit(server: Any, worker: Any) -> None:
     worker.alive = False  # also after an error
