@@ -77,7 +77,7 @@ static void interrupt_others(struct hedge *h, const struct hedge_flight *winner)
     for (struct list *at = h->helpers.next; at != &h->helpers; at = at->next) {
         const struct hedge_flight *f = LIST_ENTRY(at, struct hedge_flight, link);
 
-        if (f != winner) {
+        if (winner == NULL || f != winner) {
             channel_interrupt(f->channel);
         }
     }
