@@ -83,7 +83,7 @@ def judge(released, folder, daemon, command, modules):
            # that they know.
            "CALLSIGN_HTTP_NAME": "a"}
     # Variables of the test run that started this test.
-    env = {k: v for k, v in env.items() if not k.startswith("PYTEST_")}
+    env = {k: v for k, v in env.items() if not k.startswith(("PYTEST_", "CALLSIGN_RELEASE"))}
     done = clusters.run("/usr/bin/python3", "-m", "pytest", "-p", "no:cacheprovider", "-q",
                         "-m", "not alone and not released",
                         "-n", os.cpu_count() * 2, "--dist", "loadscope",
