@@ -11,7 +11,7 @@ Modes, up to million by default:
     distance      rates with round trips of 2, 30 and 150 ms between the members (as root)
     handshakes    CPU of a new HTTPS connection, and 4,000 clients that reconnect at once
     million       RSS, disk and restart with 1,000,000 names
-    fleet         3,000 programs with locks while one member fails, next to etcd: 20 minutes
+    fleet         3,000 programs with locks while one member fails, next to etcd
     compare       CPU time of a plain put, next to that of another callsignd (--other)
     connections   1 to 1024 of them
     replicas      1, 3 and 5
