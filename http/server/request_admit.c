@@ -38,8 +38,8 @@ static bool serves_lease(const struct exchange *x)
     return may_serve_lease(x);
 }
 
-/* Probes are answered even if there are too many connections. So are requests for the metrics, which
- * report that. */
+/* Probes are answered even if there are too many connections. So are requests for the metrics,
+ * which report that. */
 static bool is_surplus(const struct exchange *x)
 {
     const bool monitors =
