@@ -108,7 +108,9 @@ def under_load(cluster, victim, fails, lives):
     with writers.Writers(cluster) as load:
         load.wait_progress(10)
         with fails:
-            outcome = ended_or_went_on(victim, load)
+            ended_or_went_on(victim, load)
+        # An error in the last moment may still end the replica.
+        outcome = ended_or_went_on(victim, load)
         check_ending(victim, outcome, lives)
         cluster.wait_ready()
         load.wait_progress(10)
