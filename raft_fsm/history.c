@@ -34,7 +34,7 @@ struct item {
     uint64_t revision;
     uint64_t env_id;
     uint64_t node_id;      /* PUT: the owner; changes of a node: that node */
-    uint64_t process_id;   /* for a departed name, this holds ended_by */
+    uint64_t process_id;   /* a departed name: ended_by; NODE_DOWN: absent_bits */
     struct owner previous; /* NODE_DOWN: its process_id is the number of names */
     uint64_t time_ms;
     const struct node_info *node; /* in a copy that the chunk holds, or NULL */
@@ -383,6 +383,12 @@ void history_add_node(struct history *h, const struct node_info *node, struct hi
     h->open->node_has_names = node->names > 0;
 }
 
+void history_add_absent_bits(struct history *h, uint64_t bits)
+{
+    CHECK(h->open != NULL && h->open->kind == HISTORY_NODE_DOWN);
+    h->open->process_id = bits;
+}
+
 void history_make_quiet(struct history *h)
 {
     CHECK(h->open != NULL);
@@ -540,6 +546,7 @@ static void read_change(const struct item *i, struct history_change *ret_change)
     if (history_is_of_node(ret_change)) {
         ret_change->node_id = i->node_id;
         ret_change->names_removed = i->previous.process_id;
+        ret_change->absent_bits = i->process_id;
         return;
     }
     ret_change->previous = i->previous;

@@ -81,6 +81,7 @@ struct history_change {
     struct owner previous;
     uint64_t node_id;       /* the node, if the change is about a node */
     uint64_t names_removed; /* NODE_DOWN: number of removed names */
+    uint64_t absent_bits;   /* NODE_DOWN: prefix_bits() that no removed name has */
     uint64_t ended_by;      /* for a departed name: its node went down at this revision or before */
     /* The lease of the owner (PUT) or of the node (NODE_UP, NODE_CHANGED) after this change,
      * without the number of its names. It is NULL if there is no lease. It lives as long as the
@@ -130,6 +131,8 @@ void history_node_changed(struct history *h, uint64_t node_id, const char *addre
 /* Adds a lease to the last change, which must not be committed yet. `hint` belongs to this lease:
  * the lease is copied only if no change that is kept refers to it. */
 void history_add_node(struct history *h, const struct node_info *node, struct history_hint *hint);
+/* Sets `absent_bits` of the last change, which must be a NODE_DOWN that is not committed yet. */
+void history_add_absent_bits(struct history *h, uint64_t bits);
 /* Hides the last change from cursors without `with_quiet`. It must be the only one of its revision,
  * and not committed yet. */
 void history_make_quiet(struct history *h);

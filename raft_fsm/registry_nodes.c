@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "command.h"
 #include "history.h"
+#include "prefix_bits.h"
 #include "registry_internal.h"
 
 /* --- Commands --------------------------------------------------------------- */
@@ -54,6 +55,22 @@ static void end_names(struct registry *r, struct node *node, uint64_t revision)
     nodes_end_entries(&r->nodes, node, revision);
 }
 
+/* Returns prefix_bits() that no name of the node has. */
+static uint64_t find_absent_bits(const struct node *node)
+{
+    uint64_t present = 0;
+
+    if (node->count > PREFIX_BITS_NAMES_MAX) {
+        return 0;
+    }
+    for (struct list *at = node->records.next; at != &node->records; at = at->next) {
+        const struct record *record = LIST_ENTRY(at, struct record, link);
+
+        present |= prefix_bits(record->env_id, record->name, record->name_len);
+    }
+    return ~present;
+}
+
 /* Ends the lease, and with it the names, claims and locks of the node. */
 static void end_lease(struct registry *r, struct node *node, enum lock_end end, struct verdict *v)
 {
@@ -68,6 +85,7 @@ static void end_lease(struct registry *r, struct node *node, enum lock_end end, 
     v->removed = node->count;
     if (r->history != NULL) {
         history_node_down(r->history, node->id, node->count, terms.revision);
+        history_add_absent_bits(r->history, find_absent_bits(node));
     }
     v->changed = true;
     end_names(r, node, terms.revision);

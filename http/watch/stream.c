@@ -158,14 +158,17 @@ static bool shows_node(const struct stream *s, const struct history_change *c)
     return s->with_nodes && c->node != NULL && may_read;
 }
 
-/* Without names_only, the start of N programs with a lease and a watch each causes N * N / 2
- * events. */
+/* Without names_only, N programs with a lease and a watch each cause N * N / 2 events when they
+ * start, and again when they end. */
 static bool is_wanted(const struct stream *s, const struct history_change *c)
 {
     const bool is_of_lease = c->kind == HISTORY_NODE_UP || c->kind == HISTORY_NODE_CHANGED;
 
     if (s->names_only && is_of_lease) {
         return shows_node(s, c) && c->node_has_names;
+    }
+    if (s->names_only && c->kind == HISTORY_NODE_DOWN) {
+        return (s->watcher.member.filter->bits & c->absent_bits) == 0;
     }
     return !c->is_quiet || shows_node(s, c);
 }

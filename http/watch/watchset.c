@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "prefix_bits.h"
 
 enum { BUCKETS_MIN = 64 };
 
@@ -158,6 +159,7 @@ struct watch_filter *watchset_hold(struct watchset *s, const struct watch_filter
     f = find(s, &w);
     if (f == NULL) {
         f = insert(s, &w);
+        f->bits = prefix_bits(f->env_id, f->text, f->text_len);
     }
     f->holders++;
     return f;

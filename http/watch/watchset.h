@@ -30,6 +30,7 @@ struct watch_filter {
     struct watch_filter *next; /* the next filter in the same bucket */
     unsigned holders;
     uint64_t hash;
+    uint64_t bits; /* prefix_bits() of the text */
     uint64_t env_id;
     uint64_t node_id;
     bool by_node;
