@@ -36,6 +36,8 @@ enum { RESTING_MS = 2000, RESTING_SWEEPS = 4 };
 
 /* Memory is trimmed after this time without a request, so that busy connections keep theirs. */
 enum { TRIM_AFTER_MS = 100 };
+/* The same for a long poll. A session would otherwise fault its pages in with each heartbeat. */
+enum { TRIM_POLL_AFTER_MS = 3000 };
 
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms)
 {
@@ -340,7 +342,8 @@ static void trim_if_quiet(const struct conn_table *t, struct conn *c)
     const bool is_quiet =
         c->phase == CONN_IDLE || c->phase == CONN_SESSION || c->phase == CONN_POLL;
     const uint64_t quiet_ms = t->now_ms - c->since_ms;
-    const bool is_due = quiet_ms >= TRIM_AFTER_MS && quiet_ms < t->idle_timeout_ms / 2;
+    const uint64_t after_ms = c->phase == CONN_POLL ? TRIM_POLL_AFTER_MS : TRIM_AFTER_MS;
+    const bool is_due = quiet_ms >= after_ms && quiet_ms < t->idle_timeout_ms / 2;
 
     if (is_quiet && is_due && !c->trimmed) {
         c->trimmed = true;

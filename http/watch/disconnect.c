@@ -65,7 +65,8 @@ void disconnect_watch(struct exchange *x)
     }
     list_init(&x->disconnect.link);
     x->disconnect.watched = true;
-    if (!x->conn->has_keepalive) {
+    /* A shorter wait is over before the probes could end it. */
+    if (!x->conn->has_keepalive && x->query.wait >= DISCONNECT_PROBES_S) {
         x->conn->has_keepalive = true;
         enable_keepalive(x->conn->fd);
     }

@@ -13,7 +13,7 @@
  * is then written without libmicrohttpd, and the connection closes.
  *
  * If the machine of a client disappears, this is noticed DISCONNECT_PROBES_S seconds after its last
- * sign of life.
+ * sign of life, if its request waits for that long.
  *
  * A client that leaves after the last check, while its response is on the way, keeps the claim: it
  * may have read the response.

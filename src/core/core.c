@@ -17,6 +17,8 @@ enum { SCAN_MS = 20 };
 /* The same for waits for locks. The polls that one scan ends, and the heartbeats that follow them,
  * share wake-ups and rounds of the read gate. */
 enum { POLLS_SCAN_MS = 50 };
+/* A scan costs a cache miss for each poll, so many are scanned less often. */
+enum { MANY_POLLS = 256, MANY_POLLS_SCAN_MS = 100 };
 /* Requests whose deadlines are checked in one iteration: about 0.2 ms. */
 enum { SCAN_REQUESTS = 4096 };
 /* Entries of dead nodes that are freed in one iteration: about a millisecond. */
@@ -483,7 +485,7 @@ void core_turn(struct core *c)
     core_claims_turn(c);
     core_locks_turn(c);
     scan_deadlines(c, &c->requests, SCAN_MS);
-    scan_deadlines(c, &c->polls, POLLS_SCAN_MS);
+    scan_deadlines(c, &c->polls, c->polls.count < MANY_POLLS ? POLLS_SCAN_MS : MANY_POLLS_SCAN_MS);
     c->busy |= registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
     c->busy |= fsm_reclaim(&c->consensus.fsm);
     c->busy |= core_runtimes_turn(c);

@@ -123,5 +123,5 @@ def test_request_survives_the_trimming_of_its_memory(limited: clusters.Replica) 
     with limited.api() as a:
         assert a.request("POST", HEARTBEAT).status == 200
         assert a.request("POST", HEARTBEAT).status == 200
-        answer = a.request("GET", "/api/nodes/2/locks?wait=1", headers=headers)
+        answer = a.request("GET", "/api/nodes/2/locks?wait=4", headers=headers)
     assert (answer.status, answer.headers["x-request-id"]) == (200, "kept")
