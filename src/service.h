@@ -425,6 +425,7 @@ struct service_request {
      * unknown. */
     uint64_t proposed_ms;
     uint64_t leader_id;              /* the leader that this replica knows; 0: none */
+    uint32_t spread_ms;              /* HEARTBEAT: core_spread_ms() */
     struct service_cluster *cluster; /* result of CLUSTER; the caller calls free() */
     struct service_page *page;       /* result of a successful LIST; the caller calls free() */
     /* Result of a successful NODES, or READ with by_node. The caller calls free(). */

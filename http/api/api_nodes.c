@@ -166,6 +166,10 @@ void api_nodes_beat_answer(struct exchange *x)
         buf_put_string(&x->out, ",\"locks\":");
         api_nodes_put_proof(&x->out, &r->ask.locks);
     }
+    if (r->spread_ms > 0) {
+        buf_put_string(&x->out, ",\"spread_ms\":");
+        buf_put_decimal(&x->out, r->spread_ms);
+    }
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, JSON_CONTENT_TYPE);
 }

@@ -207,6 +207,10 @@ void core_turn(struct core *c);
 void core_drain(struct core *c);
 bool core_idle(const struct core *c);
 
+/* Returns the time that the clients of a failed replica should take to move. It is 0 if there are
+ * few leases. */
+uint32_t core_spread_ms(const struct core *c);
+
 /* Answers the remaining requests and closes libraft. Then calls `closed`. */
 void core_close(struct core *c, void (*closed)(void *data));
 void core_fini(struct core *c);

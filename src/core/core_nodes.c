@@ -1,3 +1,5 @@
+#include <sys/param.h>
+
 #include "core/core.h"
 #include "core/core_internal.h"
 #include "core/core_nodelist.h"
@@ -22,6 +24,18 @@ static bool has_same_proof(const struct core *c, const struct lease_ask *a)
            own.waiting == a->locks.waiting && own.lost == a->locks.lost;
 }
 
+/* A new connection costs each side about a millisecond. A few do not delay other heartbeats. */
+uint32_t core_spread_ms(const struct core *c)
+{
+    enum { LEASES_MIN = 200, MS_PER_LEASE = 2, SPREAD_MAX_MS = 4000 };
+    const uint64_t leases = registry_nodes_up(c->consensus.fsm.registry);
+
+    if (leases < LEASES_MIN) {
+        return 0;
+    }
+    return (uint32_t)MIN(leases * MS_PER_LEASE, SPREAD_MAX_MS);
+}
+
 /* The leader sums up all environments. For a token that is bound to some, the summary comes from
  * the state of this replica, which may have to catch up first. */
 static void on_beat(struct lease_ask *a, enum err err)
@@ -31,6 +45,7 @@ static void on_beat(struct lease_ask *a, enum err err)
 
     /* The leader's revision, which this replica may not have applied yet. */
     r->revision = a->revision;
+    r->spread_ms = core_spread_ms(c);
     if (err != ERR_OK || r->tenant.envs_count == 0 || !lock_proof_any(&a->locks)) {
         core_answer(c, r, err);
     } else if (has_same_proof(c, a)) {

@@ -111,6 +111,8 @@ struct replica {
     struct storage *storage;
     enum storage_space space;
     uint64_t space_checked_ms;
+    uint64_t link_lost_ms; /* when a link from another replica last ended, or 0 */
+    uint64_t stop_ms;      /* when a delayed stop begins, or 0 */
     struct net net;
     struct peers *peers;
     struct greeting greeting;   /* the greeting last sent to the other replicas */
