@@ -17,6 +17,7 @@ const (
 // over the replicas that are near.
 type home struct {
 	heartbeats atomic.Int32 // in flight
+	crowd
 
 	mu        sync.Mutex
 	shuffled  []int         // all endpoints; the first is the home. Replaced, never modified.
@@ -59,6 +60,10 @@ func (h *home) heartbeatOrder(ttl time.Duration) (order []int, isSurvey bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	order = withFirst(h.shuffled, h.current)
+	if h.isCongested() {
+		h.returnAt = 0
+		return order, false
+	}
 	if h.current != h.shuffled[0] {
 		if h.returnAt == 0 {
 			h.returnAt = leaseClock() + between(ttl, 5*ttl/2)
@@ -117,6 +122,15 @@ func (h *home) measure(endpoint int, took time.Duration) {
 			h.shuffled, h.returnAt = withFirst(h.shuffled, other), leaseClock()
 			return
 		}
+	}
+}
+
+// noteDelay records how long a heartbeat took with all its attempts, or how late a poll ended.
+func (h *home) noteDelay(delay time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if delay > 3*h.distances[h.shuffled[0]].fastest+queueMargin {
+		h.noteTrouble()
 	}
 }
 

@@ -27,10 +27,10 @@ type locker struct {
 	ctx     context.Context // ends with the lease, or with stop
 	cancel  context.CancelFunc
 
-	clockOnce, pollOnce sync.Once
-	poller              poller
-	firstBatch          chan struct{} // starts the polls
-	senderEnded         chan struct{}
+	clockOnce   sync.Once
+	poller      poller
+	pollNow     chan struct{} // starts the polls, or ends their rest
+	senderEnded chan struct{}
 
 	mu sync.Mutex
 	tickets
@@ -40,11 +40,12 @@ type locker struct {
 	senders          int
 	isSenderStarting bool // a sender has not yet taken its first batch
 	isPaused         bool // batches wait for a proof
+	isPolling        bool // polls have begun, and do not rest
 }
 
 func (c *Client) newLocker(nodeID uint64, ttl time.Duration, h *health, history *historyTracker) *locker {
 	k := &locker{c: c, leaseID: leaseID{nodeID: nodeID, ttl: ttl}, health: h, tickets: newTickets(history)}
-	k.firstBatch, k.senderEnded = make(chan struct{}, 1), make(chan struct{}, 1)
+	k.pollNow, k.senderEnded = make(chan struct{}, 1), make(chan struct{}, 1)
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	return k
 }
@@ -284,10 +285,11 @@ func (k *locker) runSender(client context.Context) {
 		k.mu.Unlock()
 		k.clockOnce.Do(func() { go k.watchClock() })
 		err := k.send(&b)
-		if !permanent(err) { // a cluster without locks gets no polls
-			k.pollOnce.Do(func() { notify(k.firstBatch) })
-		}
 		k.mu.Lock()
+		if !k.isPolling && !permanent(err) { // a cluster without locks gets no polls
+			k.isPolling = true
+			notify(k.pollNow)
+		}
 		givesUp := k.ended != nil && (client.Err() != nil || leaseClock() > proof.sent+removeLaterMax)
 		k.settleReleases(b, err, givesUp)
 		k.settleAcquires(b, err, proof)

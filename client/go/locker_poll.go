@@ -18,6 +18,7 @@ type poller struct {
 	isWanted  bool
 	result    chan error // of the running poll; nil without one
 	cancel    context.CancelFunc
+	endpoint  int
 	overdueAt time.Duration // on leaseClock
 	retryAt   time.Duration
 	failures  int
@@ -30,6 +31,7 @@ func (k *locker) awaitHeartbeat() {
 		p.cancel()
 		p.result = nil
 	}
+	k.restIfCongested()
 	// Without a poll after each heartbeat, those of a distant session would follow without a pause.
 	for mustPoll := true; ; mustPoll = false {
 		if p.isWanted && p.result == nil && leaseClock() >= p.retryAt {
@@ -42,6 +44,17 @@ func (k *locker) awaitHeartbeat() {
 		if isDue := k.awaitPoll(); isDue {
 			return
 		}
+	}
+}
+
+// restIfCongested pauses the polls of a session that only holds locks, which halves its requests.
+func (k *locker) restIfCongested() {
+	rest := k.c.t.home.congestionLeft()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if rest > 0 && k.working > 0 && k.working == len(k.byID) {
+		k.isPolling = false
+		k.poller.retryAt = leaseClock() + rest
 	}
 }
 
@@ -61,15 +74,22 @@ func (k *locker) awaitPoll() (isDue bool) {
 	case <-k.beatNow:
 		return true
 	case <-k.firstTicket:
-	case <-k.firstBatch:
-		p.isWanted = true
+	case <-k.pollNow:
+		p.isWanted, p.retryAt = true, 0
 	case <-timer.C:
+		if p.result != nil && k.renewal.ttl >= alternatingTTLMin && k.c.t.extraPatience() > 0 {
+			k.c.t.home.noteTrouble()
+			k.c.t.home.pass(p.endpoint) // it has had its time
+		}
 		return wakeAt == due
 	case err := <-p.result:
 		p.result = nil
 		if err != nil {
 			p.retryAt = leaseClock() + backoff(p.failures)
 			p.failures++
+			if p.failures == 1 && !permanent(err) {
+				k.awaitTurn()
+			}
 			return p.failures == 1 || permanent(err) // the heartbeat finds a replica that works
 		}
 		p.failures = 0
@@ -77,15 +97,29 @@ func (k *locker) awaitPoll() (isDue bool) {
 	return false
 }
 
+// awaitTurn spreads the heartbeats of the sessions whose replica has failed.
+func (k *locker) awaitTurn() {
+	home := k.c.t.home
+	home.noteTrouble()
+	spare := longer(k.renewal.sent+k.renewal.ttl/2-leaseClock(), 0)
+	if k.c.t.mayBeBalanced() {
+		spare /= 2
+	}
+	sleepOrWake(k.ctx, between(0, shorter(home.spread(), spare)), k.beatNow)
+}
+
 // heartbeatDue returns the latest time for the next heartbeat. A lease that never had a ticket skips
 // every second one.
 func (k *locker) heartbeatDue() time.Duration {
 	r := k.renewal
 	if k.poller.result != nil && r.ttl >= alternatingTTLMin {
-		return shorter(k.poller.overdueAt, r.sent+r.ttl/4+r.pollGrace())
+		return shorter(k.poller.overdueAt, r.sent+r.ttl/4+k.pollGrace())
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.poller.isWanted && !k.isPolling {
+		return r.sent + r.ttl/4
+	}
 	if k.hadTickets() {
 		return r.sent + r.interval()
 	}
@@ -97,9 +131,10 @@ func (k *locker) startPoll(hold time.Duration) {
 	ctx, cancel := context.WithCancel(k.ctx)
 	result := make(chan error, 1)
 	p.result, p.cancel = result, cancel
-	p.overdueAt = leaseClock() + hold + k.renewal.took + k.renewal.pollGrace()
+	p.overdueAt = leaseClock() + hold + k.renewal.took + k.pollGrace()
 	order := k.c.t.home.order()
 	endpoint := order[p.failures/pollFailuresMax%len(order)]
+	p.endpoint = endpoint
 	go func() {
 		defer cancel()
 		result <- k.poll(ctx, endpoint, hold)
@@ -113,7 +148,9 @@ func (k *locker) poll(ctx context.Context, endpoint int, hold time.Duration) err
 	var page ticketPage
 	r := k.newList(after, &page)
 	r.hold = hold
+	dueAt := leaseClock() + hold
 	err := k.c.t.doOnce(ctx, endpoint, r)
+	k.c.t.home.noteDelay(leaseClock() - dueAt)
 	if leaseEnded(err) {
 		k.noteFailure(err)
 	}
@@ -142,6 +179,7 @@ func (r renewal) pollHold() time.Duration {
 }
 
 // pollGrace returns how long a heartbeat waits for the connection of a late poll.
-func (r renewal) pollGrace() time.Duration {
-	return shorter(longer(r.ttl, alternatingTTLMin)/16, 2*time.Second)
+func (k *locker) pollGrace() time.Duration {
+	ttl := longer(k.renewal.ttl, alternatingTTLMin)
+	return shorter(ttl/16, 2*time.Second) + shorter(k.c.t.extraPatience(), ttl/10)
 }

@@ -147,18 +147,24 @@ func (r renewal) interval() time.Duration { return r.ttl / 6 }
 func (c *Client) heartbeat(ctx context.Context, of leaseID, l lane, last renewal) (renewal, lockSummary, error) {
 	c.t.home.heartbeats.Add(1)
 	defer c.t.home.heartbeats.Add(-1)
-	limit := longer(last.ttl/3, last.stopAt()-leaseClock())
+	limit := longer(last.ttl/3+c.t.extraPatience(), last.stopAt()-leaseClock())
 	ctx, cancel := context.WithTimeout(ctx, shorter(limit, c.t.timeout))
 	defer cancel()
 	var body struct {
-		TTLMillis int64       `json:"ttl_ms"`
-		Locks     lockSummary `json:"locks"`
+		TTLMillis    int64       `json:"ttl_ms"`
+		Locks        lockSummary `json:"locks"`
+		SpreadMillis uint32      `json:"spread_ms"`
 	}
+	began := leaseClock()
 	a, err := c.t.do(ctx, &request{
 		method: http.MethodPost, path: nodePath(of.nodeID) + "/heartbeat", query: incarnationQuery(of.incarnation),
 		lane: l, lease: last, isHeartbeat: true,
 		accept: into(&body, func() bool { return body.TTLMillis != 0 }),
 	})
+	if err == nil {
+		c.t.home.setSpread(body.SpreadMillis)
+	}
+	c.t.home.noteDelay(leaseClock() - began)
 	return newRenewal(a.sent, of.ttl, body.TTLMillis, a), body.Locks, err
 }
 

@@ -119,10 +119,10 @@ func (p *pool) take(ctx context.Context, l lane) (*connection, error) {
 	if p.busy[l] != nil && !acquire(ctx, p.busy[l]) {
 		return nil, ctx.Err()
 	}
-	c := p.takeIdle()
+	c := p.takeIdle(l)
 	for c != nil && !c.isUsable() {
 		c.abort()
-		c = p.takeIdle()
+		c = p.takeIdle(l)
 	}
 	if c == nil {
 		var err error
@@ -142,14 +142,21 @@ func (p *pool) leave(l lane) {
 	}
 }
 
-func (p *pool) takeIdle() *connection {
+// takeIdle returns the connection that was used last, or nil. A stream would not give it back, so it
+// does not get that of a lease.
+func (p *pool) takeIdle(l lane) *connection {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := len(p.idle) - 1
-	if last < 0 {
+	at := last
+	if at >= 0 && l == laneStream && p.idle[at] == p.owner.ofLease.Load() {
+		at--
+	}
+	if at < 0 {
 		return nil
 	}
-	c := p.idle[last]
+	c := p.idle[at]
+	p.idle[at] = p.idle[last]
 	p.idle[last] = nil
 	p.idle = p.idle[:last]
 	return c

@@ -227,17 +227,29 @@ func (c *call) patience(ctx context.Context) time.Duration {
 	if c.isPaced() {
 		return c.interval()
 	}
+	deadline, _ := ctx.Deadline()
+	if c.r.hold == 0 && c.t.home.isCongested() {
+		return longer(patience, shorter(c.t.home.spread(), time.Until(deadline)/2))
+	}
 	if c.r.hold == 0 {
 		return patience
 	}
-	deadline, _ := ctx.Deadline()
 	return time.Until(deadline) // the probe detects silence
 }
 
 func (c *call) isPaced() bool { return c.r.lease.ttl != 0 }
 
 // mayBeBalanced reports whether there are too few endpoints for each to be one replica.
-func (c *call) mayBeBalanced() bool { return len(c.order) < 3 }
+func (t *transport) mayBeBalanced() bool { return len(t.endpoints) < 3 }
+
+// extraPatience returns how much longer a lease waits for a response, because it is one of many.
+// Behind a balancer, it needs that time for further attempts.
+func (t *transport) extraPatience() time.Duration {
+	if t.mayBeBalanced() {
+		return 0
+	}
+	return t.home.spread() / 2
+}
 
 // interval returns the silence after which the request takes another connection. It grows, because
 // the replicas may only be slow. For a lease, it shrinks again as the time runs out.
@@ -256,17 +268,19 @@ func (c *call) interval() time.Duration {
 	d := shorter(lease.ttl/10, responseMax)
 	d = shorter(d, c.t.timeout/4)
 	d = growth * longer(d, shorter(2*lease.took, 2*d))
+	d += c.t.extraPatience()
 	left := lease.stopAt() - leaseClock()
 	if left < 0 {
 		left = lease.end() - leaseClock()
 	}
 	share := left / 2
-	if c.mayBeBalanced() {
+	if c.t.mayBeBalanced() {
 		share = left / 4 // each new connection may reach the same frozen replica
 	}
 	if left > 0 {
 		d = shorter(d, longer(share, lease.ttl/50))
 	}
+	d = longer(d, shorter(c.t.extraPatience(), lease.ttl/5))
 	return between(d*3/4, d*5/4)
 }
 
@@ -304,7 +318,7 @@ func (c *call) run(ctx context.Context) {
 func (c *call) awaitElection(ctx context.Context) {
 	first := c.order[0]
 	for c.isPaced() && c.pending == 0 && c.last[first].code == "no_leader" {
-		pause := backoff(2)
+		pause := backoff(2) + between(0, c.t.home.spread()/3)
 		if leaseClock()+pause >= c.repeatAt || !sleep(ctx, pause) {
 			return
 		}
@@ -321,7 +335,7 @@ func (c *call) visit(ctx context.Context, endpoint int) {
 		return
 	}
 	// Behind a balancer, the open connections may lead to a replica that is cut off.
-	isStuck := isDue && c.isPaced() && c.mayBeBalanced() && c.last[endpoint].status >= 500
+	isStuck := isDue && c.isPaced() && c.t.mayBeBalanced() && c.last[endpoint].status >= 500
 	if isStuck {
 		c.t.distrust(ctx, endpoint, 0)
 	} else if isRepeat {
@@ -344,6 +358,9 @@ func (c *call) visit(ctx context.Context, endpoint int) {
 // only take the connection of another request.
 func (c *call) mayRepeat() bool {
 	isCrowded := 2*len(c.t.running[c.r.lane]) > laneWidth[c.r.lane]
+	if c.t.extraPatience() > 0 && c.t.home.isCongested() {
+		return false
+	}
 	return c.r.hold == 0 && c.pending > 0 && c.pending < pendingMax && !isCrowded
 }
 

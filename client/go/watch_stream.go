@@ -18,6 +18,8 @@ const (
 	beginMax = 4 * time.Second
 	// returnMin is the shortest time for which a watch stays away from its home.
 	returnMin = 10 * time.Second
+	// spreadsMax limits the wait of a watch for the end of a congestion.
+	spreadsMax = 4
 )
 
 var errHomeIsBack = errors.New("the watch returns to its home")
@@ -62,6 +64,9 @@ func (w *watcher) run(ctx context.Context) error {
 			pause = a.retryAfter()
 		}
 		sleep(ctx, pause)
+		if w.served && !errors.Is(a.err, errNoHistory) {
+			w.yieldToCrowd(ctx)
+		}
 		if w.served && w.failures == 1 {
 			w.yieldToHeartbeats(ctx)
 			order = withFirst(w.t.home.order(), endpoint)
@@ -82,6 +87,25 @@ func (w *watcher) yieldToHeartbeats(ctx context.Context) {
 	sleep(ctx, between(0, shorter(4*waited, silenceMax)))
 }
 
+// yieldToCrowd lets the sessions of all clients move first. A long wait is reported as an outage.
+func (w *watcher) yieldToCrowd(ctx context.Context) {
+	home := w.t.home
+	began := leaseClock()
+	pause := between(home.spread(), 2*home.spread())
+	for {
+		if leaseClock()+pause-began > silenceMax {
+			w.reportOutage(ctx)
+		}
+		if !sleep(ctx, pause) || leaseClock()-began >= spreadsMax*home.spread() {
+			return
+		}
+		if !home.isCongested() && home.heartbeats.Load() == 0 {
+			return
+		}
+		pause = between(0, home.spread())
+	}
+}
+
 // awaitHome returns true when the home is ready and differs from the given endpoint, or false when
 // ctx ends. The next stream uses the connection of the check.
 func (w *watcher) awaitHome(ctx context.Context, endpoint int) bool {
@@ -89,7 +113,7 @@ func (w *watcher) awaitHome(ctx context.Context, endpoint int) bool {
 	r.accept = func(a *attempt) bool { return a.status == http.StatusOK }
 	for sleep(ctx, between(returnMin, 3*returnMin)) {
 		home := w.t.home.endpoint()
-		if home != endpoint && w.t.doOnce(ctx, home, r) == nil {
+		if home != endpoint && !w.t.home.isCongested() && w.t.doOnce(ctx, home, r) == nil {
 			return true
 		}
 	}
@@ -100,9 +124,12 @@ func (w *watcher) awaitHome(ctx context.Context, endpoint int) bool {
 func (w *watcher) noteFailure(ctx context.Context, endpoint int, err error) {
 	w.reasons[endpoint] = w.t.endpoints[endpoint] + ": " + err.Error()
 	w.failures++
-	if w.failures <= len(w.t.endpoints) {
-		return
+	if w.failures > len(w.t.endpoints) {
+		w.reportOutage(ctx)
 	}
+}
+
+func (w *watcher) reportOutage(ctx context.Context) {
 	outage := w.outage()
 	w.setProblem(outage)
 	if !w.offline {
@@ -169,7 +196,7 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	}
 	streamCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(w.beginLimit(), cancel)
+	silence := time.AfterFunc(w.beginLimit()+w.t.home.spread(), cancel)
 	defer silence.Stop()
 
 	resp, _, err := w.t.send(streamCtx, endpoint, r, with)
