@@ -132,10 +132,11 @@ class SlowLink(links.Link):
         super()._connect(client)
 
 
-@each_client_with_endpoints
+@each_client
 def test_a_slow_handshake_is_used(folder, client):
+    secure = [] if client == "rust" else ["--secure"]  # that driver is built without TLS
     with contextlib.ExitStack() as stack:
-        sandbox = stack.enter_context(sandboxes.Sandbox(folder, "--replicas", "1", "--secure"))
+        sandbox = stack.enter_context(sandboxes.Sandbox(folder, "--replicas", "1", *secure))
         origin, _, port = sandbox.endpoints[0].rpartition(":")
         link = SlowLink((api.HOST, 0), (api.HOST, int(port)))
         stack.callback(link.close)
@@ -175,6 +176,30 @@ def test_a_refused_watch_backs_off(scene, client):
     assert len(scene.gateway.seen("", began + 2)) <= 6
     scene.gateway.set(gateways.PASS)
     watcher.wait_for("synced")
+
+
+def make_crowd(scene):
+    with scene.replica.api() as connection:
+        for node in range(1, 201):
+            assert connection.request("PUT", f"/api/nodes/{node}", {"ttl_ms": 600000}).status == 200
+
+
+@each_client
+@pytest.mark.parametrize("fault", [gateways.LOSE_REQUEST, gateways.IGNORE])
+def test_a_session_in_a_crowd_moves_and_polls_again(scene, client, fault):
+    make_crowd(scene)
+    scene.add_gateway()
+    scene.add_gateway()
+    locker = scene.start(client, DEFAULT_TTL_S)
+    locker.lock("a")
+    home = clusters.eventually("a heartbeat passes", lambda: gateway_of(scene, HEARTBEAT))
+    home.interrupt(fault, POLL)
+    failed = time.monotonic()
+    for pattern in HEARTBEAT, POLL:
+        clusters.eventually("the session continues", lambda pattern=pattern: any(
+            one.seen(pattern, failed) for one in scene.gateways))
+    scene.remove("a")
+    assert locker.expect_loss("a").cause == "removed"
 
 
 @each_client

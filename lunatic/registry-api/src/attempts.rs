@@ -82,6 +82,19 @@ pub(crate) fn with_jitter(time: Duration) -> Duration {
     time + time * u32::from(random_byte) / 1024
 }
 
+/// Lets an attempt continue for up to `ATTEMPT` if it is dropped, so that its connection is kept.
+/// reqwest cannot finish only the handshake, so this does not suit a request that has an effect.
+pub(crate) async fn detached<T, F>(attempt: F) -> reqwest::Result<Outcome<T>>
+where
+    T: Send + 'static,
+    F: Future<Output = reqwest::Result<Outcome<T>>> + Send + 'static,
+{
+    match tokio::spawn(timeout(ATTEMPT, attempt)).await {
+        Ok(Ok(outcome)) => outcome,
+        _ => Ok(Outcome::Undecided(anyhow!("no answer in time"), Duration::ZERO)),
+    }
+}
+
 pub(crate) struct Attempts {
     state: Mutex<State>,
     pub late_min: Duration,

@@ -17,7 +17,7 @@ use serde_json::{json, Value};
 use tokio::sync::Semaphore;
 
 use crate::{
-    attempts::{Attempts, Outcome},
+    attempts::{detached, Attempts, Outcome},
     mirror::{Mirrors, Position},
 };
 
@@ -361,12 +361,19 @@ impl Callsign {
         patience: Duration,
     ) -> Result<Answer> {
         let key = uuid::Uuid::new_v4().to_string();
+        let is_plain_read = request.method == Method::GET && request.wait.is_zero();
         let attempt = |client: &Client| {
             let mut builder = self.request(client, request);
             if request.method != Method::GET {
                 builder = builder.header("Idempotency-Key", &key);
             }
-            async { Outcome::of(builder.send().await?, Answer::read).await }
+            let outcome = async { Outcome::of(builder.send().await?, Answer::read).await };
+            async move {
+                if is_plain_read {
+                    return detached(outcome).await;
+                }
+                outcome.await
+            }
         };
         self.decide(request.wait, patience, attempt).await
     }
