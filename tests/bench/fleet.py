@@ -26,7 +26,7 @@ System = jobs_systems.Callsign | jobs_systems.Etcd
 
 SYSTEMS: dict[str, type[System]] = {"callsign": jobs_systems.Callsign, "etcd": jobs_systems.Etcd}
 PROCESSES = 4  # among which the programs are divided
-LIMIT_S = 900  # of one run
+LIMIT_S = 300  # of one run
 SETTLE_S = 10  # until connections that only the start needed are closed
 IDLE_S = 10
 FAULT_S = 12  # longer than a lease
@@ -134,17 +134,24 @@ def fail_one(system: System, member: systems.Member, fault: str) -> None:
         restart(system, member)
 
 
-def measure(options: Options, system: System, hits_leader: bool) -> Figures:
+def report_progress(system: System, began: float, figures: Figures) -> None:
+    text = " ".join(f"{key}={value:.4g}" for key, value in figures.items())
+    print(f"{system.name}, {time.monotonic() - began:.0f} s: {text}", file=sys.stderr, flush=True)
+
+
+def measure(options: Options, system: System, figures: Figures, hits_leader: bool) -> None:
+    """Adds to the figures, so that a run which does not finish leaves some."""
     with contextlib.ExitStack() as stack:
         stack.enter_context(system)
         fleet = Fleet(stack, system, options.programs)
         began = time.monotonic()
         fleet.ask("start")
-        figures = {"start_s": time.monotonic() - began}
+        figures["start_s"] = time.monotonic() - began
         figures["stale"] = fleet.count_stale_watches()
         figures |= measure_idle(system, fleet)
         figures["none"] = fleet.ask("count")["lost"]
         for fault in options.faults:
+            report_progress(system, began, figures)
             fleet.ask("start")
             if fault == "rolling":
                 restart_all(system)
@@ -155,7 +162,7 @@ def measure(options: Options, system: System, hits_leader: bool) -> Figures:
             figures["stale"] += fleet.count_stale_watches()
             figures[fault] = fleet.ask("count")["lost"]
         figures["final_descriptors"] = max(map(descriptors, system.members))
-        return figures
+        report_progress(system, began, figures)
 
 
 def figure_of(key: str) -> Callable[[Figures], float]:
@@ -168,7 +175,7 @@ def tables(options: Options, measured: jobs.BySystem) -> list[str]:
     labels = {"none": "no fault", **{fault: FAULTS[fault] for fault in options.faults}}
     losses = []
     for key, label in labels.items():
-        cells = [", ".join(f"{one[key]:.0f}" for one in series.runs)
+        cells = [", ".join(f"{one[key]:.0f}" if key in one else "unfinished" for one in series.runs)
                  for series in measured.values()]
         losses.append([label, *cells])
     return [report.table([f"{options.programs:,} programs", *measured, *ratio], costs),
@@ -180,8 +187,13 @@ def run(options: Options, folder: pathlib.Path) -> None:
     for number in range(options.runs):
         for name, series in measured.items():
             system = SYSTEMS[name](folder)
-            series.runs.append(measure(options, system, hits_leader=number % 2 == 1))
-            print(f"{name}: {series.runs[-1]}", file=sys.stderr, flush=True)
+            series.runs.append({})
+            try:
+                measure(options, system, series.runs[-1], hits_leader=number % 2 == 0)
+            except jobs_run.Failed as error:
+                if name == "callsign" or "none" not in series.runs[-1]:
+                    raise
+                print(f"{name} has not finished: {error}", file=sys.stderr, flush=True)
 
     page = report.Report(options.results, "fleet", "Fleet")
     for table in tables(options, measured):

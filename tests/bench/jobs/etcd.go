@@ -44,7 +44,11 @@ func startEtcd() (program, error) {
 		return nil, err
 	}
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(int(ttl.Seconds())))
-	return etcdProgram{client, session}, err
+	if err != nil {
+		client.Close()
+		return nil, err
+	}
+	return etcdProgram{client, session}, nil
 }
 
 // patiently retries while etcd refuses requests because thousands are not yet applied.

@@ -23,13 +23,23 @@ type member struct {
 
 const watched = "/config/"
 
-func startMember(start func() program, number int) member {
+func startMember(number int) (m member, err error) {
+	m.program, err = systems[flag.Arg(0)]()
+	if err != nil {
+		return m, err
+	}
+	err = m.register(fmt.Sprint("/workers", name(number)))
+	if err == nil {
+		m.held, err = m.lock(fmt.Sprint("/locks", name(number)))
+	}
+	if err != nil {
+		m.close()
+		return m, err
+	}
 	watching, stopWatch := context.WithCancel(ctx)
-	m := member{program: start(), seen: new(atomic.Int64), stopWatch: stopWatch}
-	check(m.register(fmt.Sprint("/workers", name(number))))
-	m.held = must(m.lock(fmt.Sprint("/locks", name(number))))
+	m.seen, m.stopWatch = new(atomic.Int64), stopWatch
 	go m.watch(watching, watched, m.seen.Store)
-	return m
+	return m, nil
 }
 
 // runFleet follows the commands of ../fleet.py, and responds to each with a line of figures:
@@ -37,7 +47,7 @@ func startMember(start func() program, number int) member {
 //	start VALUE  replaces the programs that have lost their lock, and starts the missing ones
 //	put VALUE    changes the watched name
 //	count VALUE  does nothing; "current" counts the watches that have seen the value
-func runFleet(start func() program) figures {
+func runFleet(func() program) figures {
 	var members []member
 	started := 0
 	for {
@@ -49,7 +59,12 @@ func runFleet(start func() program) figures {
 		switch command {
 		case "start":
 			for members = dropLost(members); len(members) < *programs; started++ {
-				members = append(members, startMember(start, started))
+				m, err := startMember(started)
+				if err != nil {
+					log.Print(err) // a supervisor would start the program again
+					continue
+				}
+				members = append(members, m)
 			}
 		case "put":
 			// After a fault, the client of etcd reports some errors instead of retrying.
