@@ -39,9 +39,9 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
 
 Standard error has what the client logs by default.
 
-The Rust client is that of lunatic nodes: it has one endpoint and only put, get, remove and locks,
-and prints failed for all errors. Its locks have no try. It takes a plain lease, and again when that
-has ended, as the cluster does for a lunatic node.
+The Rust client is that of lunatic nodes: it has one endpoint and only put, get, remove, lookups and
+locks, and prints failed for all errors. Its locks have no try. It takes a plain lease, and again
+when that has ended, as the cluster does for a lunatic node.
 
 The Erlang client registers processes, and has get, put, session, elect, locks and settings. put
 ignores the ids, never replaces a holder, and prints ok without them. A session prints no node and

@@ -5,11 +5,11 @@
 
 mod locks;
 
-use std::{env, time::Duration};
+use std::{env, io::stdin, time::Duration};
 
 use anyhow::{bail, Context, Result};
 use lunatic_registry_api::callsign::{Callsign, Holder};
-use tokio::time::timeout;
+use tokio::{task::spawn_blocking, time::timeout};
 
 const ENV: u64 = 1;
 
@@ -29,6 +29,20 @@ async fn call(callsign: &Callsign, words: &[&str]) -> Result<String> {
     })
 }
 
+async fn look_up_lines(callsign: &Callsign, limit: Duration) -> Result<()> {
+    println!("ready");
+    while let Some(line) = spawn_blocking(|| stdin().lines().next()).await? {
+        let name = line?;
+        match timeout(limit, callsign.get(ENV, &name)).await {
+            Ok(Ok(Some(_))) => println!("found {name}"),
+            Ok(Ok(None)) => println!("not_found {name}"),
+            Ok(Err(error)) => println!("failed {name} {error}"),
+            Err(error) => println!("failed {name} {error}"),
+        }
+    }
+    Ok(())
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let endpoints = env::var("CALLSIGN_ENDPOINTS")?;
@@ -40,6 +54,9 @@ async fn main() -> Result<()> {
         return locks::run(callsign, &api, ttl_ms.parse()?).await;
     }
     let limit = Duration::from_millis(env::var("DRIVER_TIMEOUT_MS")?.parse()?);
+    if words == ["lookups"] {
+        return look_up_lines(&callsign, limit).await;
+    }
     match timeout(limit, call(&callsign, &words)).await {
         Ok(Ok(line)) => println!("{line}"),
         _ => println!("failed"),
