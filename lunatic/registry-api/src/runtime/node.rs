@@ -93,6 +93,17 @@ pub fn main_has_failed() {
     }
 }
 
+/// How long another node may be silent before its connection and its messages count as lost. That
+/// outlasts a pause within the lease, and the time for which a node compiles a module.
+pub fn silence_max() -> Duration {
+    static LIMIT: OnceLock<Duration> = OnceLock::new();
+
+    *LIMIT.get_or_init(|| {
+        let lease = lease().ok().flatten().unwrap_or(LEASE_DEFAULT);
+        (lease + LEASE_SLACK).max(Duration::from_secs(60))
+    })
+}
+
 /// The control server. Call `Node::of` or `node_id` first.
 pub(crate) fn control() -> Option<&'static Client> {
     CONTROL.get()?.as_ref()
