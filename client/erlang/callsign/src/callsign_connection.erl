@@ -5,7 +5,7 @@
 %% The process ends with its owner, and after the first failure.
 -module(callsign_connection).
 
--export([open/2, close/1, run/3, result/1, endpoint/1, is_connecting/1]).
+-export([open/2, close/1, run/3, forget/1, result/1, endpoint/1, is_connecting/1, is_open/1]).
 -export_type([connection/0, job/0]).
 
 -record(connection, {
@@ -41,6 +41,15 @@ run(#connection{pid = Pid}, Job, Deadline) ->
     Pid ! {run, Monitor, Job, Deadline},
     Monitor.
 
+%% The caller gets no message about the job.
+-spec forget(reference()) -> ok.
+forget(Monitor) ->
+    demonitor(Monitor),
+    receive
+        Message when element(2, Message) =:= Monitor -> ok
+    after 0 -> ok
+    end.
+
 -spec result(tuple()) -> {ok, term()} | {failed, term()}.
 result({?MODULE, _Monitor, Value}) -> {ok, Value};
 result({'DOWN', _Monitor, process, _Pid, {shutdown, Failure}}) -> {failed, Failure};
@@ -53,6 +62,10 @@ endpoint(#connection{endpoint = Endpoint}) ->
 -spec is_connecting(connection()) -> boolean().
 is_connecting(#connection{progress = Progress}) ->
     atomics:get(Progress, 1) =:= 0.
+
+-spec is_open(connection()) -> boolean().
+is_open(#connection{pid = Pid}) ->
+    is_process_alive(Pid).
 
 connect(Owner, Endpoint, Soon, Progress) ->
     _ = monitor(process, Owner),

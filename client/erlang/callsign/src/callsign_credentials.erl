@@ -3,13 +3,16 @@
 %% node follows a rotation. All functions throw {bad_config, Message}.
 -module(callsign_credentials).
 
--export([check/0, headers/0, tls_options/0]).
+-export([check/0, headers/0, tls_options/1]).
 
 -define(FILE_BYTES_MAX, (4 bsl 20)).
 %% The token may be in quotes, or in a header for curl, and a comment may follow it.
 -define(TOKEN,
     "^(?i:authorization:\\s*)?(?i:bearer\\s+)?([\"']?)([!#-&(-~]+)\\1(?:\\s+[#;].*|\\s*)$"
 ).
+-define(CERTIFICATE, "-----BEGIN (?:X509 )?CERTIFICATE-----([^-]*)-----END ").
+
+-type server() :: {ip, inet:ip_address()} | {dns_id, string()}.
 
 -spec check() -> ok.
 check() ->
@@ -25,17 +28,71 @@ headers() ->
         Path -> ["Authorization: Bearer ", token(Path), "\r\n"]
     end.
 
--spec tls_options() -> [ssl:tls_client_option()].
-tls_options() ->
-    Wildcards = public_key:pkix_verify_hostname_match_fun(https),
-    [
+-spec tls_options(server()) -> [ssl:tls_client_option()].
+tls_options(Server) ->
+    Common = [
         {verify, verify_peer},
-        {cacerts, trusted(callsign_config:get(ca))},
-        {customize_hostname_check, [{match_fun, Wildcards}]},
+        {customize_hostname_check, wildcards()},
         {reuse_sessions, false},
         {log_level, none}
-        | identity(callsign_config:get(cert), callsign_config:get(key))
-    ].
+    ],
+    Identity = identity(callsign_config:get(cert), callsign_config:get(key)),
+    Common ++ trust_options(callsign_config:get(ca), Server) ++ Identity.
+
+wildcards() ->
+    [{match_fun, public_key:pkix_verify_hostname_match_fun(https)}].
+
+%% By itself, ssl trusts only root CAs. The file may also have an intermediate CA, or the server's
+%% own certificate. ssl does not check the name in a certificate that it is told to trust.
+trust_options(none, _Server) ->
+    [{cacerts, trusted(none)}];
+trust_options(Path, Server) ->
+    Trusted = trusted(Path),
+    Own = [Certificate || Certificate <- Trusted, is_for(Server, Certificate)],
+    FindAnchor = fun(Chain) -> find_anchor(lists:reverse(Chain), Own, Trusted) end,
+    Verify = {fun verify/3, lists:map(fun decode/1, Own)},
+    [{cacerts, Trusted}, {partial_chain, FindAnchor}] ++ [{verify_fun, Verify} || Own =/= []].
+
+find_anchor([Peer | Issuers], Own, Trusted) ->
+    Cas = [Issuer || Issuer <- Issuers, lists:member(Issuer, Trusted), is_ca(Issuer)],
+    case Cas ++ [Peer || lists:member(Peer, Own)] of
+        [Nearest | _] -> {trusted_ca, Nearest};
+        [] -> unknown_ca
+    end.
+
+%% ssl does not call find_anchor/3 for a certificate that comes without a chain.
+verify(Certificate, {bad_cert, Why} = Failure, Own) ->
+    LacksIssuer = Why =:= selfsigned_peer orelse Why =:= unknown_ca,
+    case LacksIssuer andalso lists:member(Certificate, Own) of
+        true -> {valid, Own};
+        false -> {fail, Failure}
+    end;
+verify(_Certificate, {extension, _}, Own) ->
+    {unknown, Own};
+verify(_Certificate, Event, Own) when Event =:= valid; Event =:= valid_peer ->
+    {valid, Own}.
+
+%% A bundle may have certificates that public_key cannot interpret.
+is_for(Server, Certificate) ->
+    try
+        public_key:pkix_verify_hostname(decode(Certificate), [Server], wildcards())
+    catch
+        error:_ -> false
+    end.
+
+%% Without public_key.hrl, which some systems package separately. The extensions come last.
+is_ca(Certificate) ->
+    {'OTPCertificate', Content, _Algorithm, _Signature} = decode(Certificate),
+    case element(tuple_size(Content), Content) of
+        asn1_NOVALUE -> false;
+        Extensions -> lists:any(fun allows_issuing/1, Extensions)
+    end.
+
+allows_issuing({'Extension', _Id, _IsCritical, {'BasicConstraints', IsCa, _Depth}}) -> IsCa;
+allows_issuing(_Extension) -> false.
+
+decode(Certificate) ->
+    public_key:pkix_decode_cert(Certificate, otp).
 
 token(Path) ->
     Text = read(Path),
@@ -65,7 +122,7 @@ identity(Cert, Key) -> [{cert, certificates(Cert)}, {key, private_key(Key)}].
 certificates(Path) ->
     Text = read(Path),
     try
-        {match, Blocks} = capture(Text, "-----BEGIN CERTIFICATE-----([^-]*)-----END ", [global]),
+        {match, Blocks} = capture(Text, ?CERTIFICATE, [global]),
         Certificates = [base64:decode(Block) || [Block] <- Blocks],
         _ = [public_key:pkix_decode_cert(Certificate, plain) || Certificate <- Certificates],
         Certificates

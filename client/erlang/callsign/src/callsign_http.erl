@@ -7,15 +7,20 @@
 -export_type([connection/0]).
 
 -define(BODY_BYTES_MAX, (8 bsl 20)).
--define(LINE_BYTES_MAX, 16384).
+-define(LINE_BYTES_MAX, 65536).
+-define(HEADERS_MAX, 1000).
+-define(INTERIM_RESPONSES_MAX, 100).
 -define(HANDSHAKE_MS, 10000).
 
 -record(connection, {
+    endpoint :: callsign_config:endpoint(),
     transport :: gen_tcp | ssl,
     socket :: term(),
     %% The headers of all requests. In a fun, so that a crash report does not show the token.
     headers :: fun(() -> iolist()),
     buffer = <<>> :: binary(),
+    %% Whether the server accepts another request after the current response.
+    is_persistent = true :: boolean(),
     %% How the rest of the current body is framed: by a number of bytes, or otherwise.
     rest = 0 :: non_neg_integer() | chunks | until_close
 }).
@@ -28,7 +33,8 @@
 connect(#{transport := Transport, host := Host, authority := Authority} = Endpoint, Soon) ->
     Headers = ["Host: ", Authority, "\r\nCallsign-Ping: 1\r\n" | callsign_credentials:headers()],
     Socket = connect_any(resolve(Host, Soon), Endpoint, Soon),
-    #connection{transport = Transport, socket = Socket, headers = fun() -> Headers end}.
+    Hidden = fun() -> Headers end,
+    #connection{endpoint = Endpoint, transport = Transport, socket = Socket, headers = Hidden}.
 
 %% If the name server fails or is slow, the last addresses are used.
 resolve(Address, _Deadline) when is_tuple(Address) ->
@@ -69,41 +75,87 @@ connect_any([Address | Others], #{transport := Transport, port := Port} = Endpoi
 tls_options(#{transport := gen_tcp}) ->
     [];
 tls_options(#{host := Address}) when is_tuple(Address) ->
-    callsign_credentials:tls_options();
+    priority_options() ++ callsign_credentials:tls_options({ip, Address});
 tls_options(#{host := Host}) ->
-    [{server_name_indication, Host} | callsign_credentials:tls_options()].
+    Credentials = callsign_credentials:tls_options({dns_id, Host}),
+    [{server_name_indication, Host} | priority_options() ++ Credentials].
 
-%% Sends a request, and reads the head of the response. Header names are in lower case.
+%% Each request passes through two processes of ssl, which must not wait longer than the caller.
+priority_options() ->
+    Priority = process_info(self(), priority),
+    [{receiver_spawn_opts, [Priority]}, {sender_spawn_opts, [Priority]}].
+
+%% Sends a request, and reads the head of the response. Its headers are in lower case.
 -spec exchange(connection(), string(), iodata(), iodata(), time()) ->
     {Status :: integer(), Headers :: #{binary() => binary()}, connection()}.
-exchange(C0, Method, Target, Body, Deadline) ->
+exchange(Used, Method, Target, Body, Deadline) ->
+    C0 = reuse(Used, Deadline),
     #connection{transport = Transport, socket = Socket, headers = Common} = C0,
     Length = ["Content-Length: ", integer_to_binary(iolist_size(Body)), "\r\n"],
     Request = [Method, " ", Target, " HTTP/1.1\r\n", Common(), Length, "\r\n", Body],
     ok = value(Transport:send(Socket, Request)),
+    read_head(C0, ?INTERIM_RESPONSES_MAX, Deadline).
+
+%% Bytes that have followed the last response must not be taken for the next one.
+reuse(#connection{is_persistent = true, rest = 0, buffer = <<>>} = C, _Deadline) ->
+    C;
+reuse(#connection{endpoint = Endpoint, transport = Transport, socket = Socket}, Deadline) ->
+    _ = Transport:close(Socket),
+    connect(Endpoint, Deadline).
+
+read_head(_C, 0, _Deadline) ->
+    throw({http, malformed});
+read_head(C0, Tries, Deadline) ->
     case read_packet(C0, http_bin, Deadline) of
-        {{http_response, _Version, Status, _Phrase}, C1} ->
-            {Headers, C2} = read_headers(C1, #{}, Deadline),
-            {Status, Headers, C2#connection{rest = framing(Status, Headers)}};
+        {{http_response, _Version, Status, _Phrase}, C1} when Status < 200 ->
+            {_Interim, C2} = read_headers(C1, [], Deadline),
+            read_head(C2, Tries - 1, Deadline);
+        {{http_response, Version, Status, _Phrase}, C1} ->
+            {Headers, C2} = read_headers(C1, [], Deadline),
+            IsPersistent = is_persistent(Version, items(<<"connection">>, Headers)),
+            C3 = C2#connection{rest = framing(Status, Headers), is_persistent = IsPersistent},
+            {Status, maps:from_list(Headers), C3};
+        {{http_error, Line}, C1} when Line =:= <<"\r\n">>; Line =:= <<"\n">> ->
+            read_head(C1, Tries - 1, Deadline);
         _ ->
             throw({http, malformed})
     end.
 
 read_headers(C0, Headers, Deadline) ->
     case read_packet(C0, httph_bin, Deadline) of
-        {{http_header, _, _, Name, Value}, C1} when map_size(Headers) < 100 ->
-            LowerCase = <<<<(Byte bor 32)>> || <<Byte>> <= Name>>,
-            read_headers(C1, Headers#{LowerCase => Value}, Deadline);
+        {{http_header, _, _, Name, Value}, C1} when length(Headers) < ?HEADERS_MAX ->
+            read_headers(C1, [{normalize(Name), normalize(Value)} | Headers], Deadline);
         {http_eoh, C1} ->
-            {Headers, C1};
+            {lists:reverse(Headers), C1};
         _ ->
             throw({http, malformed})
     end.
 
-framing(Status, _Headers) when Status =:= 204; Status =:= 304 -> 0;
-framing(_Status, #{<<"transfer-encoding">> := _}) -> chunks;
-framing(_Status, #{<<"content-length">> := Digits}) -> parse_size(Digits, 10);
-framing(_Status, #{}) -> until_close.
+%% Neither case nor white space matters in the headers that this application reads.
+normalize(Text) ->
+    <<<<(lower_case(Byte))>> || <<Byte>> <= Text, Byte > $\s>>.
+
+lower_case(Byte) when Byte >= $A, Byte =< $Z -> Byte - $A + $a;
+lower_case(Byte) -> Byte.
+
+%% A header may be a list, and may be repeated.
+items(Name, Headers) ->
+    Values = proplists:get_all_values(Name, Headers),
+    [Item || Value <- Values, Item <- binary:split(Value, <<",">>, [global, trim_all])].
+
+is_persistent({1, 0}, Options) -> lists:member(<<"keep-alive">>, Options);
+is_persistent(_Version, Options) -> not lists:member(<<"close">>, Options).
+
+framing(Status, _Headers) when Status =:= 204; Status =:= 304 ->
+    0;
+framing(_Status, Headers) ->
+    IsChunked = lists:member(<<"chunked">>, items(<<"transfer-encoding">>, Headers)),
+    case lists:usort(items(<<"content-length">>, Headers)) of
+        _ when IsChunked -> chunks;
+        [] -> until_close;
+        [Digits] -> parse_size(Digits, 10);
+        _ -> throw({http, malformed})
+    end.
 
 -spec read_body(connection(), time()) -> {binary(), connection()}.
 read_body(C, Deadline) ->
@@ -123,14 +175,15 @@ read_part(#connection{rest = 0} = C, _Deadline) ->
     {done, C};
 read_part(#connection{rest = chunks} = C0, Deadline) ->
     {Line, C1} = read_packet(C0, line, Deadline),
-    [Digits | _] = binary:split(Line, [<<";">>, <<"\r">>]),
+    [Digits | _] = binary:split(Line, [<<";">>, <<" ">>, <<"\t">>, <<"\r">>, <<"\n">>]),
     case parse_size(Digits, 16) of
         0 ->
-            {_Trailers, C2} = read_headers(C1, #{}, Deadline),
+            {_Trailers, C2} = read_headers(C1, [], Deadline),
             {done, C2#connection{rest = 0}};
         Size ->
-            {<<Part:Size/binary, _LineEnd/binary>>, C2} = read_bytes(C1, Size + 2, Deadline),
-            {Part, C2}
+            {Part, C2} = read_bytes(C1, Size, Deadline),
+            {_LineEnd, C3} = read_packet(C2, line, Deadline),
+            {Part, C3}
     end;
 read_part(#connection{rest = until_close, buffer = Buffer} = C, Deadline) ->
     try

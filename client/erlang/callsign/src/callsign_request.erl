@@ -26,6 +26,7 @@
     endpoints :: [callsign_config:endpoint(), ...],
     %% The first one was used last. There is a second one only after start/2 or prefer/2.
     idle = [] :: [connection()],
+    spare = none :: callsign_spare:spare() | none,
     unanswered = 0 :: non_neg_integer(),
     patience_ms = ?PATIENCE_MS_MIN :: pos_integer()
 }).
@@ -53,6 +54,7 @@
 %% response too, whatever its status. `wait_ms' is how long the replica may hold the request of
 %% start/2. `on_failure' is called after each failed or late attempt. While attempts are silent, the
 %% request continues beyond its deadline until `needed_by', and they follow sooner as that nears.
+%% A client with such requests also keeps a callsign_spare.
 %% `pause_ms' replaces the pause after each round of failures.
 -type request() :: #{
     target := iodata(),
@@ -162,7 +164,7 @@ outcome(Message) ->
 on_outcome({decided, Result, Ms}, #attempt{connection = Connection}, Client0, Call) ->
     Client1 = cancel_all(Call#call.running, Client0#client{patience_ms = patience(4 * Ms)}),
     Client2 = prefer(callsign_connection:endpoint(Connection), Client1),
-    {Result, keep(Connection, Client2)};
+    {Result, tend_spare(Call#call.request, keep(Connection, Client2))};
 on_outcome({failed, Failure}, Attempt, #client{unanswered = Count} = Client, Call) ->
     on_failure(Failure, Attempt, Client#client{unanswered = Count + 1}, Call).
 
@@ -183,6 +185,18 @@ on_failure(Failure, #attempt{number = Number}, #client{endpoints = All} = Client
         _ -> proceed(abandon(Client), Call#call{next_at = callsign_clock:now()})
     end.
 
+%% The endpoint of the spare connection is the next one to be tried.
+tend_spare(#{needed_by := _}, #client{endpoints = [Present | Others]} = Client) ->
+    case callsign_spare:tend(Client#client.spare, Present, Others) of
+        none ->
+            Client#client{spare = none};
+        Spare ->
+            Next = callsign_spare:endpoint(Spare),
+            prefer(Present, prefer(Next, Client#client{spare = Spare}))
+    end;
+tend_spare(#{}, Client) ->
+    Client.
+
 %% The oldest handshake continues, for the next request.
 give_up(Client0, Call0) ->
     {Client1, #call{running = Running, reason = Reason}} = note_silence(Client0, Call0),
@@ -193,7 +207,7 @@ give_up(Client0, Call0) ->
     ],
     case lists:sort(Handshakes) of
         [{_, Monitor, Oldest} | _] when element(1, Reason) =:= unavailable ->
-            forget(Monitor),
+            callsign_connection:forget(Monitor),
             Client2 = cancel_all(maps:remove(Monitor, Running), Client1),
             Client3 = prefer(callsign_connection:endpoint(Oldest), Client2),
             {{error, Reason}, keep(Oldest, Client3)};
@@ -240,14 +254,7 @@ finish(Message, {_Monitor, Connection}, Client) ->
 -spec cancel(pending()) -> ok.
 cancel({Monitor, Connection}) ->
     callsign_connection:close(Connection),
-    forget(Monitor).
-
-forget(Monitor) ->
-    demonitor(Monitor),
-    receive
-        Message when element(2, Message) =:= Monitor -> ok
-    after 0 -> ok
-    end.
+    callsign_connection:forget(Monitor).
 
 %% Reads more of the response to a request that expects a stream.
 -spec read_stream(client(), callsign_clock:time()) -> binary() | ended.
@@ -291,11 +298,19 @@ disconnect(#client{idle = Idle} = Client) ->
 unanswered(#client{unanswered = Count}) ->
     Count.
 
-take_connection(#client{patience_ms = Patience} = Client) ->
+take_connection(Client) ->
     case partition_idle(Client) of
         {[Connection | Here], Elsewhere} ->
             {Connection, true, Client#client{idle = Here ++ Elsewhere}};
         {[], _} ->
+            take_unused(Client)
+    end.
+
+take_unused(#client{patience_ms = Patience, spare = Spare} = Client) ->
+    case callsign_spare:take(Spare, endpoint(Client)) of
+        {ok, Connection} ->
+            {Connection, true, Client#client{spare = none}};
+        none ->
             Soon = callsign_clock:now() + 2 * Patience,
             {callsign_connection:open(endpoint(Client), Soon), false, Client}
     end.
