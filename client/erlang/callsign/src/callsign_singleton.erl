@@ -111,11 +111,11 @@ shutdown_of(#{type := supervisor}) -> infinity;
 shutdown_of(#{}) -> 5000.
 
 stop_child(Child, brutal_kill) ->
-    callsign_table:kill([Child]);
+    callsign_tree:kill(Child);
 stop_child(Child, Timeout) ->
     Monitor = monitor(process, Child),
     exit(Child, shutdown),
     receive
         {'DOWN', Monitor, process, Child, _} -> ok
-    after Timeout -> callsign_table:kill([Child])
+    after Timeout -> callsign_tree:kill(Child)
     end.

@@ -1,0 +1,100 @@
+%% @private
+%% The processes of the singletons that run on this node, which all stop when their name is lost.
+%%
+%% A tree begins with the callsign_starter of the singleton. A process belongs to it if a member has
+%% spawned it and is linked to it. callsign_holders writes the table, whose rows are
+%% {Name, Starter}, from the grant of a reservation until the release of the name.
+-module(callsign_tree).
+
+-export([init/0, put/2, delete/1, starter/1, names/0]).
+-export([children/1, starter_above/1, kill/1, kill/2]).
+
+%% A process in a long native call reports its links late, and delays other kills by this at most.
+-define(SEARCH_MS, 50).
+
+-spec init() -> ok.
+init() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public]),
+    ok.
+
+-spec put(callsign:name(), pid()) -> true.
+put(Name, Starter) ->
+    ets:insert(?MODULE, {Name, Starter}).
+
+-spec delete(callsign:name()) -> true.
+delete(Name) ->
+    ets:delete(?MODULE, Name).
+
+-spec starter(callsign:name()) -> pid() | none.
+starter(Name) ->
+    try ets:lookup(?MODULE, Name) of
+        [{_, Starter}] -> Starter;
+        [] -> none
+    catch
+        error:badarg -> none
+    end.
+
+-spec names() -> [callsign:name()].
+names() ->
+    [Name || {Name, _} <- ets:tab2list(?MODULE)].
+
+-spec children(pid()) -> [pid()].
+children(Pid) ->
+    case process_info(Pid, links) of
+        {links, Links} -> [Link || Link <- Links, parent(Link) =:= Pid];
+        undefined -> []
+    end.
+
+%% The starter of the name, if the calling process descends from it.
+-spec starter_above(callsign:name()) -> pid() | none.
+starter_above(Name) ->
+    climb(starter(Name), self()).
+
+climb(none, _Pid) -> none;
+climb(_Starter, undefined) -> none;
+climb(Starter, Starter) -> Starter;
+climb(Starter, Pid) -> climb(Starter, parent(Pid)).
+
+parent(Pid) when is_pid(Pid), node(Pid) =:= node() ->
+    case process_info(Pid, parent) of
+        {parent, Parent} -> Parent;
+        undefined -> undefined
+    end;
+parent(_PortOrRemote) ->
+    undefined.
+
+%% Kills the process and the members below it. Supervisors go first, so that they restart nothing.
+-spec kill(pid()) -> ok.
+kill(Top) ->
+    kill_each(members([Top])).
+
+%% Kills the trees of the names, and these other processes. The trees are searched first, because a
+%% dead process has no links.
+-spec kill([callsign:name()], [pid()]) -> ok.
+kill(Names, Pids) ->
+    Starters = [Starter || Name <- Names, {_, Starter} <- ets:take(?MODULE, Name)],
+    Searches = lists:map(fun begin_kill/1, Starters),
+    Deadline = callsign_clock:now() + ?SEARCH_MS,
+    Late = [Search || Search <- Searches, not await(Search, callsign_clock:left(Deadline))],
+    kill_each(Starters ++ Pids),
+    lists:foreach(fun(Search) -> await(Search, infinity) end, Late).
+
+begin_kill(Top) ->
+    {_, Monitor} = spawn_opt(fun() -> kill(Top) end, [monitor, {priority, high}]),
+    Monitor.
+
+await(Monitor, Timeout) ->
+    receive
+        {'DOWN', Monitor, process, _, _} -> true
+    after Timeout -> false
+    end.
+
+members([]) -> [];
+members(Level) -> Level ++ members(lists:flatmap(fun children/1, Level)).
+
+%% Returns when the processes run no more code: the check of liveness waits for earlier signals.
+%% All signals are sent first, so that a process in a long native call delays no other kill.
+kill_each(Pids) ->
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, Pids),
+    false = lists:any(fun erlang:is_process_alive/1, Pids),
+    ok.
