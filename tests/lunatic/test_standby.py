@@ -1,10 +1,47 @@
 """Supervisors whose named children run on another node: CALLSIGN_STANDBY."""
 
+import contextlib
+import shutil
+import urllib.parse
+
+import pytest
+
+import api
 import cluster as clusters
-from test_applications import SHORT_LEASE, place, process, wait_for_other, wait_until_free
+import command
+import links
+import lunatic_node
+from test_applications import PREFIX, SHORT_LEASE, place, process, wait_for_other, wait_until_free
 from test_links import TOLD, begin_waits, results
 
 STANDBY = {"CALLSIGN_STANDBY": "job*", "CALLSIGN_LOCAL": "parent"}
+LOCKS = {**STANDBY, "CALLSIGN_SINGLETONS": "locks"}
+BOTH_WAYS = pytest.mark.parametrize("settings", [STANDBY, LOCKS], ids=["names", "locks"])
+JOB = urllib.parse.urlencode({"name": PREFIX + "job"})
+
+
+def runs(node, found):
+    return node(f"id-runs {process(found)}") == "true"
+
+
+def registered(cluster, name):
+    """The entry as the cluster has it, or None."""
+    entries = cluster[1].ask("GET", "/api/registry").json()["entries"]
+    return {one["name"]: f"{one['node_id']}/{one['process_id']}" for one in entries}.get(
+        PREFIX + name)
+
+
+def lock_holders(cluster):
+    tickets = cluster[1].ask("GET", f"/api/locks?{JOB}").json()["locks"]
+    return [f"{one['node_id']}/{one['process_id']}" for one in tickets if one["state"] == "held"]
+
+
+def save(cluster):
+    return cluster[1].ask("GET", "/api/snapshot").body
+
+
+def restore(cluster, backup):
+    assert cluster[1].ask("PUT", "/api/snapshot?replace=true", backup).status == 200
 
 
 def test_standbys_take_over_one_after_the_other(new_puppet):
@@ -70,8 +107,9 @@ def test_restarts_and_the_end_of_a_standby_leave_the_holder_alone(new_puppet):
     assert "takes over" not in standby.log
 
 
-def test_a_restart_keeps_the_name_from_standbys(new_puppet):
-    owner, standby = new_puppet(**STANDBY), new_puppet(**STANDBY)
+@BOTH_WAYS
+def test_a_restart_keeps_the_name_from_standbys(new_puppet, settings):
+    owner, standby = new_puppet(**settings), new_puppet(**settings)
     for node in owner, standby:
         place(node("supervise job"))
     for _ in range(10):
@@ -114,3 +152,138 @@ def test_children_with_other_serializers(new_puppet):
     standby.wait_for(".* starts with job", 2)
     assert sorted(standby.printed("(.*) starts with job")) == ["Json", "MessagePack"]
     assert standby(f"id-runs {process(supervisor)}") == "true"
+
+
+# --- One holder ----------------------------------------------------------------------
+
+
+@BOTH_WAYS
+def test_a_holder_is_killed_when_its_name_is_taken_away(cluster, new_puppet, settings):
+    owner, other = new_puppet(**settings), new_puppet()
+    assert ("CALLSIGN_SINGLETONS=locks is recommended" in owner.log) == (settings is STANDBY)
+    supervisor = place(owner("supervise job"))
+    first = owner("lookup job")
+    assert owner("also-register job job") == "done"
+    assert lock_holders(cluster) == ([first] if settings is LOCKS else [])
+    assert cluster[1].ask("DELETE", f"/api/registry?{JOB}").status == 200
+    assert owner("lookup job") != "none"
+    second = wait_for_other(owner, "job", first)
+    assert (runs(owner, first), owner("ask job")) == (False, "0")
+    owner.wait_for(".*the singleton 'job' is killed: the name was removed or replaced")
+
+    intruder = other("register job")
+    owner.wait_for(".*its supervisor waits as a standby")
+    assert not runs(owner, second)
+    other("shutdown job")
+    third = wait_for_other(owner, "job", intruder)
+    assert (runs(owner, supervisor), owner("ask job")) == (True, "0")
+    assert lock_holders(cluster) == ([third] if settings is LOCKS else [])
+
+
+def test_a_cut_off_holder_of_a_lock_stops_before_its_name_moves(cluster, new_puppet, new_node):
+    other = new_puppet(**STANDBY)
+    link = links.Link((api.HOST, 0), (api.HOST, cluster[1].http_port))
+    with contextlib.closing(link):
+        settings = {**LOCKS, "CALLSIGN_LEASE_MS": "6000"}
+        owner = new_node("puppet", f"http://{api.HOST}:{link.port}/", settings)
+        assert owner.id
+        place(owner("supervise-two job"))
+        first = {name: owner(f"lookup {name}") for name in ("job", "job-sibling")}
+        place(other("supervise-two job"))
+        link.cut()
+        for name, holder in first.items():
+            wait_for_other(other, name, holder)
+            assert not runs(owner, holder)
+        link.mend()
+        owner.wait_for(".*its supervisor waits as a standby", 2)
+        other.terminate()
+        assert [owner(f"ask {name}") for name in first] == ["0", "0"]
+
+
+def test_a_holder_without_a_lock_outlives_its_lease(cluster, new_puppet):
+    node = new_puppet(**STANDBY, **SHORT_LEASE)
+    place(node("supervise job"))
+    holder = node("lookup job")
+    node.pause()
+    clusters.eventually("the lease expires", lambda: registered(cluster, "job") is None)
+    node.resume()
+    assert (node("lookup job"), node("ask job")) == (holder, "0")
+
+
+def test_a_removed_node_stops_its_singletons_and_fails(cluster, new_puppet):
+    stays = new_puppet(**STANDBY, **SHORT_LEASE)
+    exits = new_puppet(**LOCKS, **SHORT_LEASE, CALLSIGN_ON_MAIN_FAILURE="exit")
+    place(stays("supervise job"))
+    place(exits("supervise job-2"))
+    holder, ordinary = stays("lookup job"), place(stays("start task"))
+    for node in stays, exits:
+        assert cluster[1].ask("DELETE", f"/api/nodes/{node.id}").status == 200
+        node.wait_for(".*this node was removed from the cluster and cannot return.*")
+    assert exits.process.wait(clusters.WAIT_S) == 1
+    clusters.eventually("the singleton ends", lambda: not runs(stays, holder))
+    assert runs(stays, ordinary)
+
+
+def test_an_unknown_kind_of_singletons_is_refused(proxy, new_node):
+    node = new_node("hold", proxy, {"CALLSIGN_SINGLETONS": "lock"})
+    assert node.process.wait(clusters.WAIT_S) == 1
+    assert 'CALLSIGN_SINGLETONS is "lock", but must be names or locks' in node.log
+
+
+@pytest.mark.until_release("0.3.0")
+def test_singletons_on_a_cluster_without_locks(released_cluster, new_node, folder):
+    guests = lunatic_node.built("build-guests", clusters.TOP / "tests/lunatic/puppet")
+    shutil.copy(guests / "puppet.wasm", folder)
+    replica = released_cluster(1).start().wait_ready()[1]
+    node = new_node("puppet", command.url(replica) + "/", LOCKS)
+    assert node.id
+    place(node("supervise job"))
+    assert "'job' is not a lock, because a replica is too old" in node.log
+    first = node("lookup job")
+    assert replica.ask("DELETE", f"/api/registry?{JOB}").status == 200
+    wait_for_other(node, "job", first)
+    assert (runs(node, first), node("ask job")) == (False, "0")
+
+
+# --- Restores ------------------------------------------------------------------------
+
+
+def test_a_restore_displaces_no_running_holder(cluster, new_puppet):
+    owner, other = new_puppet(**STANDBY), new_puppet(**STANDBY)
+    gone = new_puppet(CALLSIGN_LEASE_MS="600000")
+    place(owner("supervise job-restarted"))
+    before = {"job-restarted": owner("lookup job-restarted"),
+              "job-moved": place(other("start job-moved")),
+              "job-inherited": place(gone("start job-inherited"))}
+    place(owner("start unchanged"))
+    place(other("start ended"))
+    backup = save(cluster)
+
+    for name in "job-moved", "job-inherited", "job-new":
+        place(owner(f"supervise {name}"))
+    for name in [*before, "ended"]:
+        owner(f"crash {name}")
+    holders = {name: wait_for_other(owner, name, last) for name, last in before.items()}
+    holders["job-new"] = owner("lookup job-new")
+    for name in holders:
+        place(other(f"supervise {name}"))
+    holders["new"] = place(owner("start new"))
+    wait_until_free(owner, "ended")
+    gone.kill()
+
+    restore(cluster, backup)
+    clusters.eventually("the running holders have their names", lambda: all(
+        registered(cluster, name) == holder for name, holder in holders.items()))
+    wait_until_free(owner, "ended")
+    assert all(runs(owner, holder) for holder in holders.values())
+    assert "takes over" not in other.log
+
+
+def test_a_restore_restarts_the_holder_of_a_lock(cluster, new_puppet):
+    node = new_puppet(**LOCKS, CALLSIGN_LEASE_MS="6000")
+    place(node("supervise job"))
+    first = node("lookup job")
+    restore(cluster, save(cluster))
+    second = wait_for_other(node, "job", first)
+    assert (runs(node, first), node("ask job")) == (False, "0")
+    assert lock_holders(cluster) == [second]

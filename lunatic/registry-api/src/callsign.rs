@@ -14,7 +14,7 @@ use std::{
 use anyhow::{anyhow, bail, Context, Result};
 use reqwest::{header::CONTENT_TYPE, Client, Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::{json, Value};
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
     attempts::{detached, Attempts, Outcome},
@@ -36,6 +36,8 @@ pub(crate) const NAME_WAIT: Duration = Duration::from_secs(3);
 const CLAIM: Duration = Duration::from_secs(20);
 /// How long one request waits for the claim of another node.
 const CLAIM_WAIT: Duration = NAME_WAIT;
+/// After a refusal, which may be immediate while the name waits for the release of a lock.
+const CLAIM_PAUSE: Duration = Duration::from_millis(100);
 /// How long a claim is tried for: longer than a claim and the lease of a node that died with it.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(45);
 
@@ -276,6 +278,7 @@ impl Callsign {
             let answer = self.ask_for_guest(&request).await?;
             let may_wait = began.elapsed() < CLAIM_PATIENCE.max(self.patience);
             if answer.is(StatusCode::CONFLICT, "name_claimed") && may_wait {
+                sleep(CLAIM_PAUSE).await;
                 continue;
             }
             let answer = answer.success()?;

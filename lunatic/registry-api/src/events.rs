@@ -40,8 +40,13 @@ impl Callsign {
     /// When the lease of the node ends, and when it has one again. Without `after`, it begins with
     /// `synced`: what happened before is not known.
     pub async fn lease_events(&self, node: u64, after: Option<u64>) -> Result<Events> {
+        self.holder_events(ENV_WITHOUT_NAMES, node, after).await
+    }
+
+    /// As `name_events`, for the names that this node holds, gets or loses.
+    pub async fn holder_events(&self, env: u64, node: u64, after: Option<u64>) -> Result<Events> {
         let only = ("node_id", node.to_string());
-        self.events(ENV_WITHOUT_NAMES, Some(only), after.map(|id| id.to_string())).await
+        self.events(env, Some(only), after.map(|id| id.to_string())).await
     }
 
     /// As `lease_events`, for all nodes.

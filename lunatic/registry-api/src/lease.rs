@@ -73,6 +73,8 @@ pub struct Tenure {
     pub(crate) last_beat: watch::Sender<Option<Beat>>,
     /// When the last heartbeat was sent that has found no lease.
     last_end: watch::Sender<Duration>,
+    /// The last heartbeat that was answered has found the token of the node revoked.
+    is_revoked: watch::Sender<bool>,
     /// When the wait of the last poll is over.
     poll_end: Mutex<Duration>,
     /// A poll has left its connection to the next heartbeat.
@@ -95,6 +97,11 @@ pub fn now() -> Duration {
     let clock = ClockId::Monotonic;
     let time = clock_gettime(clock);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+/// False: a backup may have been restored between these revisions, or the cluster has lost changes.
+pub(crate) fn is_same_history(earlier: u64, later: u64) -> bool {
+    later.checked_sub(earlier).is_some_and(|rise| rise < REVISION_LEAP)
 }
 
 impl Lease {
@@ -131,9 +138,8 @@ impl Beat {
         let revision = answer.position.revision;
         let mut doubt_until = Duration::ZERO;
         if let Some(last) = last {
-            let is_same_history =
-                revision.checked_sub(last.revision).is_some_and(|rise| rise < REVISION_LEAP);
-            doubt_until = if is_same_history { last.doubt_until } else { now() + lease.ttl };
+            let continues = is_same_history(last.revision, revision);
+            doubt_until = if continues { last.doubt_until } else { now() + lease.ttl };
         }
         Self { lease, tickets, doubt_until, revision }
     }
@@ -161,6 +167,11 @@ impl Tenure {
     pub async fn next_end(&self) -> Duration {
         let _ = self.last_end.subscribe().changed().await;
         *self.last_end.borrow()
+    }
+
+    /// Waits until the cluster has removed the node, which can then never have a lease again.
+    pub async fn revoked(&self) {
+        let _ = self.is_revoked.subscribe().wait_for(|is_revoked| *is_revoked).await;
     }
 
     /// Returns the wait for a poll that begins now.
@@ -220,7 +231,7 @@ impl Callsign {
             let sent = now();
             let last = *tenure.last_beat.borrow();
             let patience = last.map_or(ATTEMPT, |beat| beat.lease.patience());
-            let next = match self.renew(node, last, patience).await {
+            let next = match self.renew(node, tenure, patience).await {
                 Ok(Some(beat)) => {
                     self.attempts.keep_connections(beat.lease.ttl / 4);
                     tenure.last_beat.send_replace(Some(beat));
@@ -263,20 +274,16 @@ impl Callsign {
     }
 
     /// `None`: the lease has ended.
-    async fn renew(
-        &self,
-        node: u64,
-        last: Option<Beat>,
-        patience: Duration,
-    ) -> Result<Option<Beat>> {
+    async fn renew(&self, node: u64, tenure: &Tenure, patience: Duration) -> Result<Option<Beat>> {
         let sent = now();
         let beat = self.beat(node, patience).await?;
+        tenure.is_revoked.send_replace(is_node_gone(&beat));
         if is_lease_over(&beat) {
             return Ok(None);
         }
         let beat = beat.success()?;
         let lease = Lease::new(sent, &beat, self.ttl_max)?;
-        Ok(Some(Beat::new(lease, &beat, last)))
+        Ok(Some(Beat::new(lease, &beat, *tenure.last_beat.borrow())))
     }
 
     pub(crate) async fn beat(&self, node: u64, patience: Duration) -> Result<Answer> {

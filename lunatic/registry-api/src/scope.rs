@@ -69,6 +69,11 @@ impl Scope {
             app => format!("@{app}/{name}"),
         }
     }
+
+    /// The inverse of `qualify`.
+    pub fn unqualify<'a>(&self, name: &'a str) -> &'a str {
+        name.strip_prefix(&self.qualify("")).unwrap_or(name)
+    }
 }
 
 impl fmt::Display for Scope {

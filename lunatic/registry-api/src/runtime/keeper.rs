@@ -5,21 +5,22 @@
 //! turn of their name.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use lunatic_process::env::Environment;
-use tokio::{sync::oneshot, time::sleep};
+use tokio::{sync::watch, time::sleep};
 
 use super::{
     ends::{ended, runs},
     node::Node,
+    singleton,
     supervisors::Supervisors,
     turns::{Key, Turn, Turns},
 };
-use crate::{callsign::Holder, lease::now};
+use crate::{callsign::Holder, lead::Loss, lease::now};
 
 /// How long the name of a supervised process waits for the next step of a restart.
 pub(crate) const GRACE: Duration = Duration::from_millis(700);
@@ -31,12 +32,16 @@ pub(crate) struct Keeper {
     pub turns: Turns,
     pub supervisors: Supervisors,
     records: Mutex<HashMap<Key, Record>>,
+    /// Those in which a process has ever had a name, by their ids.
+    environments: Mutex<HashMap<u64, Arc<dyn Environment>>>,
+    /// The environments for which `singleton::follow` runs.
+    followed: Mutex<HashSet<u64>>,
 }
 
 struct Record {
     kept: Kept,
     /// Dropping it ends the task that waits for the end of the process.
-    _watched: oneshot::Sender<()>,
+    watched: watch::Sender<()>,
 }
 
 #[derive(Clone)]
@@ -46,6 +51,8 @@ pub(crate) struct Kept {
     /// The process that registered it.
     pub registrar: u64,
     pub origin: Origin,
+    /// `Keeper::keep` sets it.
+    pub guard: Guard,
     pub revision: u64,
     /// It had the name at this time or later.
     pub confirmed: Duration,
@@ -62,7 +69,24 @@ pub(crate) enum Origin {
     Supervised,
 }
 
+/// What keeps a process from working beside its successor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Guard {
+    None,
+    /// It is killed when this node learns that it has lost the name.
+    Watched,
+    /// It does not begin before its entry is a lock.
+    Locking,
+    /// It is also killed when the lock is not confirmed in time.
+    Locked,
+}
+
 impl Kept {
+    /// Whether it is a singleton that may have begun.
+    pub fn is_singleton(&self) -> bool {
+        matches!(self.guard, Guard::Watched | Guard::Locked)
+    }
+
     pub fn runs(&self) -> bool {
         runs(&self.environment, self.process)
     }
@@ -81,12 +105,38 @@ impl Keeper {
         self.records.lock().unwrap().keys().cloned().collect()
     }
 
+    /// Also names without a record yet, whose registration may have taken effect.
+    pub fn possible_keys(&self) -> Vec<Key> {
+        let mut keys = self.turns.keys();
+        keys.extend(self.keys());
+        keys
+    }
+
+    pub fn environments(&self) -> Vec<Arc<dyn Environment>> {
+        self.environments.lock().unwrap().values().cloned().collect()
+    }
+
+    /// The record of this process, and a channel that closes when the record ends.
+    pub fn subscribe(&self, key: &Key, process: u64) -> Option<(Kept, watch::Receiver<()>)> {
+        let records = self.records.lock().unwrap();
+        let record = records.get(key).filter(|record| record.kept.process == process)?;
+        Some((record.kept.clone(), record.watched.subscribe()))
+    }
+
     /// Call it when the name is registered, and `Node::expect_names` before the registration.
-    pub fn keep(&'static self, node: &'static Node, turn: &Turn, kept: Kept) {
+    pub fn keep(&'static self, node: &'static Node, turn: &Turn, mut kept: Kept) {
+        let env = turn.key.0;
+        self.environments.lock().unwrap().insert(env, kept.environment.clone());
+        if kept.origin != Origin::Put {
+            kept.guard = node.guard_for(&turn.key);
+        }
+        if kept.guard != Guard::None && self.followed.lock().unwrap().insert(env) {
+            tokio::spawn(singleton::follow(node, env));
+        }
         self.forget(turn);
         self.supervisors.take_loss(kept.registrar, &turn.key);
-        let (watched, replaced) = oneshot::channel();
-        let record = Record { kept: kept.clone(), _watched: watched };
+        let (watched, replaced) = watch::channel(());
+        let record = Record { kept: kept.clone(), watched };
         self.records.lock().unwrap().insert(turn.key.clone(), record);
         tokio::spawn(self.end_with_process(node, turn.key.clone(), kept, replaced));
     }
@@ -95,6 +145,12 @@ impl Keeper {
     pub fn renew(&self, turn: &Turn, revision: u64, sent: Duration) {
         if let Some(Record { kept, .. }) = self.records.lock().unwrap().get_mut(&turn.key) {
             (kept.revision, kept.confirmed, kept.is_current) = (revision, sent, true);
+        }
+    }
+
+    pub fn set_guard(&self, turn: &Turn, guard: Guard) {
+        if let Some(record) = self.records.lock().unwrap().get_mut(&turn.key) {
+            record.kept.guard = guard;
         }
     }
 
@@ -108,11 +164,19 @@ impl Keeper {
         }
     }
 
-    /// Call it when the process does not have the name any more.
+    /// Call it when the process does not have the name any more. A singleton is killed.
     pub fn forget(&'static self, turn: &Turn) {
+        self.lose(turn, Loss::Removed);
+    }
+
+    /// As `forget`, with the cause for the log.
+    pub fn lose(&'static self, turn: &Turn, loss: Loss) {
         let Some(kept) = self.get(&turn.key) else { return };
         if let Some(supervisor) = kept.supervisor() {
             self.supervisors.note_loss(&kept.environment, supervisor, &turn.key);
+        }
+        if let Some(node) = Node::get().filter(|_| kept.is_singleton()) {
+            singleton::stop(node, &turn.key, &kept, loss);
         }
         self.records.lock().unwrap().remove(&turn.key);
     }
@@ -122,7 +186,7 @@ impl Keeper {
         node: &'static Node,
         key: Key,
         kept: Kept,
-        replaced: oneshot::Receiver<()>,
+        mut replaced: watch::Receiver<()>,
     ) {
         let over = async {
             ended(&kept.environment, kept.process).await;
@@ -133,19 +197,22 @@ impl Keeper {
         };
         let turn = tokio::select! {
             biased;
-            _ = replaced => return,
+            _ = replaced.changed() => return,
             turn = over => turn,
         };
-        // A condition, so this is harmless if the record was replaced at the last moment.
-        let holder = Holder { node: node.id, process: kept.process };
-        let callsign = &node.callsign;
         // On the heap, because most of these tasks only wait, and there may be very many.
-        let removal = Box::pin(callsign.remove_from(key.0, &key.1, holder, callsign.patience));
-        if let Err(error) = removal.await {
-            log::error!("a process that has ended may still have '{}': {error:#}", key.1);
+        Box::pin(self.remove_entry(node, &turn, kept.process)).await;
+    }
+
+    /// For a process that has ended or will never run. Has no effect if another one has the name.
+    pub async fn remove_entry(&'static self, node: &Node, turn: &Turn, process: u64) {
+        let (callsign, (env, name)) = (&node.callsign, &turn.key);
+        let holder = Holder { node: node.id, process };
+        if let Err(error) = callsign.remove_from(*env, name, holder, callsign.patience).await {
+            log::error!("a process that has ended may still have '{name}': {error:#}");
         }
-        if self.get(&key).is_some_and(|now| now.process == kept.process) {
-            self.forget(&turn);
+        if self.get(&turn.key).is_some_and(|kept| kept.process == process) {
+            self.forget(turn);
         }
     }
 

@@ -17,6 +17,7 @@ mod remote;
 mod restore;
 mod shared;
 mod signals;
+mod singleton;
 mod spawn;
 mod stand_in;
 mod standby;

@@ -13,7 +13,15 @@ use anyhow::{bail, Context, Result};
 use lunatic_distributed::control::Client;
 use lunatic_process::env::Environment;
 
-use super::{functions::State, keeper::Keeper, local::Local, restore, standby::Standbys, stop};
+use super::{
+    functions::State,
+    keeper::{Guard, Keeper},
+    local::Local,
+    restore, singleton,
+    standby::Standbys,
+    stop,
+    turns::Key,
+};
 pub use super::{peers::connect_peers, process_ids::process_ids, signals::receive_signal};
 use crate::{
     callsign::{Callsign, Holder},
@@ -44,6 +52,8 @@ pub(crate) struct Node {
     pub standbys: Standbys,
     pub tenure: Tenure,
     locks: Locks,
+    /// What a new singleton gets.
+    singleton_guard: Guard,
     /// Until then, an earlier run of this node may have its lease.
     settled: Duration,
     /// By environment.
@@ -59,6 +69,7 @@ pub fn prepare(api_base: &str, started_url: &mut String) -> Result<()> {
     exits_with_main()?;
     if Callsign::api(api_base).is_some() {
         scope()?;
+        singleton_guard()?;
         if let Some(lease) = lease()? {
             started_url.push_str(&format!("?ttl_ms={}", lease.as_millis()));
         }
@@ -72,6 +83,12 @@ pub fn start(control: &Client) -> Result<bool> {
     let Some(node) = Node::get() else { return Ok(false) };
     // By default, lunatic logs nothing below a warning.
     log::warn!("node {} has joined callsign with {}", node.id, node.scope);
+    if node.scope.has_standbys() && setting("CALLSIGN_SINGLETONS")?.is_empty() {
+        log::warn!(
+            "if this node is cut off, its singletons work beside their successors. \
+             CALLSIGN_SINGLETONS=locks is recommended: it stops them first"
+        );
+    }
     // lunatic's own requests renew the lease only every 5 s.
     if lease()?.is_some() {
         node.keep_names();
@@ -154,6 +171,7 @@ impl Node {
             standbys: Standbys::default(),
             tenure: Tenure::default(),
             locks: Locks::new(id),
+            singleton_guard: singleton_guard()?,
             settled: now() + lease()?.unwrap_or_default().max(LEASE_DEFAULT) + LEASE_SLACK,
             local: Mutex::default(),
             collisions: Mutex::default(),
@@ -190,7 +208,30 @@ impl Node {
     fn keep_lease(&'static self) {
         self.keeps_lease.call_once(|| {
             tokio::spawn(self.callsign.keep_lease(self.id, &self.tenure));
+            tokio::spawn(self.fail_when_removed());
         });
+    }
+
+    async fn fail_when_removed(&'static self) {
+        self.tenure.revoked().await;
+        if matches!(exits_with_main(), Ok(true)) {
+            log::error!("this node was removed from the cluster and cannot return, so it exits");
+            stop::with_failure();
+        } else {
+            log::error!(
+                "this node was removed from the cluster and cannot return. With \
+                 CALLSIGN_ON_MAIN_FAILURE=exit it would exit, so that it can be restarted"
+            );
+        }
+        singleton::stop_all(self);
+    }
+
+    /// For a process that is spawned for this name.
+    pub fn guard_for(&self, key: &Key) -> Guard {
+        if self.scope.is_standby(self.scope.unqualify(&key.1)) {
+            return self.singleton_guard;
+        }
+        Guard::None
     }
 
     pub fn local_names(&self, environment: Arc<dyn Environment>) -> Local {
@@ -247,6 +288,14 @@ fn exits_with_main() -> Result<bool> {
         "" | "stay" => Ok(false),
         "exit" => Ok(true),
         text => bail!("CALLSIGN_ON_MAIN_FAILURE is {text:?}, but must be stay or exit"),
+    }
+}
+
+fn singleton_guard() -> Result<Guard> {
+    match setting("CALLSIGN_SINGLETONS")?.as_str() {
+        "" | "names" => Ok(Guard::Watched),
+        "locks" => Ok(Guard::Locking),
+        text => bail!("CALLSIGN_SINGLETONS is {text:?}, but must be names or locks"),
     }
 }
 

@@ -8,11 +8,11 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     ends::{ended, runs},
-    keeper::{Kept, Origin, GRACE_MAX},
+    keeper::{Guard, Kept, Origin, GRACE_MAX},
     local::LOCAL_PAUSE,
     node::Node,
     peers::{self, Request, Response},
-    turns::Key,
+    turns::{Key, Turn},
 };
 use crate::{
     bid::{Bid, Candidate},
@@ -23,8 +23,10 @@ use crate::{
 
 /// Before a name is looked at again that is about to change.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
-/// After this time without an answer, the node answers for its own processes.
-const SILENCE: Duration = Duration::from_secs(2);
+/// After this time without a response, callsign or another node counts as silent.
+pub(crate) const SILENCE: Duration = Duration::from_secs(2);
+/// How long a lookup waits for a standby while the name is free. A lock may have to expire first.
+const VACANCY_MAX: Duration = Duration::from_secs(60);
 /// A process of lunatic-rs confirms its shutdown just before it ends.
 const SHUTDOWN: Duration = Duration::from_millis(100);
 
@@ -50,6 +52,11 @@ impl Shared {
                 self.node.expect_names().await;
             }
             let turn = keeper.turns.take(&key).await;
+            let has_lock =
+                |kept: Kept| kept.guard == Guard::Locked && kept.process == holder.process;
+            if runs_here && keeper.get(&key).is_some_and(has_lock) {
+                return Ok(()); // a new entry would end the lock
+            }
             let sent = now();
             let revision = loop {
                 match self.register(&key, &name, holder).await {
@@ -88,7 +95,16 @@ impl Shared {
 
     pub fn kept(&self, process: u64, origin: Origin, revision: u64, confirmed: Duration) -> Kept {
         let (environment, registrar) = (self.environment.clone(), self.caller);
-        Kept { environment, process, registrar, origin, revision, confirmed, is_current: true }
+        Kept {
+            environment,
+            process,
+            registrar,
+            origin,
+            guard: Guard::None,
+            revision,
+            confirmed,
+            is_current: true,
+        }
     }
 
     /// `None`: the name was not registered within this time.
@@ -117,22 +133,45 @@ impl Shared {
         let mut vacant_since = None;
         loop {
             // Before the lookup, because the standby may take over meanwhile.
-            let has_standby = self.node.standbys.waits_for(key);
+            let singleton = self.node.keeper.get(key).filter(Kept::is_singleton);
+            let has_candidate =
+                singleton.is_some_and(|kept| kept.runs()) || self.node.standbys.waits_for(key);
             let found = self.get(key).await?;
             let expects_successor = match found {
-                Some(holder) if holder.node == self.node.id => self.is_restarted(key, holder),
-                Some(holder) => has_standby && is_gone(key.0, holder).await,
-                None => has_standby,
+                Some(holder) if self.has_ended(key, holder) => self.is_restarted(key, holder),
+                Some(holder) if has_candidate => self.is_outdated(key, holder).await?,
+                Some(holder) => holder.node == self.node.id && self.is_restarted(key, holder),
+                None => has_candidate,
             };
             if !expects_successor {
                 return Ok(found);
             }
             // An entry for a process that never ran has no successor.
             let since = *vacant_since.get_or_insert_with(now);
-            if now() - since > GRACE_MAX {
+            let limit = if found.is_some() { GRACE_MAX } else { VACANCY_MAX };
+            if now() - since > limit {
                 return Ok(found);
             }
             sleep(LOCAL_PAUSE).await;
+        }
+    }
+
+    /// Whether the holder has ended, or its node has left. While that node is silent, waits until
+    /// the name changes.
+    async fn is_outdated(&self, key: &Key, holder: Holder) -> Result<bool> {
+        let changed = async {
+            loop {
+                sleep(SILENCE).await;
+                if self.get(key).await? != Some(holder) {
+                    return Ok(true);
+                }
+            }
+        };
+        tokio::select! {
+            response = probe(self.node, &self.environment, holder) => {
+                Ok(matches!(response, Response::NoProcess | Response::Left))
+            }
+            changed = changed => changed,
         }
     }
 
@@ -214,11 +253,21 @@ impl Shared {
                 }
                 None => callsign.remove(key.0, &key.1).await?,
             }
-            keeper.forget(&turn);
+            self.forget_removed(&turn);
             keeper.supervisors.take_loss(caller, &key);
             Ok(())
         })
         .await
+    }
+
+    /// A singleton without a lock continues if it has given up the name, or its parent has.
+    fn forget_removed(&self, turn: &Turn) {
+        let keeper = &self.node.keeper;
+        let Some(kept) = keeper.get(&turn.key) else { return };
+        if kept.guard == Guard::Watched && [kept.process, kept.registrar].contains(&self.caller) {
+            keeper.set_guard(turn, Guard::None);
+        }
+        keeper.forget(turn);
     }
 
     pub async fn remove_process(self, process: Holder) -> Result<()> {
@@ -232,7 +281,7 @@ impl Shared {
             for key in keeper.keys().into_iter().filter(has_it) {
                 let turn = keeper.turns.take(&key).await;
                 if has_it(&key) {
-                    keeper.forget(&turn);
+                    self.forget_removed(&turn);
                 }
             }
             callsign.remove_process(env, process).await
@@ -241,10 +290,20 @@ impl Shared {
     }
 }
 
-/// Whether a process of another node has ended, or its node has left. Waits while that is silent.
-async fn is_gone(env: u64, Holder { node, process }: Holder) -> bool {
-    let response = peers::ask(node, env, Request::Exists { process }).await;
-    matches!(response, Response::NoProcess | Response::Left)
+/// `Done`: the process runs. Waits while its node is silent.
+pub(crate) async fn probe(
+    node: &Node,
+    environment: &Arc<dyn Environment>,
+    holder: Holder,
+) -> Response {
+    let process = holder.process;
+    if holder.node != node.id {
+        return peers::ask(holder.node, environment.id(), Request::Exists { process }).await;
+    }
+    if runs(environment, process) {
+        return Response::Done;
+    }
+    Response::NoProcess
 }
 
 /// Runs a change in a task of its own. The guest may be killed while it waits, and the keeper still

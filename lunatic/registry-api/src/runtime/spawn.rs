@@ -18,7 +18,7 @@ use super::{
     names::Names,
     node::{node_id, Node},
     shared::{to_the_end, Shared, PAUSE},
-    standby,
+    singleton, standby,
     turns::{Key, Turn},
 };
 use crate::{
@@ -158,7 +158,10 @@ async fn spawn_shared<T: State<E>, E: Environment>(
             child.expect_arguments();
         }
         let process = child.id();
-        if to_the_end(register(names.clone(), right, process, origin)).await? {
+        if !to_the_end(register(names.clone(), right, process, origin)).await? {
+            continue;
+        }
+        if singleton::protect(names, &key, process).await? {
             if is_restart {
                 keeper.supervisors.note_restart(&names.environment, names.caller, process);
             }

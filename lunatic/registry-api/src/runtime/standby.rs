@@ -16,14 +16,20 @@ use lunatic_process::{
     message::{DataMessage, Message},
     Process, Signal, WasmProcess,
 };
-use tokio::sync::mpsc::unbounded_channel;
+use tokio::{
+    sync::mpsc::unbounded_channel,
+    time::{sleep, timeout},
+};
 
 use super::{
     child::Child,
     ends::{ended, observe, End},
     handshake::Serializer,
-    keeper::Origin,
-    shared::{to_the_end, Shared},
+    keeper::{Origin, GRACE_MAX},
+    node::{control, Node},
+    peers::Response,
+    shared::{probe, to_the_end, Shared, PAUSE, SILENCE},
+    singleton,
     spawn::{acquire, register},
     stand_in::{Mode, StandIn},
     turns::Key,
@@ -63,12 +69,27 @@ impl Standbys {
 
     fn remove(&self, key: &Key, process: u64) {
         self.holders.lock().unwrap().remove(&(key.0, process));
+        self.subtract(key);
+    }
+
+    fn subtract(&self, key: &Key) {
         let mut counts = self.counts.lock().unwrap();
         match counts.get_mut(key) {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(counts.remove(key)),
         }
     }
+}
+
+/// Makes lookups wait as for a standby, while a supervisor replaces a singleton that was killed.
+pub(crate) fn expect_restart(node: &'static Node, key: Key) {
+    node.standbys.add(&key);
+    tokio::spawn(async move {
+        // The supervisor cannot continue before callsign responds.
+        let _ = node.callsign.get(key.0, &key.1).await;
+        sleep(GRACE_MAX).await;
+        node.standbys.subtract(&key);
+    });
 }
 
 /// Makes a new child of the caller wait until `holder` has lost the name.
@@ -124,7 +145,8 @@ impl Standby {
         }
     }
 
-    /// Returns the first message of the child once it has the name. `None`: it was dismissed.
+    /// Returns the first message of the child once it has the name. `None`: it was dismissed, or
+    /// has lost the name before it could begin.
     async fn wait_for_name(&self, mut holder: Holder) -> Result<Option<DataMessage>> {
         let Self { names, key, stand_in, .. } = self;
         let arguments = stand_in.arguments().await?;
@@ -139,10 +161,34 @@ impl Standby {
             if stand_in.mode() != Mode::Keeps {
                 return Ok(None);
             }
-            let Some(winner) = self.compete().await? else { return Ok(Some(arguments)) };
+            let _ = timeout(GRACE_MAX, self.yield_to(holder)).await;
+            let Some(winner) = self.compete().await? else {
+                let may_begin = singleton::protect(names, key, stand_in.id()).await?;
+                return Ok(may_begin.then_some(arguments));
+            };
             holder = winner;
             self.forward_to(holder);
         }
+    }
+
+    /// Waits while the former holder runs without the name. Its node is about to kill it, or after
+    /// a restore to register it again.
+    async fn yield_to(&self, holder: Holder) -> Result<()> {
+        let Shared { node, environment, .. } = &self.names;
+        // A probe of a dead node would delay the failover.
+        if let Some(control) = control() {
+            control.refresh_nodes().await?;
+            if !control.node_ids().contains(&holder.node) {
+                return Ok(());
+            }
+        }
+        while timeout(SILENCE, probe(node, environment, holder)).await? == Response::Done {
+            if node.callsign.get(self.key.0, &self.key.1).await? == Some(holder) {
+                break;
+            }
+            sleep(PAUSE).await;
+        }
+        Ok(())
     }
 
     fn forward_to(&self, holder: Holder) {

@@ -1,0 +1,198 @@
+//! Stops a singleton that has lost its name. A singleton is a process that was spawned for a name
+//! in `CALLSIGN_STANDBY`.
+//!
+//! Every singleton gets its name as a plain entry. With `CALLSIGN_SINGLETONS=locks`, the entry
+//! becomes a lock before the process begins. Standbys do not queue for that lock, so they are the
+//! same with and without the setting: their claims wait until it is released or has expired.
+
+use std::collections::HashSet;
+
+use anyhow::{anyhow, Result};
+use lunatic_process::Signal;
+use serde_json::Value;
+use tokio::{
+    sync::{oneshot, watch},
+    time::sleep,
+};
+
+use super::{
+    ends::ended,
+    keeper::{Guard, Kept},
+    node::Node,
+    restore::restore,
+    shared::Shared,
+    standby::expect_restart,
+    turns::Key,
+};
+use crate::{
+    attempts::PAUSE_MAX,
+    bid::Candidate,
+    callsign::{holder, number, Holder},
+    lead::{Loss, Turn},
+    lease::{is_same_history, now},
+    scope::as_written,
+};
+
+/// Call it between the registration of a spawned process and its first step. False: it has lost
+/// the name meanwhile, and must never run, because a late release could end its next lock.
+pub(crate) async fn protect(names: &Shared, key: &Key, process: u64) -> Result<bool> {
+    let node = names.node;
+    if node.guard_for(key) != Guard::Locking {
+        return Ok(true);
+    }
+    let Some((kept, record)) = node.keeper.subscribe(key, process) else { return Ok(false) };
+    let (begins, begun) = oneshot::channel();
+    // A task of its own, because the lock outlasts the caller.
+    tokio::spawn(hold_lock(node, key.clone(), kept, record, begins));
+    begun.await?
+}
+
+async fn hold_lock(
+    node: &'static Node,
+    key: Key,
+    kept: Kept,
+    mut record: watch::Receiver<()>,
+    begins: oneshot::Sender<Result<bool>>,
+) {
+    let process = Holder { node: node.id, process: kept.process };
+    let candidate = Candidate { env: key.0, name: key.1.clone(), process };
+    let locks = node.locks();
+    let mut entrant = locks.enter(&candidate);
+    let turn = tokio::select! {
+        turn = entrant.turn() => turn,
+        _ = record.changed() => Turn::Lost(Loss::Removed),
+    };
+    let may_begin = match turn {
+        Turn::Leads(token) => Ok(set_guard(node, &key, &kept, Guard::Locked, token).await),
+        Turn::NoLocks => {
+            log::warn!("'{}' is not a lock, because a replica is too old", written(node, &key));
+            Ok(set_guard(node, &key, &kept, Guard::Watched, kept.revision).await)
+        }
+        Turn::Lost(_) => Ok(false),
+        Turn::Refused(why) => Err(anyhow!(why)),
+    };
+    if !matches!(may_begin, Ok(true)) {
+        locks.release(&candidate);
+        let turn = node.keeper.turns.take(&key).await;
+        node.keeper.remove_entry(node, &turn, kept.process).await;
+        let _ = begins.send(may_begin);
+        return;
+    }
+    let _ = begins.send(may_begin);
+    tokio::select! {
+        loss = entrant.lost() => stop(node, &key, &kept, loss),
+        () = ended(&kept.environment, kept.process) => {}
+    }
+    ended(&kept.environment, kept.process).await;
+    // A release would remove the entry, which the supervisor may be about to replace.
+    let _ = record.changed().await;
+    locks.release(&candidate);
+}
+
+/// False: the process has lost the name.
+async fn set_guard(
+    node: &'static Node,
+    key: &Key,
+    kept: &Kept,
+    guard: Guard,
+    revision: u64,
+) -> bool {
+    let turn = node.keeper.turns.take(key).await;
+    if node.keeper.get(key).is_none_or(|current| current.process != kept.process) {
+        return false;
+    }
+    node.keeper.renew(&turn, revision, kept.confirmed);
+    node.keeper.set_guard(&turn, guard);
+    true
+}
+
+pub(crate) fn stop(node: &'static Node, key: &Key, kept: &Kept, loss: Loss) {
+    if !kept.runs() {
+        return;
+    }
+    if kept.supervisor().is_some() {
+        expect_restart(node, key.clone());
+    }
+    kept.environment.send(kept.process, Signal::Kill);
+    log::error!("the singleton '{}' is killed: {loss}", written(node, key));
+}
+
+pub(crate) fn stop_all(node: &'static Node) {
+    for key in node.keeper.keys() {
+        if let Some(kept) = node.keeper.get(&key).filter(Kept::is_singleton) {
+            stop(node, &key, &kept, Loss::LeaseEnded);
+        }
+    }
+}
+
+fn written<'a>(node: &Node, key: &'a Key) -> &'a str {
+    as_written(node.scope.unqualify(&key.1))
+}
+
+/// Follows the names that this node loses in an environment. Never returns.
+pub(crate) async fn follow(node: &'static Node, env: u64) {
+    let mut after = None;
+    loop {
+        let began = now();
+        if let Err(error) = follow_stream(node, env, &mut after).await {
+            log::info!("the names of singletons are not followed: {error:#}");
+        }
+        sleep((began + PAUSE_MAX).saturating_sub(now())).await;
+    }
+}
+
+async fn follow_stream(node: &'static Node, env: u64, after: &mut Option<u64>) -> Result<()> {
+    let mut events = node.callsign.holder_events(env, node.id, *after).await?;
+    loop {
+        let event = events.next().await?;
+        match event.kind.as_str() {
+            "put" | "remove" => on_change(node, env, &serde_json::from_str(&event.data)?).await?,
+            "synced" => {
+                for key in node.keeper.possible_keys() {
+                    if key.0 == env && node.guard_for(&key) != Guard::None {
+                        verify(node, &key, event.id.unwrap_or(0)).await?;
+                    }
+                }
+            }
+            _ => {}
+        }
+        *after = event.id.or(*after);
+    }
+}
+
+async fn on_change(node: &'static Node, env: u64, change: &Value) -> Result<()> {
+    let Ok(previous) = holder(&change["previous"]) else { return Ok(()) };
+    if holder(change).is_ok_and(|next| next == previous) {
+        return Ok(()); // as when the entry becomes a lock
+    }
+    let key = (env, change["name"].as_str().unwrap_or_default().to_owned());
+    if previous.node != node.id || node.guard_for(&key) == Guard::None {
+        return Ok(());
+    }
+    let revision = number(change, "revision")?;
+    let turn = node.keeper.turns.take(&key).await;
+    let Some(kept) = node.keeper.get(&key) else { return Ok(()) };
+    if kept.guard != Guard::None && kept.process == previous.process && kept.revision < revision {
+        node.keeper.forget(&turn);
+    }
+    Ok(())
+}
+
+/// Finds a loss from before the stream began at this revision.
+async fn verify(node: &'static Node, key: &Key, revision: u64) -> Result<()> {
+    let turn = node.keeper.turns.take(key).await;
+    let Some(kept) = node.keeper.get(key) else { return Ok(()) };
+    if kept.guard == Guard::None || kept.revision >= revision {
+        return Ok(());
+    }
+    let process = Holder { node: node.id, process: kept.process };
+    if node.callsign.get(key.0, &key.1).await? == Some(process) {
+        return Ok(());
+    }
+    let is_removed = node.tenure.covers(kept.confirmed) && is_same_history(kept.revision, revision);
+    if !is_removed {
+        return restore(node, &turn, &mut HashSet::new()).await;
+    }
+    node.keeper.forget(&turn);
+    Ok(())
+}
