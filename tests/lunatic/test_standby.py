@@ -8,7 +8,6 @@ import pytest
 
 import api
 import cluster as clusters
-import command
 import links
 import lunatic_node
 from test_applications import PREFIX, SHORT_LEASE, place, process, wait_for_other, wait_until_free
@@ -235,7 +234,7 @@ def test_singletons_on_a_cluster_without_locks(released_cluster, new_node, folde
     guests = lunatic_node.built("build-guests", clusters.TOP / "tests/lunatic/puppet")
     shutil.copy(guests / "puppet.wasm", folder)
     replica = released_cluster(1).start().wait_ready()[1]
-    node = new_node("puppet", command.url(replica) + "/", LOCKS)
+    node = new_node("puppet", f"http://{api.HOST}:{replica.http_port}/", LOCKS)
     assert node.id
     place(node("supervise job"))
     assert "'job' is not a lock, because a replica is too old" in node.log
