@@ -5,7 +5,8 @@
 
 -export([register_name/2, unregister_name/1, whereis_name/1, send/2]).
 -export([token/1, why_killed/1, singleton/2, child_spec/1]).
--export_type([name/0, token/0, reason/0, loss/0]).
+-export([whereis_or_start/3, local_names/0, local_count/0]).
+-export_type([name/0, token/0, reason/0, loss/0, child/0, supervisor/0]).
 
 -type name() :: term().
 -type token() :: pos_integer().
@@ -16,32 +17,42 @@
     | {foreign_holder, NodeId :: non_neg_integer()}
     | not_holder
     | not_started.
-
--define(RETRY_MS, 20).
+-type child() :: module() | {module(), term()} | supervisor:child_spec().
+-type supervisor() :: pid() | atom() | {global, term()} | {via, module(), term()}.
 
 %% @doc Gives the name to a process of this node. The process is killed if it loses the name.
+%% If the present holder is dead or unreachable, the call waits for about one lease at most.
 -spec register_name(name(), pid()) -> yes | no.
 register_name(Name, Pid) when is_pid(Pid), node(Pid) =:= node() ->
-    register_until(Name, Pid, deadline());
+    callsign_names:register(Name, Pid);
 register_name(Name, Pid) ->
     error(badarg, [Name, Pid]).
 
 %% @doc Frees the name. Its process continues to run.
 -spec unregister_name(name()) -> ok.
 unregister_name(Name) ->
-    case find_exactly(Name, deadline()) of
-        {ok, undefined} -> ok;
-        {ok, Pid} -> unregister_at(node(Pid), Name);
-        {error, Reason} -> fail(Reason)
-    end.
+    callsign_names:unregister(Name).
 
 %% @doc A pid of another node may be up to `max_age_ms' out of date. `undefined' never is.
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name(Name) ->
-    case callsign_table:find(Name) of
-        miss -> value(find_remote(Name, deadline()));
-        Found -> Found
-    end.
+    callsign_names:find(Name).
+
+%% @doc Returns the holder, or starts it as a temporary child of a supervisor on this node. The
+%% child must register itself. A `simple_one_for_one' supervisor takes a list of arguments.
+-spec whereis_or_start(name(), supervisor(), child() | [term()]) ->
+    {ok, pid()} | ignore | {error, term()}.
+whereis_or_start(Name, Supervisor, Child) ->
+    callsign_demand:whereis_or_start(Name, Supervisor, Child).
+
+%% @doc The names that processes of this node hold, in no particular order.
+-spec local_names() -> [name()].
+local_names() ->
+    value(callsign_table:local_names()).
+
+-spec local_count() -> non_neg_integer().
+local_count() ->
+    length(local_names()).
 
 -spec send(name(), term()) -> pid().
 send(Name, Message) ->
@@ -81,8 +92,7 @@ singleton(Name, {Id, Start, Restart, Shutdown, _Type, _Modules}) ->
     singleton(Name, #{id => Id, start => Start, restart => Restart, shutdown => Shutdown}).
 
 %% @doc The same for a list of children in Elixir: `{:callsign, {name, child}}'.
--spec child_spec({name(), module() | {module(), term()} | supervisor:child_spec()}) ->
-    supervisor:child_spec().
+-spec child_spec({name(), child()}) -> supervisor:child_spec().
 child_spec({Name, Module}) when is_atom(Module) ->
     singleton(Name, Module:child_spec([]));
 child_spec({Name, {Module, Argument}}) ->
@@ -90,84 +100,5 @@ child_spec({Name, {Module, Argument}}) ->
 child_spec({Name, Child}) ->
     singleton(Name, Child).
 
-register_until(Name, Pid, Deadline) ->
-    case value(callsign_holders:register(Name, Pid, Deadline)) of
-        granted -> yes;
-        taken -> confirm_taken(Name, Pid, Deadline)
-    end.
-
-%% OTP expects a process behind `no'. A name that is passing to another holder has none.
-confirm_taken(Name, Pid, Deadline) ->
-    Found = find_exactly(Name, Deadline),
-    HasTime = callsign_clock:left(Deadline) > 10 * ?RETRY_MS,
-    case Found of
-        {ok, undefined} when HasTime ->
-            timer:sleep(?RETRY_MS),
-            register_until(Name, Pid, Deadline);
-        {ok, undefined} ->
-            fail({refused, <<"name_claimed">>, <<"the name is passing to another holder">>});
-        {ok, _Holder} ->
-            no;
-        {error, {foreign_holder, _}} ->
-            no;
-        {error, Reason} ->
-            fail(Reason)
-    end.
-
-%% Only the holder's node can give a name up without killing the process.
-unregister_at(Node, Name) ->
-    try erpc:call(Node, callsign_holders, unregister, [Name], callsign_config:get(timeout_ms)) of
-        ok -> ok;
-        {error, Reason} -> fail(Reason)
-    catch
-        exit:{exception, _} ->
-            fail(not_started);
-        error:{erpc, Cause} ->
-            Text = ["the release is not confirmed, and may still happen: ", atom_to_list(Cause)],
-            fail({unavailable, list_to_binary(Text)})
-    end.
-
-find_remote(Name, Deadline) ->
-    Key = callsign_codec:key(Name),
-    case callsign_mirror:find(Name, Key) of
-        miss -> ask_cluster(Name, Key, Deadline);
-        Pid -> {ok, Pid}
-    end.
-
-find_exactly(Name, Deadline) ->
-    case callsign_table:find_local(Name) of
-        undefined -> ask_cluster(Name, callsign_codec:key(Name), Deadline);
-        Pid -> {ok, Pid}
-    end.
-
-ask_cluster(Name, Key, Deadline) ->
-    case callsign_lookup:entry(Key, Deadline) of
-        {ok, none} -> {ok, undefined};
-        {ok, Entry} -> process_of(Name, Entry);
-        {error, Reason} -> {error, Reason}
-    end.
-
-process_of(Name, #{<<"node_id">> := NodeId} = Entry) ->
-    case callsign_codec:holder(Entry) of
-        {remote, External} -> decode(External, NodeId);
-        local -> {ok, callsign_table:find_local(Name)};
-        reservation -> {ok, undefined};
-        foreign -> {error, {foreign_holder, NodeId}}
-    end.
-
-decode(External, NodeId) ->
-    try
-        {ok, binary_to_term(External)}
-    catch
-        error:badarg -> {error, {foreign_holder, NodeId}}
-    end.
-
-deadline() ->
-    callsign_clock:now() + callsign_config:get(timeout_ms).
-
 value({ok, Value}) -> Value;
-value({error, Reason}) -> fail(Reason).
-
--spec fail(reason()) -> no_return().
-fail(Reason) ->
-    exit({callsign, Reason}).
+value({error, Reason}) -> exit({callsign, Reason}).

@@ -14,7 +14,6 @@ start(_Type, []) ->
     case callsign_config:load() of
         ok ->
             callsign_codec:init(),
-            callsign_home:init(),
             callsign_table:init(),
             {ok, _} = supervisor:start_link({local, callsign_sup}, ?MODULE, top);
         {error, Message} ->
@@ -29,12 +28,19 @@ stop(_State) ->
 
 -spec init(top | [module()]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(top) ->
-    Session = group(session, [callsign_holders, callsign_lease]),
-    Mirror = group(mirror, [callsign_mirror, callsign_stream]),
-    Children = [worker(callsign_log)] ++ callsign_lookup:child_specs() ++ [Session, Mirror],
+    Registry = registry(callsign_config:get(mode)),
+    Children = [worker(callsign_log)] ++ Registry ++ [worker(callsign_demand)],
     {ok, {#{strategy => one_for_one, intensity => 10}, Children}};
 init(Modules) ->
     {ok, {#{strategy => one_for_all, intensity => 3}, [worker(Module) || Module <- Modules]}}.
+
+registry(cluster) ->
+    callsign_home:init(),
+    Session = group(session, [callsign_holders, callsign_lease]),
+    Mirror = group(mirror, [callsign_liveness, callsign_mirror, callsign_stream]),
+    callsign_lookup:child_specs() ++ [Session, Mirror];
+registry(local) ->
+    [group(session, [callsign_holders, callsign_local])].
 
 group(Id, Modules) ->
     #{id => Id, start => {supervisor, start_link, [?MODULE, Modules]}, type => supervisor}.

@@ -6,7 +6,7 @@
 -module(callsign_codec).
 
 -export([init/0, key/1, process_id/1, reservation_id/0, is_reservation/1, this_node/0, holder/1]).
--export([escape/1, to_json/1, from_json/1]).
+-export([os_process/1, escape/1, to_json/1, from_json/1]).
 -export_type([key/0]).
 
 -type key() :: binary().
@@ -98,10 +98,24 @@ this_node() ->
         attributes => #{
             <<"erlang.creation">> => integer_to_binary(erlang:system_info(creation)),
             <<"erlang.vm">> => persistent_term:get(?MODULE),
-            <<"callsign.host">> => unicode:characters_to_binary(net_adm:localhost()),
+            <<"callsign.host">> => host(),
             <<"callsign.pid">> => list_to_binary(os:getpid())
         }
     }.
+
+host() ->
+    unicode:characters_to_binary(net_adm:localhost()).
+
+%% The id of the holder's virtual machine in the operating system, if that has this host's name.
+-spec os_process(map()) -> integer() | elsewhere | not_erlang.
+os_process(#{<<"node">> := #{<<"attributes">> := #{<<"erlang.vm">> := _} = Attributes}}) ->
+    IsHere = maps:get(<<"callsign.host">>, Attributes, none) =:= host(),
+    case string:to_integer(maps:get(<<"callsign.pid">>, Attributes, <<>>)) of
+        {OsPid, <<>>} when IsHere -> OsPid;
+        _ -> elsewhere
+    end;
+os_process(#{}) ->
+    not_erlang.
 
 %% Judges an entry that includes its node. A remote pid stays in its external form, because decoding
 %% it creates the atom of its node.

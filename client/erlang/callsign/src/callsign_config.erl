@@ -51,12 +51,21 @@ get(Setting) ->
     end.
 
 read() ->
-    Known = [endpoints, insecure_token | ?FILES] ++ [element(1, Number) || Number <- ?NUMBERS],
+    Known = [mode, endpoints, insecure_token | ?FILES] ++ [Name || {Name, _, _, _} <- ?NUMBERS],
     Unknown = proplists:get_keys(application:get_all_env(callsign)) -- Known,
     require(Unknown =:= [], io_lib:format("there is no such setting: ~w", [Unknown])),
     Numbers = maps:from_list([number(Number) || Number <- ?NUMBERS]),
+    maps:merge(Numbers, access(application:get_env(callsign, mode, cluster))).
+
+%% No variable selects the mode, because a node could inherit it by accident.
+access(cluster) ->
     Files = maps:from_list([{Setting, file(Setting)} || Setting <- ?FILES]),
-    maps:merge(Numbers, Files#{endpoints => endpoints(Files)}).
+    Files#{mode => cluster, endpoints => endpoints(Files)};
+access(local) ->
+    Files = maps:from_keys(?FILES, none),
+    Files#{mode => local, endpoints => []};
+access(_Other) ->
+    throw({bad_config, "mode must be cluster or local"}).
 
 number({Setting, Default, Lowest, Highest}) ->
     Value = application:get_env(callsign, Setting, Default),

@@ -43,6 +43,8 @@
     %% Work may begin between these times.
     begin_from :: time(),
     begin_until :: time(),
+    %% When the cluster last granted a name, or reported one as taken.
+    decided_at :: time(),
     kills = callsign_recent:new(?KILLS_KEPT) :: callsign_recent:recent(pid(), callsign:loss()),
     cause = ?NO_CAUSE :: callsign:reason()
 }).
@@ -121,7 +123,7 @@ init([]) ->
     process_flag(priority, high),
     callsign_table:kill_holders(),
     Now = callsign_clock:now(),
-    {ok, #state{stop_at = Now, begin_from = Now, begin_until = Now}}.
+    {ok, #state{stop_at = Now, begin_from = Now, begin_until = Now, decided_at = Now}}.
 
 -spec handle_call(tuple(), gen_server:from(), #state{}) ->
     {reply, term(), #state{}} | {noreply, #state{}}.
@@ -159,24 +161,27 @@ handle_call({update, Events}, _From, State0) ->
     Lost = [{Ref, Why} || {Ref, {lost, Why}} <- Events, is_map_key(Ref, State0#state.names)],
     State = lose(Lost, State0),
     Current = [Event || {Ref, _} = Event <- Events, is_map_key(Ref, State#state.names)],
-    {reply, ok, lists:foldl(fun on_event/2, State, Current)}.
+    {reply, ok, lists:foldl(fun on_event/2, note_progress(Current, State), Current)}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast({proven, Deadline, Ttl}, State0) ->
     StopAt = Deadline - Ttl div 10,
     send_at(StopAt, expire),
     State = (expire(State0))#state{stop_at = StopAt, begin_until = Deadline - Ttl div 2},
-    {noreply, lists:foldl(fun hand_out/2, State, refs_in([granted], State))};
+    {noreply, hand_out_granted(State)};
 handle_cast({failing, Reason}, State) ->
     {noreply, State#state{cause = Reason}};
 handle_cast(hold_off, State) ->
     From = callsign_clock:now() + callsign_config:get(ttl_ms),
+    send_at(From, hand_out),
     Cause = {unavailable, <<"the cluster was restored or rebuilt less than one ttl ago">>},
     {noreply, State#state{begin_from = From, cause = Cause}}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(expire, State) ->
     {noreply, expire(State)};
+handle_info(hand_out, State) ->
+    {noreply, hand_out_granted(State)};
 handle_info({{down, Ref}, _, process, _, _}, #state{names = Names} = State) ->
     case Names of
         #{Ref := #name{from = undefined} = Name} ->
@@ -190,13 +195,40 @@ handle_info({{down, Ref}, _, process, _, _}, #state{names = Names} = State) ->
     end;
 handle_info({unused, Ref}, #state{names = Names} = State) when is_map_key(Ref, Names) ->
     {noreply, release(Ref, State)};
-handle_info({late, Ref}, #state{names = Names, cause = Cause} = State) ->
+handle_info({late, Ref}, #state{names = Names} = State) ->
     case Names of
-        #{Ref := #name{from = {_, _}}} -> {noreply, drop(Ref, {error, Cause}, State)};
+        #{Ref := #name{from = {_, _}, stage = Stage}} -> {noreply, on_late(Ref, Stage, State)};
         #{} -> {noreply, State}
     end;
 handle_info(_Other, State) ->
     {noreply, State}.
+
+note_progress(Events, State) ->
+    case lists:any(fun is_decision/1, Events) of
+        true -> State#state{decided_at = callsign_clock:now()};
+        false -> State
+    end.
+
+is_decision({_Ref, {granted, _Token}}) -> true;
+is_decision({_Ref, Outcome}) -> Outcome =:= taken.
+
+on_late(Ref, Stage, #state{cause = Cause} = State) ->
+    Deadline = extended_deadline(Stage, State),
+    case callsign_clock:left(Deadline) of
+        0 ->
+            drop(Ref, {error, Cause}, State);
+        _ ->
+            send_at(Deadline, {late, Ref}),
+            State
+    end.
+
+%% Acquires are decided in order, so a queue that advances is no outage. After a restore, a grant
+%% waits for former holders.
+extended_deadline(asked, #state{decided_at = Time}) -> Time + callsign_config:get(timeout_ms);
+extended_deadline(granted, #state{begin_from = Time}) -> Time + callsign_config:get(timeout_ms).
+
+hand_out_granted(State) ->
+    lists:foldl(fun hand_out/2, State, refs_in([granted], State)).
 
 is_free_for(_Goal, _Pid, #name{from = {_, _}}) -> false;
 is_free_for(held, _Pid, #name{stage = reserved}) -> true;

@@ -87,6 +87,7 @@ revoke() ->
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     process_flag(priority, high),
+    ok = net_kernel:monitor_nodes(true),
     State = #state{
         client = callsign_home:client(),
         survey = callsign_home:new(),
@@ -121,6 +122,9 @@ handle_info(work, State) ->
     {noreply, work(State#state{is_woken = false})};
 handle_info({timeout, Timer, heartbeat}, #state{timer = Timer} = State) ->
     {noreply, wake(State)};
+%% Distribution has started. Even with its former name, the node has new pids.
+handle_info({nodeup, Node}, #state{lease = #{} = Lease} = State) when Node =:= node() ->
+    {noreply, wake(State#state{lease = Lease#{address := outdated}})};
 handle_info(resume_polls, #state{poll = paused} = State) ->
     {noreply, wake(State#state{poll = none})};
 handle_info(Message, #state{poll = {Monitor, _} = Poll} = State) when

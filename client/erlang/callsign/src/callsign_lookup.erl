@@ -18,12 +18,11 @@
 -define(UNSHARED_MS, 30000).
 %% A worker closes a connection that was not used for this time.
 -define(IDLE_MS, 5000).
-%% The workers may still serve requests with slightly later deadlines.
--define(SLACK_MS, 1000).
 
 -record(lookup, {
     key :: callsign_codec:key(),
     deadline :: callsign_clock:time(),
+    timeout_ms :: non_neg_integer(),
     from :: gen_server:from(),
     may_share = true :: boolean()
 }).
@@ -34,6 +33,7 @@
     waiting = queue:new() :: queue:queue(#lookup{}),
     is_gathering = false :: boolean(),
     share_from :: callsign_clock:time(),
+    delivered_at :: callsign_clock:time(),
     %% For lookups whose time ends before they are sent.
     failure = overloaded() :: callsign:reason()
 }).
@@ -44,13 +44,18 @@
 child_specs() ->
     [#{id => ?MODULE, start => {gen_server, start_link, [{local, ?MODULE}, ?MODULE, [], []]}}].
 
-%% A linearizable read of the entry and its node.
+%% A linearizable read of the entry and its node. Time in a queue that advances does not count.
 -spec entry(callsign_codec:key(), callsign_clock:time()) -> result().
 entry(Key, Deadline) ->
+    case callsign_config:get(mode) of
+        cluster -> call({Key, callsign_clock:left(Deadline)});
+        local -> {ok, none}
+    end.
+
+call(Request) ->
     try
-        gen_server:call(?MODULE, {Key, Deadline}, callsign_clock:left(Deadline) + ?SLACK_MS)
+        gen_server:call(?MODULE, Request, infinity)
     catch
-        exit:{timeout, _} -> {error, overloaded()};
         exit:_ -> {error, not_started}
     end.
 
@@ -61,11 +66,13 @@ overloaded() ->
 init([]) ->
     Client = callsign_request:new(),
     Workers = [proc_lib:spawn_link(fun() -> work(Client) end) || _ <- lists:seq(1, ?WORKERS)],
-    {ok, #state{idle = Workers, share_from = callsign_clock:now()}}.
+    Now = callsign_clock:now(),
+    {ok, #state{idle = Workers, share_from = Now, delivered_at = Now}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {noreply, #state{}}.
-handle_call({Key, Deadline}, From, #state{waiting = Waiting} = State) ->
-    Lookup = #lookup{key = Key, deadline = Deadline, from = From},
+handle_call({Key, TimeoutMs}, From, #state{waiting = Waiting} = State) ->
+    Deadline = callsign_clock:now() + TimeoutMs,
+    Lookup = #lookup{key = Key, deadline = Deadline, timeout_ms = TimeoutMs, from = From},
     {noreply, gather(State#state{waiting = queue:in(Lookup, Waiting)})}.
 
 -spec handle_cast({pid(), [#lookup{}], term()}, #state{}) -> {noreply, #state{}}.
@@ -97,9 +104,17 @@ dispatch(#state{idle = []} = State) ->
     State;
 dispatch(#state{waiting = Waiting} = State) ->
     case queue:out(Waiting) of
-        {empty, _} -> State;
-        {{value, First}, Others} -> dispatch(assign(First, State#state{waiting = Others}))
+        {empty, _} ->
+            State;
+        {{value, First}, Others} ->
+            dispatch(assign(extend(First, State), State#state{waiting = Others}))
     end.
+
+%% A lookup that was already sent keeps its deadline.
+extend(#lookup{may_share = false} = Lookup, _State) ->
+    Lookup;
+extend(#lookup{deadline = Deadline, timeout_ms = Ms} = Lookup, #state{delivered_at = Time}) ->
+    Lookup#lookup{deadline = max(Deadline, Time + Ms)}.
 
 assign(#lookup{key = Key} = First, #state{idle = [Worker | Idle], waiting = Waiting} = State) ->
     MayShare = First#lookup.may_share andalso is_sharing(State),
@@ -110,7 +125,7 @@ assign(#lookup{key = Key} = First, #state{idle = [Worker | Idle], waiting = Wait
         _ when MayShare ->
             Bytes = ?NAME_BYTES_MAX - byte_size(Key),
             {Lookups, Others} = take(Waiting, [First], ?NAMES_MAX - 1, Bytes),
-            Worker ! {look_up, Lookups},
+            Worker ! {look_up, [extend(Lookup, State) || Lookup <- Lookups]},
             State#state{idle = Idle, waiting = Others};
         _ ->
             Worker ! {look_up, [First]},
@@ -155,7 +170,7 @@ deliver(Lookups, Entries, State) ->
         ({Lookup, Entry}) -> reply(Lookup, {ok, Entry})
     end,
     lists:foreach(Deliver, lists:zip(Lookups, Entries)),
-    State#state{failure = overloaded()}.
+    State#state{failure = overloaded(), delivered_at = callsign_clock:now()}.
 
 %% Each lookup gets its own request, before those that wait.
 separate(Lookups, #state{waiting = Waiting} = State) ->

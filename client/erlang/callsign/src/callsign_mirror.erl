@@ -2,14 +2,15 @@
 %% A copy of the names that other Erlang nodes hold, made from the events of callsign_stream.
 %%
 %% The copy is by key, in rows {Key, NodeId, ExternalPid}. A name that this node looks up also gets
-%% a row in callsign_table, where the next lookup finds it without encoding it.
+%% a row in callsign_table, where the next lookup finds it without encoding it. While a node has
+%% no distribution, its rows have `none' instead of a pid.
 %%
 %% A stream does not show that it is current, so a probe repeats a linearizable read. When the copy
 %% has reached the revision of that read, it has all changes from before the read (decision 0105).
 -module(callsign_mirror).
 -behaviour(gen_server).
 
--export([start_link/0, find/2, apply_events/1, filter/0]).
+-export([start_link/0, find/2, decode/3, apply_events/1, filter/0]).
 -export([init/1, handle_call/3, handle_cast/2]).
 
 -define(PROBES_PER_AGE, 3).
@@ -19,7 +20,7 @@
     position = <<"0">> :: binary(),
     %% Changes when the copy is discarded, so that a running probe does not count for the next one.
     epoch = make_ref() :: reference(),
-    keys_by_node = #{} :: #{integer() => #{callsign_codec:key() => []}},
+    keys_by_node = #{} :: #{integer() => #{callsign_codec:key() => ProcessId :: integer()}},
     looked_up = #{} :: #{callsign_codec:key() => {callsign:name(), pid()}},
     %% The copy is fresh until these times, as soon as it has these revisions. Newest first.
     proofs = [] :: [{Revision :: integer(), callsign_clock:time()}]
@@ -33,16 +34,29 @@ start_link() ->
 
 -spec find(callsign:name(), callsign_codec:key()) -> pid() | miss.
 find(Name, Key) ->
+    Ended = callsign_liveness:ended(Key),
     try callsign_table:is_fresh() andalso ets:lookup(?MODULE, Key) of
-        [{_, _, External}] ->
-            Pid = binary_to_term(External),
-            gen_server:cast(?MODULE, {looked_up, Name, Key, External}),
-            Pid;
+        [{_, _, External}] when is_binary(External) ->
+            Pid = decode(Name, Key, External),
+            case callsign_liveness:is_dead(Pid, Ended) of
+                true -> miss;
+                false -> Pid
+            end;
         _ ->
             miss
     catch
         error:badarg -> miss
     end.
+
+%% Also asks for a row in callsign_table. Its monitor must not open a connection.
+-spec decode(callsign:name(), callsign_codec:key(), binary()) -> pid().
+decode(Name, Key, External) ->
+    Pid = binary_to_term(External),
+    case not is_alive() orelse lists:member(node(Pid), nodes(connected)) of
+        true -> gen_server:cast(?MODULE, {looked_up, Name, Key, External});
+        false -> ok
+    end,
+    Pid.
 
 -spec apply_events([event()]) -> ok.
 apply_events(Events) ->
@@ -75,10 +89,12 @@ handle_call(position, _From, #state{epoch = Epoch, position = Position} = State)
 -spec handle_cast(tuple(), #state{}) -> {noreply, #state{}}.
 handle_cast({looked_up, Name, Key, External}, #state{looked_up = LookedUp} = State) ->
     Pid = binary_to_term(External),
+    IsDead = callsign_liveness:is_dead(Pid, callsign_liveness:ended(Key)),
     case ets:lookup(?MODULE, Key) of
         %% A pid with the name of this node is from an earlier run. Its row would count as local.
-        [{_, _, External}] when node(Pid) =/= node() ->
+        [{_, _, External}] when node(Pid) =/= node(), not IsDead ->
             _ = callsign_table:put_remote(Name, Pid),
+            callsign_liveness:watch(Key, Name, Pid),
             {noreply, State#state{looked_up = LookedUp#{Key => {Name, Pid}}}};
         _ ->
             {noreply, State}
@@ -107,29 +123,43 @@ on_event(#{}, State) ->
     State.
 
 change(<<"put">>, #{<<"name">> := Key, <<"node_id">> := NodeId} = Entry, State) ->
-    add(binary:copy(Key), NodeId, callsign_codec:holder(Entry), remove(Key, State));
+    add(binary:copy(Key), NodeId, Entry, remove(Key, State));
 change(<<"remove">>, #{<<"name">> := Key}, State) ->
     remove(Key, State);
-%% The pids of a renamed node are no longer valid. Lookups of its names then ask the cluster.
+%% The pids of a node change when its distribution starts or stops.
+change(<<"node_changed">>, #{<<"node_id">> := NodeId} = Node, State0) ->
+    Rename = fun(Key, Id, State) ->
+        add(Key, NodeId, #{<<"process_id">> => Id, <<"node">> => Node}, remove(Key, State))
+    end,
+    maps:fold(Rename, State0, maps:get(NodeId, State0#state.keys_by_node, #{}));
 change(<<"node_", _/binary>>, #{<<"node_id">> := NodeId}, #state{keys_by_node = Nodes} = State0) ->
     State = lists:foldl(fun remove/2, State0, maps:keys(maps:get(NodeId, Nodes, #{}))),
     State#state{keys_by_node = maps:remove(NodeId, Nodes)};
-change(<<"reset">>, _Data, _State) ->
+change(<<"reset">>, _Data, #state{looked_up = LookedUp}) ->
+    lists:foreach(fun callsign_liveness:forget/1, maps:keys(LookedUp)),
     reset();
 change(_Kind, _Data, State) ->
     State.
 
-add(Key, NodeId, {remote, External}, #state{keys_by_node = Nodes} = State) ->
-    ets:insert(?MODULE, {Key, NodeId, External}),
+add(Key, NodeId, #{<<"process_id">> := Id} = Entry, State) ->
+    case {callsign_codec:holder(Entry), Entry} of
+        {{remote, External}, _} ->
+            insert({Key, NodeId, External}, Id, State);
+        {foreign, #{<<"node">> := #{<<"attributes">> := #{<<"erlang.vm">> := _}}}} ->
+            insert({Key, NodeId, none}, Id, State);
+        _ ->
+            State
+    end.
+
+insert({Key, NodeId, _} = Row, Id, #state{keys_by_node = Nodes} = State) ->
+    ets:insert(?MODULE, Row),
     Keys = maps:get(NodeId, Nodes, #{}),
-    State#state{keys_by_node = Nodes#{NodeId => Keys#{Key => []}}};
-add(_Key, _NodeId, _OtherHolder, State) ->
-    State.
+    State#state{keys_by_node = Nodes#{NodeId => Keys#{Key => Id}}}.
 
 remove(Key, #state{keys_by_node = Nodes, looked_up = LookedUp} = State) ->
     case ets:take(?MODULE, Key) of
         [{_, NodeId, _}] ->
-            unpublish(maps:find(Key, LookedUp)),
+            unpublish(Key, maps:find(Key, LookedUp)),
             Keys = maps:remove(Key, map_get(NodeId, Nodes)),
             Others = maps:remove(Key, LookedUp),
             State#state{keys_by_node = Nodes#{NodeId := Keys}, looked_up = Others};
@@ -137,8 +167,11 @@ remove(Key, #state{keys_by_node = Nodes, looked_up = LookedUp} = State) ->
             State
     end.
 
-unpublish({ok, {Name, Pid}}) -> callsign_table:delete(Name, Pid);
-unpublish(error) -> true.
+unpublish(Key, {ok, {Name, Pid}}) ->
+    callsign_table:delete(Name, Pid),
+    callsign_liveness:forget(Key);
+unpublish(_Key, error) ->
+    ok.
 
 reset() ->
     callsign_table:set_fresh_until(callsign_clock:now()),

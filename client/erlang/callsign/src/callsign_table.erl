@@ -8,7 +8,7 @@
 -module(callsign_table).
 
 -export([init/0, find/1, find_local/1, put_local/2, put_remote/2, delete/2, delete_remote/0]).
--export([is_fresh/0, set_fresh_until/1, kill/1, kill_holders/0, kill_holders/1]).
+-export([local_names/0, is_fresh/0, set_fresh_until/1, kill/1, kill_holders/0, kill_holders/1]).
 
 -compile({inline, [judge/2]}).
 
@@ -46,6 +46,14 @@ find_local(Name) ->
     case find(Name) of
         Pid when is_pid(Pid), node(Pid) =:= node() -> Pid;
         _ -> undefined
+    end.
+
+-spec local_names() -> {ok, [callsign:name()]} | {error, not_started}.
+local_names() ->
+    try ets:select(?MODULE, [{{'_', '$1'}, [{'=:=', {node, '$1'}, {node}}], ['$_']}]) of
+        Rows -> {ok, [Name || {Name, Pid} <- Rows, is_process_alive(Pid)]}
+    catch
+        error:badarg -> {error, not_started}
     end.
 
 -spec put_local(callsign:name(), pid() | undefined) -> true.
