@@ -64,8 +64,8 @@ send(Name, Message) ->
             Pid
     end.
 
-%% @doc The fencing token of a name that the calling process holds. Each later holder has a higher
-%% one. The call also checks that the lease has time left.
+%% @doc The fencing token of a name that the calling process holds, or the singleton above it.
+%% Each later holder has a higher one. The call also checks that the lease has time left.
 -spec token(name()) -> token().
 token(Name) ->
     value(callsign_holders:token(Name)).
@@ -78,8 +78,8 @@ why_killed(Pid) when node(Pid) =:= node() ->
 why_killed(Pid) ->
     error(badarg, [Pid]).
 
-%% @doc A child specification that runs `Child' on one node at a time. The start function of
-%% `Child' must register its process as `{via, callsign, Name}'.
+%% @doc A child specification that runs `Child' on one node at a time. Its process gets the
+%% name, unless it registers itself under it. If the name is lost, the whole tree is killed.
 -spec singleton(name(), supervisor:child_spec()) -> supervisor:child_spec().
 singleton(Name, #{id := Id, start := {_, _, _}} = Child) ->
     Inherited = maps:with([restart, significant], Child),

@@ -15,6 +15,7 @@ start(_Type, []) ->
         ok ->
             callsign_codec:init(),
             callsign_table:init(),
+            callsign_tree:init(),
             {ok, _} = supervisor:start_link({local, callsign_sup}, ?MODULE, top);
         {error, Message} ->
             {error, {bad_config, Message}}

@@ -9,11 +9,12 @@
 %%   reserved  a singleton is starting a process for it
 %%   vacant    its process has exited, and a supervisor may restart it
 %% A registration takes a reserved or vacant name over, ahead of the waiters on other nodes.
+%% From `reserved' on, the callsign_tree of a singleton runs, also while that registration is asked.
 -module(callsign_holders).
 -behaviour(gen_server).
 
 -export([start_link/0, register/3, unregister/1, token/1, reserve/1, cancel/1, holder/1]).
--export([why_killed/1, update/1, proven/2, failing/1, hold_off/0]).
+-export([adopt/3, why_killed/1, update/1, proven/2, failing/1, hold_off/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(NO_CAUSE, {unavailable, <<"no replica has granted the name in time">>}).
@@ -65,6 +66,16 @@ reserve(Term) ->
     Name = #name{term = Term, key = callsign_codec:key(Term), goal = reserved, pid = self()},
     gen_server:send_request(?MODULE, {ask, Name, infinity}).
 
+%% Passes the caller's reservation to a process that runs already. token/1 continues to return the
+%% token of the reservation, which the process may have used.
+-spec adopt(callsign:name(), pid(), time()) -> result(granted | taken).
+adopt(Term, Pid, Deadline) ->
+    Name = #name{term = Term, key = callsign_codec:key(Term), goal = held, pid = Pid},
+    case token(Term) of
+        {ok, Token} -> call({ask, Name#name{token = Token}, Deadline});
+        {error, Reason} -> {error, Reason}
+    end.
+
 %% Gives a reservation up.
 -spec cancel(callsign:name()) -> ok | {error, callsign:reason()}.
 cancel(Term) ->
@@ -80,7 +91,7 @@ unregister(Term) ->
 
 -spec token(callsign:name()) -> result(callsign:token()).
 token(Term) ->
-    call({token, callsign_codec:key(Term)}).
+    call({token, callsign_codec:key(Term), callsign_tree:starter_above(Term)}).
 
 %% The process for which this node has the lock, even if it has just exited.
 -spec holder(callsign:name()) -> result(pid() | none).
@@ -143,11 +154,13 @@ handle_call({release, Key, Stage}, _From, State) ->
         {Ref, #name{stage = Stage}} -> {reply, ok, release(Ref, State)};
         _ -> {reply, ok, State}
     end;
-handle_call({token, Key}, {Pid, _}, State) ->
+handle_call({token, Key, Starter}, {Pid, _}, State) ->
     HasTime = callsign_clock:left(State#state.stop_at) > 0,
     case find(Key, State) of
         {_, #name{stage = held, pid = Pid}} when not HasTime -> {noreply, expire(State)};
         {_, #name{stage = held, pid = Pid, token = Token}} -> {reply, {ok, Token}, State};
+        {_, Name} when is_pid(Starter), HasTime -> {reply, token_of_tree(Starter, Name), State};
+        _ when is_pid(Starter) -> {reply, {error, not_holder}, expire(State)};
         _ -> {reply, {error, not_holder}, State}
     end;
 handle_call({holder, Key}, _From, State) ->
@@ -230,6 +243,12 @@ extended_deadline(granted, #state{begin_from = Time}) -> Time + callsign_config:
 hand_out_granted(State) ->
     lists:foldl(fun hand_out/2, State, refs_in([granted], State)).
 
+token_of_tree(Starter, #name{term = Term, token = Token}) ->
+    case callsign_tree:starter(Term) of
+        Starter when is_integer(Token) -> {ok, Token};
+        _ -> {error, not_holder}
+    end.
+
 is_free_for(_Goal, _Pid, #name{from = {_, _}}) -> false;
 is_free_for(held, _Pid, #name{stage = reserved}) -> true;
 is_free_for(reserved, Pid, #name{stage = reserved, pid = Pid}) -> true;
@@ -247,22 +266,33 @@ process_id(#name{goal = reserved}) -> callsign_codec:reservation_id().
 
 on_event({Ref, {granted, Token}}, #state{names = Names} = State) ->
     #{Ref := Name} = Names,
-    hand_out(Ref, store(Ref, Name#name{stage = granted, token = Token}, State));
+    hand_out(Ref, store(Ref, grant(Token, Name), State));
 on_event({Ref, taken}, State) ->
     drop(Ref, {ok, taken}, State);
 on_event({Ref, {error, Reason}}, State) ->
     drop(Ref, {error, Reason}, State).
+
+grant(Token, #name{token = undefined} = Name) -> Name#name{stage = granted, token = Token};
+grant(_Token, Adopted) -> Adopted#name{stage = granted}.
 
 hand_out(Ref, #state{names = Names, begin_from = From, begin_until = Until} = State) ->
     #{Ref := #name{goal = Goal} = Name} = Names,
     case callsign_clock:now() of
         Now when Now >= From, Now < Until ->
             callsign_table:put_local(Name#name.term, found_as(Name)),
+            note_tree(Name),
             gen_server:reply(Name#name.from, {ok, granted}),
             store(Ref, Name#name{stage = Goal, from = undefined}, State#state{cause = ?NO_CAUSE});
         _ ->
             State
     end.
+
+note_tree(#name{goal = reserved, term = Term, pid = Starter}) -> callsign_tree:put(Term, Starter);
+note_tree(#name{goal = held}) -> true.
+
+has_tree(Ref, #state{names = Names}) ->
+    #{Ref := #name{term = Term}} = Names,
+    callsign_tree:starter(Term) =/= none.
 
 %% The row of a reservation hides the former holder, which the mirror may still have.
 found_as(#name{goal = held, pid = Pid}) -> Pid;
@@ -271,7 +301,8 @@ found_as(#name{goal = reserved}) -> undefined.
 expire(#state{stop_at = StopAt} = State) ->
     case callsign_clock:left(StopAt) of
         0 ->
-            Refs = refs_in([held, reserved, vacant], State),
+            Starting = [Ref || Ref <- refs_in([asked, granted], State), has_tree(Ref, State)],
+            Refs = Starting ++ refs_in([held, reserved, vacant], State),
             lose([{Ref, no_proof} || Ref <- Refs], State);
         _ ->
             State
@@ -280,7 +311,8 @@ expire(#state{stop_at = StopAt} = State) ->
 lose(Losses, #state{names = Names} = State) ->
     Lost = [map_get(Ref, Names) || {Ref, _Why} <- Losses],
     Held = [Name || #name{stage = held} = Name <- Lost],
-    callsign_table:kill_holders([{Term, Pid} || #name{term = Term, pid = Pid} <- Held]),
+    Rows = [{Term, Pid} || #name{term = Term, pid = Pid} <- Held],
+    callsign_table:kill_holders(Rows, [Term || #name{term = Term} <- Lost]),
     lists:foldl(fun end_lost/2, State, Losses).
 
 end_lost({Ref, Why}, #state{names = Names, kills = Kills} = State) ->
@@ -296,11 +328,17 @@ end_lost({Ref, Why}, #state{names = Names, kills = Kills} = State) ->
 
 %% Ends an attempt whose caller still waits.
 drop(Ref, Reply, #state{names = Names} = State) ->
-    #{Ref := #name{from = From}} = Names,
+    #{Ref := #name{from = From, term = Term}} = Names,
+    case Reply of
+        {ok, granted} -> ok;
+        _ -> callsign_tree:kill([Term], [])
+    end,
     gen_server:reply(From, Reply),
     release(Ref, State).
 
-release(Ref, State0) ->
+release(Ref, #state{names = Names} = State0) ->
+    #{Ref := #name{term = Term}} = Names,
+    callsign_tree:delete(Term),
     State = forget(Ref, State0),
     callsign_lease:release(Ref),
     State.

@@ -8,7 +8,7 @@
 -module(callsign_table).
 
 -export([init/0, find/1, find_local/1, put_local/2, put_remote/2, delete/2, delete_remote/0]).
--export([local_names/0, is_fresh/0, set_fresh_until/1, kill/1, kill_holders/0, kill_holders/1]).
+-export([local_names/0, is_fresh/0, set_fresh_until/1, kill_holders/0, kill_holders/2]).
 
 -compile({inline, [judge/2]}).
 
@@ -84,21 +84,15 @@ set_fresh_until(Time) ->
     Left = erlang:convert_time_unit(Time - callsign_clock:now() - 1, millisecond, perf_counter),
     persistent_term:put(?MODULE, Now + Left).
 
-%% Returns when the processes run no more code: the check of liveness waits for earlier signals.
-%% All signals are sent first, so that a process in a long native call delays no other kill.
--spec kill([pid()]) -> ok.
-kill(Pids) ->
-    lists:foreach(fun(Pid) -> exit(Pid, kill) end, Pids),
-    false = lists:any(fun erlang:is_process_alive/1, Pids),
-    ok.
-
 %% The rows are deleted first: that of a dead process would say that no node has the name.
--spec kill_holders([{callsign:name(), pid()}]) -> ok.
-kill_holders(Rows) ->
+%% The singletons of `Names' are killed too, even if they have no holder yet.
+-spec kill_holders([{callsign:name(), pid()}], [callsign:name()]) -> ok.
+kill_holders(Rows, Names) ->
     lists:foreach(fun({Name, Pid}) -> delete(Name, Pid) end, Rows),
-    kill([Pid || {_, Pid} <- Rows]).
+    callsign_tree:kill(Names, [Pid || {_, Pid} <- Rows]).
 
 -spec kill_holders() -> ok.
 kill_holders() ->
     ets:match_delete(?MODULE, {'_', undefined}),
-    kill_holders([Row || {_, Pid} = Row <- ets:tab2list(?MODULE), node(Pid) =:= node()]).
+    Rows = [Row || {_, Pid} = Row <- ets:tab2list(?MODULE), node(Pid) =:= node()],
+    kill_holders(Rows, callsign_tree:names()).
