@@ -17,9 +17,6 @@ enum { STATE_CLOSE_WAIT = 8 };
  * others. */
 enum { SILENCE_MS = 1000 };
 
-/* The sweeper runs twice a second. If it is later than this, the process was suspended. */
-enum { PAUSE_MS = 1500 };
-
 /* A connection counts as a session's for this long after a heartbeat. Leases with rarer heartbeats
  * have enough time to connect again. */
 enum { SESSION_MS = 20000 };
@@ -257,7 +254,7 @@ static bool get_tcp_info(int fd, struct tcp_info *ret_info)
 
 void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms)
 {
-    if (clock_note_pause(&t->pause, now_ms, PAUSE_MS + 1) != 0) {
+    if (clock_note_pause(&t->pause, now_ms, CONN_PAUSE_MS + 1) != 0) {
         t->suspension_ms = suspended_ms - t->suspended_ms;
     }
     t->suspended_ms = suspended_ms;

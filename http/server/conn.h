@@ -42,6 +42,9 @@
 #include "http/server/conn_memory.h"
 #include "http/server/tls_link.h"
 
+/* The sweeper runs twice a second. If it is later than this, the process was suspended. */
+enum { CONN_PAUSE_MS = 1500 };
+
 struct exchange;
 
 enum conn_phase {

@@ -1,10 +1,12 @@
 #include "http/server/request.h"
 
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <uv.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "http/access.h"
 #include "http/auth.h"
@@ -419,8 +421,17 @@ static enum MHD_Result wait_unsuspended(struct exchange *x)
  * others made since must not be undone. */
 static bool is_outdated(const struct exchange *x)
 {
-    return route_changes(route_get(x->route)) &&
-           conn_was_unread(&x->host->conns, x->conn, x->host->config->request_timeout_ms);
+    const struct conn_table *conns = &x->host->conns;
+    const uint32_t timeout_ms = x->host->config->request_timeout_ms;
+
+    if (!route_changes(route_get(x->route))) {
+        return false;
+    }
+    /* The table does not know yet of a pause that began in this iteration of the loop. */
+    if (clock_now_ms() > conns->now_ms + MAX(timeout_ms, (uint32_t)CONN_PAUSE_MS)) {
+        return true;
+    }
+    return conn_was_unread(conns, x->conn, timeout_ms);
 }
 
 /* Handles the last call from libmicrohttpd, when the request is complete. */
