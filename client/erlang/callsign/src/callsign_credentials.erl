@@ -146,7 +146,8 @@ capture(Text, Pattern, Options) ->
 read(Path) ->
     case read_raw(Path) of
         {ok, <<16#EF, 16#BB, 16#BF, Text/binary>>} -> Text;
-        {ok, <<First, _/binary>>} when First >= 16#FE -> refuse(Path, "must be UTF-8, not UTF-16");
+        {ok, <<16#FE, 16#FF, _/binary>>} -> refuse(Path, "must be UTF-8, not UTF-16");
+        {ok, <<16#FF, 16#FE, _/binary>>} -> refuse(Path, "must be UTF-8, not UTF-16");
         {ok, Text} -> Text;
         eof -> <<>>;
         {error, Reason} -> refuse(Path, ["cannot be read: ", file:format_error(Reason)])
