@@ -42,6 +42,7 @@ ERLANG_MODULES = {
 }
 ERLANG_FUNCTIONS = {
     "a_blocked_logger_delays_no_kill": "suspends callsign_log",
+    "a_child_must_use_the_name": "expects an error for a child that can be a singleton now",
     "a_takeover_does_not_depend_on_the_mirror": "suspends callsign_mirror",
     "holders_end_with_the_registry": "kills callsign_holders and callsign_lease",
     "the_name_of_a_killed_holder_is_not_taken_for_free": "calls callsign_table",

@@ -2,6 +2,8 @@
 
 -include_lib("eunit/include/eunit.hrl").
 
+-export([init/1, handle_call/3, terminate/2]).
+
 -import(callsign_fixture, [ask/1, command/1, eventually/1, exit_reason/1, on/2, peer/1]).
 
 singleton_test_() ->
@@ -11,8 +13,17 @@ singleton_test_() ->
         fun a_child_that_is_ignored_frees_the_name/0,
         fun a_standby_that_stops_leaves_the_queue/0,
         fun a_lost_name_is_no_crash/0,
-        fun it_starts_during_an_outage/0,
-        fun a_child_must_use_the_name/0
+        fun a_child_may_have_another_name/0,
+        fun only_the_child_may_take_the_name/0,
+        fun it_can_be_called_after_its_start/0,
+        fun its_start_outlasts_a_dead_holder/0,
+        fun a_tree_is_killed_with_its_name/0,
+        fun a_child_in_init_is_killed_with_the_name/0,
+        fun shutdown_limits_an_init/0,
+        fun shutdown_ends_an_init_that_does_not_trap_exits/0,
+        fun a_child_that_ends_immediately_counts/0,
+        fun a_child_that_awaits_its_name_is_killed_in_an_outage/0,
+        fun it_starts_during_an_outage/0
     ]).
 
 nodes_take_over_in_order() ->
@@ -71,11 +82,136 @@ it_starts_during_an_outage() ->
     command("sandbox heal"),
     ?assertEqual(node(), node(await_other(undefined))).
 
-a_child_must_use_the_name() ->
-    #{start := {Module, Function, Arguments}} = spec(b),
-    {ok, Pid} = apply(Module, Function, Arguments),
+a_child_may_have_another_name() ->
+    Top = supervise(0, b),
+    First = callsign:whereis_name(a),
+    ?assertEqual(First, callsign:whereis_name(b)),
+    command("remove $E :b"),
+    await_other(First),
+    ok = gen_server:stop(Top).
+
+only_the_child_may_take_the_name() ->
+    Inner = #{id => a, start => {callsign_fixture, start_link, [a]}},
+    {ok, Pid} = callsign_singleton:start_link(a, tree([Inner])),
     ?assertEqual({not_registered, a}, exit_reason(Pid)),
-    ?assertEqual(undefined, callsign:whereis_name(b)).
+    ?assertEqual(undefined, callsign:whereis_name(a)).
+
+it_can_be_called_after_its_start() ->
+    Start = fun() ->
+        unlink(top(tree([]))),
+        {supervisor:which_children({via, callsign, a}), callsign:whereis_name(a)}
+    end,
+    Test = self(),
+    Peers = [peer(#{}), peer(#{})],
+    [spawn_link(fun() -> Test ! {result, on(Peer, Start)} end) || Peer <- Peers],
+    ?assertMatch([{[], Pid}, {[], Pid}], [next(result), next(result)]).
+
+its_start_outlasts_a_dead_holder() ->
+    [Former, Next] = [peer(#{restart_ms => 300}), peer(#{})],
+    on(Former, fun() -> gen_server:stop(top(tree([]))) end),
+    Start = fun() ->
+        unlink(top(tree([]))),
+        supervisor:which_children({via, callsign, a})
+    end,
+    ?assertEqual([], on(Next, Start)).
+
+a_tree_is_killed_with_its_name() ->
+    Top = top(tree([tree([worker(ready)])])),
+    {First, Token} = next(began),
+    Root = callsign:whereis_name(a),
+    ?assertEqual(Token, gen_server:call(First, token)),
+    ?assertExit({callsign, not_holder}, callsign:token(a)),
+    Bystander = callsign_fixture:holder(b),
+    ok = gen_server:call(First, {link, Bystander}),
+    command("remove $E :a"),
+    ?assertEqual(killed, exit_reason(First)),
+    ?assertEqual(removed, callsign:why_killed(Root)),
+    {Second, Higher} = next(began),
+    ?assert(Higher > Token),
+    ?assert(is_process_alive(Bystander)),
+    ok = application:stop(callsign),
+    ?assertNot(is_process_alive(Second)),
+    ok = gen_server:stop(Top).
+
+a_child_in_init_is_killed_with_the_name() ->
+    Top = top_in_background(tree([worker(blocked)])),
+    {First, _} = next(began),
+    command("remove $E :a"),
+    ?assertEqual(killed, exit_reason(First)),
+    next(began),
+    ?assert(is_process_alive(Top)).
+
+a_child_that_awaits_its_name_is_killed_in_an_outage() ->
+    callsign_fixture:restart(#{ttl_ms => 3000, timeout_ms => 600000}),
+    top_in_background(worker(blocked)),
+    {Child, _} = next(began),
+    command("sandbox kill 1"),
+    Child ! continue,
+    ?assertEqual(killed, exit_reason(Child)).
+
+shutdown_limits_an_init() ->
+    Top = top_in_background((tree([worker(blocked)]))#{shutdown => 50}),
+    {Child, _} = next(began),
+    ok = gen_server:stop(Top, shutdown, 30000),
+    ?assertNot(is_process_alive(Child)).
+
+shutdown_ends_an_init_that_does_not_trap_exits() ->
+    Top = top_in_background((worker(interruptible))#{shutdown => infinity}),
+    {Child, _} = next(began),
+    exit(Top, shutdown),
+    ?assertEqual(shutdown, exit_reason(Child)),
+    ?assertEqual(shutdown, exit_reason(Top)).
+
+a_child_that_ends_immediately_counts() ->
+    Start = fun() -> {ok, spawn_link(erlang, exit, [on_purpose])} end,
+    {ok, Pid} = callsign_singleton:start_link(a, #{start => {erlang, apply, [Start, []]}}),
+    ?assertEqual(on_purpose, exit_reason(Pid)).
+
+%% It has a local name, is linked to the test, and never finishes terminate/2.
+worker(Mode) ->
+    #{id => a, start => {gen_server, start_link, [{local, ?MODULE}, ?MODULE, {self(), Mode}, []]}}.
+
+init({Test, Mode}) ->
+    process_flag(trap_exit, Mode =/= interruptible),
+    link(Test),
+    Test ! {began, {self(), callsign:token(a)}},
+    case Mode of
+        ready ->
+            {ok, none};
+        _ ->
+            receive
+                continue -> {ok, none}
+            end
+    end.
+
+handle_call(token, _From, State) ->
+    {reply, callsign:token(a), State};
+handle_call({link, Pid}, _From, State) ->
+    link(Pid),
+    {reply, ok, State}.
+
+terminate(_Reason, _State) ->
+    timer:sleep(infinity).
+
+next(Tag) ->
+    receive
+        {Tag, Value} -> Value
+    after 30000 -> error({no_message, Tag})
+    end.
+
+tree(Children) ->
+    Start = {supervisor, start_link, [callsign_fixture, {supervisor, 0, Children}]},
+    #{id => a, start => Start, type => supervisor}.
+
+top(Child) ->
+    Children = [callsign:singleton(a, Child)],
+    {ok, Top} = supervisor:start_link(callsign_fixture, {supervisor, 0, Children}),
+    Top.
+
+top_in_background(Child) ->
+    {ok, Top} = supervisor:start_link(callsign_fixture, {supervisor, 0, []}),
+    spawn(supervisor, start_child, [Top, callsign:singleton(a, Child)]),
+    Top.
 
 spec(ChildName) ->
     callsign:singleton(a, #{id => a, start => {callsign_fixture, start_link, [ChildName]}}).

@@ -1,7 +1,9 @@
 %% @private
-%% Stands in a supervisor for a child that runs on one node at a time. Waits in the queue of the
-%% name, starts the child, and exits when the child does. So the supervisor's restart rules apply to
-%% crashes. If the child only loses its name, this process waits in the queue again.
+%% Stands in a supervisor for a child that runs on one node at a time. A callsign_starter waits for
+%% the name and runs the child. This process exits when the child does, so the supervisor's restart
+%% rules apply to crashes. If the child only loses its name, a new starter waits again.
+%%
+%% The persistent term of this module is the time until which starts are hurried.
 -module(callsign_singleton).
 -behaviour(gen_server).
 
@@ -9,23 +11,59 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(RETRY_MS, 100).
+%% How long a start tries to reach the cluster, usually and in a hurry.
+-define(REACH_MS, 5000).
+-define(BRIEF_MS, 100).
+%% Starts are hurried for this time after one has given up, so that an outage or a netsplit delays
+%% a supervisor once, and not for each singleton.
+-define(HURRY_MS, 500).
 
 -record(state, {
     name :: callsign:name(),
     spec :: map(),
-    stage = pausing :: pausing | {waiting, gen_server:request_id()} | {running, pid()}
+    starter = none :: pid() | none,
+    %% The start lasts as long as this process, which looks for a holder on another node.
+    scout :: pid()
 }).
 
+%% Returns when the child can be called, here or on another node, or when waiting is of no use.
 -spec start_link(callsign:name(), map()) -> gen_server:start_ret().
 start_link(Name, Spec) ->
-    gen_server:start_link(?MODULE, {Name, Spec}, []).
+    case gen_server:start_link(?MODULE, {self(), Name, Spec}, []) of
+        {ok, Pid} ->
+            receive
+                {?MODULE, Pid, Scout, Timeout} -> await(Scout, Timeout)
+            end,
+            {ok, Pid};
+        Failure ->
+            Failure
+    end.
 
--spec init({callsign:name(), map()}) -> {ok, #state{}} | {stop, term()}.
-init({Name, Spec}) ->
+%% This runs in the supervisor, which must get to a request to stop.
+await(Scout, Timeout) ->
+    Monitor = monitor(process, Scout),
+    {parent, Parent} = process_info(self(), parent),
+    _ =
+        receive
+            {'DOWN', Monitor, process, Scout, _} -> ok;
+            {'EXIT', Parent, _} = Stop -> self() ! Stop;
+            {system, _From, {terminate, _}} = Stop -> self() ! Stop
+        after Timeout -> give_up()
+        end,
+    demonitor(Monitor, [flush]),
+    exit(Scout, shutdown).
+
+-spec init({pid(), callsign:name(), map()}) -> {ok, #state{}} | {stop, term()}.
+init({Supervisor, Name, Spec}) ->
     process_flag(trap_exit, true),
     case whereis(callsign_sup) of
-        undefined -> {stop, {callsign, not_started}};
-        _ -> {ok, wait(#state{name = Name, spec = Spec})}
+        undefined ->
+            {stop, {callsign, not_started}};
+        _ ->
+            Scout = spawn_link(fun() -> scout(Name) end),
+            Timeout = callsign_config:get(ttl_ms) + callsign_config:get(timeout_ms),
+            Supervisor ! {?MODULE, self(), Scout, Timeout},
+            {ok, queue(#state{name = Name, spec = Spec, scout = Scout})}
     end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, call_by_name}, #state{}}.
@@ -37,85 +75,80 @@ handle_cast(_Message, State) ->
     {noreply, State}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
-handle_info(retry, #state{stage = pausing} = State) ->
-    {noreply, wait(State)};
-handle_info({'EXIT', Child, Reason}, #state{stage = {running, Child}} = State) ->
-    on_exit(Reason, State#state{stage = pausing});
-handle_info(Message, #state{stage = {waiting, Request}} = State) ->
-    case gen_server:check_response(Message, Request) of
-        {reply, {ok, granted}} -> start_child(State#state{stage = pausing});
-        no_reply -> {noreply, State};
-        _Failure -> pause(State)
-    end;
+handle_info(retry, #state{starter = none} = State) ->
+    {noreply, queue(State)};
+handle_info({started, Starter}, #state{starter = Starter} = State) ->
+    end_start(State),
+    {noreply, State};
+handle_info({'EXIT', Starter, Reason}, #state{starter = Starter} = State) ->
+    on_exit(Reason, State#state{starter = none});
 handle_info(_Other, State) ->
     {noreply, State}.
 
 -spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, #state{stage = {running, Child}, spec = Spec}) ->
-    stop_child(Child, shutdown_of(Spec));
-terminate(_Reason, _State) ->
-    ok.
+terminate(_Reason, #state{starter = Starter, spec = Spec} = State) ->
+    end_start(State),
+    case Starter of
+        none -> ok;
+        _ -> callsign_starter:stop(Starter, Spec)
+    end.
 
-wait(#state{name = Name} = State) ->
-    State#state{stage = {waiting, callsign_holders:reserve(Name)}}.
+queue(#state{name = Name, spec = Spec} = State) ->
+    State#state{starter = callsign_starter:start_link(Name, Spec)}.
 
-pause(State) ->
+on_exit(Reason, State) when Reason =:= killed; Reason =:= {shutdown, retry} ->
     _ = erlang:send_after(?RETRY_MS, self(), retry),
-    {noreply, State#state{stage = pausing}}.
-
-start_child(#state{spec = #{start := {Module, Function, Arguments}}} = State) ->
-    try apply(Module, Function, Arguments) of
-        {ok, Child} -> check_registered(Child, State);
-        {ok, Child, _Info} -> check_registered(Child, State);
-        ignore -> withdraw(State);
-        {error, Reason} -> on_start_failure(Reason, State)
-    catch
-        exit:{callsign, _} -> pause(State)
-    end.
-
-%% A child without the name would not be killed when the lease ends.
-check_registered(Child, #state{name = Name} = State) ->
-    IsHolder = callsign_holders:holder(Name) =:= {ok, Child},
-    Running = State#state{stage = {running, Child}},
-    case IsHolder orelse not is_process_alive(Child) of
-        true -> {noreply, Running};
-        false -> {stop, {not_registered, Name}, Running}
-    end.
-
-%% This node leaves the name to the others.
-withdraw(#state{name = Name} = State) ->
-    _ = callsign_holders:cancel(Name),
-    {noreply, State}.
-
-on_start_failure({callsign, _}, State) ->
-    pause(State);
-on_start_failure({already_started, _} = Reason, #state{name = Name} = State) ->
-    %% If the reservation is untouched, the child uses another name.
-    case callsign_holders:holder(Name) of
-        {ok, Pid} when Pid =:= self() -> {stop, Reason, State};
-        _ -> pause(State)
-    end;
-on_start_failure(Reason, State) ->
-    on_exit(Reason, State).
-
-on_exit(killed, #state{name = Name} = State) ->
-    case callsign_holders:holder(Name) of
-        {ok, Pid} when is_pid(Pid) -> {stop, killed, State};
-        _ -> pause(State)
-    end;
+    {noreply, State};
+on_exit({shutdown, unavailable}, State) ->
+    end_start(State),
+    on_exit({shutdown, retry}, State);
+on_exit({shutdown, ignore}, State) ->
+    end_start(State),
+    {noreply, State};
+on_exit({shutdown, {exited, Reason}}, State) ->
+    {stop, Reason, State};
 on_exit(Reason, State) ->
     {stop, Reason, State}.
 
-shutdown_of(#{shutdown := Shutdown}) -> Shutdown;
-shutdown_of(#{type := supervisor}) -> infinity;
-shutdown_of(#{}) -> 5000.
+end_start(#state{scout = Scout}) ->
+    exit(Scout, shutdown).
 
-stop_child(Child, brutal_kill) ->
-    callsign_tree:kill(Child);
-stop_child(Child, Timeout) ->
-    Monitor = monitor(process, Child),
-    exit(Child, shutdown),
-    receive
-        {'DOWN', Monitor, process, Child, _} -> ok
-    after Timeout -> callsign_tree:kill(Child)
+give_up() ->
+    persistent_term:put(?MODULE, callsign_clock:now() + ?HURRY_MS).
+
+scout(Name) ->
+    case callsign_clock:left(persistent_term:get(?MODULE, callsign_clock:now())) of
+        0 -> scout(Name, min(?REACH_MS, callsign_config:get(timeout_ms)), patient);
+        _ -> scout(Name, ?BRIEF_MS, hurried)
+    end.
+
+%% Unlike a lookup by name, this request has its own limit.
+scout(Name, ReachMs, Pace) ->
+    case callsign_lookup:entry(callsign_codec:key(Name), callsign_clock:now() + ReachMs) of
+        {ok, _Entry} -> await_remote(Name, Pace);
+        {error, _} -> give_up()
+    end.
+
+await_remote(Name, Pace) ->
+    case examine_remote(Name) of
+        alive ->
+            ok;
+        outage ->
+            give_up();
+        unreachable when Pace =:= hurried ->
+            give_up();
+        _NotYet ->
+            timer:sleep(?RETRY_MS),
+            await_remote(Name, Pace)
+    end.
+
+%% A holder that this node can never call counts as alive.
+examine_remote(Name) ->
+    try callsign_names:find(Name) of
+        Local when Local =:= undefined; node(Local) =:= node() -> none;
+        _Remote when node() =:= nonode@nohost -> alive;
+        Remote -> callsign_liveness:probe(Remote)
+    catch
+        exit:{callsign, {foreign_holder, _}} -> alive;
+        exit:{callsign, _} -> outage
     end.

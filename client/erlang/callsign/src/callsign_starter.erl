@@ -1,0 +1,146 @@
+%% @private
+%% One turn of a singleton: waits in the queue of the name, starts the child, and is its parent.
+%% The start may block, so callsign_singleton, which must respond to its supervisor, cannot do this.
+%%
+%% This process is killed with the child's tree when the name is lost. Otherwise it exits with
+%% {shutdown, outcome()}, and never before the child.
+-module(callsign_starter).
+
+-export([start_link/2, stop/2]).
+-export([init/3]).
+
+%% `unavailable' means that the node could not queue for the name, or has lost its place.
+-type outcome() :: retry | unavailable | ignore | {exited, Reason :: term()}.
+
+%% The caller gets {started, Starter} when the child runs and has the name.
+-spec start_link(callsign:name(), map()) -> pid().
+start_link(Name, Spec) ->
+    proc_lib:spawn_link(?MODULE, init, [self(), Name, Spec]).
+
+%% Returns when the child has stopped, even if it was still starting.
+-spec stop(pid(), map()) -> ok.
+stop(Starter, Spec) ->
+    shut_down(Starter, shutdown_of(Spec), fun interrupt/1).
+
+%% A child that traps exits obeys only its parent, and only after its init.
+interrupt(Starter) ->
+    exit(Starter, shutdown),
+    Children = callsign_tree:children(Starter),
+    Plain = [Child || Child <- Children, process_info(Child, trap_exit) =:= {trap_exit, false}],
+    lists:foreach(fun ask_to_stop/1, Plain).
+
+-spec init(pid(), callsign:name(), map()) -> no_return().
+init(Owner, Name, Spec) ->
+    exit({shutdown, run(Owner, Name, Spec)}).
+
+-spec run(pid(), callsign:name(), map()) -> outcome().
+run(Owner, Name, Spec) ->
+    case gen_server:receive_response(callsign_holders:reserve(Name), infinity) of
+        {reply, {ok, granted}} ->
+            process_flag(trap_exit, true),
+            on_start(start_child(Spec), Owner, Name, Spec);
+        _Failure ->
+            unavailable
+    end.
+
+start_child(#{start := {Module, Function, Arguments}}) ->
+    try apply(Module, Function, Arguments) of
+        {ok, Child} when is_pid(Child) -> {ok, Child};
+        {ok, Child, _Info} when is_pid(Child) -> {ok, Child};
+        ignore -> ignore;
+        {error, Reason} -> {error, Reason};
+        Other -> {error, {bad_return, Other}}
+    catch
+        exit:Reason -> {error, Reason};
+        _:Reason:Stack -> {error, {Reason, Stack}}
+    end.
+
+on_start({ok, Child}, Owner, Name, Spec) when node(Child) =:= node() ->
+    link(Child),
+    case give_name(Name, Child) of
+        ok ->
+            Owner ! {started, self()},
+            supervise(Owner, Child, Spec);
+        Outcome ->
+            stop_child(Child, Spec),
+            Outcome
+    end;
+%% The start function has linked to a copy on another node, which is about to stop.
+on_start({ok, Remote}, _Owner, _Name, _Spec) ->
+    unlink(Remote),
+    retry;
+%% This node leaves the name to the others.
+on_start(ignore, _Owner, Name, _Spec) ->
+    _ = callsign_holders:cancel(Name),
+    ignore;
+on_start({error, Reason}, _Owner, Name, _Spec) ->
+    %% A loss that has caused the failure kills this process during the call.
+    Holder = callsign_holders:holder(Name),
+    case root_cause(Reason) of
+        {callsign, _} -> retry;
+        {already_started, Pid} when node(Pid) =/= node() -> retry;
+        {already_started, Pid} when Holder =:= {ok, Pid} -> retry;
+        _ -> {exited, Reason}
+    end.
+
+root_cause({shutdown, {failed_to_start_child, _Id, Reason}}) -> root_cause(Reason);
+root_cause({'EXIT', Reason}) -> Reason;
+root_cause(Reason) -> Reason.
+
+%% The name must end with the child, so no other process may have it.
+give_name(Name, Child) ->
+    Holder = callsign_holders:holder(Name),
+    IsAlive = is_process_alive(Child),
+    case Holder of
+        _ when not IsAlive -> ok;
+        {ok, Child} -> ok;
+        {ok, Pid} when Pid =:= self() -> adopt(Name, Child);
+        {ok, _Other} -> {exited, {not_registered, Name}};
+        {error, _} -> retry
+    end.
+
+adopt(Name, Child) ->
+    Deadline = callsign_clock:now() + callsign_config:get(timeout_ms),
+    case callsign_holders:adopt(Name, Child, Deadline) of
+        {ok, granted} -> ok;
+        {ok, taken} -> give_name(Name, Child);
+        {error, _} -> retry
+    end.
+
+supervise(Owner, Child, Spec) ->
+    receive
+        {'EXIT', Child, Reason} ->
+            on_exit(Child, Reason);
+        {'EXIT', Owner, Reason} ->
+            stop_child(Child, Spec),
+            {exited, Reason};
+        _Other ->
+            supervise(Owner, Child, Spec)
+    end.
+
+%% The child may have lost another name than that of the singleton.
+on_exit(Child, Reason) ->
+    case callsign_holders:why_killed(Child) of
+        {ok, undefined} -> {exited, Reason};
+        _Lost -> retry
+    end.
+
+stop_child(Child, Spec) ->
+    shut_down(Child, shutdown_of(Spec), fun ask_to_stop/1).
+
+ask_to_stop(Pid) ->
+    exit(Pid, shutdown).
+
+shutdown_of(#{shutdown := Shutdown}) -> Shutdown;
+shutdown_of(#{type := supervisor}) -> infinity;
+shutdown_of(#{}) -> 5000.
+
+shut_down(Pid, brutal_kill, _Ask) ->
+    callsign_tree:kill(Pid);
+shut_down(Pid, Timeout, Ask) ->
+    Monitor = monitor(process, Pid),
+    Ask(Pid),
+    receive
+        {'DOWN', Monitor, process, Pid, _} -> ok
+    after Timeout -> callsign_tree:kill(Pid)
+    end.
