@@ -8,9 +8,9 @@ MOMENT_STEPS = 2
 Step = collections.namedtuple("Step", "time_s token kind process")
 
 
-def read_steps(folder):
+def read_steps(folder, name):
     steps = []
-    for path in folder.glob("*.steps"):
+    for path in folder.glob(f"*.{name}.steps"):
         for line in path.read_text().split("\n")[:-1]:
             kind, token, time_ns, process = line.split()
             steps.append(Step(int(time_ns) / 1e9, int(token), kind, process))

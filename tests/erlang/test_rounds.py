@@ -1,4 +1,7 @@
-"""A singleton on three nodes, in seeded rounds of one or two faults.
+"""Four named workers on three nodes, in seeded rounds of one or two faults.
+
+callsign_round_node says how each is started. The faults aim at one of them, and all are judged.
+No supervisor may end: its node would exit.
 
 CALLSIGN_ERLANG_ROUNDS is the number of rounds (5). The number of a round selects its first fault.
 Together with CALLSIGN_SEED, it seeds the second fault, the targets and the durations.
@@ -21,6 +24,8 @@ from sandboxes import Sandbox
 TTL_S = 2
 ROUNDS = range(int(os.environ.get("CALLSIGN_ERLANG_ROUNDS", "5")))
 ROUNDS_PER_TEST = 6
+SINGLETONS = ["worker", "tree"]
+NAMES = [*SINGLETONS, "demanded", "linked"]
 KINDS = [
     ["expire", "lose_quorum", "lose_response", "kill_replica", "pause_replica", "isolate_replica"],
     ["long_freeze", "short_freeze"],
@@ -43,24 +48,27 @@ class Round:
         self.repairs = contextlib.ExitStack()
         self.duration_s = 0
         self.expects_successor = False
-        self.holder, self.token = self.wait("the singleton runs", self.only_singleton)
+        self.faults = self.choose_faults()
+        self.name = self.choose_name()
+        self.holder, self.token = self.await_holder(self.name)
 
     def run(self):
-        faults = self.choose_faults()
-        print(f"round {self.number}: {' and '.join(faults)}; {self.holder.name} has {self.token}")
+        print(f"round {self.number}: {' and '.join(self.faults)}; "
+              f"{self.holder.name} has {self.name} with {self.token}")
         for node in self.nodes:
             node.ask("checking false" if self.number % 4 == 0 else "checking true")
         with self.repairs:
-            for fault in faults:
+            for fault in self.faults:
                 getattr(self, fault)()
             time.sleep(self.duration_s)
-            if "lose_quorum" in faults:
-                self.wait("the outage stops the singleton", lambda: not self.workers())
+            if "lose_quorum" in self.faults:
+                self.wait("the outage stops the workers", lambda: not any(map(self.workers, NAMES)))
             elif self.expects_successor:
                 self.wait("a successor works during the fault", self.has_successor)
             self.sandbox("heal")
         self.running = list(self.nodes)
-        self.wait("one singleton responds to all nodes", self.only_singleton)
+        for name in NAMES:
+            self.await_holder(name)
         for node in self.nodes:
             assert node.ask("crashes") == [], node.name
 
@@ -71,6 +79,14 @@ class Round:
         if self.rng.random() < 0.5:
             faults.append(self.rng.choice([fault for fault in ORDER if fault not in kind]))
         return sorted(faults, key=ORDER.index)
+
+    def choose_name(self) -> str:
+        if "lose_response" in self.faults:
+            return self.rng.choice(SINGLETONS)
+        if "long_freeze" in self.faults:
+            # A link to a frozen node lasts for net_ticktime, so no node would start a successor.
+            return self.rng.choice([name for name in NAMES if name != "linked"])
+        return self.rng.choice(NAMES)
 
     def choose_node(self):
         """Mostly the holder's node, and always in the first round of each kind."""
@@ -85,27 +101,34 @@ class Round:
         """Also fails as soon as there is an overlap."""
         def judged():
             result = condition()
-            late = overlaps.violations(overlaps.read_steps(self.folder), TTL_S / 10)
-            assert not late, f"round {self.number}: {len(late)} steps overlap, first {late[0]}"
+            for name in NAMES:
+                late = overlaps.violations(self.steps(name), TTL_S / 10)
+                assert not late, f"round {self.number}: {name} overlaps, first in {late[0]}"
             return result
 
         return eventually(f"round {self.number}: {what}", judged, LONG_WAIT_S)
 
-    def workers(self):
-        return [node for node in self.running for _ in node.ask("workers")]
+    def steps(self, name: str) -> list[overlaps.Step]:
+        return overlaps.read_steps(self.folder, name)
+
+    def workers(self, name: str) -> list[erlang_nodes.Node]:
+        return [node for node in self.running for found in node.ask("workers") if found == name]
 
     def has_successor(self):
-        return any(step.token > self.token for step in overlaps.read_steps(self.folder))
+        return any(step.token > self.token for step in self.steps(self.name))
 
-    def only_singleton(self):
+    def await_holder(self, name: str) -> tuple[erlang_nodes.Node, int]:
+        return self.wait(f"one {name} responds to all nodes", lambda: self.only_holder(name))
+
+    def only_holder(self, name: str) -> tuple[erlang_nodes.Node, int] | None:
         """Its node and token, if there is exactly one, which works and responds to all nodes."""
-        first, *others = [node.ask("call") for node in self.nodes]
+        first, *others = [node.ask(f"call {name}") for node in self.nodes]
         if not first or others != [first, first]:
             return None
-        name, token = first[0], int(first[1])
-        workers = self.workers()
-        has_worked = any(step.token == token for step in overlaps.read_steps(self.folder))
-        if has_worked and [node.name for node in workers] == [name]:
+        node_name, token = first[0], int(first[1])
+        workers = self.workers(name)
+        has_worked = any(step.token == token for step in self.steps(name))
+        if has_worked and [node.name for node in workers] == [node_name]:
             return workers[0], token
         return None
 
@@ -150,12 +173,12 @@ class Round:
 
     def remove_name(self):
         self.wait("the name is removed",
-                  lambda: self.sandbox.callsign("remove", ":worker").returncode == 0)
+                  lambda: self.sandbox.callsign("remove", f":{self.name}").returncode == 0)
         self.expects_successor = True
 
     def expire(self):
         def expire_holder():
-            entry = self.sandbox.callsign("get", ":worker", "--json")
+            entry = self.sandbox.callsign("get", f":{self.name}", "--json")
             if entry.returncode != 0:
                 return False
             node_id = json.loads(entry.stdout)["node_id"]
@@ -166,7 +189,7 @@ class Round:
 
     def lose_response(self):
         self.sandbox("lose-response")
-        self.holder.ask("restart")  # causes the write
+        self.holder.ask(f"restart {self.name}")  # causes the write
         self.expects_successor = True
 
     def lose_quorum(self):

@@ -1,20 +1,68 @@
-%% A node of tests/erlang/test_rounds.py. It runs the singleton under a default supervisor, and
-%% takes commands from standard input, which also works during a netsplit.
+%% A node of tests/erlang/test_rounds.py. It takes commands from standard input, which also works
+%% during a netsplit, and runs a callsign_round_worker in each of these ways:
+%%   worker    a singleton that registers itself
+%%   tree      below a supervisor that is a singleton; neither registers itself
+%%   linked    an ordinary child, for which the other nodes link to the pid in already_started
+%%   demanded  a process that all nodes keep asking for
 -module(callsign_round_node).
 -behaviour(supervisor).
 
--export([main/0, init/1]).
+-export([main/0, start_or_link/0, init/1]).
+
+-define(PAUSE_MS, 100).
 
 main() ->
     {ok, _} = application:ensure_all_started(callsign),
-    {ok, _} = supervisor:start_link({local, ?MODULE}, ?MODULE, []),
+    {ok, _} = supervisor:start_link({local, ?MODULE}, ?MODULE, singletons),
+    {ok, Pool} = supervisor:start_link(?MODULE, empty),
+    {ok, Linker} = supervisor:start_link(?MODULE, empty),
+    %% If one of the supervisors ends, so does the node.
+    spawn_link(fun() -> add_linked(Linker) end),
+    spawn_link(fun() -> demand(Pool) end),
     monitor_tree(callsign_sup),
     monitor_tree(?MODULE),
     serve().
 
-init([]) ->
-    Worker = #{id => worker, start => {callsign_round_worker, start_link, []}},
-    {ok, {#{}, [callsign:singleton(worker, Worker)]}}.
+init(singletons) ->
+    Tree = #{id => tree, start => {supervisor, start_link, [?MODULE, tree]}, type => supervisor},
+    {ok, {#{}, [callsign:singleton(worker, spec(worker)), callsign:singleton(tree, Tree)]}};
+init(tree) ->
+    {ok, {#{intensity => 0}, [spec(tree)]}};
+%% As with the defaults, the period is half a lease. It may include the faults of two rounds.
+init(empty) ->
+    {ok, {#{intensity => 5, period => 1}, []}}.
+
+spec(Name) ->
+    #{id => Name, start => {callsign_round_worker, start_link, [Name]}}.
+
+%% The node may start during an outage.
+add_linked(Supervisor) ->
+    Spec = #{id => linked, start => {?MODULE, start_or_link, []}},
+    case supervisor:start_child(Supervisor, Spec) of
+        {ok, _} ->
+            ok;
+        {error, _} ->
+            timer:sleep(?PAUSE_MS),
+            add_linked(Supervisor)
+    end.
+
+start_or_link() ->
+    case callsign_round_worker:start_link(linked) of
+        {error, {already_started, Pid}} ->
+            link(Pid),
+            {ok, Pid};
+        Result ->
+            Result
+    end.
+
+demand(Pool) ->
+    try
+        callsign:whereis_or_start(demanded, Pool, (spec(demanded))#{restart => temporary})
+    catch
+        exit:{callsign, _} -> ok
+    end,
+    timer:sleep(?PAUSE_MS),
+    demand(Pool).
 
 monitor_tree(Supervisor) ->
     lists:foreach(fun monitor_child/1, supervisor:which_children(Supervisor)).
@@ -32,23 +80,25 @@ serve() ->
             serve()
     end.
 
-run([call]) ->
-    try gen_server:call({via, callsign, worker}, token) of
+run([call, Name]) ->
+    try gen_server:call(address(Name), token) of
         {Node, Token} -> [Node, Token]
     catch
         exit:_ -> []
     end;
 run([workers]) ->
     Start = {callsign_round_worker, init, 1},
-    [pid_to_list(Pid) || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= Start];
+    Workers = [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= Start],
+    Dictionaries = [process_info(Pid, dictionary) || Pid <- Workers],
+    [Name || {dictionary, Dictionary} <- Dictionaries, {name, Name} <- Dictionary];
 run([crashes]) ->
     {messages, Messages} = process_info(self(), messages),
     [Id || {{down, Id}, _, process, _, Reason} <- Messages, Reason =/= shutdown];
 run([checking, IsChecking]) ->
     [callsign_round_worker:set_checking(IsChecking)];
-run([restart]) ->
-    ok = supervisor:terminate_child(?MODULE, worker),
-    {ok, _} = supervisor:restart_child(?MODULE, worker),
+run([restart, Name]) ->
+    ok = supervisor:terminate_child(?MODULE, Name),
+    {ok, _} = supervisor:restart_child(?MODULE, Name),
     [monitor_tree(?MODULE)];
 run([split, Node]) ->
     erlang:set_cookie(Node, binary_to_atom(binary:encode_hex(crypto:strong_rand_bytes(16)))),
@@ -56,3 +106,11 @@ run([split, Node]) ->
     [net_adm:ping(Node)];
 run([join, Node]) ->
     [erlang:set_cookie(Node, erlang:get_cookie())].
+
+address(tree) ->
+    case callsign:whereis_name(tree) of
+        undefined -> exit(noproc);
+        Supervisor -> {tree, node(Supervisor)}
+    end;
+address(Name) ->
+    {via, callsign, Name}.

@@ -1,26 +1,32 @@
-%% The singleton of tests/erlang/test_rounds.py. It appends a line for each step of its work to the
-%% file NODE.steps: checked|unchecked TOKEN NANOSECONDS PROCESS. It never stops by itself.
+%% The worker of tests/erlang/test_rounds.py. It appends a line for each step of its work to the
+%% file NODE.NAME.steps: checked|unchecked TOKEN NANOSECONDS PROCESS. It never stops by itself.
 -module(callsign_round_worker).
 -behaviour(gen_server).
 
--export([start_link/0, set_checking/1]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([start_link/1, set_checking/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(STEP_MS, 20).
+-define(LAST_STEPS, 15).
 
-start_link() ->
-    gen_server:start_link({via, callsign, worker}, ?MODULE, [], []).
+start_link(tree) -> gen_server:start_link({local, tree}, ?MODULE, tree, []);
+start_link(Name) -> gen_server:start_link({via, callsign, Name}, ?MODULE, Name, []).
 
 %% callsign:token/1 also kills a holder whose time is over. So only a worker that does not call it
 %% shows that the kill comes without its help.
 set_checking(IsChecking) ->
     persistent_term:put(?MODULE, IsChecking).
 
-init([]) ->
+init(Name) ->
+    put(name, Name),
     process_flag(trap_exit, true),
-    {ok, File} = file:open(lists:concat([node(), ".steps"]), [append, raw]),
+    {ok, File} = file:open(lists:concat([node(), ".", Name, ".steps"]), [append, raw]),
+    %% A freeze shows only as a gap after a step.
+    Time = os_time(),
+    Token = callsign:token(Name),
+    log(File, checked, Token, Time),
     self() ! unchecked,
-    {ok, {File, callsign:token(worker)}}.
+    {ok, {File, Token}}.
 
 handle_call(token, _From, {_File, Token} = State) ->
     {reply, {node(), Token}, State}.
@@ -38,11 +44,22 @@ handle_info(checked, {File, _Token} = State) ->
         false -> ok
     end,
     erlang:send_after(?STEP_MS div 2, self(), unchecked),
+    {noreply, State};
+%% From the supervisor of another node, which has linked to this process.
+handle_info({'EXIT', _Pid, _Reason}, State) ->
     {noreply, State}.
+
+%% These steps overlap with the successor's if only the supervisor of the tree is killed.
+terminate(_Reason, {File, Token}) ->
+    Step = fun(_) ->
+        timer:sleep(?STEP_MS),
+        log(File, unchecked, Token, os_time())
+    end,
+    lists:foreach(Step, lists:seq(1, ?LAST_STEPS)).
 
 checked_step(File) ->
     Time = os_time(),
-    try callsign:token(worker) of
+    try callsign:token(get(name)) of
         Token -> log(File, checked, Token, Time)
     catch
         exit:{callsign, not_holder} -> ok
