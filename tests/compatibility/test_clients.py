@@ -115,7 +115,7 @@ def test_erlang(tree: Tree) -> None:
                if path.stem not in left_out.ERLANG_MODULES]
     for path in modules:
         for function in left_out.ERLANG_FUNCTIONS:
-            delete_matches(path, rf"fun {function}/0,")
+            delete_matches(path, rf"fun {function}/0,|,\s*fun {function}/0(?!,)")
     tree.run("erlc", "-W0", "-o", tests, *modules, tests / "callsign_fixture.erl",
              tests / "callsign_test_epmd.erl")
     names = ", ".join(path.stem for path in modules)
