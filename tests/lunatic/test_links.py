@@ -1,6 +1,7 @@
 """Links, monitors, kill and requests between processes of different nodes."""
 
 import concurrent.futures
+import time
 
 import pytest
 
@@ -93,6 +94,36 @@ def test_a_frozen_node_breaks_its_side_when_it_continues(new_puppet):
     assert other("lookup mine") == successor
     other("crash mine")
     assert results(waits) == TOLD
+
+
+def test_a_pause_within_the_lease_ends_nothing(new_puppet):
+    far, near = (new_puppet(CALLSIGN_LEASE_MS="60000") for _ in range(2))
+    place(far("start sum"))
+    waits = begin_waits(near, "sum")
+    far.pause()
+    time.sleep(13)  # lunatic's own connections break after 10 s
+    far.resume()
+    later_waits = begin_waits(near, "sum")
+    near("crash sum")
+    assert results(waits) == results(later_waits) == TOLD
+    assert "which ends" not in far.log + near.log
+
+
+def test_an_old_failure_breaks_no_new_link(new_puppet):
+    """The link is made before its node learns that the other one has given up on it."""
+    frozen, other = new_puppet(**SHORT_LEASE), new_puppet()
+    place(frozen("start theirs"))
+    place(other("start mine"))
+    outward, inward = begin_waits(other, "theirs"), begin_waits(frozen, "mine", ["watch"])
+    link = begin_waits(frozen, "mine", ["link-after-pause"])
+    frozen.pause()
+    time.sleep(2)  # the guest does not notice a shorter pause
+    assert results(outward) == TOLD
+    frozen.resume()
+    assert results(inward) == {"watch": "done"}
+    assert not concurrent.futures.wait(link.values(), 3).done
+    other("crash mine")
+    assert results(link) == {"link-after-pause": "died"}
 
 
 def test_a_node_that_has_lost_only_callsign_has_left(cluster, new_puppet, new_node):

@@ -1,7 +1,7 @@
 //! A new process that runs only after it has its name.
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{atomic::Ordering, Arc, Mutex},
     time::Duration,
 };
 
@@ -16,7 +16,12 @@ use tokio::{
 };
 use wasmtime::Val;
 
-use super::{functions::State, processes::handle};
+use super::{
+    families::{Birth, Family},
+    functions::State,
+    node::Node,
+    processes::handle,
+};
 
 /// How long messages of others wait for the first one of the parent.
 const FIRST_MESSAGE: Duration = Duration::from_secs(1);
@@ -35,6 +40,7 @@ pub(crate) struct Child {
     pub process: Arc<dyn Process>,
     pub parent: Arc<dyn Process>,
     environment: Arc<dyn Environment>,
+    birth: Arc<Birth>,
     gate: Option<Arc<Gate>>,
     /// A process begins with taking this lock.
     signals: Option<OwnedMutexGuard<UnboundedReceiver<Signal>>>,
@@ -63,11 +69,26 @@ impl Child {
         let signals = Some(state.signal_mailbox().1.clone().lock_owned().await);
         let (runtime, module) = (parent.runtime().clone(), state.module().clone());
         let parent = handle(parent);
-        let link = (wanted.link != 0).then(|| (Some(wanted.link), parent.clone()));
+        let is_linked = wanted.link != 0;
+        let birth = Arc::new(Birth { child: Some(state.id()), is_linked, ..Birth::default() });
+        let mut link = is_linked.then(|| parent.clone());
+        if Node::get().is_some() {
+            let family = Family::of(environment.clone(), parent.id());
+            family.note_birth(birth.clone());
+            link = link.map(|parent| family.link(parent, state.id()));
+        }
+        let link = link.map(|parent| (Some(wanted.link), parent));
         let function = &wanted.function;
         let spawned =
             spawn_wasm(environment.clone(), runtime, &module, state, function, params, link).await;
-        Ok(spawned.map(|(_, process)| Self { process, parent, environment, gate: None, signals }))
+        Ok(spawned.map(|(_, process)| Self {
+            process,
+            parent,
+            environment,
+            birth,
+            gate: None,
+            signals,
+        }))
     }
 
     pub fn id(&self) -> u64 {
@@ -76,6 +97,8 @@ impl Child {
 
     /// Makes the next message of the calling process the first one that the child gets.
     pub fn expect_arguments(&mut self) {
+        // lunatic-rs spawns no other kind of process with a name.
+        self.birth.is_abstract.store(true, Ordering::Relaxed);
         let (process, waiting) = (self.process.clone(), Mutex::new(Some(Vec::new())));
         let gate = Arc::new(Gate { process, parent: task::try_id(), waiting });
         self.environment.add_process(self.id(), gate.clone());

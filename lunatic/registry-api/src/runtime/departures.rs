@@ -3,10 +3,10 @@
 //! Pings do not show this if the node has lost only callsign. Its processes still respond then,
 //! although their names have moved to successors.
 
-use std::sync::Once;
+use std::{collections::HashMap, sync::Once, time::Duration};
 
 use anyhow::Result;
-use tokio::time::sleep;
+use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
     node::Node,
@@ -14,6 +14,10 @@ use super::{
     ties,
 };
 use crate::{attempts::PAUSE_MAX, callsign::number, lease::now};
+
+/// How long a departure waits for the event of a return. After a pause of this node both arrive
+/// together, and the other node may have made new ties already.
+const RETURN: Duration = Duration::from_millis(100);
 
 /// From the first call on, follows the leases of all nodes, if the control server is callsign.
 pub(crate) fn follow() {
@@ -37,17 +41,31 @@ async fn follow_streams(node: &Node) {
 
 async fn follow_stream(node: &Node, after: &mut Option<u64>) -> Result<()> {
     let mut events = node.callsign.node_events(*after).await?;
+    let mut departures: HashMap<u64, JoinHandle<()>> = HashMap::new();
     loop {
         let event = events.next().await?;
         let subject = || number(&serde_json::from_str(&event.data)?, "node_id");
         match event.kind.as_str() {
-            "node_down" => ties::note_failure(subject()?, Response::Left, now()),
-            "node_up" => ties::note_return(subject()?),
+            "node_down" => {
+                departures.retain(|_, departure| !departure.is_finished());
+                departures.insert(subject()?, tokio::spawn(depart(subject()?)));
+            }
+            "node_up" => {
+                if let Some(departure) = departures.remove(&subject()?) {
+                    departure.abort();
+                }
+                ties::note_return(subject()?);
+            }
             "synced" => compare_with_list().await,
             _ => {}
         }
         *after = event.id.or(*after);
     }
+}
+
+async fn depart(node: u64) {
+    sleep(RETURN).await;
+    ties::note_failure(node, Response::Left, now());
 }
 
 /// Finds the nodes that left before the stream began.

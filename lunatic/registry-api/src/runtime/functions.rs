@@ -16,7 +16,7 @@ use lunatic_timer_api::TimerCtx;
 use lunatic_wasi_api::LunaticWasiCtx;
 use wasmtime::{Caller, Linker, ResourceLimiter};
 
-use super::{blocks, names::Names, processes, remote, spawn::get_or_spawn};
+use super::{blocks, names::Names, node::Node, processes, remote, spawn::get_or_spawn, starts};
 use crate::callsign::Holder;
 
 /// What the functions need of the state of a process.
@@ -68,6 +68,9 @@ pub fn register_last<T: State<E>, E: Environment + 'static>(linker: &mut Linker<
     linker.allow_shadowing(true);
     processes::register(linker)?;
     remote::register(linker)?;
+    if Node::get().is_some() {
+        starts::register(linker)?;
+    }
     linker.allow_shadowing(false);
     Ok(())
 }

@@ -4,7 +4,7 @@
 //! `Result` of `init` with that tag. A shutdown is an address, which expects `()`.
 
 use anyhow::{Context, Result};
-use lunatic_process::message::DataMessage;
+use lunatic_process::message::{DataMessage, Message};
 use serde::{de::IgnoredAny, Deserialize, Serialize};
 
 use crate::callsign::Holder;
@@ -26,7 +26,15 @@ struct Address {
     id: u64,
 }
 
+/// The first variant of the type of lunatic-rs.
+#[derive(Serialize)]
+enum StartupError {
+    InitPanicked,
+}
+
 impl Serializer {
+    const ALL: [Self; 3] = [Self::Bincode, Self::Json, Self::MessagePack];
+
     /// From a name of the form `TYPE/SERIALIZER/ProcessRef/NAME`.
     pub fn of(name: &str) -> Option<Self> {
         match name.split('/').nth(1)? {
@@ -37,14 +45,33 @@ impl Serializer {
         }
     }
 
+    /// The serializer and the tag, if these bytes can be the first message of this parent.
+    pub fn of_start(arguments: &[u8], parent: Holder) -> Option<(Self, i64)> {
+        Self::ALL.into_iter().find_map(|serializer| {
+            let (Address { node_id, id }, tag) = serializer.read_start(arguments).ok()?;
+            (parent == Holder { node: node_id, process: id }).then_some((serializer, tag))
+        })
+    }
+
+    /// As `stopped`, for any of the serializers.
+    pub fn reply_to_shutdown(message: &Message, sender: Holder) -> Option<DataMessage> {
+        let Message::Data(message) = message else { return None };
+        Self::ALL.into_iter().find_map(|serializer| serializer.stopped(message, sender))
+    }
+
     /// The reply of a child whose `init` has succeeded.
     pub fn started(self, arguments: &[u8]) -> Result<DataMessage> {
-        let tag = match self {
-            Self::Bincode => bincode::deserialize::<(Address, i64)>(arguments)?.1,
-            Self::Json => serde_json::from_slice::<(Address, i64, IgnoredAny)>(arguments)?.1,
-            Self::MessagePack => rmp_serde::from_slice::<(Address, i64, IgnoredAny)>(arguments)?.1,
-        };
+        let (_, tag) = self.read_start(arguments)?;
+        self.init_succeeded(tag)
+    }
+
+    pub fn init_succeeded(self, tag: i64) -> Result<DataMessage> {
         Ok(DataMessage::new_from_vec(Some(tag), self.encode(Ok::<(), ()>(()))?))
+    }
+
+    pub fn init_panicked(self, tag: i64) -> Result<DataMessage> {
+        let result = Err::<(), _>(StartupError::InitPanicked);
+        Ok(DataMessage::new_from_vec(Some(tag), self.encode(result)?))
     }
 
     /// Makes the child send the result of its `init` to another process than its parent.
@@ -68,6 +95,15 @@ impl Serializer {
         }
         let reply_tag = tag & ((1 << HANDLER_SHIFT) - 1);
         Some(DataMessage::new_from_vec(Some(reply_tag), self.encode(()).ok()?))
+    }
+
+    fn read_start(self, arguments: &[u8]) -> Result<(Address, i64)> {
+        let (parent, tag, IgnoredAny) = match self {
+            Self::Bincode => return Ok(bincode::deserialize(arguments)?),
+            Self::Json => serde_json::from_slice(arguments)?,
+            Self::MessagePack => rmp_serde::from_slice(arguments)?,
+        };
+        Ok((parent, tag))
     }
 
     fn address(self, process: Holder) -> Result<Vec<u8>> {

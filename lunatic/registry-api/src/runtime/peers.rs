@@ -18,19 +18,16 @@ use tokio::{sync::Mutex, time::timeout};
 
 use super::{
     ends::End,
-    node::control,
+    node::{control, silence_max},
     ties::{Key, Tag},
 };
 use crate::lease::now;
 
 /// Patch 6 gives the messages for this process to `signals::receive_signal`.
 const SIGNALS: u64 = u64::MAX;
-/// An acknowledgement that takes longer counts as lost. A node acknowledges nothing while it loads
-/// and compiles a module for the sender.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// After this time without an acknowledgement, the sender looks for the reason.
 const OVERDUE: Duration = Duration::from_millis(500);
-/// The shortest time between two requests for the list of nodes, and the time limit of one.
+/// How long a list of the nodes shows that one is in the cluster, and the time limit of a request.
 const LIST_AGE: Duration = Duration::from_secs(1);
 
 pub(crate) static CLIENT: OnceLock<Client> = OnceLock::new();
@@ -58,6 +55,8 @@ pub(crate) enum Change {
     /// Only compares the epochs.
     None,
     Add(Key, Tag),
+    /// The tie continues in this epoch, which the sender is about to begin.
+    Keep(Key, u64),
     Remove(Key),
     Ended(Key, End),
 }
@@ -109,7 +108,7 @@ pub(crate) fn begin<T: Send + 'static>(
     }
 }
 
-/// Queues the request immediately. The response takes up to `SILENCE_MAX`.
+/// Queues the request immediately. The response takes up to `silence_max`.
 pub(crate) fn send(
     node: u64,
     env: u64,
@@ -119,7 +118,7 @@ pub(crate) fn send(
         let Some(client) = CLIENT.get() else { return Response::Unsupported };
         let bytes = serde_json::json!(request).to_string().into_bytes();
         let sending = client.message_process(node, env, SIGNALS, None, bytes);
-        timeout(SILENCE_MAX, sending).await.map_or(Response::Lost, Response::of)
+        timeout(silence_max(), sending).await.map_or(Response::Lost, Response::of)
     })
 }
 
@@ -157,19 +156,27 @@ pub(crate) async fn insist(node: u64, env: u64, request: Request) -> Response {
     }
 }
 
-/// Whether a recent list of the nodes lacks this one. False during an outage of the control server.
+/// Whether the list of the nodes lacks this one. False during an outage of the control server.
 pub(crate) async fn has_left(node: u64) -> bool {
-    /// When the last request for the list ended, and whether it succeeded.
+    let called = now();
+    if is_listed(node, called.saturating_sub(LIST_AGE)).await != Some(false) {
+        return false;
+    }
+    // The node may have joined or returned after that list was made.
+    is_listed(node, called).await == Some(false)
+}
+
+/// Looks in a list that was requested at `since` or later. `None`: that request has failed.
+async fn is_listed(node: u64, since: Duration) -> Option<bool> {
+    /// When the last request for the list began, and whether it succeeded.
     static LAST_REQUEST: Mutex<(Duration, bool)> = Mutex::const_new((Duration::ZERO, false));
 
-    let Some(control) = control() else { return false };
+    let control = control()?;
     let mut last = LAST_REQUEST.lock().await;
-    let is_due = now() - last.0 >= LIST_AGE;
-    if is_due {
+    if last.0 < since {
+        let began = now();
         let result = timeout(LIST_AGE, control.refresh_nodes()).await;
-        *last = (now(), matches!(result, Ok(Ok(()))));
+        *last = (began, matches!(result, Ok(Ok(()))));
     }
-    // A node that was never listed may have joined after the last request.
-    let is_known = is_due || control.node_info(node).is_some();
-    last.1 && is_known && !control.node_ids().contains(&node)
+    last.1.then(|| control.node_ids().contains(&node))
 }

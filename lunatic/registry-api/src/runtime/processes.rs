@@ -4,7 +4,10 @@
 //! from the id of the process.
 
 use std::{
-    sync::Arc,
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        Arc,
+    },
     time::{Duration, Instant},
 };
 
@@ -14,6 +17,7 @@ use tokio::{task::yield_now, time::sleep};
 use wasmtime::{Caller, Linker};
 
 use super::{
+    ends::runs,
     functions::{reply, Reply, State},
     node::Node,
     peers::{self, Request, Response},
@@ -22,6 +26,32 @@ use super::{
     ties::{self, Key, Notice, Role},
 };
 use crate::callsign::Holder;
+
+/// Passes on only the first report of an end. A process that ends while it gets a link or a monitor
+/// may or may not report that itself.
+struct FirstReport {
+    receiver: Arc<dyn Process>,
+    is_sent: AtomicBool,
+}
+
+impl FirstReport {
+    fn to(receiver: Arc<dyn Process>) -> Arc<Self> {
+        Arc::new(Self { receiver, is_sent: AtomicBool::new(false) })
+    }
+}
+
+impl Process for FirstReport {
+    fn id(&self) -> u64 {
+        self.receiver.id()
+    }
+
+    fn send(&self, signal: Signal) {
+        let was_sent = self.is_sent.swap(true, Ordering::Relaxed);
+        if !was_sent {
+            self.receiver.send(signal);
+        }
+    }
+}
 
 pub(crate) fn register<T: State<E>, E: Environment + 'static>(
     linker: &mut Linker<T>,
@@ -85,13 +115,14 @@ fn link<T: State<E>, E: Environment>(
             yield_now().await;
             return Ok(());
         }
-        let this = handle(state);
-        match state.environment().get_process(process) {
-            Some(target) => {
-                target.send(Signal::Link(tag, this.clone()));
-                this.send(Signal::Link(tag, target));
-            }
-            None => this.send(Signal::LinkDied(process, tag, DeathReason::NoProcess)),
+        let (environment, this) = (state.environment(), handle(state));
+        let report = FirstReport::to(this.clone());
+        if let Some(target) = environment.get_process(process) {
+            this.send(Signal::Link(tag, target.clone()));
+            target.send(Signal::Link(tag, report.clone()));
+        }
+        if !runs(&environment, process) {
+            report.send(Signal::LinkDied(process, tag, DeathReason::NoProcess));
         }
         Ok(())
     })
@@ -110,11 +141,15 @@ fn monitor<T: State<E>, E: Environment>(caller: Caller<'_, T>, process: u64) -> 
     reply("lunatic::process::monitor", async move {
         learn_node(process).await;
         let state = caller.data();
-        match tie_with(state, process, Role::Monitor) {
-            Some((node, key)) => {
-                ties::add(state.environment(), node, key, Notice::Monitor(process))
-            }
-            None => state.environment().send(process, Signal::Monitor(handle(state))),
+        let environment = state.environment();
+        if let Some((node, key)) = tie_with(state, process, Role::Monitor) {
+            ties::add(environment, node, key, Notice::Monitor(process));
+            return Ok(());
+        }
+        let report = FirstReport::to(handle(state));
+        environment.send(process, Signal::Monitor(report.clone()));
+        if Node::get().is_some() && !runs(&environment, process) {
+            report.send(Signal::ProcessDied(process));
         }
         Ok(())
     })

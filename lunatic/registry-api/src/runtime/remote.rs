@@ -1,4 +1,4 @@
-//! Messages to processes of other nodes.
+//! Messages to processes of other nodes, and requests that end with their callee.
 //!
 //! lunatic's own functions wait without a limit until the other node acknowledges a message, and
 //! miss a reply that arrives before the acknowledgement.
@@ -20,10 +20,13 @@ use tokio::{
 use wasmtime::{Caller, Linker};
 
 use super::{
-    ends::End,
+    ends::{ended, End},
+    families::Family,
     functions::{is_lunatic_rs, reply, Reply, State},
-    node::Node,
-    peers::{self, Response, SILENCE_MAX},
+    handshake::Serializer,
+    node::{node_id, silence_max, Node},
+    peers::{self, Response},
+    starts::Start,
     ties::{self, Key, Notice, Role},
 };
 use crate::{callsign::Holder, lease::now};
@@ -31,14 +34,15 @@ use crate::{callsign::Holder, lease::now};
 const DONE: u32 = 0;
 const NO_PROCESS: u32 = 1;
 const NO_NODE: u32 = 2;
-const TIMED_OUT: u32 = 9027;
+pub(crate) const TIMED_OUT: u32 = 9027;
+pub(crate) const NO_TIMEOUT: u64 = u64::MAX;
 
 /// How long a send waits for its acknowledgement. The message stays in the queue afterwards.
 const ACKNOWLEDGEMENT: Duration = Duration::from_millis(500);
 /// A request gets a tie only after this time, so a fast one costs no further messages.
 const SLOW_REQUEST: Duration = Duration::from_millis(200);
 /// For a reply that has arrived before the end of its sender, but is not in the mailbox yet.
-const LAST_REPLY: Duration = Duration::from_millis(10);
+pub(crate) const LAST_REPLY: Duration = Duration::from_millis(10);
 
 /// Nodes with an overdue acknowledgement. Sends to them do not wait, so that a process that has to
 /// reply to a dead node continues to serve the others.
@@ -61,7 +65,7 @@ pub(crate) fn register<T: State<E>, E: Environment + 'static>(
 ) -> Result<()> {
     linker.func_wrap2_async("lunatic::distributed", "send", send::<T, E>)?;
     linker.func_wrap4_async("lunatic::distributed", "send_receive_skip_search", request::<T, E>)?;
-    if Node::get().is_some_and(|node| node.scope.has_standbys()) {
+    if Node::get().is_some() {
         let function = request_nearby::<T, E>;
         linker.func_wrap3_async("lunatic::message", "send_receive_skip_search", function)?;
     }
@@ -74,7 +78,11 @@ fn send<T: State<E>, E: Environment + 'static>(
     process: u64,
 ) -> Reply<'_, u32> {
     reply("lunatic::distributed::send", async move {
+        let start = Start::recognise(&mut caller, Holder { node, process });
         let delivery = Delivery::take(caller.data_mut(), node, process)?;
+        if let Some(start) = start {
+            start.keep(caller.data_mut());
+        }
         let mut sending = Box::pin(async move {
             let result = delivery.send().await?;
             if result != NO_NODE {
@@ -93,7 +101,7 @@ fn send<T: State<E>, E: Environment + 'static>(
     })
 }
 
-/// Sends the message, and waits for one with this tag. A timeout of `u64::MAX` is none.
+/// Sends the message, and waits for one with this tag.
 fn request<T: State<E>, E: Environment + 'static>(
     mut caller: Caller<'_, T>,
     node: u64,
@@ -113,7 +121,11 @@ fn request<T: State<E>, E: Environment + 'static>(
             }
         };
         let end = async {
+            let sent = now();
             sleep(SLOW_REQUEST).await;
+            if now() - sent > silence_max() {
+                return NO_NODE; // this node was frozen, and a new tie would not show a lost reply
+            }
             callee_end(environment, this, callee).await
         };
         let failure = async {
@@ -134,19 +146,55 @@ fn request_nearby<T: State<E>, E: Environment + 'static>(
     timeout_ms: u64,
 ) -> Reply<'_, u32> {
     reply("lunatic::message::send_receive_skip_search", async move {
+        let ends_with_callee = timeout_ms == NO_TIMEOUT && is_lunatic_rs(&mut caller);
         let state = caller.data_mut();
-        let (environment, this) = (state.environment(), state.id());
+        let (environment, node, this) = (state.environment(), node_id(state), state.id());
         let message = state.message_scratch_area().take().context("there is no message")?;
-        let holder = || Node::get()?.standbys.holder_for(environment.id(), process);
-        let first_holder = holder();
+        let stopped = Serializer::reply_to_shutdown(&message, Holder { node, process: this });
+        let stopped = stopped.filter(|_| ends_with_callee);
+        let family = stopped.as_ref().and_then(|_| Family::find(environment.id(), this));
+        let stops_child = family.is_some_and(|family| family.dismiss(process));
+        let first_holder = holder_for(environment.id(), process);
+        let mailbox = state.mailbox().clone();
         environment.send(process, Signal::Message(message));
         let failure = async {
             sleep(SLOW_REQUEST).await;
-            let Some(callee) = first_holder.or_else(holder) else { return pending().await };
-            Ok((callee, callee_end(environment.clone(), this, callee).await))
+            let forwarded = forwarded_to(environment.id(), process, first_holder);
+            tokio::select! {
+                biased;
+                holder = forwarded, if !stops_child => {
+                    return Ok((holder, callee_end(environment.clone(), this, holder).await));
+                }
+                () = ended(&environment, process), if ends_with_callee => {}
+            }
+            sleep(LAST_REPLY).await;
+            let Some(stopped) = stopped else { return Ok((Holder { node, process }, NO_PROCESS)) };
+            // The shutdown of a process that has ended succeeds.
+            mailbox.push(Message::Data(stopped));
+            pending().await
         };
         await_reply(&mut caller, tag, timeout_ms, failure).await
     })
+}
+
+fn holder_for(env: u64, process: u64) -> Option<Holder> {
+    Node::get()?.standbys.holder_for(env, process)
+}
+
+/// Returns when the process is a standby that has forwarded a request. A standby keeps its messages
+/// while it competes for the name.
+async fn forwarded_to(env: u64, process: u64, first_holder: Option<Holder>) -> Holder {
+    if !Node::get().is_some_and(|node| node.scope.has_standbys()) {
+        return pending().await;
+    }
+    let mut pause = SLOW_REQUEST;
+    loop {
+        if let Some(holder) = first_holder.or_else(|| holder_for(env, process)) {
+            return holder;
+        }
+        sleep(pause).await;
+        pause += SLOW_REQUEST;
+    }
 }
 
 /// Waits for the message with this tag, until `failure` returns the callee and what became of it.
@@ -158,7 +206,7 @@ async fn await_reply<T: State<E>, E: Environment>(
 ) -> Result<u32> {
     // lunatic-rs reads a reply after every result except a timeout.
     let knows_only_timeouts = is_lunatic_rs(caller);
-    let has_timeout = timeout_ms != u64::MAX;
+    let has_timeout = timeout_ms != NO_TIMEOUT;
     let failure = async {
         let (Holder { node, process }, code) = failure.await?;
         match code {
@@ -185,17 +233,29 @@ async fn await_reply<T: State<E>, E: Environment>(
     timeout(Duration::from_millis(timeout_ms), exchange).await.unwrap_or(Ok(TIMED_OUT))
 }
 
-/// Returns `NO_PROCESS` or `NO_NODE` when the callee cannot reply any more.
-async fn callee_end(environment: Arc<dyn Environment>, caller: u64, callee: Holder) -> u32 {
+/// Begins to observe a process of another node before it returns.
+pub(crate) fn observe_callee(
+    environment: Arc<dyn Environment>,
+    caller: u64,
+    callee: Holder,
+) -> impl Future<Output = End> {
     let env = environment.id();
     let key = Key { env, local: caller, remote: callee.process, role: Role::Caller };
     let (notice, end) = oneshot::channel();
     ties::add(environment, callee.node, key, Notice::Caller(notice));
-    let _waiting = Waiting(callee.node, key);
-    let end = end.await;
+    let waiting = Waiting(callee.node, key);
+    async move {
+        let _waiting = waiting;
+        end.await.unwrap_or(End::Absent)
+    }
+}
+
+/// Returns `NO_PROCESS` or `NO_NODE` when the callee cannot reply any more.
+async fn callee_end(environment: Arc<dyn Environment>, caller: u64, callee: Holder) -> u32 {
+    let end = observe_callee(environment, caller, callee).await;
     sleep(LAST_REPLY).await;
     match end {
-        Ok(End::Disconnected) => NO_NODE,
+        End::Disconnected => NO_NODE,
         _ => NO_PROCESS,
     }
 }
@@ -230,7 +290,7 @@ impl Delivery {
         let Self { client, node, env, process, tag, bytes } = self;
         let sent = now();
         let sending = client.message_process(node, env, process, tag, bytes);
-        let Ok(acknowledgement) = timeout(SILENCE_MAX, sending).await else {
+        let Ok(acknowledgement) = timeout(silence_max(), sending).await else {
             // It may have been a reply, for which a process of that node still waits.
             ties::note_failure(node, Response::Lost, sent);
             return Ok(NO_NODE);

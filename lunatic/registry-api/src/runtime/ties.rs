@@ -3,9 +3,12 @@
 //! 1. Both nodes have a record of a tie. When a process ends, its node tells the other one, after
 //!    all messages that the process has sent.
 //! 2. A tie is reported at most once, and never after it was removed.
-//! 3. If the other node leaves the cluster, or a message to it may be lost, all ties with it break,
+//! 3. If the other node leaves the cluster, or a message to it may be lost, the ties with it break,
 //!    and the epoch of the two nodes rises. A node that sees a later epoch breaks its side too, and
-//!    ignores the signals of earlier epochs.
+//!    refuses the new ties of earlier epochs.
+//! 4. A tie that is newer than the failure continues in the new epoch. The node that raises the
+//!    epoch asks the other one to keep it, and a node whose tie was refused adds it again. If neither
+//!    has happened when a ping of the new epoch is acknowledged, the tie breaks.
 //!
 //! Memory: a record and a task for each tie, and the epoch of each node that has ever had one.
 
@@ -66,6 +69,11 @@ struct Tie {
     notice: Notice,
     /// The task that waits for the end of the local process.
     observer: AbortHandle,
+    made: Duration,
+    /// The last epoch in which it was added or kept.
+    epoch: u64,
+    /// Whether the other node is known to have got it.
+    is_confirmed: bool,
 }
 
 #[derive(Default)]
@@ -73,6 +81,10 @@ struct Peer {
     node: u64,
     epoch: u64,
     epoch_began: Duration,
+    /// The last epoch for which the other node has asked to keep a tie.
+    announced: u64,
+    /// No tie is left from an epoch before this one.
+    settled: u64,
     ties: HashMap<Key, Tie>,
     is_pinged: bool,
 }
@@ -92,6 +104,11 @@ impl Key {
 }
 
 impl Tie {
+    /// False for a request, whose reply may have been lost before the tie was made.
+    fn may_be_added_again(&self, key: &Key) -> bool {
+        !self.is_confirmed && key.role != Role::Caller
+    }
+
     fn report(self, key: Key, end: End) {
         let reason = if end == End::Normal { DeathReason::Normal } else { DeathReason::Failure };
         match self.notice {
@@ -116,9 +133,9 @@ impl Peer {
         let pending = peers::send(node, env, self.request(change));
         tokio::spawn(async move {
             let response = pending.await;
-            with_peer(node, |peer| match (response, change) {
-                (Response::Unsupported, Change::Add(key, _)) => peer.refuse_tie(key),
-                _ => peer.note_response(response, sent),
+            with_peer(node, |peer| {
+                peer.note_response(response, sent);
+                peer.note_outcome(change, response, sent);
             });
         });
     }
@@ -126,9 +143,29 @@ impl Peer {
     fn note_response(&mut self, response: Response, sent: Duration) {
         match response {
             Response::Outdated(epoch) => self.follow_epoch(epoch),
-            Response::Left => self.disconnect(sent, "has left the cluster"),
-            Response::Lost => self.disconnect(sent, "has not acknowledged a message"),
+            Response::Left => self.disconnect(sent, "has left the cluster", |_, _| false),
+            Response::Lost => {
+                // A request is older than its tie, so the lost message may have been its reply.
+                let is_newer = |key: &Key, tie: &Tie| tie.made > sent && key.role != Role::Called;
+                self.disconnect(sent, "has not acknowledged a message", is_newer);
+            }
             Response::Done | Response::NoProcess | Response::Unsupported => {}
+        }
+    }
+
+    /// Applies a response to the tie for which the change was sent.
+    fn note_outcome(&mut self, change: Change, response: Response, sent: Duration) {
+        let (Change::Add(key, _) | Change::Keep(key, _)) = change else { return };
+        let Some(tie) = self.ties.get_mut(&key).filter(|tie| tie.made <= sent) else { return };
+        match (change, response) {
+            (Change::Add(..), Response::Done) => tie.is_confirmed = true,
+            (Change::Add(..), Response::Unsupported) => self.refuse_tie(key),
+            (Change::Add(..), Response::Outdated(_)) if tie.may_be_added_again(&key) => {
+                tie.epoch = self.epoch;
+                self.tell(key.env, change);
+            }
+            (Change::Keep(_, epoch), Response::Done) => tie.epoch = tie.epoch.max(epoch),
+            _ => {}
         }
     }
 
@@ -142,7 +179,13 @@ impl Peer {
         }
     }
 
-    fn insert(&mut self, environment: Arc<dyn Environment>, key: Key, notice: Notice) {
+    fn insert(
+        &mut self,
+        environment: Arc<dyn Environment>,
+        key: Key,
+        notice: Notice,
+        is_confirmed: bool,
+    ) {
         if let Some(tie) = self.ties.get_mut(&key) {
             tie.notice = notice;
             return;
@@ -153,7 +196,8 @@ impl Peer {
             let end = end.await;
             with_peer(node, |peer| peer.remove(key, Change::Ended(key, end)));
         });
-        self.ties.insert(key, Tie { environment, notice, observer: observer.abort_handle() });
+        let (observer, made, epoch) = (observer.abort_handle(), now(), self.epoch);
+        self.ties.insert(key, Tie { environment, notice, observer, made, epoch, is_confirmed });
         self.start_pings();
         departures::follow();
     }
@@ -170,31 +214,60 @@ impl Peer {
         }
     }
 
-    /// Breaks the ties because of an event at `time`, unless they were broken since.
-    fn disconnect(&mut self, time: Duration, why: &str) {
-        if time >= self.epoch_began {
-            self.begin_epoch(self.epoch.saturating_add(1), why);
-            self.start_pings();
+    /// Begins an epoch because of an event at `time`, unless all that it affects has ended since.
+    fn disconnect(&mut self, time: Duration, why: &str, keeps: impl Fn(&Key, &Tie) -> bool) {
+        if time < self.epoch_began && self.ties.values().all(|tie| tie.made > time) {
+            return;
         }
+        let epoch = self.epoch.max(self.announced).saturating_add(1);
+        self.break_ties(why, keeps);
+        for &key in self.ties.keys() {
+            self.tell(key.env, Change::Keep(key, epoch));
+        }
+        self.begin_epoch(epoch);
+        self.start_pings();
     }
 
     fn follow_epoch(&mut self, epoch: u64) {
         if epoch > self.epoch {
-            self.begin_epoch(epoch, "has given up on this node");
+            let keeps = |key: &Key, tie: &Tie| tie.epoch >= epoch || tie.may_be_added_again(key);
+            self.break_ties("has given up on this node", keeps);
+            self.begin_epoch(epoch);
         }
     }
 
-    fn begin_epoch(&mut self, epoch: u64, why: &str) {
+    fn begin_epoch(&mut self, epoch: u64) {
         self.epoch = epoch;
         self.epoch_began = now();
-        if !self.ties.is_empty() {
-            let (node, count) = (self.node, self.ties.len());
+    }
+
+    /// Call it when all changes that were sent before this epoch have their response, or are lost.
+    fn settle(&mut self, epoch: u64) {
+        if epoch > self.settled {
+            self.settled = epoch;
+            self.break_ties("has lost signals", |_, tie| tie.epoch >= epoch);
+        }
+    }
+
+    fn break_ties(&mut self, why: &str, keeps: impl Fn(&Key, &Tie) -> bool) {
+        let ties = std::mem::take(&mut self.ties).into_iter();
+        let (kept, broken): (HashMap<_, _>, _) = ties.partition(|(key, tie)| keeps(key, tie));
+        self.ties = kept;
+        if !broken.is_empty() {
+            let (node, count) = (self.node, broken.len());
             log::warn!("node {node} {why}, which ends {count} links, monitors and requests");
         }
-        for (key, tie) in std::mem::take(&mut self.ties) {
+        for (key, tie) in broken {
             tie.observer.abort();
             tie.report(key, End::Disconnected);
         }
+    }
+
+    fn keep(&mut self, key: Key, epoch: u64) -> Response {
+        let Some(tie) = self.ties.get_mut(&key) else { return Response::NoProcess };
+        tie.epoch = tie.epoch.max(epoch);
+        self.announced = self.announced.max(epoch);
+        Response::Done
     }
 
     fn start_pings(&mut self) {
@@ -206,13 +279,13 @@ impl Peer {
 
     fn apply(&mut self, environment: Option<Arc<dyn Environment>>, change: Change) {
         match change {
-            Change::None => {}
+            Change::None | Change::Keep(..) => {}
             Change::Add(key, tag) => {
                 let key = key.mirrored();
                 let notice =
                     if key.role == Role::Linked { Notice::Link(tag) } else { Notice::None };
                 match environment {
-                    Some(environment) => self.insert(environment, key, notice),
+                    Some(environment) => self.insert(environment, key, notice, true),
                     None => self.tell(key.env, Change::Ended(key, End::Absent)),
                 }
             }
@@ -234,13 +307,17 @@ fn with_peer<T>(node: u64, work: impl FnOnce(&mut Peer) -> T) -> T {
 /// Runs while there are ties, or a node in the cluster may not know the epoch.
 async fn ping(node: u64) {
     loop {
-        let (request, sent) = with_peer(node, |peer| (peer.request(Change::None), now()));
+        let (request, epoch, sent) =
+            with_peer(node, |peer| (peer.request(Change::None), peer.epoch, now()));
         let response = peers::ask(node, 0, request).await;
         with_peer(node, |peer| peer.note_response(response, sent));
         if response != Response::Left {
             sleep(PING_INTERVAL).await;
         }
         let continues = with_peer(node, |peer| {
+            if response == Response::Done {
+                peer.settle(epoch);
+            }
             let has_news = peer.epoch_began > sent && response != Response::Left;
             peer.is_pinged = has_news || !peer.ties.is_empty();
             peer.is_pinged
@@ -258,7 +335,7 @@ pub(crate) fn add(environment: Arc<dyn Environment>, node: u64, key: Key, notice
         _ => None,
     };
     with_peer(node, |peer| {
-        peer.insert(environment, key, notice);
+        peer.insert(environment, key, notice, false);
         peer.tell(key.env, Change::Add(key, tag));
     });
 }
@@ -274,13 +351,14 @@ pub(crate) fn receive(
     epoch: u64,
     change: Change,
 ) -> Response {
-    with_peer(from, |peer| {
-        if epoch < peer.epoch {
-            return Response::Outdated(peer.epoch);
+    with_peer(from, |peer| match change {
+        Change::Keep(key, next_epoch) => peer.keep(key.mirrored(), next_epoch),
+        Change::None | Change::Add(..) if epoch < peer.epoch => Response::Outdated(peer.epoch),
+        _ => {
+            peer.follow_epoch(epoch);
+            peer.apply(environment, change);
+            Response::Done
         }
-        peer.follow_epoch(epoch);
-        peer.apply(environment, change);
-        Response::Done
     })
 }
 
@@ -292,7 +370,7 @@ pub(crate) fn note_failure(node: u64, failure: Response, time: Duration) {
     }
 }
 
-/// Tells the epoch to a node that is back in the cluster. Its next tie would break otherwise.
+/// Tells the epoch to a node that is back in the cluster.
 pub(crate) fn note_return(node: u64) {
     if let Some(peer) = PEERS.lock().unwrap().get_mut(&node) {
         peer.start_pings();

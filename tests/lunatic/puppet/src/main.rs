@@ -2,6 +2,7 @@
 //! which a new process does with lunatic-rs. No answer means that this process has died.
 
 mod serializers;
+mod starts;
 mod ties;
 
 use std::{
@@ -28,7 +29,7 @@ use serializers::MixedParent;
 const BRIEFLY: Duration = Duration::from_secs(1);
 const PATIENTLY: Duration = Duration::from_secs(30);
 
-/// Adds numbers, and crashes on 0. Its argument says whether it starts.
+/// Adds numbers, crashes on 0, and blocks on the highest one. Its argument says whether it starts.
 struct Sum;
 
 impl AbstractProcess for Sum {
@@ -62,6 +63,9 @@ impl DeferredRequestHandler<()> for Sum {
 impl MessageHandler<u64> for Sum {
     fn handle(mut sum: State<Self>, more: u64) {
         assert!(more != 0, "asked to crash");
+        if more == u64::MAX {
+            sleep(Duration::MAX);
+        }
         *sum += more;
     }
 }
@@ -193,6 +197,12 @@ fn run(verb: &str, name: &str, mailbox: Mailbox<()>) -> String {
         "supervise-mixed-and-stop" => MixedParent::start(name.into()).unwrap().shutdown(),
         "start-linked" => return outcome(Sum::link().start_as(&name, true)),
         "misses-in-restart" => return misses_in_restart(name),
+        "session" => return starts::run(name),
+        "kill-children" => {
+            let (first, second) = parent().children();
+            first.kill();
+            second.kill();
+        }
         "client" => return outcome(Client::start(name.into())),
         "lookup" => return ProcessRef::<Sum>::lookup(name).map_or("none".into(), place),
         "ask" => return ask(find(), PATIENTLY),
@@ -225,6 +235,7 @@ fn run(verb: &str, name: &str, mailbox: Mailbox<()>) -> String {
             (0..200).for_each(|_| sum.send(1u64));
         }
         "add-later" => drop(find().with_delay(BRIEFLY / 10).send(100u64)),
+        "block" => find().send(u64::MAX),
         "crash" => find().send(0u64),
         "kill" => find().kill(),
         "shutdown" => find().shutdown(),

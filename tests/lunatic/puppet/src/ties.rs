@@ -1,10 +1,22 @@
 //! The commands for links and monitors. Those that wait print "VERB waits" first.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use lunatic::{ap::ProcessRef, sleep, Mailbox, MessageSignal, Process, Signal, Tag};
 
 use crate::Sum;
+
+/// Returns as soon as the node continues after a pause of 2 s or more.
+fn wait_for_pause(mut last: Instant) {
+    loop {
+        sleep(Duration::from_millis(10));
+        let now = Instant::now();
+        if now - last > Duration::from_secs(2) {
+            return;
+        }
+        last = now;
+    }
+}
 
 /// `None`: there is no such command.
 pub fn run(verb: &str, sum: ProcessRef<Sum>, mailbox: Mailbox<()>) -> Option<String> {
@@ -55,6 +67,29 @@ pub fn run(verb: &str, sum: ProcessRef<Sum>, mailbox: Mailbox<()>) -> Option<Str
             monitors.stop_monitoring(process);
             sum.kill();
             assert!(monitors.receive_timeout(crate::BRIEFLY).is_err());
+        }
+        "kill-and-link" => {
+            sum.kill();
+            sum.link();
+            sleep(Duration::MAX);
+        }
+        "kill-and-watch" => {
+            sum.kill();
+            for _ in 0..2 {
+                monitors.monitor(process);
+                monitors.receive();
+            }
+        }
+        "kill-and-stop" => {
+            sum.kill();
+            sum.shutdown();
+        }
+        "link-after-pause" => {
+            let began = Instant::now();
+            println!("{verb} waits");
+            wait_for_pause(began);
+            sum.link();
+            sleep(Duration::MAX);
         }
         "call" => {
             announce();
