@@ -1,32 +1,38 @@
 //! The process of a channel. It sends each line to all members, and monitors them.
 
-use lunatic::{Mailbox, MessageSignal, Process, ProcessDiedSignal};
+use lunatic::{ap::ProcessRef, Mailbox, MessageSignal, Process, ProcessDiedSignal};
 use serde::{Deserialize, Serialize};
 
-use crate::client::{Client, Event};
+use crate::client::{Client, ClientMessages};
 
 pub type Channel = Process<Command>;
 
 #[derive(Deserialize, Serialize)]
 pub enum Command {
-    Join(Client),
-    Leave(Client),
+    Join(ProcessRef<Client>),
+    Leave(ProcessRef<Client>),
     Say(String),
+}
+
+/// lunatic-rs monitors only a `Process`.
+fn as_process(client: ProcessRef<Client>) -> Process<()> {
+    // SAFETY: no message is sent to the result, so its type does not matter.
+    unsafe { Process::new(client.node_id(), client.id()) }
 }
 
 pub fn run(name: String, mailbox: Mailbox<Command>) {
     let mailbox = mailbox.monitorable();
-    let mut members: Vec<Client> = Vec::new();
+    let mut members: Vec<ProcessRef<Client>> = Vec::new();
     loop {
         let line = match mailbox.receive() {
             MessageSignal::Message(Command::Say(line)) => line,
             MessageSignal::Message(Command::Join(client)) => {
-                mailbox.monitor(client);
+                mailbox.monitor(as_process(client));
                 members.push(client);
                 format!("* a user has joined: {} in {name}", members.len())
             }
             MessageSignal::Message(Command::Leave(client)) => {
-                mailbox.stop_monitoring(client);
+                mailbox.stop_monitoring(as_process(client));
                 members.retain(|member| *member != client);
                 format!("* a user has left: {} in {name}", members.len())
             }
@@ -36,7 +42,7 @@ pub fn run(name: String, mailbox: Mailbox<Command>) {
             }
         };
         for member in &members {
-            member.send(Event::Output(line.clone()));
+            member.output(line.clone());
         }
     }
 }

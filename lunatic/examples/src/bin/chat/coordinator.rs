@@ -1,6 +1,12 @@
 //! The one process that knows all channels, and its supervisor.
+//!
+//! With `$REPORT_MS`, it prints the time and the number of its visitors at that interval.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    env,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use lunatic::{
     abstract_process,
@@ -28,7 +34,20 @@ impl Coordinator {
     #[init]
     fn init(config: Config<Self>, _: ()) -> Result<Self, ()> {
         config.die_if_link_dies(false);
+        if let Ok(ms) = env::var("REPORT_MS") {
+            let this = config.self_ref();
+            this.report(this, Duration::from_millis(ms.parse().unwrap()));
+        }
         Ok(Self::default())
+    }
+
+    #[handle_message]
+    fn report(&self, this: ProcessRef<Coordinator>, interval: Duration) {
+        let time = UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
+        let report =
+            format!("{time:.6}: coordinator {} has had {} visitors\n", this.id(), self.visitors);
+        print!("{report}"); // in one piece, so that the log of the node cannot split it
+        this.with_delay(interval).report(this, interval);
     }
 
     /// Clients link without a tag, and may fail. Any other failure restarts the chat.

@@ -1,6 +1,12 @@
 //! A chat whose users can connect to any node. It uses nothing of callsign's own.
 //!
-//! Start each node with `CALLSIGN_STANDBY=coordinator`, and connect to its `$ADDRESS` with nc:
+//! Start each node with these settings:
+//!
+//!     CALLSIGN_STANDBY=coordinator    the other nodes wait for the name of the coordinator
+//!     CALLSIGN_SINGLETONS=locks       the old coordinator stops before the next one begins
+//!     CALLSIGN_ON_MAIN_FAILURE=exit   the node can be restarted if `main` fails
+//!
+//! Then connect to its `$ADDRESS` with nc:
 //!
 //!     /nick NAME      changes your name
 //!     /join CHANNEL   moves you from the lobby to another channel
@@ -15,8 +21,9 @@ mod coordinator;
 
 use std::env;
 
-use lunatic::{distributed::node_id, net::TcpListener, AbstractProcess, Process};
+use lunatic::{distributed::node_id, net::TcpListener, AbstractProcess};
 
+use client::Client;
 use coordinator::{Coordinator, CoordinatorSupervisor};
 
 fn main() {
@@ -28,6 +35,8 @@ fn main() {
     println!("node {} is ready, with the coordinator on node {}", node_id(), coordinator.node_id());
     loop {
         let (stream, _) = listener.accept().unwrap();
-        Process::spawn(stream, client::run);
+        // This fails if the coordinator is lost during the start. A program that handles the error
+        // loses only this connection, and needs no restart.
+        Client::start(stream).unwrap();
     }
 }
