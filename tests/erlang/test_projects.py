@@ -55,7 +55,7 @@ def run(command, cwd, env):
 def env(folder):
     rebar3 = shutil.which("rebar3")
     assert rebar3, "rebar3 is missing: run tools/install-deps"
-    return {**erlang_nodes.environment(folder), "MIX_REBAR3": rebar3}
+    return {**erlang_nodes.environment(folder), "MIX_REBAR3": rebar3, "MIX_ENV": "test"}
 
 
 @pytest.fixture
@@ -107,6 +107,11 @@ def check_elixir_behaviours(first, second, third):
     eventually("the names end with their processes", lambda: third.ask("count") == ["0"])
 
 
+def run_mix_test(project, env, settings):
+    (project / "config/runtime.exs").write_text(f"import Config\n{settings}")
+    run("mix test --no-compile --no-deps-check", project, env)
+
+
 def test_rebar3_project_runs_a_singleton(folder, env, url):
     project = shutil.copytree(PROJECTS / "rebar3", folder / "demo")
     (project / "rebar.config").write_text(dependency("erlang", url))
@@ -130,12 +135,18 @@ def test_mix_project_runs_a_singleton_and_named_processes(folder, env, url):
     run("mix deps.get", project, env)
     run("mix compile --warnings-as-errors", project, env)
 
+    (project / "config").mkdir()
+    run_mix_test(project, env, readme_block("elixir", "mode: :local"))
+
     command = ["mix", "run", "--no-compile", "--no-deps-check", "-e", "Demo.main()"]
     with Sandbox(folder, "--secure") as sandbox:
-        (project / "config").mkdir()
         settings = configuration("elixir", sandbox)
         (project / "config/runtime.exs").write_text(f"import Config\n{settings}")
         with three_nodes(project, command, env) as nodes:
             eventually("the nodes have started", lambda: counter_node(nodes), LONG_WAIT_S)
             check_elixir_behaviours(*nodes)
             check_takeovers(nodes)
+
+        # The first run leaves its lease behind, and the second one waits for it.
+        run_mix_test(project, env, settings + "config :callsign, ttl_ms: 4000, timeout_ms: 30000")
+        run_mix_test(project, env, settings + "config :callsign, timeout_ms: 30000")

@@ -2,6 +2,7 @@
 -module(callsign_fixture).
 
 -export([tests/2, restart/1, command/1, ask/1, eventually/1, exit_reason/1, peer/1, on/2]).
+-export([set_timeout/1, concurrently/2, await_memory/2]).
 -export([holder/1, start_link/1, init/1, handle_call/3]).
 
 -define(WAIT_MS, 30000).
@@ -18,7 +19,7 @@ run(Settings, Test) ->
     process_flag(trap_exit, true),
     Env = 1 + erlang:unique_integer([positive, monotonic]),
     Defaults = #{env_id => Env, ttl_ms => 60000, timeout_ms => ?WAIT_MS, restart_ms => 0},
-    restart(maps:merge(Defaults#{max_age_ms => 1000}, Settings)),
+    restart(maps:merge(Defaults#{max_age_ms => 1000, mode => cluster}, Settings)),
     try
         Test()
     after
@@ -31,6 +32,19 @@ restart(Settings) ->
     application:stop(callsign),
     application:set_env([{callsign, maps:to_list(Settings)}]),
     {ok, _} = application:ensure_all_started(callsign).
+
+set_timeout(Ms) ->
+    application:set_env(callsign, timeout_ms, Ms),
+    ok = callsign_config:load().
+
+concurrently(Fun, Count) ->
+    Requests = [erpc:send_request(node(), fun() -> Fun(N) end) || N <- lists:seq(1, Count)],
+    [erpc:receive_response(Request) || Request <- Requests].
+
+await_memory(Name, Pid) ->
+    eventually(fun() ->
+        callsign:whereis_name(Name) =:= Pid andalso callsign_table:find(Name) =:= Pid
+    end).
 
 %% Runs the callsign command, which must succeed. $E stands for the option with the environment.
 command(Words) ->
@@ -84,7 +98,7 @@ cookie() ->
 
 %% The lease exists first, so it has to learn the new name of the node.
 start_distribution() ->
-    holder(make_ref()),
+    holder({early, os:getpid()}),
     application:set_env(kernel, inet_dist_use_interface, {127, 0, 0, 1}),
     eventually(fun() ->
         Name = lists:concat([n, 10000 + rand:uniform(4000), "@127.0.0.1"]),

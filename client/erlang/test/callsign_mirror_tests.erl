@@ -3,7 +3,7 @@
 
 -include_lib("eunit/include/eunit.hrl").
 
--import(callsign_fixture, [command/1, eventually/1, holder/1, on/2, peer/1]).
+-import(callsign_fixture, [await_memory/2, command/1, eventually/1, holder/1, on/2, peer/1]).
 
 mirror_test_() ->
     callsign_fixture:tests(#{}, [
@@ -12,8 +12,11 @@ mirror_test_() ->
         fun foreign_names_do_no_harm/0
     ]).
 
+%% The peer has registered a name before it started its distribution.
 memory_follows_the_cluster() ->
     Peer = peer(#{}),
+    [Early] = on(Peer, fun callsign:local_names/0),
+    await_memory(Early, on(Peer, fun() -> callsign:whereis_name(Early) end)),
     First = on(Peer, fun() -> holder(a) end),
     ?assertEqual(First, callsign:whereis_name(a)),
     await_memory(a, First),
@@ -61,8 +64,3 @@ foreign_names_do_no_harm() ->
     ?assert(ets:info(callsign_mirror, memory) < 5000),
     ?assertExit({callsign, {foreign_holder, 9}}, callsign:whereis_name(odd)),
     ?assertEqual(Mirror, whereis(callsign_mirror)).
-
-await_memory(Name, Pid) ->
-    eventually(fun() ->
-        callsign:whereis_name(Name) =:= Pid andalso callsign_table:find(Name) =:= Pid
-    end).

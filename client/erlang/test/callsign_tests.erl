@@ -5,6 +5,7 @@
 
 -export([init/1, callback_mode/0, handle_event/4]).
 -import(callsign_fixture, [ask/1, command/1, eventually/1, exit_reason/1, restart/1, start_link/1]).
+-import(callsign_fixture, [concurrently/2, set_timeout/1]).
 
 -define(VIA(Name), {via, callsign, Name}).
 
@@ -236,15 +237,8 @@ a_wrong_setting_prevents_the_start() ->
     end,
     ?assertEqual(<<"there is no such setting: [endpoint]">>, Refusal(endpoint, "a:1")),
     ?assertEqual(<<"ttl_ms must be from 1000 to 600000">>, Refusal(ttl_ms, "10s")),
+    ?assertEqual(<<"mode must be cluster or local">>, Refusal(mode, "local")),
     ?assertMatch(<<"set endpoints", _/binary>>, Refusal(endpoints, [])).
-
-set_timeout(Ms) ->
-    application:set_env(callsign, timeout_ms, Ms),
-    ok = callsign_config:load().
-
-concurrently(Fun, Count) ->
-    Requests = [erpc:send_request(node(), fun() -> Fun(N) end) || N <- lists:seq(1, Count)],
-    [erpc:receive_response(Request) || Request <- Requests].
 
 entry(Key) ->
     string:lexemes(command(["get $E ", Key]), "\t\n").
