@@ -34,9 +34,11 @@ find(Name, miss) ->
 find(_Name, Local) when Local =:= undefined; node(Local) =:= node() ->
     Local;
 find(_Name, Pid) ->
-    %% A supervisor may get the exit signal of Pid before callsign_liveness does.
+    %% A supervisor may get the exit signal of Pid before callsign_liveness does. A node without
+    %% distribution has no monitor at all.
     {trap_exit, MaySupervise} = process_info(self(), trap_exit),
-    case MaySupervise andalso is_called_by_gen(start) of
+    NeedsProbe = MaySupervise orelse node() =:= nonode@nohost,
+    case NeedsProbe andalso is_called_by_gen(start) of
         true -> for_start(Pid);
         false -> Pid
     end.
