@@ -20,8 +20,11 @@ stop() ->
     lists:foreach(fun erlang:unlink/1, Attempts),
     lists:foreach(fun(Pid) -> exit(Pid, shutdown) end, Attempts).
 
+%% The start of a singleton may wait, and must not delay a cancellation.
 lock(Name) ->
-    {ok, Supervisor} = supervisor:start_link(?MODULE, {Name, self()}),
+    {ok, Supervisor} = supervisor:start_link(?MODULE, []),
+    Child = #{id => holder, start => {?MODULE, start_holder, [Name, self()]}},
+    spawn(supervisor, start_child, [Supervisor, callsign:singleton(Name, Child)]),
     Stop = fun() -> gen_server:stop(Supervisor) end,
     receive
         {held, Holder} ->
@@ -55,9 +58,8 @@ watch(Name, Holder, Stop) ->
     end,
     print("released ~ts", [Name]).
 
-init({Name, Attempt}) ->
-    Holder = #{id => holder, start => {?MODULE, start_holder, [Name, Attempt]}},
-    {ok, {#{}, [callsign:singleton(Name, Holder)]}}.
+init([]) ->
+    {ok, {#{}, []}}.
 
 start_holder(Name, Attempt) ->
     proc_lib:start_link(?MODULE, hold, [Name, Attempt]).
