@@ -9,7 +9,7 @@
 -export_type([spare/0]).
 
 %% A node is busy if this many processes wait for one of its schedulers.
--define(BUSY_QUEUE, 100).
+-define(BUSY_QUEUE, 25).
 %% The connection stays for this time after the node was busy.
 -define(KEEP_MS, 60000).
 %% Requests at this interval keep the connection open, and show whether it works.
