@@ -25,6 +25,7 @@ import lunatic_node  # noqa: E402
 pytest_configure = _fixtures.pytest_configure
 pytest_runtest_makereport = _fixtures.pytest_runtest_makereport
 folder, new_cluster, cluster = _fixtures.folder, _fixtures.new_cluster, _fixtures.cluster
+rng = _fixtures.rng
 released, released_cluster = _fixtures.released, _fixtures.released_cluster
 
 NODE_CFG = clusters.TOP / "deploy" / "haproxy" / "node.cfg"
