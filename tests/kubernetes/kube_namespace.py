@@ -1,0 +1,110 @@
+"""A namespace of Kubernetes, as its administrator uses it."""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+from cluster import BUILD, COMMAND, DAEMON, TOP
+from kube_api import Object
+
+T = TypeVar("T")
+WAIT_S = 300  # several pods in sequence, each of which may wait for the cache of DNS
+LOG_LINES = 60
+NODE_SELECTOR = "scheduler.alpha.kubernetes.io/node-selector"
+
+
+def wait_for(what: str, condition: Callable[[], T]) -> T:
+    """Like cluster.eventually, for conditions that start programs."""
+    deadline = time.monotonic() + WAIT_S
+    while not (value := condition()):
+        assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
+        time.sleep(1)
+    return value
+
+
+class Namespace:
+    """Enforces restricted pod security, and places all pods on one node."""
+
+    def __init__(self, plane: Path, name: str, home: Path) -> None:
+        self.plane = plane
+        self.name = name
+        self.home = home
+        self.logs = plane / "logs" / name
+        self.held = plane / "held" / name
+        self.held.mkdir(parents=True)
+        config = plane / f"kubeconfig-{name}"
+        shutil.copy(plane / "kubeconfig", config)
+        self.variables = {"PATH": f"{BUILD}:{os.environ['PATH']}", "HOME": str(home),
+                          "KUBECONFIG": str(config)}
+        self.kubectl("config", "set-context", "--current", f"--namespace={name}")
+        self.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {
+            "name": name, "labels": {"pod-security.kubernetes.io/enforce": "restricted"},
+            "annotations": {NODE_SELECTOR: "kubernetes.io/hostname=node-1"}}})
+
+    def use_all_nodes(self) -> None:
+        self.kubectl("annotate", "namespace", self.name, f"{NODE_SELECTOR}-")
+
+    def attempt(self, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+        """Runs a command on the node, in the top directory of the sources."""
+        spaces = Path("/proc", (self.plane / "pid").read_text().strip(), "ns")
+        return subprocess.run(
+            ["nsenter", f"--net={spaces}/net", f"--mount={spaces}/mnt",
+             f"--pid={spaces}/pid_for_children", "env", f"--chdir={TOP}", *words],
+            env=self.variables, input=stdin, capture_output=True, text=True, check=False)
+
+    def run(self, *words: str, stdin: str = "") -> str:
+        done = self.attempt(*words, stdin=stdin)
+        assert done.returncode == 0, f"{' '.join(words)}\n{done.stdout}{done.stderr}"
+        return done.stdout
+
+    def kubectl(self, *words: str) -> str:
+        return self.run("kubectl", *words)
+
+    def create(self, item: Object) -> None:
+        self.run("kubectl", "create", "--filename=-", stdin=json.dumps(item))
+
+    def get(self, *words: str) -> Object:
+        """Returns an empty object if there is none."""
+        return json.loads(self.kubectl("get", *words, "--ignore-not-found", "-o", "json") or "{}")
+
+    def exec(self, pod: str, *words: str) -> subprocess.CompletedProcess[str]:
+        """Does what `kubectl exec` does."""
+        found = self.get("pod", pod)
+        container = found["spec"]["containers"][0]["name"]
+        entry = self.plane / "pods" / found["metadata"]["uid"] / f"{container}.json"
+        return self.attempt(*json.loads(entry.read_text()), *words)
+
+    def load_image(self, image: str) -> None:
+        directory = self.plane / "images" / image
+        self.run("install", "-D", "-t", str(directory), str(COMMAND), str(DAEMON),
+                 "deploy/container/hold-on-failure")
+
+    def log(self, pod: str) -> str:
+        """Returns the output of all pods whose names match the pattern, also of deleted ones."""
+        return "".join(path.read_text() for path in sorted(self.logs.glob(f"{pod}.log")))
+
+    def wait_rolled_out(self, name: str) -> None:
+        def is_rolled_out() -> bool:
+            found = self.get("statefulset", name)
+            status = found["status"]
+            counts = {status.get(key) for key in ("replicas", "readyReplicas", "updatedReplicas")}
+            is_current = status.get("observedGeneration") == found["metadata"]["generation"]
+            return is_current and counts == {found["spec"]["replicas"]}
+
+        wait_for(f"all pods of {name} are current and ready", is_rolled_out)
+
+    def print_logs(self) -> None:
+        print(self.kubectl("get", "pods,jobs,pvc"))
+        print(self.kubectl("get", "events", "--field-selector=type=Warning"))
+        for path in [self.plane / "plane.log", *sorted(self.logs.glob("*.log"))]:
+            print(f"--- {shutil.copy(path, self.home)}")
+            print("\n".join(path.read_text().splitlines()[-LOG_LINES:]))
+
+    def clear(self) -> None:
+        self.kubectl("delete", "statefulsets,deployments,cronjobs,jobs,pods", "--all", "--force",
+                     "--wait=false")
