@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <linux/fs.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +14,7 @@
 
 #include "mem.h"
 
-enum { OTHERS_MODE = S_IWGRP | S_IXGRP | S_IRWXO };
+enum { OTHERS_MODE = S_IXGRP | S_IRWXO, SHARED_DIRECTORY_MODE = S_ISGID | S_IRWXG };
 
 static enum err fail(const char *path, const char *why, char *errmsg, size_t errmsg_len)
 {
@@ -21,8 +22,31 @@ static enum err fail(const char *path, const char *why, char *errmsg, size_t err
     return ERR_CONFIG;
 }
 
+/* Whether the directory of `path` is shared with `group`, as on a Kubernetes volume with fsGroup.
+ * The group can then replace the file, so the right to write it adds nothing. */
+static bool is_in_shared_directory(const char *path, gid_t group)
+{
+    char *copy = mem_string(path);
+    struct stat st;
+    const int rv = stat(dirname(copy), &st);
+
+    free(copy);
+    if (rv != 0 || st.st_gid != group) {
+        return false;
+    }
+    return (st.st_mode & (SHARED_DIRECTORY_MODE | S_ISVTX)) == SHARED_DIRECTORY_MODE;
+}
+
+static bool is_private(const char *path, const struct stat *st)
+{
+    if ((st->st_mode & OTHERS_MODE) != 0) {
+        return false;
+    }
+    return (st->st_mode & S_IWGRP) == 0 || is_in_shared_directory(path, st->st_gid);
+}
+
 /* Returns why the file must not be used, or NULL. */
-static const char *fault_of(int fd, bool secret)
+static const char *fault_of(const char *path, int fd, bool secret)
 {
     struct stat st;
 
@@ -32,7 +56,7 @@ static const char *fault_of(int fd, bool secret)
     if (!S_ISREG(st.st_mode)) {
         return "is not a regular file";
     }
-    if (secret && (st.st_mode & OTHERS_MODE) != 0) {
+    if (secret && !is_private(path, &st)) {
         return "others may read or change it: chmod 0600 (or 0640, for a group that may read it)";
     }
     if (st.st_size > FILE_BYTES_MAX) {
@@ -96,7 +120,7 @@ enum err file_read(const char *path, bool secret, struct file_content *ret, char
     if (fd < 0) {
         return fail(path, strerror(errno), errmsg, errmsg_len);
     }
-    fault = fault_of(fd, secret);
+    fault = fault_of(path, fd, secret);
     if (fault == NULL) {
         fault = read_all(fd, &f);
     }

@@ -22,9 +22,10 @@ struct file_content {
 };
 
 /* Reads a regular file. If `secret` is set, only the owner may change the file, and only the owner
- * and the group may read it: mode 0600, 0640, 0400 or 0440. Returns ERR_CONFIG if the file cannot
- * be read, is too long, or gives access to others; errmsg then names the file and the reason. The
- * caller frees *ret with file_free(). */
+ * and the group may read it: mode 0600, 0640, 0400 or 0440. The group may also change it if the
+ * directory is set-group-ID and lets that group replace the file. Returns ERR_CONFIG if the file
+ * cannot be read, is too long, or gives access to others; errmsg then names the file and the
+ * reason. The caller frees *ret with file_free(). */
 enum err file_read(const char *path, bool secret, struct file_content *ret, char *errmsg,
                    size_t errmsg_len);
 

@@ -98,6 +98,24 @@ static void test_secrets(void **state)
     }
 }
 
+static void test_secrets_in_a_shared_directory(void **state)
+{
+    static const mode_t not_shared[] = {0770, 02750, 03770, 0700};
+    struct file_content f;
+
+    (void)state;
+    assert_int_equal(chmod(folder, 02770), 0);
+    put("x", 1, 0664);
+    expect_refused(true, "chmod 0600");
+    put("x", 1, 0660);
+    assert_int_equal(file_read(path, true, &f, errmsg, sizeof errmsg), ERR_OK);
+    file_free(&f);
+    for (size_t i = 0; i < sizeof not_shared / sizeof not_shared[0]; i++) {
+        assert_int_equal(chmod(folder, not_shared[i]), 0);
+        expect_refused(true, "chmod 0600");
+    }
+}
+
 static void test_what_is_no_file(void **state)
 {
     (void)state;
@@ -267,6 +285,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_whole),
         cmocka_unit_test(test_secrets),
+        cmocka_unit_test(test_secrets_in_a_shared_directory),
         cmocka_unit_test(test_what_is_no_file),
         cmocka_unit_test(test_too_long),
         cmocka_unit_test(test_written_through_signals),
