@@ -45,6 +45,9 @@ static enum err hand_over_frame(struct replica *r, uint64_t from, const struct f
     if (f->type == FRAME_CLOCK || f->type == FRAME_CLOCK_RESULT) {
         return replica_on_clock(r, from, f);
     }
+    if (f->type == FRAME_HOST) {
+        return replica_on_host(r, f);
+    }
     return core_on_frame(&r->core, from, f);
 }
 
@@ -71,6 +74,7 @@ static void on_link(void *data, uint64_t id, bool up)
     if (up) {
         replica_on_accepted(r, id);
         replica_note_host(r, id);
+        replica_share_hosts(r, id);
     }
     if (!up && r->state != CLOSING) {
         core_on_link_down(&r->core, id, true);

@@ -252,6 +252,10 @@ void replica_sync_members(struct replica *r);
 void replica_remember_host(struct replica *r, uint64_t id, const char *address);
 /* Saves the IP address at which this replica has just reached peer `id`. */
 void replica_note_host(struct replica *r, uint64_t id);
+/* Tells peer `id`, which was just reached, where the other members are, and them where it is. */
+void replica_share_hosts(struct replica *r, uint64_t id);
+/* Handles HOST. ERR_MALFORMED: the payload is too long. */
+enum err replica_on_host(struct replica *r, const struct frame *f);
 /* replica_modules.c: starts the thread for the modules of lunatic nodes. */
 void replica_start_modules(struct replica *r);
 /* Passes changes of the replicated state to the module thread, and sends that thread's frames. Call

@@ -317,6 +317,15 @@ void peers_remember(struct peers *p, uint64_t id, const char *address, const cha
     }
 }
 
+void peers_hint(struct peers *p, uint64_t id, const char *numeric)
+{
+    struct peer *q = peer_find(p, id);
+
+    if (q != NULL) {
+        peer_out_hint(q, numeric);
+    }
+}
+
 static void remove_peer(struct peer *q)
 {
     q->removed = true; /* a new peer with this id may be added immediately */

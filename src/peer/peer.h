@@ -29,6 +29,9 @@
  *      minute.
  *   8. If file descriptors run out, the port is closed, and opened again a second later.
  *      The number of connections accepted per loop iteration is limited.
+ *   9. With TLS, a peer that cannot be reached by its host name is also dialled at a "hint":
+ *      the IP address from which it is connected, or else the one at which it was last reached.
+ *      Invariant 7 makes a wrong hint harmless.
  *
  * Threads: the core thread. After a failure the peer is dialled again after 100 ms, then
  * after pauses that double up to 0.5 s, and after a refusal 1 s later; each is shortened at
@@ -126,6 +129,8 @@ enum err peers_add(struct peers *p, uint64_t id, const char *address);
  * `id` is dialled there while no name server responds. Has no effect unless `address` is the peer's
  * configured address. */
 void peers_remember(struct peers *p, uint64_t id, const char *address, const char *numeric);
+/* Records that another peer has just reached `id` at `numeric`, an IP address with a port. */
+void peers_hint(struct peers *p, uint64_t id, const char *numeric);
 /* Removes a peer: no more frames are sent to it or accepted from it. Its links are still reported
  * as down, a moment later. */
 void peers_remove(struct peers *p, uint64_t id);

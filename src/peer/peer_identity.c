@@ -90,12 +90,14 @@ static void complain_of_two(struct peer *q)
 void peer_identity_dialled(struct peer *q, const struct greeting *theirs)
 {
     struct peers *p = q->peers;
+    /* A hint stands for the configured name, and comes only from peers that were admitted. */
+    const bool is_configured = q->at_hint || !q->elsewhere;
 
     if (q->out->kept == NULL) {
         q->out->kept = mem_alloc(sizeof *theirs);
     }
     memcpy(q->out->kept, theirs, sizeof *theirs);
-    if (peer_identity_unknown(p) && theirs->founded && !q->elsewhere) {
+    if (peer_identity_unknown(p) && theirs->founded && is_configured) {
         p->adopted = *theirs;
     } else if (!p->own.founded && theirs->founded && !same_identity(theirs, &p->adopted)) {
         complain_of_two(q);

@@ -180,6 +180,9 @@ static void accept_peer(struct peer_link *l, const struct introduction *i)
     l->data = q;
     q->users++;
     q->in = l;
+    if (q->in_life != h->life) {
+        q->hint_is_due = true; /* a new process may have a new address */
+    }
     q->in_life = h->life;
     q->greeting = i->greeting;
     q->last_heard_ms = now(p);

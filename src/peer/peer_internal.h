@@ -33,6 +33,9 @@ struct peer {
     bool elsewhere;              /* the peer is dialled at `told`, not at `address` */
     /* The resolvers of the hosts in `address` and in `told`. Each is NULL until it is needed. */
     struct resolver *resolvers[2];
+    struct sockaddr_storage reached; /* where the peer was last reached; AF_UNSPEC: unknown */
+    bool hint_is_due;                /* the next attempt uses the hint, if the last one failed */
+    bool at_hint;                    /* in state LINKED, the hint was dialled */
     char http_address[PEER_ADDRESS_MAX];
     bool removed;   /* the peer is freed once nothing refers to it */
     unsigned users; /* links that refer to this peer */
@@ -110,6 +113,8 @@ void peer_out_resolve(struct peer *q);
 void peer_out_set_address(struct peer *q, const char *address);
 /* Records that the host in `address` was reached at `numeric` earlier. */
 void peer_out_remember(struct peer *q, const char *address, const char *numeric);
+/* Records that another peer has just reached `q` at `numeric`. */
+void peer_out_hint(struct peer *q, const char *numeric);
 /* Frees what only the outgoing side uses. */
 void peer_out_fini(struct peer *q);
 /* `q` connected and says that it accepts peers at `address` ("": unknown). After a failed attempt,

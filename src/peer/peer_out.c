@@ -12,6 +12,10 @@
  *
  * The pause before the next attempt doubles each time. It is reset only by a link that
  * lasted. Otherwise two replicas with the same id would replace each other in a fast loop.
+ *
+ * A name server may return the old address of a moved peer for a long time. So the hint (peer.h)
+ * is dialled after each failure of the name, and without a pause when it is new. It never replaces
+ * the name: behind NAT or a proxy, a peer connects from an address at which it does not listen.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -80,9 +84,82 @@ void peer_out_set_told(struct peer *q, const char *address)
     }
 }
 
-/* After a failed attempt: selects the other address, if there is one. */
+/* Sets the port, and converts an IPv4 address that an IPv6 socket has reported. */
+static void complete_hint(struct sockaddr_storage *hint, uint16_t port)
+{
+    struct sockaddr_in6 *v6 = (void *)hint;
+    struct sockaddr_in *v4 = (void *)hint;
+
+    if (hint->ss_family == AF_INET) {
+        v4->sin_port = htons(port);
+    } else if (IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) {
+        struct sockaddr_in plain = {.sin_family = AF_INET, .sin_port = htons(port)};
+
+        memcpy(&plain.sin_addr, &v6->sin6_addr.s6_addr[12], sizeof plain.sin_addr);
+        memset(hint, 0, sizeof *hint);
+        memcpy(hint, &plain, sizeof plain);
+    } else {
+        v6->sin6_port = htons(port);
+    }
+}
+
+/* Returns whether the next attempt is at the hint, and gets it. */
+static bool get_due_hint(const struct peer *q, struct sockaddr_storage *ret_hint)
+{
+    const bool uses_hints = q->peers->tls != NULL && !q->peers->fixed_addresses;
+    const bool has_failed = q->trouble[0] != '\0';
+    struct sockaddr_storage hint = {0};
+    int len = sizeof hint;
+    struct address name;
+
+    if (!uses_hints || !has_failed || !q->hint_is_due) {
+        return false;
+    }
+    if (!address_parse(q->address, &name) || address_is_numeric(&name)) {
+        return false;
+    }
+    if (q->in == NULL || uv_tcp_getpeername(&q->in->tcp, (struct sockaddr *)&hint, &len) != 0) {
+        hint = q->reached;
+    }
+    if (hint.ss_family == AF_UNSPEC) {
+        return false;
+    }
+    complete_hint(&hint, name.port);
+    if (memcmp(&hint, &q->to, sizeof hint) == 0) {
+        return false; /* the last attempt was there */
+    }
+    *ret_hint = hint;
+    return true;
+}
+
+static void hurry_to_hint(struct peer *q)
+{
+    struct sockaddr_storage hint;
+
+    if (get_due_hint(q, &hint)) {
+        q->dial_at_ms = now(q->peers);
+    }
+}
+
+void peer_out_hint(struct peer *q, const char *numeric)
+{
+    struct sockaddr_storage at;
+    struct address ip;
+
+    if (!address_parse(numeric, &ip) || !address_to_sockaddr(&ip, &at)) {
+        return;
+    }
+    if (memcmp(&at, &q->reached, sizeof at) != 0) {
+        q->reached = at;
+        q->hint_is_due = true;
+        hurry_to_hint(q);
+    }
+}
+
+/* After a failed attempt: selects the hint and then the other address, if they exist. */
 static void use_other_address(struct peer *q)
 {
+    q->hint_is_due = true;
     q->elsewhere = !q->elsewhere && q->told[0] != '\0' && strcmp(q->told, q->address) != 0;
 }
 
@@ -151,6 +228,10 @@ static void on_welcome(struct peer_link *l, struct peer *q, const struct frame *
     q->greeting = *theirs;
     l->phase = PEER_UP;
     l->since_ms = now(p);
+    q->reached = q->to;
+    if (q->at_hint) {
+        q->elsewhere = false; /* the hint stands for the configured name */
+    }
     q->trouble[0] = '\0';
     q->complained_ms = q->refused_ms = 0;
     log_event(LOG_INFO, "peer_connected", "peer=%" PRIu64 " address=%s", q->id,
@@ -208,15 +289,16 @@ static void on_out_closed(struct peer_link *l)
         if (p->events.on_link != NULL) {
             p->events.on_link(p->events.data, q->id, false);
         }
-    } else if (!p->stopping && l->phase != PEER_REFUSED) {
+    } else if (!p->stopping && l->phase != PEER_REFUSED && !q->at_hint) {
         complain(q, "peer_unreachable", l->why, &q->complained_ms);
     }
-    if (!was_up) {
+    if (!was_up && !q->at_hint) {
         if (q->resolvers[q->elsewhere] != NULL) {
             resolver_avoid(q->resolvers[q->elsewhere], &q->to);
         }
         use_other_address(q);
     }
+    hurry_to_hint(q);
     peer_unref(q);
 }
 
@@ -318,8 +400,10 @@ void peer_out_resolve(struct peer *q)
     resolver_get_why(r, why);
     complain(q, "peer_unresolved", answered ? why : "no name server has answered yet",
              &q->complained_ms);
+    memset(&q->to, 0, sizeof q->to); /* this attempt dialled no address */
     use_other_address(q);
     redial_later(q);
+    hurry_to_hint(q);
 }
 
 /* The resolver of the host in `a`, which is the address that is dialled. */
@@ -339,7 +423,9 @@ void peer_out_dial(struct peer *q)
     const bool is_valid = address_parse(peer_out_address(q), &a);
 
     CHECK(is_valid);
-    if (address_to_sockaddr(&a, &to)) {
+    q->at_hint = get_due_hint(q, &to);
+    q->hint_is_due = false;
+    if (q->at_hint || address_to_sockaddr(&a, &to)) {
         connect_to(q, &to);
         return;
     }
@@ -359,11 +445,13 @@ void peer_out_remember(struct peer *q, const char *address, const char *numeric)
     if (!address_parse(address, &name) || address_is_numeric(&name)) {
         return;
     }
-    if (!address_parse(numeric, &ip)) {
+    if (!address_parse(numeric, &ip) || !address_to_sockaddr(&ip, &at)) {
         return;
     }
-    if (address_to_sockaddr(&ip, &at)) {
-        resolver_remember(resolver_of(q, false, &name), &at);
+    resolver_remember(resolver_of(q, false, &name), &at);
+    /* A replica without data could adopt the identity of another cluster at an old address. */
+    if (q->reached.ss_family == AF_UNSPEC && q->peers->own.has_data) {
+        q->reached = at;
     }
 }
 
@@ -371,6 +459,7 @@ void peer_out_set_address(struct peer *q, const char *address)
 {
     snprintf(q->address, sizeof q->address, "%s", address);
     forget_resolver(q, false);
+    memset(&q->reached, 0, sizeof q->reached);
     if (q->dial == PEER_RESOLVING) {
         q->dial = PEER_IDLE; /* abandon the lookup of the announced address */
     }
