@@ -1,10 +1,12 @@
 """Unusual environments: closed descriptors, addresses that are configured late, and name servers
-that do not answer."""
+that do not answer or have old addresses."""
 
 import os
+import pathlib
 
 import pytest
 
+import certs
 import cluster as clusters
 
 NAMESERVER = clusters.TOP / "tests/lib/nameserver.py"
@@ -84,6 +86,31 @@ until_done ask 1 put one 3 42
 until_done "$COMMAND" get one --endpoint http://r1.example:8101 --timeout 4
 """
 
+# The names of replicas 2 and 3 have an old address. Replica 1 sees from where they connect, and
+# tells each where the other is. Later all names are wrong, and only the saved addresses are right.
+MOVED = BEGIN + """
+printf "127.0.0.1 r1.example\\n127.0.0.9 r2.example r3.example\\n" > hosts
+mount --bind hosts /etc/hosts
+start_all() {
+    for i in 1 2 3; do
+        start $i --initial-cluster 1=r1.example:7101,2=r2.example:7102,3=r3.example:7103 \\
+            --peer-cert replica-$i.crt --peer-key replica-$i.key --peer-ca ca.crt "$@"
+    done
+}
+kill_all() { kill -9 $daemon1 $daemon2 $daemon3; wait; rm ?.log; }
+start_all
+for i in 1 2 3; do until_done ask $i put one 3 42; done
+until_done eval '[ $(cat ?/hosts | wc -l) = 6 ]'
+kill_all
+echo "127.0.0.9 r1.example r2.example r3.example" > hosts
+start_all
+until_done ask 2 get one
+kill_all
+start_all --fixed-peers
+until_done eval '[ $(cat ?.log | grep -c event=peer_unreachable) -ge 6 ]'
+! ask 2 get one --timeout 1 && ! grep event=peer_connected ?.log
+"""
+
 
 def run_apart(script, folder):
     if clusters.run("unshare", "--net", "--mount", "true").returncode != 0:
@@ -102,6 +129,11 @@ def test_an_address_that_comes_later(folder):
 def test_without_a_name_server(folder):
     """Replicas that are restarted find each other at their old addresses, and end in time."""
     run_apart(NAMES, folder)
+
+
+def test_names_with_old_addresses(folder: pathlib.Path) -> None:
+    certs.make(folder, "replica", 1, 2, 3)
+    run_apart(MOVED, folder)
 
 
 def test_signals_while_a_name_is_looked_up(folder):
