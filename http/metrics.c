@@ -77,7 +77,7 @@ static const struct {
          "When this replica's peer certificate or one of its CAs expires, in seconds since 1970; 0 "
          "without TLS."),
     CORE("callsign_peer_reload_failed", GAUGE, peer_reload_failed,
-         "1 if the last SIGHUP could not replace the certificates for the links."),
+         "1 if the last reload could not replace the certificates for the links."),
     CORE("callsign_history_changes", GAUGE, history_changes,
          "Changes kept for watches that resume."),
     CORE("callsign_history_begin", GAUGE, history_begin,
@@ -391,7 +391,7 @@ static void put_credentials(struct buf *out, const struct metrics_http *const *t
     put_value(out, "callsign_tokens_digest",
               atomic_load_explicit(&threads[0]->tokens_digest, memory_order_relaxed));
     put_head(out, "callsign_http_reload_failed", "gauge",
-             "1 if the last SIGHUP could not replace the tokens, the certificate of HTTPS or the "
+             "1 if the last reload could not replace the tokens, the certificate of HTTPS or the "
              "key for lunatic nodes.");
     put_value(out, "callsign_http_reload_failed", SUM(reload_failed) > 0);
 }

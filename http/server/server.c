@@ -27,6 +27,7 @@ struct http_server {
     void *stopped_data;
     const struct metrics_http **metrics;
     struct auditlog *audit; /* NULL if there is no audit log */
+    struct filewatch *watches[SERVER_FILES];
     struct server_thread threads[];
 };
 
@@ -96,7 +97,23 @@ static void warn_of_certificate(const struct tls_store *tls)
 
     if (fault != NULL) {
         log_event(LOG_WARN, "https_certificate", "why=%s action=%s", LOG_Q(fault),
-                  LOG_Q("replace it and send SIGHUP; until then clients refuse the connection"));
+                  LOG_Q("replace it; until then clients refuse the connection"));
+    }
+}
+
+static void start_watches(struct http_server *s)
+{
+    const char *const paths[SERVER_FILES][FILEWATCH_FILES_MAX] = {
+        [SERVER_FILE_CERTIFICATE] = {s->config.cert_file, s->config.key_file},
+        [SERVER_FILE_TOKENS] = {s->config.token_file},
+        [SERVER_FILE_NODE_CA] = {s->config.node_ca_key},
+    };
+
+    for (unsigned file = 0; file < SERVER_FILES; file++) {
+        s->watches[file] = filewatch_new(paths[file], FILEWATCH_POLL_MS);
+        for (unsigned i = 0; i < s->threads_count; i++) {
+            s->threads[i].files[file].watch = s->watches[file];
+        }
     }
 }
 
@@ -172,6 +189,7 @@ enum err http_server_start(struct service *service, const struct http_config *co
     s->port = listen_port(&l);
     err = open_threads(s, service, &l);
     if (err == ERR_OK) {
+        start_watches(s);
         err = load_files(s, service, errmsg, errmsg_len);
     }
     if (err == ERR_OK) {
@@ -234,6 +252,9 @@ void http_server_free(struct http_server *s)
             server_thread_join(&s->threads[i]);
         }
         server_thread_close(&s->threads[i]);
+    }
+    for (unsigned file = 0; file < SERVER_FILES; file++) {
+        filewatch_free(s->watches[file]);
     }
     auditlog_stop(s->audit);
     free(s->metrics);

@@ -277,27 +277,6 @@ static void on_wake(uv_poll_t *wake, int status, int events)
     }
 }
 
-/* Reloads the files. Only the first thread logs success, but each thread logs its failures. */
-static void reload(struct server_thread *t)
-{
-    char why[1024] = "";
-
-    if (server_thread_load(t, why, sizeof(why)) != ERR_OK) {
-        log_event(
-            LOG_ERROR, "http_reload_failed", "why=%s action=%s", LOG_Q(why),
-            LOG_Q("correct the file and send SIGHUP again; until then the previous one is used"));
-    } else if (t->host.all_metrics[0] == &t->host.metrics) {
-        size_t tokens = 0;
-
-        if (t->file_tokens != NULL) {
-            tokens = tokens_count(t->file_tokens);
-        }
-        log_event(LOG_INFO, "http_reloaded", "tokens=%zu not_after=%s", tokens,
-                  log_utc((int64_t)atomic_load_explicit(&t->host.metrics.cert_not_after,
-                                                        memory_order_relaxed)));
-    }
-}
-
 /* Called when clients of streams have closed their connections. */
 static void on_stream_hangup(uv_poll_t *gone, int status, int events)
 {
@@ -339,7 +318,7 @@ static void on_control(uv_async_t *control)
     unsigned wanted = atomic_exchange_explicit(&t->wanted, 0, memory_order_acquire);
 
     if (wanted & SERVER_THREAD_WANTS_RELOAD) {
-        reload(t);
+        server_thread_load_again(t);
     }
     if ((wanted & SERVER_THREAD_WANTS_DRAIN) && t->state == SERVER_THREAD_RUNNING) {
         update_clock(t);
@@ -359,6 +338,7 @@ static void on_sweep(uv_timer_t *sweep)
         request_expire(&t->host, false);
         watches_sweep(&t->hub);
         server_listeners_resume(&t->listeners);
+        server_thread_follow_files(t);
         tls_store_sweep(&t->tls, t->host.conns.now_ms);
         /* libmicrohttpd looks at its idle timeout only when it runs. */
         t->runnable = true;

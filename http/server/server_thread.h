@@ -23,6 +23,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "base/filewatch.h"
 #include "base/wakeup.h"
 #include "http/server/exchange.h"
 #include "http/server/server_listeners.h"
@@ -39,6 +40,10 @@ enum server_thread_state {
 };
 
 enum { SERVER_THREAD_WANTS_DRAIN = 1 << 0, SERVER_THREAD_WANTS_RELOAD = 1 << 1 };
+
+/* The files that are replaced independently. */
+enum server_file { SERVER_FILE_CERTIFICATE, SERVER_FILE_TOKENS, SERVER_FILE_NODE_CA };
+enum { SERVER_FILES = SERVER_FILE_NODE_CA + 1 };
 
 struct server_thread {
     struct exchange_host host;
@@ -58,6 +63,7 @@ struct server_thread {
     /* A counted reference to the tokens from the file. host.tokens also has those of the vault. */
     struct tokens *file_tokens;
     struct token_period tokens_period; /* the period in which none of host.tokens expires */
+    struct filewatch_reader files[SERVER_FILES];
 
     uv_thread_t id;
     bool started;
@@ -93,6 +99,10 @@ enum err server_thread_open(struct server_thread *t, struct service *service,
 /* Reads the files that the configuration names. Each valid file replaces its previous content. Call
  * it on the thread, or before the thread runs. ERR_CONFIG: a file is invalid; errmsg says why. */
 enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len);
+/* Calls server_thread_load() on the thread, and logs the result. */
+void server_thread_load_again(struct server_thread *t);
+/* Reads the files that have changed, and logs the result. Do not call it during MHD_run(). */
+void server_thread_follow_files(struct server_thread *t);
 /* Updates host.tokens if the vault has changed or a token has expired. Do not call it during
  * MHD_run(). */
 void server_thread_follow_tokens(struct server_thread *t);

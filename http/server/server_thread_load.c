@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/file.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "http/control/sign.h"
@@ -57,7 +58,37 @@ void server_thread_follow_tokens(struct server_thread *t)
     }
 }
 
-static enum err load_tokens(struct server_thread *t, char *errmsg, size_t errmsg_len)
+/* Without a signal, nothing says that the writer of the token file has finished. An empty file
+ * would lock all clients out, and a line that is cut short could lack its bindings. */
+static enum err check_complete(const struct server_thread *t, char *errmsg, size_t errmsg_len)
+{
+    const struct filewatch_reader *reader = &t->files[SERVER_FILE_TOKENS];
+    const char *path = t->host.config->token_file;
+    const char *fault = NULL;
+    struct file_content f;
+    const enum err err = file_read(path, true, &f, errmsg, errmsg_len);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (f.len == 0) {
+        fault = "is empty";
+    } else if (f.bytes[f.len - 1] != '\n' && filewatch_is_in_place(reader, 0)) {
+        fault = "does not end with a newline";
+    } else if (!filewatch_is_settled(reader)) {
+        fault = "changed while it was read";
+    }
+    file_free(&f);
+    if (fault == NULL) {
+        return ERR_OK;
+    }
+    (void)snprintf(errmsg, errmsg_len,
+                   "%s %s, and may be half written: send SIGHUP if it is complete", path, fault);
+    return ERR_CONFIG;
+}
+
+static enum err load_tokens(struct server_thread *t, bool is_automatic, char *errmsg,
+                            size_t errmsg_len)
 {
     const char *path = t->host.config->token_file;
     struct tokens *tokens = NULL;
@@ -67,13 +98,21 @@ static enum err load_tokens(struct server_thread *t, char *errmsg, size_t errmsg
         return ERR_OK;
     }
     err = tokens_load(path, errmsg, errmsg_len, &tokens);
-    if (tokens != NULL) {
-        metrics_set(&t->host.metrics.tokens_digest, tokens_digest(tokens));
-        tokens_release(t->file_tokens);
-        t->file_tokens = tokens;
-        replace_tokens(t);
+    if (err != ERR_OK) {
+        return err;
     }
-    return err;
+    if (is_automatic && tokens_digest(tokens) != tokens_digest(t->file_tokens)) {
+        err = check_complete(t, errmsg, errmsg_len);
+    }
+    if (err != ERR_OK) {
+        tokens_release(tokens);
+        return err;
+    }
+    metrics_set(&t->host.metrics.tokens_digest, tokens_digest(tokens));
+    tokens_release(t->file_tokens);
+    t->file_tokens = tokens;
+    replace_tokens(t);
+    return ERR_OK;
 }
 
 static enum err load_certificate(struct server_thread *t, char *errmsg, size_t errmsg_len)
@@ -115,22 +154,88 @@ static enum err load_authority(struct server_thread *t, char *errmsg, size_t err
     return err;
 }
 
+static enum err load_file(struct server_thread *t, enum server_file file, bool is_automatic,
+                          char *errmsg, size_t errmsg_len)
+{
+    enum err err = ERR_OK;
+    bool has_failure = false;
+
+    filewatch_begin(&t->files[file]);
+    switch (file) {
+    case SERVER_FILE_CERTIFICATE:
+        err = load_certificate(t, errmsg, errmsg_len);
+        break;
+    case SERVER_FILE_TOKENS:
+        err = load_tokens(t, is_automatic, errmsg, errmsg_len);
+        break;
+    case SERVER_FILE_NODE_CA:
+        err = load_authority(t, errmsg, errmsg_len);
+        break;
+    }
+    filewatch_end(&t->files[file], err == ERR_OK);
+    for (unsigned i = 0; i < SERVER_FILES; i++) {
+        has_failure = has_failure || t->files[i].failures > 0;
+    }
+    metrics_set(&t->host.metrics.reload_failed, has_failure);
+    return err;
+}
+
 enum err server_thread_load(struct server_thread *t, char *errmsg, size_t errmsg_len)
 {
-    static enum err (*const loads[])(struct server_thread *, char *,
-                                     size_t) = {load_certificate, load_tokens, load_authority};
     size_t len = 0;
 
-    for (size_t i = 0; i < sizeof(loads) / sizeof(loads[0]); i++) {
+    for (unsigned i = 0; i < SERVER_FILES; i++) {
         char why[512] = "";
 
-        if (loads[i](t, why, sizeof(why)) != ERR_OK && len < errmsg_len) {
+        if (load_file(t, i, false, why, sizeof(why)) != ERR_OK && len < errmsg_len) {
             len +=
                 (size_t)snprintf(errmsg + len, errmsg_len - len, "%s%s", len > 0 ? "; " : "", why);
         }
     }
-    metrics_set(&t->host.metrics.reload_failed, len > 0);
     return len > 0 ? ERR_CONFIG : ERR_OK;
+}
+
+/* Only the first thread logs success, but each thread logs its failures. */
+static void log_reload(struct server_thread *t, enum err err, const char *why)
+{
+    if (err != ERR_OK) {
+        log_event(LOG_ERROR, "http_reload_failed", "why=%s action=%s", LOG_Q(why),
+                  LOG_Q("correct the file; until then the previous one is used"));
+    } else if (t->host.all_metrics[0] == &t->host.metrics) {
+        size_t tokens = 0;
+
+        if (t->file_tokens != NULL) {
+            tokens = tokens_count(t->file_tokens);
+        }
+        log_event(LOG_INFO, "http_reloaded", "tokens=%zu not_after=%s", tokens,
+                  log_utc((int64_t)atomic_load_explicit(&t->host.metrics.cert_not_after,
+                                                        memory_order_relaxed)));
+    }
+}
+
+void server_thread_load_again(struct server_thread *t)
+{
+    char why[1024] = "";
+    const enum err err = server_thread_load(t, why, sizeof(why));
+
+    log_reload(t, err, why);
+}
+
+void server_thread_follow_files(struct server_thread *t)
+{
+    for (unsigned i = 0; i < SERVER_FILES; i++) {
+        struct filewatch_reader *reader = &t->files[i];
+        char why[512] = "";
+        enum err err;
+
+        if (!filewatch_is_due(reader) || !filewatch_is_settled(reader)) {
+            continue;
+        }
+        err = load_file(t, i, true, why, sizeof(why));
+        if (reader->failures <= 1) { /* a failed retry is not logged */
+            log_reload(t, err, why);
+        }
+    }
 }
 
 enum err server_thread_check(const struct http_config *config, char *errmsg, size_t errmsg_len)

@@ -326,6 +326,7 @@ static void on_beat(uv_timer_t *handle)
     replica_presence_beat(r);
     replica_clocks_beat(r);
     replica_vault_beat(r);
+    replica_reload_beat(r);
     replica_duties_beat(r);
     notify_beat(&r->notify, uv_now(&r->loop));
     if (r->state == RUNNING && r->stop_ms != 0 && uv_now(&r->loop) >= r->stop_ms) {
@@ -521,6 +522,7 @@ static int start(struct replica *r)
     if (rc != REPLICA_EXIT_OK) {
         return rc;
     }
+    replica_watch_files(r);
     rc = replica_start_peers(r, &events);
     if (rc != REPLICA_EXIT_OK) {
         return rc;
@@ -589,6 +591,7 @@ static int run(const struct config *config, const struct replica_front *front, b
     }
     replica_end_duties(r);
     replica_free_vault(r);
+    filewatch_free(r->reload.files.watch);
     modstore_free(r->modules);
     service_free(r->service);
     datadir_close(r->datadir);

@@ -7,6 +7,7 @@
 #include <uv.h>
 
 #include "base/clock.h"
+#include "base/filewatch.h"
 #include "base/wakeup.h"
 #include "core/core.h"
 #include "daemon/config.h"
@@ -157,6 +158,8 @@ struct replica {
         char why[512];
         struct peertls *tls;
         uint64_t ca_step; /* rotation step of the files when the reload began */
+        struct filewatch_reader files;
+        bool is_automatic; /* a change of the files has caused the reload */
     } reload;
     struct {
         struct raft_io_async_work work;
@@ -240,6 +243,10 @@ enum err replica_load_tls(const struct config *config, char *errmsg, size_t errm
                           struct peertls **ret_tls);
 /* Reloads certificates, keys and tokens, for example after SIGHUP. */
 void replica_reload(struct replica *r);
+/* Starts to watch the certificates for the links. Call it before they are first read. */
+void replica_watch_files(struct replica *r);
+/* Reloads the certificates for the links if their files have changed. */
+void replica_reload_beat(struct replica *r);
 /* replica_signals.c: until the event loop handles them, SIGTERM and SIGINT end the process, and
  * SIGHUP is remembered. */
 void replica_catch_signals(void);

@@ -1,7 +1,7 @@
 /*
- * Reads the certificates for the links: at the start, for --check-config, and on SIGHUP. The latter
- * happens in libuv's thread pool, as the core must not wait for a disk; then the core's thread
- * starts to use them. The front reads its own files on its own threads.
+ * Reads the certificates for the links: at the start, for --check-config, on SIGHUP, and when their
+ * files change. A reload happens in libuv's thread pool, as the core must not wait for a disk; then
+ * the core's thread starts to use them. The front reads its own files on its own threads.
  */
 #include <errno.h>
 #include <libgen.h>
@@ -85,6 +85,11 @@ static void load(uv_work_t *work)
     struct replica *r = work->data;
 
     r->reload.tls = NULL;
+    if (r->reload.is_automatic && !filewatch_is_settled(&r->reload.files)) {
+        r->reload.err = ERR_AGAIN;
+        return;
+    }
+    filewatch_begin(&r->reload.files);
     r->reload.err =
         replica_load_tls(r->config, r->reload.why, sizeof r->reload.why, &r->reload.tls);
     if (r->reload.err == ERR_OK && peertls_is_early(r->reload.tls)) {
@@ -94,34 +99,53 @@ static void load(uv_work_t *work)
     }
 }
 
-static void on_loaded(uv_work_t *work, int status)
+static void use_loaded(struct replica *r)
 {
-    struct replica *r = work->data;
-    struct peertls *tls = r->reload.tls;
-
-    (void)status;
-    r->reload.running = false;
     r->peer_reload_failed = r->reload.err != ERR_OK;
+    filewatch_end(&r->reload.files, r->reload.err == ERR_OK);
+    if (r->reload.is_automatic && r->reload.files.failures > 1) {
+        return; /* a failed retry is not logged */
+    }
     if (r->reload.err != ERR_OK) {
-        log_event(
-            LOG_ERROR, "peer_reload_failed", "why=%s action=%s", LOG_Q(r->reload.why),
-            LOG_Q("correct the file and send SIGHUP again; until then the previous one is used"));
+        log_event(LOG_ERROR, "peer_reload_failed", "why=%s action=%s", LOG_Q(r->reload.why),
+                  LOG_Q("correct the file; until then the previous one is used"));
     } else if (r->peers != NULL) {
-        r->peer_cert_not_after = peertls_not_after(tls);
-        peers_set_tls(r->peers, tls);
+        r->peer_cert_not_after = peertls_not_after(r->reload.tls);
+        peers_set_tls(r->peers, r->reload.tls);
         r->vault.loaded_step = r->reload.ca_step;
         log_event(LOG_INFO, "peer_reloaded", "not_after=%s", log_utc(r->peer_cert_not_after));
     }
-    peertls_release(tls);
+}
+
+static void on_loaded(uv_work_t *work, int status)
+{
+    struct replica *r = work->data;
+
+    (void)status;
+    r->reload.running = false;
+    if (r->reload.err != ERR_AGAIN) {
+        use_loaded(r);
+    }
+    peertls_release(r->reload.tls);
     if (r->reload.again) {
         replica_reload(r);
     }
 }
 
-void replica_reload(struct replica *r)
+static void queue_load(struct replica *r, bool is_automatic)
 {
     int rv;
 
+    r->reload.running = true;
+    r->reload.is_automatic = is_automatic;
+    r->reload.ca_step = r->vault.issued_step;
+    r->reload.work.data = r;
+    rv = uv_queue_work(&r->loop, &r->reload.work, load, on_loaded);
+    CHECK(rv == 0);
+}
+
+void replica_reload(struct replica *r)
+{
     if (r->state != RUNNING) {
         return;
     }
@@ -131,10 +155,27 @@ void replica_reload(struct replica *r)
     }
     r->front->reload(r->front->front);
     if (r->config->peer_cert[0] != '\0') {
-        r->reload.running = true;
-        r->reload.ca_step = r->vault.issued_step;
-        r->reload.work.data = r;
-        rv = uv_queue_work(&r->loop, &r->reload.work, load, on_loaded);
-        CHECK(rv == 0);
+        queue_load(r, false);
+    }
+}
+
+void replica_watch_files(struct replica *r)
+{
+    const struct peertls_files files = files_of(r->config);
+    const char *const paths[FILEWATCH_FILES_MAX] = {files.cert, files.key, files.ca};
+
+    /* A managed replica writes these files itself, and then reloads them. */
+    if (r->config->managed || files.cert[0] == '\0') {
+        return;
+    }
+    r->reload.files.watch = filewatch_new(paths, FILEWATCH_POLL_MS);
+    filewatch_begin(&r->reload.files);
+    filewatch_end(&r->reload.files, true); /* otherwise the start fails */
+}
+
+void replica_reload_beat(struct replica *r)
+{
+    if (r->state == RUNNING && !r->reload.running && filewatch_is_due(&r->reload.files)) {
+        queue_load(r, true);
     }
 }
