@@ -157,7 +157,10 @@ def test_a_replica_that_stands_still_and_lags(cluster):
 def guarded(folder):
     """Three replicas with TLS and tokens, and their files."""
     with clusters.Cluster(folder) as three:
-        three.secure().start().wait_ready()
+        copy = shutil.copytree(three.secure().certs, folder / "copy")
+        for replica in three[2], three[3]:  # only replica 1 follows changes of http.crt
+            replica.flags += certs.http_flags(copy)
+        three.start().wait_ready()
         yield three, three.certs
 
 

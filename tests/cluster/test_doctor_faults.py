@@ -322,8 +322,10 @@ def test_wrong_access_to_a_secured_cluster(desk):
 
 
 def test_refused_tokens(desk):
-    d = desk(secure=True).start()
-    d.wait()
+    d = desk(secure=True).start(1)
+    copy = shutil.copy(d.data / "tokens", d.data / "copied-tokens")
+    d.configure("--tokens", copy)
+    d.start(2, 3).wait()
     d.paste(d.expect(BROKEN, "token_refused", "there is no --token-file", options=d.trust))
     (d.folder / "wrong").write_text("wrong\n")
     d.paste(d.expect(BROKEN, "token_refused", "is not valid",
@@ -338,9 +340,11 @@ def test_refused_tokens(desk):
     reader = d.new_token("reader", "read")
     d.paste('kill -HUP "$(cat callsign-local/replica-1.pid)"')
     options = [*d.trust, "--token-file", reader]
-    eventually("replica 1 knows it", lambda: d.log("replica-1").count("event=http_reloaded") == 2)
-    d.paste(d.expect(BROKEN, "token_refused", "replica 2 ", "replica 3 ",
-                     "the token is valid only for other replicas", options=options))
+    eventually("replica 1 knows it", lambda: "event=http_reloaded tokens=3 " in d.log("replica-1"))
+    command = d.expect(BROKEN, "token_refused", "replica 2 ", "replica 3 ",
+                       "the token is valid only for other replicas", options=options)
+    shutil.copy(d.data / "tokens", copy)
+    d.paste(command)
 
 
 def test_certificates_that_do_not_fit(desk):
@@ -350,11 +354,15 @@ def test_certificates_that_do_not_fit(desk):
     assert "other.example" in d.paste(d.expect(
         BROKEN, "certificate_refused", f"not valid for {api.HOST}", endpoints=[3]))
     certs.make(d.data / "certs", "http", "localhost", api.HOST, days=3)
+    own = shutil.copytree(d.data / "certs", d.data / "certs-3")
+    d.configure(*certs.http_flags(own))
     d.start(3)
+    d.configure()
     certs.make(d.data / "certs", "http", "localhost", api.HOST)
     d.start(1, 2)
     d.wait()
     command = d.expect(WARNING, "certificate_ends", "replica 3 ", "for HTTPS expires in 2 days")
+    certs.make(own, "http", "localhost", api.HOST)
     d.paste(command)
     eventually("it is new", lambda: d.ask() == (HEALTHY, {}))
     certs.make(d.data / "certs", "replica", 2, days=3)

@@ -118,15 +118,13 @@ def test_the_certificate_is_exchanged_without_a_pause(secure):
     with replica.api() as kept:
         assert kept.get("p0").status in (200, 404)
         certs.make(folder, "http", "localhost", api.HOST)
-        assert serial(replica, folder) == before  # the replica does not know of the new file yet
         replica.signal(signal.SIGHUP)
         clusters.eventually("the new one is shown", lambda: serial(replica, folder) != before)
         assert kept.get("p0").status in (200, 404), "an open connection goes on"
         # The key belongs to another certificate: the old certificate remains in use.
-        key = (folder / "http.key").read_bytes()
         after = serial(replica, folder)
-        certs.make(folder, "http", "elsewhere")
-        (folder / "http.key").write_bytes(key)
+        certs.make(folder / "other", "http", "elsewhere")
+        (folder / "other/http.crt").replace(folder / "http.crt")
         replica.signal(signal.SIGHUP)
         clusters.eventually("it is told", lambda: "http_reload_failed" in replica.log)
         assert serial(replica, folder) == after

@@ -82,8 +82,10 @@ def test_tokens_are_read_again(guarded):
     replica, tokens, path = guarded
     with replica.api() as kept:
         assert kept.request("GET", "/livez").status == 200
-        added = new_token(path, "later", "read", "env=1")
+        line = path.with_name("line")
+        added = new_token(line, "later", "read", "env=1")
         assert replica.ask("GET", "/api/registry", headers=bearer(added)).status == 401
+        path.write_text(path.read_text() + line.read_text())
         replica.signal(signal.SIGHUP)
         clusters.eventually("the token is known", lambda: replica.ask(
             "GET", "/api/registry", headers=bearer(added)).status == 200)

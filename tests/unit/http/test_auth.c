@@ -268,8 +268,8 @@ static void tokens_are_read_again(void **state)
     struct httpfixture *f = *state;
     static char metrics[] = "metrics";
 
-    make(UNKNOWN, metrics, NULL);
     assert_false(is_known(state, UNKNOWN));
+    make(UNKNOWN, metrics, NULL);
     http_server_reload(f->server);
     for (int i = 0; i < 1000 && !is_known(state, UNKNOWN); i++) {
     }
