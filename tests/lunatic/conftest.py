@@ -4,6 +4,7 @@ The first run on a machine builds lunatic, which takes ten minutes or more.
 """
 
 import importlib.util
+import itertools
 import os
 import pathlib
 import shutil
@@ -45,12 +46,14 @@ def new_node(runtime, folder):
     """Starts nodes, and ends them after the test."""
     lunatic_node.build_guest(folder)
     nodes = []
+    numbers = itertools.count(1)  # several threads may start nodes
 
     def start(role, control_url, env=(), port=None, flags=()):
-        name = f"{role}-{len(nodes) + 1}"
+        name = f"{role}-{next(numbers)}"
         wasm = folder / f"{role}.wasm"
-        nodes.append(lunatic_node.Node(folder, name, control_url, wasm, env, port, flags))
-        return nodes[-1]
+        node = lunatic_node.Node(folder, name, control_url, wasm, env, port, flags)
+        nodes.append(node)
+        return node
 
     yield start
     for node in nodes:

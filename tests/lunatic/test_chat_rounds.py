@@ -85,7 +85,7 @@ class Chat:
             for user in users:
                 user.expect(f"{users[0].nick}: hello")
             for host in hosts:
-                if host.node.printed(f"node {users[0].coordinator} is ready.*"):
+                if f"node {users[0].coordinator} has joined callsign" in host.node.log:
                     return host
         return None
 
