@@ -59,25 +59,15 @@ static uint64_t highest_id(const struct exchange *x)
     return id;
 }
 
-/* Adds the HTTP address of a member to the invitation. A member that listens on all interfaces is
- * reached at the host of its peer address. */
 static void add_address(struct invitation *i, const struct service_member *m)
 {
-    struct address http, peer;
-    const struct address *host = &http;
-    int len;
+    struct address http;
 
     if (i->count == INVITATION_ADDRESSES_MAX || !address_parse(m->http_address, &http)) {
         return;
     }
-    if (address_is_wildcard(&http) && address_parse(m->peer_address, &peer)) {
-        host = &peer;
-    }
-    len = snprintf(i->addresses[i->count], ADDRESS_TEXT_MAX, host->v6 ? "[%s]:%u" : "%s:%u",
-                   host->host, http.port);
-    if (len < ADDRESS_TEXT_MAX) {
-        i->count++;
-    }
+    (void)snprintf(i->addresses[i->count], ADDRESS_TEXT_MAX, "%s", m->http_address);
+    i->count++;
 }
 
 /* Chooses the replicas that the invitation names. If the inviting token is from a file, other

@@ -122,3 +122,13 @@ def test_nobody_there_or_nonsense(three):
                     ["add", 4, "a:1"], ["promote", 1]):
         assert callsign("member", *command, endpoints=three).returncode == USAGE
     assert members(three[1]) == [1, 2, 3]
+
+
+def test_the_list_has_no_wildcard_addresses(new_cluster) -> None:
+    cluster = new_cluster(2)
+    for replica in cluster:
+        replica.flags += ["--http", f"0.0.0.0:{replica.http_port}", "--insecure"]
+    cluster.start().wait_ready()
+    lines = callsign("member", "list", endpoints=cluster).stdout.splitlines()
+    assert [line.split("\t")[5:-1] for line in lines] == [
+        [replica.peer_address, f"{api.HOST}:{replica.http_port}"] for replica in cluster]
