@@ -9,10 +9,12 @@
 #include "base/hex.h"
 #include "base/mem.h"
 
+enum { FINGERPRINT_BYTES = TOKEN_FINGERPRINT_MAX / 2 };
+
 void token_vault_fingerprint(const uint8_t digest[TOKEN_DIGEST_LEN],
                              char ret_fingerprint[TOKEN_FINGERPRINT_MAX])
 {
-    hex_format(digest, TOKEN_FINGERPRINT_MAX / 2, ret_fingerprint);
+    hex_format(digest, FINGERPRINT_BYTES, ret_fingerprint);
 }
 
 bool token_vault_has(const struct vault *v, const uint8_t digest[TOKEN_DIGEST_LEN])
@@ -61,6 +63,37 @@ struct vault_record token_vault_change(const struct token *t, struct buf *value)
                                  .expires_s = t->expires_s};
 }
 
+void token_vault_add_creator(struct vault_record *change, const struct token *creator,
+                             struct buf *value)
+{
+    buf_put_char(value, '\0');
+    buf_put(value, creator->digest, FINGERPRINT_BYTES);
+    buf_put_string(value, creator->name);
+    CHECK(!value->overflow);
+    change->value = value->data;
+    change->value_len = value->len;
+}
+
+void token_vault_read_creator(const struct vault_record *record, struct token_creator *ret_creator)
+{
+    const uint8_t *fingerprint;
+    struct cursor in;
+
+    *ret_creator = (struct token_creator){.name = ""};
+    cursor_init(&in, record->value, record->value_len);
+    (void)cursor_u64(&in);
+    if (in.bad) {
+        return;
+    }
+    (void)cursor_bytes(&in, strnlen((const char *)in.at, cursor_left(&in)) + 1);
+    fingerprint = cursor_bytes(&in, FINGERPRINT_BYTES);
+    if (in.bad || cursor_left(&in) > TOKEN_NAME_MAX) {
+        return;
+    }
+    hex_format(fingerprint, FINGERPRINT_BYTES, ret_creator->fingerprint);
+    memcpy(ret_creator->name, in.at, cursor_left(&in));
+}
+
 bool token_vault_read(const struct vault_record *record, struct token *ret_token)
 {
     char line[TOKEN_LINE_MAX] = "";
@@ -73,7 +106,7 @@ bool token_vault_read(const struct vault_record *record, struct token *ret_token
         return false;
     }
     memcpy(line, in.at, cursor_left(&in));
-    if (strlen(line) != cursor_left(&in) || token_parse(line, ret_token) != NULL) {
+    if (token_parse(line, ret_token) != NULL) {
         return false;
     }
     memcpy(ret_token->digest, record->key, TOKEN_DIGEST_LEN);

@@ -186,12 +186,20 @@ enum callsign_result command_token_create(struct command_state *r)
 
 static void print_tokens(struct command_state *r, const struct command_body *page, bool first)
 {
-    static const char *const headings[] = {"FINGERPRINT", "NAME",     "ROLE", "CREATED",
-                                           "EXPIRES",     "BINDINGS", NULL};
-    static const char *const names[] = {"fingerprint", "name",     "role", "created",
-                                        "expires",     "bindings", NULL};
+    enum { PLAIN_COLUMNS = 6 };
+    const char *headings[] = {"FINGERPRINT", "NAME",     "ROLE",       "CREATED",
+                              "EXPIRES",     "BINDINGS", "CREATED BY", "ITS FINGERPRINT",
+                              NULL};
+    const char *names[] = {"fingerprint", "name",     "role",       "created",
+                           "expires",     "bindings", "created_by", "created_by_fingerprint",
+                           NULL};
     const struct command_columns columns = {"tokens", names, headings};
 
+    /* The bindings have blanks, so scripts read them as the rest of the line. */
+    if (r->form != PRINT_TABLE && !r->o->headers) {
+        headings[PLAIN_COLUMNS] = NULL;
+        names[PLAIN_COLUMNS] = NULL;
+    }
     print_page(r, page, first, &columns);
 }
 

@@ -125,10 +125,12 @@ static const char *read_token(const struct token_body *body, uint32_t seen, stru
 static void create(struct exchange *x)
 {
     struct token_call *c = x->call->state;
+    /* The level of own-names extends the record of a token, also by its creator. */
+    const bool has_extended_records = x->request.cluster->level >= feature_level(FEATURE_OWN_NAMES);
     struct vault_record change;
 
     /* An older replica could neither accept nor revoke the token. */
-    if (c->token.own_names && x->request.cluster->level < feature_level(FEATURE_OWN_NAMES)) {
+    if (c->token.own_names && !has_extended_records) {
         exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
         return;
     }
@@ -141,6 +143,9 @@ static void create(struct exchange *x)
         c->token.expires_s = c->token.created_s + c->ttl_s + 1;
     }
     change = token_vault_change(&c->token, &x->call->texts);
+    if (has_extended_records && x->token != NULL) {
+        token_vault_add_creator(&change, x->token, &x->call->texts);
+    }
     vault_call_change(x, &change);
 }
 
@@ -193,6 +198,18 @@ void api_tokens_post(struct exchange *x)
 
 /* --- Listing ----------------------------------------------------------------------- */
 
+static void put_creator(struct buf *out, const struct vault_record *record)
+{
+    struct token_creator creator;
+
+    token_vault_read_creator(record, &creator);
+    if (creator.name[0] != '\0') {
+        buf_put_string(out, ",\"created_by\":");
+        json_put_string(out, creator.name);
+        buf_printf(out, ",\"created_by_fingerprint\":\"%s\"", creator.fingerprint);
+    }
+}
+
 /* Responds with a page of tokens. The cursor is the hash of the last token on the previous page.
  * c->token.digest holds it. */
 static void list(struct exchange *x)
@@ -219,6 +236,7 @@ static void list(struct exchange *x)
             buf_put_char(&x->out, ',');
         }
         put_token(&x->out, &t);
+        put_creator(&x->out, &record);
         buf_put_char(&x->out, '}');
         hex_format(t.digest, sizeof(t.digest), last);
         count++;

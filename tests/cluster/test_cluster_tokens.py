@@ -161,3 +161,22 @@ def test_scheduled_backups_keep_the_newest(managed):
     assert set(backups.iterdir()) == {backups / "notes", *made[2:]}
     managed.output("snapshot", "restore", made[3], "--replace")
     assert managed.json("get", "a")["process_id"] == 4
+
+
+def test_the_list_names_the_creator_of_each_token(new_managed) -> None:
+    cluster = new_managed().init()
+    alice = cluster.json("token", "create", "alice", "admin")
+    done = cluster.run("token", "create", "app", "write", "env=2", "leases", token=alice["token"])
+    assert done.returncode == DONE, done.stderr
+    cluster.output("token", "revoke", "alice")
+    cluster[1].restart()
+    cluster[1].wait_ready()
+
+    def last_columns(*options: str) -> dict[str, list[str]]:
+        rows = [line.split("\t") for line in cluster.output("token", "list", *options).splitlines()]
+        return {row[1]: row[5:] for row in rows}
+
+    assert last_columns() == {"admin": ["-"], "app": ["env=2 leases"]}
+    assert last_columns("--headers") == {"NAME": ["BINDINGS", "CREATED BY", "ITS FINGERPRINT"],
+                                         "admin": ["-", "-", "-"],
+                                         "app": ["env=2 leases", "alice", alice["fingerprint"]]}

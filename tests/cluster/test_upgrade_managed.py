@@ -140,6 +140,9 @@ def test_both_versions_rotate_the_ca_and_admit_hosts(old, leader):
     if leader == "released":
         old.daemon, old.program = clusters.DAEMON, clusters.COMMAND
     tokens = Tokens(old)
+    for host in old:  # each version accepts the tokens that the other one stores
+        made = host.ask("POST", "/api/tokens", {"name": "mixed", "role": "read"})
+        tokens.wait_status(made.json()["token"], 18, 404)
     old.begin_rotation()
     old.end_rotation()
     check_ca_is_replaced(old, first_context)

@@ -61,8 +61,10 @@ static void try_record(const struct vault_record *record, struct buf *b)
     buf_reset(b);
     if (token_vault_read(record, &token)) {
         const struct vault_record again = token_vault_change(&token, b);
+        struct token_creator creator;
         struct token same;
 
+        token_vault_read_creator(record, &creator);
         CHECK(token_vault_read(&again, &same) && same.role == token.role);
     } else if (invitation_decode(record->value, record->value_len, &invitation)) {
         invitation_encode(&invitation, b);
