@@ -23,6 +23,7 @@
 struct join_call {
     struct vault_call call;
     struct service_members member; /* the joining member */
+    uint64_t existing_id;          /* the id in the body of the request */
     /* `secret` and `host` are hashes of the values that the joining host has sent. */
     uint8_t secret[INVITATION_SECRET_BYTES];
     uint8_t host[INVITATION_SECRET_BYTES];
@@ -265,6 +266,29 @@ static void join(struct exchange *x)
     }
 }
 
+/* Tells a host that already has a replica whether it is a member. Does not use the invitation. */
+static void tell_membership(struct exchange *x)
+{
+    const struct join_call *c = x->call->state;
+    const struct service_member *own = vault_call_find_member(x, c->existing_id);
+    enum invitations_end end;
+
+    if (find_own_invitation(x) == ERR_INVITATION_UNKNOWN) {
+        auth_refuse_invitation(x, ERR_INVITATION_UNKNOWN, NULL);
+        return;
+    }
+    end = find_end(x);
+    if (end != INVITATIONS_VALID) {
+        refuse_ended(x, end);
+    } else if (own == NULL || (own->id == c->entry.record.replaces && !own->connected)) {
+        exchange_refuse(x, ERR_MEMBER_NOT_FOUND,
+                        "that replica is no member, or is to be replaced; to join, a host names "
+                        "itself by a random Idempotency-Key");
+    } else {
+        exchange_refuse(x, ERR_MEMBER_EXISTS, "that replica is a member already");
+    }
+}
+
 static bool read_invitation(const struct exchange *x, struct invitation *ret_invitation)
 {
     const char *bearer = auth_bearer(x);
@@ -291,15 +315,16 @@ void api_join_post(struct exchange *x)
         auth_refuse_invitation(x, ERR_INVITATION_UNKNOWN, NULL);
         return;
     }
-    if (host == NULL) {
-        exchange_refuse(x, ERR_BAD_HEADER, "a host names itself by a random Idempotency-Key");
-        return;
-    }
     if (!api_members_read(x, &c.member)) {
         return;
     }
+    c.existing_id = c.member.id;
     c.member.id = invitation.id;
     token_hash((const char *)invitation.secret, INVITATION_SECRET_BYTES, c.secret);
-    token_hash(host, head_value_len(host), c.host);
+    if (host == NULL) {
+        c.call.decide = tell_membership;
+    } else {
+        token_hash(host, head_value_len(host), c.host);
+    }
     vault_call_begin(x, &c.call, sizeof(c));
 }

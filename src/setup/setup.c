@@ -20,7 +20,6 @@
 #include "base/plaintext.h"
 #include "base/redact.h"
 #include "daemon/replica.h"
-#include "setup/setup_backup.h"
 #include "setup/setup_internal.h"
 
 /* `join` warns if the clocks differ by more than this, which a slow response cannot explain. */
@@ -32,7 +31,8 @@ static const char usage[] =
     "Prepares a replica with TLS and tokens. Use init for the first replica of a new\n"
     "cluster, and join for each further one. INVITATION is the word that\n"
     "`callsign member invite` prints, a file that contains it, or - for standard\n"
-    "input. An interrupted command can be repeated.\n\n"
+    "input. Both can be repeated: on a member, they apply --http-name and\n"
+    "--certificate-lifetime-s, refuse other changes, and say what was changed.\n\n"
     "  --address HOST      name or IP address at which the other replicas and the\n"
     "                      clients reach this machine\n"
     "  --peer-port N       port for the other replicas (7101)\n"
@@ -50,6 +50,9 @@ static const char usage[] =
     "  --certificate-lifetime-s SECONDS\n"
     "                      how long certificates are valid (init: 90 days; join: as\n"
     "                      on the member that responds)\n"
+    "  --hosts HOST[:HTTP_PORT],...\n"
+    "                      init only: the hosts of the cluster; no new cluster is\n"
+    "                      made if one of them runs a replica or cannot be reached\n"
     "  --from-backup FILE  init only: a backup that was saved --with-credentials, or\n"
     "                      - for standard input; the new cluster gets its CA and\n"
     "                      tokens, and waits for `callsign snapshot restore`\n"
@@ -122,6 +125,7 @@ static bool make_addresses(struct setup *s, const struct setup_place *outer,
                            struct setup_place inner)
 {
     s->has_listen_host = inner.host != NULL;
+    s->has_listen_port = inner.peer_port != NULL || inner.http_port != NULL;
     if (inner.host == NULL) {
         inner.host = outer->host;
     }
@@ -144,6 +148,42 @@ static bool make_addresses(struct setup *s, const struct setup_place *outer,
         return false;
     }
     return make_listening(s, inner.host, inner.http_port, s->listen_http);
+}
+
+/* Adds an item of --hosts, unless it is this host. */
+static bool add_other_host(struct setup *s, const char *host, const char *port)
+{
+    char address[ADDRESS_TEXT_MAX];
+    struct address a;
+
+    if (address_parse(host, &a) && a.port != 0) {
+        (void)snprintf(address, sizeof address, "%s", host);
+    } else if (!make_address(host, port, address)) {
+        return setup_fail(s, "--hosts: '%.300s' must be HOST or HOST:PORT", host);
+    }
+    if (strcmp(address, s->http) == 0) {
+        return true;
+    }
+    if (s->others_count == CONFIG_MEMBERS_MAX) {
+        return setup_fail(s, "--hosts takes at most %d other hosts", CONFIG_MEMBERS_MAX);
+    }
+    memcpy(s->others[s->others_count], address, sizeof address);
+    s->others_count++;
+    return true;
+}
+
+static bool read_hosts(struct setup *s, const char *hosts, const char *port)
+{
+    char *list = mem_string(hosts), *rest = list;
+    bool is_valid = true;
+
+    while (is_valid && rest != NULL) {
+        const char *host = strsep(&rest, ",");
+
+        is_valid = add_other_host(s, host, port);
+    }
+    free(list);
+    return is_valid;
 }
 
 /* Searches `text` for the invitation, so a file may contain the whole output of `member invite`. */
@@ -199,25 +239,29 @@ static bool read_invitation(struct setup *s, const char *word)
     return find_invitation(s, text);
 }
 
+/* The numbers count from 1 through `values` in read_options(). */
+static const struct option options[] = {{"address", required_argument, NULL, 1},
+                                        {"peer-port", required_argument, NULL, 2},
+                                        {"http-port", required_argument, NULL, 3},
+                                        {"http-name", required_argument, NULL, 4},
+                                        {"dir", required_argument, NULL, 5},
+                                        {"certificate-lifetime-s", required_argument, NULL, 6},
+                                        {"from-backup", required_argument, NULL, 7},
+                                        {"listen", required_argument, NULL, 8},
+                                        {"listen-peer-port", required_argument, NULL, 9},
+                                        {"listen-http-port", required_argument, NULL, 10},
+                                        {"hosts", required_argument, NULL, 11},
+                                        {"help", no_argument, NULL, 'h'},
+                                        {NULL, 0, NULL, 0}};
+
 /* Parses the command line into `s`. Sets *ret_helps if --help is given. */
 static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps)
 {
     struct setup_place outer = {NULL, "7101", "8101"}, inner = {NULL, NULL, NULL};
+    const char *hosts = NULL;
     const char **const values[] = {
-        &outer.host,  &outer.peer_port, &outer.http_port, &s->names,        &s->dir,
-        &s->lifetime, &s->backup,       &inner.host,      &inner.peer_port, &inner.http_port};
-    static const struct option options[] = {{"address", required_argument, NULL, 1},
-                                            {"peer-port", required_argument, NULL, 2},
-                                            {"http-port", required_argument, NULL, 3},
-                                            {"http-name", required_argument, NULL, 4},
-                                            {"dir", required_argument, NULL, 5},
-                                            {"certificate-lifetime-s", required_argument, NULL, 6},
-                                            {"from-backup", required_argument, NULL, 7},
-                                            {"listen", required_argument, NULL, 8},
-                                            {"listen-peer-port", required_argument, NULL, 9},
-                                            {"listen-http-port", required_argument, NULL, 10},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {NULL, 0, NULL, 0}};
+        &outer.host, &outer.peer_port, &outer.http_port, &s->names,        &s->dir, &s->lifetime,
+        &s->backup,  &inner.host,      &inner.peer_port, &inner.http_port, &hosts};
     const int operands = s->joins ? 1 : 0;
 
     opterr = 0;
@@ -243,6 +287,9 @@ static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps
         if (values[code - 1] == &s->names && s->names != NULL) {
             return setup_fail(s, "give --http-name once, with commas between the names");
         }
+        if (values[code - 1] == &hosts && (hosts != NULL || s->joins)) {
+            return setup_fail(s, "--hosts is for init: give it once, with commas between hosts");
+        }
         *values[code - 1] = optarg;
     }
     if (outer.host == NULL || argc - optind != operands) {
@@ -256,6 +303,9 @@ static bool read_options(struct setup *s, int argc, char **argv, bool *ret_helps
     s->invitation.id = 1;
     if (!make_addresses(s, &outer, inner)) {
         return false;
+    }
+    if (hosts != NULL) {
+        return read_hosts(s, hosts, outer.http_port);
     }
     if (!s->joins) {
         return true;
@@ -341,6 +391,9 @@ static bool join_cluster(struct setup *s)
 /* Runs all local checks. They come first, because a join adds a member to the cluster. */
 static bool check_machine(struct setup *s)
 {
+    if (!setup_check_existing(s)) {
+        return false;
+    }
     if (!setup_check_settings(s)) {
         return false;
     }
@@ -358,10 +411,10 @@ static bool prepare(struct setup *s)
         return false;
     }
     if (s->is_prepared) {
-        if (s->backup != NULL) {
-            return setup_backup_check_prepared(s);
-        }
-        return true;
+        return setup_repeat(s);
+    }
+    if (!s->joins && !setup_check_bootstrap(s)) {
+        return false;
     }
     if (!check_machine(s)) {
         return false;
@@ -426,20 +479,45 @@ static void warn_of_clock(const struct setup *s)
                   apart_s, s->clock_ahead_s > 0 ? "ahead of" : "behind");
 }
 
-static void report(const struct setup *s)
+static void print_start(const struct setup *s, const char *verb)
 {
-    (void)printf("Replica %" PRIu64 " of the cluster %s %s in %s. Start it:\n", s->invitation.id,
-                 s->cluster, s->is_prepared ? "was already prepared" : "is prepared", s->data_dir);
     if (s->is_service) {
-        (void)printf("    systemctl enable --now callsignd\n");
+        (void)printf("    systemctl %s callsignd\n", verb);
     } else {
         (void)printf("    callsignd --config '%s'\n", s->config_path);
     }
+}
+
+/* Scripts look for "Nothing was changed" and "Changed:". */
+static void report_repeated(const struct setup *s)
+{
+    (void)printf("Replica %" PRIu64 " of the cluster %s was already prepared in %s.\n",
+                 s->existing.id, s->cluster, s->data_dir);
+    if (s->names == NULL && s->lifetime == NULL) {
+        (void)printf("Nothing was changed. If it does not run, start it:\n");
+        print_start(s, "enable --now");
+        return;
+    }
+    if (s->names != NULL) {
+        (void)printf("Changed: http-name = %s\n", s->names);
+    }
+    if (s->lifetime != NULL) {
+        (void)printf("Changed: certificate-lifetime-s = %s\n", s->lifetime);
+    }
+    (void)printf("Restart it, so that this takes effect:\n");
+    print_start(s, "restart");
+}
+
+static void report(const struct setup *s)
+{
+    (void)printf("Replica %" PRIu64 " of the cluster %s is prepared in %s. Start it:\n",
+                 s->invitation.id, s->cluster, s->data_dir);
+    print_start(s, "enable --now");
     if (s->joins) {
         (void)printf("It votes when it has caught up; `callsign member list` shows that.\n");
-    } else if (!s->is_prepared && s->backup != NULL) {
+    } else if (s->backup != NULL) {
         (void)printf("%s has a profile with a new admin token.\n", s->profile);
-    } else if (!s->is_prepared) {
+    } else {
         (void)printf("%s has a profile with the admin token. To add a host:\n", s->profile);
         if (s->is_default_profile) {
             (void)printf("    callsign member invite\n");
@@ -473,13 +551,19 @@ int setup_main(int argc, char **argv)
         status = s->status;
     } else if (helps) {
         (void)fputs(usage, stdout);
+    } else if (s->is_prepared) {
+        report_repeated(s);
     } else {
         report(s);
     }
     warn_of_clock(s);
+    if (!is_done && s->has_made_directory) {
+        (void)rmdir(s->data_dir); /* fails unless it is empty */
+    }
     if (s->data_fd >= 0) {
         (void)close(s->data_fd);
     }
+    config_fini(&s->existing);
     config_fini(&s->config);
     explicit_bzero(s, sizeof *s);
     free(s);

@@ -4,7 +4,8 @@
  *
  * The first file that they write is a random seed. All that must not change between two attempts is
  * derived from it, each further step can be repeated, and the last one removes the seed. So an
- * interrupted command is simply run again. A directory with other data or keys is refused.
+ * interrupted command is simply run again. On a host that has a replica, they only apply changed
+ * options. A directory with other data or keys is refused.
  *
  * Threads: one, which blocks.
  */

@@ -5,11 +5,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/mem.h"
 #include "daemon/config_file.h"
+#include "daemon/config_value.h"
 #include "daemon/keystore.h"
 #include "daemon/replica.h"
 #include "setup/setup_internal.h"
@@ -91,35 +94,35 @@ bool setup_check_settings(struct setup *s)
     return config_parse(argv, envp, &s->config, s->why, sizeof s->why) == CONFIG_RUN;
 }
 
-static bool has_same_addresses(const struct setup *s, const struct config *c)
+/* With --insecure, a file is accepted whose addresses need the certificate that is yet to come. */
+bool setup_read_config(struct setup *s)
 {
-    return strcmp(c->peer, s->listen_peer) == 0 && strcmp(c->http, s->listen_http) == 0 &&
-           strcmp(c->advertise_peer, advertised(s->peer, s->listen_peer)) == 0 &&
-           strcmp(c->advertise_http, advertised(s->http, s->listen_http)) == 0;
-}
-
-bool setup_read_config(struct setup *s, bool *ret_is_same)
-{
-    char name[] = "callsignd", flag[] = "--config";
-    char *const argv[] = {name, flag, s->config_path, NULL}, *const envp[] = {NULL};
-    struct config c;
-    bool is_other;
+    char name[] = "callsignd", flag[] = "--config", insecure[] = "--insecure";
+    char *const argv[] = {name, flag, s->config_path, insecure, NULL}, *const envp[] = {NULL};
 
     if (access(s->config_path, F_OK) != 0 && errno == ENOENT) {
         return true;
     }
-    if (config_parse(argv, envp, &c, s->why, sizeof s->why) != CONFIG_RUN) {
+    if (config_parse(argv, envp, &s->existing, s->why, sizeof s->why) != CONFIG_RUN) {
         return false;
     }
-    if (c.sources[CONFIG_OPTION_data_dir] == CONFIG_FILE) {
-        (void)snprintf(s->data_dir, sizeof s->data_dir, "%s", c.data_dir);
+    if (s->existing.sources[CONFIG_OPTION_data_dir] == CONFIG_FILE) {
+        (void)snprintf(s->data_dir, sizeof s->data_dir, "%s", s->existing.data_dir);
     }
-    *ret_is_same = c.managed && c.id == s->invitation.id && has_same_addresses(s, &c);
-    is_other = c.peer_cert[0] != '\0' || c.peer_key[0] != '\0' || c.peer_ca[0] != '\0' ||
-               c.http_cert[0] != '\0' || c.http_key[0] != '\0' ||
-               c.sources[CONFIG_OPTION_members] == CONFIG_FILE;
-    config_fini(&c);
-    if (is_other) {
+    return true;
+}
+
+bool setup_check_existing(struct setup *s)
+{
+    const struct config *c = &s->existing;
+    bool has_certificates;
+
+    if (c->id == 0) {
+        return true; /* there is no file */
+    }
+    has_certificates = c->peer_cert[0] != '\0' || c->peer_key[0] != '\0' || c->peer_ca[0] != '\0' ||
+                       c->http_cert[0] != '\0' || c->http_key[0] != '\0';
+    if (has_certificates || c->sources[CONFIG_OPTION_members] == CONFIG_FILE) {
         return setup_fail(s,
                           "%s has certificates or initial-cluster, and nothing was changed: "
                           "remove these lines, or use --dir",
@@ -175,15 +178,27 @@ static void put_setting(struct buf *out, const char *name, const char *value)
     }
 }
 
+/* Returns the option that a line sets, in any spelling that the daemon accepts, or CONFIG_VALUES_N. */
+static enum config_option find_line_option(const char *line)
+{
+    const char *start = line + strspn(line, " \t");
+    const size_t len = strcspn(start, " \t=\n");
+    char *name = mem_copy(start, len + 1);
+    enum config_option option;
+
+    name[len] = '\0';
+    option = config_value_find(name);
+    free(name);
+    return option;
+}
+
 /* Copies the line, or replaces it by its new value; further lines of that setting are dropped. */
 static void put_line(struct buf *out, const char *line, size_t len, struct setup_settings *settings)
 {
-    const char *name = line + strspn(line, " \t");
-    const size_t name_len = strcspn(name, " \t=\n");
+    const enum config_option option = find_line_option(line);
 
     for (unsigned i = 0; i < SETTINGS_N; i++) {
-        if (settings->at[i].value != NULL && strlen(settings->at[i].name) == name_len &&
-            memcmp(settings->at[i].name, name, name_len) == 0) {
+        if (settings->at[i].value != NULL && config_value_find(settings->at[i].name) == option) {
             put_setting(out, settings->at[i].name, settings->at[i].value);
             settings->at[i].value = "";
             return;
@@ -223,6 +238,29 @@ static bool replace_config(struct setup *s, const struct buf *text)
     return is_done;
 }
 
+/* An existing file keeps its link, owner and mode, unless the service could not read it then. */
+static bool store_config(struct setup *s, const struct buf *text)
+{
+    struct stat st;
+    bool is_for_root;
+
+    if (text->len > CONFIG_FILE_BYTES_MAX) {
+        return setup_fail(s, "%s would be longer than %d bytes: shorten it", s->config_path,
+                          CONFIG_FILE_BYTES_MAX);
+    }
+    if (stat(s->config_path, &st) != 0) {
+        return replace_config(s, text);
+    }
+    is_for_root = st.st_uid == 0 && st.st_gid == 0 && (st.st_mode & S_IROTH) == 0;
+    if (s->is_service && is_for_root && !s->is_prepared) {
+        return replace_config(s, text);
+    }
+    if (!file_rewrite(s->config_path, text->data, text->len)) {
+        return fail_path(s, s->config_path);
+    }
+    return true;
+}
+
 bool setup_write_config(struct setup *s)
 {
     struct setup_settings settings;
@@ -236,7 +274,12 @@ bool setup_write_config(struct setup *s)
             return false;
         }
     }
-    list_settings(s, &settings);
+    if (s->is_prepared) {
+        settings = (struct setup_settings){
+            .at = {{"http-name", s->names}, {"certificate-lifetime-s", s->lifetime}}};
+    } else {
+        list_settings(s, &settings);
+    }
     buf_init(&out, (size_t)2 * CONFIG_FILE_BYTES_MAX);
     if (old != NULL) {
         put_lines(&out, old, &settings);
@@ -246,7 +289,7 @@ bool setup_write_config(struct setup *s)
     for (unsigned i = 0; i < SETTINGS_N; i++) {
         put_setting(&out, settings.at[i].name, settings.at[i].value);
     }
-    is_done = replace_config(s, &out);
+    is_done = store_config(s, &out);
     buf_fini(&out);
     free(old);
     return is_done;

@@ -136,7 +136,8 @@ static bool lock_directory(struct setup *s)
 {
     struct stat st;
 
-    if (mkdir(s->data_dir, 0700) != 0 && errno != EEXIST) {
+    s->has_made_directory = mkdir(s->data_dir, 0700) == 0;
+    if (!s->has_made_directory && errno != EEXIST) {
         return fail_file(s, "create", "");
     }
     s->data_fd = open(s->data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -144,6 +145,7 @@ static bool lock_directory(struct setup *s)
         return fail_file(s, "open", "");
     }
     if (flock(s->data_fd, LOCK_EX | LOCK_NB) != 0) {
+        s->has_made_directory = false; /* the other command needs it */
         return setup_fail(s, "another init or join is using %s", s->data_dir);
     }
     if (s->is_service && st.st_uid == 0 && !has_file(s, "identity")) {
@@ -180,53 +182,64 @@ static bool refuse_data(struct setup *s)
         s->data_dir);
 }
 
-/* Whether the directory has a CA. For a join, it must be the CA that the invitation pins. */
-static bool has_own_ca(struct setup *s)
+static bool has_invited_ca(const struct setup *s)
 {
     uint8_t pin[CA_PIN_BYTES];
 
-    if (!read_ca(s, &s->welcome.ca, s->cluster)) {
-        return false;
-    }
-    if (!s->joins) {
-        return true;
-    }
     if (!ca_get_pin(&s->welcome.ca, pin)) {
         return false;
     }
     return memcmp(pin, s->invitation.pin, sizeof pin) == 0;
 }
 
+/* Accepts a directory that is not empty if it is prepared, or an interrupted attempt has left it. */
+static bool check_content(struct setup *s)
+{
+    const bool has_ca = read_ca(s, &s->welcome.ca, s->cluster);
+    const bool is_interrupted = !s->has_run && has_file(s, SEED_FILE);
+
+    if (!has_ca) {
+        return refuse_data(s);
+    }
+    if (is_interrupted) {
+        /* Refuse the keys of another cluster now, before the join adds a member. */
+        if (s->joins && !has_invited_ca(s)) {
+            return refuse_data(s);
+        }
+        return true;
+    }
+    if (!s->existing.managed || strcmp(s->existing.cluster_name, s->cluster) != 0) {
+        return setup_fail(s,
+                          "%s has a replica of the cluster %s, which %s does not describe, and "
+                          "nothing was changed: restore the lines that init or join wrote there, "
+                          "or mount the right disk",
+                          s->data_dir, s->cluster, s->config_path);
+    }
+    s->is_prepared = true;
+    return setup_remove_seed(s);
+}
+
 bool setup_open_directory(struct setup *s)
 {
-    bool is_same = false, has_run;
-
     if (!choose_paths(s)) {
         return false;
     }
-    if (!setup_read_config(s, &is_same)) {
+    if (!setup_read_config(s)) {
+        return false;
+    }
+    /* A member may have initial-cluster. Other replicas are refused before anything is touched. */
+    if (!s->existing.managed && !setup_check_existing(s)) {
         return false;
     }
     if (!lock_directory(s)) {
         return false;
     }
-    has_run = has_file(s, "identity") || has_file(s, "raft");
-    if (!has_run && !has_file(s, KEYSTORE_VAULT)) {
+    s->has_run = has_file(s, "identity") || has_file(s, "raft");
+    s->has_vault = has_file(s, KEYSTORE_VAULT);
+    if (!s->has_run && !s->has_vault) {
         return true;
     }
-    /* The configuration is written last, so a matching one shows that the keys are complete. */
-    s->is_prepared = is_same && has_own_ca(s) && (has_run || !has_file(s, SEED_FILE));
-    if (s->is_prepared) {
-        return setup_remove_seed(s);
-    }
-    if (has_run || !has_file(s, SEED_FILE)) {
-        return refuse_data(s);
-    }
-    /* Refuse the keys of another cluster now, before the join adds a member. */
-    if (s->joins && !has_own_ca(s)) {
-        return refuse_data(s);
-    }
-    return true;
+    return check_content(s);
 }
 
 /* --- Writing ------------------------------------------------------------------------- */

@@ -66,7 +66,7 @@ static bool begin_cluster(struct setup *s, struct vault *vault, struct buf *toke
     struct buf value;
 
     derive_digits(s, NAME_BYTES, digits);
-    (void)snprintf(s->cluster, sizeof s->cluster, "callsign-%s", digits);
+    (void)snprintf(s->cluster, sizeof s->cluster, SETUP_CLUSTER_PREFIX "%s", digits);
     ca_init(&s->welcome.ca, s->cluster);
     if (!add_admin(s, "admin", vault, token)) {
         return false;

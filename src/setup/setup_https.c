@@ -16,6 +16,11 @@
 
 enum { CONNECT_S = 5, RESPONSE_MS = 20000, CHAIN_MAX = 4 };
 
+struct setup_server {
+    const char *address;
+    const uint8_t *pin; /* of the CA that it must have, or NULL for any */
+};
+
 /* Returns a connected socket, or -1 with errno set. */
 static int open_connection(const struct addrinfo *at)
 {
@@ -39,13 +44,15 @@ static int open_connection(const struct addrinfo *at)
     return -1;
 }
 
-static int connect_to(struct setup *s, const char *address)
+/* Returns a socket or -1. Sets *ret_is_closed if all addresses of the host refuse a connection. */
+static int connect_to(struct setup *s, const char *address, bool *ret_is_closed)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *found;
     char port[DECIMAL_MAX];
     struct address a;
     const bool is_valid = address_parse(address, &a);
+    bool is_closed = true;
     int fd = -1, rv;
 
     CHECK(is_valid);
@@ -57,11 +64,13 @@ static int connect_to(struct setup *s, const char *address)
     }
     for (const struct addrinfo *at = found; at != NULL && fd < 0; at = at->ai_next) {
         fd = open_connection(at);
-        if (fd < 0) {
+        if (fd < 0 && is_closed) {
+            is_closed = errno == ECONNREFUSED;
             (void)setup_fail(s, "cannot connect to %s: %s", address, strerror(errno));
         }
     }
     freeaddrinfo(found);
+    *ret_is_closed = fd < 0 && is_closed;
     return fd;
 }
 
@@ -111,10 +120,11 @@ static bool is_member(gnutls_session_t session, const uint8_t *pin)
 }
 
 static enum setup_outcome send_and_receive(struct setup *s, gnutls_session_t session,
-                                           const char *address, const struct buf *request,
-                                           struct buf *response)
+                                           const struct setup_server *server,
+                                           const struct buf *request, struct buf *response)
 {
     const uint64_t end_ms = clock_now_ms() + RESPONSE_MS;
+    const char *address = server->address;
     char piece[4096];
     ssize_t n;
 
@@ -122,11 +132,11 @@ static enum setup_outcome send_and_receive(struct setup *s, gnutls_session_t ses
         n = gnutls_handshake(session);
     } while (n < 0 && gnutls_error_is_fatal((int)n) == 0 && clock_now_ms() < end_ms);
     if (n < 0) {
-        (void)setup_fail(s, "the invitation was not sent to %s: %s", address,
+        (void)setup_fail(s, "the TLS handshake with %s failed: %s", address,
                          gnutls_strerror((int)n));
         return SETUP_NO_TLS;
     }
-    if (!is_member(session, s->invitation.pin)) {
+    if (server->pin != NULL && !is_member(session, server->pin)) {
         (void)setup_fail(
             s,
             "the invitation was not sent to %s: it does not have the CA of the invitation, which "
@@ -150,17 +160,18 @@ static enum setup_outcome send_and_receive(struct setup *s, gnutls_session_t ses
     return SETUP_RESPONDED;
 }
 
-enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
-                                 struct buf *response)
+static enum setup_outcome ask_server(struct setup *s, const struct setup_server *server,
+                                     const struct buf *request, struct buf *response)
 {
-    const int fd = connect_to(s, address);
+    bool is_closed = false;
+    const int fd = connect_to(s, server->address, &is_closed);
     gnutls_certificate_credentials_t credentials;
     enum setup_outcome outcome = SETUP_NO_TLS;
     gnutls_session_t session;
     int rv;
 
     if (fd < 0) {
-        return SETUP_UNREACHABLE;
+        return is_closed ? SETUP_CLOSED : SETUP_UNREACHABLE;
     }
     rv = gnutls_certificate_allocate_credentials(&credentials);
     CHECK(rv == 0);
@@ -172,12 +183,41 @@ enum setup_outcome setup_request(struct setup *s, const char *address, const str
     gnutls_handshake_set_timeout(session, CONNECT_S * 1000);
     gnutls_record_set_timeout(session, RESPONSE_MS);
     if (gnutls_priority_set_direct(session, "NORMAL:-VERS-ALL:+VERS-TLS1.3", NULL) == 0) {
-        outcome = send_and_receive(s, session, address, request, response);
+        outcome = send_and_receive(s, session, server, request, response);
     } else {
         (void)setup_fail(s, "the system's policy for GnuTLS does not permit TLS 1.3");
     }
     gnutls_deinit(session);
     gnutls_certificate_free_credentials(credentials);
     (void)close(fd);
+    return outcome;
+}
+
+enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
+                                 struct buf *response)
+{
+    const struct setup_server server = {address, s->invitation.pin};
+
+    return ask_server(s, &server, request, response);
+}
+
+enum setup_outcome setup_probe(struct setup *s, const char *address, const uint8_t *pin)
+{
+    static const char header[] = "\r\nCallsign-Served-By:";
+    const struct setup_server server = {address, pin};
+    struct buf request, response;
+    enum setup_outcome outcome;
+
+    buf_init(&request, SETUP_RESPONSE_MAX);
+    buf_init(&response, SETUP_RESPONSE_MAX);
+    buf_printf(&request, "GET /livez HTTP/1.0\r\nHost: %s\r\n\r\n", address);
+    outcome = ask_server(s, &server, &request, &response);
+    if (outcome == SETUP_RESPONDED &&
+        memmem(response.data, response.len, header, strlen(header)) == NULL) {
+        (void)setup_fail(s, "the server at %s is not a replica", address);
+        outcome = SETUP_LOST;
+    }
+    buf_fini(&request);
+    buf_fini(&response);
     return outcome;
 }

@@ -16,6 +16,9 @@
 #include "daemon/config.h"
 #include "trust/invitation.h"
 
+/* Begins the name of each cluster that `init` has made. */
+#define SETUP_CLUSTER_PREFIX "callsign-"
+
 enum {
     SETUP_WHY_MAX = 2048,
     SETUP_ADVICE_MAX = 2 * PATH_MAX,
@@ -45,13 +48,20 @@ struct setup {
     char peer[ADDRESS_TEXT_MAX], http[ADDRESS_TEXT_MAX]; /* where others reach the replica */
     char listen_peer[ADDRESS_TEXT_MAX], listen_http[ADDRESS_TEXT_MAX];
     bool has_listen_host; /* --listen was given */
+    bool has_listen_port; /* --listen-peer-port or --listen-http-port was given */
+    char others[CONFIG_MEMBERS_MAX][ADDRESS_TEXT_MAX]; /* --hosts, without this one */
+    unsigned others_count;
     char text[INVITATION_TEXT_MAX + 1];
     struct invitation invitation; /* with `init` only the id is set */
 
     char config_path[PATH_MAX], data_dir[DATADIR_PATH_BYTES_MAX + 1];
-    bool is_service;  /* the paths are those of the systemd unit, whose user exists */
-    bool is_prepared; /* an earlier attempt was completed */
-    int data_fd;      /* the open and locked data directory, or -1 */
+    bool is_service;         /* the paths are those of the systemd unit, whose user exists */
+    bool is_prepared;        /* an earlier attempt was completed */
+    bool has_run;            /* a replica has used the data directory */
+    bool has_vault;          /* the data directory had keys before this attempt */
+    bool has_made_directory; /* this attempt has created the data directory */
+    struct config existing;  /* the configuration file; all zero if there is none */
+    int data_fd;             /* the open and locked data directory, or -1 */
     uint8_t seed[SETUP_SEED_BYTES];
     char cluster[CERTIFY_CLUSTER_MAX];
     struct setup_welcome welcome; /* with `init` only the CA is set */
@@ -81,6 +91,14 @@ void setup_add_record(struct vault *v, struct vault_record change);
 /* Makes the CA and the admin token of a new cluster, and writes them and the profile. */
 bool setup_first(struct setup *s);
 
+/* setup_repeat.c */
+
+/* Refuses a bootstrap if the configuration or one of --hosts shows that a cluster may exist. */
+bool setup_check_bootstrap(struct setup *s);
+/* Runs the command on a prepared host. Afterwards, `names` and `lifetime` are set only if they were
+ * changed. */
+bool setup_repeat(struct setup *s);
+
 /* setup_directory.c */
 
 /* Chooses the paths, and creates and locks the data directory. Sets `is_prepared`. */
@@ -100,12 +118,14 @@ bool setup_user_directory(struct setup *s, const char *variable, const char *fal
 
 /* Checks the settings that are known so far, and stores them in `config`. */
 bool setup_check_settings(struct setup *s);
-/* Reads the configuration file, if it exists, and adopts its `data-dir`. Sets *ret_is_same if the
- * file describes a managed replica with the id and the addresses in `s`. */
-bool setup_read_config(struct setup *s, bool *ret_is_same);
+/* Reads the configuration file, if it exists, into `existing`, and adopts its `data-dir`. */
+bool setup_read_config(struct setup *s);
+/* Refuses a configuration file with settings that a new managed replica cannot have. */
+bool setup_check_existing(struct setup *s);
 /* Checks that the configuration and the keys can be written, as far as that is known in advance. */
 bool setup_check_writable(struct setup *s);
-/* Writes the settings in `s` to the configuration file, and keeps all its other lines. */
+/* Writes the settings in `s` to the configuration file, and keeps all its other lines. On a
+ * prepared host, writes only `names` and `lifetime`. */
 bool setup_write_config(struct setup *s);
 /* Writes the token, the CA and a profile for the command `callsign`. */
 bool setup_write_profile(struct setup *s, const struct buf *token);
@@ -115,6 +135,9 @@ bool setup_write_profile(struct setup *s, const struct buf *token);
 /* Asks the members in the invitation until one sends s->welcome. Sets `membership`, also after a
  * failure. */
 bool setup_join(struct setup *s);
+/* Whether a member in the invitation confirms that the existing replica was removed, or is to be
+ * replaced. Changes nothing in the cluster. Replicas before release 0.5.0 never confirm it. */
+bool setup_is_dismissed(struct setup *s);
 /* Parses a whole HTTP response, and returns its status, or 0 if it is malformed. Sets *ret_welcome
  * for status 200, and `ret_why` (SETUP_WHY_MAX bytes) for any other status. Returns SETUP_UNUSABLE
  * if the status is 200 but the body cannot be used. */
@@ -129,6 +152,7 @@ bool setup_read_date(const char *bytes, size_t n, int64_t *ret_time_s);
 /* Outcomes of a request, ordered from the least to the most informative for the operator. */
 enum setup_outcome {
     SETUP_UNREACHABLE, /* no connection */
+    SETUP_CLOSED,      /* the host refuses the connection, so nothing listens */
     SETUP_NO_TLS,      /* the handshake failed */
     SETUP_OTHER_CA,    /* the server does not have the CA of the invitation */
     SETUP_LOST,        /* no response, but the request may have arrived */
@@ -139,5 +163,8 @@ enum setup_outcome {
  * until the server closes the connection. Sets `why` unless the result is SETUP_RESPONDED. */
 enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
                                  struct buf *response);
+/* Like setup_request(), but sends no secret. SETUP_RESPONDED means that the server is a replica and,
+ * unless `pin` is NULL, has a certificate of that CA. */
+enum setup_outcome setup_probe(struct setup *s, const char *address, const uint8_t *pin);
 
 #endif

@@ -140,22 +140,31 @@ bool setup_read_date(const char *bytes, size_t n, int64_t *ret_time_s)
     return true;
 }
 
-static void put_request(const struct setup *s, const char *address, struct buf *out)
+static void put_host_key(const struct setup *s, struct buf *out)
 {
     char key[2 * SETUP_SEED_BYTES + 1];
     uint8_t number[SETUP_SEED_BYTES];
-    struct buf body;
 
     setup_derive(s, "host", number);
     hex_format(number, sizeof number, key);
+    buf_printf(out, "Idempotency-Key: %s\r\n", key);
+}
+
+/* A prepared host sends no key, so that no release of the cluster would add it again. */
+static void put_request(const struct setup *s, const char *address, struct buf *out)
+{
+    const uint64_t id = s->is_prepared ? s->existing.id : s->invitation.id;
+    struct buf body;
+
     buf_init(&body, REQUEST_BYTES_MAX);
-    buf_printf(&body, "{\"id\":%" PRIu64 ",\"peer_address\":\"%s\",\"http_address\":\"%s\"}",
-               s->invitation.id, s->peer, s->http);
-    buf_printf(
-        out,
-        "POST /api/cluster/join HTTP/1.0\r\nHost: %s\r\nAuthorization: Bearer %s\r\n"
-        "Idempotency-Key: %s\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n",
-        address, s->text, key, body.len);
+    buf_printf(&body, "{\"id\":%" PRIu64 ",\"peer_address\":\"%s\",\"http_address\":\"%s\"}", id,
+               s->peer, s->http);
+    buf_printf(out, "POST /api/cluster/join HTTP/1.0\r\nHost: %s\r\nAuthorization: Bearer %s\r\n",
+               address, s->text);
+    if (!s->is_prepared) {
+        put_host_key(s, out);
+    }
+    buf_printf(out, "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n", body.len);
     buf_put(out, body.data, body.len);
     buf_fini(&body);
 }
@@ -187,6 +196,19 @@ static enum setup_outcome ask_member(struct setup *s, const char *address, int *
     buf_fini(&request);
     buf_fini(&response);
     return outcome;
+}
+
+bool setup_is_dismissed(struct setup *s)
+{
+    for (unsigned i = 0; i < s->invitation.count; i++) {
+        int status = 0;
+
+        (void)ask_member(s, s->invitation.addresses[i], &status);
+        if (status == 404 || status == 409) {
+            return status == 404;
+        }
+    }
+    return false;
 }
 
 /* The most informative failure so far. */
@@ -243,7 +265,7 @@ bool setup_join(struct setup *s)
     if (best.outcome >= SETUP_LOST) {
         return setup_fail(s, "the join is not complete; repeat the command: %s", best.why);
     }
-    if (best.outcome == SETUP_UNREACHABLE && s->invitation.count > 1) {
+    if (best.outcome <= SETUP_CLOSED && s->invitation.count > 1) {
         return setup_fail(s, "none of the %u members in the invitation is reachable: %s",
                           s->invitation.count, best.why);
     }

@@ -88,10 +88,9 @@ def test_a_repeated_command_changes_nothing(new_managed):
     assert host.prepare("join", invitation).returncode == 0
     assert cluster[1].terminate() == 0
     before = files(cluster.folder)
-    for done in (cluster[1].prepare("init"), host.prepare("join", invitation)):
+    for member, words in itertools.product(cluster, (["init"], ["join", invitation])):
+        done = member.prepare(*words)
         assert done.returncode == 0 and "already prepared" in done.stdout
-    assert cluster[1].prepare("join", invitation).returncode == 2
-    assert host.prepare("init").returncode == 2
     assert files(cluster.folder) == before
 
 

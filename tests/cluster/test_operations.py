@@ -101,7 +101,36 @@ def emergencies(survivor):
     ]
 
 
-STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES,
+def rebuild(host: int) -> str:
+    return (f"ssh root@10.0.0.{host} 'systemctl kill callsignd\n"
+            "rm -rf /var/lib/callsignd /etc/callsignd/* ~/.config'\n")
+
+
+RECIPE = "bash -x recipe\n"
+FACTS = "{ cat ../?/etc/* ../?/service; callsign token list; callsign invitation list; }"
+UNATTENDED = [
+    "cat >recipe <<'END'\n",
+    "Unattended setup",
+    "END\n",
+    RECIPE,
+    "eval \"$(grep '^export ' recipe)\"\n",
+    "callsign put kept 3 42\n",
+    voters(3),
+    f"{FACTS} >before\n",
+    RECIPE,
+    f"{FACTS} | diff before -\n",
+    *(step for n in (1, 2, 3) for step in (rebuild(n), RECIPE, voters(3), KEPT)),
+    "[ \"$(callsign member list | cut -f 1 | xargs)\" = '4 5 6' ]\n",
+    "sed -i s/registry.example/other.example/ recipe\n",
+    RECIPE,
+    "for n in 1 2 3; do curl -sf --cacert ca.crt --resolve other.example:8101:10.0.0.$n "
+    "--noproxy '*' https://other.example:8101/livez; done\n",
+    *(rebuild(n) for n in (1, 2, 3)),
+    "bash recipe 2>&1 | grep 'restore a backup'\n",
+    "ssh root@10.0.0.1 test ! -e /var/lib/callsignd\n",
+]
+
+STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES, "unattended": UNATTENDED,
            **{f"emergencies-{n}": emergencies(n) for n in (1, 2, 3)}}
 
 
