@@ -62,6 +62,20 @@ def test_a_healthy_cluster_gets_a_clean_bill(shared):
     assert (plain.returncode, plain.stdout, plain.stderr) == (HEALTHY, "", "")
 
 
+def test_two_of_three_have_lost_their_data(cluster: clusters.Cluster) -> None:
+    survivor, emptied = cluster.leader(), cluster.followers()
+    cluster.wait_same()
+    cluster.stop()
+    for replica in emptied:
+        shutil.rmtree(replica.data_dir)
+    cluster.start()
+    clusters.eventually("both say it", lambda: all(
+        replica.state().get("code") == "data_lost" for replica in emptied))
+    status, found, _ = ask(survivor)
+    assert status == BROKEN and "no_leader" not in found
+    assert f"replica {survivor.id}: callsignd recover" in found["majority_lost"]["advice"]
+
+
 @pytest.mark.smoke
 def test_one_of_three_is_dead(cluster):
     dead, alive = cluster.followers()

@@ -162,6 +162,8 @@ struct doctor {
     unsigned locals_count;
     bool sudo;             /* commands for this machine need sudo */
     const char *certifier; /* the path of make-certificates on this machine, or NULL */
+    bool is_in_kubernetes; /* this program runs in a pod */
+    const char *own_pod;   /* the name of that pod if it has a replica, or NULL */
     unsigned looks_count, findings_count;
     struct doctor_look looks[DOCTOR_LOOKS_MAX];
     struct doctor_finding findings[DOCTOR_FINDINGS_MAX];
@@ -340,6 +342,24 @@ void doctor_add_tokens(const struct doctor *d, char command[DOCTOR_TEXT_MAX], co
 /* Adds a command that runs doctor again, with `access` and the right scheme for each endpoint. */
 void doctor_add_retry(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
                       const struct doctor_access *access);
+
+/* --- Pods (doctor_pod.c) --- */
+
+/* Parts of the advice for pods of the chart. */
+#define DOCTOR_HELM_SET   "helm upgrade RELEASE CHART --reuse-values --set "
+#define DOCTOR_NEW_VOLUME "delete its volume claim and its pod, which then joins again"
+
+/* Sets `is_in_kubernetes` and `own_pod`. */
+void doctor_find_own_pod(struct doctor *d);
+/* Whether `address`, which is a URL or HOST:PORT, leads to a pod. */
+bool doctor_is_pod(const struct doctor *d, const char *address);
+/* Whether the replica is a managed pod, as those of the Helm chart are. */
+bool doctor_is_chart(const struct doctor *d, const struct doctor_look *l);
+/* Appends the command that does `job` with kubectl. Returns false if `address` is not a pod. */
+bool doctor_add_pod_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], enum doctor_job job,
+                        const char *address);
+
+/* --- Names --- */
 
 /* Returns a name such as "replica 3 (http://h:1)", or the URL if the id is not known. The string
  * stays valid for three more calls. */

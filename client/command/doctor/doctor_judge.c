@@ -63,7 +63,9 @@ static void advise_start(const struct doctor *d, const struct doctor_view *v,
     char join[DOCTOR_TEXT_MAX];
 
     doctor_say(f->why, "it was added but does not run: no replica has a connection to it");
-    if (v->managed) {
+    if (doctor_is_chart(d, v->source)) {
+        doctor_say(f->advice, "restart its pod");
+    } else if (v->managed) {
         doctor_say(f->advice,
                    "start it; or, if callsignd join did not finish on its host, repeat that with "
                    "callsign member invite --replace %" PRIu64,
@@ -176,7 +178,10 @@ static void judge_restore_due(struct doctor *d, const struct doctor_look *l)
 
     doctor_say(f->what, "%s refuses all requests about names", doctor_name(l));
     doctor_say(f->why, "%s", l->first.cluster.why);
-    doctor_say(f->advice, "restore the newest backup, with its name in place of FILE");
+    if (doctor_is_chart(d, l)) {
+        doctor_say(f->advice, "run " DOCTOR_HELM_SET "restore.id=NEW_WORD; or ");
+    }
+    doctor_add(f->advice, "restore the newest backup, with its name in place of FILE");
     doctor_add_call(d, f->command, "snapshot restore FILE", l->url);
 }
 
@@ -244,7 +249,10 @@ static void judge_pair(struct doctor *d, const struct doctor_look *a, const stru
                    "their digests differ after the same log entry, which is a bug in callsign");
         doctor_say(f->advice,
                    "copy the data directories of all replicas and report the error; then ");
-        if (doctor_is_managed(d, a)) {
+        if (doctor_is_chart(d, a)) {
+            doctor_add(f->advice,
+                       "find the replica that differs from the majority, and " DOCTOR_NEW_VOLUME);
+        } else if (doctor_is_managed(d, a)) {
             doctor_add(f->advice, "stop the replica that differs from the majority, and replace it "
                                   "with callsign member invite --replace ID");
         } else {
@@ -327,7 +335,9 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
         doctor_say(f->why, "%s and %s", a->first.cluster.cluster_id, b->first.cluster.cluster_id);
     }
     doctor_add(f->why, ": names that are registered in one cluster are not in the other");
-    if (doctor_is_managed(d, a) && doctor_is_managed(d, b)) {
+    if (doctor_is_chart(d, a) && doctor_is_chart(d, b)) {
+        doctor_add(f->why, "; each release of the chart is a cluster");
+    } else if (doctor_is_managed(d, a) && doctor_is_managed(d, b)) {
         doctor_add(f->why, "; each callsignd init creates a cluster");
         doctor_say(f->advice,
                    "if they should be one cluster, empty the data directory of one host, which "

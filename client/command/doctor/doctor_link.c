@@ -267,12 +267,16 @@ static void advise_link(const struct doctor *d, const struct doctor_view *v,
 {
     if (v->managed && cause->managed_cause != NULL) {
         doctor_say(f->why, "%s", cause->managed_cause);
-        doctor_say(f->advice,
-                   "remove the cause, and restart it; or replace it with callsign member invite "
-                   "--replace %" PRIu64
-                   " (docs/operations/members.md, Replace a dead replica). Its "
-                   "log has the details",
-                   m->id);
+        doctor_say(f->advice, "remove the cause, and restart it; or ");
+        if (doctor_is_chart(d, v->source)) {
+            doctor_add(f->advice, DOCTOR_NEW_VOLUME);
+        } else {
+            doctor_add(f->advice,
+                       "replace it with callsign member invite --replace %" PRIu64
+                       " (docs/operations/members.md, Replace a dead replica)",
+                       m->id);
+        }
+        doctor_add(f->advice, ". Its log has the details");
         doctor_add_job(d, f->command, DOCTOR_LOG, doctor_place(d, v, m));
         return;
     }

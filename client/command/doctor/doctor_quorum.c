@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "client/command/doctor/doctor.h"
 
 static const char *missing_noun(const struct doctor_view *v)
@@ -14,6 +15,25 @@ static void say_missing(char ret_text[DOCTOR_TEXT_MAX], const struct doctor_view
 {
     doctor_say(ret_text, "%s %s %s not answer", missing_noun(v), v->missing,
                v->many ? "do" : "does");
+}
+
+/* Appends how to continue with one replica. `survivor` is its id, or 0 if there is a choice. */
+static void advise_recovery(const struct doctor *d, const struct doctor_view *v, uint64_t survivor,
+                            struct doctor_finding *f)
+{
+    char ordinal[DECIMAL_MAX] = "ORDINAL";
+
+    if (!doctor_is_chart(d, v->source)) {
+        doctor_add(f->advice,
+                   "callsignd recover (docs/operations/troubleshooting.md, A lost majority)");
+        return;
+    }
+    if (survivor != 0) {
+        decimal_format(survivor - 1, ordinal);
+    }
+    doctor_add(f->advice, DOCTOR_HELM_SET "recover.survivor=%s,recover.clusterId=", ordinal);
+    doctor_add_word(f->advice, v->cluster->cluster_id);
+    doctor_add(f->advice, " (docs/operations/kubernetes.md)");
 }
 
 static void judge_lost_majority(struct doctor *d, const struct doctor_view *v)
@@ -28,9 +48,9 @@ static void judge_lost_majority(struct doctor *d, const struct doctor_view *v)
         ", so no leader can be elected: all writes and reads are refused, except stale reads");
     doctor_say(f->advice,
                "start %s %s. Only if they and their data directories are lost permanently, "
-               "continue with one replica: callsignd recover (docs/operations/troubleshooting.md, "
-               "A lost majority)",
+               "continue with one replica: ",
                missing_noun(v), v->missing);
+    advise_recovery(d, v, v->answering == 1 ? v->source->id : 0, f);
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
 }
 
@@ -154,11 +174,67 @@ static void judge_waiting(struct doctor *d, const struct doctor_view *v,
     doctor_say(
         f->advice,
         "start replica %s: a new cluster, and a replica that lost its data, need all replicas "
-        "once. Only if it and its data directory are lost permanently, continue with another one: "
-        "callsignd recover (docs/operations/troubleshooting.md, A lost majority)",
+        "once. Only if it and its data directory are lost permanently, continue with another one: ",
         v->missing[0] != '\0' ? v->missing : "that it waits for");
+    advise_recovery(d, v, 0, f);
     doctor_add_jobs(d, v, DOCTOR_START, false, f->command);
     if (f->command[0] == '\0') {
+        doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
+    }
+}
+
+/* Returns the replica with the most data, if `l` has found that too many others have none, or 0. */
+static uint64_t named_survivor(const struct doctor_look *l)
+{
+    static const char words[] = "callsignd recover on replica ";
+    const char *at = strstr(why_of(l), words);
+    uint64_t id = 0;
+
+    if (at != NULL) {
+        at += strlen(words);
+        (void)decimal_parse(at, strcspn(at, " "), &id);
+    }
+    return id;
+}
+
+/* Only the replicas that lost data report the loss; a survivor just sees elections fail. An empty
+ * replica may not know the token, so /readyz counts too. */
+static const struct doctor_look *find_loss(const struct doctor *d, const struct doctor_view *v)
+{
+    const struct doctor_look *in_doubt = NULL;
+
+    for (const struct doctor_look *l = d->looks; l < d->looks + d->looks_count; l++) {
+        if (l->first.known && !doctor_same_cluster(d, l, v->source)) {
+            continue;
+        }
+        if (named_survivor(l) != 0) {
+            return l;
+        }
+        if (strcmp(l->first.trouble, "data_lost") == 0) {
+            in_doubt = l;
+        }
+    }
+    return in_doubt;
+}
+
+static void judge_lost_volumes(struct doctor *d, const struct doctor_view *v,
+                               const struct doctor_look *l)
+{
+    const uint64_t survivor = named_survivor(l);
+    const struct callsign_member *m = doctor_member(v->cluster, survivor);
+    struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "majority_lost");
+
+    doctor_say(f->what, "the data of the majority is lost, so no election can succeed");
+    doctor_say(f->why, "%s says: %s", doctor_name(l), why_of(l));
+    doctor_say(f->advice,
+               "mount the right volumes. Only if they are lost permanently, continue with replica "
+               "%" PRIu64 ": ",
+               survivor);
+    advise_recovery(d, v, survivor, f);
+    doctor_add(f->advice, "; to see what is left");
+    if (m != NULL) {
+        doctor_add_job(d, f->command, DOCTOR_INSPECT, doctor_place(d, v, m));
+    } else {
         doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
     }
 }
@@ -166,14 +242,15 @@ static void judge_waiting(struct doctor *d, const struct doctor_view *v,
 /* Reports that there is no leader, although a majority responds. */
 static void judge_leaderless(struct doctor *d, const struct doctor_view *v)
 {
-    const char *why = v->cluster->why;
-    bool lost = strcmp(v->source->first.trouble, "data_lost") == 0;
+    const struct doctor_look *loss = find_loss(d, v);
+    const char *why = why_of(loss != NULL ? loss : v->source);
     struct doctor_finding *f =
-        doctor_find(d, DOCTOR_BROKEN, lost ? "cluster_in_doubt" : "no_leader");
+        doctor_find(d, DOCTOR_BROKEN, loss != NULL ? "cluster_in_doubt" : "no_leader");
+
     doctor_say(f->what, "there is no leader, although %u of %u voters answer", v->answering,
                v->voters);
     doctor_say(f->why, "%s", why[0] != '\0' ? why : "an election is in progress");
-    if (lost) {
+    if (loss != NULL) {
         doctor_say(f->advice, "restore the right files, or restart every replica in doubt once "
                               "with --accept-data-loss (docs/operations/troubleshooting.md, All "
                               "replicas in doubt); to see what each one has");
@@ -196,7 +273,9 @@ static void judge_few_left(struct doctor *d, const struct doctor_view *v)
     say_missing(f->why, v);
     doctor_say(f->advice, "start %s %s. If it is lost permanently, replace it: ", missing_noun(v),
                v->missing);
-    if (v->managed) {
+    if (doctor_is_pod(d, v->source->url)) {
+        doctor_add(f->advice, DOCTOR_NEW_VOLUME);
+    } else if (v->managed) {
         doctor_add(f->advice,
                    "callsign member invite --replace %s, then callsignd join on the new host", id);
     } else {
@@ -223,6 +302,12 @@ static void judge_count(struct doctor *d, const struct doctor_view *v)
         doctor_say(f->what, "the cluster stops if %u of its %u voters fail%s", v->voters / 2,
                    v->voters, v->voters == 2 ? "s" : ", as with one voter less");
         doctor_say(f->why, "the majority of %u is %u", v->voters, v->needed);
+    }
+    if (doctor_is_chart(d, v->source)) {
+        doctor_say(f->advice, "run " DOCTOR_HELM_SET "replicas=%u; the present ones are shown by",
+                   v->voters == 1 ? 3 : v->voters + 1);
+        doctor_add_call(d, f->command, "member list", v->source->url);
+        return;
     }
     if (v->managed) {
         doctor_say(f->advice, "add a replica (docs/operations/members.md, Add a replica); with an "
@@ -251,6 +336,12 @@ static void judge_no_leader(struct doctor *d, const struct doctor_view *v)
 
 void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool links)
 {
+    const struct doctor_look *loss = find_loss(d, v);
+
+    if (!v->led && loss != NULL && named_survivor(loss) != 0) {
+        judge_lost_volumes(d, v, loss);
+        return;
+    }
     if (v->voters == 0) {
         doctor_judge_outsider(d, v->source, false);
         return;

@@ -459,8 +459,12 @@ static void judge_load(struct doctor *d, const struct doctor_look *l)
         doctor_say(f->what, "%s has %" PRIu64 " open files; its limit is %" PRIu64, doctor_name(l),
                    m[DOCTOR_OPEN_FILES], m[DOCTOR_MAX_FILES]);
         doctor_say(f->why, "at the limit it accepts no more connections");
-        doctor_say(f->advice, "raise LimitNOFILE of the service (systemctl edit callsignd), or "
-                              "lower http-connections; then restart it");
+        if (doctor_is_pod(d, l->url)) {
+            doctor_say(f->advice, "raise the limit of the container runtime");
+        } else {
+            doctor_say(f->advice, "raise LimitNOFILE of the service (systemctl edit callsignd)");
+        }
+        doctor_add(f->advice, ", or lower http-connections; then restart it");
         doctor_add_job(d, f->command, DOCTOR_START, l->url);
     }
     if (growth(l, DOCTOR_LINES_DROPPED) > 0) {

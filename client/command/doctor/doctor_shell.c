@@ -5,6 +5,7 @@
  * callsignd of the Debian package, with its files in /etc/callsignd and /var/lib/callsignd, and is
  * reached with ssh as root, or with sudo on a loopback address. Replicas that deploy/local-cluster
  * started from the current folder are known by their ports, and get commands of that program.
+ * Pods get commands of kubectl (doctor_pod.c).
  */
 #include <inttypes.h>
 #include <stdarg.h>
@@ -170,6 +171,7 @@ void doctor_look_around(struct doctor *d)
                                              "/usr/local/share/callsignd/make-certificates"};
 
     find_locals(d);
+    doctor_find_own_pod(d);
     d->sudo = geteuid() != 0;
     for (size_t i = 0; i < sizeof(certifiers) / sizeof(certifiers[0]); i++) {
         if (d->certifier == NULL && access(certifiers[i], X_OK) == 0) {
@@ -264,6 +266,9 @@ void doctor_add_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], enum 
     const struct doctor_local *local = find_local(d, address, &id);
 
     begin_command(command);
+    if (doctor_add_pod_job(d, command, job, address)) {
+        return;
+    }
     if (local != NULL) {
         add_local(command, jobs[job].local, local->folder, id);
     } else {
@@ -315,6 +320,10 @@ void doctor_add_rejoin(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
 {
     char text[DOCTOR_TEXT_MAX] = "";
 
+    if (doctor_is_pod(d, rejoin->peer_address)) {
+        doctor_add_job(d, command, DOCTOR_AFRESH, rejoin->peer_address); /* it adds itself */
+        return;
+    }
     /* Get the invitation before changing the host. A pipe keeps it out of the process list. */
     begin_command(command);
     doctor_add(command, "invitation=$(callsign member invite");

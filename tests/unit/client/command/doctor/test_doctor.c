@@ -620,6 +620,84 @@ static void advises_a_managed_cluster(void **state)
                  "10.0.0.3 --http-port 9000 && systemctl start callsignd'");
 }
 
+/* The first pod is reached through a forwarded port. */
+static void make_pods(bool is_chart)
+{
+    make_healthy();
+    for (unsigned i = 0; i < 3; i++) {
+        struct doctor_look *l = &d.looks[i];
+
+        l->managed = is_chart;
+        if (i > 0) {
+            (void)snprintf(l->url, sizeof(l->url), "https://cs-%u.cs-peers.shop.svc:8101", i);
+        }
+        for (unsigned m = 0; m < 3; m++) {
+            (void)snprintf(l->first.cluster.members[m].peer_address, CALLSIGN_ADDRESS_MAX,
+                           "cs-%u.cs-peers.shop.svc:7101", m);
+        }
+    }
+}
+
+static void writes_commands_for_pods(void **state)
+{
+    static const char *const logs[][2] = {
+        {"http://127.0.0.1:8101", "kubectl -n shop logs --tail 20 cs-0"},
+        {"callsign-2.callsign-peers:7101", "kubectl logs --tail 20 callsign-2"},
+        {"a-10.b.c.svc.cluster.local:7101", "kubectl -n c logs --tail 20 a-10"},
+        {"https://cs.shop.svc:8101", "kubectl -n shop logs --tail 20 service/cs"},
+    };
+    const struct doctor_rejoin rejoin = {"cs-1.cs-peers:7101", "cs-1.cs-peers:8101", NULL, 2};
+    char command[DOCTOR_TEXT_MAX] = "";
+
+    (void)state;
+    make_pods(true);
+    doctor_add_rejoin(&d, command, &rejoin);
+    assert_ptr_equal(strstr(command, "kubectl exec cs-1 "), command);
+    for (size_t i = 0; i < sizeof(logs) / sizeof(logs[0]); i++) {
+        for (enum doctor_job job = DOCTOR_START; job < DOCTOR_JOBS_N; job++) {
+            command[0] = '\0';
+            doctor_add_job(&d, command, job, logs[i][0]);
+            assert_non_null(strstr(command, "kubectl "));
+            assert_null(strstr(command, "ssh"));
+            assert_null(strstr(command, "systemctl"));
+            if (job == DOCTOR_LOG) {
+                assert_string_equal(command, logs[i][1]);
+            }
+        }
+    }
+    assert_false(doctor_is_pod(&d, "db-1.prod.svc.example.com:7101"));
+    assert_false(doctor_is_pod(&d, "https://cs:8101"));
+    d.is_in_kubernetes = true;
+    assert_true(doctor_is_pod(&d, "https://cs:8101"));
+    assert_false(doctor_is_pod(&d, "https://localhost:8101"));
+    d.own_pod = "cs-1";
+    assert_true(doctor_is_pod(&d, "https://localhost:8101"));
+    d.looks[1].first.metrics[DOCTOR_OPEN_FILES] = d.looks[1].first.metrics[DOCTOR_MAX_FILES] = 9;
+    expect("files_short", DOCTOR_WARNING, "container runtime");
+}
+
+static void lose_two_volumes(bool is_chart)
+{
+    make_pods(is_chart);
+    for (unsigned i = 0; i < 3; i++) {
+        struct callsign_cluster *c = &d.looks[i].first.cluster;
+
+        c->leader_id = 0;
+        if (i > 0) {
+            (void)snprintf(c->why, sizeof(c->why), "callsignd recover on replica 1 continues");
+        }
+    }
+}
+
+static void advises_pods_that_lost_their_volumes(void **state)
+{
+    (void)state;
+    lose_two_volumes(true);
+    expect("majority_lost", DOCTOR_BROKEN, "--set recover.survivor=0,recover.clusterId=c1");
+    lose_two_volumes(false);
+    expect("majority_lost", DOCTOR_BROKEN, "kubectl -n shop exec cs-0 -- callsignd inspect");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -642,6 +720,8 @@ int main(void)
         cmocka_unit_test(names_the_clock_that_differs),
         cmocka_unit_test(finds_keys_of_former_members),
         cmocka_unit_test(advises_a_managed_cluster),
+        cmocka_unit_test(writes_commands_for_pods),
+        cmocka_unit_test(advises_pods_that_lost_their_volumes),
         cmocka_unit_test(reads_a_page_of_metrics),
         cmocka_unit_test(finds_the_address_of_a_member),
     };
