@@ -178,7 +178,7 @@ static void put_setting(struct buf *out, const char *name, const char *value)
     }
 }
 
-/* Returns the option that a line sets, in any spelling that the daemon accepts, or CONFIG_VALUES_N. */
+/* Returns the option that a line sets, in any accepted spelling, or CONFIG_VALUES_N. */
 static enum config_option find_line_option(const char *line)
 {
     const char *start = line + strspn(line, " \t");

@@ -192,7 +192,7 @@ static bool has_invited_ca(const struct setup *s)
     return memcmp(pin, s->invitation.pin, sizeof pin) == 0;
 }
 
-/* Accepts a directory that is not empty if it is prepared, or an interrupted attempt has left it. */
+/* Accepts a directory that is not empty if it is prepared, or from an interrupted attempt. */
 static bool check_content(struct setup *s)
 {
     const bool has_ca = read_ca(s, &s->welcome.ca, s->cluster);

@@ -163,7 +163,7 @@ enum setup_outcome {
  * until the server closes the connection. Sets `why` unless the result is SETUP_RESPONDED. */
 enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
                                  struct buf *response);
-/* Like setup_request(), but sends no secret. SETUP_RESPONDED means that the server is a replica and,
+/* Like setup_request(), but sends no secret. SETUP_RESPONDED: the server is a replica and,
  * unless `pin` is NULL, has a certificate of that CA. */
 enum setup_outcome setup_probe(struct setup *s, const char *address, const uint8_t *pin);
 
