@@ -113,6 +113,7 @@ struct config {
     bool require_leases;
     uint32_t modules_max_mib;
     bool accept_data_loss;
+    uint32_t stop_wait_s;
     char *audit_log; /* "" if not set */
     enum log_level log_level;
     bool insecure;
