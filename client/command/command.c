@@ -44,6 +44,7 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_MEMBER_ADD:
     case OPTIONS_MEMBER_REMOVE:
     case OPTIONS_MEMBER_LEAD:
+    case OPTIONS_KUBERNETES_SHRINK:
         return "member list";
     case OPTIONS_NODE_UP:
     case OPTIONS_NODE_KEEP:
@@ -55,6 +56,8 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_ENV_REMOVE:
         return "env list";
     case OPTIONS_SNAPSHOT_RESTORE:
+    case OPTIONS_KUBERNETES_PREPARE:
+    case OPTIONS_KUBERNETES_RESTORE:
         return "status";
     default:
         return "get";
@@ -516,6 +519,10 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_STATUS] = command_status,
         [OPTIONS_HEALTH] = command_health,
         [OPTIONS_DOCTOR] = command_doctor,
+        [OPTIONS_KUBERNETES_PREPARE] = command_kubernetes_prepare,
+        [OPTIONS_KUBERNETES_PUBLISH] = command_kubernetes_publish,
+        [OPTIONS_KUBERNETES_SHRINK] = command_kubernetes_shrink,
+        [OPTIONS_KUBERNETES_RESTORE] = command_kubernetes_restore,
         [OPTIONS_VERSION_COMMAND] = command_version,
         [OPTIONS_HELP_COMMAND] = NULL, /* options_parse() handles this command */
     };

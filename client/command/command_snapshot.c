@@ -404,13 +404,37 @@ static enum callsign_result send_file(struct command_state *r, int fd,
     return CALLSIGN_DONE;
 }
 
+static int is_complete_backup(const struct dirent *e)
+{
+    return fnmatch(SERIES, e->d_name, 0) == 0;
+}
+
+/* Opens a file, or the newest backup in a directory of `save --keep`. Returns -1 with errno. */
+static int open_newest(const char *path)
+{
+    struct dirent **found = NULL;
+    const int count = scandir(path, &found, is_complete_backup, alphasort);
+    char newest[PATH_MAX + NAME_MAX + 1];
+
+    if (count > 0) {
+        (void)snprintf(newest, sizeof(newest), "%s/%s", path, found[count - 1]->d_name);
+        command_warn("the newest backup", newest);
+        path = newest;
+    }
+    for (int i = 0; i < count; i++) {
+        free(found[i]);
+    }
+    free(found);
+    return open(path, O_RDONLY | O_CLOEXEC);
+}
+
 /* A damaged backup is not sent. */
 enum callsign_result command_snapshot_restore(struct command_state *r)
 {
     struct backup_file file;
     enum callsign_result result;
     char why[WHY_MAX];
-    int fd = open(r->o->name, O_RDONLY | O_CLOEXEC);
+    int fd = open_newest(r->o->name);
 
     if (fd < 0) {
         return command_fail_here(r, r->o->name, strerror(errno));

@@ -116,4 +116,9 @@ enum callsign_result command_snapshot_save(struct command_state *r);
 enum callsign_result command_snapshot_restore(struct command_state *r);
 enum callsign_result command_snapshot_inspect(struct command_state *r);
 
+enum callsign_result command_kubernetes_prepare(struct command_state *r);
+enum callsign_result command_kubernetes_publish(struct command_state *r);
+enum callsign_result command_kubernetes_shrink(struct command_state *r);
+enum callsign_result command_kubernetes_restore(struct command_state *r);
+
 #endif

@@ -6,7 +6,8 @@
      ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN) |              \
      ON(ENV_REMOVE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |                       \
      ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) | ON(TOKEN_CREATE) |         \
-     ON(TOKEN_REVOKE) | ON(CA_ROTATE))
+     ON(TOKEN_REVOKE) | ON(CA_ROTATE) | ON(KUBERNETES_PREPARE) | ON(KUBERNETES_SHRINK) |           \
+     ON(KUBERNETES_RESTORE))
 #define ON_FINDS                                                                                   \
     (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
      ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) |               \

@@ -84,6 +84,14 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_STATUS] = {"status", NULL, "", 0, 0, "show the cluster, as seen by one replica"},
     [OPTIONS_HEALTH] = {"health", NULL, "", 0, 0, "print the health, and return it as exit status"},
     [OPTIONS_DOCTOR] = {"doctor", NULL, "", 0, 0, "find problems, and show how to fix them"},
+    [OPTIONS_KUBERNETES_PREPARE] = {"kubernetes", "prepare", "NAME DIR [KIND=ID...]", 2, 4,
+                                    "Helm chart: store credentials, permit a bootstrap"},
+    [OPTIONS_KUBERNETES_PUBLISH] = {"kubernetes", "publish", "NAME DIR ENDPOINTS", 3, 3,
+                                    "Helm chart: keep the Secrets current"},
+    [OPTIONS_KUBERNETES_SHRINK] = {"kubernetes", "shrink", "NAME COUNT", 2, 2,
+                                   "Helm chart: remove members before their pods"},
+    [OPTIONS_KUBERNETES_RESTORE] = {"kubernetes", "restore", "NAME FILE ID", 3, 3,
+                                    "Helm chart: restore a backup, once for each ID"},
     [OPTIONS_SANDBOX] = {"sandbox", NULL, "COMMAND...", 0, OPTIONS_ARGUMENTS_ANY,
                          "a test cluster with faults: see sandbox --help"},
     [OPTIONS_VERSION_COMMAND] = {"version", NULL, "", 0, 0,
@@ -351,7 +359,7 @@ const struct options_spec options_specs[] = {
     {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
      "restore: also if names are registered; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},
-    {"above", "REVISION", ON(SNAPSHOT_RESTORE), set_above, 0,
+    {"above", "REVISION", ON(SNAPSHOT_RESTORE) | ON(KUBERNETES_RESTORE), set_above, 0,
      "the highest revision that may have been used; the\nnew one is higher, whatever the clocks "
      "show"},
     {"expires", "DURATION", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,

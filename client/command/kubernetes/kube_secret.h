@@ -1,0 +1,38 @@
+/*
+ * kube_secret.h - reads and changes a Secret of Kubernetes.
+ *
+ * Changes apply together, and only to the version that was read. Errors are those of kube_api.h.
+ *
+ * Threads: one. Memory: a few times KUBE_API_BYTES_MAX.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_KUBE_SECRET_H
+#define CALLSIGN_CLIENT_COMMAND_KUBE_SECRET_H
+
+#include "client/command/kubernetes/kube_api.h"
+
+struct kube_secret {
+    struct kube_object object;
+    struct text_buf changes; /* members of a JSON object */
+};
+
+/* The Secret has the name PREFIX-SUFFIX. */
+void kube_secret_init(struct kube_secret *s, const char *prefix, const char *suffix);
+void kube_secret_fini(struct kube_secret *s);
+
+/* Reads the Secret, and discards unsaved changes. Creates an empty Secret if there is none. */
+bool kube_secret_load(struct kube_secret *s, struct callsign_answer *answer);
+
+/* These see the Secret as it was last loaded or saved. */
+bool kube_secret_has(const struct kube_secret *s, const char *key);
+bool kube_secret_equals(const struct kube_secret *s, const char *key, const void *bytes, size_t n);
+
+/* Note a change for kube_secret_save(), unless it would have no effect. */
+void kube_secret_set(struct kube_secret *s, const char *key, const void *bytes, size_t n);
+void kube_secret_set_string(struct kube_secret *s, const char *key, const char *value);
+void kube_secret_remove(struct kube_secret *s, const char *key);
+
+/* Sends the changes, if there are any. The result is CALLSIGN_UNAVAILABLE if another client has
+ * changed the Secret, and CALLSIGN_UNKNOWN if the changes may have been stored. */
+bool kube_secret_save(struct kube_secret *s, struct callsign_answer *answer);
+
+#endif
