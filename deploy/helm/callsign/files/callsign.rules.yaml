@@ -1,0 +1,210 @@
+# Alerts for callsign. Check with: promtool check rules callsign.rules.yaml
+# and promtool test rules *.test.yaml
+#
+# They expect the replicas of one cluster under one job, "callsign":
+#   scrape_configs:
+#     - job_name: callsign
+#       static_configs: [{targets: ['10.0.0.1:8101', '10.0.0.2:8101', '10.0.0.3:8101']}]
+# and where the replicas have tokens also, so that the token is sent encrypted:
+#       scheme: https
+#       tls_config: {ca_file: ca.crt}
+#       authorization: {credentials_file: prometheus.token}
+#
+# page: requests fail now, or will fail after one more fault.
+# ticket: an operator should look at it within a day.
+groups:
+  - name: callsign
+    rules:
+      - alert: CallsignNoLeader
+        expr: max by (job) (callsign_has_leader) == 0
+        for: 10s
+        labels: {severity: page}
+        annotations:
+          summary: No replica of {{ $labels.job }} knows a leader; writes and linearizable reads are refused.
+          action: >-
+            A majority of the replicas has to be up and to reach each other. See which are
+            down with "callsign status" against each, and docs/operations/troubleshooting.md.
+      - alert: CallsignReplicaDown
+        expr: up{job="callsign"} == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: Replica {{ $labels.instance }} does not answer.
+          action: Look at its log and its exit status. With three replicas, the service stops after one more fault.
+      - alert: CallsignReplicaWithoutLeader
+        expr: callsign_has_leader == 0 and on (job) max by (job) (callsign_has_leader) == 1
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} knows no leader, but others do.
+          action: It has no connection to the others, or lost its data and is catching up. "callsign status" with its address shows the reason.
+      - alert: CallsignReplicaStale
+        expr: callsign_is_stale == 1 and callsign_has_leader == 1
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} has a leader, but is not up to date.
+          action: Check its disk and its link to the leader.
+      - alert: CallsignPeersMissing
+        expr: callsign_peers_connected < on (job) group_left () (count by (job) (up{job="callsign"}) - 1)
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} has links to only {{ $value }} other replicas.
+          action: Check the peer port between the replicas, and their certificates.
+      - alert: CallsignLeaderChanges
+        expr: increase(callsign_leader_changes_total[10m]) > 3
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} saw {{ $value | humanize }} changes of leader within 10 minutes.
+          action: >-
+            The election timeout is too short for the network, the disks or the load between the
+            replicas: look at callsign_loop_stall_max_seconds and the round trip.
+      - alert: CallsignReplicaBehind
+        expr: >-
+          max by (job) (callsign_applied_index) - on (job) group_right () callsign_applied_index > 20000
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} is {{ $value }} log entries behind.
+          action: Its disk or its network is too slow for the load. Only stale reads are still fast there.
+      - alert: CallsignOutcomesUnknown
+        expr: increase(callsign_outcomes_unknown_total[5m]) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} keeps returning 504 outcome_unknown.
+          action: This is normal for a moment after a leader died, but not for ten minutes. Check its network links and its disk.
+      - alert: CallsignRefusesWork
+        expr: increase(callsign_refused_overloaded_total[5m]) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: Replica {{ $labels.instance }} refuses requests, because too many are waiting.
+          action: Find the client that sends most requests, or use faster disks and CPUs.
+      - alert: CallsignServerErrors
+        expr: >-
+          sum by (job, instance) (rate(callsign_http_requests_total{status="5xx"}[5m]))
+          / sum by (job, instance) (rate(callsign_http_requests_total[5m])) > 0.01
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: Replica {{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests with 5xx.
+          action: '"callsign status" with its address shows whether it knows a leader. Its log has other reasons.'
+      - alert: CallsignWritesSlow
+        expr: >-
+          histogram_quantile(0.99, sum by (job, instance, le)
+          (rate(callsign_http_request_duration_seconds_bucket{kind="write"}[5m]))) > 0.1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The slowest 1% of the writes at {{ $labels.instance }} take {{ $value | humanizeDuration }}.
+          action: The disk (synced writes) or the network between the replicas has become slow.
+      - alert: CallsignStalls
+        expr: callsign_loop_stall_max_seconds > 0.1 and changes(callsign_loop_stall_max_seconds[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The core thread of {{ $labels.instance }} was blocked for {{ $value | humanizeDuration }}.
+          action: The machine had no free CPU, or is swapping. If this lasts longer than the election timeout, the replica loses its leadership.
+      - alert: CallsignDiskLow
+        expr: callsign_storage_space > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: The disk of {{ $labels.instance }} has little or no space left.
+          action: Free some space. Until then this replica leads only if no other one can, and then refuses writes.
+      - alert: CallsignDiskSlow
+        expr: >-
+          histogram_quantile(0.99, sum by (job, instance, le)
+          (rate(callsign_storage_write_duration_seconds_bucket[5m]))) > 0.05
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The slowest 1% of the synced writes at {{ $labels.instance }} take {{ $value | humanizeDuration }}.
+          action: Every write waits for the disks of a majority. Find out which other programs use this disk.
+      - alert: CallsignSnapshotsOverdue
+        expr: callsign_applied_index - callsign_snapshot_index > 200000
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The newest snapshot of {{ $labels.instance }} is {{ $value }} log entries old.
+          action: >-
+            Its log grows and its restarts take longer. Check its free disk space, and whether
+            --snapshot-threshold is meant to be so large.
+      - alert: CallsignAlmostFull
+        expr: max by (job) (callsign_names_bytes / callsign_names_max_bytes) > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The names of {{ $labels.job }} take {{ $value | humanizePercentage }} of --names-max-mib; at 100% new names are refused.
+          action: Find the client that registers names and does not remove them, with "callsign list" or the console.
+      - alert: CallsignBackupOld
+        expr: time() - (max by (job) (max_over_time(callsign_backup_timestamp_seconds[14d])) > 0) > 172800
+        labels: {severity: ticket}
+        annotations:
+          summary: The last backup of callsign was taken {{ $value | humanizeDuration }} ago.
+          action: Find out why "callsign snapshot save" has not run since. If there never was a backup, there is no alert.
+      - alert: CallsignFilesShort
+        expr: process_open_fds{job="callsign"} / process_max_fds{job="callsign"} > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open file limit.
+          action: Raise LimitNOFILE of the service, or lower --http-connections.
+      - alert: CallsignStreamsShort
+        # Two replicas that respond are taken for three of which one is down.
+        expr: >-
+          sum by (job) (callsign_http_streams) / min by (job) (callsign_http_streams_max)
+          / clamp_min(count by (job) (callsign_http_streams_max) - 1, 2) > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --watch-streams.
+          action: Raise the option on each replica, and the limit of open files with it.
+      - alert: CallsignConnectionsShort
+        expr: >-
+          sum by (job) (callsign_http_connections - callsign_http_streams)
+          / min by (job) (callsign_http_connections_max)
+          / clamp_min(count by (job) (callsign_http_connections_max) - 1, 2) > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --http-connections.
+          action: Raise the option on each replica, and the limit of open files with it.
+      - alert: CallsignCertificateEnds
+        expr: >-
+          min by (job, instance) ({__name__=~"callsign_(http|peer)_certificate_expiry_seconds"} > 0)
+          < time() + 14 * 86400
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: A certificate of {{ $labels.instance }} expires within two weeks.
+          action: Replace the file and send SIGHUP to the replica.
+      - alert: CallsignClockDiffers
+        # A replica whose clock differs from those of more than half of its peers.
+        expr: avg by (job, instance) (abs(callsign_peer_clock_offset_seconds) > bool 5) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The clock of {{ $labels.instance }} differs from those of the other replicas by more than 5 s.
+          action: Synchronize the clocks, because tokens and certificates expire by them. "callsign doctor" shows the difference.
+      - alert: CallsignReloadFailed
+        expr: callsign_http_reload_failed == 1 or callsign_peer_reload_failed == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.instance }} still uses old certificates or tokens.
+          action: Correct the file that its log names, and send SIGHUP again.
+      - alert: CallsignTokensDiffer
+        expr: max by (job) (callsign_tokens_digest) != min by (job) (callsign_tokens_digest)
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The replicas of {{ $labels.job }} accept different tokens.
+          action: Copy the right file to all replicas, and send them SIGHUP.
+      - alert: CallsignLogLost
+        expr: increase(callsign_log_lines_dropped_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: The log of {{ $labels.instance }} is read too slowly, and lines are lost.
+          action: Check the program that reads its standard error, such as journald.

@@ -1,0 +1,93 @@
+# docs/operations/kubernetes.md describes the procedures.
+
+# An image built from deploy/container/Dockerfile.
+image:
+  repository: callsign
+  tag: ""  # empty: the appVersion of the chart
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# 3, 5 or 7.
+replicas: 3
+
+# Options of callsignd, without the dashes. names-max-mib must fit the limit of memory: see "Memory"
+# in docs/operations/setup.md.
+options:
+  names-max-mib: 96
+
+# More host names for the certificates of the replicas.
+httpNames: []
+clusterDomain: cluster.local
+
+# How long a pod that is to stop keeps serving while another voter is missing.
+stopWaitSeconds: 86400
+
+# Of each replica.
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+  limits: {memory: 1Gi}
+# Of each other container.
+helperResources:
+  requests: {cpu: 10m, memory: 16Mi}
+  limits: {memory: 128Mi}
+
+# The volume of each replica. Kubernetes does not let an upgrade change these values.
+storage:
+  size: 4Gi
+  className: ""  # empty: the default class
+
+backup:
+  enabled: false
+  schedule: "17 3 * * *"
+  keep: 14
+  size: 16Gi
+  className: ""
+  existingClaim: ""  # use this claim, and create none
+
+# Objects for the Prometheus operator.
+monitoring:
+  serviceMonitor: false
+  rules: false
+  interval: 15s
+  labels: {}
+
+# Lets only replicas reach the peer port.
+networkPolicy:
+  enabled: true
+
+# An application that holds the lock "example".
+example:
+  enabled: false
+
+# For all pods. Where the platform assigns the ids, as OpenShift does, set the three to null.
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  runAsNonRoot: true
+  seccompProfile: {type: RuntimeDefault}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# For the replicas. "required" needs one node for each of them.
+antiAffinity: preferred
+podAnnotations: {}
+
+# The following requests discard data. Each takes effect once, and can then stay in the values.
+
+# After the loss of a majority: the cluster with this id continues with the data of one pod.
+recover:
+  clusterId: ""
+  survivor: ""  # the number in the name of the pod
+
+# Replaces all names by those of a backup. The id is any word that was not used before.
+restore:
+  id: ""
+  file: ""  # in the volume of the backups; empty: the newest
+  above: ""  # as in `callsign snapshot restore --above`
+
+# After the loss of all volumes: begins without names. The id is any word that was not used before.
+startOver:
+  id: ""
