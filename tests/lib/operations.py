@@ -8,7 +8,8 @@ import pytest
 
 import cluster as clusters
 
-PAGES = sorted((clusters.TOP / "docs/operations").glob("*.md"))
+KUBERNETES_PAGE = clusters.TOP / "docs/operations/kubernetes.md"  # see tests/kubernetes
+PAGES = sorted(set((clusters.TOP / "docs/operations").glob("*.md")) - {KUBERNETES_PAGE})
 LUNATIC_PAGE = clusters.TOP / "docs/operations/lunatic.md"  # run by tests/lunatic
 
 READY = """
