@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
+import api
 import cluster as clusters
 
 CHART = clusters.TOP / "deploy/helm/callsign"
@@ -70,7 +71,8 @@ def test_commands_say_what_they_need(line: str, reason: str) -> None:
 
 def test_a_restore_from_a_directory_takes_the_newest_complete_backup(folder: Path) -> None:
     def succeed(*words: str | Path) -> str:
-        done = callsign(*words, f"--endpoint={replica.url}", f"--timeout={clusters.WAIT_S}")
+        done = callsign(*words, f"--endpoint={api.HOST}:{replica.http_port}",
+                        f"--timeout={clusters.WAIT_S}")
         assert done.returncode == 0, done.stderr
         return done.stdout
 
