@@ -1,7 +1,7 @@
 /*
  * States
  *   STARTING  run, until the loop runs
- *   RUNNING   on_signal -> delay_stop -> begin_drain
+ *   RUNNING   on_signal -> replica_delay_stop -> begin_drain
  *   DRAINING  the front answers open requests, and leadership is transferred;
  *             maybe_close -> close_core
  *   CLOSING   on_core_closed -> peers_stop -> on_peers_stopped -> handles closed
@@ -48,6 +48,9 @@ static enum err hand_over_frame(struct replica *r, uint64_t from, const struct f
     if (f->type == FRAME_HOST) {
         return replica_on_host(r, f);
     }
+    if (f->type == FRAME_STOP) {
+        return replica_on_stop(r, from, f);
+    }
     return core_on_frame(&r->core, from, f);
 }
 
@@ -87,6 +90,7 @@ static void on_inbound(void *data, uint64_t id, bool up)
 
     if (!up && r->state != CLOSING) {
         r->link_lost_ms = uv_now(&r->loop);
+        replica_forget_report(r, id);
         core_on_link_down(&r->core, id, false);
     }
 }
@@ -329,7 +333,7 @@ static void on_beat(uv_timer_t *handle)
     replica_reload_beat(r);
     replica_duties_beat(r);
     notify_beat(&r->notify, uv_now(&r->loop));
-    if (r->state == RUNNING && r->stop_ms != 0 && uv_now(&r->loop) >= r->stop_ms) {
+    if (r->state == RUNNING && replica_stop_beat(r)) {
         begin_drain(r);
     }
 }
@@ -420,7 +424,7 @@ static void front_stopped(void *data)
 
 static void begin_drain(struct replica *r)
 {
-    r->begins_again = r->begins_again && r->stop_ms == 0;
+    r->begins_again = r->begins_again && r->stop.earliest_ms == 0;
     if (!r->begins_again) {
         notify_state(&r->notify, "STOPPING=1");
     }
@@ -428,23 +432,6 @@ static void begin_drain(struct replica *r)
     service_set_draining(r->service);
     core_drain(&r->core);
     r->front->stop(r->front->front, front_stopped, r);
-}
-
-/* In a rolling restart, the clients of the previous replica may still be moving: first their leases
- * and then their watches. Returns whether this replica keeps serving until they are done. A second
- * signal ends the delay. */
-static bool delay_stop(struct replica *r)
-{
-    const uint64_t now_ms = uv_now(&r->loop);
-    const uint64_t moved_ms = r->link_lost_ms + 2 * (uint64_t)core_spread_ms(&r->core);
-
-    if (r->stop_ms != 0 || r->link_lost_ms == 0 || moved_ms <= now_ms) {
-        return false;
-    }
-    r->stop_ms = moved_ms;
-    log_event(LOG_INFO, "stop_delayed", "delay_ms=%" PRIu64 " why=%s", moved_ms - now_ms,
-              LOG_Q("the clients of another replica are still moving"));
-    return true;
 }
 
 static void on_signal(uv_signal_t *handle, int number)
@@ -456,7 +443,7 @@ static void on_signal(uv_signal_t *handle, int number)
         return;
     }
     log_event(LOG_INFO, "stopping", "signal=%d", number);
-    if (!delay_stop(r)) {
+    if (!replica_delay_stop(r)) {
         begin_drain(r);
     }
 }

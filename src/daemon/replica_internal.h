@@ -88,6 +88,20 @@ struct replica_duties {
     uint64_t logged_ms;
 };
 
+/* replica_stop.c */
+struct replica_report {
+    uint64_t id; /* the voter that sent it, or 0 in a free slot */
+    uint8_t flags;
+};
+
+struct replica_stop {
+    uint64_t earliest_ms; /* 0 until a signal arrives */
+    uint64_t latest_ms;   /* end of the wait for other voters */
+    uint64_t needed_ms;   /* when the cluster last needed this replica, or 0 */
+    uint64_t logged_ms;
+    struct replica_report reports[CONSENSUS_MEMBERS_MAX];
+};
+
 enum replica_state { STARTING, RUNNING, DRAINING, CLOSING };
 
 struct replica {
@@ -113,7 +127,7 @@ struct replica {
     enum storage_space space;
     uint64_t space_checked_ms;
     uint64_t link_lost_ms; /* when a link from another replica last ended, or 0 */
-    uint64_t stop_ms;      /* when a delayed stop begins, or 0 */
+    struct replica_stop stop;
     struct net net;
     struct peers *peers;
     struct greeting greeting;   /* the greeting last sent to the other replicas */
@@ -252,6 +266,14 @@ void replica_reload_beat(struct replica *r);
 void replica_catch_signals(void);
 /* Whether there was a SIGHUP since replica_catch_signals(). */
 bool replica_reload_wanted(void);
+/* replica_stop.c: call it after SIGTERM or SIGINT. Returns whether the replica keeps serving. */
+bool replica_delay_stop(struct replica *r);
+/* Call it on each beat. Returns whether a delayed stop begins now. */
+bool replica_stop_beat(struct replica *r);
+/* Handles STOP. ERR_MALFORMED: the payload is empty. */
+enum err replica_on_stop(struct replica *r, uint64_t from, const struct frame *f);
+/* Forgets what `id` has reported in STOP, because its link has ended. */
+void replica_forget_report(struct replica *r, uint64_t id);
 /* replica_members.c: adds and removes links when the members change. */
 void replica_sync_members(struct replica *r);
 /* replica_hosts.c: gives the links the saved IP address of peer `id`, whose host name is in

@@ -66,6 +66,7 @@ enum frame_type {
     FRAME_CLOCK = 52, /* "what time is it?" (daemon/replica_clocks.c) */
     FRAME_CLOCK_RESULT = 53,
     FRAME_HOST = 54,        /* where the sender has reached a member (daemon/replica_hosts.c) */
+    FRAME_STOP = 55,        /* whether the sender serves or stops (daemon/replica_stop.c) */
     FRAME_MODULE_READ = 56, /* modules of lunatic nodes: "send me a part" (modstore_fetch.c) */
     FRAME_MODULE_PART = 57,
     FRAME_MODULE_KEEP = 58, /* "have this module on disk, and say so" */
