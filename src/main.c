@@ -17,6 +17,7 @@
 #include "daemon/replica.h"
 #include "http/server/server.h"
 #include "http/token.h"
+#include "setup/pod.h"
 #include "setup/setup.h"
 #include "storage/storage.h"
 
@@ -214,6 +215,26 @@ static int make_token(char **words)
     return EXIT_SUCCESS;
 }
 
+/* callsignd pod-secret DIR */
+static int make_pod_secret(char **words)
+{
+    if (words[0] == NULL || words[0][0] == '-' || words[1] != NULL) {
+        return print_usage("pod-secret DIR", asks_for_help(words[0]));
+    }
+    return pod_secret_make(words[0]);
+}
+
+/* Must be called before a log is opened. */
+static void prepare_process(void)
+{
+    signal(SIGPIPE, SIG_IGN);
+    /* A write beyond the limit of the file size shall fail like other writes. */
+    signal(SIGXFSZ, SIG_IGN);
+    /* libuv's pool encodes snapshots and does blocking file operations. With the default of 4
+     * threads, these jobs could wait for each other. */
+    setenv("UV_THREADPOOL_SIZE", "8", 0);
+}
+
 int main(int argc, char **argv, char **envp)
 {
     struct config config;
@@ -221,6 +242,7 @@ int main(int argc, char **argv, char **envp)
     struct front front = {.config = &config};
     struct replica_front port = {front_start, front_stop, front_free, front_reload, &front};
     bool recover = argc >= 2 && strcmp(argv[1], "recover") == 0;
+    enum config_action action;
     int rc;
 
     standard_occupy();
@@ -233,10 +255,18 @@ int main(int argc, char **argv, char **envp)
     if (argc >= 2 && (strcmp(argv[1], "init") == 0 || strcmp(argv[1], "join") == 0)) {
         return setup_main(argc - 1, argv + 1);
     }
-    if (recover) {
-        argv++;
+    if (argc >= 2 && strcmp(argv[1], "pod-secret") == 0) {
+        return make_pod_secret(argv + 2);
     }
-    switch (config_parse(argv, envp, &config, why, sizeof why)) {
+    prepare_process();
+    if (argc >= 2 && strcmp(argv[1], "pod") == 0) {
+        action = pod_prepare(argv + 1, envp, &config, why, sizeof why);
+    } else if (recover) {
+        action = config_parse(argv + 1, envp, &config, why, sizeof why);
+    } else {
+        action = config_parse(argv, envp, &config, why, sizeof why);
+    }
+    switch (action) {
     case CONFIG_EXIT_OK:
         return EXIT_SUCCESS;
     case CONFIG_EXIT_USAGE:
@@ -252,12 +282,6 @@ int main(int argc, char **argv, char **envp)
         keystore_name_files(&config);
         break;
     }
-    signal(SIGPIPE, SIG_IGN);
-    /* A write beyond the limit of the file size shall fail like other writes. */
-    signal(SIGXFSZ, SIG_IGN);
-    /* libuv's pool encodes snapshots and does blocking file operations. With the default of 4
-     * threads, these jobs could wait for each other. */
-    setenv("UV_THREADPOOL_SIZE", "8", 0);
     log_set_level(config.log_level);
     log_start();
     warn_of_literals(&config);

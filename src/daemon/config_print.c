@@ -137,18 +137,22 @@ static void help_option(FILE *out, const struct config_spec *spec)
 
 void config_help(FILE *out)
 {
-    (void)fputs("Usage: callsignd [OPTION]...\n"
-                "       callsignd init --address HOST\n"
-                "       callsignd join INVITATION --address HOST\n"
-                "       callsignd token new FILE NAME ROLE [BINDING]...\n"
-                "       callsignd inspect DIR\n"
-                "       callsignd recover [OPTION]...\n"
-                "Runs one replica of callsign, the fault-tolerant registry of process names.\n"
-                "Without options it is a cluster of one on the loopback interface.\n"
-                "init and join prepare a replica of a secure cluster: see callsignd init --help.\n"
-                "token new creates a token; inspect shows the content of a data directory and\n"
-                "its faults; recover makes a replica continue alone if the majority is lost.\n\n",
-                out);
+    (void)fputs(
+        "Usage: callsignd [OPTION]...\n"
+        "       callsignd init --address HOST\n"
+        "       callsignd join INVITATION --address HOST\n"
+        "       callsignd token new FILE NAME ROLE [BINDING]...\n"
+        "       callsignd inspect DIR\n"
+        "       callsignd recover [OPTION]...\n"
+        "       callsignd pod --help\n"
+        "       callsignd pod-secret DIR\n"
+        "Runs one replica of callsign, the fault-tolerant registry of process names.\n"
+        "Without options it is a cluster of one on the loopback interface.\n"
+        "init and join prepare a replica of a secure cluster: see callsignd init --help.\n"
+        "token new creates a token; inspect shows the content of a data directory and\n"
+        "its faults; recover makes a replica continue alone if the majority is lost.\n"
+        "pod runs one of a numbered set of replicas; pod-secret makes their credentials.\n\n",
+        out);
     for (int i = 0; i < CONFIG_OPTIONS_N; i++) {
         help_option(out, &config_specs[i]);
     }

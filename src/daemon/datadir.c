@@ -360,6 +360,25 @@ enum err datadir_check(const char *path, const struct datadir_identity *identity
     return err;
 }
 
+bool datadir_awaits_cluster(const char *path, const struct datadir_identity *identity)
+{
+    struct datadir *d = new_datadir(path, identity);
+    enum err err = ERR_STORAGE;
+    bool found = false;
+    bool awaits;
+
+    d->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (d->fd >= 0) {
+        err = look_for_log(d);
+    }
+    if (err == ERR_OK) {
+        err = datadir_identity_read(d, &found);
+    }
+    awaits = err == ERR_OK && !d->founded && (found || d->fresh);
+    datadir_close(d);
+    return awaits;
+}
+
 void datadir_close(struct datadir *d)
 {
     if (d == NULL) {

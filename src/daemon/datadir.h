@@ -75,6 +75,10 @@ enum err datadir_open(const char *path, const struct datadir_identity *identity,
 enum err datadir_check(const char *path, const struct datadir_identity *identity, bool *ret_found,
                        char *errmsg, size_t errmsg_len);
 
+/* Whether the directory definitely has no identity of a cluster yet (datadir_cluster()). False if
+ * it cannot be read or is damaged. Does not change or lock it. */
+bool datadir_awaits_cluster(const char *path, const struct datadir_identity *identity);
+
 /* Unlocks the directory and frees `d`; NULL-safe. The files stay. */
 void datadir_close(struct datadir *d);
 

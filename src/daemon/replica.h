@@ -15,6 +15,7 @@
 #ifndef CALLSIGN_REPLICA_H
 #define CALLSIGN_REPLICA_H
 
+#include <stdbool.h>
 #include <stdio.h>
 
 #include "base/err.h"
@@ -53,5 +54,10 @@ enum err replica_check(const struct config *config, char *errmsg, size_t errmsg_
 /* Makes this replica, which must not be running, the only member of a cluster with a new id, and
  * prints what to do next. Returns the exit code; errors are logged. */
 int replica_recover(const struct config *config, FILE *out);
+
+/* Like replica_recover(), but takes the new id as hexadecimal digits, and prints nothing. With
+ * `bootstraps`, a directory without a log gets an empty one: the new cluster then raises its
+ * revision as after any other loss of data. */
+int replica_recover_as(const struct config *config, const char *cluster_id, bool bootstraps);
 
 #endif

@@ -17,13 +17,24 @@
 #include "daemon/keystore.h"
 #include "daemon/replica_internal.h"
 
-static enum err write_generation(struct replica *r)
+static enum err bootstrap_alone(struct consensus *k, char *errmsg, size_t errmsg_len)
 {
-    const ssize_t got = getrandom(r->cluster_id, sizeof r->cluster_id, 0);
+    return consensus_bootstrap(k, &k->config.id, 1, errmsg, errmsg_len);
+}
 
-    CHECK(got == sizeof r->cluster_id);
-    return datadir_marker_write(r->datadir, REPLICA_MARKER_GENERATION, r->cluster_id,
-                                sizeof r->cluster_id);
+static enum err create_log(struct replica *r, char *errmsg, size_t errmsg_len)
+{
+    const char *path = datadir_bootstrap_path(r->datadir);
+    enum err e = replica_change_log(r, path, bootstrap_alone, errmsg, errmsg_len);
+
+    if (e != ERR_OK) {
+        return e;
+    }
+    e = datadir_bootstrap_commit(r->datadir);
+    if (e != ERR_OK) {
+        (void)snprintf(errmsg, errmsg_len, "%s", datadir_why(r->datadir));
+    }
+    return e;
 }
 
 /* Writes the new cluster id, and makes this replica the only member. The log is already open, so
@@ -40,7 +51,8 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
                        "joined; use another survivor, or a backup");
         return ERR_CONFIG;
     }
-    e = write_generation(r);
+    e = datadir_marker_write(r->datadir, REPLICA_MARKER_GENERATION, r->cluster_id,
+                             sizeof r->cluster_id);
     if (e == ERR_OK) {
         e = replica_write_loss(r, storage_log_end(r->storage));
     }
@@ -59,21 +71,27 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
     return consensus_recover(k, errmsg, errmsg_len);
 }
 
-static int recover_datadir(struct replica *r)
+static int recover_datadir(struct replica *r, const char *cluster_id, bool bootstraps)
 {
     char why[STORAGE_WHY_MAX] = "";
+    bool is_valid;
     enum err e;
 
     if (access(r->config->data_dir, F_OK) != 0) {
         return replica_refuse(r, "data_directory", ERR_CONFIG, "there is none");
     }
     e = replica_open_datadir(r, why, sizeof why);
+    if (e == ERR_OK && bootstraps && datadir_is_fresh(r->datadir)) {
+        e = create_log(r, why, sizeof why);
+    }
     if (e != ERR_OK) {
         return replica_refuse(r, "data_directory", e, why);
     }
     if (datadir_is_fresh(r->datadir)) {
         return replica_refuse(r, "data_directory", ERR_CONFIG, "there is no log to recover");
     }
+    is_valid = hex_parse(cluster_id, sizeof r->cluster_id, r->cluster_id);
+    CHECK(is_valid);
     e = replica_change_log(r, datadir_log_path(r->datadir), recover_log, why, sizeof why);
     if (e != ERR_OK) {
         return replica_refuse(r, "log", e, why);
@@ -105,26 +123,37 @@ static void print_next_steps(const struct config *config, FILE *out)
     }
 }
 
-int replica_recover(const struct config *config, FILE *out)
+int replica_recover_as(const struct config *config, const char *cluster_id, bool bootstraps)
 {
     struct replica *r = mem_zalloc(1, sizeof *r);
-    char id[2 * sizeof r->cluster_id + 1];
     int rc;
     int rv;
 
     r->config = config;
     rv = uv_loop_init(&r->loop);
     CHECK(rv == 0);
-    rc = recover_datadir(r);
+    rc = recover_datadir(r, cluster_id, bootstraps);
     datadir_close(r->datadir);
     rv = uv_loop_close(&r->loop);
     CHECK(rv == 0);
+    free(r);
+    return rc;
+}
+
+int replica_recover(const struct config *config, FILE *out)
+{
+    uint8_t bytes[DATADIR_CLUSTER_ID_BYTES];
+    char id[2 * sizeof bytes + 1];
+    const ssize_t got = getrandom(bytes, sizeof bytes, 0);
+    int rc;
+
+    CHECK(got == sizeof bytes);
+    hex_format(bytes, sizeof bytes, id);
+    rc = replica_recover_as(config, id, false);
     if (rc == REPLICA_EXIT_OK) {
-        hex_format(r->cluster_id, sizeof r->cluster_id, id);
         fprintf(out, "replica %" PRIu64 " is the only member of its cluster now, whose id is %s\n",
                 config->id, id);
         print_next_steps(config, out);
     }
-    free(r);
     return rc;
 }
