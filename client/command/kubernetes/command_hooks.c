@@ -37,6 +37,22 @@ run_with_seed(struct command_state *r, bool (*step)(struct command_state *, stru
     return CALLSIGN_DONE;
 }
 
+/* A missing StatefulSet has no pods. */
+static bool count_pods(struct command_state *r, uint64_t *ret_count)
+{
+    struct kube_object set;
+    bool is_found;
+
+    *ret_count = 0;
+    kube_api_init(&set, "/apis/apps/v1", "statefulsets", r->o->name);
+    is_found = kube_api_get(&set, &r->answer);
+    if (is_found) {
+        (void)json_doc_u64(&set.doc, json_doc_member(&set.doc, 0, "spec"), "replicas", ret_count);
+    }
+    kube_api_fini(&set);
+    return is_found || r->answer.result == CALLSIGN_NOT_FOUND;
+}
+
 /* --- prepare --------------------------------------------------------------------------------- */
 
 static bool store_client(struct command_state *r, struct kube_secret *secret,
@@ -93,6 +109,24 @@ static const char *find_request(const struct options *o, const char *kind)
     return NULL;
 }
 
+/* GitOps tools render every upgrade as an install, so the StatefulSet is checked too. */
+static bool check_first_install(struct command_state *r)
+{
+    const bool has_files = strcmp(r->o->names[1], "-") != 0;
+    uint64_t pods;
+
+    if (!count_pods(r, &pods)) {
+        return false;
+    }
+    if (has_files && pods == 0) {
+        return true;
+    }
+    (void)call_finish(&r->answer, CALLSIGN_REFUSED, "kubernetes",
+                      "the Secret of the replicas is lost: a running leader makes it again; if the "
+                      "volumes are lost too, uninstall the chart and install it again");
+    return false;
+}
+
 static bool prepare_seed(struct command_state *r, struct kube_secret *seed)
 {
     /* If both are requested, the restore wins. */
@@ -100,9 +134,7 @@ static bool prepare_seed(struct command_state *r, struct kube_secret *seed)
     const char *permission = NULL;
 
     if (!kube_secret_has(seed, KUBE_SEED_VAULT)) {
-        if (strcmp(r->o->names[1], "-") == 0) {
-            (void)call_finish(&r->answer, CALLSIGN_REFUSED, "kubernetes",
-                              "the Secret of the replicas is lost, and only an install makes one");
+        if (!check_first_install(r)) {
             return false;
         }
         if (!add_credentials(r, seed)) {
@@ -142,22 +174,6 @@ enum callsign_result command_kubernetes_prepare(struct command_state *r)
 }
 
 /* --- shrink ---------------------------------------------------------------------------------- */
-
-/* A missing StatefulSet has no pods. */
-static bool count_pods(struct command_state *r, uint64_t *ret_count)
-{
-    struct kube_object set;
-    bool is_found;
-
-    *ret_count = 0;
-    kube_api_init(&set, "/apis/apps/v1", "statefulsets", r->o->name);
-    is_found = kube_api_get(&set, &r->answer);
-    if (is_found) {
-        (void)json_doc_u64(&set.doc, json_doc_member(&set.doc, 0, "spec"), "replicas", ret_count);
-    }
-    kube_api_fini(&set);
-    return is_found || r->answer.result == CALLSIGN_NOT_FOUND;
-}
 
 /* Needs no cluster unless pods are to go, so that an upgrade can repair one that is down. */
 enum callsign_result command_kubernetes_shrink(struct command_state *r)
