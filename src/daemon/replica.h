@@ -16,6 +16,7 @@
 #define CALLSIGN_REPLICA_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 
 #include "base/err.h"
@@ -55,9 +56,15 @@ enum err replica_check(const struct config *config, char *errmsg, size_t errmsg_
  * prints what to do next. Returns the exit code; errors are logged. */
 int replica_recover(const struct config *config, FILE *out);
 
-/* Like replica_recover(), but takes the new id as hexadecimal digits, and prints nothing. With
- * `bootstraps`, a directory without a log gets an empty one: the new cluster then raises its
- * revision as after any other loss of data. */
-int replica_recover_as(const struct config *config, const char *cluster_id, bool bootstraps);
+struct replica_recovery {
+    const char *cluster_id; /* the new id, as hexadecimal digits */
+    /* A directory without a log gets an empty one. The new cluster then raises its revision as
+     * after any other loss of data. */
+    bool bootstraps;
+    uint64_t used_revision; /* with `bootstraps`: the cluster begins above this revision */
+};
+
+/* Like replica_recover(), but prints nothing. */
+int replica_recover_as(const struct config *config, const struct replica_recovery *how);
 
 #endif

@@ -190,6 +190,8 @@ struct replica {
 
 /* Marker with the cluster id that the last `callsignd recover` chose. */
 #define REPLICA_MARKER_GENERATION "generation"
+/* This marker has a revision that an earlier cluster has used. */
+#define REPLICA_MARKER_USED "used"
 /* Marker with a term: this replica may vote in all later terms. */
 #define REPLICA_MARKER_VOTER "voter"
 /* Marker with the id of a peer that claims this replica as a member. If it exists, the cluster that

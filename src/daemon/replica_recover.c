@@ -22,7 +22,8 @@ static enum err bootstrap_alone(struct consensus *k, char *errmsg, size_t errmsg
     return consensus_bootstrap(k, &k->config.id, 1, errmsg, errmsg_len);
 }
 
-static enum err create_log(struct replica *r, char *errmsg, size_t errmsg_len)
+static enum err create_log(struct replica *r, uint64_t used_revision, char *errmsg,
+                           size_t errmsg_len)
 {
     const char *path = datadir_bootstrap_path(r->datadir);
     enum err e = replica_change_log(r, path, bootstrap_alone, errmsg, errmsg_len);
@@ -31,6 +32,9 @@ static enum err create_log(struct replica *r, char *errmsg, size_t errmsg_len)
         return e;
     }
     e = datadir_bootstrap_commit(r->datadir);
+    if (e == ERR_OK) {
+        e = replica_write_number(r, REPLICA_MARKER_USED, used_revision);
+    }
     if (e != ERR_OK) {
         (void)snprintf(errmsg, errmsg_len, "%s", datadir_why(r->datadir));
     }
@@ -71,7 +75,7 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
     return consensus_recover(k, errmsg, errmsg_len);
 }
 
-static int recover_datadir(struct replica *r, const char *cluster_id, bool bootstraps)
+static int recover_datadir(struct replica *r, const struct replica_recovery *how)
 {
     char why[STORAGE_WHY_MAX] = "";
     bool is_valid;
@@ -81,8 +85,8 @@ static int recover_datadir(struct replica *r, const char *cluster_id, bool boots
         return replica_refuse(r, "data_directory", ERR_CONFIG, "there is none");
     }
     e = replica_open_datadir(r, why, sizeof why);
-    if (e == ERR_OK && bootstraps && datadir_is_fresh(r->datadir)) {
-        e = create_log(r, why, sizeof why);
+    if (e == ERR_OK && how->bootstraps && datadir_is_fresh(r->datadir)) {
+        e = create_log(r, how->used_revision, why, sizeof why);
     }
     if (e != ERR_OK) {
         return replica_refuse(r, "data_directory", e, why);
@@ -90,7 +94,7 @@ static int recover_datadir(struct replica *r, const char *cluster_id, bool boots
     if (datadir_is_fresh(r->datadir)) {
         return replica_refuse(r, "data_directory", ERR_CONFIG, "there is no log to recover");
     }
-    is_valid = hex_parse(cluster_id, sizeof r->cluster_id, r->cluster_id);
+    is_valid = hex_parse(how->cluster_id, sizeof r->cluster_id, r->cluster_id);
     CHECK(is_valid);
     e = replica_change_log(r, datadir_log_path(r->datadir), recover_log, why, sizeof why);
     if (e != ERR_OK) {
@@ -123,7 +127,7 @@ static void print_next_steps(const struct config *config, FILE *out)
     }
 }
 
-int replica_recover_as(const struct config *config, const char *cluster_id, bool bootstraps)
+int replica_recover_as(const struct config *config, const struct replica_recovery *how)
 {
     struct replica *r = mem_zalloc(1, sizeof *r);
     int rc;
@@ -132,7 +136,7 @@ int replica_recover_as(const struct config *config, const char *cluster_id, bool
     r->config = config;
     rv = uv_loop_init(&r->loop);
     CHECK(rv == 0);
-    rc = recover_datadir(r, cluster_id, bootstraps);
+    rc = recover_datadir(r, how);
     datadir_close(r->datadir);
     rv = uv_loop_close(&r->loop);
     CHECK(rv == 0);
@@ -149,7 +153,7 @@ int replica_recover(const struct config *config, FILE *out)
 
     CHECK(got == sizeof bytes);
     hex_format(bytes, sizeof bytes, id);
-    rc = replica_recover_as(config, id, false);
+    rc = replica_recover_as(config, &(struct replica_recovery){.cluster_id = id});
     if (rc == REPLICA_EXIT_OK) {
         fprintf(out, "replica %" PRIu64 " is the only member of its cluster now, whose id is %s\n",
                 config->id, id);

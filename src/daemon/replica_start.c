@@ -478,6 +478,13 @@ static int open_log(struct replica *r, struct core_config *config)
     return REPLICA_EXIT_OK;
 }
 
+static enum err read_used_revision(struct replica *r)
+{
+    bool found = false;
+
+    return replica_read_number(r, REPLICA_MARKER_USED, &found, &r->core.preamble.used_revision);
+}
+
 int replica_start_core(struct replica *r)
 {
     struct core_env env = {
@@ -533,6 +540,10 @@ int replica_start_core(struct replica *r)
         return replica_refuse(r, "log", e, why);
     }
     r->core_open = true;
+    e = read_used_revision(r);
+    if (e != ERR_OK) {
+        return replica_refuse(r, "data_directory", e, datadir_why(r->datadir));
+    }
     e = core_start(&r->core, &config, why, sizeof why);
     if (e != ERR_OK) {
         return replica_refuse(r, "log", e, why);

@@ -195,11 +195,13 @@ static void propose_raise(struct preamble *p)
     const struct consensus *c = p->consensus;
     struct restore_floor floor = {.backup_revision = registry_revision(registry(p)),
                                   .backup_time_ms = p->survived_ms,
+                                  .above = p->used_revision,
                                   .now_ms = p->time_ms(p->data)};
     struct command_origin origin = {.end = {consensus_term(c), consensus_last_index(c)}};
 
     if (restore_is_open(&c->fsm.restore)) {
-        floor.above = c->fsm.restore.revision; /* its commit may be among the lost writes */
+        /* Its commit may be among the lost writes. */
+        floor.above = MAX(floor.above, c->fsm.restore.revision);
     }
     if (restore_floor_choose(&floor, &origin.revision) != ERR_OK) {
         origin.revision = floor.above; /* revisions above 2^53 are better than repeated ones */

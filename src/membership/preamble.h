@@ -48,6 +48,7 @@ struct preamble {
     struct preamble_entry level, found, raise;
     uint64_t (*time_ms)(void *data); /* the time of the cluster. Set by the owner */
     void *data;
+    uint64_t used_revision; /* one that a lost cluster has used, or 0. Set by the owner */
     /* The log time of the state that survived a loss, before a LEVEL command advanced it; or 0. */
     uint64_t survived_ms;
 };

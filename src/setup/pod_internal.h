@@ -99,7 +99,7 @@ bool pod_volume_recover(struct pod *p);
 
 /* pod_secret.c */
 
-/* Reads `shared`. After a failure, only `retired`, `survivor` and `name` are valid. */
+/* Reads `shared`. After a failure, only pod_secret_retires() may use it. */
 bool pod_secret_load(struct pod *p);
 /* Whether the operator has ordered the recovery of this cluster. */
 bool pod_secret_retires(const struct pod *p, const char *cluster);

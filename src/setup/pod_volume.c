@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "daemon/keystore.h"
 #include "daemon/replica.h"
+#include "restore_floor.h"
 #include "setup/pod_internal.h"
 
 #define DATA    "data"
@@ -269,7 +270,7 @@ static bool commit_draft(struct pod *p)
 /* Makes the replica in `dir` the only member of the cluster. Exits if the storage fails, so that
  * the supervisor limits the rate of attempts. */
 static bool make_only_member(struct pod *p, const struct pod_state *s, const char *dir,
-                             const char *cluster)
+                             const struct replica_recovery *how)
 {
     struct config config;
     int rc;
@@ -277,11 +278,34 @@ static bool make_only_member(struct pod *p, const struct pod_state *s, const cha
     if (!pod_options_configure(p, s, dir, &config)) {
         return false;
     }
-    rc = replica_recover_as(&config, cluster, !s->has_data);
+    rc = replica_recover_as(&config, how);
     config_fini(&config);
     if (rc != REPLICA_EXIT_OK) {
         _exit(rc);
     }
+    return true;
+}
+
+/* The permission has a purpose, and optionally a revision that an earlier cluster has used. */
+static bool read_permission(struct pod *p, char ret_purpose[POD_LINE_MAX], uint64_t *ret_revision)
+{
+    uint64_t revision = UINT64_MAX;
+    char *blank;
+
+    if (!pod_volume_read(p, p->given.data_dir, POD_PERMISSION, ret_purpose, POD_LINE_MAX)) {
+        return false;
+    }
+    blank = strchr(ret_purpose, ' ');
+    if (blank == NULL) {
+        return true;
+    }
+    *blank = '\0';
+    (void)decimal_parse(blank + 1, strlen(blank + 1), &revision);
+    if (revision > RESTORE_FLOOR_ABOVE_MAX) {
+        return setup_fail(&p->setup, "the revision in the permission must be 0 to %" PRIu64,
+                          RESTORE_FLOOR_ABOVE_MAX);
+    }
+    *ret_revision = revision;
     return true;
 }
 
@@ -292,8 +316,9 @@ bool pod_volume_bootstrap(struct pod *p)
         .kind = VAULT_RESTORE_DUE, .value = &present, .value_len = sizeof present};
     char purpose[POD_LINE_MAX], dir[PATH_MAX];
     struct pod_state next = {.has_data = false};
+    struct replica_recovery how = {.cluster_id = next.origin, .bootstraps = true};
 
-    if (!pod_volume_read(p, p->given.data_dir, POD_PERMISSION, purpose, sizeof purpose)) {
+    if (!read_permission(p, purpose, &how.used_revision)) {
         return false;
     }
     if (strcmp(purpose, "restore") == 0) {
@@ -306,7 +331,7 @@ bool pod_volume_bootstrap(struct pod *p)
     if (!write_draft(p, &next, dir)) {
         return false;
     }
-    if (!make_only_member(p, &next, dir, next.origin)) {
+    if (!make_only_member(p, &next, dir, &how)) {
         return false;
     }
     if (!commit_draft(p)) {
@@ -349,10 +374,11 @@ bool pod_volume_join(struct pod *p, const struct pod_view *view)
 bool pod_volume_recover(struct pod *p)
 {
     char cluster[POD_ID_MAX];
+    const struct replica_recovery how = {.cluster_id = cluster};
 
     CHECK(p->state.has_data);
     make_later_id(p->state.cluster, cluster);
-    if (!make_only_member(p, &p->state, p->data_dir, cluster)) {
+    if (!make_only_member(p, &p->state, p->data_dir, &how)) {
         return false;
     }
     if (p->state.is_dismissed && unlinkat(p->volume_fd, DATA "/" POD_DISMISSED, 0) != 0) {

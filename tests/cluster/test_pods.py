@@ -162,7 +162,6 @@ def pods(folder: pathlib.Path) -> Iterator[Pods]:
     yield made
     made.delete(*range(5))
     for pod in made.all:
-        print(f"--- pod {pod.id - 1}\n{pod.log[-3000:]}")
         assert not clusters.FATAL.search(pod.log)
 
 
@@ -257,13 +256,20 @@ def test_empty_pods_wait_and_revisions_rise_afterwards(pods: Pods, folder: pathl
     pods.wait_log(0, "event=started")
     pods.wait_log(1, "event=started")
     pods.lose(2)
-    pods.permit("new")
+    pods.permit(f"new {restored}")  # the restore has put the revision ahead of the clock
     pods.wait_voters(3)
     assert pods.put("first") > restored
 
 
-def test_a_volume_with_data_takes_no_permission_and_no_other_secret(pods: Pods) -> None:
+def test_only_an_empty_volume_takes_a_permission_or_another_secret(pods: Pods) -> None:
     pods.install(1)
+    before_loss = pods.put("lost")
+    pods.lose(0)
+    pods.permit("new soon")
+    pods.wait_log(0, "the revision in the permission must be")
+    pods.permit("new")
+    pods.wait_voters(1)
+    assert pods.put("first") > before_loss
     pods.permit("new")
     pods.wait_log(0, "event=pod_permission_refused")
     assert not (pods[0].data_dir / "bootstrap").exists()
