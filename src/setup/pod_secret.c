@@ -53,7 +53,7 @@ static bool make_ca(struct pod *p)
 
     CHECK(got == sizeof number);
     hex_format(number, sizeof number, digits);
-    (void)snprintf(s->name, sizeof s->name, "callsign-%s", digits);
+    (void)snprintf(s->name, sizeof s->name, SETUP_CLUSTER_PREFIX "%s", digits);
     ca_init(&s->ca, s->name);
     buf_init(&value, VAULT_VALUE_MAX);
     setup_add_record(&s->vault, ca_change(&s->ca, &value));
