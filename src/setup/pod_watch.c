@@ -25,9 +25,8 @@ enum {
 
 struct pod_watch {
     struct pod *pod;
-    bool is_running; /* the first round is over */
-    uint64_t next_survey_ms;
-    uint64_t led_ms; /* when a leader was last seen, or the watch began */
+    bool is_running;         /* the first round is over */
+    uint64_t next_survey_ms; /* advances only while there is a leader */
     uint64_t logged_ms;
 };
 
@@ -49,13 +48,15 @@ static void log_trouble(struct pod_watch *w)
 static void log_no_leader(struct pod_watch *w, const struct pod_survey *survey)
 {
     const uint64_t now_ms = clock_now_ms();
+    /* If even this pod does not respond, the name server is behind, and a leader may exist. */
+    const bool sees_pods = survey->best.id != 0 || !w->pod->state.has_data;
 
-    if (now_ms - w->led_ms < CALM_SURVEY_MS) {
+    if (now_ms - w->next_survey_ms < CALM_SURVEY_MS) {
         return;
     }
     if (survey->has_unknown) {
         log_trouble(w);
-    } else if (log_due(&w->logged_ms, now_ms, POD_COMPLAIN_MS)) {
+    } else if (sees_pods && log_due(&w->logged_ms, now_ms, POD_COMPLAIN_MS)) {
         log_event(LOG_WARN, "pod_no_leader", "cluster_id=%s has_data=%d action=%s",
                   w->pod->state.cluster, w->pod->state.has_data,
                   LOG_Q("if most volumes are lost for good, recover this cluster id from a pod "
@@ -85,8 +86,7 @@ static const char *check_others(struct pod_watch *w)
         !pod_volume_write(p, p->data_dir, POD_INSTANCE, p->instance)) {
         log_trouble(w);
     }
-    w->led_ms = clock_now_ms();
-    w->next_survey_ms = w->led_ms + CALM_SURVEY_MS;
+    w->next_survey_ms = clock_now_ms() + CALM_SURVEY_MS;
     return NULL;
 }
 
@@ -117,7 +117,7 @@ static const char *check_set(struct pod_watch *w)
 /* Sends the result of the first round to `fd`: a reason, or nothing. */
 _Noreturn static void run_watch(struct pod *p, pid_t replica, int fd)
 {
-    struct pod_watch w = {.pod = p, .led_ms = clock_now_ms()};
+    struct pod_watch w = {.pod = p, .next_survey_ms = clock_now_ms()};
     const char *why;
 
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
