@@ -37,14 +37,16 @@ run_with_seed(struct command_state *r, bool (*step)(struct command_state *, stru
     return CALLSIGN_DONE;
 }
 
-/* A missing StatefulSet has no pods. */
+/* A missing StatefulSet has no pods. The whole object is nested too deeply for json_doc.h. */
 static bool count_pods(struct command_state *r, uint64_t *ret_count)
 {
+    char scale[KUBE_API_NAME_MAX];
     struct kube_object set;
     bool is_found;
 
     *ret_count = 0;
-    kube_api_init(&set, "/apis/apps/v1", "statefulsets", r->o->name);
+    (void)snprintf(scale, sizeof(scale), "%s/scale", r->o->name);
+    kube_api_init(&set, "/apis/apps/v1", "statefulsets", scale);
     is_found = kube_api_get(&set, &r->answer);
     if (is_found) {
         (void)json_doc_u64(&set.doc, json_doc_member(&set.doc, 0, "spec"), "replicas", ret_count);

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/decimal.h"
 #include "base/file.h"
 #include "client/call.h"
 #include "client/command/command_state.h"
@@ -24,6 +26,7 @@
 enum {
     LOOK_MS = 1000,     /* between two looks at the replica */
     REFRESH_MS = 20000, /* between two looks at the Secrets, while the vault does not change */
+    REVISION_STEP = 100000000, /* how far the revision in the Secret may lag */
     PEM_BYTES_MAX = 8192,
 };
 
@@ -40,6 +43,7 @@ struct publisher {
     const char *endpoints;
     struct publish_client clients[KUBE_SEED_CLIENTS_N];
     struct timespec published; /* when the vault that was published last had been written */
+    uint64_t revision, published_revision;
     uint64_t refresh_at_ms;
     char pem[PEM_BYTES_MAX];
     char warned[CALLSIGN_MESSAGE_MAX];
@@ -86,6 +90,12 @@ static bool update_seed(struct publisher *p, struct kube_secret *seed)
     if (!kube_secret_has(seed, KUBE_SEED_ADMIN) &&
         token_file_read(p->r->o->token_file, token) == NULL) {
         kube_secret_set_string(seed, KUBE_SEED_ADMIN, token);
+    }
+    if (p->revision > kube_secret_number(seed, KUBE_SEED_REVISION) + REVISION_STEP) {
+        char revision[DECIMAL_MAX];
+
+        decimal_format(p->revision, revision);
+        kube_secret_set_string(seed, KUBE_SEED_REVISION, revision);
     }
     kube_secret_remove(seed, KUBE_SEED_PERMISSION);
     return kube_secret_save(seed, &p->r->answer);
@@ -147,6 +157,7 @@ static bool update_secrets(struct publisher *p)
 
 static bool publish_if_due(struct publisher *p)
 {
+    const bool has_jumped = p->revision > p->published_revision + REVISION_STEP;
     struct stat vault = {.st_size = 0};
     char path[PATH_MAX];
     bool is_unchanged;
@@ -155,12 +166,13 @@ static bool publish_if_due(struct publisher *p)
     (void)stat(path, &vault);
     is_unchanged = vault.st_mtim.tv_sec == p->published.tv_sec &&
                    vault.st_mtim.tv_nsec == p->published.tv_nsec;
-    if (is_unchanged && clock_now_ms() < p->refresh_at_ms) {
+    if (is_unchanged && !has_jumped && clock_now_ms() < p->refresh_at_ms) {
         return true;
     }
     if (!update_secrets(p)) {
         return false;
     }
+    p->published_revision = p->revision;
     p->published = vault.st_mtim;
     p->refresh_at_ms = clock_now_ms() + REFRESH_MS;
     return true;
@@ -170,6 +182,7 @@ static bool publish_if_due(struct publisher *p)
 static bool move_permission(struct publisher *p, struct kube_secret *seed, int volume_fd)
 {
     const char *kind = "restore";
+    char line[sizeof("restore ") + DECIMAL_MAX];
 
     if (!kube_secret_load(seed, &p->r->answer)) {
         return false;
@@ -184,7 +197,9 @@ static bool move_permission(struct publisher *p, struct kube_secret *seed, int v
     if (!kube_secret_save(seed, &p->r->answer)) {
         return false;
     }
-    while (!file_replace(volume_fd, KUBE_SEED_PERMISSION, kind, strlen(kind), 0600)) {
+    (void)snprintf(line, sizeof(line), "%s %" PRIu64, kind,
+                   kube_secret_number(seed, KUBE_SEED_REVISION));
+    while (!file_replace(volume_fd, KUBE_SEED_PERMISSION, line, strlen(line), 0600)) {
         command_warn("cannot write the permission to bootstrap", strerror(errno));
         (void)poll(NULL, 0, LOOK_MS);
     }
@@ -250,6 +265,7 @@ static bool publish_once(struct publisher *p)
         return pass_permission(p);
     }
     if (cluster.ready && cluster.leader_id == cluster.replica_id) {
+        p->revision = cluster.revision;
         return publish_if_due(p);
     }
     if (!cluster.ready && is_first_pod()) {

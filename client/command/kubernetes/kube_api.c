@@ -60,7 +60,8 @@ static bool put_url(const struct kube_object *o, struct text_buf *url)
     text_put_string(url, o->group);
     call_put_text(url, "/namespaces/", space);
     call_put_text(url, "/", o->resource);
-    call_put_text(url, "/", o->name);
+    text_put_string(url, "/");
+    text_put_string(url, o->name);
     text_put_string(url, "?fieldManager=callsign");
     return !url->failed;
 }

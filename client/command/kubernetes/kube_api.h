@@ -17,10 +17,10 @@ enum { KUBE_API_NAME_MAX = 254, KUBE_API_BYTES_MAX = 2 << 20 };
 
 /* An object in the namespace of this pod. */
 struct kube_object {
-    const char *group;    /* such as "/api/v1"; borrowed */
-    const char *resource; /* such as "secrets"; borrowed */
-    char name[KUBE_API_NAME_MAX];
-    struct text_buf text; /* the last response */
+    const char *group;            /* such as "/api/v1"; borrowed */
+    const char *resource;         /* such as "secrets"; borrowed */
+    char name[KUBE_API_NAME_MAX]; /* may be followed by a subresource, as in NAME/scale */
+    struct text_buf text;         /* the last response */
     struct json_doc doc;
 };
 

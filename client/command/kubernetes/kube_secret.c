@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "client/call.h"
 
 #define APPLY "Content-Type: application/apply-patch+yaml"
@@ -57,6 +58,25 @@ static unsigned find_value(const struct kube_secret *s, const char *key)
 bool kube_secret_has(const struct kube_secret *s, const char *key)
 {
     return find_value(s, key) != JSON_DOC_NONE;
+}
+
+uint64_t kube_secret_number(const struct kube_secret *s, const char *key)
+{
+    const unsigned value = find_value(s, key);
+    gnutls_datum_t encoded, plain;
+    uint64_t number = 0;
+
+    if (value == JSON_DOC_NONE) {
+        return 0;
+    }
+    encoded.data = (unsigned char *)(uintptr_t)s->object.doc.nodes[value].text.raw;
+    encoded.size = (unsigned)s->object.doc.nodes[value].text.raw_len;
+    if (gnutls_base64_decode2(&encoded, &plain) < 0) {
+        return 0;
+    }
+    (void)decimal_parse((const char *)plain.data, plain.size, &number);
+    gnutls_free(plain.data);
+    return number;
 }
 
 static void put_base64(struct text_buf *out, const void *bytes, size_t n)

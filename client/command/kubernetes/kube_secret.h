@@ -25,6 +25,8 @@ bool kube_secret_load(struct kube_secret *s, struct callsign_answer *answer);
 /* These see the Secret as it was last loaded or saved. */
 bool kube_secret_has(const struct kube_secret *s, const char *key);
 bool kube_secret_equals(const struct kube_secret *s, const char *key, const void *bytes, size_t n);
+/* Returns 0 unless the key has a decimal number. */
+uint64_t kube_secret_number(const struct kube_secret *s, const char *key);
 
 /* Note a change for kube_secret_save(), unless it would have no effect. */
 void kube_secret_set(struct kube_secret *s, const char *key, const void *bytes, size_t n);

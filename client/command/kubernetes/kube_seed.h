@@ -17,6 +17,7 @@
 #define KUBE_SEED_CA         "ca.crt"
 #define KUBE_SEED_ADMIN      "admin.token"
 #define KUBE_SEED_PERMISSION "bootstrap"
+#define KUBE_SEED_REVISION   "revision" /* a later bootstrap begins a billion above it */
 
 /* The kinds of clients, each of which has a Secret with the keys token, ca.crt and endpoints. */
 enum { KUBE_SEED_CLIENTS_N = 3 };

@@ -25,7 +25,7 @@ rules:
     verbs: [get, create, patch]
   {{- if eq $account "hooks" }}
   - apiGroups: [apps]
-    resources: [statefulsets]
+    resources: [statefulsets/scale]
     resourceNames: [{{ $name }}]
     verbs: [get]
   {{- end }}
