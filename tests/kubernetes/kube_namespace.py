@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from cluster import BUILD, COMMAND, DAEMON, TOP
 from kube_api import Object
+from kube_network import DOMAIN
 
 T = TypeVar("T")
 WAIT_S = 300  # several pods in sequence, each of which may wait for the cache of DNS
@@ -83,6 +84,11 @@ class Namespace:
         directory = self.plane / "images" / image
         self.run("install", "-D", "-t", str(directory), str(COMMAND), str(DAEMON),
                  "deploy/container/hold-on-failure")
+
+    def pin_address(self, host: str, address: str) -> None:
+        """Makes DNS return this address forever."""
+        (self.plane / "pinned").mkdir(exist_ok=True)
+        (self.plane / "pinned" / f"{host}.{self.name}.{DOMAIN}").write_text(address)
 
     def log(self, pod: str) -> str:
         """Returns the output of all pods whose names match the pattern, also of deleted ones."""

@@ -74,7 +74,10 @@ def ready_endpoints(objects: Objects, service: Object) -> Iterator[tuple[Object,
 
 
 class NameServer:
-    """Keeps each response for DNS_CACHE_S, also a negative one."""
+    """Keeps each response for DNS_CACHE_S, also a negative one.
+
+    The file pinned/NAME has an address that replaces the current ones of that name.
+    """
 
     def __init__(self, objects: Objects) -> None:
         self.objects = objects
@@ -85,6 +88,8 @@ class NameServer:
         labels = name.removesuffix(f".{DOMAIN}").split(".")
         if not name.endswith(f".{DOMAIN}") or len(labels) < 2:
             return []
+        if (pinned := Path("pinned", name)).exists():
+            return pinned.read_text().split()
         *host, service_name, namespace = labels
         try:
             service = self.objects.get("services", namespace, service_name)

@@ -19,6 +19,7 @@ import signal
 import socket
 import ssl
 import subprocess
+import threading
 import time
 from datetime import UTC, datetime
 from pathlib import Path
@@ -341,9 +342,13 @@ class Pod:
                 self.note(f"waiting: {missing}")
             time.sleep(TICK_S)
         began = time.monotonic()
+        stops = []
         for container in self.init + self.main:
             container.restart_policy = "Never"
-            container.stop(began)
+            stops.append(threading.Thread(target=container.stop, args=(began,)))
+            stops[-1].start()
+        for stop in stops:
+            stop.join()
         self.interface.remove()
         with contextlib.suppress(Missing):
             self.report("Succeeded" if self.phase() == "Succeeded" else "Failed")
