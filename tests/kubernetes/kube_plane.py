@@ -71,7 +71,8 @@ def start_controllers() -> None:
         "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}))
     common = ("--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
     start("kube-controller-manager", *common, f"--controllers={CONTROLLERS}",
-          f"--root-ca-file={kube_api.CERTIFICATE}", "--flex-volume-plugin-dir=plugins")
+          f"--root-ca-file={kube_api.CERTIFICATE}", "--flex-volume-plugin-dir=plugins",
+          "--pvclaimbinder-sync-period=1s")
     start("kube-scheduler", *common)
 
 

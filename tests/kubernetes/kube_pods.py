@@ -196,7 +196,7 @@ class Container:
 
     def send_signal(self, number: signal.Signals) -> None:
         if self.is_running():
-            self.pod.note(f"sending {number.name}")
+            self.pod.note(f"sending {number.name} to {self.spec['name']}")
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, number)
 
