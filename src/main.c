@@ -235,7 +235,7 @@ static void prepare_process(void)
     setenv("UV_THREADPOOL_SIZE", "8", 0);
 }
 
-int main(int argc, char **argv, char **envp)
+int main(int argc, char **argv)
 {
     struct config config;
     char why[CONFIG_WHY_MAX] = "";
@@ -260,11 +260,11 @@ int main(int argc, char **argv, char **envp)
     }
     prepare_process();
     if (argc >= 2 && strcmp(argv[1], "pod") == 0) {
-        action = pod_prepare(argv + 1, envp, &config, why, sizeof why);
+        action = pod_prepare(argv + 1, environ, &config, why, sizeof why);
     } else if (recover) {
-        action = config_parse(argv + 1, envp, &config, why, sizeof why);
+        action = config_parse(argv + 1, environ, &config, why, sizeof why);
     } else {
-        action = config_parse(argv, envp, &config, why, sizeof why);
+        action = config_parse(argv, environ, &config, why, sizeof why);
     }
     switch (action) {
     case CONFIG_EXIT_OK:
