@@ -2,7 +2,7 @@
 -module(callsign_fixture).
 
 -export([tests/2, restart/1, command/1, ask/1, eventually/1, exit_reason/1, peer/1, on/2]).
--export([set_timeout/1, concurrently/2, await_memory/2]).
+-export([set_timeout/1, concurrently/2, await_memory/2, link_if_taken/1]).
 -export([holder/1, start_link/1, init/1, handle_call/3]).
 
 -define(WAIT_MS, 30000).
@@ -126,3 +126,10 @@ init(failure) ->
 
 handle_call(token, _From, Token) ->
     {reply, Token, Token}.
+
+%% What libraries do with the result of a start.
+link_if_taken({error, {already_started, Pid}}) ->
+    link(Pid),
+    {ok, Pid};
+link_if_taken(Result) ->
+    Result.

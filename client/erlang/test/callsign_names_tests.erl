@@ -63,10 +63,4 @@ a_start_waits_for_an_unreachable_holder() ->
     ?assertEqual(yes, callsign_fixture:exit_reason(Waiter)).
 
 start_or_link(Name) ->
-    case callsign_fixture:start_link(Name) of
-        {error, {already_started, Pid}} ->
-            link(Pid),
-            {ok, Pid};
-        Result ->
-            Result
-    end.
+    callsign_fixture:link_if_taken(callsign_fixture:start_link(Name)).

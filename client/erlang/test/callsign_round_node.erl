@@ -47,13 +47,7 @@ add_linked(Supervisor) ->
     end.
 
 start_or_link() ->
-    case callsign_round_worker:start_link(linked) of
-        {error, {already_started, Pid}} ->
-            link(Pid),
-            {ok, Pid};
-        Result ->
-            Result
-    end.
+    callsign_fixture:link_if_taken(callsign_round_worker:start_link(linked)).
 
 demand(Pool) ->
     try
