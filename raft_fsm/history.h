@@ -29,7 +29,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "values.h"
+#include "registry_types.h"
 
 struct history;
 struct history_chunk;

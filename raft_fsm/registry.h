@@ -27,7 +27,7 @@
 #include "base/err.h"
 #include "feature.h"
 #include "keys.h"
-#include "values.h"
+#include "registry_types.h"
 #include "verdict.h"
 
 struct command;

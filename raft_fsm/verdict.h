@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "values.h"
+#include "registry_types.h"
 
 struct buf;
 struct cursor;

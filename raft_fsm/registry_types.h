@@ -1,8 +1,8 @@
 /*
- * values.h - the value types of the registry, which commands, the history and snapshots use too.
+ * registry_types.h - the types of the registry that commands, the history and snapshots use too.
  */
-#ifndef CALLSIGN_RAFT_FSM_VALUES_H
-#define CALLSIGN_RAFT_FSM_VALUES_H
+#ifndef CALLSIGN_RAFT_FSM_REGISTRY_TYPES_H
+#define CALLSIGN_RAFT_FSM_REGISTRY_TYPES_H
 
 #include <stddef.h>
 #include <stdint.h>
