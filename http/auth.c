@@ -359,18 +359,28 @@ bool auth_confirm(struct exchange *x, const struct vault *v)
     return true;
 }
 
+static bool uses_values(const struct exchange *x)
+{
+    return x->query.with_values ||
+           (x->route == ROUTE_BATCH && x->request.command.op == COMMAND_VALUES);
+}
+
 /* Changes nothing in x->request, which may belong to the core. */
 static bool check_bindings(struct exchange *x)
 {
     if (x->token == &node_token && (x->route == ROUTE_NODE_BEAT || x->route == ROUTE_NODE_LOCKS) &&
-        x->request.command.node_id != x->caller_id) {
+        x->path_id != x->caller_id) {
         return forbid(x, "a lunatic node can only renew its own lease, and follow its own locks");
+    }
+    if (x->token == &node_token && uses_values(x)) {
+        return forbid(x, "the token of a lunatic node has no access to values");
     }
     if (x->token == NULL || !token_bound(x->token) || route_get(x->route)->permits(x, x->token)) {
         return true;
     }
     return forbid(x, "this is outside of the environments or the node that the token is bound to; "
-                     "one that is bound to a node removes with node_id and process_id as a guard");
+                     "one that is bound to a node removes with node_id and process_id as a guard, "
+                     "and writes values with lock and token");
 }
 
 /* Finds the node for which a COMMAND_LOCKS acquires. Returns false if it only releases. */
@@ -496,12 +506,14 @@ static bool permits_one(const struct command *c, const struct token *t)
     if (!token_has_env(t, c->env_id)) {
         return false;
     }
-    return c->op == COMMAND_GET || !t->node_bound || (of_node && c->node_id == t->node_id);
+    return c->op == COMMAND_GET || command_is_of_value(c->op) || !t->node_bound ||
+           (of_node && c->node_id == t->node_id);
 }
 
 bool auth_permits_write(const struct exchange *x, const struct token *t)
 {
     const struct command *c = &x->request.command;
+    bool has_guard = false, writes_values = false;
     struct command op;
     size_t at = 0;
 
@@ -518,8 +530,10 @@ bool auth_permits_write(const struct exchange *x, const struct token *t)
         if (!permits_one(&op, t)) {
             return false;
         }
+        has_guard |= op.op == COMMAND_GUARD;
+        writes_values |= op.op == COMMAND_SET || op.op == COMMAND_UNSET;
     }
-    return true;
+    return !t->node_bound || !writes_values || has_guard;
 }
 
 bool auth_permits_claim(const struct exchange *x, const struct token *t)
@@ -536,7 +550,7 @@ bool auth_permits_node(const struct exchange *x, const struct token *t)
     if (t->envs_count != 0 && !t->leases) {
         return false;
     }
-    return x->request.command.node_id == t->node_id;
+    return x->path_id == t->node_id;
 }
 
 /* --- The audit -------------------------------------------------------------- */

@@ -6,6 +6,7 @@
 #include "history.h"
 #include "http/entry.h"
 #include "http/json.h"
+#include "http/value.h"
 
 static void put_time(struct buf *out, uint64_t time_ms)
 {
@@ -48,7 +49,9 @@ const char *change_type(const struct history_change *c)
                                         [HISTORY_REMOVE] = "remove",
                                         [HISTORY_NODE_DOWN] = "node_down",
                                         [HISTORY_NODE_UP] = "node_up",
-                                        [HISTORY_NODE_CHANGED] = "node_changed"};
+                                        [HISTORY_NODE_CHANGED] = "node_changed",
+                                        [HISTORY_SET] = "set",
+                                        [HISTORY_UNSET] = "unset"};
 
     return types[c->kind];
 }
@@ -71,10 +74,26 @@ static void put_subject(struct buf *out, const struct history_change *c)
     }
 }
 
+/* This leaves out the bytes, because the audit log must not have them. */
+static void put_value_change(struct buf *out, const struct history_change *c)
+{
+    const struct value v = {.env_id = c->entry.env_id,
+                            .key = c->entry.name,
+                            .key_len = c->entry.name_len,
+                            .revision = c->revision};
+
+    value_put_fields(out, &v);
+    if (c->kind == HISTORY_SET) {
+        json_put_number(out, ",\"size\":", c->value_size);
+    }
+}
+
 void change_put(struct buf *out, const struct history_change *c)
 {
     if (c->kind == HISTORY_PUT) {
         entry_put_fields(out, &c->entry);
+    } else if (history_is_of_value(c)) {
+        put_value_change(out, c);
     } else {
         put_subject(out, c);
         json_put_number(out, ",\"revision\":", c->revision);

@@ -22,6 +22,13 @@ void cursor_text_put(struct buf *out, const char *name, size_t len)
     }
 }
 
+void cursor_put_next(struct buf *out, const char *name, size_t len)
+{
+    buf_put_string(out, ",\"next\":\"");
+    cursor_text_put(out, name, len);
+    buf_put_char(out, '"');
+}
+
 bool cursor_text_read(char *text, size_t len, size_t *ret_len)
 {
     uint8_t version;

@@ -16,6 +16,8 @@
 struct buf;
 
 void cursor_text_put(struct buf *out, const char *name, size_t len);
+/* Appends the member "next" to a JSON object. The next page begins after this name. */
+void cursor_put_next(struct buf *out, const char *name, size_t len);
 
 /* Decodes in place: then the first *ret_len bytes of `text` are the name. Returns false if this is
  * not a cursor of this version, or its name is invalid. */

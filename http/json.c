@@ -95,7 +95,7 @@ static bool read_list(struct json_scan *s, struct json_result *result, const str
     return true;
 }
 
-static bool parse_id(const struct json_value *value, uint64_t *ret_id)
+bool json_parse_id(const struct json_value *value, uint64_t *ret_id)
 {
     char digits[DECIMAL_MAX];
     size_t len;
@@ -119,7 +119,7 @@ static const char *store_value(enum json_kind kind, const struct json_value *val
 
     switch (kind) {
     case JSON_ID:
-        if (!parse_id(value, &id)) {
+        if (!json_parse_id(value, &id)) {
             return "not an integer from 0 to 18446744073709551615";
         }
         memcpy(to, &id, sizeof(id));
@@ -141,6 +141,9 @@ static const char *store_value(enum json_kind kind, const struct json_value *val
         if (value->type != JSON_TYPE_STRING) {
             return "not a string";
         }
+        return NULL;
+    case JSON_VALUE:
+        memcpy(to, value, sizeof(*value));
         return NULL;
     case JSON_LIST:
     case JSON_ANY:

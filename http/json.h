@@ -35,12 +35,13 @@ struct json_map {
 };
 
 enum json_kind {
-    JSON_TEXT, /* struct json_text */
-    JSON_ID,   /* uint64_t, from an integer or a string of its decimal digits */
-    JSON_BOOL, /* bool */
-    JSON_LIST, /* struct json_list, which the caller fills in */
-    JSON_MAP,  /* struct json_map, for json_members_next() */
-    JSON_ANY,  /* any value; only `seen` says that it was there */
+    JSON_TEXT,  /* struct json_text */
+    JSON_ID,    /* uint64_t, from an integer or a string of its decimal digits */
+    JSON_BOOL,  /* bool */
+    JSON_LIST,  /* struct json_list, which the caller fills in */
+    JSON_MAP,   /* struct json_map, for json_members_next() */
+    JSON_VALUE, /* struct json_value, of any type */
+    JSON_ANY,   /* any value; only `seen` says that it was there */
 };
 
 /* A member that the caller wants. */
@@ -85,6 +86,9 @@ struct json_result {
  * always set. Members that were not seen keep their value; on failure `values` is undefined. */
 enum err json_read(const char *text, size_t len, const struct json_schema *schema, void *values,
                    struct json_result *ret_result);
+
+/* Converts a JSON_VALUE as a JSON_ID. Returns false if it is none. */
+bool json_parse_id(const struct json_value *value, uint64_t *ret_id);
 
 /* Whether `text` is one JSON value of any type: ERR_OK or ERR_BAD_JSON. */
 enum err json_check(const char *text, size_t len, struct json_result *ret_result);

@@ -16,45 +16,60 @@ enum { ENV_ID_DEFAULT = 1, LIMIT_DEFAULT = 100 };
 struct param {
     const char *key;
     unsigned bit;
-    enum err err;     /* the error for a malformed value */
-    size_t id_offset; /* where a numeric value is stored in struct query */
+    enum err err;  /* the error for a malformed value */
+    size_t offset; /* where a number or a boolean is stored in struct query */
     const char *why;
 };
 
-#define NUMBER(field) offsetof(struct query, field)
+#define FIELD(field) offsetof(struct query, field)
 
 static const struct param params[] = {
     {"name", QUERY_NAME, ERR_BAD_NAME, 0,
      "name= is not 1 to 1024 bytes of percent-encoded UTF-8 without NUL"},
-    {"env_id", QUERY_ENV_ID, ERR_BAD_ID, NUMBER(env_id),
+    {"env_id", QUERY_ENV_ID, ERR_BAD_ID, FIELD(env_id),
      "env_id= is not an integer from 0 to 18446744073709551615"},
-    {"node_id", QUERY_NODE_ID, ERR_BAD_ID, NUMBER(node_id),
+    {"node_id", QUERY_NODE_ID, ERR_BAD_ID, FIELD(node_id),
      "node_id= is not an integer from 0 to 18446744073709551615"},
-    {"process_id", QUERY_PROCESS_ID, ERR_BAD_ID, NUMBER(process_id),
+    {"process_id", QUERY_PROCESS_ID, ERR_BAD_ID, FIELD(process_id),
      "process_id= is not an integer from 0 to 18446744073709551615"},
     {"incarnation", QUERY_INCARNATION, ERR_BAD_QUERY, 0,
      "incarnation= takes the number of one, or to begin one with PUT /api/nodes/{node_id}, new"},
-    {"node", QUERY_NODE, ERR_BAD_QUERY, 0, "node= is neither true nor false"},
+    {"node", QUERY_NODE, ERR_BAD_QUERY, FIELD(with_node), "node= is neither true nor false"},
     {"consistency", QUERY_CONSISTENCY, ERR_BAD_QUERY, 0,
      "consistency= is neither linearizable nor stale"},
-    {"at_least", QUERY_AT_LEAST, ERR_BAD_QUERY, NUMBER(at_least),
+    {"at_least", QUERY_AT_LEAST, ERR_BAD_QUERY, FIELD(at_least),
      "at_least= is neither a revision, an integer from 0 to 18446744073709551615, nor a position"},
     {"prefix", QUERY_PREFIX, ERR_BAD_QUERY, 0,
      "prefix= is not 0 to 1024 bytes of percent-encoded UTF-8 without NUL"},
     {"limit", QUERY_LIMIT, ERR_BAD_QUERY, 0, "limit= is not an integer from 1 to 1000"},
-    {"after", QUERY_AFTER, ERR_BAD_QUERY, NUMBER(after_revision),
+    {"after", QUERY_AFTER, ERR_BAD_QUERY, FIELD(after_revision),
      "after= is neither a revision, an integer from 0 to 18446744073709551615, nor a position"},
     {"wait", QUERY_WAIT, ERR_BAD_QUERY, 0, "wait= is not an integer from 0 to 30"},
     {"ttl_ms", QUERY_TTL, ERR_BAD_QUERY, 0, "ttl_ms= is not an integer from 1000 to 600000"},
-    {"unleased", QUERY_UNLEASED, ERR_BAD_QUERY, 0, "unleased= is neither true nor false"},
+    {"unleased", QUERY_UNLEASED, ERR_BAD_QUERY, FIELD(unleased),
+     "unleased= is neither true nor false"},
     {"state", QUERY_STATE, ERR_BAD_QUERY, 0, "state= is neither up nor down"},
-    {"replace", QUERY_REPLACE, ERR_BAD_QUERY, 0, "replace= is neither true nor false"},
-    {"if_unlocked", QUERY_IF_UNLOCKED, ERR_BAD_QUERY, 0, "if_unlocked= is neither true nor false"},
+    {"replace", QUERY_REPLACE, ERR_BAD_QUERY, FIELD(replace), "replace= is neither true nor false"},
+    {"if_unlocked", QUERY_IF_UNLOCKED, ERR_BAD_QUERY, FIELD(if_unlocked),
+     "if_unlocked= is neither true nor false"},
     {"above", QUERY_ABOVE, ERR_BAD_QUERY, 0, "above= is not an integer from 0 to 8000000000000000"},
     {"authority", QUERY_AUTHORITY, ERR_BAD_QUERY, 0, "authority= is neither true nor false"},
-    {"credentials", QUERY_CREDENTIALS, ERR_BAD_QUERY, 0, "credentials= is neither true nor false"},
+    {"credentials", QUERY_CREDENTIALS, ERR_BAD_QUERY, FIELD(with_credentials),
+     "credentials= is neither true nor false"},
     {"ids", QUERY_IDS, ERR_BAD_QUERY, 0,
      "ids= is not string or, for events, revisions or positions"},
+    {"key", QUERY_KEY, ERR_BAD_NAME, 0,
+     "key= is not 1 to 1024 bytes of percent-encoded UTF-8 without NUL"},
+    {"lock", QUERY_LOCK, ERR_BAD_NAME, 0,
+     "lock= is not 1 to 1024 bytes of percent-encoded UTF-8 without NUL"},
+    {"token", QUERY_TOKEN, ERR_BAD_QUERY, FIELD(token),
+     "token= is not the fencing token of a lock"},
+    {"values", QUERY_VALUES, ERR_BAD_QUERY, FIELD(with_values),
+     "values= is neither true nor false"},
+    {"keys_only", QUERY_KEYS_ONLY, ERR_BAD_QUERY, FIELD(keys_only),
+     "keys_only= is neither true nor false"},
+    {"attributes", QUERY_NODE_ATTRIBUTES, ERR_BAD_QUERY, FIELD(with_attributes),
+     "attributes= is neither true nor false"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
      "cursor= is not the `next` of a response of this version"},
 };
@@ -89,7 +104,7 @@ static bool read_position(const struct param *p, const char *value, size_t len, 
     if (!position_parse(value, len, &position)) {
         return false;
     }
-    memcpy((char *)q + p->id_offset, &position.revision, sizeof(position.revision));
+    memcpy((char *)q + p->offset, &position.revision, sizeof(position.revision));
     q->mark = position.mark;
     return true;
 }
@@ -144,8 +159,13 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     }
     switch (p->bit) {
     case QUERY_NAME:
+    case QUERY_KEY:
         q->name = value;
         q->name_len = len;
+        return command_name_valid(value, len);
+    case QUERY_LOCK:
+        q->lock = value;
+        q->lock_len = len;
         return command_name_valid(value, len);
     case QUERY_PREFIX:
         q->prefix = value;
@@ -177,18 +197,17 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_INCARNATION:
         return read_incarnation(value, len, q);
     case QUERY_NODE:
-        return read_boolean(value, len, &q->with_node);
+    case QUERY_NODE_ATTRIBUTES:
     case QUERY_UNLEASED:
-        return read_boolean(value, len, &q->unleased);
+    case QUERY_REPLACE:
+    case QUERY_IF_UNLOCKED:
+    case QUERY_CREDENTIALS:
+    case QUERY_VALUES:
+    case QUERY_KEYS_ONLY:
+        return read_boolean(value, len, (bool *)((char *)q + p->offset));
     case QUERY_STATE:
         q->is_up = equals(value, len, "up");
         return q->is_up || equals(value, len, "down");
-    case QUERY_REPLACE:
-        return read_boolean(value, len, &q->replace);
-    case QUERY_IF_UNLOCKED:
-        return read_boolean(value, len, &q->if_unlocked);
-    case QUERY_CREDENTIALS:
-        return read_boolean(value, len, &q->with_credentials);
     case QUERY_AUTHORITY:
         q->without_authority = equals(value, len, "false");
         return q->without_authority || equals(value, len, "true");
@@ -196,7 +215,7 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
         if (!decimal_parse(value, len, &number)) {
             return false;
         }
-        memcpy((char *)q + p->id_offset, &number, sizeof(number));
+        memcpy((char *)q + p->offset, &number, sizeof(number));
         return true;
     }
 }

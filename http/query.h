@@ -8,7 +8,7 @@
  *   2. Parameters in `seen` are valid: names by command_name_valid(), numbers in canonical decimal
  *      form over all of u64.
  *
- * Threads: pure functions. Memory: `name`, `prefix` and `after` point into the target.
+ * Threads: pure functions. Memory: the strings point into the target.
  */
 #ifndef CALLSIGN_HTTP_QUERY_H
 #define CALLSIGN_HTTP_QUERY_H
@@ -49,6 +49,12 @@ enum {
     QUERY_CREDENTIALS = 1 << 23,
     QUERY_STATE = 1 << 24,
     QUERY_IF_UNLOCKED = 1 << 25,
+    QUERY_LOCK = 1 << 26,
+    QUERY_TOKEN = 1 << 27,
+    QUERY_VALUES = 1 << 28,
+    QUERY_KEYS_ONLY = 1 << 29,
+    QUERY_NODE_ATTRIBUTES = 1 << 30,
+    QUERY_KEY = 1U << 31, /* stored in `name` */
 };
 
 enum { QUERY_WAIT_MAX = 30 };
@@ -66,6 +72,9 @@ struct query {
     size_t prefix_len;
     const char *after; /* the name in cursor= */
     size_t after_len;
+    const char *lock; /* the name of the lock that guards a write */
+    size_t lock_len;
+    uint64_t token;          /* its fencing token */
     uint64_t wait;           /* seconds, 0 to QUERY_WAIT_MAX */
     uint64_t after_revision; /* after= */
     uint64_t mark;           /* from after=, at_least= or Last-Event-ID, or 0 */
@@ -77,6 +86,9 @@ struct query {
     bool replace;
     bool if_unlocked;
     bool with_node; /* node=true: each entry of the response has its node */
+    bool with_attributes;
+    bool with_values;
+    bool keys_only;
     bool unleased;
     bool is_up;             /* true for state=up, false for state=down */
     bool without_authority; /* authority=false */

@@ -205,7 +205,8 @@ static bool wait_for_level(struct upload *u, unsigned needed)
     }
     if (u->result.err == ERR_OK) {
         fail(u, ERR_UPGRADE_IN_PROGRESS,
-             "the backup has lunatic nodes or incarnations, which not all replicas support yet");
+             "the backup has values, lunatic nodes or incarnations, which not all replicas "
+             "support yet");
     }
     return false;
 }
@@ -356,6 +357,7 @@ static void restore(struct upload *u)
         return;
     }
     u->result.names = summary.names;
+    u->result.values = summary.values;
     make_commit(u, &summary);
     if (is_decided(u)) {
         u->result.revision = u->request.revision;

@@ -26,7 +26,7 @@ struct wakeup;
 
 enum {
     /* Bytes of a backup; no state of a registry is larger (raft_fsm/fsm.c). */
-    UPLOAD_BYTES_MAX = 1 << 30,
+    UPLOAD_BYTES_MAX = 1280 << 20,
     UPLOAD_WHY_MAX = 256,
 };
 
@@ -61,6 +61,7 @@ struct upload_result {
     /* The revision of the registry after the last command, or 0 if no command was applied. */
     uint64_t revision;
     uint64_t names;
+    uint64_t values;
     uint64_t leader_id;
     bool replayed; /* an earlier request with this key restored the backup */
 };

@@ -40,6 +40,31 @@ bool write_take_key(struct exchange *x)
     return true;
 }
 
+bool write_take_revision(struct exchange *x, struct command *c)
+{
+    if (x->head.if_match == NULL) {
+        return true;
+    }
+    if (!head_revision(x->head.if_match, &c->if_revision)) {
+        exchange_refuse(x, ERR_BAD_HEADER,
+                        "If-Match takes exactly one revision in quotes, such as \"1042\"");
+        return false;
+    }
+    c->flags |= COMMAND_IF_REVISION;
+    return true;
+}
+
+void write_make_guard(const struct exchange *x, uint64_t token, struct command *op)
+{
+    op->op = COMMAND_GUARD;
+    op->flags = COMMAND_IF_REVISION;
+    op->if_revision = token;
+    if (x->token != NULL && x->token->node_bound) {
+        op->flags |= COMMAND_IF_OWNER;
+        op->node_id = x->token->node_id;
+    }
+}
+
 void write_take_binding(struct exchange *x)
 {
     const struct token *t = x->token;

@@ -6,16 +6,18 @@
  *   u8 removes_environment, u8 has_time, with it u64 time_ms, u8 name_len, name
  *                                only with AUTHORED
  *   u64 incarnation                only with INCARNATION
- *   then, of a put, a remove and a get:
+ *   then, of a put, a remove, a get, a set, an unset, a check and a guard:
  *     u16 name_len, u64 env_id
  *     u64 node_id, u64 process_id  only for a put, or with IF_OWNER
  *     u64 if_revision              only with IF_REVISION
  *     name_len bytes of name
+ *     u16 size, the bytes          only for a set
  *   of commands about claims: command_claim.c
  *   of a batch:
  *     u64 env_id, u8 count
  *     the operations, each as u16 length and its bytes, a command of its own
  *   of locks: u64 bytes_max, 16 bytes crowded, then as of a batch
+ *   of values: u64 bytes_max, then as of a batch
  *   of a locks end, away, back and skip: u64 node_id
  *     u64 session                  only of an end
  *   of a node up: u64 node_id, the terms (command_node.c)
@@ -36,16 +38,17 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/codec.h"
+#include "registry_types.h"
 #include "table/siphash.h"
 
 enum {
     COMMAND_VERSION = 2,
-    /* Bytes of an operation of a batch without its length. */
+    /* Bytes of an operation of a batch without its length and its value. */
     OP_BYTES_MAX = 3 + 2 + 8 + 16 + 8 + COMMAND_NAME_MAX,
 };
 
 _Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 1 +
-                       sizeof(struct command_limits) + COMMAND_OPS_MAX * (2 + OP_BYTES_MAX) <=
+                       sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
@@ -78,7 +81,15 @@ static unsigned flags_of_op(enum command_op op)
         return COMMAND_IF_REVISION | COMMAND_IF_OWNER | COMMAND_INCARNATION | COMMAND_KEYED;
     case COMMAND_GET:
         return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_IF_OWNER;
+    case COMMAND_SET:
+    case COMMAND_CHECK:
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION;
+    case COMMAND_UNSET:
+        return COMMAND_IF_REVISION;
+    case COMMAND_GUARD:
+        return COMMAND_IF_REVISION | COMMAND_IF_OWNER;
     case COMMAND_BATCH:
+    case COMMAND_VALUES:
         return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_KEYED;
     case COMMAND_NODE_UP:
     case COMMAND_CLAIM:
@@ -163,8 +174,13 @@ static bool op_known(unsigned op)
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
+    case COMMAND_VALUES:
         return true;
     case COMMAND_GET:
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+    case COMMAND_GUARD:
         break;
     }
     return false;
@@ -172,7 +188,8 @@ static bool op_known(unsigned op)
 
 static bool op_known_in_batch(unsigned op)
 {
-    return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_GET;
+    return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_GET ||
+           command_needs_values(op);
 }
 
 /* Whether the command uses node_id and process_id. */
@@ -181,7 +198,7 @@ static bool has_owner(const struct command *c)
     return c->op == COMMAND_PUT || (c->flags & COMMAND_IF_OWNER) != 0;
 }
 
-/* --- Commands on one name: put, remove, get --------------------------------- */
+/* --- Commands on one name or value ------------------------------------------ */
 
 static enum err check_named(const struct command *c)
 {
@@ -198,7 +215,17 @@ static enum err check_named(const struct command *c)
     if (!has_owner(c) && (c->node_id != 0 || c->process_id != 0)) {
         return ERR_MALFORMED;
     }
+    if (c->op == COMMAND_SET && c->value.size > VALUE_SIZE_MAX) {
+        return ERR_MALFORMED;
+    }
     return command_name_valid(c->name, c->name_len) ? ERR_OK : ERR_BAD_NAME;
+}
+
+static void code_if_revision(struct codec x, struct command *c)
+{
+    if ((c->flags & COMMAND_IF_REVISION) != 0) {
+        c->if_revision = codec_u64(x, c->if_revision);
+    }
 }
 
 static void code_named(struct codec x, struct command *c)
@@ -210,10 +237,12 @@ static void code_named(struct codec x, struct command *c)
         c->node_id = codec_u64(x, c->node_id);
         c->process_id = codec_u64(x, c->process_id);
     }
-    if ((c->flags & COMMAND_IF_REVISION) != 0) {
-        c->if_revision = codec_u64(x, c->if_revision);
-    }
+    code_if_revision(x, c);
     c->name = codec_bytes(x, c->name, c->name_len);
+    if (c->op == COMMAND_SET) {
+        c->value.size = codec_u16(x, c->value.size);
+        c->value.bytes = codec_bytes(x, c->value.bytes, c->value.size);
+    }
 }
 
 /* --- A batch ------------------------------------------------------------------- */
@@ -238,7 +267,7 @@ void command_ops_add(struct buf *out, const struct command *op)
     if (!out->overflow) {
         size_t n = out->len - before - 2;
 
-        CHECK(n <= OP_BYTES_MAX);
+        CHECK(n <= OP_BYTES_MAX + VALUE_SIZE_MAX);
         out->data[before] = (uint8_t)n;
         out->data[before + 1] = (uint8_t)(n >> 8);
     }
@@ -272,12 +301,12 @@ static enum err decode_op(const uint8_t *bytes, size_t n, struct command *ret_op
     return ERR_OK;
 }
 
-static enum err check_ops(const struct command_ops *ops)
+static enum err check_ops(const struct command_ops *ops, bool with_values)
 {
     struct cursor in;
     struct command op;
 
-    if (ops->count < 1 || ops->count > COMMAND_OPS_MAX) {
+    if (ops->count < 1 || ops->count > COMMAND_OPS_MAX || ops->len > COMMAND_OPS_BYTES_MAX) {
         return ERR_MALFORMED;
     }
     cursor_init(&in, ops->bytes, ops->len);
@@ -292,6 +321,9 @@ static enum err check_ops(const struct command_ops *ops)
         err = decode_op(bytes, n, &op);
         if (err != ERR_OK) {
             return err;
+        }
+        if (command_needs_values(op.op) && !with_values) {
+            return ERR_MALFORMED;
         }
     }
     return cursor_left(&in) == 0 ? ERR_OK : ERR_MALFORMED;
@@ -314,7 +346,7 @@ void command_ops_next(const struct command_ops *ops, size_t *at, struct command 
 /* Checks that each operation is an acquire or a release. */
 static enum err check_lock_ops(const struct command_ops *ops)
 {
-    const enum err err = check_ops(ops);
+    const enum err err = check_ops(ops, false);
     struct command op;
     size_t at = 0;
 
@@ -383,7 +415,8 @@ static enum err check_members(const struct command *c)
     case COMMAND_REMOVE:
         return check_named(c);
     case COMMAND_BATCH:
-        return check_ops(&c->ops);
+    case COMMAND_VALUES:
+        return check_ops(&c->ops, c->op == COMMAND_VALUES);
     case COMMAND_LOCKS:
         return check_lock_ops(&c->ops);
     case COMMAND_LOCKS_END:
@@ -433,6 +466,10 @@ static enum err check_members(const struct command *c)
         valid = c->env_id == 0 && vault_record_valid(&c->record);
         break;
     case COMMAND_GET:
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+    case COMMAND_GUARD:
         break;
     }
     return valid ? ERR_OK : ERR_MALFORMED;
@@ -449,8 +486,10 @@ enum err command_check(const struct command *c)
 
 static void code_ops(struct codec x, struct command *c)
 {
-    if (c->op == COMMAND_LOCKS) {
+    if (c->op != COMMAND_BATCH) {
         c->limits.bytes_max = codec_u64(x, c->limits.bytes_max);
+    }
+    if (c->op == COMMAND_LOCKS) {
         codec_array(x, c->limits.crowded, sizeof c->limits.crowded);
     }
     c->env_id = codec_u64(x, c->env_id);
@@ -469,10 +508,15 @@ static void code_members(struct codec x, struct command *c)
     case COMMAND_PUT:
     case COMMAND_REMOVE:
     case COMMAND_GET:
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+    case COMMAND_GUARD:
         code_named(x, c);
         break;
     case COMMAND_BATCH:
     case COMMAND_LOCKS:
+    case COMMAND_VALUES:
         code_ops(x, c);
         break;
     case COMMAND_NODE_UP:
@@ -481,9 +525,7 @@ static void code_members(struct codec x, struct command *c)
         break;
     case COMMAND_NODE_DOWN:
         c->node_id = codec_u64(x, c->node_id);
-        if ((c->flags & COMMAND_IF_REVISION) != 0) {
-            c->if_revision = codec_u64(x, c->if_revision);
-        }
+        code_if_revision(x, c);
         break;
     case COMMAND_LOCKS_END:
         c->node_id = codec_u64(x, c->node_id);
@@ -591,6 +633,8 @@ struct command_fingerprint command_fingerprint(const struct command *c)
         asked.claim.nonce = 0;
     } else if (c->op == COMMAND_RESTORE_COMMIT) {
         asked.restore.id = 0;
+    } else if (c->op == COMMAND_VALUES) {
+        asked.limits.bytes_max = 0;
     }
     buf_init(&bytes, COMMAND_ENCODED_MAX);
     buf_put_u8(&bytes, (uint8_t)c->op);

@@ -38,10 +38,10 @@ enum {
     COMMAND_KEY_MAX = 64,    /* bytes of an idempotency key */
     COMMAND_AUTHOR_MAX = 64, /* bytes of the name of a token */
     COMMAND_OPS_MAX = 128,   /* operations of one COMMAND_BATCH */
-    /* Limit on the bytes of one encoded command. An operation takes up to 39 bytes, including its
-     * length, plus COMMAND_NAME_MAX bytes of name. So COMMAND_OPS_MAX operations take 136,064
-     * bytes. The rest is for the head of the command. */
-    COMMAND_ENCODED_MAX = 136 * 1024,
+    /* Limit on the encoded operations of a command. One takes up to 39 bytes, including its length,
+     * plus its name. Only the bytes of values can exceed this. */
+    COMMAND_OPS_BYTES_MAX = COMMAND_OPS_MAX * (39 + COMMAND_NAME_MAX),
+    COMMAND_ENCODED_MAX = 136 * 1024,     /* bytes of one command: those operations and its head */
     COMMAND_BATCH_COUNT_MAX = 4096,       /* commands in one log entry */
     COMMAND_BATCH_BYTES_MAX = 512 * 1024, /* bytes of one log entry */
 };
@@ -87,6 +87,12 @@ enum command_op {
     COMMAND_LOCKS_AWAY = 58, /* a connection of the node's client has ended */
     COMMAND_LOCKS_BACK = 59, /* the node's client is connected again */
     COMMAND_LOCKS_SKIP = 60, /* FEATURE_ROLL_CALLS: it is not back; its waiters are passed over */
+    /* With FEATURE_VALUES. In the operations on a value, `name` is its key. */
+    COMMAND_VALUES = 64, /* a batch that may also have the following operations */
+    COMMAND_SET = 65,    /* as put, for a value */
+    COMMAND_UNSET = 66,  /* as remove, for a value */
+    COMMAND_CHECK = 67,  /* as get, for a value */
+    COMMAND_GUARD = 68,  /* the name must have the token if_revision; with IF_OWNER also node_id */
 };
 
 enum {
@@ -117,10 +123,10 @@ struct command_ops {
     unsigned count; /* 1 to COMMAND_OPS_MAX */
 };
 
-/* Limits on the names that a COMMAND_LOCKS registers. The replica that takes the request sets them,
- * because the state machine does not know them. */
+/* Limits on the names that a COMMAND_LOCKS registers, or on the values of a COMMAND_VALUES. The
+ * replica that takes the request sets them, because the state machine does not know them. */
 struct command_limits {
-    uint64_t bytes_max; /* limit on registry_entries_bytes(); 0 for no limit */
+    uint64_t bytes_max; /* on registry_entries_bytes() or registry_values_bytes(); 0: none */
     /* Bit i is set if the environment of operation i has reached the token's limit of names. */
     uint8_t crowded[COMMAND_OPS_MAX / 8];
 };
@@ -129,6 +135,11 @@ static inline bool command_limits_crowd(const struct command_limits *l, unsigned
 {
     return (l->crowded[op / 8] >> op % 8 & 1) != 0;
 }
+
+struct command_value {
+    const void *bytes; /* borrowed */
+    size_t size;       /* 0 to VALUE_SIZE_MAX */
+};
 
 struct command_author {
     const char *name;         /* name of the token: printable bytes, not NUL-terminated; borrowed */
@@ -167,9 +178,10 @@ struct command {
 
     union {
         struct {
-            struct command_ops ops;       /* BATCH, LOCKS */
-            struct command_limits limits; /* LOCKS */
+            struct command_ops ops;       /* BATCH, LOCKS, VALUES */
+            struct command_limits limits; /* LOCKS, VALUES */
         };
+        struct command_value value; /* SET */
         uint64_t session;           /* LOCKS_END: the number of the session */
         struct command_node node;   /* NODE_UP */
         struct command_claim claim; /* commands about claims */
@@ -204,16 +216,34 @@ static inline bool command_locks(unsigned op)
     return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_SKIP;
 }
 
+/* Whether all operations of the command are applied, or none. */
+static inline bool command_is_batch(unsigned op)
+{
+    return op == COMMAND_BATCH || op == COMMAND_VALUES;
+}
+
+/* Whether an operation of a batch is about a value, and not about a name. */
+static inline bool command_is_of_value(unsigned op)
+{
+    return op >= COMMAND_SET && op <= COMMAND_CHECK;
+}
+
+/* Whether an operation is allowed only in a COMMAND_VALUES. */
+static inline bool command_needs_values(unsigned op)
+{
+    return op >= COMMAND_SET && op <= COMMAND_GUARD;
+}
+
 /* Whether the operation can take a name from another node. Claims and locks get only free names. */
 static inline bool command_replaces(unsigned op)
 {
-    return op == COMMAND_PUT || op == COMMAND_BATCH;
+    return op == COMMAND_PUT || command_is_batch(op);
 }
 
 /* Whether a command with this operation uses the member `ops`. */
 static inline bool command_has_ops(unsigned op)
 {
-    return op == COMMAND_BATCH || op == COMMAND_LOCKS;
+    return command_is_batch(op) || op == COMMAND_LOCKS;
 }
 
 /* Whether the command deletes a node on condition that this ends no lock. */
@@ -235,7 +265,7 @@ void command_encode(const struct command *c, struct buf *out);
 /* Decodes a command. Errors: ERR_MALFORMED, ERR_VERSION. ret_command->name points into `bytes`. */
 enum err command_decode(const void *bytes, size_t n, struct command *ret_command);
 
-/* Appends a valid PUT, REMOVE or GET without a key to the operations of a batch. */
+/* Appends a valid operation without an idempotency key to those of a batch. */
 void command_ops_add(struct buf *out, const struct command *op);
 
 /* Reads the operation at offset `*at` of a valid command, and moves `*at` to the next operation.

@@ -4,6 +4,7 @@
  *   entry       u16 name_len, u64 env_id, u64 node_id, u64 process_id, u64 revision, name
  *   node        u64 node_id, u64 revision, u8 flags (NODE_UP, NODE_INCARNATION), with the latter
  *               u64 incarnation, then the terms as in a command (command_node.c)
+ *   value       u16 key_len, u16 size, u64 env_id, u64 revision, key, bytes
  */
 #include "command_items.h"
 
@@ -62,10 +63,20 @@ void command_code_node_info(struct codec x, struct node_info *i)
     i->attributes_len = terms.attributes_len;
 }
 
+void command_code_value(struct codec x, struct value *v)
+{
+    v->key_len = codec_u16(x, v->key_len);
+    v->size = codec_u16(x, v->size);
+    v->env_id = codec_u64(x, v->env_id);
+    v->revision = codec_u64(x, v->revision);
+    v->key = codec_bytes(x, v->key, v->key_len);
+    v->bytes = codec_bytes(x, v->bytes, v->size);
+}
+
 bool command_carries_items(unsigned kind)
 {
     return kind == SNAPSHOT_ENTRIES || kind == SNAPSHOT_NODES || kind == SNAPSHOT_AUTHORITY ||
-           kind == SNAPSHOT_RUNTIMES;
+           kind == SNAPSHOT_RUNTIMES || kind == SNAPSHOT_VALUES;
 }
 
 void command_skip_item(unsigned kind, struct cursor *in)
@@ -74,6 +85,7 @@ void command_skip_item(unsigned kind, struct cursor *in)
     struct node_info i = {0};
     struct authority_terms t = {0};
     struct runtime r = {0};
+    struct value v = {0};
 
     if (kind == SNAPSHOT_NODES) {
         command_code_node_info(codec_reader(in), &i);
@@ -81,6 +93,8 @@ void command_skip_item(unsigned kind, struct cursor *in)
         authority_code(codec_reader(in), &t);
     } else if (kind == SNAPSHOT_RUNTIMES) {
         runtimes_code(codec_reader(in), &r);
+    } else if (kind == SNAPSHOT_VALUES) {
+        command_code_value(codec_reader(in), &v);
     } else {
         command_code_entry(codec_reader(in), &e);
         in->bad = in->bad || !command_name_valid(e.name, e.name_len);

@@ -16,6 +16,7 @@
 
 struct entry;
 struct node_info;
+struct value;
 
 /* What a section of a snapshot contains. The numbers are part of the format. */
 enum snapshot_kind {
@@ -32,6 +33,8 @@ enum snapshot_kind {
     SNAPSHOT_LOCKS = 22,
     SNAPSHOT_ORIGIN = 32,
     SNAPSHOT_MARKS = 33,
+    /* With FEATURE_VALUES. It follows the level, by which older programs see that it is newer. */
+    SNAPSHOT_VALUES = 40,
     /* The next three kinds need FEATURE_CONTROL. Each has at most one section. */
     SNAPSHOT_AUTHORITY = 48,
     SNAPSHOT_RUNTIMES = 49,
@@ -40,12 +43,14 @@ enum snapshot_kind {
 };
 
 enum { SNAPSHOT_ENTRY_HEAD_BYTES = 34 }; /* size of an entry without its name */
+enum { SNAPSHOT_VALUE_HEAD_BYTES = 20 }; /* size of a value without its key and its bytes */
 
 /* Write or read one item. */
 void command_code_entry(struct codec x, struct entry *e);
 void command_code_node_info(struct codec x, struct node_info *i);
+void command_code_value(struct codec x, struct value *v);
 
-/* Whether a restore brings back items of that kind: entries, nodes, the authority and lunatic
+/* Whether a restore brings back items of that kind: entries, nodes, values, the authority and lunatic
  * nodes. */
 bool command_carries_items(unsigned kind);
 

@@ -16,7 +16,7 @@
 struct command;
 
 /* Bytes of the items in one part: about a thousand names, which take half a millisecond to load.
- * The longest item, a lease, has 1.3 KiB. */
+ * The longest item, a value, has 33 KiB. */
 enum { COMMAND_RESTORE_ITEMS_MAX = 64 * 1024 };
 
 enum {

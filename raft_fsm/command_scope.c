@@ -27,7 +27,7 @@ static uint64_t first_env(const struct command_ops *ops)
 
 uint64_t command_scope(const struct command *c)
 {
-    if (c->op == COMMAND_BATCH) {
+    if (command_is_batch(c->op)) {
         return first_env(&c->ops);
     }
     if (c->op == COMMAND_CLAIM_CONFIRM || c->op == COMMAND_CLAIM_ABORT) {

@@ -25,10 +25,11 @@
 #include "registry.h"
 #include "registry_locks.h"
 #include "snapshot.h"
+#include "values.h"
 
 /* libraft 0.15 cannot read a file of more than 2 GiB, and a follower needs the memory of a received
  * snapshot three times. */
-enum { SNAPSHOT_BYTES_MAX = 1 << 30 };
+enum { SNAPSHOT_BYTES_MAX = (1 << 30) + VALUES_BYTES_MAX };
 
 /* Initial size of the array of buffers. It is enough for a snapshot of 16 MiB. */
 enum { BUFFERS_MIN = 16 };

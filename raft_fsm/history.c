@@ -33,8 +33,8 @@ enum { COPIES_MIN = 16 }; /* the first capacity of a chunk's list of copies */
 struct item {
     uint64_t revision;
     uint64_t env_id;
-    uint64_t node_id;      /* PUT: the owner; changes of a node: that node */
-    uint64_t process_id;   /* a departed name: ended_by; NODE_DOWN: absent_bits */
+    uint64_t node_id;      /* PUT: the owner; changes of a node: that node; SET: value_at */
+    uint64_t process_id;   /* a departed name: ended_by; NODE_DOWN: absent_bits; SET: the size */
     struct owner previous; /* NODE_DOWN: its process_id is the number of names */
     uint64_t time_ms;
     const struct node_info *node; /* in a copy that the chunk holds, or NULL */
@@ -83,6 +83,8 @@ struct history {
     struct history_start start;   /* under mutex: all changes after it are kept */
     struct history_stamp stamp;
     struct history *departed; /* owned, or NULL */
+    uint8_t *ring;     /* under mutex: the last contents of values; NULL before the first one */
+    uint64_t ring_end; /* under mutex: the number of bytes that were ever put into the ring */
 };
 
 _Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX + COMMAND_AUTHOR_MAX <=
@@ -198,6 +200,7 @@ void history_free(struct history *h)
     release_chunk(h->oldest);
     rv = pthread_mutex_destroy(&h->mutex);
     CHECK(rv == 0);
+    free(h->ring);
     free(h);
 }
 
@@ -305,6 +308,39 @@ void history_remove(struct history *h, const struct entry *e, uint64_t revision)
 
     item.previous = e->owner;
     append(h, &item, e->name);
+}
+
+static size_t ring_bytes(const struct history *h)
+{
+    return h->chunk_bytes * HISTORY_RING_CHUNKS;
+}
+
+/* Puts the contents into the ring, in one piece, and returns their position. */
+static uint64_t keep_contents(struct history *h, const struct value *v)
+{
+    const size_t left = ring_bytes(h) - h->ring_end % ring_bytes(h);
+    const uint64_t at = v->size <= left ? h->ring_end : h->ring_end + left;
+
+    lock(h);
+    if (h->ring == NULL) {
+        h->ring = mem_alloc(ring_bytes(h));
+    }
+    memcpy(h->ring + at % ring_bytes(h), v->bytes, v->size);
+    h->ring_end = at + v->size;
+    unlock(h);
+    return at;
+}
+
+void history_change_value(struct history *h, enum history_kind kind, const struct value *v)
+{
+    const struct entry key = {.env_id = v->env_id, .name_len = v->key_len};
+    struct item item = make_item(kind, &key, v->revision);
+
+    if (kind == HISTORY_SET) {
+        item.node_id = keep_contents(h, v);
+        item.process_id = v->size;
+    }
+    append(h, &item, v->key);
 }
 
 void history_node_down(struct history *h, uint64_t node_id, uint64_t names_removed,
@@ -549,6 +585,11 @@ static void read_change(const struct item *i, struct history_change *ret_change)
         ret_change->absent_bits = i->process_id;
         return;
     }
+    if (history_is_of_value(ret_change)) {
+        ret_change->value_at = i->node_id;
+        ret_change->value_size = i->process_id;
+        return;
+    }
     ret_change->previous = i->previous;
     if (i->kind == HISTORY_PUT) {
         ret_change->entry.owner = (struct owner){i->node_id, i->process_id, i->revision};
@@ -594,6 +635,20 @@ enum history_next history_next(struct history_cursor *c, struct history_change *
             return HISTORY_CHANGE;
         }
     }
+}
+
+bool history_copy_value(struct history *h, const struct history_change *c, void *ret_bytes)
+{
+    bool is_kept;
+
+    CHECK(c->kind == HISTORY_SET);
+    lock(h);
+    is_kept = h->ring_end - c->value_at <= ring_bytes(h);
+    if (is_kept) {
+        memcpy(ret_bytes, h->ring + c->value_at % ring_bytes(h), c->value_size);
+    }
+    unlock(h);
+    return is_kept;
 }
 
 void history_close(struct history_cursor *c)

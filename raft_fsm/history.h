@@ -14,6 +14,8 @@
  *   3. As long as history_next() returns HISTORY_CHANGE, a reader gets each change after its first
  *      revision exactly once.
  *   4. Changes that refer to the same lease share one copy of its address and attributes.
+ *   5. The contents of values are in a ring of HISTORY_RING_CHUNKS times the size of a chunk. They
+ *      are overwritten regardless of cursors.
  *
  * Threads: one appends, any may read. Memory: 80 bytes, the name and the author for each change, in
  * chunks that are freed as a whole. 100,000 changes take 11 MiB with names of 32 bytes, 112 MiB
@@ -38,6 +40,7 @@ struct history_copy;
 enum {
     HISTORY_CHANGES_MIN = 100000,     /* number of changes that the API promises to keep */
     HISTORY_CHUNK_BYTES = 256 * 1024, /* used by the daemon; tests use smaller chunks */
+    HISTORY_RING_CHUNKS = 128,        /* 32 MiB in the daemon */
     HISTORY_AUTHOR_MAX = 64,
     HISTORY_ITEM_MAX =
         80 + 1024 + HISTORY_AUTHOR_MAX, /* bytes of a change with the longest texts */
@@ -50,6 +53,8 @@ enum history_kind {
     HISTORY_NODE_UP,      /* `node_id` has taken a lease and holds no names of its last one */
     HISTORY_NODE_CHANGED, /* `node_id` has another address or other attributes, and keeps its names;
                              the name of `entry` is the address */
+    HISTORY_SET,          /* a value was written; the name of `entry` is its key */
+    HISTORY_UNSET,        /* that value was removed */
 };
 
 enum history_cause {
@@ -83,6 +88,8 @@ struct history_change {
     uint64_t names_removed; /* NODE_DOWN: number of removed names */
     uint64_t absent_bits;   /* NODE_DOWN: prefix_bits() that no removed name has */
     uint64_t ended_by;      /* for a departed name: its node went down at this revision or before */
+    uint64_t value_at;      /* SET: for history_copy_value() */
+    size_t value_size;
     /* The lease of the owner (PUT) or of the node (NODE_UP, NODE_CHANGED) after this change,
      * without the number of its names. It is NULL if there is no lease. It lives as long as the
      * name. */
@@ -101,10 +108,20 @@ struct history *history_new(uint64_t changes_min, size_t chunk_bytes);
 /* Frees the history. NULL-safe. Cursors may be closed later. */
 void history_free(struct history *h);
 
-/* Whether the change is about a node and not about a name. */
+/* Each change is about a name, a value or a node. */
+static inline bool history_is_of_name(const struct history_change *c)
+{
+    return c->kind == HISTORY_PUT || c->kind == HISTORY_REMOVE;
+}
+
+static inline bool history_is_of_value(const struct history_change *c)
+{
+    return c->kind == HISTORY_SET || c->kind == HISTORY_UNSET;
+}
+
 static inline bool history_is_of_node(const struct history_change *c)
 {
-    return c->kind != HISTORY_PUT && c->kind != HISTORY_REMOVE;
+    return !history_is_of_name(c) && !history_is_of_value(c);
 }
 
 /* --- The thread that applies ------------------------------------------- */
@@ -122,6 +139,8 @@ void history_forget_cause(struct history *h);
 void history_put(struct history *h, const struct entry *e, const struct owner *previous);
 /* Records that the entry `e` was removed. */
 void history_remove(struct history *h, const struct entry *e, uint64_t revision);
+/* Records a HISTORY_SET or HISTORY_UNSET at the revision of `v`. */
+void history_change_value(struct history *h, enum history_kind kind, const struct value *v);
 void history_node_down(struct history *h, uint64_t node_id, uint64_t names_removed,
                        uint64_t revision);
 void history_node_up(struct history *h, uint64_t node_id, uint64_t revision);
@@ -199,6 +218,9 @@ enum history_next {
 };
 
 enum history_next history_next(struct history_cursor *c, struct history_change *ret_change);
+
+/* Copies the c->value_size bytes of a HISTORY_SET. Returns false if they are no longer kept. */
+bool history_copy_value(struct history *h, const struct history_change *c, void *ret_bytes);
 
 /* Closes the cursor. Does nothing if it is already closed. */
 void history_close(struct history_cursor *c);

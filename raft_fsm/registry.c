@@ -50,6 +50,7 @@ struct registry *registry_new(const uint8_t hash_key[16])
     registry_heap_init(&r->heap);
     registry_tree_init(&r->tree, &r->heap);
     registry_hash_init(&r->hash, hash_key);
+    values_init(&r->values, &r->heap, hash_key);
     r->kept = mem_zalloc(1, sizeof *r->kept);
     registry_heap_init(r->kept);
     keys_init(&r->keys, r->kept, hash_key);
@@ -69,6 +70,7 @@ void registry_free(struct registry *r)
         return;
     }
     registry_hash_fini(&r->hash);
+    values_fini(&r->values);
     keys_fini(&r->keys);
     claims_fini(&r->claims);
     locks_free(r->locks);
@@ -192,6 +194,22 @@ uint64_t registry_entries_bytes(const struct registry *r)
     return r->count * SNAPSHOT_ENTRY_HEAD_BYTES + r->nodes.names_bytes;
 }
 
+bool registry_find_value(const struct registry *r, uint64_t env_id, const char *key, size_t key_len,
+                         struct value *ret_value)
+{
+    return values_find(&r->values, &(struct record_key){env_id, key, key_len}, ret_value);
+}
+
+uint64_t registry_values_count(const struct registry *r)
+{
+    return r->values.count;
+}
+
+uint64_t registry_values_bytes(const struct registry *r)
+{
+    return r->values.bytes;
+}
+
 uint64_t registry_memory_bytes(const struct registry *r)
 {
     return slab_bytes(r->heap.slab) + slab_bytes(r->kept->slab);
@@ -202,7 +220,7 @@ uint64_t registry_digest(const struct registry *r)
     return r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
            control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
-           mix_revision(r->revision);
+           r->values.digest + mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -226,6 +244,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
         const bool is_due = c->record.kind == VAULT_RESTORE_DUE;
 
         return registry_has(r, is_due ? FEATURE_RESTORE_DUE : FEATURE_VAULT);
+    }
+    if (c->op == COMMAND_VALUES) {
+        return registry_has(r, FEATURE_VALUES);
     }
     if (c->op == COMMAND_LOCKS_SKIP) {
         return registry_has(r, FEATURE_ROLL_CALLS);
@@ -269,6 +290,7 @@ struct page_scan {
     struct record_key prefix;
     struct record_key after; /* if name_len is 0, the walk starts at the beginning */
     registry_visit_cb visit;
+    registry_value_cb visit_value; /* set instead of `visit` for the tree of values */
     void *data;
 };
 
@@ -310,6 +332,11 @@ static bool on_record_listed(void *data, const struct record *r)
     if (l->after.name_len > 0 && record_compare(&l->after, r) == 0) {
         return true;
     }
+    if (l->visit_value != NULL) {
+        const struct value v = values_of_record(r);
+
+        return l->visit_value(l->data, &v);
+    }
     return visit_record(l, r);
 }
 
@@ -347,6 +374,12 @@ void registry_walk(const struct registry *r, const struct registry_range *range,
                (struct page_scan){.nodes = &r->nodes, .visit = visit, .data = data});
 }
 
+void registry_walk_values(const struct registry *r, const struct registry_range *range,
+                          registry_value_cb visit, void *data)
+{
+    walk_range(r->values.tree.root, range, (struct page_scan){.visit_value = visit, .data = data});
+}
+
 /* --- Views -------------------------------------------------------------- */
 
 struct registry_view *registry_view_new(struct registry *r)
@@ -365,6 +398,7 @@ struct registry_view *registry_view_new(struct registry *r)
     v->kept = mem_zalloc(1, sizeof *v->kept);
     registry_heap_pin(r->kept, v->kept, r->revision);
     v->root = r->tree.root;
+    v->values_root = r->values.tree.root;
     keys_view_init(&r->keys, &v->keys, memory);
     v->claims = claims_view(&r->claims);
     nodes_view_init(&r->nodes, &v->nodes, memory + keys_bytes);
@@ -439,6 +473,12 @@ void registry_view_walk_range(const struct registry_view *v, const struct regist
     walk_range(v->root, range, (struct page_scan){.view = &v->nodes, .visit = visit, .data = data});
 }
 
+void registry_view_walk_values(const struct registry_view *v, const struct registry_range *range,
+                               registry_value_cb visit, void *data)
+{
+    walk_range(v->values_root, range, (struct page_scan){.visit_value = visit, .data = data});
+}
+
 uint64_t registry_view_keys(const struct registry_view *v)
 {
     return v->keys.count;
@@ -489,6 +529,13 @@ enum err registry_load_entry(struct registry *r, const struct entry *e)
         r->loaded_max = e->owner.revision;
     }
     return ERR_OK;
+}
+
+enum err registry_load_value(struct registry *r, const struct value *v)
+{
+    CHECK(r->revision == 0);
+    r->loaded_max = MAX(r->loaded_max, v->revision);
+    return values_load(&r->values, v);
 }
 
 enum err registry_load_end(struct registry *r, uint64_t revision, uint64_t log_time_ms)

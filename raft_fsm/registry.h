@@ -91,11 +91,19 @@ const struct vault *registry_vault(const struct registry *r);
 /* Bytes of the entries in a snapshot. From REGISTRY_ENTRIES_BYTES_MAX on no further name is
  * registered. Otherwise the state could become too large for a snapshot; then the log would grow
  * until the disk is full, and not even a removal would be possible. A snapshot has room for 1 GiB
- * (fsm.c). The rest is for nodes, at most 82 MiB, claims, at most 67 MiB, locks, 36 MiB and
+ * and the values (fsm.c). The rest is for nodes, at most 82 MiB, claims, at most 67 MiB, locks, 36 MiB and
  * up to twice as much for the plain entries that they wait for, and idempotency keys.
  * Only the keys can exceed it, after many large batches and for ten minutes. */
 enum { REGISTRY_ENTRIES_BYTES_MAX = 768 << 20 };
 uint64_t registry_entries_bytes(const struct registry *r);
+
+/* Returns false if the key has no value. *ret_value is valid until the next change. */
+bool registry_find_value(const struct registry *r, uint64_t env_id, const char *key, size_t key_len,
+                         struct value *ret_value);
+
+/* The number of values, and how much of their quota they take (values.h). */
+uint64_t registry_values_count(const struct registry *r);
+uint64_t registry_values_bytes(const struct registry *r);
 
 /* Bytes of memory for the entries and their indexes, including what views keep. */
 uint64_t registry_memory_bytes(const struct registry *r);
@@ -122,6 +130,11 @@ struct registry_range {
 /* Visits the entries of the range. Cost: O(log n + visited). */
 void registry_walk(const struct registry *r, const struct registry_range *range,
                    registry_visit_cb visit, void *data);
+
+/* The same for values. */
+typedef bool (*registry_value_cb)(void *data, const struct value *v);
+void registry_walk_values(const struct registry *r, const struct registry_range *range,
+                          registry_value_cb visit, void *data);
 
 /* A view of the current table (invariant 4). Takes microseconds at any size. It keeps the memory of
  * replaced entries. Once it is freed, each further change frees a few of them. */
@@ -150,6 +163,8 @@ void registry_view_walk(const struct registry_view *v, registry_visit_cb visit, 
 /* Like registry_walk(), but for a view. Any thread may call this. */
 void registry_view_walk_range(const struct registry_view *v, const struct registry_range *range,
                               registry_visit_cb visit, void *data);
+void registry_view_walk_values(const struct registry_view *v, const struct registry_range *range,
+                               registry_value_cb visit, void *data);
 
 /* Finds the lease of a node, and sets `names` to 0. Returns false if no lease was running. The
  * strings live as long as the view. Any thread may call this. */
@@ -169,10 +184,11 @@ bool registry_permits(const struct registry *r, const struct command *c);
 const struct command *registry_writable(const struct registry *r, const struct command *c,
                                         struct command *copy);
 
-/* To load a snapshot, pass all entries in rising order of (env_id, name), and finally the counters.
+/* To load a snapshot, pass all entries and values in rising order of (env_id, name), and finally the counters.
  * Returns ERR_MALFORMED if the order is wrong, a name is not valid, or a revision is above
  * `revision`. */
 enum err registry_load_entry(struct registry *r, const struct entry *e);
+enum err registry_load_value(struct registry *r, const struct value *v);
 enum err registry_load_end(struct registry *r, uint64_t revision, uint64_t log_time_ms);
 
 /* To be called when `r`, which was loaded, replaces `old`. Continues its counters of changes, so

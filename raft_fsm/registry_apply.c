@@ -2,7 +2,7 @@
  * Applies commands to the table. Each command is judged first and then carried out:
  *
  *   put, remove   one name                       apply_named
- *   batch         several names, all or none     registry_batch.c
+ *   batch         names, values; all or none     registry_batch.c
  *   claims                                       registry_claims.c
  *   locks                                        registry_locks*.c
  *   node up, down a lease and the node's names   registry_nodes.c
@@ -107,6 +107,33 @@ static enum err judge_put(const struct registry *r, const struct command *c,
     return err;
 }
 
+/* `held` has the revision of the value. */
+static enum err judge_value(const struct command *c, const struct owner *held)
+{
+    if ((c->flags & COMMAND_IF_ABSENT) != 0) {
+        return held != NULL ? ERR_VALUE_EXISTS : ERR_OK;
+    }
+    if (held != NULL) {
+        return judge_held(c, held);
+    }
+    if (c->op != COMMAND_SET) {
+        return ERR_VALUE_NOT_FOUND;
+    }
+    return (c->flags & COMMAND_IF_REVISION) != 0 ? ERR_PRECONDITION_FAILED : ERR_OK;
+}
+
+/* A lock is held exactly while its entry has the token (registry_locks.h, invariant 3). */
+static enum err judge_guard(const struct command *c, const struct owner *held)
+{
+    if (held == NULL || held->revision != c->if_revision) {
+        return ERR_LOCK_NOT_HELD;
+    }
+    if ((c->flags & COMMAND_IF_OWNER) != 0 && held->node_id != c->node_id) {
+        return ERR_LOCK_NOT_HELD;
+    }
+    return ERR_OK;
+}
+
 enum err registry_judge_with_limit(const struct registry *r, const struct command *c,
                                    const struct owner *held, uint64_t bytes_max)
 {
@@ -126,6 +153,13 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
             return ERR_PROCESS_NOT_FOUND;
         }
         return judge_held(c, held);
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+        return judge_value(c, held);
+    case COMMAND_GUARD:
+        return judge_guard(c, held);
+    case COMMAND_VALUES:
     case COMMAND_CLAIM:
     case COMMAND_CLAIM_CONFIRM:
     case COMMAND_CLAIM_ABORT:
@@ -157,7 +191,7 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
     case COMMAND_LOCKS_SKIP:
         break;
     }
-    CHECK(!"the command must be a put, a remove or a get");
+    CHECK(!"the command must be about one name or value");
     return ERR_OK;
 }
 
@@ -168,13 +202,13 @@ enum err registry_judge(const struct registry *r, const struct command *c, const
 
 bool registry_changes(const struct command *c, const struct owner *held)
 {
-    if (c->op == COMMAND_GET) {
-        return false;
+    if (c->op == COMMAND_PUT) {
+        return held == NULL || !same_owner(held, c);
     }
-    if (c->op == COMMAND_REMOVE) {
+    if (c->op == COMMAND_REMOVE || c->op == COMMAND_UNSET) {
         return held != NULL;
     }
-    return held == NULL || !same_owner(held, c);
+    return c->op == COMMAND_SET;
 }
 
 /* --- Carrying out ----------------------------------------------------------- */
@@ -355,10 +389,10 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     switch (c->op) {
     case COMMAND_PUT:
     case COMMAND_REMOVE:
-    case COMMAND_GET:
         apply_named(r, c, v);
         break;
     case COMMAND_BATCH:
+    case COMMAND_VALUES:
         registry_apply_batch(r, c, v);
         break;
     case COMMAND_NODE_UP:
@@ -406,10 +440,13 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     case COMMAND_RESTORE_PART:
     case COMMAND_RESTORE_COMMIT:
     case COMMAND_RESTORE_ABORT:
-        CHECK(!"restore_apply() must apply the commands of a restore");
-        break;
     case COMMAND_RAISE:
-        CHECK(!"registry_raise() must apply this command");
+    case COMMAND_GET:
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+    case COMMAND_GUARD:
+        CHECK(!"restore_apply(), registry_raise() or a batch must apply this operation");
         break;
     }
 }

@@ -8,13 +8,17 @@
  *
  * Without a condition on the entry, a remove or get of a free name has the result "not found". Any
  * other refusal of an operation refuses the whole batch (docs/decisions/0060-batch.md).
+ *
+ * A value is planned like a name whose owner has only a revision.
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "command.h"
+#include "history.h"
 #include "registry_internal.h"
 #include "registry_nodes.h"
 
@@ -26,12 +30,15 @@ struct step {
     bool held;
     bool ours; /* the batch has changed the name */
     struct owner owner;
+    uint64_t cost; /* of a value: values_cost() */
 };
 
 struct plan {
     struct registry *registry;
-    uint64_t incarnation; /* required incarnation of the operations' nodes; 0 accepts any */
-    uint64_t bytes_max;   /* the registry is full once its entries take this much */
+    uint64_t incarnation;  /* required incarnation of the operations' nodes; 0 accepts any */
+    uint64_t bytes_max;    /* the registry is full once its entries take this much */
+    uint64_t values_bytes; /* the cost of all values after the steps so far */
+    uint64_t values_bytes_max;
     struct step *steps;
     unsigned count;
     bool changes;
@@ -45,8 +52,35 @@ static const struct owner *owner_of(const struct step *s)
 
 static bool same_name(const struct step *a, const struct step *b)
 {
+    if (command_is_of_value(a->op.op) != command_is_of_value(b->op.op)) {
+        return false;
+    }
     return a->change.hash == b->change.hash && a->op.env_id == b->op.env_id &&
            a->op.name_len == b->op.name_len && memcmp(a->op.name, b->op.name, a->op.name_len) == 0;
+}
+
+static bool stores(const struct command *op)
+{
+    return op->op == COMMAND_PUT || op->op == COMMAND_SET;
+}
+
+/* Finds the state of the name before the batch. */
+static void look_up(const struct registry *r, struct step *s)
+{
+    const struct record_key key = {s->op.env_id, s->op.name, s->op.name_len};
+    struct value value;
+
+    if (!command_is_of_value(s->op.op)) {
+        registry_change_init(r, &s->op, &s->change);
+        s->held = s->change.held != NULL;
+        if (s->held) {
+            s->owner = registry_owner_of(s->change.held);
+        }
+    } else if (values_find(&r->values, &key, &value)) {
+        s->held = true;
+        s->owner.revision = value.revision;
+        s->cost = values_cost(value.key_len, value.size);
+    }
 }
 
 /* Finds the state of the name before step `at`. */
@@ -54,7 +88,7 @@ static void begin_step(const struct plan *p, unsigned at)
 {
     struct step *s = &p->steps[at];
 
-    registry_change_init(p->registry, &s->op, &s->change);
+    look_up(p->registry, s);
     for (unsigned i = at; i > 0; i--) {
         const struct step *before = &p->steps[i - 1];
 
@@ -62,22 +96,38 @@ static void begin_step(const struct plan *p, unsigned at)
             s->held = before->held;
             s->ours = before->ours;
             s->owner = before->owner;
+            s->cost = before->cost;
             return;
         }
     }
-    s->held = s->change.held != NULL;
-    if (s->held) {
-        s->owner = registry_owner_of(s->change.held);
+}
+
+static uint64_t cost_after(const struct command *op)
+{
+    if (op->op != COMMAND_SET) {
+        return 0;
     }
+    return values_cost(op->name_len, op->value.size);
+}
+
+/* A value may always keep its size or shrink, even after the quota was lowered. */
+static bool exceeds_values_quota(const struct plan *p, const struct step *s)
+{
+    const uint64_t cost = cost_after(&s->op);
+
+    return cost > s->cost && p->values_bytes - s->cost + cost > p->values_bytes_max;
 }
 
 /* Records the state of the name after the step. */
-static void end_step(const struct plan *p, struct step *s)
+static void end_step(struct plan *p, struct step *s)
 {
     if (s->changes) {
         s->ours = true;
-        s->held = s->op.op == COMMAND_PUT;
+        s->held = stores(&s->op);
         s->owner = (struct owner){s->op.node_id, s->op.process_id, p->registry->revision + 1};
+        p->values_bytes -= s->cost;
+        s->cost = cost_after(&s->op);
+        p->values_bytes += s->cost;
     }
 }
 
@@ -94,6 +144,9 @@ static enum err judge_step(const struct plan *p, const struct step *s)
     if (err == ERR_OK) {
         err = registry_judge_with_limit(p->registry, &s->op, owner_of(s), p->bytes_max);
     }
+    if (err == ERR_OK && exceeds_values_quota(p, s)) {
+        return ERR_VALUES_FULL;
+    }
     if ((err == ERR_NAME_CLAIMED || err == ERR_NAME_LOCKED) && s->ours) {
         return s->held ? ERR_NAME_TAKEN : ERR_OK;
     }
@@ -103,7 +156,7 @@ static enum err judge_step(const struct plan *p, const struct step *s)
 /* Whether the error is only the result of this operation, so that the batch continues. */
 static bool is_result(const struct command *op, enum err refusal)
 {
-    return refusal == ERR_PROCESS_NOT_FOUND &&
+    return (refusal == ERR_PROCESS_NOT_FOUND || refusal == ERR_VALUE_NOT_FOUND) &&
            (op->flags & (COMMAND_IF_REVISION | COMMAND_IF_OWNER)) == 0;
 }
 
@@ -133,16 +186,16 @@ static bool plan_step(struct plan *p, unsigned at, struct verdict_result *result
     s->changes = err == ERR_OK && registry_changes(&s->op, owner_of(s));
     p->changes |= s->changes;
     result->err = err;
-    result->created = s->changes && s->op.op == COMMAND_PUT && !s->held;
+    result->created = s->changes && stores(&s->op) && !s->held;
     /* A remove or get reports the owner before the step, and a put the owner after it. */
-    if (s->op.op != COMMAND_PUT) {
+    if (!stores(&s->op)) {
         result->has_owner = s->held;
         if (s->held) {
             result->owner = s->owner;
         }
     }
     end_step(p, s);
-    if (s->op.op == COMMAND_PUT) {
+    if (stores(&s->op)) {
         result->has_owner = true;
         result->owner = s->owner;
     }
@@ -167,6 +220,28 @@ static bool plan(struct plan *p, const struct command *c, struct verdict *v)
     return true;
 }
 
+static void change_value(struct registry *r, const struct command *op)
+{
+    const struct record_key key = {op->env_id, op->name, op->name_len};
+    struct value value = {.env_id = op->env_id,
+                          .key = op->name,
+                          .key_len = op->name_len,
+                          .revision = r->revision + 1};
+    enum history_kind kind = HISTORY_UNSET;
+
+    if (op->op == COMMAND_SET) {
+        kind = HISTORY_SET;
+        value.bytes = op->value.bytes;
+        value.size = op->value.size;
+        values_set(&r->values, &value);
+    } else {
+        values_unset(&r->values, &key, value.revision);
+    }
+    if (r->history != NULL) {
+        history_change_value(r->history, kind, &value);
+    }
+}
+
 static void carry_out(struct plan *p)
 {
     struct registry *r = p->registry;
@@ -174,12 +249,17 @@ static void carry_out(struct plan *p)
     for (unsigned i = 0; i < p->count; i++) {
         struct step *s = &p->steps[i];
 
-        if (s->changes) {
+        if (!s->changes) {
+            continue;
+        }
+        if (command_is_of_value(s->op.op)) {
+            change_value(r, &s->op);
+        } else {
             /* An earlier operation may have made or moved the record. */
             registry_change_init(r, &s->op, &s->change);
             registry_carry_out(r, &s->change, r->revision + 1);
-            registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
         }
+        registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
     }
     if (p->changes) {
         r->revision++;
@@ -189,8 +269,15 @@ static void carry_out(struct plan *p)
 static void run(struct registry *r, const struct command *c, uint64_t bytes_max, bool carries_out,
                 struct verdict *v)
 {
-    struct plan p = {.registry = r, .bytes_max = bytes_max, .count = c->ops.count};
+    struct plan p = {.registry = r,
+                     .bytes_max = bytes_max,
+                     .values_bytes = r->values.bytes,
+                     .values_bytes_max = VALUES_BYTES_MAX,
+                     .count = c->ops.count};
 
+    if (c->op == COMMAND_VALUES && c->limits.bytes_max != 0) {
+        p.values_bytes_max = MIN(p.values_bytes_max, c->limits.bytes_max);
+    }
     if ((c->flags & COMMAND_INCARNATION) != 0) {
         p.incarnation = c->incarnation;
     }

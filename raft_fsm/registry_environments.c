@@ -51,26 +51,20 @@ uint64_t registry_environments_names(const struct registry *r, uint64_t env_id)
 
 /* --- Listing -------------------------------------------------------------------- */
 
-struct first_record {
-    bool found;
-    uint64_t env_id;
-};
-
-static bool on_first(void *data, const struct record *r)
-{
-    *(struct first_record *)data = (struct first_record){true, r->env_id};
-    return false;
-}
-
-/* Moves *id to the next environment that has records. Returns false if there is none. */
+/* Moves *id to the next environment that has records or values. Returns false if there is none. */
 static bool find_from(const struct registry *r, uint64_t *id)
 {
     const struct record_key key = {*id, "", 0};
-    struct first_record first = {.found = false};
+    const struct record *first = registry_tree_first(&r->tree, &key);
+    const struct record *value = registry_tree_first(&r->values.tree, &key);
 
-    registry_tree_walk(r->tree.root, &key, on_first, &first);
-    *id = first.env_id;
-    return first.found;
+    if (first == NULL || (value != NULL && value->env_id < first->env_id)) {
+        first = value;
+    }
+    if (first != NULL) {
+        *id = first->env_id;
+    }
+    return first != NULL;
 }
 
 static int compare_ids(const void *a, const void *b)
@@ -107,7 +101,7 @@ static void leave_out_gone(const struct registry *r, struct registry_environment
         subtract(page, LIST_ENTRY(at, const struct node, gone_link));
     }
     for (unsigned i = 0; i < page->count; i++) {
-        if (page->at[i].names > 0) {
+        if (page->at[i].names > 0 || page->at[i].values > 0) {
             page->at[kept++] = page->at[i];
         }
     }
@@ -122,7 +116,11 @@ void registry_environments_list(const struct registry *r, uint64_t from, unsigne
     ret->next = from;
     ret->more = find_from(r, &ret->next);
     while (ret->more && ret->count < limit) {
-        ret->at[ret->count++] = (struct registry_environment){ret->next, records_of(r, ret->next)};
+        ret->at[ret->count++] = (struct registry_environment){
+            .env_id = ret->next,
+            .names = records_of(r, ret->next),
+            .values = shares_of(&r->values.environments, ret->next).count,
+        };
         ret->more = ret->next < UINT64_MAX;
         ret->next++;
         if (ret->more) {

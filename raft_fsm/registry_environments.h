@@ -18,6 +18,7 @@ enum { REGISTRY_ENVIRONMENTS_PAGE = 1000 };
 struct registry_environment {
     uint64_t env_id;
     uint64_t names;
+    uint64_t values;
 };
 
 struct registry_environments {
@@ -28,7 +29,7 @@ struct registry_environments {
     struct registry_environment at[REGISTRY_ENVIRONMENTS_PAGE];
 };
 
-/* Lists the environments that have names, in rising order, starting at `from`. `limit` is 1 to
+/* Lists the environments that have names or values, in rising order, starting at `from`. `limit` is 1 to
  * REGISTRY_ENVIRONMENTS_PAGE. A page may be shorter or empty even if it is not the last one. Names
  * of a dead node may be counted until their memory is freed, if they are more than 10,000. Takes a
  * millisecond at most. */

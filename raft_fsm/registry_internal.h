@@ -20,6 +20,7 @@
 #include "table/registry_hash.h"
 #include "table/registry_heap.h"
 #include "table/registry_tree.h"
+#include "values.h"
 #include "vault.h"
 
 /* Each command frees up to this many objects that views no longer need, in a few microseconds. A
@@ -45,6 +46,7 @@ struct registry {
     struct registry_heap *kept;
     struct registry_tree tree;
     struct registry_hash hash;
+    struct values values;
     struct nodes nodes;
     struct keys keys;
     struct claims claims;
@@ -76,6 +78,7 @@ struct registry_view {
     /* The pin of the heap `kept`. Each owner of the view holds both pins. */
     struct registry_pin *kept;
     const struct registry_node *root;
+    const struct registry_node *values_root;
     struct keys_view keys;
     struct claims_view claims;
     struct locks_view locks;
@@ -152,7 +155,7 @@ void registry_change_entry(struct registry *r, const struct registry_change *cha
  * nodes that have to be copied. */
 void registry_free_gone(struct registry *r, struct record *record, uint64_t revision);
 
-/* Applies a COMMAND_BATCH; sets all of the verdict except its revision. */
+/* Applies a batch; sets all of the verdict except its revision. */
 void registry_apply_batch(struct registry *r, const struct command *c, struct verdict *v);
 /* Computes the result of a batch, except `changed`, without applying it.
  * registry_judge_with_limit() describes `bytes_max`. */

@@ -51,7 +51,7 @@ bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_
                             struct verdict *ret_verdict)
 {
     const bool may_register =
-        c->op == COMMAND_PUT || c->op == COMMAND_CLAIM || c->op == COMMAND_BATCH;
+        c->op == COMMAND_PUT || c->op == COMMAND_CLAIM || command_is_batch(c->op);
     struct verdict v = {.err = ERR_OK};
 
     CHECK(bytes_max <= REGISTRY_ENTRIES_BYTES_MAX);
@@ -61,7 +61,7 @@ bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_
     if ((c->flags & COMMAND_KEYED) != 0 && is_decided(r, c)) {
         return false;
     }
-    if (c->op == COMMAND_BATCH) {
+    if (command_is_batch(c->op)) {
         registry_judge_batch(r, c, bytes_max, &v);
     } else {
         judge_name(r, c, bytes_max, &v);
@@ -91,7 +91,7 @@ static bool refuses(const struct registry *r, const struct command *c, judge_cb 
     if (c->op == COMMAND_PUT || c->op == COMMAND_CLAIM) {
         v.err = judge(r, c, limit);
     }
-    for (unsigned i = 0; c->op == COMMAND_BATCH && i < c->ops.count && v.err == ERR_OK; i++) {
+    for (unsigned i = 0; command_is_batch(c->op) && i < c->ops.count && v.err == ERR_OK; i++) {
         command_ops_next(&c->ops, &at, &op);
         v.refused_at = i;
         if (op.op == COMMAND_PUT) {

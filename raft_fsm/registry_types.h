@@ -22,6 +22,18 @@ struct entry {
     struct owner owner;
 };
 
+enum { VALUE_SIZE_MAX = 32 * 1024 };
+
+/* A value. `key` and `bytes` are borrowed. */
+struct value {
+    uint64_t env_id;
+    const char *key;
+    size_t key_len;
+    uint64_t revision; /* of its last write */
+    const void *bytes;
+    size_t size;
+};
+
 enum registry_node_state {
     REGISTRY_NODE_UP,       /* the node has a lease */
     REGISTRY_NODE_DOWN,     /* its lease has ended; it holds nothing and may not register */

@@ -76,10 +76,10 @@ void restore_pass(struct restore *s, uint64_t now_ms)
     }
 }
 
-/* Whether names are registered although the restore requires an empty registry. */
+/* Whether there are names or values although the restore requires an empty registry. */
 static bool is_prevented(const struct registry *r, const struct command *c)
 {
-    return (c->flags & COMMAND_IF_ABSENT) != 0 && r->count > 0;
+    return (c->flags & COMMAND_IF_ABSENT) != 0 && (r->count > 0 || r->values.count > 0);
 }
 
 /* --- Begin ---------------------------------------------------------------------- */
@@ -135,6 +135,15 @@ static enum err load_node(struct restore *s, struct cursor *in)
     return registry_nodes_load(s->table, &i);
 }
 
+static enum err load_value(struct restore *s, struct cursor *in)
+{
+    struct value v = {0};
+
+    command_code_value(codec_reader(in), &v);
+    v.revision = s->revision;
+    return registry_load_value(s->table, &v);
+}
+
 static enum err load_authority(struct restore *s, struct cursor *in)
 {
     struct authority_terms t = {0};
@@ -161,6 +170,8 @@ static enum err load_item(struct restore *s, unsigned kind, struct cursor *in)
         return load_entry(s, in);
     case SNAPSHOT_NODES:
         return load_node(s, in);
+    case SNAPSHOT_VALUES:
+        return load_value(s, in);
     case SNAPSHOT_AUTHORITY:
         return load_authority(s, in);
     default:

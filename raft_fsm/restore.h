@@ -7,7 +7,7 @@
  *     abort   drops the table
  *
  * So a reader sees the whole backup or nothing of it, and no log entry takes long to apply. A
- * restore brings back the names, all at one new revision, and the leases that were running, which
+ * restore brings back the names and values, all at one new revision, and the leases that were running, which
  * start again. The cluster keeps its own claims, idempotency keys, vault and table of locks, in
  * which all locks are lost; those of the backup are not restored. registry_control_keep() says what
  * happens to lunatic nodes.

@@ -34,6 +34,7 @@
  *   ORIGIN       the cluster itself, only above level 1: one item (origin.c)
  *   MARKS        only if there is a mark: u64 mark of the revision, u64 the revision after which
  *                it begins, then the same of the next mark, or zeros
+ *   VALUES       rising by (env_id, key)
  *   AUTHORITY    the secrets by which lunatic nodes are recognised, one item (authority.c)
  *   RUNTIMES     lunatic nodes, rising by id (runtimes.c)
  *   MODULES      their modules, rising by id (modules.c)
@@ -257,6 +258,19 @@ static void write_marks(struct snapshot_writer *w, const struct marks_kept *k)
     }
 }
 
+static bool on_value(void *data, const struct record *r)
+{
+    struct snapshot_writer *w = data;
+    struct value item = values_of_record(r);
+    bool can_write =
+        begin_item(w, SNAPSHOT_VALUES, SNAPSHOT_VALUE_HEAD_BYTES + item.key_len + item.size);
+
+    if (can_write) {
+        command_code_value(codec_writer(&w->section), &item);
+    }
+    return can_write;
+}
+
 static void write_secrets(struct snapshot_writer *w, const struct control_view *k)
 {
     if (k->authority.kind != AUTHORITY_NONE &&
@@ -366,6 +380,9 @@ static enum err write_view(const struct registry_view *v, const struct selection
     }
     if (w.err == ERR_OK) {
         write_marks(&w, &v->marks);
+    }
+    if (w.err == ERR_OK) {
+        registry_tree_walk(v->values_root, NULL, on_value, &w);
     }
     if (w.err == ERR_OK && s->with_secrets) {
         write_secrets(&w, &v->control);

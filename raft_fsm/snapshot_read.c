@@ -157,6 +157,17 @@ static enum err read_marks(struct cursor *in, struct registry *r, uint64_t revis
     return marks_read(in, revision, &r->marks);
 }
 
+static enum err read_value(struct cursor *in, struct registry *r)
+{
+    struct value v = {0};
+
+    command_code_value(codec_reader(in), &v);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return registry_load_value(r, &v);
+}
+
 static enum err read_authority(struct cursor *in, struct registry *r)
 {
     struct authority_terms t = {0};
@@ -215,6 +226,8 @@ static enum err read_item(struct snapshot_reader *r, struct cursor *in)
         return read_origin(in, r->registry);
     case SNAPSHOT_MARKS:
         return read_marks(in, r->registry, r->head.revision);
+    case SNAPSHOT_VALUES:
+        return read_value(in, r->registry);
     case SNAPSHOT_AUTHORITY:
         return read_authority(in, r->registry);
     case SNAPSHOT_RUNTIMES:

@@ -21,16 +21,23 @@
  * random. */
 static const uint8_t hash_key[16] = "snapshot scan";
 
+/* The last name or value so far. */
+struct scan_end {
+    struct record_key key; /* name_len 0: there was none */
+    char name[COMMAND_NAME_MAX];
+};
+
 struct scan {
     const struct snapshot_scan *with;
     struct snapshot_reader reader;
     uint8_t *section; /* owned, SNAPSHOT_PIECE_MAX bytes */
     size_t len;
     uint64_t names;
+    uint64_t values;
     uint64_t digest;
     uint64_t bytes;
-    struct record_key last; /* last entry so far; name_len 0: there was none */
-    char last_name[COMMAND_NAME_MAX];
+    struct scan_end names_end;
+    struct scan_end values_end;
     bool has_node;
     uint64_t last_node;
     unsigned level;      /* the feature level that a restore of the snapshot needs */
@@ -63,27 +70,20 @@ static enum err fetch_section(struct scan *s)
     return ERR_OK;
 }
 
-static bool on_first(void *data, const struct record *r)
+/* Whether the keys of the section come after `end`, which then moves to the last of them. */
+static bool keys_follow(struct scan_end *end, const struct registry_tree *tree)
 {
-    *(const struct record **)data = r;
-    return false;
-}
+    const struct record *first = registry_tree_first(tree, NULL);
+    const struct record *last = registry_tree_last(tree);
 
-/* Whether the names of the section come after those of the section before. */
-static bool names_follow(struct scan *s, const struct registry *r)
-{
-    const struct record *first = NULL;
-    const struct record *last = registry_tree_last(&r->tree);
-
-    registry_tree_walk(r->tree.root, NULL, on_first, &first);
     if (first == NULL) {
         return true;
     }
-    if (s->last.name_len > 0 && record_compare(&s->last, first) >= 0) {
+    if (end->key.name_len > 0 && record_compare(&end->key, first) >= 0) {
         return false;
     }
-    memcpy(s->last_name, last->name, last->name_len);
-    s->last = (struct record_key){last->env_id, s->last_name, last->name_len};
+    memcpy(end->name, last->name, last->name_len);
+    end->key = (struct record_key){last->env_id, end->name, last->name_len};
     return true;
 }
 
@@ -125,17 +125,23 @@ static enum err check_section(struct scan *s)
     err = snapshot_read_section(&s->reader, &in);
     if (err == ERR_OK &&
         (r->loaded_max > s->reader.head.revision || r->claims.made > s->reader.claims_made ||
-         !names_follow(s, r) || !nodes_follow(s, r))) {
+         !keys_follow(&s->names_end, &r->tree) || !keys_follow(&s->values_end, &r->values.tree) ||
+         !nodes_follow(s, r))) {
         err = ERR_MALFORMED;
     }
     /* A restore would bring back the entries of locks as plain ones, which no client releases. */
     if (r->locks->weight > 0) {
         err = ERR_MALFORMED;
     }
+    if (r->values.count > 0) {
+        require_feature(s, FEATURE_VALUES);
+    }
     s->names += r->count;
+    s->values += r->values.count;
     s->digest += r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
-                 control_digest(&r->control) + r->vault.digest + locks_digest(r->locks);
+                 control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
+                 r->values.digest;
     if (s->vault != NULL && s->reader.kind == SNAPSHOT_VAULT) {
         vault_copy(s->vault, &r->vault);
     }
@@ -247,6 +253,7 @@ enum err snapshot_scan(const struct snapshot_scan *with, struct snapshot_summary
     *ret_summary = (struct snapshot_summary){.revision = s.reader.head.revision,
                                              .log_time_ms = s.reader.head.log_time_ms,
                                              .names = s.reader.head.count,
+                                             .values = s.values,
                                              .digest = s.reader.head.digest,
                                              .claims_made = s.reader.claims_made,
                                              .bytes = s.bytes,

@@ -32,11 +32,12 @@ struct snapshot_summary {
     uint64_t revision;
     uint64_t log_time_ms;
     uint64_t names;
+    uint64_t values;
     uint64_t digest;
     uint64_t claims_made; /* the highest number of a claim */
     uint64_t bytes;       /* number of bytes read; after an error, up to the faulty section */
     /* The lowest feature level at which the snapshot can be restored. Older replicas would exit,
-     * because they cannot decode its lunatic nodes or incarnations. */
+     * because they cannot decode its lunatic nodes, incarnations or values. */
     unsigned level;
 };
 

@@ -70,6 +70,10 @@ static const struct {
     {58, ERR_NAME_LOCKED},
     {59, ERR_CLAIM_LOCKED},
     {60, ERR_LOCKS_HELD},
+    {64, ERR_VALUE_NOT_FOUND},
+    {65, ERR_VALUE_EXISTS},
+    {66, ERR_VALUES_FULL},
+    {67, ERR_LOCK_NOT_HELD},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

@@ -29,10 +29,10 @@ enum { VERDICT_ENCODED_MAX = 3400 };
 /* The result of one operation of a batch that was carried out. For those of a COMMAND_LOCKS, see
  * registry_locks_commands.c. */
 struct verdict_result {
-    enum err err;       /* ERR_OK or PROCESS_NOT_FOUND */
+    enum err err;       /* ERR_OK, PROCESS_NOT_FOUND or VALUE_NOT_FOUND */
     bool created;       /* put: the name was free before */
     bool has_owner;     /* `owner` is set */
-    struct owner owner; /* the entry registered, removed or found */
+    struct owner owner; /* the entry registered, removed or found; of a value only the revision */
 };
 
 /* A ticket (claims.h): number and nonce. */
@@ -76,7 +76,7 @@ struct verdict {
     unsigned refused_at;
     enum err refused_by;
 
-    /* BATCH and LOCKS with ERR_OK: one result for each operation, owned; else NULL. */
+    /* BATCH, VALUES and LOCKS with ERR_OK: one result for each operation, owned; else NULL. */
     struct verdict_results *results;
 };
 

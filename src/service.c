@@ -427,6 +427,9 @@ size_t service_page_texts_bytes(const struct service_list *list)
     if (list->with_addresses) {
         each += COMMAND_ADDRESS_MAX;
     }
+    if (list->with_attributes) {
+        each += COMMAND_ATTRIBUTES_MAX;
+    }
     return MIN(list->limit * each, SERVICE_PAGE_NAMES_MAX);
 }
 

@@ -47,6 +47,7 @@ enum service_op {
     SERVICE_WRITE,      /* apply `command` through the log */
     SERVICE_READ,       /* look up (command.env_id, command.name), or the names of `lookup` */
     SERVICE_LIST,       /* a page of the names of command.env_id, as `list` says */
+    SERVICE_VALUES,     /* a page of the values of command.env_id, as `list` says */
     SERVICE_WATCH,      /* begin a watch: returns a view of the registry, or only waits for a
                         * revision */
     SERVICE_HEARTBEAT,  /* renew the lease of command.node_id */
@@ -70,7 +71,7 @@ static inline bool service_op_reads(enum service_op op)
 {
     return op == SERVICE_READ || op == SERVICE_LIST || op == SERVICE_WATCH || op == SERVICE_NODES ||
            op == SERVICE_ENVS || op == SERVICE_LAST || op == SERVICE_CATCH_UP ||
-           op == SERVICE_LOCKS || op == SERVICE_LOCKS_WAIT;
+           op == SERVICE_LOCKS || op == SERVICE_LOCKS_WAIT || op == SERVICE_VALUES;
 }
 
 /* Whether the request is about this replica itself. Such a request has no deadline, and is answered
@@ -183,9 +184,13 @@ struct service_list {
     size_t after_len;
     bool by_node; /* only the names that `node_id` holds */
     uint64_t node_id;
-    bool unleased;       /* only names of nodes that never had a lease */
-    bool with_addresses; /* LIST: the page includes the address of each entry's node */
-    bool by_state;       /* NODES: only those in `state` */
+    bool unleased;        /* only names of nodes that never had a lease */
+    bool with_addresses;  /* LIST: the page includes the address of each entry's node */
+    bool with_attributes; /* LIST, with with_addresses: also its attributes */
+    bool is_exact;        /* VALUES: only the key that equals `prefix` */
+    bool keys_only;       /* VALUES: without their bytes */
+    size_t bytes_max;     /* VALUES: limit on the keys and contents; enough for any one value */
+    bool by_state;        /* NODES: only those in `state` */
     enum registry_node_state state;
     unsigned limit; /* 1 to SERVICE_PAGE_MAX */
 };
@@ -203,10 +208,12 @@ struct service_lookup {
     char names[];
 };
 
-/* The address of a node; empty if it has none. */
+/* The address of a node and, if requested, its attributes; empty if it has none. */
 struct service_address {
     const char *text; /* not NUL-terminated */
     size_t len;
+    const char *attributes; /* as in struct command_node */
+    size_t attributes_len;
 };
 
 /* A page, in one allocation. It may have fewer entries than the limit, or none, and still not be
@@ -226,6 +233,18 @@ size_t service_page_texts_bytes(const struct service_list *list);
 
 /* Size of a page's allocation, including the names and addresses at its end. */
 size_t service_page_bytes(const struct service_list *list);
+
+enum {
+    SERVICE_VALUE_BYTES_MAX = COMMAND_NAME_MAX + VALUE_SIZE_MAX, /* one value with its key */
+    SERVICE_VALUES_BYTES_MAX = 1 << 20,                          /* those of a page */
+};
+
+/* A page of values, in one allocation. It is empty only if it is the last one. */
+struct service_values {
+    unsigned count;
+    bool more;
+    struct value at[];
+};
 
 /* One node of a page. */
 struct service_node {
@@ -349,6 +368,7 @@ struct service_clock {
 struct service_metrics {
     uint64_t term, commit_index, applied_index, revision, names;
     uint64_t names_bytes, names_bytes_max;
+    uint64_t values, values_bytes, values_bytes_max;
     uint64_t keys, claims, claims_expired;
     uint64_t is_leader, has_leader, is_stale, leader_changes, elections;
     uint64_t commands_applied, entries_proposed, commands_proposed, commands_forwarded;
@@ -428,6 +448,7 @@ struct service_request {
     uint32_t spread_ms;              /* HEARTBEAT: core_spread_ms() */
     struct service_cluster *cluster; /* result of CLUSTER; the caller calls free() */
     struct service_page *page;       /* result of a successful LIST; the caller calls free() */
+    struct service_values *values;   /* result of a successful VALUES; the caller calls free() */
     /* Result of a successful NODES, or READ with by_node. The caller calls free(). */
     struct service_nodes *nodes;
     /* Result of a successful ENVS. The caller calls free(). */

@@ -196,6 +196,8 @@ tests:
       - {series: 'callsign_snapshot_index{job="callsign", instance="a"}', values: '40000x30'}
       - {series: 'callsign_names_bytes{job="callsign", instance="a"}', values: '483183820x30'}
       - {series: 'callsign_names_max_bytes{job="callsign", instance="a"}', values: '536870912x30'}
+      - {series: 'callsign_values_bytes{job="callsign", instance="a"}', values: '900x30'}
+      - {series: 'callsign_values_max_bytes{job="callsign", instance="a"}', values: '1000x30'}
     alert_rule_test:
       - {eval_time: 4m, alertname: CallsignDiskLow, exp_alerts: []}
       - eval_time: 10m
@@ -219,6 +221,13 @@ tests:
             exp_annotations:
               summary: The names of callsign take 90% of --names-max-mib; at 100% new names are refused.
               action: Find the client that registers names and does not remove them, with "callsign list" or the console.
+      - eval_time: 10m
+        alertname: CallsignValuesAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign}
+            exp_annotations:
+              summary: The values of callsign take 90% of --values-max-mib; at 100% they cannot grow.
+              action: Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
       - eval_time: 10m
         alertname: CallsignFilesShort
         exp_alerts:

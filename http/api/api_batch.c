@@ -12,7 +12,9 @@
 #include "http/api/api.h"
 #include "http/entry.h"
 #include "http/json.h"
+#include "http/problem.h"
 #include "http/server/exchange.h"
+#include "http/value.h"
 #include "http/write.h"
 
 /* One operation in the body. */
@@ -24,6 +26,10 @@ struct op_body {
     uint64_t process_id;
     uint64_t if_revision;
     bool if_absent;
+    /* Operations on names ignore these, whatever their type. */
+    struct json_value key;
+    struct json_value value;
+    struct json_value token;
 };
 
 enum {
@@ -35,6 +41,9 @@ enum {
     OP_IF_REVISION = 1 << 5,
     OP_IF_ABSENT = 1 << 6,
     OP_REVISION = 1 << 7,
+    OP_KEY = 1 << 8,
+    OP_VALUE = 1 << 9,
+    OP_TOKEN = 1 << 10,
     OP_OWNER = OP_NODE_ID | OP_PROCESS_ID,
     OP_ENTRY = OP_OWNER | OP_NAME | OP_ENV_ID,
 };
@@ -48,6 +57,12 @@ static const struct json_member op_members[] = {
     {"if_revision", JSON_ID, offsetof(struct op_body, if_revision)},
     {"if_absent", JSON_BOOL, offsetof(struct op_body, if_absent)},
     {"revision", JSON_ANY, 0},
+    {"key", JSON_VALUE, offsetof(struct op_body, key)},
+    {"value", JSON_VALUE, offsetof(struct op_body, value)},
+    {"token", JSON_VALUE, offsetof(struct op_body, token)},
+    /* Misplaced guards. They are listed so that operations on values can refuse them. */
+    {"lock", JSON_ANY, 0},
+    {"guard", JSON_ANY, 0},
 };
 
 static const struct json_schema op_schema = {op_members,
@@ -58,15 +73,24 @@ struct batch_body {
     uint64_t incarnation;
 };
 
+enum { BATCH_OPS = 1 << 0, BATCH_INCARNATION = 1 << 1 };
+
 static const struct json_member batch_members[] = {
     {"ops", JSON_LIST, offsetof(struct batch_body, ops)},
     {"incarnation", JSON_ID, offsetof(struct batch_body, incarnation)},
+    /* Misplaced guards, as above. */
+    {"lock", JSON_ANY, 0},
+    {"token", JSON_ANY, 0},
+    {"guard", JSON_ANY, 0},
 };
 
 static const struct json_schema batch_schema = {batch_members,
                                                 sizeof(batch_members) / sizeof(batch_members[0])};
 
 #define COUNT_FAULT "a batch takes 1 to 128 operations"
+#define SIZE_FAULT  "a value has up to 32 KiB; a batch has up to 64 KiB of them, and 128 KiB in all"
+
+enum { VALUES_SIZE_MAX = 2 * VALUE_SIZE_MAX };
 
 /* A batch that is being read. */
 struct reading {
@@ -74,7 +98,10 @@ struct reading {
     struct op_body body;
     struct buf ops; /* the operations read so far, encoded */
     unsigned count;
-    bool lacks_owner; /* an operation has no node_id and process_id */
+    struct buf value;   /* the bytes of the current operation */
+    size_t values_size; /* those of all operations */
+    bool needs_values;  /* the command is a COMMAND_VALUES */
+    bool lacks_owner;   /* an operation has no node_id and process_id */
 };
 
 /* --- Reading the operations ----------------------------------------------- */
@@ -94,7 +121,9 @@ static bool read_kind(const struct op_body *body, enum command_op *ret_op)
     static const struct {
         const char *word;
         enum command_op op;
-    } kinds[] = {{"put", COMMAND_PUT}, {"remove", COMMAND_REMOVE}, {"get", COMMAND_GET}};
+    } kinds[] = {{"put", COMMAND_PUT},    {"remove", COMMAND_REMOVE}, {"get", COMMAND_GET},
+                 {"set", COMMAND_SET},    {"unset", COMMAND_UNSET},   {"check", COMMAND_CHECK},
+                 {"guard", COMMAND_GUARD}};
 
     for (unsigned i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         if (text_is(&body->op, kinds[i].word)) {
@@ -148,20 +177,77 @@ static void set_guards(struct command *op, const struct op_body *body, uint32_t 
     }
 }
 
+/* Like check_members(), for a set, an unset or a check. */
+static const char *check_value_members(const struct command *op, const struct op_body *body,
+                                       uint32_t seen)
+{
+    const uint32_t known = OP_OP | OP_KEY | OP_VALUE | OP_ENV_ID | OP_IF_ABSENT | OP_IF_REVISION;
+
+    if (body->key.type != JSON_TYPE_STRING) {
+        return "it takes a key";
+    }
+    if ((seen & ~known) != 0) {
+        return "its conditions are if_absent and if_revision; a guard is an operation of its own";
+    }
+    if (op->op == COMMAND_SET && body->value.type != JSON_TYPE_STRING) {
+        return "a set takes a value in base64";
+    }
+    if (op->op != COMMAND_SET && (seen & OP_VALUE) != 0) {
+        return "only a set takes a value: contents cannot be compared";
+    }
+    if (body->if_absent && (op->op == COMMAND_UNSET || (seen & OP_IF_REVISION) != 0)) {
+        return "if_absent excludes if_revision, and does not go with an unset";
+    }
+    return NULL;
+}
+
+/* Sets the conditions of any operation. Returns what is wrong with its members, or NULL. */
+static const char *read_members(const struct reading *r, uint32_t seen, struct command *op)
+{
+    uint64_t token;
+
+    if (op->op == COMMAND_GUARD) {
+        if ((seen & ~OP_ENV_ID) != (OP_OP | OP_NAME | OP_TOKEN) ||
+            !json_parse_id(&r->body.token, &token)) {
+            return "a guard takes only the name of a lock, its token and env_id";
+        }
+        write_make_guard(r->x, token, op);
+        return NULL;
+    }
+    set_guards(op, &r->body, seen);
+    if (command_is_of_value(op->op)) {
+        return check_value_members(op, &r->body, seen);
+    }
+    return check_members(op, &r->body, seen);
+}
+
+static enum err read_contents(struct reading *r, struct command *op, const char **ret_why)
+{
+    const enum err err = value_decode(&r->body.value.text, &r->value);
+
+    if (err != ERR_OK) {
+        *ret_why = err == ERR_BAD_JSON ? "value is not base64 with padding" : SIZE_FAULT;
+        return err;
+    }
+    op->value = (struct command_value){r->value.data, r->value.len};
+    r->values_size += r->value.len;
+    return ERR_OK;
+}
+
 static enum err read_op(struct reading *r, uint32_t seen, struct command *ret_op,
                         const char **ret_why)
 {
     const struct op_body *body = &r->body;
     const struct query *query = &r->x->query;
+    const struct json_text *text = &body->name;
     char *name = r->x->name_buffer;
     struct command op = {.env_id = body->env_id, .name = name};
 
     if ((seen & OP_OP) == 0 || !read_kind(body, &op.op)) {
-        *ret_why = "op is not put, remove or get";
+        *ret_why = "op is not put, remove, get, set, unset, check or guard";
         return ERR_BAD_JSON;
     }
-    set_guards(&op, body, seen);
-    *ret_why = check_members(&op, body, seen);
+    *ret_why = read_members(r, seen, &op);
     if (*ret_why != NULL) {
         return ERR_BAD_JSON;
     }
@@ -180,7 +266,10 @@ static enum err read_op(struct reading *r, uint32_t seen, struct command *ret_op
         *ret_why = "env_id is not the one in the query";
         return ERR_BAD_REQUEST;
     }
-    if (!json_text_copy(&body->name, name, sizeof(r->x->name_buffer), &op.name_len) ||
+    if (command_is_of_value(op.op)) {
+        text = &body->key.text;
+    }
+    if (!json_text_copy(text, name, sizeof(r->x->name_buffer), &op.name_len) ||
         !command_name_valid(op.name, op.name_len)) {
         *ret_why = err_text(ERR_BAD_NAME);
         return ERR_BAD_NAME;
@@ -206,11 +295,18 @@ static enum err take_op(void *data, uint32_t seen, const char **ret_why)
         return ERR_BAD_JSON;
     }
     err = read_op(r, seen, &op, ret_why);
+    if (err == ERR_OK && op.op == COMMAND_SET) {
+        err = read_contents(r, &op, ret_why);
+    }
     if (err != ERR_OK) {
         return err;
     }
     command_ops_add(&r->ops, &op);
-    CHECK(!r->ops.overflow);
+    if (r->ops.overflow || r->values_size > VALUES_SIZE_MAX) {
+        *ret_why = SIZE_FAULT;
+        return ERR_BODY_TOO_LARGE;
+    }
+    r->needs_values |= command_needs_values(op.op);
     r->count++;
     r->body = empty_body(r->x);
     return ERR_OK;
@@ -239,6 +335,10 @@ static bool read_body(struct reading *r)
         exchange_refuse(x, ERR_BAD_JSON, COUNT_FAULT);
         return false;
     }
+    if (r->needs_values && (result.seen & ~(BATCH_OPS | BATCH_INCARNATION)) != 0) {
+        exchange_refuse(x, ERR_BAD_JSON, "the guard of a batch is one of its operations");
+        return false;
+    }
     if (body.incarnation != 0 && r->lacks_owner) {
         exchange_refuse(x, ERR_BAD_JSON,
                         "with incarnation each operation takes node_id and process_id");
@@ -255,15 +355,17 @@ void api_batch_post(struct exchange *x)
     if (!write_take_key(x) || !write_take_no_conditions(x)) {
         return;
     }
-    buf_init(&r.ops, COMMAND_ENCODED_MAX);
+    buf_init(&r.ops, COMMAND_OPS_BYTES_MAX);
+    buf_init(&r.value, VALUE_SIZE_MAX);
     if (read_body(&r)) {
-        c->op = COMMAND_BATCH;
+        c->op = r.needs_values ? COMMAND_VALUES : COMMAND_BATCH;
         c->env_id = query_env_id(&x->query);
         c->ops.count = r.count;
         x->ops = buf_take(&r.ops, &c->ops.len);
         c->ops.bytes = x->ops;
         exchange_ask(x, SERVICE_WRITE);
     }
+    buf_fini(&r.value);
     buf_fini(&r.ops);
 }
 
@@ -287,7 +389,9 @@ static void put_result(struct buf *out, const struct command *op, const struct v
 {
     buf_put_string(out, "{\"status\":");
     buf_put_decimal(out, (uint64_t)status_of(r));
-    if (r->has_owner) {
+    if (r->has_owner && command_is_of_value(op->op)) {
+        json_put_number(out, ",\"revision\":", r->owner.revision);
+    } else if (r->has_owner) {
         struct entry e = make_entry(op, &r->owner);
 
         buf_put_string(out, ",\"entry\":");
@@ -302,6 +406,7 @@ static void refuse_batch(struct exchange *x)
     const struct command *c = &x->request.command;
     const struct verdict *v = &x->request.verdict;
     struct command op;
+    struct problem p = {.err = ERR_BATCH_REFUSED, .index = v->refused_at, .reason = v->refused_by};
     struct entry current;
     size_t at = 0;
 
@@ -309,7 +414,12 @@ static void refuse_batch(struct exchange *x)
         command_ops_next(&c->ops, &at, &op);
     }
     current = make_entry(&op, &v->owner);
-    exchange_refuse_batch(x, v->refused_at, v->refused_by, v->has_owner ? &current : NULL);
+    if (v->has_owner && command_is_of_value(op.op)) {
+        p.current_revision = v->owner.revision;
+    } else if (v->has_owner) {
+        p.current = &current;
+    }
+    exchange_refuse_with(x, &p);
 }
 
 void api_batch_post_answer(struct exchange *x)

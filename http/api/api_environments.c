@@ -1,14 +1,14 @@
 /*
- * /api/environments: lists the environments with their numbers of names, and removes all names of
- * one.
+ * /api/environments: lists the environments with their numbers of names and values, and empties one.
  *
  * A removal alternates between two requests to the core: one lists a page of names, and the next
- * removes them in a batch. It ends when no names are left or its time limit is reached.
+ * removes them in a batch. The values follow, when no lock is left to guard a write. It ends when nothing is left or its time limit is reached.
  */
 #include <string.h>
 
 #include "http/api/api.h"
 #include "http/cursor.h"
+#include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/write.h"
 
@@ -44,15 +44,18 @@ void api_environments_list(struct exchange *x)
 
 void api_environments_get(struct exchange *x)
 {
-    ask(x, x->request.command.node_id, 1); /* the id at the end of the path */
+    ask(x, x->path_id, 1);
 }
 
-static void put_environment(struct buf *out, uint64_t env_id, uint64_t names)
+static void put_environment(struct buf *out, const struct registry_environment *e)
 {
     buf_put_string(out, "{\"env_id\":");
-    buf_put_decimal(out, env_id);
+    buf_put_decimal(out, e->env_id);
     buf_put_string(out, ",\"names\":");
-    buf_put_decimal(out, names);
+    buf_put_decimal(out, e->names);
+    if (e->values > 0) {
+        json_put_number(out, ",\"values\":", e->values);
+    }
 }
 
 static void put_page(struct exchange *x)
@@ -66,25 +69,23 @@ static void put_page(struct exchange *x)
         if (i > 0) {
             buf_put_char(out, ',');
         }
-        put_environment(out, page->at[i].env_id, page->at[i].names);
+        put_environment(out, &page->at[i]);
         buf_put_char(out, '}');
     }
     buf_put_string(out, "],\"unleased\":");
     buf_put_decimal(out, page->unleased);
     if (page->more) {
-        buf_put_string(out, ",\"next\":\"");
-        cursor_text_put(out, digits, decimal_format(page->next, digits));
-        buf_put_char(out, '"');
+        cursor_put_next(out, digits, decimal_format(page->next, digits));
     }
 }
 
 static void put_one(struct exchange *x)
 {
     const struct registry_environments *page = x->request.environments;
-    uint64_t env_id = x->request.command.env_id;
-    bool found = page->count > 0 && page->at[0].env_id == env_id;
+    const struct registry_environment empty = {.env_id = x->request.command.env_id};
+    bool found = page->count > 0 && page->at[0].env_id == empty.env_id;
 
-    put_environment(&x->out, env_id, found ? page->at[0].names : 0);
+    put_environment(&x->out, found ? &page->at[0] : &empty);
 }
 
 static void reply(struct exchange *x, uint64_t revision)
@@ -112,18 +113,20 @@ void api_environments_get_answer(struct exchange *x)
 
 /* --- Removing ------------------------------------------------------------------- */
 
-/* Requests the page of names after x->name. */
-static void ask_names(struct exchange *x)
+/* Requests the page of names or values after the one in x->name_buffer. */
+static void ask_page(struct exchange *x)
 {
-    x->request.list =
-        (struct service_list){.after = x->name, .after_len = x->name_len, .limit = COMMAND_OPS_MAX};
-    exchange_ask(x, SERVICE_LIST);
+    x->request.command = (struct command){.op = COMMAND_REMOVE, .env_id = x->path_id};
+    x->request.list = (struct service_list){.after = x->name_buffer,
+                                            .after_len = x->name_len,
+                                            .keys_only = true,
+                                            .bytes_max = (size_t)COMMAND_OPS_MAX * COMMAND_NAME_MAX,
+                                            .limit = COMMAND_OPS_MAX};
+    exchange_ask(x, x->removes_values ? SERVICE_VALUES : SERVICE_LIST);
 }
 
 void api_environments_delete(struct exchange *x)
 {
-    struct command *c = &x->request.command;
-
     if (!write_take_no_conditions(x)) {
         return;
     }
@@ -133,72 +136,103 @@ void api_environments_delete(struct exchange *x)
                         "registered at that time");
         return;
     }
-    *c = (struct command){.op = COMMAND_REMOVE, .env_id = c->node_id};
-    ask_names(x);
+    x->body.max = COMMAND_OPS_BYTES_MAX;
+    ask_page(x);
 }
 
-static void ask_removal(struct exchange *x, const struct service_page *page)
+static void reply_removed(struct exchange *x, bool more)
 {
-    uint64_t env_id = x->request.command.env_id;
-
-    buf_reset(&x->body);
-    x->body.max = COMMAND_ENCODED_MAX;
-    for (unsigned i = 0; i < page->count; i++) {
-        const struct entry *e = &page->entries[i];
-        const struct command op = {
-            .op = COMMAND_REMOVE, .env_id = env_id, .name = e->name, .name_len = e->name_len};
-
-        command_ops_add(&x->body, &op);
+    json_put_number(&x->out, "{\"removed\":", x->removed);
+    if (x->values_removed > 0) {
+        json_put_number(&x->out, ",\"values_removed\":", x->values_removed);
     }
-    x->request.command = (struct command){
-        .op = COMMAND_BATCH,
-        .env_id = env_id,
-        .ops = {.bytes = x->body.data, .len = x->body.len, .count = page->count},
-    };
-    exchange_ask(x, SERVICE_WRITE);
-}
-
-static void reply_removed(struct exchange *x, uint64_t revision)
-{
-    buf_put_string(&x->out, "{\"removed\":");
-    buf_put_decimal(&x->out, x->removed);
-    if (x->name_len > 0) {
+    if (more) {
         buf_put_string(&x->out, ",\"more\":true");
     }
-    reply(x, revision);
+    reply(x, x->request.revision);
+}
+
+/* Continues after a page whose names or values are gone. */
+static void end_page(struct exchange *x)
+{
+    const uint64_t spent_ms = x->host->conns.now_ms - x->waits_ms;
+    const bool is_late = spent_ms >= x->host->config->request_timeout_ms / TIMEOUT_DIVISOR;
+    const bool has_more_pages = x->name_len > 0;
+
+    if (has_more_pages && is_late && x->request.op == SERVICE_WRITE) {
+        reply_removed(x, true);
+    } else if (has_more_pages) {
+        ask_page(x);
+    } else if (!x->removes_values) {
+        x->removes_values = true;
+        ask_page(x);
+    } else {
+        reply_removed(x, false);
+    }
+}
+
+static void add_removal(struct exchange *x, enum command_op kind, const char *name, size_t len)
+{
+    const struct command op = {.op = kind, .env_id = x->path_id, .name = name, .name_len = len};
+
+    command_ops_add(&x->body, &op);
+}
+
+/* Proposes the `count` operations in x->body. */
+static void ask_removal(struct exchange *x, enum command_op kind, unsigned count)
+{
+    if (count == 0) {
+        end_page(x);
+        return;
+    }
+    x->request.command = (struct command){
+        .op = kind,
+        .env_id = x->path_id,
+        .ops = {.bytes = x->body.data, .len = x->body.len, .count = count},
+    };
+    exchange_ask(x, SERVICE_WRITE);
 }
 
 static void take_names(struct exchange *x)
 {
     const struct service_page *page = x->request.page;
 
-    x->name = x->name_buffer;
     x->name_len = page->more ? page->next_len : 0;
     memcpy(x->name_buffer, page->next, x->name_len);
-    if (page->count > 0) {
-        ask_removal(x, page);
-    } else if (page->more) {
-        ask_names(x);
-    } else {
-        reply_removed(x, x->request.revision);
+    buf_reset(&x->body);
+    for (unsigned i = 0; i < page->count; i++) {
+        add_removal(x, COMMAND_REMOVE, page->entries[i].name, page->entries[i].name_len);
     }
+    ask_removal(x, COMMAND_BATCH, page->count);
+}
+
+static void take_values(struct exchange *x)
+{
+    const struct service_values *page = x->request.values;
+
+    x->name_len = 0;
+    if (page->more) {
+        x->name_len = page->at[page->count - 1].key_len;
+        memcpy(x->name_buffer, page->at[page->count - 1].key, x->name_len);
+    }
+    buf_reset(&x->body);
+    for (unsigned i = 0; i < page->count; i++) {
+        add_removal(x, COMMAND_UNSET, page->at[i].key, page->at[i].key_len);
+    }
+    ask_removal(x, COMMAND_VALUES, page->count);
 }
 
 static void take_removal(struct exchange *x)
 {
-    const struct verdict *v = &x->request.verdict;
-    uint64_t spent_ms = x->host->conns.now_ms - x->waits_ms;
+    const struct verdict_results *results = x->request.verdict.results;
+    uint64_t *removed = x->removes_values ? &x->values_removed : &x->removed;
 
-    for (unsigned i = 0; i < v->results->count; i++) {
-        if (v->results->at[i].has_owner) {
-            x->removed++;
+    for (unsigned i = 0; i < results->count; i++) {
+        if (results->at[i].has_owner) {
+            ++*removed;
         }
     }
-    if (x->name_len > 0 && spent_ms < x->host->config->request_timeout_ms / TIMEOUT_DIVISOR) {
-        ask_names(x);
-    } else {
-        reply_removed(x, v->revision);
-    }
+    end_page(x);
 }
 
 void api_environments_delete_answer(struct exchange *x)
@@ -207,6 +241,8 @@ void api_environments_delete_answer(struct exchange *x)
         exchange_refuse(x, x->request.err, NULL);
     } else if (x->request.op == SERVICE_LIST) {
         take_names(x);
+    } else if (x->request.op == SERVICE_VALUES) {
+        take_values(x);
     } else {
         take_removal(x);
     }

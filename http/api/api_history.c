@@ -72,7 +72,7 @@ void api_history_get(struct exchange *x)
 
 static bool is_of_name(const struct history_scan *s, const struct history_change *c)
 {
-    return !history_is_of_node(c) && c->entry.env_id == s->name->env_id &&
+    return history_is_of_name(c) && c->entry.env_id == s->name->env_id &&
            c->entry.name_len == s->name->name_len &&
            memcmp(c->entry.name, s->name->name, s->name->name_len) == 0;
 }

@@ -317,7 +317,7 @@ static void revoke_invitation(struct exchange *x)
 void api_invitations_delete(struct exchange *x)
 {
     const struct invitations_call c = {.call = {revoke_invitation, NULL},
-                                       .invitation.id = x->request.command.node_id};
+                                       .invitation.id = x->path_id};
 
     if (write_take_no_conditions(x)) {
         vault_call_begin(x, &c.call, sizeof(c));

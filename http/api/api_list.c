@@ -6,6 +6,7 @@
  */
 #include "base/buf.h"
 #include "http/api/api.h"
+#include "http/attributes.h"
 #include "http/cursor.h"
 #include "http/entry.h"
 #include "http/json.h"
@@ -21,7 +22,7 @@ enum {
 
 static bool has_changed(const struct watch_filter *names, const struct history_change *c)
 {
-    return (!history_is_of_node(c) || c->kind == HISTORY_NODE_DOWN) && watchset_accepts(names, c);
+    return (history_is_of_name(c) || c->kind == HISTORY_NODE_DOWN) && watchset_accepts(names, c);
 }
 
 /* Whether the listed names are unchanged between after= and the revision that the core reported.
@@ -78,6 +79,7 @@ static void ask_page(struct exchange *x)
         .node_id = q->node_id,
         .unleased = q->unleased,
         .with_addresses = q->with_node,
+        .with_attributes = q->with_attributes,
         .limit = query_limit(q),
     };
     x->request.consistency = q->consistency;
@@ -100,6 +102,10 @@ void api_list_get(struct exchange *x)
                         "its names");
         return;
     }
+    if (q->with_attributes && !q->with_node) {
+        exchange_refuse(x, ERR_BAD_QUERY, "attributes=true goes with node=true");
+        return;
+    }
     x->request.command.env_id = query_env_id(q);
     if ((q->seen & QUERY_AFTER) != 0) {
         ask_revision(x);
@@ -117,23 +123,24 @@ void api_list_compare(struct exchange *x)
     }
 }
 
-/* Appends the cursor for the next page, which begins after this name. */
-static void put_next(struct buf *out, const char *name, size_t len)
-{
-    buf_put_string(out, ",\"next\":\"");
-    cursor_text_put(out, name, len);
-    buf_put_char(out, '"');
-}
-
 /* Appends entry i of the page, with its node if the page has addresses. */
-static void put_listed(struct buf *out, const struct service_page *page, unsigned i)
+static void put_listed(struct exchange *x, const struct service_page *page, unsigned i)
 {
+    struct buf *out = &x->out;
+
     entry_put_fields(out, &page->entries[i]);
     if (page->addresses != NULL) {
         buf_put_string(out, ",\"node\":{\"node_id\":");
         buf_put_decimal(out, page->entries[i].owner.node_id);
         buf_put_string(out, ",\"address\":");
         json_put_text(out, page->addresses[i].text, page->addresses[i].len);
+        if (x->query.with_attributes) {
+            const struct node_info node = {.attributes = page->addresses[i].attributes,
+                                           .attributes_len = page->addresses[i].attributes_len};
+
+            buf_put_string(out, ",\"attributes\":");
+            attributes_put_object(out, &node);
+        }
         buf_put_char(out, '}');
     }
     buf_put_char(out, '}');
@@ -150,15 +157,15 @@ void api_list_reply(struct exchange *x)
         if (count > 0) {
             buf_put_char(&x->out, ',');
         }
-        put_listed(&x->out, page, count);
+        put_listed(x, page, count);
         count++;
     }
     buf_put_string(&x->out, "],\"revision\":");
     buf_put_decimal(&x->out, r->revision);
     if (count < page->count) {
-        put_next(&x->out, page->entries[count - 1].name, page->entries[count - 1].name_len);
+        cursor_put_next(&x->out, page->entries[count - 1].name, page->entries[count - 1].name_len);
     } else if (page->more) {
-        put_next(&x->out, page->next, page->next_len);
+        cursor_put_next(&x->out, page->next, page->next_len);
     }
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, "application/json");

@@ -30,6 +30,7 @@ void api_locks_follow(struct exchange *x)
 {
     struct service_request *r = &x->request;
 
+    x->request.command.node_id = x->path_id;
     r->locks_after = x->query.after_revision;
     r->wait_ms = (uint32_t)x->query.wait * 1000;
     exchange_ask(x, r->wait_ms > 0 ? SERVICE_LOCKS_WAIT : SERVICE_LOCKS);

@@ -1,5 +1,5 @@
 /*
- * POST /api/lookup: looks up many names at one revision.
+ * POST /api/lookup: looks up many names, or many values, at one revision.
  */
 #include <sys/param.h>
 
@@ -10,12 +10,16 @@
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
+#include "http/server/exchange_budget.h"
+#include "http/value.h"
 #include "http/write.h"
 
 #define LIMITS_FAULT "a lookup takes 1 to 128 names, with at most 32768 bytes in all"
 
+enum { VALUES_BYTES_PER_LOOKUP = 128 << 10 };
+
+static const struct json_member keys_member = {"keys", JSON_LIST, 0};
 static const struct json_member names_member = {"names", JSON_LIST, 0};
-static const struct json_schema lookup_schema = {&names_member, 1};
 
 /* A lookup that is being read. */
 struct lookup_reading {
@@ -47,8 +51,9 @@ static enum err take_name(void *data, uint32_t seen, const char **ret_why)
 }
 
 /* Reads the names into x->request.lookup. Returns false if the request was refused. */
-static bool read_names(struct exchange *x)
+static bool read_names(struct exchange *x, const struct json_member *member)
 {
+    const struct json_schema schema = {member, 1};
     /* A name is copied before the limit is checked, so there is space for one more. */
     const size_t names_bytes =
         MIN(x->body.len, (size_t)SERVICE_LOOKUP_NAMES_MAX) + COMMAND_NAME_MAX;
@@ -62,7 +67,7 @@ static bool read_names(struct exchange *x)
     lookup->names_bytes = 0;
     x->ops = (uint8_t *)lookup;
     x->request.lookup = lookup;
-    err = json_read((const char *)x->body.data, x->body.len, &lookup_schema, &names, &result);
+    err = json_read((const char *)x->body.data, x->body.len, &schema, &names, &result);
     if (err != ERR_OK) {
         write_refuse_json(x, err, &result);
         return false;
@@ -74,18 +79,25 @@ static bool read_names(struct exchange *x)
     return true;
 }
 
-void api_lookup_post(struct exchange *x)
+static void ask(struct exchange *x, enum service_op op, const struct json_member *member)
 {
     struct service_request *r = &x->request;
 
     r->command.env_id = query_env_id(&x->query);
-    if (!write_take_no_conditions(x) || !read_names(x)) {
+    if (!write_take_no_conditions(x) || !read_names(x, member)) {
         return;
     }
-    r->list = (struct service_list){.by_node = x->query.with_node, .limit = r->lookup->count};
+    r->list = (struct service_list){.by_node = x->query.with_node,
+                                    .limit = r->lookup->count,
+                                    .bytes_max = VALUES_BYTES_PER_LOOKUP};
     r->consistency = x->query.consistency;
     r->at_least = x->query.at_least;
-    exchange_ask(x, SERVICE_READ);
+    exchange_ask(x, op);
+}
+
+void api_lookup_post(struct exchange *x)
+{
+    ask(x, SERVICE_READ, &names_member);
 }
 
 void api_lookup_post_answer(struct exchange *x)
@@ -114,6 +126,34 @@ void api_lookup_post_answer(struct exchange *x)
         api_nodes_add_holder(x, found);
         buf_put_char(&x->out, '}');
         found++;
+    }
+    buf_put_string(&x->out, "]}\n");
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}
+
+void api_lookup_values(struct exchange *x)
+{
+    ask(x, SERVICE_VALUES, &keys_member);
+}
+
+void api_lookup_values_answer(struct exchange *x)
+{
+    const struct service_request *r = &x->request;
+    const struct service_values *page = r->values;
+
+    x->has_staleness = r->consistency == SERVICE_STALE;
+    x->staleness_ms = r->staleness_ms;
+    json_put_number(&x->out, "{\"revision\":", r->revision);
+    buf_put_string(&x->out, ",\"values\":[");
+    for (unsigned i = 0; i < page->count && exchange_budget_for_value(x, &page->at[i]); i++) {
+        if (i > 0) {
+            buf_put_char(&x->out, ',');
+        }
+        if (page->at[i].revision == 0) {
+            buf_put_string(&x->out, "null");
+        } else {
+            value_put(&x->out, &page->at[i]);
+        }
     }
     buf_put_string(&x->out, "]}\n");
     exchange_reply(x, MHD_HTTP_OK, "application/json");

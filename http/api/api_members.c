@@ -88,7 +88,7 @@ void api_members_post(struct exchange *x)
 
 void api_members_delete(struct exchange *x)
 {
-    struct service_members m = {.op = SERVICE_MEMBERS_REMOVE, .id = x->request.command.node_id};
+    struct service_members m = {.op = SERVICE_MEMBERS_REMOVE, .id = x->path_id};
 
     if (!service_members_valid(&m)) {
         exchange_refuse(x, ERR_BAD_ID, NULL);

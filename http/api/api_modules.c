@@ -233,6 +233,6 @@ void api_modules_get_answer(struct exchange *x)
 {
     static const struct exchange_job job = {is_done, finish_get, cancel};
 
-    new_job(x)->id = x->request.command.node_id; /* the id at the end of the path */
+    new_job(x)->id = x->path_id;
     start(x, &job);
 }

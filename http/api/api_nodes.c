@@ -81,6 +81,7 @@ void api_nodes_put(struct exchange *x)
     struct json_result result;
     enum err err;
 
+    x->request.command.node_id = x->path_id;
     if (!write_take_no_conditions(x) || !write_take_key(x)) {
         return;
     }
@@ -132,6 +133,7 @@ void api_nodes_put_answer(struct exchange *x)
 
 void api_nodes_beat(struct exchange *x)
 {
+    x->request.command.node_id = x->path_id;
     /* A heartbeat needs no idempotency key: a retry has the same effect. */
     if (write_take_no_conditions(x)) {
         exchange_ask(x, SERVICE_HEARTBEAT);
@@ -178,6 +180,7 @@ void api_nodes_beat_answer(struct exchange *x)
 
 void api_nodes_delete(struct exchange *x)
 {
+    x->request.command.node_id = x->path_id;
     if (!write_take_no_conditions(x) || !write_take_key(x)) {
         return;
     }
@@ -209,8 +212,7 @@ void api_nodes_delete_answer(struct exchange *x)
 
 void api_nodes_get(struct exchange *x)
 {
-    x->request.list =
-        (struct service_list){.by_node = true, .node_id = x->request.command.node_id, .limit = 1};
+    x->request.list = (struct service_list){.by_node = true, .node_id = x->path_id, .limit = 1};
     x->request.consistency = x->query.consistency;
     x->request.at_least = x->query.at_least;
     exchange_ask(x, SERVICE_NODES);

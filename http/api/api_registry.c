@@ -99,20 +99,10 @@ static void refuse_write(struct exchange *x)
  * refused. */
 static bool set_conditions(struct exchange *x)
 {
-    struct command *c = &x->request.command;
-
     if (!write_take_key(x)) {
         return false;
     }
-    if (x->head.if_match != NULL) {
-        if (!head_revision(x->head.if_match, &c->if_revision)) {
-            exchange_refuse(x, ERR_BAD_HEADER,
-                            "If-Match takes exactly one revision in quotes, such as \"1042\"");
-            return false;
-        }
-        c->flags |= COMMAND_IF_REVISION;
-    }
-    return true;
+    return write_take_revision(x, &x->request.command);
 }
 
 /* --- Looking a name up ---------------------------------------------------- */

@@ -192,7 +192,11 @@ static void finish_upload(struct exchange *x)
         exchange_refuse(x, r.err, r.why[0] != '\0' ? r.why : NULL);
         return;
     }
-    buf_printf(&x->out, "{\"revision\":%" PRIu64 ",\"names\":%" PRIu64 "}\n", r.revision, r.names);
+    buf_printf(&x->out, "{\"revision\":%" PRIu64 ",\"names\":%" PRIu64, r.revision, r.names);
+    if (r.values > 0) {
+        buf_printf(&x->out, ",\"values\":%" PRIu64, r.values);
+    }
+    buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 

@@ -47,6 +47,10 @@ void api_watch_get(struct exchange *x)
         exchange_refuse(x, ERR_BAD_QUERY, "name= and prefix= exclude each other");
         return;
     }
+    if (x->query.with_values && (x->query.seen & QUERY_NODE_ID) != 0) {
+        exchange_refuse(x, ERR_BAD_QUERY, "values=true excludes node_id=: a value has no node");
+        return;
+    }
     if (!read_after(x)) {
         return;
     }
@@ -101,6 +105,7 @@ void api_watch_get_answer(struct exchange *x)
         .ids_are_positions = x->query.ids_are_positions,
         .ids_are_strings = x->query.ids_are_strings,
         .with_nodes = x->query.with_node,
+        .with_values = x->query.with_values,
         .caller_id = x->caller_id,
         .accepts_stale = x->query.consistency == SERVICE_STALE,
         .pings = x->head.wants_pings,

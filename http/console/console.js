@@ -8,6 +8,7 @@ import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
 import {getNodes, showNodes} from "./nodes.js";
 import {redraw, search, show, showMore} from "./registry.js";
+import {getValues, showValues} from "./values.js";
 
 const PERIOD_MS = 1000;
 const TIMEOUT_MS = 5000;
@@ -20,6 +21,7 @@ let heard; // when this replica was last known to be up to date; -Infinity: neve
 const parts = [
   {id: "nodes", every: 1, ask: askForNodes, show: showNodes},
   {id: "lock", every: 1, ask: getLock, show: showLock},
+  {id: "values", every: 1, ask: getValues, show: showValues},
   {id: "log", every: 2, ask: (signal) => getText("/log", signal), show: showLog},
   {id: "charts", every: 2, ask: (signal) => getText("/metrics", signal), show: showMetrics},
 ];
@@ -52,7 +54,7 @@ function showAge(reason) {
   const age = Date.now() - heard;
   const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
     : `The data below is ${duration(age)} old and may have changed.`;
-  for (const id of ["names-age", "nodes-age"]) {
+  for (const id of ["names-age", "values-age", "nodes-age"]) {
     say(id, age > OLD_MS ? `${reason} ${text}` : "");
   }
 }

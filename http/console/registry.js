@@ -9,6 +9,7 @@ import {cluster} from "./cluster.js";
 import {byId, fill, say} from "./dom.js";
 import {startLock} from "./lock.js";
 import {liveNode, origin} from "./nodes.js";
+import {startValues} from "./values.js";
 
 const PAGE = 500;
 const DRAW_MS = 200;
@@ -217,6 +218,7 @@ export function show() {
   seen = undefined;
   startChanges(wanted.name);
   startLock(wanted);
+  startValues(wanted);
   byId("stream").textContent = "connecting";
   redraw();
   watch();

@@ -64,7 +64,7 @@ void exchange_reply(struct exchange *x, int status, const char *content_type)
     CHECK(x->status == 0);
     x->status = status;
     x->content_type = content_type;
-    if (x->query.ids_are_strings) {
+    if (x->query.ids_are_strings && !x->is_raw) {
         json_quote_ids(&x->out);
     }
 }
@@ -77,7 +77,7 @@ void exchange_reply_document(struct exchange *x, const char *content_type, const
     exchange_reply(x, MHD_HTTP_OK, content_type);
 }
 
-static void reply_problem(struct exchange *x, const struct problem *p)
+void exchange_refuse_with(struct exchange *x, const struct problem *p)
 {
     int status = err_http_status(p->err);
 
@@ -103,7 +103,7 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail)
 {
     struct problem p = {.err = err, .detail = detail};
 
-    if (x->removed > 0 && err_class(err) == ERR_CLASS_DEFINITE) {
+    if (x->removed + x->values_removed > 0 && err_class(err) == ERR_CLASS_DEFINITE) {
         /* A definite error would tell the client that nothing was changed, which is not true. */
         err = ERR_OUTCOME_UNKNOWN;
         p = (struct problem){.err = err,
@@ -114,7 +114,7 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail)
         err == ERR_OUTCOME_UNKNOWN) {
         p.leader_id = x->in_core ? 0 : x->request.leader_id;
     }
-    reply_problem(x, &p);
+    exchange_refuse_with(x, &p);
 }
 
 bool exchange_has_succeeded(struct exchange *x)
@@ -129,16 +129,7 @@ void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry 
 {
     struct problem p = {.err = err, .current = current};
 
-    reply_problem(x, &p);
-}
-
-void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
-                           const struct entry *current)
-{
-    struct problem p = {
-        .err = ERR_BATCH_REFUSED, .current = current, .index = index, .reason = reason};
-
-    reply_problem(x, &p);
+    exchange_refuse_with(x, &p);
 }
 
 /* Copies the name, because the token may be freed before the core is done. */

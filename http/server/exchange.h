@@ -35,6 +35,7 @@ struct longpoll;
 struct modstore_job;
 struct node_call;
 struct disconnect_table;
+struct problem;
 struct stream;
 struct token;
 struct tokens;
@@ -175,6 +176,8 @@ struct exchange {
     struct query query;
     const char *name; /* from the path or the query, or NULL */
     size_t name_len;
+    uint64_t
+        path_id; /* the number in the path: a node, environment, member, module or invitation */
     const char *uri_end; /* the end of libmicrohttpd's copy of the target */
     char *uri;           /* the raw target, decoded in place: short_uri or long_uri */
     char *long_uri;      /* owned, or NULL */
@@ -182,7 +185,9 @@ struct exchange {
     struct service_request request;
     char key[COMMAND_KEY_MAX]; /* the value of Idempotency-Key */
     uint64_t removed;          /* names that this request has removed so far */
-    uint8_t *ops;              /* owned: what request.command points to, or NULL */
+    uint64_t values_removed;
+    bool removes_values; /* the removal of an environment has finished with the names */
+    uint8_t *ops;        /* owned: what request.command points to, or NULL */
 
     /* The response. `status` is 0 until there is one. */
     int status;
@@ -199,6 +204,7 @@ struct exchange {
     bool replayed;         /* Idempotent-Replayed: the outcome of an earlier request */
     bool no_cache;         /* send Cache-Control: no-cache */
     bool page;             /* a console file: add security headers */
+    bool is_raw;           /* `out` has the bytes of a value */
     bool closes;           /* send Connection: close */
     bool as_event;         /* `out` is an event, sent with status 200 instead of a 5xx */
     uint64_t revision;
@@ -237,10 +243,8 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail);
 /* Like exchange_refuse(), and includes the entry that caused the refusal. */
 void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry *current);
 
-/* Responds with ERR_BATCH_REFUSED, because operation `index` failed for `reason`. `current` may be
- * NULL. */
-void exchange_refuse_batch(struct exchange *x, unsigned index, enum err reason,
-                           const struct entry *current);
+/* Responds with a problem that has further members. */
+void exchange_refuse_with(struct exchange *x, const struct problem *p);
 
 /* Asks the core for x->request once the handler returns. Timeout and owner are filled in then. */
 void exchange_ask(struct exchange *x, enum service_op op);

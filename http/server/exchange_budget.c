@@ -8,6 +8,7 @@
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_pool.h"
+#include "http/value.h"
 
 enum {
     /* Upper bounds for the JSON of each item, without its variable strings. NODE includes 16
@@ -16,7 +17,7 @@ enum {
     NODE_BYTES = 400,
     RESULT_BYTES = 64,
     MEMBER_BYTES = 256,
-    ENVIRONMENT_BYTES = 64,
+    ENVIRONMENT_BYTES = 96,
     CHANGE_BYTES = 500, /* one change in a name's history, with its author, host and pid */
     TICKET_BYTES = 200, /* one lock ticket in a list */
     FRAME_BYTES = 1024,
@@ -37,6 +38,9 @@ static size_t escaped(size_t n)
 /* Bytes of JSON for one entry of a page, without its strings. */
 static size_t entry_bytes(const struct service_list *list)
 {
+    if (list->with_attributes) {
+        return ENTRY_BYTES_MAX + NODE_BYTES;
+    }
     if (list->with_addresses) {
         return ENTRY_BYTES_MAX + HOLDER_BYTES;
     }
@@ -46,6 +50,9 @@ static size_t entry_bytes(const struct service_list *list)
 /* Bytes of JSON for the strings of one entry, at most. */
 static size_t entry_texts_bytes(const struct service_list *list)
 {
+    if (list->with_attributes) {
+        return escaped(COMMAND_NAME_MAX + SERVICE_NODE_TEXT_MAX);
+    }
     if (list->with_addresses) {
         return escaped(COMMAND_NAME_MAX + COMMAND_ADDRESS_MAX);
     }
@@ -79,6 +86,28 @@ bool exchange_budget_for_node(const struct exchange *x)
 {
     return x->out.len + NODE_BYTES + escaped(SERVICE_NODE_TEXT_MAX) <=
            nodes_budget(x->request.list.limit);
+}
+
+static size_t values_budget(const struct service_list *list)
+{
+    return list->limit * (size_t)VALUE_JSON_BYTES + value_base64_len(list->bytes_max) +
+           escaped(COMMAND_NAME_MAX);
+}
+
+bool exchange_budget_for_value(const struct exchange *x, const struct value *v)
+{
+    size_t bytes = VALUE_JSON_BYTES + escaped(v->key_len);
+
+    if (v->bytes != NULL) {
+        bytes += value_base64_len(v->size);
+    }
+    return x->out.len + bytes <= values_budget(&x->request.list);
+}
+
+static size_t values_bytes(const struct service_list *list)
+{
+    return list->limit * sizeof(struct value) + list->bytes_max + values_budget(list) +
+           2 * COMMAND_NAME_MAX + FRAME_BYTES;
 }
 
 /* Memory for a list: the page that the core copies, and its JSON with the cursor. */
@@ -141,6 +170,8 @@ static size_t answer_bytes(const struct exchange *x)
     switch (r->op) {
     case SERVICE_LIST:
         return list_bytes(&r->list);
+    case SERVICE_VALUES:
+        return values_bytes(&r->list);
     case SERVICE_NODES:
         return nodes_bytes(r->list.limit);
     case SERVICE_ENVS:

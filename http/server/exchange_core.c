@@ -111,7 +111,8 @@ uint64_t exchange_core_due_ms(struct exchange_host *h)
 static bool has_long_page(const struct service_request *r)
 {
     return (r->op == SERVICE_LIST && r->page != NULL && r->page->count >= LONG_PAGE) ||
-           (r->op == SERVICE_NODES && r->nodes != NULL && r->nodes->count >= LONG_PAGE);
+           (r->op == SERVICE_NODES && r->nodes != NULL && r->nodes->count >= LONG_PAGE) ||
+           (r->op == SERVICE_VALUES && r->values != NULL && r->values->count > 1);
 }
 
 void exchange_core_take(struct exchange_host *h, struct list *ret_answered)

@@ -50,6 +50,7 @@ void exchange_pool_drop_answer(struct exchange *x)
     free(x->ops);
     x->ops = NULL;
     free(x->request.page);
+    free(x->request.values);
     free(x->request.nodes);
     free(x->request.locks);
     free(x->request.environments);
@@ -57,6 +58,7 @@ void exchange_pool_drop_answer(struct exchange *x)
     free(x->request.metrics);
     registry_view_free(x->request.view);
     x->request.page = NULL;
+    x->request.values = NULL;
     x->request.nodes = NULL;
     x->request.locks = NULL;
     x->request.environments = NULL;

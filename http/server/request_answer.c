@@ -163,6 +163,9 @@ static void add_headers(struct exchange *x, struct MHD_Response *r)
     if (x->page) {
         add_page_headers(r);
     }
+    if (x->is_raw) {
+        add(r, "X-Content-Type-Options", "nosniff"); /* a browser must not run a value */
+    }
     if (x->no_cache || x->page) {
         add(r, "Cache-Control", "no-cache");
     }
@@ -230,7 +233,7 @@ static struct MHD_Response *make_response(struct exchange *x)
         return MHD_create_response_from_buffer(x->document_len, (void *)(uintptr_t)x->document,
                                                MHD_RESPMEM_PERSISTENT);
     }
-    if (x->is_head && x->status == MHD_HTTP_OK && x->out.len == 0) {
+    if (x->is_head && x->status == MHD_HTTP_OK && x->out.len == 0 && !x->is_raw) {
         return make_unsized(); /* an event stream or a backup, which are made only for GET */
     }
     return MHD_create_response_from_buffer(x->out.len, x->out.data, MHD_RESPMEM_PERSISTENT);

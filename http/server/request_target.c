@@ -54,11 +54,11 @@ enum err request_target_check_sizes(const struct exchange *x, const char *method
     return ERR_OK;
 }
 
-/* Sets the name, from the path or the query, or the id of the node. */
+/* Sets the name, from the path or the query, or the id in the path. */
 static void find_name(struct exchange *x, const struct route_match *m)
 {
     if (m->tail_is_id) {
-        if (!decimal_parse(m->tail, m->tail_len, &x->request.command.node_id)) {
+        if (!decimal_parse(m->tail, m->tail_len, &x->path_id)) {
             exchange_refuse(x, ERR_BAD_ID, NULL);
         }
     } else if (m->tail != NULL) {
@@ -70,7 +70,7 @@ static void find_name(struct exchange *x, const struct route_match *m)
             return;
         }
         x->name = m->tail;
-    } else if (x->query.seen & QUERY_NAME) {
+    } else if (x->query.seen & (QUERY_NAME | QUERY_KEY)) {
         x->name = x->query.name;
         x->name_len = x->query.name_len;
     }

@@ -14,6 +14,7 @@
 #include "http/json.h"
 #include "http/position.h"
 #include "http/problem.h"
+#include "http/value.h"
 #include "registry.h"
 
 static struct event *make(const struct buf *text, uint64_t revision, uint64_t mark)
@@ -65,13 +66,28 @@ static void put_node_of_change(struct buf *out, const struct history_change *c)
         break;
     case HISTORY_REMOVE:
     case HISTORY_NODE_DOWN:
+    case HISTORY_SET:
+    case HISTORY_UNSET:
         break;
     }
 }
 
-struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark,
-                              bool with_node)
+static bool put_contents(struct buf *out, struct history *h, const struct history_change *c)
 {
+    uint8_t bytes[VALUE_SIZE_MAX];
+
+    if (!history_copy_value(h, c, bytes)) {
+        return false;
+    }
+    value_put_bytes(out, bytes, c->value_size);
+    return true;
+}
+
+struct event *event_of_change(struct buf *scratch, struct history *h,
+                              const struct history_change *c, bool with_node)
+{
+    const uint64_t mark = history_mark(h);
+
     CHECK(!with_node || c->node != NULL);
     buf_reset(scratch);
     buf_put_string(scratch, "event: ");
@@ -80,6 +96,9 @@ struct event *event_of_change(struct buf *scratch, const struct history_change *
     change_put(scratch, c);
     if (with_node) {
         put_node_of_change(scratch, c);
+    }
+    if (c->kind == HISTORY_SET && !put_contents(scratch, h, c)) {
+        return NULL;
     }
     put_mark(scratch, mark);
     buf_put_string(scratch, "}\n");
@@ -99,6 +118,15 @@ struct event *event_of_entry(struct buf *scratch, const struct entry *e,
     }
     buf_put_string(scratch, "}\n");
     return make(scratch, e->owner.revision, 0);
+}
+
+struct event *event_of_value(struct buf *scratch, const struct value *v)
+{
+    buf_reset(scratch);
+    buf_put_string(scratch, "event: set\ndata: ");
+    value_put(scratch, v);
+    buf_put_char(scratch, '\n');
+    return make(scratch, v->revision, 0);
 }
 
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at)

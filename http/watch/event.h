@@ -22,9 +22,11 @@
 
 struct buf;
 struct entry;
+struct history;
 struct history_change;
 struct position;
 struct registry_view;
+struct value;
 
 struct event {
     unsigned holders;
@@ -44,13 +46,15 @@ struct event_forms {
 /* These return an event that the caller has to release, and overwrite `scratch`. */
 
 /* Formats a change. If `with_node` is set, adds the address and the attributes of c->node, which
- * then must not be NULL. */
-struct event *event_of_change(struct buf *scratch, const struct history_change *c, uint64_t mark,
-                              bool with_node);
+ * then must not be NULL. Returns NULL if `h` no longer has the bytes of a value. */
+struct event *event_of_change(struct buf *scratch, struct history *h,
+                              const struct history_change *c, bool with_node);
 /* Formats an entry that exists when the stream begins. Unless `view` is NULL, the event has the
  * address and the attributes of the entry's node in that view. */
 struct event *event_of_entry(struct buf *scratch, const struct entry *e,
                              const struct registry_view *view);
+/* The same for a value. */
+struct event *event_of_value(struct buf *scratch, const struct value *v);
 /* An event that reports the position of the stream; `type` is bookmark, reset or synced. */
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at);
 /* Formats the time that a client waits before it reconnects. Clients do not see it as an event. */

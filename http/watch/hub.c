@@ -6,9 +6,8 @@
 #include "base/check.h"
 #include "http/server/exchange.h"
 
-/* A name, an address, attributes and an author have 2367 bytes at most, and escaping can turn each
- * byte into 6. */
-enum { EVENT_BYTES_MAX = 16 * 1024 };
+/* The longest event has a value in base64, and a key in which each byte is escaped. */
+enum { EVENT_BYTES_MAX = 56 * 1024 };
 
 void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max)
 {

@@ -145,6 +145,9 @@ static bool comes_as_entry(const struct stream *s, const struct history_change *
     if (s->watcher.state != WATCHER_ENTRIES || history_is_of_node(c)) {
         return false;
     }
+    if (history_is_of_value(c) != s->is_after_names) {
+        return history_is_of_value(c);
+    }
     order = memcmp(c->entry.name, s->after, MIN(len, s->after_len));
     return order > 0 || (order == 0 && len > s->after_len);
 }
@@ -164,6 +167,9 @@ static bool is_wanted(const struct stream *s, const struct history_change *c)
 {
     const bool is_of_lease = c->kind == HISTORY_NODE_UP || c->kind == HISTORY_NODE_CHANGED;
 
+    if (history_is_of_value(c)) {
+        return s->with_values;
+    }
     if (s->names_only && is_of_lease) {
         return shows_node(s, c) && c->node_has_names;
     }
@@ -180,11 +186,15 @@ static void on_change(struct watcher *w, const struct history_change *c, struct 
     const bool with_node = shows_node(s, c);
     struct event **event = with_node ? &forms->with_node : &forms->plain;
 
-    if (s->cut || comes_as_entry(s, c) || !is_wanted(s, c)) {
+    if (s->cut || s->lacks_value || comes_as_entry(s, c) || !is_wanted(s, c)) {
         return;
     }
     if (*event == NULL) {
-        *event = event_of_change(&h->scratch, c, history_mark(h->history), with_node);
+        *event = event_of_change(&h->scratch, h->history, c, with_node);
+    }
+    if (*event == NULL) {
+        s->lacks_value = true;
+        return;
     }
     if (w->state == WATCHER_LIVE && s->queue.unsent + (*event)->len > STREAM_UNSENT_MAX) {
         s->overflowed = true; /* on_revision() cuts the stream; the set must not change now */
@@ -203,6 +213,16 @@ static void on_revision(struct watcher *w)
         metrics_add(&w->hub->host->metrics.watch_drops, 1);
         stream_cut(s);
         return;
+    }
+    if (s->lacks_value) {
+        if (w->state == WATCHER_LIVE) {
+            stream_await_view(s);
+        }
+        return;
+    }
+    /* A burst of values would overflow the queue even of a fast client. */
+    if (s->with_values && w->state == WATCHER_LIVE && s->queue.unsent >= SLICE_BYTES) {
+        watcher_fall_back(w);
     }
     /* Events have no id before `synced`: a client that reconnects then has to begin again. */
     if (stream_queue_give_id(&s->queue, w->position, !s->unsynced)) {
@@ -244,34 +264,49 @@ struct entry_walk {
     bool full;
 };
 
-static void remember(struct stream *s, const struct entry *e)
+/* Counts a name or key that was read. Returns false if the walk ends with it. */
+static bool walks_on(struct entry_walk *w, const char *name, size_t len)
 {
+    struct stream *s = w->stream;
+
+    if (s->watcher.member.filter->exact) {
+        return false; /* only the first entry can be the name itself */
+    }
+    w->looked_at++;
+    w->full = s->queue.unsent >= SLICE_BYTES || w->looked_at == SLICE_ENTRIES;
+    if (!w->full) {
+        return true;
+    }
     if (s->after == NULL) {
         s->after = mem_alloc(COMMAND_NAME_MAX);
     }
-    memcpy(s->after, e->name, e->name_len);
-    s->after_len = e->name_len;
+    memcpy(s->after, name, len);
+    s->after_len = len;
+    return false;
 }
 
 static bool on_entry(void *data, const struct entry *e)
 {
     struct entry_walk *w = data;
     struct stream *s = w->stream;
-    const struct watch_filter *f = s->watcher.member.filter;
 
     /* Names removed with their node have no owner. There may be millions. */
-    if (e->owner.revision != 0 && watchset_has(f, e)) {
+    if (e->owner.revision != 0 && watchset_has(s->watcher.member.filter, e)) {
         push(s, event_of_entry(&hub_of(s)->scratch, e, s->with_nodes ? s->view : NULL), false);
     }
-    if (f->exact) {
-        return false; /* only the first entry can be the name itself */
+    return walks_on(w, e->name, e->name_len);
+}
+
+static bool on_value(void *data, const struct value *v)
+{
+    struct entry_walk *w = data;
+    struct stream *s = w->stream;
+    const struct entry key = {.env_id = v->env_id, .name = v->key, .name_len = v->key_len};
+
+    if (watchset_has(s->watcher.member.filter, &key)) {
+        push(s, event_of_value(&hub_of(s)->scratch, v), false);
     }
-    w->looked_at++;
-    w->full = s->queue.unsent >= SLICE_BYTES || w->looked_at == SLICE_ENTRIES;
-    if (w->full) {
-        remember(s, e);
-    }
-    return !w->full;
+    return walks_on(w, v->key, v->key_len);
 }
 
 static void free_view(struct stream *s)
@@ -287,6 +322,8 @@ static void drop_view(struct stream *s)
     free(s->after);
     s->after = NULL;
     s->after_len = 0;
+    s->is_after_names = false;
+    s->lacks_value = false;
     s->paused = false;
 }
 
@@ -300,7 +337,7 @@ void stream_release_view(struct stream *s)
 static void walk_view(struct stream *s)
 {
     const struct watch_filter *f = s->watcher.member.filter;
-    const struct registry_range range = {
+    struct registry_range range = {
         .env_id = f->env_id,
         .prefix = f->text,
         .prefix_len = f->text_len,
@@ -310,7 +347,14 @@ static void walk_view(struct stream *s)
     };
     struct entry_walk w = {.stream = s};
 
-    registry_view_walk_range(s->view, &range, on_entry, &w);
+    if (!s->is_after_names) {
+        registry_view_walk_range(s->view, &range, on_entry, &w);
+        range.after_len = 0;
+    }
+    if (!w.full && s->with_values) {
+        s->is_after_names = true;
+        registry_view_walk_values(s->view, &range, on_value, &w);
+    }
     if (!w.full) {
         s->watcher.position = registry_view_revision(s->view);
         s->watcher.state = WATCHER_CATCHING;
@@ -321,6 +365,13 @@ static void walk_view(struct stream *s)
 static bool is_full(const struct watcher *w)
 {
     return LIST_ENTRY(w, struct stream, watcher)->queue.unsent >= SLICE_BYTES;
+}
+
+static enum catch_up catch_up_to(struct stream *s, uint64_t revision)
+{
+    const enum catch_up result = watcher_catch_up(&s->watcher, revision, is_full);
+
+    return s->lacks_value ? CATCH_UP_GONE : result;
 }
 
 static void read_entries(struct stream *s)
@@ -334,7 +385,7 @@ static void read_entries(struct stream *s)
     /* If the history is gone, the client was too slow to continue from this view. If the view is
      * newer than the entries that were sent, the changes to those entries are sent first. */
     if (!history_holds(hub_of(s)->history, w->position) ||
-        watcher_catch_up(w, registry_view_revision(s->view), is_full) == CATCH_UP_GONE) {
+        catch_up_to(s, registry_view_revision(s->view)) == CATCH_UP_GONE) {
         drop_view(s);
         stream_await_view(s);
     } else if (w->position == registry_view_revision(s->view)) {
@@ -348,7 +399,7 @@ static void read_history(struct stream *s)
 {
     struct watcher *w = &s->watcher;
 
-    switch (watcher_catch_up(w, w->hub->seen, is_full)) {
+    switch (catch_up_to(s, w->hub->seen)) {
     case CATCH_UP_MORE:
         return;
     case CATCH_UP_GONE:
@@ -521,6 +572,7 @@ struct stream *stream_new(struct hub *h, const struct stream_start *start)
     s->caller_id = start->caller_id;
     s->accepts_stale = start->accepts_stale;
     s->with_nodes = start->with_nodes;
+    s->with_values = start->with_values;
     s->pings = start->pings;
     s->names_only = start->names_only;
     s->queue.ids_are_positions = start->ids_are_positions;

@@ -20,6 +20,8 @@
  *      of its token, or ends.
  *   5. With `with_nodes`, an entry has the lease from its view, and a change the lease at its own
  *      revision. No change of a node after the first view is left out, so none of them stays stale.
+ *   6. With `with_values`, the values are sent like entries that sort after all names. Such a
+ *      stream reads the history instead of queueing much, and begins again if contents are gone.
  *
  * Threads: the HTTP thread. Memory: 300 bytes for an idle stream; a queue of 16 bytes for each
  * event that waits, which is shared with other streams; the view while it sends entries.
@@ -55,11 +57,12 @@ struct stream {
     uint32_t window;    /* see direct_window(); 0: libmicrohttpd sends everything */
     struct list ready;  /* in hub->ready: suspended, and has something to send */
     bool suspended;
-    bool dirty;      /* libmicrohttpd's buffer has pages to return */
-    bool overflowed; /* too much is unsent, so the stream will be cut */
-    bool cut;        /* its connection is closing */
+    bool dirty;       /* libmicrohttpd's buffer has pages to return */
+    bool overflowed;  /* too much is unsent, so the stream will be cut */
+    bool lacks_value; /* the history has lost the bytes of a change, so the stream begins again */
+    bool cut;         /* its connection is closing */
     bool ids_are_strings;
-    bool with_nodes, accepts_stale, pings, names_only; /* see stream_start */
+    bool with_nodes, with_values, accepts_stale, pings, names_only; /* see stream_start */
 
     /* The source of entries in state ENTRIES. NULL if it was released and a newer view is
      * needed. */
@@ -68,8 +71,9 @@ struct stream {
     uint64_t viewing_ms; /* when the stream got the view */
     char *after;         /* in state ENTRIES, the last name read, or NULL */
     size_t after_len;
-    bool paused;   /* its view was released before all entries were sent */
-    bool unsynced; /* `synced` is sent after the changes up to `synced_at` */
+    bool is_after_names; /* all names were read, and `after` is a key */
+    bool paused;         /* its view was released before all entries were sent */
+    bool unsynced;       /* `synced` is sent after the changes up to `synced_at` */
     uint64_t synced_at;
 
     struct stream_queue queue;
@@ -83,9 +87,10 @@ struct stream_start {
     struct registry_view *view;
     uint64_t revision;
     bool is_reset;
-    bool ids_are_positions;    /* event ids are positions instead of revisions */
-    bool ids_are_strings;      /* ids in event data are strings instead of numbers */
-    bool with_nodes;           /* events have addresses and attributes */
+    bool ids_are_positions; /* event ids are positions instead of revisions */
+    bool ids_are_strings;   /* ids in event data are strings instead of numbers */
+    bool with_nodes;        /* events have addresses and attributes */
+    bool with_values;
     const struct token *token; /* the client's entry among the host's tokens, or NULL */
     uint64_t caller_id;        /* the lunatic node that owns the token, or 0 */
     bool accepts_stale;        /* the stream continues while the replica is not up to date */

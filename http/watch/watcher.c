@@ -42,6 +42,12 @@ void watcher_go_live(struct watcher *w)
     watchset_add(&w->member);
 }
 
+void watcher_fall_back(struct watcher *w)
+{
+    w->state = WATCHER_CATCHING;
+    watchset_remove(&w->member);
+}
+
 void watcher_schedule(struct watcher *w)
 {
     if (!list_linked(&w->todo)) {

@@ -67,6 +67,8 @@ void watcher_fini(struct watcher *w);
 void watcher_end(struct watcher *w);
 /* Sets the state LIVE. */
 void watcher_go_live(struct watcher *w);
+/* Returns from LIVE to CATCHING. */
+void watcher_fall_back(struct watcher *w);
 /* Schedules a call of read_more() for the next iteration. */
 void watcher_schedule(struct watcher *w);
 

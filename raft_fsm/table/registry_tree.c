@@ -522,6 +522,21 @@ void registry_tree_remove(struct registry_tree *t, const struct record_key *k, u
     remove_at(t, &p, revision);
 }
 
+static bool on_first(void *data, const struct record *r)
+{
+    *(const struct record **)data = r;
+    return false;
+}
+
+const struct record *registry_tree_first(const struct registry_tree *t,
+                                         const struct record_key *from)
+{
+    const struct record *first = NULL;
+
+    registry_tree_walk(t->root, from, on_first, &first);
+    return first;
+}
+
 const struct record *registry_tree_last(const struct registry_tree *t)
 {
     const struct registry_node *n = t->root;

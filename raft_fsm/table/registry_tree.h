@@ -50,6 +50,10 @@ void registry_tree_replace(struct registry_tree *t, struct record *r);
 /* Removes the record with that key, which must be in the tree. `revision` is that of the change. */
 void registry_tree_remove(struct registry_tree *t, const struct record_key *k, uint64_t revision);
 
+/* Returns the first record that is not before `from`, or NULL. `from` may be NULL. */
+const struct record *registry_tree_first(const struct registry_tree *t,
+                                         const struct record_key *from);
+
 /* Returns the last record in order, or NULL if the tree is empty. */
 const struct record *registry_tree_last(const struct registry_tree *t);
 

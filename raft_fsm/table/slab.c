@@ -26,7 +26,10 @@
 #define UNPOISON(p, n) ((void)(p), (void)(n))
 #endif
 
-enum { CLASSES = SLAB_OBJECT_MAX / SLAB_ALIGN };
+enum {
+    SMALL_CLASSES = SLAB_OBJECT_MAX / SLAB_ALIGN,
+    CLASSES = SMALL_CLASSES + (SLAB_LARGE_MAX - SLAB_OBJECT_MAX) / SLAB_LARGE_ALIGN,
+};
 
 /* A freed object, in the list of its chunk. */
 struct hole {
@@ -145,12 +148,28 @@ bool slab_shrink(struct slab *s, unsigned chunks_max)
     return shrunk > 0;
 }
 
+static unsigned class_of_size(size_t size)
+{
+    if (size <= SLAB_OBJECT_MAX) {
+        return (unsigned)((size - 1) / SLAB_ALIGN);
+    }
+    return SMALL_CLASSES + (unsigned)((size - SLAB_OBJECT_MAX - 1) / SLAB_LARGE_ALIGN);
+}
+
+static uint32_t size_of_class(unsigned number)
+{
+    if (number < SMALL_CLASSES) {
+        return (number + 1) * SLAB_ALIGN;
+    }
+    return SLAB_OBJECT_MAX + (number - SMALL_CLASSES + 1) * SLAB_LARGE_ALIGN;
+}
+
 static struct chunk *add_chunk(struct slab *s, unsigned class)
 {
     struct chunk *c = map_chunk();
 
     c->class = class;
-    c->size = (class + 1) * SLAB_ALIGN;
+    c->size = size_of_class(class);
     c->fresh = sizeof *c;
     c->holes = NULL;
     c->used = 0;
@@ -178,12 +197,12 @@ static bool chunk_full(const struct chunk *c)
 
 void *slab_alloc(struct slab *s, size_t size)
 {
-    unsigned number = (unsigned)((size - 1) / SLAB_ALIGN);
+    unsigned number = class_of_size(size);
     struct class *class;
     struct chunk *c;
     void *object;
 
-    CHECK(size >= 1 && size <= SLAB_OBJECT_MAX);
+    CHECK(size >= 1 && size <= SLAB_LARGE_MAX);
     class = &s->classes[number];
     if (list_empty(&class->partial)) {
         c = add_chunk(s, number);

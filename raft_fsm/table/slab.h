@@ -22,8 +22,10 @@
 #include <stdint.h>
 
 enum {
-    SLAB_ALIGN = 8,         /* bytes; sizes are rounded up to it */
-    SLAB_OBJECT_MAX = 4096, /* bytes of one object */
+    SLAB_ALIGN = 8,          /* bytes; sizes are rounded up to it */
+    SLAB_OBJECT_MAX = 4096,  /* bytes of an ordinary object */
+    SLAB_LARGE_ALIGN = 1024, /* larger sizes are rounded up to it */
+    SLAB_LARGE_MAX = 40 * 1024,
     SLAB_CHUNK_BYTES = 1 << 20,
 };
 
@@ -41,7 +43,7 @@ void slab_drop(struct slab *s);
  * reference. Returns false if there were none left. */
 bool slab_shrink(struct slab *s, unsigned chunks_max);
 
-/* Allocates 1 to SLAB_OBJECT_MAX bytes. They are not cleared, and are aligned to SLAB_ALIGN. */
+/* Allocates 1 to SLAB_LARGE_MAX bytes. They are not cleared, and are aligned to SLAB_ALIGN. */
 void *slab_alloc(struct slab *s, size_t size);
 
 /* Frees an object, which must come from slab_alloc() of the same slab. */

@@ -57,8 +57,9 @@ struct consensus_config {
     unsigned snapshot_trailing;   /* log entries kept before a snapshot */
     /* Limits the two numbers above by the size of the entries (logbound.h). */
     uint64_t log_bytes_max;
-    uint64_t names_bytes_max; /* at most REGISTRY_ENTRIES_BYTES_MAX; 0 means that maximum */
-    bool require_leases;      /* names are registered only for nodes with a lease */
+    uint64_t names_bytes_max;  /* at most REGISTRY_ENTRIES_BYTES_MAX; 0 means that maximum */
+    uint64_t values_bytes_max; /* at most VALUES_BYTES_MAX; 0 means that maximum */
+    bool require_leases;       /* names are registered only for nodes with a lease */
     uint8_t hash_key[16];
 };
 

@@ -166,9 +166,12 @@ static bool exceeds_quota(struct core *c, const struct service_request *r, struc
 }
 
 /* Stores the quotas in a COMMAND_LOCKS instead of refusing it, so that its releases are always
- * applied. Returns true if the token's quota affects one of its operations. */
+ * applied. A COMMAND_VALUES gets its quota too. Returns true if the token's quota affects one of its operations. */
 static bool add_limits(struct core *c, struct service_request *r)
 {
+    if (r->command.op == COMMAND_VALUES) {
+        r->command.limits.bytes_max = c->consensus.config.values_bytes_max;
+    }
     if (r->command.op != COMMAND_LOCKS) {
         return false;
     }
@@ -179,10 +182,10 @@ static bool add_limits(struct core *c, struct service_request *r)
     return registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
 }
 
-/* Whether a wrong ERR_UPGRADE_IN_PROGRESS would make the client use a weaker protocol. */
+/* Whether a wrong ERR_UPGRADE_IN_PROGRESS would make the client use a weaker protocol, or give up. */
 static bool has_fallback(const struct command *k)
 {
-    return k->op == COMMAND_LOCKS || command_spares_locks(k);
+    return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || command_spares_locks(k);
 }
 
 /* After a start this replica does not know yet how many names there are, and whether the cluster

@@ -153,6 +153,9 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     m->names = registry_count(registry);
     m->names_bytes = registry_entries_bytes(registry);
     m->names_bytes_max = k->config.names_bytes_max;
+    m->values = registry_values_count(registry);
+    m->values_bytes = registry_values_bytes(registry);
+    m->values_bytes_max = k->config.values_bytes_max;
     m->keys = registry_keys(registry);
     m->claims = registry_claims(registry);
     m->claims_expired = c->claims.expired;

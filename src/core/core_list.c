@@ -31,14 +31,23 @@ static bool wanted(const struct name_paging *g, const struct entry *e)
            (!list->unleased || is_unleased(g->registry, e->owner.node_id));
 }
 
-static struct service_address address_of(const struct registry *r, uint64_t node_id)
+static struct service_address address_of(const struct name_paging *g, uint64_t node_id)
 {
+    struct service_address address = {.text = "", .attributes = ""};
     struct node_info info;
 
-    if (!registry_nodes_find(r, node_id, &info) || info.address_len == 0) {
-        return (struct service_address){.text = ""};
+    if (!g->list->with_addresses || !registry_nodes_find(g->registry, node_id, &info)) {
+        return address;
     }
-    return (struct service_address){.text = info.address, .len = info.address_len};
+    if (info.address_len > 0) {
+        address.text = info.address;
+        address.len = info.address_len;
+    }
+    if (g->list->with_attributes && info.attributes_len > 0) {
+        address.attributes = info.attributes;
+        address.attributes_len = info.attributes_len;
+    }
+    return address;
 }
 
 static const char *keep_text(struct name_paging *g, const char *text, size_t len)
@@ -54,18 +63,17 @@ static const char *keep_text(struct name_paging *g, const char *text, size_t len
 static bool add(struct name_paging *g, const struct entry *e)
 {
     struct service_page *page = g->page;
-    struct service_address address = {.text = ""};
+    struct service_address address = address_of(g, e->owner.node_id);
+    const size_t bytes = e->name_len + address.len + address.attributes_len;
 
-    if (page->addresses != NULL) {
-        address = address_of(g->registry, e->owner.node_id);
-    }
-    if (page->count == g->list->limit || e->name_len + address.len > g->texts_left) {
+    if (page->count == g->list->limit || bytes > g->texts_left) {
         return false;
     }
     page->entries[page->count] = *e;
     page->entries[page->count].name = keep_text(g, e->name, e->name_len);
     if (page->addresses != NULL) {
         address.text = keep_text(g, address.text, address.len);
+        address.attributes = keep_text(g, address.attributes, address.attributes_len);
         page->addresses[page->count] = address;
     }
     page->count++;

@@ -3,6 +3,7 @@
 #include "core/core_internal.h"
 #include "core/core_list.h"
 #include "core/core_nodelist.h"
+#include "core/core_values.h"
 #include "registry.h"
 
 static uint64_t now(const struct core *c)
@@ -58,6 +59,8 @@ static void look_up(struct core *c, struct service_request *r)
         }
     } else if (r->op == SERVICE_LIST) {
         r->page = core_list(registry(c), k->env_id, &r->list);
+    } else if (r->op == SERVICE_VALUES) {
+        r->values = core_values_page(registry(c), r);
     } else if (r->op == SERVICE_ENVS) {
         r->environments = mem_alloc(sizeof *r->environments);
         registry_environments_list(registry(c), k->env_id, r->list.limit, r->environments);
@@ -126,7 +129,8 @@ void core_reads_open(struct core *c, struct service_request *r)
     if (r->op == SERVICE_LIST && (r->list.by_node || r->list.unleased)) {
         lane = CORE_LANE_SCAN;
     } else if (r->op == SERVICE_LIST || r->op == SERVICE_WATCH || r->op == SERVICE_ENVS ||
-               r->op == SERVICE_LOCKS || (r->op == SERVICE_NODES && !r->list.by_node)) {
+               r->op == SERVICE_LOCKS || (r->op == SERVICE_NODES && !r->list.by_node) ||
+               (r->op == SERVICE_VALUES && !r->list.is_exact)) {
         lane = CORE_LANE_PAGE;
     }
     core_lanes_add(c, r, lane);

@@ -110,6 +110,7 @@ struct config {
     uint32_t snapshot_log_mib;
     uint32_t disk_low_mib;
     uint32_t names_max_mib;
+    uint32_t values_max_mib;
     bool require_leases;
     uint32_t modules_max_mib;
     bool accept_data_loss;

@@ -179,6 +179,7 @@ static struct consensus_config consensus_config(const struct config *config)
         .snapshot_trailing = config->snapshot_trailing,
         .log_bytes_max = (uint64_t)config->snapshot_log_mib << 20,
         .names_bytes_max = (uint64_t)config->names_max_mib << 20,
+        .values_bytes_max = (uint64_t)config->values_max_mib << 20,
         .require_leases = config->require_leases,
     };
 

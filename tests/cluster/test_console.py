@@ -153,6 +153,14 @@ def test_it_shows_changes(page, shared):
     screenshot(page, "console.png")
 
 
+def test_values_are_shown_without_contents(page, shared):
+    written = shared[1].ask("PUT", "/api/values/shard/7?env_id=51", b"a secret")
+    search(page, 51, "shard/")
+    expected = [["shard/7", "8", str(written.json()["revision"])]]
+    clusters.eventually("the key is shown", lambda: rows(page, "values") == expected)
+    assert "a secret" not in page.page_source
+
+
 def test_a_name_and_its_history(page, shared):
     """Includes changes from before the page was opened."""
     with shared[1].api() as a:

@@ -151,7 +151,7 @@ def method_of(command):
 
 
 def has_successful_example(text, method, path):
-    pattern = re.sub(r"\{\w+\}", "[^/?' ]+", path.replace("{name}", "[^?' ]+"))
+    pattern = re.sub(r"\{\w+\}", "[^/?' ]+", re.sub(r"\{(name|key)\}", "[^?' ]+", path))
     for match in list_commands(text):
         command, shown = match.groups()
         has_path = re.search(rf":8101{pattern}([?' ]|$)", command)

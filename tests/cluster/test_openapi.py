@@ -126,7 +126,8 @@ def requests(draw, operation_id):
     body = None
     content = operation.get("requestBody", {}).get("content", {})
     if "application/octet-stream" in content:
-        body, sound = draw(st.binary(max_size=200)), False  # random bytes are never a valid backup
+        body = draw(st.binary(max_size=200))
+        sound = sound and path != "/api/snapshot"  # random bytes are never a valid backup
     elif content:
         schema = content["application/json"]["schema"]
         body = value_of(schema)
@@ -155,6 +156,13 @@ def has_contradicting_items(query, body):
                             or (item.get("try") and "replaces" in item) for item in items)
 
 
+def misuses_values(query):
+    is_list = query.get("keys_only") == "true" or {"prefix", "limit"} & query.keys()
+    return (("lock" in query) != ("token" in query)
+            or ("key" in query and is_list)
+            or (query.get("values") == "true" and "node_id" in query))
+
+
 def contradicts_itself(request):
     """Whether the request is invalid for a reason that the document has only in its descriptions.
     """
@@ -176,6 +184,8 @@ def contradicts_itself(request):
             or (method == "DELETE" and ("node_id" in query) != ("process_id" in query))
             or (method == "GET" and "name" in query
                 and {"prefix", "node_id", "unleased", "limit"} & query.keys())
+            or misuses_values(query)
+            or (query.get("attributes") == "true" and query.get("node") != "true")
             or "cursor" in query  # a valid cursor can only come from an answer
             or (query.get("incarnation") == "new" and "Idempotency-Key" not in headers)
             or ("incarnation" in query and method == "DELETE" and path.startswith("/api/registry")

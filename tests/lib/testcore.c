@@ -1,6 +1,7 @@
 #include "tests/lib/testcore.h"
 #include "core/core_list.h"
 #include "core/core_nodelist.h"
+#include "core/core_values.h"
 #include "core/core_view.h"
 #include "history.h"
 
@@ -192,6 +193,9 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         } else {
             r->page = core_list(core->registry, c->env_id, &r->list);
         }
+        break;
+    case SERVICE_VALUES:
+        r->values = core_values_page(core->registry, c->env_id, &r->list);
         break;
     case SERVICE_WATCH:
         if (r->consistency == SERVICE_AT_LEAST && r->at_least > r->revision) {

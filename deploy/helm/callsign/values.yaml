@@ -10,10 +10,11 @@ imagePullSecrets: []
 # 3, 5 or 7.
 replicas: 3
 
-# Options of callsignd, without the dashes. names-max-mib must fit the limit of memory: see "Memory"
+# Options of callsignd, without the dashes. The quotas must fit the limit of memory: see "Memory"
 # in docs/operations/setup.md.
 options:
-  names-max-mib: 96
+  names-max-mib: 72
+  values-max-mib: 16
 
 # More host names for the certificates of the replicas.
 httpNames: []

@@ -311,6 +311,7 @@ static const char *const VALUES[CONFIG_VALUES_N] = {
     [CONFIG_OPTION_snapshot_log_mib] = "1",
     [CONFIG_OPTION_disk_low_mib] = "0",
     [CONFIG_OPTION_names_max_mib] = "1",
+    [CONFIG_OPTION_values_max_mib] = "1",
     [CONFIG_OPTION_fixed_peers] = "yes",
     [CONFIG_OPTION_require_leases] = "yes",
     [CONFIG_OPTION_modules_max_mib] = "0",

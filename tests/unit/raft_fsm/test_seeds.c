@@ -387,6 +387,52 @@ static void seeds_of_locks(void **state)
     buf_fini(&ops);
 }
 
+static void settle_values(const struct command_ops *ops)
+{
+    static const uint8_t key[16] = "test_seeds";
+    const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 11},
+        testlocks_put("a", 1, 9),
+        {.op = COMMAND_VALUES, .env_id = 1, .ops = *ops, .limits.bytes_max = 1000},
+    };
+    const unsigned count = sizeof all / sizeof all[0];
+    struct registry *r = registry_new(key);
+    struct buf b;
+
+    settle_commands("value", all, count);
+    for (unsigned i = 0; i < count; i++) {
+        testlocks_apply(r, &all[i]);
+    }
+    assert_int_equal(registry_values_count(r), 1);
+    testsnapshot_of(r, &b);
+    settle("snapshot", "values", &b);
+    buf_fini(&b);
+    registry_free(r);
+}
+
+static void seeds_of_values(void **state)
+{
+    struct command items[] = {
+        {.op = COMMAND_GUARD, .flags = COMMAND_IF_REVISION, .if_revision = 1},
+        {.op = COMMAND_UNSET},
+        {.op = COMMAND_CHECK, .flags = COMMAND_IF_ABSENT},
+        {.op = COMMAND_SET, .value = {"a\0b", 3}},
+    };
+    const unsigned count = sizeof items / sizeof items[0];
+    struct buf ops;
+
+    (void)state;
+    buf_init(&ops, COMMAND_ENCODED_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        items[i].env_id = 1;
+        items[i].name = "a";
+        items[i].name_len = 1;
+        command_ops_add(&ops, &items[i]);
+    }
+    settle_values(&(struct command_ops){ops.data, ops.len, count});
+    buf_fini(&ops);
+}
+
 /* All commands as one batch, and one with a key. */
 static void seeds_of_batches(void **state)
 {
@@ -500,7 +546,7 @@ int main(void)
         cmocka_unit_test(seeds_of_nodes),        cmocka_unit_test(seeds_of_entries),
         cmocka_unit_test(seeds_of_snapshots),    cmocka_unit_test(seeds_of_control),
         cmocka_unit_test(seeds_of_incarnations), cmocka_unit_test(seeds_of_the_vault),
-        cmocka_unit_test(seeds_of_locks),
+        cmocka_unit_test(seeds_of_locks),        cmocka_unit_test(seeds_of_values),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -138,6 +138,13 @@ groups:
         annotations:
           summary: The names of {{ $labels.job }} take {{ $value | humanizePercentage }} of --names-max-mib; at 100% new names are refused.
           action: Find the client that registers names and does not remove them, with "callsign list" or the console.
+      - alert: CallsignValuesAlmostFull
+        expr: max by (job) (callsign_values_bytes / callsign_values_max_bytes) > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The values of {{ $labels.job }} take {{ $value | humanizePercentage }} of --values-max-mib; at 100% they cannot grow.
+          action: Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
       - alert: CallsignBackupOld
         expr: time() - (max by (job) (max_over_time(callsign_backup_timestamp_seconds[14d])) > 0) > 172800
         labels: {severity: ticket}

@@ -1,0 +1,251 @@
+/*
+ * /api/values: reads, lists, sets and removes values.
+ *
+ * A write is a COMMAND_VALUES: the guard, if there is one, and then the change. So a former holder
+ * learns that it has lost its lock, even if its other condition fails too.
+ */
+#include <sys/param.h>
+
+#include "base/check.h"
+#include "command.h"
+#include "http/api/api.h"
+#include "http/cursor.h"
+#include "http/json.h"
+#include "http/problem.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_budget.h"
+#include "http/value.h"
+#include "http/write.h"
+
+enum { BUDGET_DIVISOR = 8 }; /* with many HTTP threads, a page must fit the budget of one */
+
+/* --- Reading -------------------------------------------------------------------- */
+
+static void ask_values(struct exchange *x)
+{
+    if (x->head.if_match != NULL) {
+        exchange_refuse(x, ERR_BAD_HEADER, "If-Match is only for writes");
+        return;
+    }
+    x->request.command.env_id = query_env_id(&x->query);
+    x->request.consistency = x->query.consistency;
+    x->request.at_least = x->query.at_least;
+    exchange_ask(x, SERVICE_VALUES);
+}
+
+static void set_read_headers(struct exchange *x)
+{
+    x->no_cache = true;
+    x->has_staleness = x->request.consistency == SERVICE_STALE;
+    x->staleness_ms = x->request.staleness_ms;
+}
+
+void api_values_get(struct exchange *x)
+{
+    bool match;
+
+    if ((x->query.seen & (QUERY_PREFIX | QUERY_LIMIT | QUERY_CURSOR)) != 0 || x->query.keys_only) {
+        exchange_refuse(x, ERR_BAD_QUERY,
+                        "key= asks for one value; prefix=, keys_only=, limit=, cursor= for a list");
+        return;
+    }
+    if (x->head.if_none_match != NULL && !head_none_match(&x->head, 0, &match)) {
+        exchange_refuse(x, ERR_BAD_HEADER, "If-None-Match is not a list of entity tags");
+        return;
+    }
+    x->request.list = (struct service_list){.prefix = x->name,
+                                            .prefix_len = x->name_len,
+                                            .is_exact = true,
+                                            .limit = 1,
+                                            .bytes_max = SERVICE_VALUE_BYTES_MAX};
+    ask_values(x);
+}
+
+void api_values_get_answer(struct exchange *x)
+{
+    const struct service_values *page = x->request.values;
+    const struct value *v = page->at;
+    bool match = false;
+
+    set_read_headers(x);
+    if (page->count == 0) {
+        exchange_refuse(x, ERR_VALUE_NOT_FOUND, NULL);
+        return;
+    }
+    /* A revision from another history may denote other bytes, so it never matches. */
+    if (x->head.if_none_match != NULL && !x->request.is_foreign) {
+        head_none_match(&x->head, v->revision, &match);
+    }
+    buf_put(&x->out, v->bytes, v->size);
+    x->has_etag = true;
+    x->etag = v->revision;
+    x->is_raw = true;
+    exchange_reply(x, match ? MHD_HTTP_NOT_MODIFIED : MHD_HTTP_OK, "application/octet-stream");
+}
+
+void api_values_list(struct exchange *x)
+{
+    const struct query *q = &x->query;
+    const size_t each = q->keys_only ? COMMAND_NAME_MAX : SERVICE_VALUE_BYTES_MAX;
+    size_t bytes_max = MIN(query_limit(q) * each, (size_t)SERVICE_VALUES_BYTES_MAX);
+
+    if (x->name != NULL) {
+        api_values_get(x);
+        return;
+    }
+    bytes_max = MIN(bytes_max, x->host->config->held_bytes_max / BUDGET_DIVISOR);
+    x->request.list = (struct service_list){.prefix = q->prefix,
+                                            .prefix_len = q->prefix_len,
+                                            .after = q->after,
+                                            .after_len = q->after_len,
+                                            .keys_only = q->keys_only,
+                                            .limit = query_limit(q),
+                                            .bytes_max = MAX(bytes_max, each)};
+    ask_values(x);
+}
+
+void api_values_list_answer(struct exchange *x)
+{
+    const struct service_values *page = x->request.values;
+    unsigned count = 0;
+
+    if (x->name != NULL) {
+        api_values_get_answer(x);
+        return;
+    }
+    set_read_headers(x);
+    buf_put_string(&x->out, "{\"values\":[");
+    while (count < page->count && (count == 0 || exchange_budget_for_value(x, &page->at[count]))) {
+        if (count > 0) {
+            buf_put_char(&x->out, ',');
+        }
+        value_put(&x->out, &page->at[count]);
+        count++;
+    }
+    json_put_number(&x->out, "],\"revision\":", x->request.revision);
+    if (count < page->count || page->more) {
+        CHECK(count > 0);
+        cursor_put_next(&x->out, page->at[count - 1].key, page->at[count - 1].key_len);
+    }
+    buf_put_string(&x->out, "}\n");
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}
+
+/* --- Writing -------------------------------------------------------------------- */
+
+/* Copies If-Match and If-None-Match into `op`. Returns false if the request was refused. */
+static bool take_conditions(struct exchange *x, struct command *op)
+{
+    if (x->head.if_none_match == NULL) {
+        return write_take_revision(x, op);
+    }
+    if (op->op != COMMAND_SET || !head_is_any(x->head.if_none_match) || x->head.if_match != NULL) {
+        exchange_refuse(
+            x, ERR_BAD_HEADER,
+            "on a write, If-None-Match takes only *, and only for a PUT without If-Match");
+        return false;
+    }
+    op->flags |= COMMAND_IF_ABSENT;
+    return true;
+}
+
+static void add_guard(const struct exchange *x, struct buf *ops)
+{
+    const struct query *q = &x->query;
+    struct command guard = {.env_id = query_env_id(q), .name = q->lock, .name_len = q->lock_len};
+
+    write_make_guard(x, q->token, &guard);
+    command_ops_add(ops, &guard);
+}
+
+static void ask_write(struct exchange *x, struct command *op)
+{
+    const unsigned guard = x->query.seen & (QUERY_LOCK | QUERY_TOKEN);
+    struct command *c = &x->request.command;
+    struct buf ops;
+
+    if (x->name == NULL) {
+        exchange_refuse(x, ERR_BAD_QUERY, "the key belongs in the path or in ?key=");
+        return;
+    }
+    if (guard != 0 && guard != (QUERY_LOCK | QUERY_TOKEN)) {
+        exchange_refuse(x, ERR_BAD_QUERY, "lock= and token= go together");
+        return;
+    }
+    if (!write_take_key(x) || !take_conditions(x, op)) {
+        return;
+    }
+    op->env_id = query_env_id(&x->query);
+    op->name = x->name;
+    op->name_len = x->name_len;
+    c->op = COMMAND_VALUES;
+    c->env_id = op->env_id;
+    c->ops.count = 1;
+    buf_init(&ops, COMMAND_OPS_BYTES_MAX);
+    if (guard != 0) {
+        add_guard(x, &ops);
+        c->ops.count++;
+    }
+    command_ops_add(&ops, op);
+    x->ops = buf_take(&ops, &c->ops.len);
+    c->ops.bytes = x->ops;
+    exchange_ask(x, SERVICE_WRITE);
+}
+
+void api_values_put(struct exchange *x)
+{
+    struct command set = {.op = COMMAND_SET, .value = {x->body.data, x->body.len}};
+
+    /* Otherwise a body whose length is missing would replace the value by an empty one. */
+    if (!x->head.has_length && !x->head.chunked) {
+        exchange_refuse(x, ERR_BAD_HEADER, "a value needs Content-Length, even if it is empty");
+        x->closes = true;
+        return;
+    }
+    ask_write(x, &set);
+}
+
+void api_values_delete(struct exchange *x)
+{
+    struct command unset = {.op = COMMAND_UNSET};
+
+    ask_write(x, &unset);
+}
+
+static void refuse_operation(struct exchange *x)
+{
+    const struct verdict *v = &x->request.verdict;
+    struct problem p = {.err = v->refused_by};
+
+    if (v->has_owner && v->refused_by != ERR_LOCK_NOT_HELD) {
+        p.current_revision = v->owner.revision;
+    }
+    exchange_refuse_with(x, &p);
+}
+
+void api_values_write_answer(struct exchange *x)
+{
+    const struct verdict *v = &x->request.verdict;
+    struct value written = {
+        .env_id = x->request.command.env_id, .key = x->name, .key_len = x->name_len};
+    const struct verdict_result *result;
+
+    if (x->request.err == ERR_BATCH_REFUSED) {
+        refuse_operation(x);
+        return;
+    }
+    if (!exchange_has_succeeded(x)) {
+        return;
+    }
+    result = &v->results->at[v->results->count - 1];
+    if (result->err != ERR_OK) {
+        exchange_refuse(x, result->err, NULL);
+        return;
+    }
+    written.revision = result->owner.revision;
+    value_put_fields(&x->out, &written);
+    buf_put_string(&x->out, "}\n");
+    x->has_etag = x->route == ROUTE_VALUE_PUT || x->route == ROUTE_VALUES_PUT;
+    x->etag = written.revision;
+    exchange_reply(x, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, "application/json");
+}

@@ -1,0 +1,78 @@
+#include "http/value.h"
+
+#include <gnutls/gnutls.h>
+#include <stdlib.h>
+
+#include "base/buf.h"
+#include "base/check.h"
+#include "base/mem.h"
+#include "http/json.h"
+#include "registry_types.h"
+
+void value_put_fields(struct buf *out, const struct value *v)
+{
+    buf_put_string(out, "{\"key\":");
+    json_put_text(out, v->key, v->key_len);
+    json_put_number(out, ",\"env_id\":", v->env_id);
+    json_put_number(out, ",\"revision\":", v->revision);
+}
+
+void value_put_bytes(struct buf *out, const void *bytes, size_t size)
+{
+    const gnutls_datum_t plain = {(void *)(uintptr_t)bytes, (unsigned)size};
+    gnutls_datum_t text;
+
+    buf_put_string(out, ",\"value\":\"");
+    if (size > 0) {
+        const int rv = gnutls_base64_encode2(&plain, &text);
+
+        CHECK(rv == 0);
+        buf_put(out, text.data, text.size);
+        gnutls_free(text.data);
+    }
+    buf_put_char(out, '"');
+}
+
+void value_put(struct buf *out, const struct value *v)
+{
+    value_put_fields(out, v);
+    json_put_number(out, ",\"size\":", v->size);
+    if (v->bytes != NULL) {
+        value_put_bytes(out, v->bytes, v->size);
+    }
+    buf_put_char(out, '}');
+}
+
+static enum err decode_base64(const gnutls_datum_t *text, struct buf *out)
+{
+    gnutls_datum_t plain;
+
+    if (gnutls_base64_decode2(text, &plain) != 0) {
+        return ERR_BAD_JSON;
+    }
+    buf_put(out, plain.data, plain.size);
+    gnutls_free(plain.data);
+    /* GnuTLS stops silently at a hyphen, which would cut off a value in base64url. */
+    if (value_base64_len(plain.size) != text->size) {
+        return ERR_BAD_JSON;
+    }
+    return out->overflow ? ERR_BODY_TOO_LARGE : ERR_OK;
+}
+
+enum err value_decode(const struct json_text *text, struct buf *ret_bytes)
+{
+    enum err err = ERR_BAD_JSON;
+    unsigned char *unescaped;
+    size_t len;
+
+    buf_reset(ret_bytes);
+    if (text->raw_len == 0) {
+        return ERR_OK;
+    }
+    unescaped = mem_alloc(text->raw_len);
+    if (json_text_copy(text, (char *)unescaped, text->raw_len, &len)) {
+        err = decode_base64(&(gnutls_datum_t){unescaped, (unsigned)len}, ret_bytes);
+    }
+    free(unescaped);
+    return err;
+}
