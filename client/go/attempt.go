@@ -159,6 +159,8 @@ func judge(endpoint int, resp *http.Response) attempt {
 		a.verdict, a.err = denied, &problem.RefusedError
 	case a.status == http.StatusNotFound && problem.Code == "process_not_found":
 		a.verdict, a.err = decided, ErrNotFound
+	case a.status == http.StatusNotFound && problem.Code == "value_not_found":
+		a.verdict, a.err = decided, noValueError{}
 	default:
 		a.verdict, a.err = decided, &problem.RefusedError
 	}

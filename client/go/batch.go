@@ -10,7 +10,7 @@ import (
 type Condition struct{ fields object }
 
 // IfAbsent requires that the name is free. The code of a refusal is "name_taken" or
-// "name_claimed".
+// "name_claimed", or for a value "value_exists".
 func IfAbsent() Condition { return Condition{object{"if_absent": true}} }
 
 // IfRevision requires that the entry has this revision. The code of a refusal is
@@ -27,6 +27,8 @@ type Op struct {
 	kind, name        string
 	nodeID, processID uint64
 	conds             []Condition
+	data              []byte
+	token             uint64
 }
 
 // PutOp registers a name. It accepts [IfAbsent] and [IfRevision].
@@ -44,14 +46,59 @@ func GetOp(name string, conds ...Condition) Op {
 	return Op{kind: "get", name: name, conds: conds}
 }
 
+// SetValueOp stores a copy of data. It accepts [IfAbsent] and [IfRevision]. The values of a batch may
+// have 64 KiB in all.
+func SetValueOp(key string, data []byte, conds ...Condition) Op {
+	return Op{kind: "set", name: key, data: append([]byte{}, data...), conds: conds}
+}
+
+// RemoveValueOp removes a value. It accepts [IfRevision].
+func RemoveValueOp(key string, conds ...Condition) Op {
+	return Op{kind: "unset", name: key, conds: conds}
+}
+
+// CheckValueOp reads the revision of a value. It accepts [IfAbsent] and [IfRevision].
+func CheckValueOp(key string, conds ...Condition) Op {
+	return Op{kind: "check", name: key, conds: conds}
+}
+
+// GuardOp requires that a lock is held with this token. A refusal matches [ErrLockNotHeld].
+func GuardOp(name string, token uint64) Op {
+	return Op{kind: "guard", name: name, token: token}
+}
+
+func (op Op) isOfValue() bool { return op.kind == "set" || op.kind == "unset" || op.kind == "check" }
+
+func (op Op) accepts(condition string) bool {
+	switch condition {
+	case "if_absent":
+		return op.kind != "remove" && op.kind != "unset"
+	case "if_revision":
+		return true
+	}
+	return !op.isOfValue()
+}
+
 func (op Op) fields() (object, error) {
-	fields := object{"name": op.name}
-	if op.kind == "put" {
+	if len(op.data) > ValueSizeMax {
+		return nil, invalid("body_too_large", "a value has up to %d bytes", ValueSizeMax)
+	}
+	subject := "name"
+	if op.isOfValue() {
+		subject = "key"
+	}
+	fields := object{subject: op.name}
+	switch op.kind {
+	case "put":
 		fields["node_id"], fields["process_id"] = op.nodeID, op.processID
+	case "set":
+		fields["value"] = op.data
+	case "guard":
+		fields["token"] = op.token
 	}
 	for _, cond := range op.conds {
 		for name, value := range cond.fields {
-			if fields[name] != nil || (name == "if_absent" && op.kind == "remove") {
+			if fields[name] != nil || !op.accepts(name) {
 				return nil, invalid("bad_request", "a condition is repeated, or does not apply to %s", op.kind)
 			}
 			fields[name] = value
@@ -66,29 +113,48 @@ func (op Op) fields() (object, error) {
 //
 // If an operation is refused, the error is a [*RefusedError] with Index and Reason.
 func (c *Client) Batch(ctx context.Context, ops ...Op) ([]*Entry, error) {
+	result, err := c.Commit(ctx, ops...)
+	return result.Entries, err
+}
+
+// BatchResult is the result of [Client.Commit]. Its slices have an element for each operation.
+type BatchResult struct {
+	Revision  uint64   // of the registry after the batch
+	Entries   []*Entry // as from [Client.Batch]; nil for a value
+	Revisions []uint64 // of the entry or value that was written, removed or read; 0 if there was none
+}
+
+// Commit is [Client.Batch] with the revisions in its result.
+func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 	list := make([]object, len(ops))
 	for i, op := range ops {
 		fields, err := op.fields()
 		if err != nil {
 			refusal(err).Index = i
-			return nil, err
+			return BatchResult{}, err
 		}
 		fields["op"] = op.kind
 		list[i] = fields
 	}
 	var body struct {
-		Results []struct {
-			Entry *Entry `json:"entry"`
+		Revision uint64 `json:"revision"`
+		Results  []struct {
+			Revision uint64 `json:"revision"`
+			Entry    *Entry `json:"entry"`
 		} `json:"results"`
 	}
 	accept := into(&body, func() bool { return body.Results != nil && len(body.Results) == len(ops) })
 	r := newWrite(http.MethodPost, "/api/batch", c.query(), object{"ops": list}, accept)
 	if _, err := c.t.do(ctx, r); err != nil {
-		return nil, err
+		return BatchResult{}, err
 	}
-	entries := make([]*Entry, len(ops))
-	for i, result := range body.Results {
-		entries[i] = result.Entry
+	done := BatchResult{Revision: body.Revision}
+	for _, result := range body.Results {
+		if result.Entry != nil {
+			result.Revision = result.Entry.Revision
+		}
+		done.Entries = append(done.Entries, result.Entry)
+		done.Revisions = append(done.Revisions, result.Revision)
 	}
-	return entries, nil
+	return done, nil
 }

@@ -1,7 +1,8 @@
 // Package callsign is a client of callsign, a replicated name registry.
 //
-// A [Client] reads and writes names. A [Session] keeps names registered while the program runs, and
-// takes locks. [Client.Lead] elects one leader among programs, and [Client.Watch] follows changes.
+// A [Client] reads and writes names and values. A [Session] keeps names registered while the program
+// runs, and takes locks.
+// [Client.Lead] elects one leader among programs, and [Client.Watch] follows changes.
 //
 // # Errors
 //

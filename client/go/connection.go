@@ -259,7 +259,9 @@ func (r *request) message(host, token string) ([]byte, error) {
 	if r.key != "" {
 		m = appendAll(m, "Idempotency-Key: ", r.key, "\r\n")
 	}
-	if r.body != nil {
+	if r.isRaw {
+		m = appendAll(m, "Content-Type: ", valueType, "\r\n")
+	} else if r.body != nil {
 		m = appendAll(m, "Content-Type: application/json\r\n")
 	}
 	if r.body != nil || r.method == http.MethodPost {

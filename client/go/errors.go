@@ -11,8 +11,8 @@ import (
 
 // Use [errors.Is] to test for these errors.
 var (
-	// ErrNotFound means that a replica confirmed that the name is not registered, or that it knows
-	// no lease of the node.
+	// ErrNotFound means that a replica confirmed that the name is not registered, that the key has
+	// no value, or that it knows no lease of the node.
 	ErrNotFound = errors.New("callsign: the name is not registered")
 	// ErrUnavailable means that no replica decided the request. It had no effect and will have none.
 	ErrUnavailable = errors.New("callsign: unavailable")
@@ -22,6 +22,8 @@ var (
 	ErrRefused = errors.New("callsign: refused")
 	// ErrLeadershipLost means that a leadership ended before its work had returned.
 	ErrLeadershipLost = errors.New("callsign: the leadership was lost")
+	// ErrLockNotHeld matches the refusal of a guarded write; see [Guard].
+	ErrLockNotHeld = errors.New("callsign: the lock is not held")
 	// ErrSessionEnded means that a session was closed, or that another program took its node id.
 	ErrSessionEnded = errors.New("callsign: the session has ended")
 )
@@ -55,8 +57,19 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string { return "callsign: " + e.Code + ": " + e.Message }
 
-// Is reports whether target is [ErrRefused].
-func (e *RefusedError) Is(target error) bool { return target == ErrRefused }
+// Is reports whether target is [ErrRefused], or [ErrLockNotHeld] and a guard has refused.
+func (e *RefusedError) Is(target error) bool {
+	if target == ErrLockNotHeld {
+		return e.Code == "lock_not_held" || e.Reason == "lock_not_held"
+	}
+	return target == ErrRefused
+}
+
+// noValueError is ErrNotFound with the right words for a value.
+type noValueError struct{}
+
+func (noValueError) Error() string        { return "callsign: the key has no value" }
+func (noValueError) Is(target error) bool { return target == ErrNotFound }
 
 // undecidedError is ErrUnavailable or ErrUnknown with its reasons.
 type undecidedError struct {

@@ -40,7 +40,8 @@ type LeadOptions struct {
 //
 // The token is higher for each leader. Send it with every write to another system, which must
 // refuse tokens below the highest that it has seen: a process can stall after any check.
-// docs/safety.md, under "Leaders", has the exact guarantee.
+// docs/safety.md, under "Leaders", has the exact guarantee. [Leadership] writes values under this
+// protection.
 //
 // Lead returns the error of work. If the leadership was lost, and work returns nil or an error that
 // matches [context.Canceled], it returns [ErrLeadershipLost]; call Lead again to compete again. If
@@ -54,6 +55,7 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 	k.history.ttl = k.ttl
 	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
 	defer k.health.close()
+	work = c.withLeadership(name, work)
 	tryNode := k.tryNode
 	for failures := 0; ; failures++ {
 		worked, err := tryNode(ctx, work)

@@ -9,6 +9,7 @@ import (
 
 // Lock is the exclusive hold of a name; see [Session.Lock]. It is safe for concurrent use.
 type Lock struct {
+	Guard
 	locker *locker
 	ticket *ticket
 }

@@ -91,7 +91,7 @@ func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock
 	if t.refusal != nil {
 		return nil, t.refusal
 	}
-	return &Lock{locker: k, ticket: t}, nil
+	return &Lock{Guard: Guard{c: k.c, name: name, token: t.work.token}, locker: k, ticket: t}, nil
 }
 
 // endWork begins the release of a lock. It reports whether that was the last work of a closed locker.

@@ -22,6 +22,7 @@ const (
 type lookupKind struct {
 	env                  uint64
 	withAddress, isStale bool
+	ofValues             bool
 }
 
 // lookups lets concurrent lookups share requests. A lookup joins only a request that has not been
@@ -44,12 +45,28 @@ type sharedLookup struct {
 	bytes int
 
 	done    chan struct{}
-	entries []*wireEntry // for each name; nil if each caller has to send its own request
+	entries []*wireEntry // for each name; a caller that gets no result sends its own request
+	values  []*Value     // the same for keys; large values may not all fit
 }
 
 func (c *Client) lookUp(ctx context.Context, name string, opts []ReadOption) (Entry, error) {
+	alone := func(ctx context.Context) (Entry, error) {
+		e, _, err := c.get(ctx, laneRequest, name, opts...)
+		return e, err
+	}
+	return reading[Entry]{alone: alone, result: (*sharedLookup).entry}.do(ctx, c, name, opts)
+}
+
+// reading is the lookup of an [Entry] or a [Value].
+type reading[T any] struct {
+	ofValues bool
+	alone    func(context.Context) (T, error)
+	result   func(s *sharedLookup, index int) (T, error)
+}
+
+func (r reading[T]) do(ctx context.Context, c *Client, name string, opts []ReadOption) (T, error) {
 	ls := &c.t.lookups
-	kind := lookupKind{env: c.env}
+	kind := lookupKind{env: c.env, ofValues: r.ofValues}
 	for _, o := range opts {
 		kind.withAddress = kind.withAddress || o == WithAddress()
 		kind.isStale = kind.isStale || o == Stale()
@@ -58,10 +75,11 @@ func (c *Client) lookUp(ctx context.Context, name string, opts []ReadOption) (En
 		select {
 		case <-shared.done:
 		case <-ctx.Done():
-			return Entry{}, c.t.interrupted(ctx, "in a request shared with other lookups")
+			var none T
+			return none, c.t.interrupted(ctx, "in a request shared with other lookups")
 		}
-		if shared.entries != nil {
-			return shared.result(index)
+		if index < len(shared.entries) || index < len(shared.values) {
+			return r.result(shared, index)
 		}
 		var cancel context.CancelFunc
 		ctx, cancel = c.t.limit(ctx, -time.Since(shared.began))
@@ -69,8 +87,7 @@ func (c *Client) lookUp(ctx context.Context, name string, opts []ReadOption) (En
 		ls.enter(kind)
 	}
 	defer ls.leave(kind)
-	e, _, err := c.get(ctx, laneRequest, name, opts...)
-	return e, err
+	return r.alone(ctx)
 }
 
 // join adds a name to a shared request. If it returns nil, the caller sends its own, and then calls
@@ -158,13 +175,25 @@ func (s *sharedLookup) send() (isUnsupported bool) {
 	var response struct {
 		Revision *uint64      `json:"revision"`
 		Entries  []*wireEntry `json:"entries"`
+		Values   []*Value     `json:"values"`
 	}
 	r := &request{method: http.MethodPost, path: "/api/lookup", query: withOptions(s.c.query(), s.opts), isOptional: true}
-	r.body, _ = json.Marshal(object{"names": s.names}) // strings cannot fail
-	r.accept = into(&response, func() bool { return response.Revision != nil && s.matches(response.Entries) })
+	body := object{"names": s.names}
+	matches := func() bool { return s.matches(response.Entries) }
+	if s.kind.ofValues {
+		r.path += "/values"
+		body = object{"keys": s.names}
+		matches = func() bool { return s.matchesValues(response.Values) }
+	}
+	r.body, _ = json.Marshal(body) // strings cannot fail
+	r.accept = into(&response, func() bool { return response.Revision != nil && matches() })
 	a, err := s.c.t.do(ctx, r)
 	if err == nil {
-		s.entries = response.Entries
+		if s.kind.ofValues {
+			s.values = response.Values
+		} else {
+			s.entries = response.Entries
+		}
 		return false
 	}
 	switch a.status {
@@ -186,7 +215,26 @@ func (s *sharedLookup) matches(entries []*wireEntry) bool {
 	return true
 }
 
-func (s *sharedLookup) result(index int) (Entry, error) {
+func (s *sharedLookup) matchesValues(values []*Value) bool {
+	if len(values) > len(s.names) {
+		return false
+	}
+	for i, v := range values {
+		if v != nil && (v.Key != s.names[i] || v.Revision == 0 || v.Data == nil) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *sharedLookup) value(index int) (Value, error) {
+	if s.values[index] == nil {
+		return Value{}, noValueError{}
+	}
+	return *s.values[index], nil
+}
+
+func (s *sharedLookup) entry(index int) (Entry, error) {
 	if s.entries[index] == nil {
 		return Entry{}, ErrNotFound
 	}

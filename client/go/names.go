@@ -149,8 +149,28 @@ func (c *Client) List(ctx context.Context, prefix string, opts ...ReadOption) ([
 	return entries, nil
 }
 
+// NodeEntry is an entry with the address and the attributes of its node.
+type NodeEntry struct {
+	Entry
+	Attributes map[string]string
+}
+
+// ListWithNodes is [Client.List] with addresses and attributes. A replica older than release 0.5.0
+// refuses it with "bad_query".
+func (c *Client) ListWithNodes(ctx context.Context, prefix string, opts ...ReadOption) ([]NodeEntry, error) {
+	q := c.query("prefix", prefix, "limit", "1000", "node", "true", "attributes", "true")
+	return readPages(ctx, c, withOptions(q, opts), func(w *wireEntry) NodeEntry {
+		h := w.holding()
+		return NodeEntry{Entry: h.Entry, Attributes: h.attributes}
+	})
+}
+
 func (c *Client) list(ctx context.Context, q url.Values) ([]Entry, error) {
-	var entries []Entry
+	return readPages(ctx, c, q, (*wireEntry).entry)
+}
+
+func readPages[T any](ctx context.Context, c *Client, q url.Values, convert func(*wireEntry) T) ([]T, error) {
+	var entries []T
 	for {
 		var page struct {
 			Entries  []wireEntry `json:"entries"`
@@ -165,7 +185,7 @@ func (c *Client) list(ctx context.Context, q url.Values) ([]Entry, error) {
 			return nil, err
 		}
 		for i := range page.Entries {
-			entries = append(entries, page.Entries[i].entry())
+			entries = append(entries, convert(&page.Entries[i]))
 		}
 		if page.Next == "" {
 			return entries, nil

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"sort"
 	"strings"
 	"syscall"
 	"testing"
@@ -127,48 +126,51 @@ func TestShardsExample(t *testing.T) {
 		return cmd
 	}
 	c := box.Client()
-	awaitShares := func(want string) {
+	awaitOwners := func(count int) {
 		t.Helper()
-		eventually(t, "the shares are "+want, func() bool {
-			byNode := map[uint64]int{}
-			for _, e := range ok(c.List(testContext(t), "shards/"))(t) {
-				byNode[e.NodeID]++
+		eventually(t, fmt.Sprint(count, " instances have all shards"), func() bool {
+			shards := ok(c.List(testContext(t), "shards/"))(t)
+			nodes := map[uint64]bool{}
+			for _, e := range shards {
+				nodes[e.NodeID] = true
 			}
-			var shares []int
-			for _, count := range byNode {
-				shares = append(shares, count)
-			}
-			sort.Ints(shares)
-			return fmt.Sprint(shares) == want
+			return len(nodes) == count && (count == 0 || len(shards) == 200)
 		})
 	}
 
 	first := start("10m")
-	awaitShares("[200]")
+	eventually(t, "all shards have a checkpoint", func() bool {
+		values, _, _ := c.ListValues(testContext(t), "shards/")
+		return len(values) == 200
+	})
 	second := start("10m")
-	awaitShares("[100 100]")
+	awaitOwners(2)
 	third := start("3s")
-	awaitShares("[66 67 67]")
+	awaitOwners(3)
 	checkShardsHadOneOwner(t, string(ok(os.ReadFile(path))(t)))
 	result(nil, third.Process.Kill())(t, "ok")
-	awaitShares("[100 100]")
+	awaitOwners(2)
 	for i, cmd := range []*exec.Cmd{first, second} {
 		result(nil, cmd.Process.Signal(syscall.SIGTERM))(t, "ok")
 		result(nil, cmd.Wait())(t, "ok")
-		awaitShares([]string{"[200]", "[]"}[i])
+		awaitOwners(1 - i)
 	}
 }
 
 func checkShardsHadOneOwner(t *testing.T, output string) {
 	t.Helper()
 	var working [200]bool
-	var tokens [200]uint64
+	var tokens, offsets [200]uint64
 	lines := strings.Split(output, "\n")
 	for _, line := range lines[:len(lines)-1] {
 		var verb string
 		var shard int
-		var token uint64
-		ok(fmt.Sscan(line, &verb, &shard, &token))(t)
+		var token, offset uint64
+		ok(fmt.Sscan(line, &verb, &shard, &token, &offset))(t)
+		if offset < offsets[shard] {
+			t.Fatalf("%q is behind the checkpoint %d", line, offsets[shard])
+		}
+		offsets[shard] = offset
 		if verb == "start" && (working[shard] || token <= tokens[shard]) {
 			t.Fatalf("%q follows the token %d; its work runs: %t", line, tokens[shard], working[shard])
 		}

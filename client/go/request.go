@@ -32,6 +32,7 @@ type request struct {
 	query        url.Values
 	header       map[string]string
 	body         []byte
+	isRaw        bool                // the body is a value, not JSON
 	key          string              // Idempotency-Key; empty unless this is a write
 	hold         time.Duration       // how long a replica may wait before it responds
 	accept       func(*attempt) bool // decodes a success; false if it is not one of callsign
@@ -485,12 +486,13 @@ func (c *call) pause(round int) time.Duration {
 
 // failure returns the error of a request that no replica has decided.
 func (c *call) failure(cause error) error {
-	if c.tooOld {
+	mayHaveEffect := c.lost && c.r.key != ""
+	if c.tooOld && !mayHaveEffect {
 		refused := errNeedsUpgrade
 		return &refused
 	}
 	kind := ErrUnavailable
-	if c.lost && c.r.key != "" {
+	if mayHaveEffect {
 		kind = ErrUnknown
 	}
 	var reasons []string

@@ -19,6 +19,10 @@ const (
 	// EventRemove reports that a name was removed, alone or with its node. The event has the ids of
 	// the last holder and the revision of the removal.
 	EventRemove EventKind = "remove"
+	// EventSet and EventUnset report that a value was written or removed; see
+	// [WatchOptions].WithValues.
+	EventSet   EventKind = "set"
+	EventUnset EventKind = "unset"
 	// EventSynced reports that the events so far add up to the state at its revision. It follows
 	// the initial entries, and the differences after a gap in the history.
 	EventSynced EventKind = "synced"
@@ -41,6 +45,11 @@ type NodeEvent struct {
 	// Attributes are those of the holder's node. They are set only with [WatchOptions].WithNode.
 	// The handler may keep and change the map.
 	Attributes map[string]string
+	// Value is set for EventSet and, without data, for EventUnset. The handler may keep it.
+	Value Value
+	// More is set, with [WatchOptions].WithValues, if further events of the same batch or listing
+	// follow. After an event without it, the events so far add up to the state at one revision.
+	More bool
 }
 
 // WatchOptions are the options of [Client.WatchWith].
@@ -53,6 +62,8 @@ type WatchOptions struct {
 	// Replicas of release 0.3.0 and older cannot serve this. If the watch finds no newer one at its
 	// start, it returns a [*RefusedError] with the code "bad_query".
 	WithNode bool
+	// WithValues adds the values whose keys match. It needs replicas of release 0.5.0, as above.
+	WithValues bool
 }
 
 // Watch calls handle with an [EventPut] for each name that begins with prefix, then with
@@ -70,7 +81,7 @@ func (c *Client) Watch(ctx context.Context, prefix string, handle func(Event)) e
 // WatchWith is [Client.Watch] with options. name is a prefix unless opts.Exact is set.
 func (c *Client) WatchWith(ctx context.Context, name string, opts WatchOptions, handle func(NodeEvent)) error {
 	// After this check, only an older replica refuses the query.
-	if opts.Exact || (opts.WithNode && name != "") {
+	if opts.Exact || ((opts.WithNode || opts.WithValues) && name != "") {
 		if err := checkName(name); err != nil {
 			return err
 		}
@@ -83,6 +94,9 @@ func (c *Client) WatchWith(ctx context.Context, name string, opts WatchOptions, 
 	}
 	if opts.WithNode {
 		q.Set("node", "true")
+	}
+	if opts.WithValues {
+		q.Set("values", "true")
 	}
 	w := c.newWatcher(q, handle)
 	w.health = c.t.newHealth(fmt.Sprintf("the watch of %q", name), nil)
@@ -99,22 +113,27 @@ type watcher struct {
 	health *health // nil if the owner reports outages
 
 	names     *holdings // as reported to handle
+	values    values    // as reported to handle
 	resumable bool      // names is the state at revision
 	revision  uint64
 	mark      string
 
-	listing  *holdings     // the entries before "synced"; nil outside a listing
-	partial  []streamEvent // the events of a revision before its last one
-	failures int           // successive streams that made no progress
-	served   bool          // a stream has begun
-	offline  bool          // EventDisconnected was reported
-	reasons  []string      // for each endpoint, its failure since a stream last began
+	listing      *holdings     // the entries before "synced"; nil outside a listing
+	listedValues values        // the values of that listing
+	last         *NodeEvent    // not reported until it is known whether more follow
+	partial      []streamEvent // the events of a revision before its last one
+	failures     int           // successive streams that made no progress
+	served       bool          // a stream has begun
+	offline      bool          // EventDisconnected was reported
+	reasons      []string      // for each endpoint, its failure since a stream last began
 }
 
 // streamEvent is an event as a replica sends it.
 type streamEvent struct {
 	wireEntry
 	Mark string `json:"mark"`
+	Key  string `json:"key"`
+	Data []byte `json:"value"`
 	kind string
 
 	// These belong to node_up and node_changed. Without attributes, the event describes no node.
@@ -122,7 +141,7 @@ type streamEvent struct {
 	NodeAttributes map[string]string `json:"attributes"`
 }
 
-func (e *streamEvent) holding() holding {
+func (e *wireEntry) holding() holding {
 	h := holding{Entry: e.entry()}
 	if e.Node != nil {
 		h.attributes = e.Node.Attributes
@@ -131,13 +150,35 @@ func (e *streamEvent) holding() holding {
 }
 
 func (c *Client) newWatcher(query url.Values, handle func(NodeEvent)) *watcher {
-	return &watcher{t: c.t, query: query, handle: handle, names: newHoldings()}
+	return &watcher{t: c.t, query: query, handle: handle, names: newHoldings(), values: values{}}
 }
 
 func (w *watcher) report(ctx context.Context, e Event) {
-	if ctx.Err() == nil {
-		w.handle(NodeEvent{Event: e})
+	w.deliver(ctx, NodeEvent{Event: e})
+	w.flush(ctx)
+}
+
+// deliver reports the event before e, which thus was not the last of its revision or listing.
+func (w *watcher) deliver(ctx context.Context, e NodeEvent) {
+	if w.last != nil {
+		w.last.More = true
 	}
+	w.flush(ctx)
+	w.last = &e
+	if !w.query.Has("values") {
+		w.flush(ctx)
+	}
+}
+
+func (w *watcher) flush(ctx context.Context) {
+	if w.last != nil && ctx.Err() == nil {
+		w.handle(*w.last)
+	}
+	w.last = nil
+}
+
+func (w *watcher) beginListing() {
+	w.listing, w.listedValues = newHoldings(), values{}
 }
 
 func (w *watcher) reportName(ctx context.Context, kind EventKind, h holding) {
@@ -145,9 +186,7 @@ func (w *watcher) reportName(ctx context.Context, kind EventKind, h holding) {
 	if h.attributes != nil {
 		e.Attributes = copyAttributes(h.attributes)
 	}
-	if ctx.Err() == nil {
-		w.handle(e)
-	}
+	w.deliver(ctx, e)
 }
 
 var errNoHistory = errors.New("the replica does not have the missed changes")
@@ -158,7 +197,7 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 	switch kind {
 	case "unavailable":
 		return fmt.Errorf("the replica ended the stream: %.200s", data)
-	case "put", "remove", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced":
+	case "put", "remove", "set", "unset", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced":
 	default:
 		if !hasID || len(w.partial) == 0 {
 			return nil
@@ -178,7 +217,8 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 		if w.resumable && w.failures < len(w.t.endpoints)-1 {
 			return errNoHistory // a replica that has not restarted may have them
 		}
-		w.resumable, w.partial, w.listing = false, nil, newHoldings()
+		w.resumable, w.partial = false, nil
+		w.beginListing()
 	case w.listing != nil && kind == "synced":
 		w.reconcile(ctx, e)
 	case w.listing != nil:
@@ -204,6 +244,9 @@ func (w *watcher) commit(ctx context.Context, last streamEvent) {
 			if old, ok := w.names.byName[e.Name]; ok {
 				w.remove(ctx, old, e.Revision)
 			}
+		case "set", "unset":
+			w.values.apply(e)
+			w.reportValue(ctx, EventKind(e.kind), e.value())
 		case "node_down":
 			for _, old := range w.names.ofNode(e.NodeID) {
 				w.remove(ctx, old, e.Revision)
@@ -214,6 +257,7 @@ func (w *watcher) commit(ctx context.Context, last streamEvent) {
 			}
 		}
 	}
+	w.flush(ctx)
 	w.partial, w.revision, w.mark, w.failures = nil, last.Revision, last.Mark, 0
 }
 
@@ -242,6 +286,8 @@ func (w *watcher) extendListing(e streamEvent) {
 		w.listing.put(e.holding())
 	case "remove":
 		w.listing.remove(e.Name)
+	case "set", "unset":
+		w.listedValues.apply(e)
 	case "node_down":
 		for _, old := range w.listing.ofNode(e.NodeID) {
 			w.listing.remove(old.Name)
@@ -263,6 +309,7 @@ func (w *watcher) reconcile(ctx context.Context, synced streamEvent) {
 	for _, old := range w.names.matching(gone) {
 		w.remove(ctx, old, synced.Revision)
 	}
+	w.reconcileValues(ctx, synced.Revision)
 	w.names, w.listing = w.listing, nil
 	w.resumable, w.revision, w.mark, w.failures = true, synced.Revision, synced.Mark, 0
 	w.report(ctx, Event{Kind: EventSynced, Entry: Entry{Revision: synced.Revision}})

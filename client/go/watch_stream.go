@@ -192,7 +192,7 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	if w.resumable {
 		r.header["Last-Event-ID"], r.header["Callsign-Mark"] = decimal(w.revision), w.mark
 	} else {
-		w.listing = newHoldings()
+		w.beginListing()
 	}
 	streamCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -235,14 +235,18 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	return attempt{verdict: lost, status: resp.StatusCode, header: resp.Header, err: err}
 }
 
-// judgeRefusal lets other replicas decide if this one is too old for WithNode. A watch that has been
+// judgeRefusal lets other replicas decide if this one is too old for the query. A watch that has been
 // served waits for a newer replica, which may only be restarting.
 func (w *watcher) judgeRefusal(a attempt) attempt {
 	r := refusal(a.err)
-	if r.Code != "bad_query" || !w.query.Has("node") {
+	switch {
+	case r.Code == "bad_query" && w.query.Has("values"):
+		r.Message = "a watch with WithValues needs replicas of release 0.5.0: " + r.Message
+	case r.Code == "bad_query" && w.query.Has("node"):
+		r.Message = "a watch with WithNode needs replicas that are newer than release 0.3.0: " + r.Message
+	default:
 		return a
 	}
-	r.Message = "a watch with WithNode needs replicas that are newer than release 0.3.0: " + r.Message
 	a.verdict = denied
 	if w.served {
 		a.verdict = unreachable

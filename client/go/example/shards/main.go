@@ -1,19 +1,23 @@
-// Shards shares 200 shards evenly among its instances, and takes over those of a dead one.
+// Shards shares 200 shards among its instances, and takes over those of a dead one.
 //
 //	shards [-ttl 10s]
 //
 // Each instance registers as a member and watches the others. The list of members decides who
 // should have a shard. The locks decide who has it, so no shard has two owners while lists differ.
+// Each shard has a checkpoint, at which its next owner continues.
 package main
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"flag"
 	"fmt"
 	"log"
 	"os"
 	"os/signal"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -48,8 +52,10 @@ func run(ctx context.Context, ttl time.Duration) error {
 		return err
 	}
 
-	w := &workers{session: session}
+	w := &workers{client: client, session: session}
 	defer w.stop()
+	// This runs first, so the others already wait for each shard when it is released.
+	defer leave(session, self)
 	members, synced := map[string]bool{}, false
 	return client.Watch(ctx, "members/", func(e callsign.Event) {
 		switch e.Kind {
@@ -61,35 +67,43 @@ func run(ctx context.Context, ttl time.Duration) error {
 			synced = true
 		}
 		if synced {
-			w.assign(share(members, self))
+			w.assign(func(shard int) bool { return ownerOf(shard, members) == self })
 		}
 	})
 }
 
-// share returns the shards of a member, from first to before end. It has none if it is not listed.
-func share(members map[string]bool, self string) (first, end int) {
-	if !members[self] {
-		return 0, 0
+func leave(session *callsign.Session, self string) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	if _, err := session.Remove(ctx, self, uint64(os.Getpid())); err != nil {
+		log.Printf("leaving the group: %v", err) // The name also ends with the session.
 	}
-	rank := 0
+}
+
+// ownerOf uses rendezvous hashing: the member with the highest score gets the shard. So only the
+// shards of a member that comes or goes have to move.
+func ownerOf(shard int, members map[string]bool) (owner string) {
+	var highest uint64
 	for member := range members {
-		if member < self {
-			rank++
+		sum := sha256.Sum256([]byte(fmt.Sprint(member, " ", shard)))
+		if score := binary.BigEndian.Uint64(sum[:]); score >= highest {
+			owner, highest = member, score
 		}
 	}
-	return rank * shardCount / len(members), (rank + 1) * shardCount / len(members)
+	return owner
 }
 
 // workers has a goroutine for each shard that this instance should have.
 type workers struct {
+	client  *callsign.Client
 	session *callsign.Session
 	cancel  [shardCount]context.CancelFunc // nil without a goroutine
 	running sync.WaitGroup
 }
 
-func (w *workers) assign(first, end int) {
+func (w *workers) assign(isMine func(shard int) bool) {
 	for shard, cancel := range w.cancel {
-		wanted := first <= shard && shard < end
+		wanted := isMine(shard)
 		if wanted && cancel == nil {
 			w.start(shard)
 		}
@@ -116,21 +130,48 @@ func (w *workers) start(shard int) {
 }
 
 func (w *workers) stop() {
-	w.assign(0, 0)
+	w.assign(func(int) bool { return false })
 	w.running.Wait()
 }
 
 // own waits for a shard, and works on it until ctx ends or the lock is lost.
 func (w *workers) own(ctx context.Context, shard int) error {
-	lock, err := w.session.Lock(ctx, fmt.Sprint("shards/", shard))
+	key := fmt.Sprint("shards/", shard)
+	lock, err := w.session.Lock(ctx, key)
 	if err != nil {
 		return err
 	}
-	fmt.Println("start", shard, lock.Token()) // Real work sends the token with each write.
-	select {
-	case <-ctx.Done():
-	case <-lock.Context().Done():
+	defer lock.Release(context.Background())
+	offset, err := w.checkpoint(lock.Context(), key)
+	if err != nil {
+		return err
 	}
-	fmt.Println("stop", shard, lock.Token())
-	return lock.Release(context.Background())
+	fmt.Println("start", shard, lock.Token(), offset)
+	defer func() { fmt.Println("stop", shard, lock.Token(), offset) }()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-lock.Context().Done():
+			return callsign.Cause(lock.Context())
+		case <-time.After(time.Second): // stands for one step of the work
+		}
+		// The cluster refuses this once the lock is lost, even if this process was frozen.
+		if _, err := lock.SetValue(lock.Context(), key, []byte(strconv.Itoa(offset+1))); err != nil {
+			return err
+		}
+		offset++
+	}
+}
+
+// checkpoint returns the number of steps that earlier owners have completed.
+func (w *workers) checkpoint(ctx context.Context, key string) (int, error) {
+	value, err := w.client.GetValue(ctx, key)
+	if errors.Is(err, callsign.ErrNotFound) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(string(value.Data))
 }

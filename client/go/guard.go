@@ -1,0 +1,65 @@
+package callsign
+
+import (
+	"context"
+	"errors"
+)
+
+// Guard writes for the holder of a lock. The cluster applies a write only if the lock is still held
+// with its token; otherwise the error matches [ErrLockNotHeld]. So a former holder cannot overwrite
+// its successor's state, and a successor reads all that the former holder will ever have written.
+//
+// A [Lock] has these methods, and [Leadership] returns them for a leader.
+type Guard struct {
+	c        *Client
+	name     string
+	token    uint64
+	isLeader bool
+}
+
+type leadershipKey struct{}
+
+// Leadership returns the guard of a leader, whose refusals also match [ErrLeadershipLost]. It panics
+// unless ctx is, or is derived from, the context that [Client.Lead] has passed to the work.
+func Leadership(ctx context.Context) Guard {
+	g, ok := ctx.Value(leadershipKey{}).(Guard)
+	if !ok {
+		panic("callsign: Leadership needs the context of a leader")
+	}
+	return g
+}
+
+// withLeadership makes the guard available in the context of work.
+func (c *Client) withLeadership(name string, work func(context.Context, uint64) error) func(context.Context, uint64) error {
+	return func(ctx context.Context, token uint64) error {
+		g := Guard{c: c, name: name, token: token, isLeader: true}
+		return work(context.WithValue(ctx, leadershipKey{}, g), token)
+	}
+}
+
+// SetValue is the guarded form of [Client.SetValue].
+func (g Guard) SetValue(ctx context.Context, key string, data []byte, conds ...Condition) (uint64, error) {
+	return g.change(ctx, SetValueOp(key, data, conds...))
+}
+
+// RemoveValue is the guarded form of [Client.RemoveValue].
+func (g Guard) RemoveValue(ctx context.Context, key string, conds ...Condition) error {
+	_, err := g.change(ctx, RemoveValueOp(key, conds...))
+	return err
+}
+
+// GuardOp returns the operation that guards a batch.
+func (g Guard) GuardOp() Op { return GuardOp(g.name, g.token) }
+
+func (g Guard) change(ctx context.Context, op Op) (uint64, error) {
+	revision, err := g.c.changeValue(ctx, op, "lock", g.name, "token", decimal(g.token))
+	if g.isLeader && errors.Is(err, ErrLockNotHeld) {
+		err = deposedError{err}
+	}
+	return revision, err
+}
+
+type deposedError struct{ error }
+
+func (e deposedError) Is(target error) bool { return target == ErrLeadershipLost }
+func (e deposedError) Unwrap() error        { return e.error }

@@ -1,0 +1,122 @@
+package callsign
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// ValueSizeMax is the largest size of a value, in bytes.
+const ValueSizeMax = 32 << 10
+
+const valueType = "application/octet-stream"
+
+// Value is a small piece of state under a key. Keys are separate from names. A value has no holder,
+// and stays until it is removed.
+type Value struct {
+	Key  string `json:"key"`
+	Data []byte `json:"value"`
+	// Revision is that of the last write, for [IfRevision].
+	Revision uint64 `json:"revision"`
+}
+
+// GetValue returns the value of a key, or [ErrNotFound]. It accepts [Stale]. Concurrent calls share
+// requests.
+//
+// Values need release 0.5.0 on all replicas. Otherwise calls may return the refusal
+// "upgrade_in_progress".
+func (c *Client) GetValue(ctx context.Context, key string, opts ...ReadOption) (Value, error) {
+	if err := checkName(key); err != nil {
+		return Value{}, err
+	}
+	alone := func(ctx context.Context) (Value, error) { return c.getValue(ctx, key, opts) }
+	return reading[Value]{ofValues: true, alone: alone, result: (*sharedLookup).value}.do(ctx, c, key, opts)
+}
+
+func (c *Client) getValue(ctx context.Context, key string, opts []ReadOption) (Value, error) {
+	var revision uint64
+	accept := func(a *attempt) bool {
+		revision, _ = strconv.ParseUint(strings.Trim(a.header.Get("Etag"), `W/"`), 10, 64)
+		return a.status == http.StatusOK && revision != 0 && a.header.Get("Content-Type") == valueType
+	}
+	a, err := c.t.do(ctx, &request{
+		method: http.MethodGet, path: "/api/values", query: withOptions(c.query("key", key), opts),
+		accept: accept, needsUpgrade: true,
+	})
+	if err != nil {
+		return Value{}, err
+	}
+	return Value{Key: key, Data: a.body, Revision: revision}, nil
+}
+
+// SetValue stores up to [ValueSizeMax] bytes, and returns their revision. It accepts [IfAbsent] and
+// [IfRevision]. The holder of a lock uses [Guard.SetValue] instead.
+func (c *Client) SetValue(ctx context.Context, key string, data []byte, conds ...Condition) (uint64, error) {
+	return c.changeValue(ctx, SetValueOp(key, data, conds...))
+}
+
+// RemoveValue removes a value, or returns [ErrNotFound]. It accepts [IfRevision].
+func (c *Client) RemoveValue(ctx context.Context, key string, conds ...Condition) error {
+	_, err := c.changeValue(ctx, RemoveValueOp(key, conds...))
+	return err
+}
+
+// changeValue sends one operation. guard has further pairs for the query.
+func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint64, error) {
+	fields, err := op.fields()
+	if err != nil {
+		return 0, err
+	}
+	var v Value
+	accept := into(&v, func() bool { return v.Key == op.name && v.Revision != 0 })
+	r := newWrite(http.MethodDelete, "/api/values", c.query(guard...), nil, accept)
+	r.query.Set("key", op.name)
+	r.needsUpgrade = true
+	if op.kind == "set" {
+		r.method, r.body, r.isRaw = http.MethodPut, op.data, true
+	}
+	r.header = map[string]string{}
+	if revision, ok := fields["if_revision"].(uint64); ok {
+		r.header["If-Match"] = `"` + decimal(revision) + `"`
+	}
+	if fields["if_absent"] != nil {
+		r.header["If-None-Match"] = "*"
+	}
+	if _, err := c.t.do(ctx, r); err != nil {
+		return 0, err
+	}
+	return v.Revision, nil
+}
+
+// ListValues returns the values whose keys begin with prefix, in byte order. It accepts [Stale].
+//
+// It reads pages of up to 1000 values and 1 MiB. revision is the one that all pages reflect, or 0 if
+// they differ. A watch with [WatchOptions].WithValues reads any amount at one revision.
+func (c *Client) ListValues(ctx context.Context, prefix string, opts ...ReadOption) (values []Value, revision uint64, _ error) {
+	q := withOptions(c.query("prefix", prefix, "limit", "1000"), opts)
+	for {
+		var page struct {
+			Values   []Value `json:"values"`
+			Revision uint64  `json:"revision"`
+			Next     string  `json:"next"`
+		}
+		accept := into(&page, func() bool {
+			return page.Values != nil && (page.Next == "" || page.Next != q.Get("cursor"))
+		})
+		r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept, needsUpgrade: true}
+		if _, err := c.t.do(ctx, r); err != nil {
+			return nil, 0, err
+		}
+		values = append(values, page.Values...)
+		if !q.Has("cursor") {
+			revision = page.Revision
+		} else if page.Revision != revision {
+			revision = 0
+		}
+		if page.Next == "" {
+			return values, revision, nil
+		}
+		q.Set("cursor", page.Next)
+	}
+}
