@@ -20,7 +20,21 @@ from ._errors import (
     Refused,
     Unavailable,
 )
-from ._model import BatchResult, Claim, Entry, Event, Get, Node, Put, Remove
+from ._model import (
+    BatchResult,
+    CheckValue,
+    Claim,
+    Entry,
+    Event,
+    Get,
+    Guard,
+    Node,
+    Put,
+    Remove,
+    RemoveValue,
+    SetValue,
+    Value,
+)
 
 # pytest imports this package for every project, so aiohttp and ssl are loaded on first use.
 _LAZY = {
@@ -71,6 +85,7 @@ __all__ = [
     "AsyncWatch",
     "BatchResult",
     "Cause",
+    "CheckValue",
     "Claim",
     "Client",
     "Closed",
@@ -81,6 +96,7 @@ __all__ = [
     "Error",
     "Event",
     "Get",
+    "Guard",
     "Leadership",
     "LeadershipLost",
     "Lock",
@@ -92,8 +108,11 @@ __all__ = [
     "Put",
     "Refused",
     "Remove",
+    "RemoveValue",
     "Session",
+    "SetValue",
     "Settings",
     "Unavailable",
+    "Value",
     "Watch",
 ]

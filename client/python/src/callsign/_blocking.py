@@ -14,14 +14,14 @@ from ._election import AsyncLeadership, check_options
 from ._errors import Cause, Closed, Error
 from ._health import OnError
 from ._lock import AsyncLock, AsyncLockSet, G
-from ._model import Entry, Event
+from ._model import Entry, Event, Guard, Value
 from ._runner import Runner, run_once
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._watch import AsyncWatch
 
 A = TypeVar("A", bound=Activity)
-C = TypeVar("C")
+C = TypeVar("C", covariant=True)
 T = TypeVar("T")
 L = TypeVar("L", bound="_Guard[Any]")
 P = ParamSpec("P")
@@ -141,6 +141,14 @@ class Lock(_Guard[AsyncLock]):
     beginning without the lock.
     """
 
+    set_value = _blocking(AsyncLock.set_value)
+    remove_value = _blocking(AsyncLock.remove_value)
+
+    @property
+    def guard(self) -> Guard:
+        """The operation that guards a batch."""
+        return self._core.guard
+
     @property
     def name(self) -> str:
         """The name that is locked."""
@@ -236,6 +244,14 @@ class Session(_Handle[AsyncSession]):
 class Leadership(_Handle[AsyncLeadership]):
     """The blocking form of `AsyncLeadership`. Nothing interrupts the work: check `leading`."""
 
+    set_value = _blocking(AsyncLeadership.set_value)
+    remove_value = _blocking(AsyncLeadership.remove_value)
+
+    @property
+    def guard(self) -> Guard:
+        """The operation that guards a batch."""
+        return self._core.guard
+
     @property
     def token(self) -> int:
         """The fencing token. Each later leader has a higher one."""
@@ -281,6 +297,11 @@ class Watch(_Handle[AsyncWatch]):
     def entries(self) -> Mapping[str, Entry]:
         """The names, as of the last event that the program has received."""
         return self._core.entries
+
+    @property
+    def values(self) -> Mapping[str, Value]:
+        """The same for values."""
+        return self._core.values
 
     @property
     def connected(self) -> bool:
@@ -347,6 +368,10 @@ class Client(_Facade[AsyncClient]):
     get = _blocking(AsyncClient.get)
     remove = _blocking(AsyncClient.remove)
     list = _blocking(AsyncClient.list)
+    get_value = _blocking(AsyncClient.get_value)
+    set_value = _blocking(AsyncClient.set_value)
+    remove_value = _blocking(AsyncClient.remove_value)
+    list_values = _blocking(AsyncClient.list_values)
     batch = _blocking(AsyncClient.batch)
     node = _blocking(AsyncClient.node)
     claim = _blocking(AsyncClient.claim)
@@ -375,18 +400,18 @@ class Client(_Facade[AsyncClient]):
     def watch(
         self, prefix: str = "", *, name: str | None = None,
         during: Leadership | Lock | LockSet | None = None, exact: bool = False,
-        addresses: bool = False, outages: bool = False,
+        addresses: bool = False, outages: bool = False, values: bool = False,
     ) -> Iterator[Watch]:
         """Follows the names with a prefix, until the leadership or lock `during` ends.
 
         `exact` or `name` selects one name instead. With `addresses`, entries have the address and
         attributes of their node, and a change of these is a "put" for each of its names. `outages`
-        adds the events "disconnected" and "reconnected".
+        adds the events "disconnected" and "reconnected", and `values` the values with such keys.
         """
         limit = during._core if during else None
         with self._running(
             lambda scope: AsyncWatch(scope, prefix, name, limit, exact=exact,
-                                     addresses=addresses, outages=outages)
+                                     addresses=addresses, outages=outages, values=values)
         ) as core:
             yield Watch(self._runner(), core)
 

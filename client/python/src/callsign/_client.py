@@ -7,14 +7,26 @@ import dataclasses
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from typing import Self
 
-from . import _requests, _system
+from . import _requests, _system, _values
 from ._activity import Scope, running, stop_all
 from ._background import AsyncElection, OnCandidate
 from ._election import AsyncLeadership, check_options
 from ._errors import Closed, ConfigError, Conflict, Refused
 from ._health import OnError
 from ._lock import AsyncGuard
-from ._model import BatchResult, Claim, Entry, Get, Node, Put, Remove, with_node
+from ._model import (
+    BatchResult,
+    Claim,
+    Entry,
+    Node,
+    Op,
+    Put,
+    Remove,
+    RemoveValue,
+    SetValue,
+    Value,
+    with_node,
+)
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._target import Target
@@ -134,9 +146,15 @@ class AsyncClient:
         return await self._open().send(_requests.remove(self._env_id, op))
 
     async def list(
-        self, prefix: str = "", *, addresses: bool = False, stale: bool = False
+        self, prefix: str = "", *, addresses: bool = False, stale: bool = False,
+        attributes: bool = False,
     ) -> builtins.list[Entry]:
-        """Returns the names with a prefix, in byte order. Each 1000 are read at one revision."""
+        """Returns the names with a prefix, in byte order. Each 1000 are read at one revision.
+
+        `attributes` adds those of the nodes, and their addresses. It needs replicas of 0.5.0.
+        """
+        if attributes:
+            return await self._read_pages(prefix, stale, addresses=True, attributes=True)
         try:
             entries = await self._read_pages(prefix, stale, addresses)
         except Refused as error:
@@ -151,17 +169,49 @@ class AsyncClient:
             known[node_id] = node.address if node else ""
         return [dataclasses.replace(entry, address=known[entry.node_id]) for entry in entries]
 
-    async def _read_pages(self, prefix: str, stale: bool, addresses: bool) -> builtins.list[Entry]:
+    async def _read_pages(
+        self, prefix: str, stale: bool, addresses: bool, attributes: bool = False
+    ) -> builtins.list[Entry]:
         entries: builtins.list[Entry] = []
         cursor = None
         while True:
-            request = _requests.page(self._env_id, prefix, cursor, stale, addresses)
+            request = _requests.page(self._env_id, prefix, cursor, stale, addresses, attributes)
             page, cursor = await self._open().send(request)
             entries += page
             if cursor is None:
                 return entries
 
-    async def batch(self, ops: Iterable[Put | Remove | Get]) -> BatchResult:
+    async def get_value(self, key: str, *, stale: bool = False) -> Value:
+        """Reads a value, or raises `NotFound`. Keys are separate from names."""
+        return await self._open().send(_values.get(self._env_id, key, stale))
+
+    async def set_value(
+        self, key: str, data: bytes, *, if_absent: bool = False, if_revision: int | None = None
+    ) -> int:
+        """Stores up to 32 KiB, and returns the revision. Raises `Conflict` if a condition fails.
+
+        A holder uses this method of its lock or leadership instead.
+        """
+        op = SetValue(key, data, if_absent=if_absent, if_revision=if_revision)
+        return await self._open().send(_values.change(self._env_id, op))
+
+    async def remove_value(self, key: str, *, if_revision: int | None = None) -> None:
+        """Removes a value. Raises `NotFound` or `Conflict`."""
+        op = RemoveValue(key, if_revision=if_revision)
+        await self._open().send(_values.change(self._env_id, op))
+
+    async def list_values(self, prefix: str = "", *, stale: bool = False) -> builtins.list[Value]:
+        """Returns the values with a prefix. Each 1000, or each MiB, are read at one revision."""
+        values: builtins.list[Value] = []
+        cursor = None
+        while True:
+            request = _values.page(self._env_id, prefix, cursor, stale)
+            page, cursor = await self._open().send(request)
+            values += page
+            if cursor is None:
+                return values
+
+    async def batch(self, ops: Iterable[Op]) -> BatchResult:
         """Applies up to 128 operations at one revision, or none: then it raises `Conflict`."""
         return await self._open().send(_requests.batch(self._env_id, tuple(ops)))
 
@@ -213,16 +263,16 @@ class AsyncClient:
     async def watch(
         self, prefix: str = "", *, name: str | None = None,
         during: AsyncLeadership | AsyncGuard | None = None, exact: bool = False,
-        addresses: bool = False, outages: bool = False,
+        addresses: bool = False, outages: bool = False, values: bool = False,
     ) -> AsyncIterator[AsyncWatch]:
         """Follows the names with a prefix, until the leadership or lock `during` ends.
 
         `exact` or `name` selects one name instead. With `addresses`, entries have the address and
         attributes of their node, and a change of these is a "put" for each of its names. `outages`
-        adds the events "disconnected" and "reconnected".
+        adds the events "disconnected" and "reconnected", and `values` the values with such keys.
         """
         watch = AsyncWatch(self._open(), prefix, name, during, exact=exact, addresses=addresses,
-                           outages=outages)
+                           outages=outages, values=values)
         async with running(watch):
             yield watch
 

@@ -15,11 +15,13 @@ from ._activity import Activity, Scope, race
 from ._candidate import Candidate
 from ._errors import Cause, Conflict, Error, LeadershipLost, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
+from ._model import Guard
 from ._old_election import OldElection
 from ._system import backoff, now
 from ._tenure import CAUSES, check_margin, during, send_last, send_last_late
 from ._tickets import Ticket, Tickets
 from ._transport import Request
+from ._values import GuardedWrites
 
 _WITHDRAW = 1.0  # to remove a node that has not led; otherwise that continues in the background
 _RETRYABLE = (Conflict, Unavailable, OutcomeUnknown)
@@ -36,12 +38,14 @@ def check_options(name: str, ttl: float, margin: float | None) -> float:
     return check_margin(margin, ttl)
 
 
-class AsyncLeadership(Activity):
+class AsyncLeadership(Activity, GuardedWrites):
     """The right to work as the only holder of a name, for a limited time that is renewed.
 
     A process can be suspended between a check and its next step. So pass `token` to everything
     that the leader changes, and refuse tokens there that are lower than one seen before.
     """
+
+    _loss_type = LeadershipLost
 
     def __init__(
         self, scope: Scope, name: str, ttl: float, address: str | None, wait: float | None,
@@ -71,6 +75,11 @@ class AsyncLeadership(Activity):
     def token(self) -> int:
         """The fencing token. Each later leader has a higher one."""
         return self._candidate.term.token
+
+    @property
+    def guard(self) -> Guard:
+        """The operation that guards a batch."""
+        return Guard(self.name, self.token)
 
     @property
     def node_id(self) -> int:

@@ -21,7 +21,7 @@ class Error(Exception):
 
 
 class NotFound(Error):
-    """A replica has confirmed that the name is not registered. An outage never raises this."""
+    """A replica has confirmed that there is no such name or value. An outage never raises this."""
 
 
 class Unavailable(Error):
@@ -48,13 +48,13 @@ class Conflict(Refused):
 
 
 class LeadershipLost(Error):
-    """The body of `async with client.lead()` was cancelled, because the leadership has ended."""
+    """The leadership has ended, so a guarded write was refused, or its body was cancelled."""
 
     cause: Cause | None = None
 
 
 class LockLost(Error):
-    """The lock has ended, so its `with` block was not entered, or was cancelled under asyncio."""
+    """The lock has ended, so a guarded write was refused, or its block was skipped or cancelled."""
 
     cause: Cause | None = None
 

@@ -10,8 +10,10 @@ from . import _requests
 from ._activity import Scope
 from ._errors import Cause, Error, LockLost
 from ._lock_requests import ITEMS_MAX
+from ._model import Guard
 from ._tenure import CAUSES, during
 from ._tickets import Ticket
+from ._values import GuardedWrites
 
 
 class AsyncGuard:
@@ -143,7 +145,7 @@ class AsyncGuard:
         return None
 
 
-class AsyncLock(AsyncGuard):
+class AsyncLock(AsyncGuard, GuardedWrites):
     """The right to work as the only holder of a name, for a limited time that is renewed.
 
     `async with` releases it at the end. If it is lost before, the body is cancelled and `LockLost`
@@ -163,6 +165,11 @@ class AsyncLock(AsyncGuard):
     def token(self) -> int:
         """The fencing token. Each later holder has a higher one."""
         return self._tickets[0].token
+
+    @property
+    def guard(self) -> Guard:
+        """The operation that guards a batch."""
+        return Guard(self.name, self.token)
 
 
 class AsyncLockSet(AsyncGuard):

@@ -1,5 +1,6 @@
-"""The values that requests take and return."""
+"""The data that requests take and return."""
 
+import base64
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
@@ -21,7 +22,16 @@ class Entry:
     address: str | None = None
     """The address of the node, if it was requested; "" if the node has none."""
     attributes: Mapping[str, str] | None = field(default=None, hash=False)
-    """The attributes of the node, if `get` or `watch` has requested its address."""
+    """The attributes of the node, if they were requested."""
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """Up to 32 KiB under a key. `revision` is that of the last write."""
+
+    key: str
+    data: bytes = field(repr=False)
+    revision: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,19 +62,27 @@ class Event:
     "remove": `entry` is the holder that has lost the name.
     "synced": the events so far add up to all names at `revision`; `name` is empty.
 
+    Only with `values=True`:
+    "set", "unset": `value` is the new value, or the removed one. `more` is true for any event that
+    others of the same batch or listing follow.
+
     Only with `outages=True`:
     "disconnected": no endpoint serves the watch, because of `error`. The watch keeps trying.
     "reconnected": that outage is over. The changes made meanwhile follow.
     """
 
-    kind: Literal["put", "remove", "synced", "disconnected", "reconnected"]
+    kind: Literal["put", "remove", "synced", "disconnected", "reconnected", "set", "unset"]
     revision: int
     entry: Entry | None = None
     error: "Error | None" = None
+    value: Value | None = None
+    more: bool = False
 
     @property
     def name(self) -> str:
-        """The name that has changed."""
+        """The name or key that has changed."""
+        if self.value:
+            return self.value.key
         return self.entry.name if self.entry else ""
 
 
@@ -102,11 +120,55 @@ class Get:
 
 
 @dataclass(frozen=True, slots=True)
+class SetValue:
+    """An operation of a batch that stores a value. Those of a batch may have 64 KiB in all."""
+
+    key: str
+    data: bytes = field(repr=False)
+    _: KW_ONLY
+    if_absent: bool = False
+    if_revision: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveValue:
+    """An operation of a batch that removes a value."""
+
+    key: str
+    _: KW_ONLY
+    if_revision: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CheckValue:
+    """An operation of a batch that reads the revision of a value, or requires one."""
+
+    key: str
+    _: KW_ONLY
+    if_absent: bool = False
+    if_revision: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Guard:
+    """An operation of a batch that raises `LockLost` unless a lock is held with this token."""
+
+    name: str
+    token: int
+
+
+ValueOp = SetValue | RemoveValue | CheckValue
+Op = Put | Remove | Get | Guard | ValueOp
+
+
+@dataclass(frozen=True, slots=True)
 class BatchResult:
-    """The entry of each operation, or None if its name was not registered."""
+    """The entry of each operation, or None for a value or a name that was not registered."""
 
     revision: int
     entries: tuple[Entry | None, ...]
+    revisions: tuple[int | None, ...] = field(default=(), compare=False)
+    """That of each entry or value that was written, removed or read; None if there was none."""
 
 
 def member(document: Any, key: str, kind: type[T]) -> T:
@@ -131,6 +193,11 @@ def parse_entry(document: Any, name: str | None = None) -> Entry:
         if "attributes" in node:
             attributes = member(node, "attributes", dict)
     return Entry(document["name"], node_id, process_id, revision, address, attributes)
+
+
+def parse_value(document: Any) -> Value:
+    data = base64.b64decode(member(document, "value", str), validate=True)
+    return Value(member(document, "key", str), data, member(document, "revision", int))
 
 
 def with_node(entry: Entry) -> Entry:

@@ -1,5 +1,6 @@
 """The requests of the HTTP API, and how their responses are read."""
 
+import base64
 import math
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
@@ -9,12 +10,18 @@ from ._errors import Refused
 from ._lock_requests import Summary, parse_summary
 from ._model import (
     BatchResult,
+    CheckValue,
     Claim,
     Entry,
     Get,
+    Guard,
     Node,
+    Op,
     Put,
     Remove,
+    RemoveValue,
+    SetValue,
+    ValueOp,
     member,
     parse_entry,
     parse_node,
@@ -25,7 +32,10 @@ from ._transport import Request, Response, Urgency, without_none
 WAIT_MAX = 30
 RESTORE_REVISIONS_MIN = 500_000_000  # a restore raises the revision by about twice as much
 _NAME_BYTES_MAX = 1024
-_PAGE_NAMES = 1000
+_VALUE_BYTES_MAX = 32 << 10
+PAGE_ITEMS = 1000
+_OP_KINDS = {Put: "put", Remove: "remove", Get: "get", Guard: "guard",
+             SetValue: "set", RemoveValue: "unset", CheckValue: "check"}
 
 
 def check_name(name: str) -> str:
@@ -36,6 +46,13 @@ def check_name(name: str) -> str:
     if not valid:
         raise Refused("bad_name", "a name is 1 to 1024 bytes of UTF-8 without NUL")
     return name
+
+
+def check_data(data: bytes) -> bytes:
+    data = bytes(memoryview(data))  # bytes(7) would be seven zeros
+    if len(data) > _VALUE_BYTES_MAX:
+        raise Refused("body_too_large", f"a value has up to {_VALUE_BYTES_MAX} bytes")
+    return data
 
 
 def check_ttl(ttl: float) -> int:
@@ -55,11 +72,24 @@ def _owner(owner: tuple[int, int] | None) -> dict[str, int]:
     return {} if owner is None else {"node_id": owner[0], "process_id": owner[1]}
 
 
-def _read_options(stale: bool, address: bool) -> dict[str, object]:
+def read_options(stale: bool, address: bool) -> dict[str, object]:
     return {"consistency": "stale" if stale else None, "node": "true" if address else None}
 
 
-def _encode(op: Put | Remove | Get) -> dict[str, object]:
+def _encode_value_op(op: ValueOp) -> dict[str, object]:
+    fields: dict[str, object] = {"key": check_name(op.key), "if_revision": op.if_revision}
+    if not isinstance(op, RemoveValue) and op.if_absent:
+        fields["if_absent"] = True
+    if isinstance(op, SetValue):
+        fields["value"] = base64.b64encode(check_data(op.data)).decode()
+    return without_none(fields)
+
+
+def _encode(op: Op) -> dict[str, object]:
+    if isinstance(op, Guard):
+        return {"name": check_name(op.name), "token": op.token}
+    if isinstance(op, ValueOp):
+        return _encode_value_op(op)
     fields: dict[str, object] = {"name": check_name(op.name), "if_revision": op.if_revision}
     if not isinstance(op, Remove) and op.if_absent:
         fields["if_absent"] = True
@@ -79,7 +109,7 @@ def put(env_id: int, op: Put, incarnation: int | None = None) -> Request[Entry]:
 def get(
     env_id: int, name: str, wait: float = 0, stale: bool = False, address: bool = False
 ) -> Request[Entry]:
-    query = {"env_id": env_id, "name": check_name(name), **_read_options(stale, address)}
+    query = {"env_id": env_id, "name": check_name(name), **read_options(stale, address)}
     return Request("GET", "/api/registry", lambda r: parse_entry(r.body, name), query,
                    wait=_check_wait(wait))
 
@@ -94,7 +124,7 @@ def lookup(
         pairs = zip(names, member(response.body, "entries", list), strict=True)
         return {name: None if entry is None else parse_entry(entry, name) for name, entry in pairs}
 
-    query = {"env_id": env_id, **_read_options(stale, address)}
+    query = {"env_id": env_id, **read_options(stale, address)}
     return Request("POST", "/api/lookup", parse, query, {"names": names}, optional=True,
                    refusals=("route_not_found",))
 
@@ -119,38 +149,45 @@ def remove(env_id: int, op: Remove) -> Request[Entry]:
                    headers=headers, key=new_key())
 
 
+def next_cursor(response: Response, cursor: str | None) -> str | None:
+    if response.body.get("next") is None:
+        return None
+    if response.body["next"] == cursor:
+        raise ValueError("the cursor does not advance")
+    return member(response.body, "next", str)
+
+
 def page(
-    env_id: int, prefix: str, cursor: str | None, stale: bool, addresses: bool
+    env_id: int, prefix: str, cursor: str | None, stale: bool, addresses: bool, attributes: bool
 ) -> Request[tuple[list[Entry], str | None]]:
     """The result has the cursor of the next page, if there is one."""
 
     def parse(response: Response) -> tuple[list[Entry], str | None]:
         entries = [parse_entry(entry) for entry in member(response.body, "entries", list)]
-        if response.body.get("next") is None:
-            return entries, None
-        if response.body["next"] == cursor:
-            raise ValueError("the cursor does not advance")
-        return entries, member(response.body, "next", str)
+        return entries, next_cursor(response, cursor)
 
     query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,
-             "limit": _PAGE_NAMES, "cursor": cursor, **_read_options(stale, addresses)}
+             "limit": PAGE_ITEMS, "cursor": cursor, **read_options(stale, addresses),
+             "attributes": "true" if attributes else None}
     return Request("GET", "/api/registry", parse, query)
 
 
-def batch(env_id: int, ops: Sequence[Put | Remove | Get]) -> Request[BatchResult]:
-    def parse_result(op: Put | Remove | Get, result: Any) -> Entry | None:
-        absent = member(result, "status", int) == 404
-        if absent:
-            return None
-        return parse_entry(result.get("entry"), op.name)
+def batch(env_id: int, ops: Sequence[Op]) -> Request[BatchResult]:
+    def parse_result(op: Op, result: Any) -> tuple[Entry | None, int | None]:
+        if member(result, "status", int) == 404:
+            return None, None
+        if isinstance(op, ValueOp):
+            return None, member(result, "revision", int)
+        entry = parse_entry(result.get("entry"), op.name)
+        return entry, entry.revision
 
     def parse(response: Response) -> BatchResult:
         results = zip(ops, member(response.body, "results", list), strict=True)
-        entries = tuple(parse_result(op, result) for op, result in results)
-        return BatchResult(member(response.body, "revision", int), entries)
+        pairs = [parse_result(op, result) for op, result in results]
+        entries, revisions = zip(*pairs, strict=True)
+        return BatchResult(member(response.body, "revision", int), entries, revisions)
 
-    kinds = {Put: "put", Remove: "remove", Get: "get"}
-    body = {"ops": [{"op": kinds[type(op)], **_encode(op)} for op in ops]}
+    body = {"ops": [{"op": _OP_KINDS[type(op)], **_encode(op)} for op in ops]}
     return Request("POST", "/api/batch", parse, {"env_id": env_id}, body, key=new_key())
 
 
@@ -189,7 +226,7 @@ def abort(claim: Claim) -> Request[None]:
 
 def get_node(node_id: int, stale: bool = False) -> Request[Node]:
     return Request("GET", f"/api/nodes/{node_id:d}", lambda r: parse_node(r.body),
-                   _read_options(stale, False))
+                   read_options(stale, False))
 
 
 def take_lease(

@@ -16,7 +16,7 @@ import aiohttp
 
 from ._activity import Scope
 from ._errors import Closed, Error, Refused, Unavailable
-from ._model import Entry, Event, member, parse_entry, with_node
+from ._model import Entry, Event, Value, member, parse_entry, parse_value, with_node
 from ._system import backoff, between, now
 from ._transport import NETWORK_ERRORS, Request, Response
 
@@ -26,7 +26,8 @@ _BEGIN_MAX = 4.0  # a replica begins or refuses a stream within 3 s
 _AFTER_FAILURE = (0.1, 0.5)  # the pause in which heartbeats reconnect first
 _RETURN = (10.0, 30.0)  # until a watch at another endpoint tries the home again
 _EVENT_BYTES_MAX = 64 << 10
-_KINDS = ("put", "remove", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced")
+_KINDS = ("put", "remove", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced",
+          "set", "unset")
 
 
 class _NodeChange(NamedTuple):
@@ -35,8 +36,12 @@ class _NodeChange(NamedTuple):
     attributes: Mapping[str, str]
 
 
-# A put, the name that is removed, the id of the node that is down, or new values of a node.
-_Change = Entry | str | int | _NodeChange
+class _Unset(NamedTuple):
+    key: str
+
+
+# A string is a name that is removed, and a number the id of a node that is down.
+_Change = Entry | str | int | _NodeChange | Value | _Unset
 
 
 class _HomeIsBack(Exception):
@@ -44,10 +49,11 @@ class _HomeIsBack(Exception):
 
 
 class _Names:
-    """Entries by name and by node."""
+    """Entries by name and by node, and values by key."""
 
     def __init__(self) -> None:
         self.entries: dict[str, Entry] = {}
+        self.values: dict[str, Value] = {}
         self._of_node: dict[int, set[str]] = {}
 
     def apply(self, change: _Change, revision: int) -> list[Event]:
@@ -56,6 +62,12 @@ class _Names:
             self.entries[change.name] = change
             self._of_node.setdefault(change.node_id, set()).add(change.name)
             return [Event("put", change.revision, change)]
+        if isinstance(change, Value):
+            self.values[change.key] = change
+            return [Event("set", change.revision, value=change)]
+        if isinstance(change, _Unset):
+            removed = self.values.pop(change.key, None)
+            return [Event("unset", revision, value=removed)] if removed else []
         if isinstance(change, _NodeChange):
             return self._describe(change, revision)
         if isinstance(change, str):
@@ -193,6 +205,9 @@ class Stream:
         if response.is_denial:
             self._transport.target.reload_token()
             return response.to_error()
+        if "values" in self._query and response.code == "bad_query":
+            why = f"a watch with values needs replicas of release 0.5.0: {response.to_error()}"
+            return Refused("bad_query", why)
         if self._with_nodes and response.code == "bad_query":
             why = f"a watch with addresses needs replicas of release 0.4.0: {response.to_error()}"
             return Refused("bad_query", why)
@@ -278,6 +293,10 @@ class Stream:
             self._step.append(with_node(entry) if self._with_nodes else entry)
         elif kind == "remove":
             self._step.append(member(data, "name", str))
+        elif kind == "set":
+            self._step.append(parse_value(data))
+        elif kind == "unset":
+            self._step.append(_Unset(member(data, "key", str)))
         elif kind == "node_down":
             self._step.append(member(data, "node_id", int))
         elif kind in ("node_up", "node_changed") and self._with_nodes and "attributes" in data:
@@ -304,10 +323,13 @@ class Stream:
 
     def _adopt_listing(self, revision: int) -> list[Event]:
         old, new = self._names.entries, self._listing.entries
+        had, has = self._names.values, self._listing.values
         self._names, self._listing = self._listing, _Names()
         return [
             *(Event("remove", revision, entry) for name, entry in old.items() if name not in new),
             *(Event("put", e.revision, e) for name, e in new.items() if old.get(name) != e),
+            *(Event("unset", revision, value=v) for key, v in had.items() if key not in has),
+            *(Event("set", v.revision, value=v) for key, v in has.items() if had.get(key) != v),
             Event("synced", revision),
         ]
 

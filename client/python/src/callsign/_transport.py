@@ -27,7 +27,16 @@ import aiohttp
 from yarl import URL
 
 from . import _system
-from ._errors import Closed, Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
+from ._errors import (
+    Closed,
+    Conflict,
+    Error,
+    LockLost,
+    NotFound,
+    OutcomeUnknown,
+    Refused,
+    Unavailable,
+)
 from ._home import Home
 from ._model import parse_entry
 from ._pool import Pools
@@ -46,7 +55,7 @@ _PROBE_EVERY = 1.0  # while a replica holds a request
 _CALLS_MAX = 64  # at a time, each with at most two connections to each endpoint
 _BODY_BYTES_MAX = 8 << 20
 _BUSY_CODES = ("no_leader", "overloaded", "shutting_down", "not_caught_up", "disk_low")
-_ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found")
+_ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found", "value_not_found")
 
 
 @dataclass
@@ -56,6 +65,7 @@ class Response:
     status: int
     headers: Mapping[str, str]
     body: dict[str, Any]
+    data: bytes = field(default=b"", repr=False)
 
     @classmethod
     async def read(cls, response: aiohttp.ClientResponse) -> "Response":
@@ -69,7 +79,9 @@ class Response:
             body = json.loads(data)
         except (ValueError, RecursionError):
             body = None
-        return cls(response.status, response.headers, body if isinstance(body, dict) else {})
+        if not isinstance(body, dict):
+            body = {}
+        return cls(response.status, response.headers, body, bytes(data))
 
     @property
     def code(self) -> str:
@@ -107,8 +119,11 @@ class Response:
 
     def to_error(self) -> Error:
         message = str(self.body.get("message") or f"status {self.status}")
-        if self.status == 404 and self.code == "process_not_found":
+        if self.status == 404 and self.code in ("process_not_found", "value_not_found"):
             return NotFound(self.code, message)
+        # This is no `Conflict`, so that a loop of compare-and-set ends.
+        if "lock_not_held" in (self.code, self.body.get("reason")):
+            return LockLost("lock_not_held", message)
         if self.status not in (404, 409, 412):
             return Refused(self.code, message)
         error = Conflict(self.code, message)
@@ -142,6 +157,8 @@ class Request(Generic[T]):
     probed: bool = True  # during the wait; otherwise only an overdue response counts as silence
     optional: bool = False  # it fails as soon as each endpoint has failed once
     refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
+    data: bytes | None = None  # sent instead of `body`
+    needs_upgrade: bool = False  # older replicas lack the route
     response: Response | None = None  # the one that decided; set by the transport
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
 
@@ -243,7 +260,8 @@ class Transport:
         options: dict[str, Any] = {"ssl": tls} if tls else {}
         url = URL(f"{self.target.urls[index]}{request.path}?{query}".rstrip("?"), encoded=True)
         body = None if request.body is None else without_none(request.body)
-        options.update(json=body, headers=headers, allow_redirects=False, trace_request_ctx=on_send)
+        options.update(json=body, data=request.data)
+        options.update(headers=headers, allow_redirects=False, trace_request_ctx=on_send)
         if request.vital:
             http = self.pools.http(index, vital=True)
             try:
@@ -511,6 +529,9 @@ class _Call(Generic[T]):
         self._admitted |= response.from_replica
         if response.is_refusal or response.code in self._request.refusals:
             self._decide(index, response, lambda: _raise(response.to_error()))
+            return True
+        if self._request.needs_upgrade and response.code == "route_not_found":
+            self._code = "upgrade_in_progress"
             return True
         if response.is_busy or response.status >= 500:
             self._worth_a_round = True

@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import dataclasses
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Literal, Self
@@ -11,7 +12,7 @@ from ._election import AsyncLeadership
 from ._errors import Error
 from ._health import Health
 from ._lock import AsyncGuard
-from ._model import Entry, Event
+from ._model import Entry, Event, Value
 from ._requests import check_name
 from ._stream import Stream
 
@@ -29,12 +30,15 @@ class AsyncWatch(Activity):
     def __init__(
         self, scope: Scope, prefix: str, name: str | None,
         during: AsyncLeadership | AsyncGuard | None, *, exact: bool, addresses: bool, outages: bool,
+        values: bool,
     ) -> None:
         super().__init__(scope)
         if prefix and name is not None:
             raise ValueError("a watch has a prefix or a name, not both")
         self._subject = prefix if name is None else name
         query = {"node": "true"} if addresses else {}
+        if values:
+            query["values"] = "true"
         if exact or name is not None:
             query["name"] = check_name(self._subject)
         elif prefix:
@@ -45,6 +49,8 @@ class AsyncWatch(Activity):
         self._during = during
         self._queue = collections.deque[Event]()
         self._entries: dict[str, Entry] = {}
+        self._values: dict[str, Value] = {}
+        self._with_values = values
         self._filled, self._drained = asyncio.Event(), asyncio.Event()
         self._ended = False
 
@@ -60,6 +66,11 @@ class AsyncWatch(Activity):
     def entries(self) -> Mapping[str, Entry]:
         """The names, as of the last event that the program has received."""
         return MappingProxyType(self._entries)
+
+    @property
+    def values(self) -> Mapping[str, Value]:
+        """The same for values."""
+        return MappingProxyType(self._values)
 
     @property
     def connected(self) -> bool:
@@ -98,6 +109,10 @@ class AsyncWatch(Activity):
         event = self._queue[0]
         if event.kind == "remove":
             self._entries.pop(event.name, None)
+        elif event.kind == "unset":
+            self._values.pop(event.name, None)
+        elif event.value:
+            self._values[event.name] = event.value
         elif event.entry:
             self._entries[event.name] = event.entry
         return self._queue.popleft()
@@ -127,6 +142,8 @@ class AsyncWatch(Activity):
             self._filled.set()
 
     async def _enqueue(self, events: list[Event]) -> None:
+        if self._with_values:
+            events[:-1] = [dataclasses.replace(event, more=True) for event in events[:-1]]
         if events:
             self._queue.extend(events)
             self._filled.set()

@@ -1,0 +1,84 @@
+"""The requests for values, and the writes that a lock or a leadership guards."""
+
+from ._activity import Scope
+from ._errors import Error, LockLost
+from ._model import Guard, RemoveValue, SetValue, Value, member, parse_value
+from ._requests import PAGE_ITEMS, check_data, check_name, next_cursor, read_options
+from ._system import new_key
+from ._transport import Request, Response
+
+_PATH = "/api/values"
+
+
+def get(env_id: int, key: str, stale: bool) -> Request[Value]:
+    def parse(response: Response) -> Value:
+        if response.headers.get("Content-Type") != "application/octet-stream":
+            raise ValueError("not a value")
+        revision = int(response.headers.get("ETag", "").strip('W/"'))
+        return Value(key, response.data, revision)
+
+    query = {"env_id": env_id, "key": check_name(key), **read_options(stale, False)}
+    return Request("GET", _PATH, parse, query, needs_upgrade=True)
+
+
+def change(env_id: int, op: SetValue | RemoveValue, guard: Guard | None = None) -> Request[int]:
+    """The result is the revision of the new or of the removed value."""
+
+    def parse(response: Response) -> int:
+        if member(response.body, "key", str) != op.key:
+            raise ValueError("the value of another key")
+        return member(response.body, "revision", int)
+
+    query = {"env_id": env_id, "key": check_name(op.key)}
+    if guard is not None:
+        query.update(lock=guard.name, token=guard.token)
+    headers = {} if op.if_revision is None else {"If-Match": f'"{op.if_revision}"'}
+    method, data = "DELETE", None
+    if isinstance(op, SetValue):
+        method, data = "PUT", check_data(op.data)
+        if op.if_absent:
+            headers["If-None-Match"] = "*"
+    return Request(method, _PATH, parse, query, headers=headers, key=new_key(), data=data,
+                   needs_upgrade=True)
+
+
+def page(
+    env_id: int, prefix: str, cursor: str | None, stale: bool
+) -> Request[tuple[list[Value], str | None]]:
+    """The result has the cursor of the next page, if there is one."""
+
+    def parse(response: Response) -> tuple[list[Value], str | None]:
+        values = [parse_value(value) for value in member(response.body, "values", list)]
+        return values, next_cursor(response, cursor)
+
+    query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,
+             "limit": PAGE_ITEMS, "cursor": cursor, **read_options(stale, False)}
+    return Request("GET", _PATH, parse, query, needs_upgrade=True)
+
+
+class GuardedWrites:
+    """The writes of a holder. The cluster applies them only while it still has its name."""
+
+    _scope: Scope
+    _loss_type: type[Error] = LockLost
+
+    @property
+    def guard(self) -> Guard:
+        """The operation that guards a batch."""
+        raise NotImplementedError
+
+    async def set_value(
+        self, key: str, data: bytes, *, if_absent: bool = False, if_revision: int | None = None
+    ) -> int:
+        """As that of the client, but a former holder gets `LockLost` or `LeadershipLost`."""
+        return await self._change(SetValue(key, data, if_absent=if_absent, if_revision=if_revision))
+
+    async def remove_value(self, key: str, *, if_revision: int | None = None) -> None:
+        """As that of the client, but a former holder gets `LockLost` or `LeadershipLost`."""
+        await self._change(RemoveValue(key, if_revision=if_revision))
+
+    async def _change(self, op: SetValue | RemoveValue) -> int:
+        try:
+            return await self._scope.send(change(self._scope.env_id, op, self.guard))
+        except LockLost as error:
+            raise self._loss_type(error.code, error.message) from None
