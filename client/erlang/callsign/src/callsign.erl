@@ -6,13 +6,20 @@
 -export([register_name/2, unregister_name/1, whereis_name/1, send/2]).
 -export([token/1, why_killed/1, singleton/2, child_spec/1]).
 -export([whereis_or_start/3, local_names/0, local_count/0]).
+-export([get_value/1, set_value/2, set_value/3, remove_value/1, remove_value/2, checkpoint/2]).
+-export_type([key/0, revision/0, conditions/0]).
 -export_type([name/0, token/0, reason/0, loss/0, child/0, supervisor/0]).
 
 -type name() :: term().
 -type token() :: pos_integer().
+-type key() :: term().
+-type revision() :: pos_integer().
+%% `if_held' is a name of the caller, as for token/1. The other two exclude each other.
+-type conditions() :: #{if_held => name(), if_absent => true, if_revision => revision()}.
 -type loss() :: removed | lease_ended | no_proof.
 -type reason() ::
     {unavailable, Cause :: binary()}
+    | {unknown, Cause :: binary()}
     | {refused, Code :: binary(), Detail :: binary()}
     | {foreign_holder, NodeId :: non_neg_integer()}
     | not_holder
@@ -69,6 +76,35 @@ send(Name, Message) ->
 -spec token(name()) -> token().
 token(Name) ->
     value(callsign_holders:token(Name)).
+
+%% @doc Stores the state of a holder, with its name as the key. The cluster does so only while the
+%% caller still has the name. The next holder reads the state with get_value/1.
+-spec checkpoint(name(), iodata()) -> ok.
+checkpoint(Name, Data) ->
+    {ok, _Revision} = set_value(Name, Data, #{if_held => Name}),
+    ok.
+
+%% @doc A linearizable read. Keys are encoded like names, but are separate from them.
+-spec get_value(key()) -> {ok, binary(), revision()} | not_found.
+get_value(Key) ->
+    value(callsign_values:read(Key)).
+
+-spec set_value(key(), iodata()) -> {ok, revision()}.
+set_value(Key, Data) ->
+    {ok, _Revision} = set_value(Key, Data, #{}).
+
+%% @doc Stores up to 32 KiB. The value stays until it is removed.
+-spec set_value(key(), iodata(), conditions()) -> {ok, revision()} | conflict.
+set_value(Key, Data, Conditions) ->
+    value(callsign_values:change(Key, {set, iolist_to_binary(Data)}, Conditions)).
+
+-spec remove_value(key()) -> ok | not_found.
+remove_value(Key) ->
+    value(callsign_values:change(Key, remove, #{})).
+
+-spec remove_value(key(), conditions()) -> ok | not_found | conflict.
+remove_value(Key, Conditions) ->
+    value(callsign_values:change(Key, remove, Conditions)).
 
 %% @doc Why a process of this node has lost its name and was killed. The result is `undefined' for
 %% any other process. The node remembers the last 65,536 kills.

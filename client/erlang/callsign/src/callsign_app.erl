@@ -30,7 +30,8 @@ stop(_State) ->
 -spec init(top | [module()]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(top) ->
     Registry = registry(callsign_config:get(mode)),
-    Children = [worker(callsign_log)] ++ Registry ++ [worker(callsign_demand)],
+    Values = callsign_values:child_specs(),
+    Children = [worker(callsign_log)] ++ Values ++ Registry ++ [worker(callsign_demand)],
     {ok, {#{strategy => one_for_one, intensity => 10}, Children}};
 init(Modules) ->
     {ok, {#{strategy => one_for_all, intensity => 3}, [worker(Module) || Module <- Modules]}}.

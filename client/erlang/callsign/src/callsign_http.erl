@@ -3,7 +3,7 @@
 %% exits, which closes the connection. Decision 0117 says why this is not httpc.
 -module(callsign_http).
 
--export([connect/2, exchange/5, read_part/2, read_body/2]).
+-export([connect/2, exchange/5, exchange/6, read_part/2, read_body/2]).
 -export_type([connection/0]).
 
 -define(BODY_BYTES_MAX, (8 bsl 20)).
@@ -89,10 +89,16 @@ priority_options() ->
 -spec exchange(connection(), string(), iodata(), iodata(), time()) ->
     {Status :: integer(), Headers :: #{binary() => binary()}, connection()}.
 exchange(Used, Method, Target, Body, Deadline) ->
+    exchange(Used, Method, Target, [], Body, Deadline).
+
+%% `Lines' are further headers, with their line ends.
+-spec exchange(connection(), string(), iodata(), iodata(), iodata(), time()) ->
+    {Status :: integer(), Headers :: #{binary() => binary()}, connection()}.
+exchange(Used, Method, Target, Lines, Body, Deadline) ->
     C0 = reuse(Used, Deadline),
     #connection{transport = Transport, socket = Socket, headers = Common} = C0,
     Length = ["Content-Length: ", integer_to_binary(iolist_size(Body)), "\r\n"],
-    Request = [Method, " ", Target, " HTTP/1.1\r\n", Common(), Length, "\r\n", Body],
+    Request = [Method, " ", Target, " HTTP/1.1\r\n", Common(), Lines, Length, "\r\n", Body],
     ok = value(Transport:send(Socket, Request)),
     read_head(C0, ?INTERIM_RESPONSES_MAX, Deadline).
 

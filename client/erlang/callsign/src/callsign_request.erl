@@ -1,6 +1,6 @@
 %% @private
 %% Sends a request to one replica after the other, until one decides it or the deadline passes.
-%% All requests of this application are safe to retry.
+%% All requests of this application are safe to retry, or have an idempotency key.
 %%
 %% An attempt that is silent continues, and the next one begins on a new connection, also to the
 %% same endpoint. A client belongs to one process.
@@ -20,6 +20,7 @@
 -define(PAUSE_MS_MAX, 200).
 %% How late the response to start/2 may be, in addition to the patience.
 -define(OVERDUE_MS, 1500).
+-define(TYPE, <<"content-type">>).
 
 -record(client, {
     %% The first one gets the next attempt.
@@ -38,6 +39,8 @@
     deadline :: callsign_clock:time(),
     running = #{} :: #{reference() => #attempt{}},
     attempts = 0 :: non_neg_integer(),
+    %% A failed attempt may have had an effect.
+    is_lost = false :: boolean(),
     next_at :: callsign_clock:time(),
     %% The endpoint of the last attempt, until that has failed or is late.
     awaited = none :: callsign_config:endpoint() | none,
@@ -55,12 +58,15 @@
 %% start/2. `on_failure' is called after each failed or late attempt. While attempts are silent, the
 %% request continues beyond its deadline until `needed_by', and they follow sooner as that nears.
 %% A client with such requests also keeps a callsign_spare.
-%% `pause_ms' replaces the pause after each round of failures.
+%% `pause_ms' replaces the pause after each round of failures. A request with an
+%% `idempotency_key' fails with `unknown' if it may have had an effect.
 -type request() :: #{
     target := iodata(),
-    expect := binary() | stream | any,
+    expect := binary() | stream | bytes | any,
     method => string(),
-    body => map(),
+    headers => iodata(),
+    idempotency_key => binary(),
+    body => map() | binary(),
     wait_ms => non_neg_integer(),
     pause_ms => pos_integer(),
     needed_by => callsign_clock:time(),
@@ -166,7 +172,13 @@ on_outcome({decided, Result, Ms}, #attempt{connection = Connection}, Client0, Ca
     Client2 = prefer(callsign_connection:endpoint(Connection), Client1),
     {Result, tend_spare(Call#call.request, keep(Connection, Client2))};
 on_outcome({failed, Failure}, Attempt, #client{unanswered = Count} = Client, Call) ->
-    on_failure(Failure, Attempt, Client#client{unanswered = Count + 1}, Call).
+    IsLost = Call#call.is_lost orelse may_have_effect(Failure, Attempt),
+    Counted = Client#client{unanswered = Count + 1},
+    on_failure(Failure, Attempt, Counted, Call#call{is_lost = IsLost}).
+
+may_have_effect({denied, _}, _Attempt) -> false;
+may_have_effect({refused, Code, _}, _Attempt) -> Code =:= <<"outcome_unknown">>;
+may_have_effect(_Failure, #attempt{connection = C}) -> not callsign_connection:is_connecting(C).
 
 on_failure(Failure, #attempt{number = Number} = Attempt, Client, Call) when
     Number < Call#call.attempts
@@ -199,7 +211,8 @@ tend_spare(#{}, Client) ->
 
 %% The oldest handshake continues, for the next request.
 give_up(Client0, Call0) ->
-    {Client1, #call{running = Running, reason = Reason}} = note_silence(Client0, Call0),
+    {Client1, #call{running = Running} = Call} = note_silence(Client0, Call0),
+    Reason = final_reason(Call),
     Handshakes = [
         {Number, Monitor, Connection}
      || {Monitor, #attempt{number = Number, connection = Connection}} <- maps:to_list(Running),
@@ -214,6 +227,14 @@ give_up(Client0, Call0) ->
         _ ->
             {{error, Reason}, cancel_all(Running, Client1)}
     end.
+
+final_reason(#call{request = #{idempotency_key := _}, is_lost = IsLost} = Call) when
+    IsLost; map_size(Call#call.running) > 0
+->
+    {unavailable, Causes} = conclude(none, Call#call.failures),
+    {unknown, Causes};
+final_reason(#call{reason = Reason}) ->
+    Reason.
 
 cancel_all(Running, #client{unanswered = Count} = Client) ->
     Cancel = fun(Monitor, #attempt{connection = Connection}) -> cancel({Monitor, Connection}) end,
@@ -333,9 +354,9 @@ exchange(C0, #{target := Target} = Request, TimeoutMs) ->
     Sent = callsign_clock:now(),
     Limit = Sent + TimeoutMs,
     Method = maps:get(method, Request, "GET"),
-    {Status, Headers, C1} = callsign_http:exchange(C0, Method, Target, body(Request), Limit),
-    Type = maps:get(<<"content-type">>, Headers, <<>>),
-    {Body, C2} = read_object(C1, Type, Request, Limit),
+    {Status, Headers, C1} =
+        callsign_http:exchange(C0, Method, Target, headers(Request), body(Request), Limit),
+    {Body, C2} = read_object(C1, Headers, Request, Limit),
     Revision = number(<<"callsign-revision">>, Headers),
     Response = #{status => Status, body => Body, revision => Revision, sent => Sent},
     case judge(Response, Headers, Request) of
@@ -346,12 +367,22 @@ exchange(C0, #{target := Target} = Request, TimeoutMs) ->
 patience(Ms) ->
     min(max(Ms, ?PATIENCE_MS_MIN), ?PATIENCE_MS_MAX).
 
+headers(#{idempotency_key := Key, headers := Lines}) -> ["Idempotency-Key: ", Key, "\r\n", Lines];
+headers(#{}) -> [].
+
+body(#{body := Bytes}) when is_binary(Bytes) -> Bytes;
 body(#{body := Object}) -> callsign_codec:to_json(Object);
 body(#{}) -> <<>>.
 
-read_object(C, <<"text/event-stream", _/binary>>, #{expect := stream}, _Deadline) ->
+read_object(C, #{?TYPE := <<"text/event-stream", _/binary>>}, #{expect := stream}, _Deadline) ->
     {#{stream => true}, C};
-read_object(C0, _Type, _Request, Deadline) ->
+read_object(C0, #{?TYPE := <<"application/octet-stream">>} = Head, #{expect := bytes}, Deadline) ->
+    {Bytes, C1} = callsign_http:read_body(C0, Deadline),
+    case re:run(maps:get(<<"etag">>, Head, <<>>), "^\"([0-9]+)\"$", [{capture, [1], binary}]) of
+        {match, [Digits]} -> {#{bytes => Bytes, etag => binary_to_integer(Digits)}, C1};
+        nomatch -> {#{}, C1}
+    end;
+read_object(C0, _Headers, _Request, Deadline) ->
     {Text, C1} = callsign_http:read_body(C0, Deadline),
     try
         {#{} = callsign_codec:from_json(Text), C1}
@@ -372,7 +403,7 @@ judge(Response, _Headers, #{expect := any}) ->
 judge(#{status := Status, body := Body, revision := Revision} = Response, Headers, Request) ->
     #{expect := Expected} = Request,
     case Body of
-        #{Expected := _} when Status =:= 200 ->
+        #{Expected := _} when Status =:= 200; Status =:= 201, Expected =:= <<"key">> ->
             {decided, {ok, Response}};
         #{} when Status =:= 304, Expected =:= <<"entries">>, Revision =/= none ->
             {decided, {ok, Response}};
