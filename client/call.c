@@ -243,9 +243,9 @@ bool call_take_entry(struct call *call, uint64_t env_id, const char *name)
 /* Only the registry may say "not found": a 404 of another server is not about a name. */
 static bool is_not_found(const char *code)
 {
-    static const char *const codes[] = {"process_not_found", "node_not_found",
-                                        "claim_not_found",   "member_not_found",
-                                        "token_not_found",   "invitation_not_found"};
+    static const char *const codes[] = {
+        "process_not_found", "node_not_found",       "claim_not_found", "member_not_found",
+        "token_not_found",   "invitation_not_found", "value_not_found"};
 
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         if (strcmp(code, codes[i]) == 0) {
@@ -278,7 +278,8 @@ enum callsign_result call_result_of(long status, const char *code)
 static bool is_complete(struct call *call)
 {
     const struct channel_answer *from = call->from;
-    const bool has_body = call->request.http.sink != NULL || json_doc_is_object(&from->doc);
+    const bool has_body =
+        call->is_raw || call->request.http.sink != NULL || json_doc_is_object(&from->doc);
 
     if (has_body && (call->take == NULL || call->take(call, call->data))) {
         return true;

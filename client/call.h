@@ -73,6 +73,7 @@ struct call {
     struct transport_request request;
     call_take_cb take;  /* NULL: every JSON object is accepted */
     const void *data;   /* for `take` */
+    bool is_raw;        /* a successful response need not be JSON */
     bool may_wait;      /* 304 is a valid response */
     char condition[64]; /* buffer for a header line */
 };

@@ -59,6 +59,7 @@ extern "C" {
 
 enum {
     CALLSIGN_NAME_MAX = 1024,    /* bytes of a name without its NUL */
+    CALLSIGN_VALUE_MAX = 32768,  /* bytes of a value */
     CALLSIGN_ENV_DEFAULT = 1,    /* the default environment */
     CALLSIGN_ENDPOINTS_MAX = 16, /* endpoints per handle */
     CALLSIGN_MEMBERS_MAX = 16,   /* members per cluster */
@@ -266,12 +267,18 @@ enum callsign_op_kind {
     CALLSIGN_OP_PUT = 1,
     CALLSIGN_OP_REMOVE = 2,
     CALLSIGN_OP_GET = 3,
+    /* The same for values, with the key in `name`. The entry of a result has the key and the
+     * revision. Not in local mode. */
+    CALLSIGN_OP_SET = 4,
+    CALLSIGN_OP_UNSET = 5,
+    CALLSIGN_OP_CHECK = 6,
+    CALLSIGN_OP_GUARD = 7, /* the lock `name` must be held with the token in if_revision */
 };
 
 /* One operation of a batch, with its conditions. */
 struct callsign_op {
     enum callsign_op_kind kind;
-    bool if_absent;       /* put: only if the name is free */
+    bool if_absent;       /* put, set, check: only if the name or key is free */
     bool has_if_revision; /* only the entry of that revision */
     bool has_if_owner;    /* remove, get: only if this process has the name */
     uint64_t env_id;
@@ -279,7 +286,9 @@ struct callsign_op {
     uint64_t node_id; /* put: the new owner; has_if_owner: the expected one */
     uint64_t process_id;
     uint64_t if_revision;
-    uint64_t reserved[4];
+    const void *value; /* set: the bytes, up to 64 KiB in a batch */
+    uint64_t value_size;
+    uint64_t reserved[2];
 };
 
 struct callsign_batch {
@@ -460,6 +469,59 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
 enum callsign_result callsign_batch(struct callsign *c, const struct callsign_batch *batch,
                                     struct callsign_op_result *ret_results,
                                     size_t *ret_refused_index, struct callsign_answer *ret_answer);
+
+/* --- Values: state that outlives its holder ----------------------------------- */
+
+/* Keys follow the rules for names, but are separate from them. Local mode has no values. */
+struct callsign_value_get {
+    uint64_t env_id;
+    const char *key;
+    enum callsign_consistency consistency;
+    uint32_t timeout_ms;
+    uint64_t at_least;
+    uint64_t mark; /* as in struct callsign_get */
+    uint64_t reserved[4];
+};
+
+struct callsign_value {
+    uint64_t revision; /* of its last write */
+    size_t size;
+    char bytes[CALLSIGN_VALUE_MAX + 1]; /* a NUL follows them */
+};
+
+struct callsign_value_change {
+    uint64_t env_id;
+    const char *key;
+    const void *bytes; /* only for a set */
+    size_t size;
+    /* Only if this lock, in the same environment, is still held with this fencing token. Otherwise
+     * the result is REFUSED "lock_not_held". NULL and 0: no guard. */
+    const char *lock;
+    uint64_t token;
+    uint64_t if_revision;
+    bool if_absent;       /* set: only if the key has no value; not with has_if_revision */
+    bool has_if_revision; /* only if the value has that revision */
+    uint32_t timeout_ms;
+    uint64_t reserved[4];
+};
+
+/*
+ * get     DONE NOT_FOUND INVALID UNAVAILABLE FAILED; *ret_value is set only with DONE
+ * set     DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED; with DONE, ret_answer->revision is
+ *         that of the value
+ * remove  DONE NOT_FOUND INVALID REFUSED UNAVAILABLE UNKNOWN FAILED
+ *
+ * Replicas older than release 0.5.0 cause UNAVAILABLE "upgrade_in_progress".
+ */
+enum callsign_result callsign_value_get(struct callsign *c, const struct callsign_value_get *get,
+                                        struct callsign_value *ret_value,
+                                        struct callsign_answer *ret_answer);
+enum callsign_result callsign_value_set(struct callsign *c,
+                                        const struct callsign_value_change *change,
+                                        struct callsign_answer *ret_answer);
+enum callsign_result callsign_value_remove(struct callsign *c,
+                                           const struct callsign_value_change *change,
+                                           struct callsign_answer *ret_answer);
 
 /* --- Claims: which client starts a process ------------------------------------ */
 
@@ -790,6 +852,9 @@ enum callsign_event_kind {
     CALLSIGN_EVENT_NODE_UP =
         8, /* node_id has a new lease, and none of the names that it had before */
     CALLSIGN_EVENT_NODE_CHANGED = 9, /* node_id has another address or other attributes */
+    /* Only with `with_values`. The entry has the key and the revision. */
+    CALLSIGN_EVENT_SET = 10,
+    CALLSIGN_EVENT_UNSET = 11,
 };
 
 /* Valid during the callback. */
@@ -807,9 +872,11 @@ struct callsign_event {
     uint64_t mark;                      /* history mark for `revision`; 0: none */
     char address[CALLSIGN_ADDRESS_MAX]; /* NODE_CHANGED: the current address, or "" */
     /* When, why and by which client the change was made; "" if the cluster does not report it. */
-    char time[32];  /* as in 2026-12-17T20:00:00.000Z */
-    char cause[32]; /* request, lease_expired, new_incarnation or environment_removed */
-    char by[72];    /* the name of the token */
+    char time[32];     /* as in 2026-12-17T20:00:00.000Z */
+    char cause[32];    /* request, lease_expired, new_incarnation or environment_removed */
+    char by[72];       /* the name of the token */
+    const char *value; /* SET: the bytes, which a NUL follows */
+    size_t value_size;
 };
 
 struct callsign_watch {
@@ -825,7 +892,8 @@ struct callsign_watch {
     uint64_t mark;
     uint64_t last_event; /* the last event that the callback knows, such as CALLSIGN_EVENT_NODE_UP;
                           * 0: CALLSIGN_EVENT_DISCONNECTED */
-    uint64_t reserved[2];
+    bool with_values;    /* also the values whose keys match; RESET and SYNCED include them */
+    uint64_t reserved[1];
 };
 
 /* Returns false to stop the watch. */

@@ -1,15 +1,21 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/base64.h"
 #include "client/call.h"
 #include "client/callsign.h"
 #include "client/local/local.h"
 
-enum { RESERVED_N = 4 }; /* reserved words of an operation; a batch has one less */
+enum { OP_RESERVED_N = 2, BATCH_RESERVED_N = 3 };
+
+static bool is_of_value(const struct callsign_op *op)
+{
+    return op->kind >= CALLSIGN_OP_SET && op->kind <= CALLSIGN_OP_CHECK;
+}
 
 static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
 {
-    for (unsigned i = 0; i < RESERVED_N; i++) {
+    for (unsigned i = 0; i < OP_RESERVED_N; i++) {
         if (op->reserved[i] != 0) {
             return false;
         }
@@ -17,7 +23,15 @@ static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
     if (incarnation != 0 && op->kind != CALLSIGN_OP_PUT && !op->has_if_owner) {
         return false;
     }
+    if (op->kind != CALLSIGN_OP_SET && (op->value != NULL || op->value_size != 0)) {
+        return false;
+    }
     switch (op->kind) {
+    case CALLSIGN_OP_UNSET:
+    case CALLSIGN_OP_GUARD:
+        return !op->has_if_owner && !op->if_absent;
+    case CALLSIGN_OP_SET:
+    case CALLSIGN_OP_CHECK:
     case CALLSIGN_OP_PUT:
         return !op->has_if_owner && !(op->if_absent && op->has_if_revision);
     case CALLSIGN_OP_REMOVE:
@@ -30,7 +44,7 @@ static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
 static bool check(const struct callsign *c, const struct callsign_batch *batch,
                   struct callsign_answer *a)
 {
-    if (!call_check(c, a, batch->reserved, RESERVED_N - 1)) {
+    if (!call_check(c, a, batch->reserved, BATCH_RESERVED_N)) {
         return false;
     }
     if (batch->ops_count == 0 || batch->ops_count > CALLSIGN_BATCH_MAX) {
@@ -50,6 +64,16 @@ static bool check(const struct callsign *c, const struct callsign_batch *batch,
             (void)call_finish(a, CALLSIGN_INVALID, "bad_request", message);
             return false;
         }
+        if (batch->ops[i].value_size > CALLSIGN_VALUE_MAX) {
+            (void)call_finish(a, CALLSIGN_INVALID, "body_too_large",
+                              "a value has up to 32768 bytes");
+            return false;
+        }
+        if (c->local != NULL && batch->ops[i].kind >= CALLSIGN_OP_SET) {
+            (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
+                              "local mode has no values and no locks");
+            return false;
+        }
     }
     return true;
 }
@@ -57,11 +81,14 @@ static bool check(const struct callsign *c, const struct callsign_batch *batch,
 static void put_op(struct text_buf *body, const struct callsign_op *op)
 {
     static const char *const kinds[] = {
-        [CALLSIGN_OP_PUT] = "put", [CALLSIGN_OP_REMOVE] = "remove", [CALLSIGN_OP_GET] = "get"};
+        [CALLSIGN_OP_PUT] = "put",     [CALLSIGN_OP_REMOVE] = "remove",
+        [CALLSIGN_OP_GET] = "get",     [CALLSIGN_OP_SET] = "set",
+        [CALLSIGN_OP_UNSET] = "unset", [CALLSIGN_OP_CHECK] = "check",
+        [CALLSIGN_OP_GUARD] = "guard"};
 
     text_put_string(body, "{\"op\":\"");
     text_put_string(body, kinds[op->kind]);
-    text_put_string(body, "\",\"name\":");
+    text_put_string(body, is_of_value(op) ? "\",\"key\":" : "\",\"name\":");
     text_put_json(body, op->name);
     call_put_number(body, ",\"env_id\":", op->env_id);
     if (op->kind == CALLSIGN_OP_PUT || op->has_if_owner) {
@@ -71,7 +98,14 @@ static void put_op(struct text_buf *body, const struct callsign_op *op)
     if (op->if_absent) {
         text_put_string(body, ",\"if_absent\":true");
     }
-    if (op->has_if_revision) {
+    if (op->kind == CALLSIGN_OP_SET) {
+        text_put_string(body, ",\"value\":\"");
+        base64_put(body, op->value, op->value_size);
+        text_put_string(body, "\"");
+    }
+    if (op->kind == CALLSIGN_OP_GUARD) {
+        call_put_number(body, ",\"token\":", op->if_revision);
+    } else if (op->has_if_revision) {
         call_put_number(body, ",\"if_revision\":", op->if_revision);
     }
     text_put_string(body, "}");
@@ -94,6 +128,11 @@ static bool parse_result(const struct json_doc *doc, unsigned node, const struct
         return op->kind != CALLSIGN_OP_PUT;
     }
     r->result = CALLSIGN_DONE;
+    if (is_of_value(op)) {
+        r->entry = (struct callsign_entry){.env_id = op->env_id};
+        (void)text_copy(r->entry.name, sizeof(r->entry.name), op->name, strlen(op->name));
+        return json_doc_u64(doc, node, "revision", &r->entry.revision);
+    }
     return (status == 200 || status == 201) &&
            call_parse_named(doc, json_doc_member(doc, node, "entry"), op->env_id, op->name,
                             &r->entry);

@@ -175,8 +175,11 @@ void text_put_json(struct text_buf *t, const char *s)
 
 void text_put_visible(struct text_buf *t, const char *s)
 {
-    size_t left = strlen(s);
+    text_put_visible_bytes(t, s, strlen(s));
+}
 
+void text_put_visible_bytes(struct text_buf *t, const char *s, size_t left)
+{
     while (left > 0) {
         size_t n = utf8_sequence(s, left);
 

@@ -48,6 +48,7 @@ void text_put_json(struct text_buf *t, const char *s);
  * a name cannot send commands to the terminal, or reorder its line.
  */
 void text_put_visible(struct text_buf *t, const char *s);
+void text_put_visible_bytes(struct text_buf *t, const char *s, size_t left);
 
 /* Copies n bytes and a NUL to `to`, which has `size` bytes. Returns false, and `to` is unchanged,
  * if that is too small. */

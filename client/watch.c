@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "base/thread.h"
+#include "client/base64.h"
 #include "client/call.h"
 #include "client/local/local.h"
 #include "client/mark.h"
@@ -46,6 +47,7 @@ struct event_stream {
     struct sse sse;
     struct callsign_event event; /* the event that is being processed */
     struct json_doc doc;
+    struct text_buf value; /* the bytes of `event` */
     bool has_place;
     uint64_t place;    /* revision to continue after */
     uint64_t mark;     /* history mark of `place`; 0: not known */
@@ -143,6 +145,8 @@ static enum callsign_event_kind kind_of(const char *type)
         {"node_down", CALLSIGN_EVENT_NODE_DOWN},
         {"node_up", CALLSIGN_EVENT_NODE_UP},
         {"node_changed", CALLSIGN_EVENT_NODE_CHANGED},
+        {"set", CALLSIGN_EVENT_SET},
+        {"unset", CALLSIGN_EVENT_UNSET},
         {"bookmark", CALLSIGN_EVENT_BOOKMARK},
         {"reset", CALLSIGN_EVENT_RESET},
         {"synced", CALLSIGN_EVENT_SYNCED},
@@ -166,6 +170,22 @@ static uint64_t parse_mark(const struct json_doc *doc)
         (void)mark_parse(text, strlen(text), &mark);
     }
     return mark;
+}
+
+static bool parse_value_event(struct event_stream *s)
+{
+    struct callsign_event *e = &s->event;
+
+    text_clear(&s->value);
+    if (e->kind == CALLSIGN_EVENT_SET &&
+        !base64_read(&s->doc, json_doc_member(&s->doc, 0, "value"), &s->value)) {
+        return false;
+    }
+    e->value = text_string(&s->value);
+    e->value_size = s->value.len;
+    e->entry = (struct callsign_entry){.revision = e->revision};
+    return json_doc_u64(&s->doc, 0, "env_id", &e->entry.env_id) &&
+           json_doc_string(&s->doc, 0, "key", e->entry.name, sizeof(e->entry.name));
 }
 
 static bool parse_event(struct event_stream *s)
@@ -195,6 +215,9 @@ static bool parse_event(struct event_stream *s)
         e->entry.revision = e->revision;
         return json_doc_u64(&s->doc, 0, "env_id", &e->entry.env_id) &&
                json_doc_string(&s->doc, 0, "name", e->entry.name, sizeof(e->entry.name));
+    case CALLSIGN_EVENT_SET:
+    case CALLSIGN_EVENT_UNSET:
+        return parse_value_event(s);
     case CALLSIGN_EVENT_NODE_DOWN:
         return json_doc_u64(&s->doc, 0, "node_id", &e->node_id) &&
                json_doc_u64(&s->doc, 0, "removed", &e->removed);
@@ -325,6 +348,9 @@ static void put_target(const struct event_stream *s, struct text_buf *target)
     }
     if (wanted->has_node) {
         call_put_number(target, "&node_id=", wanted->node_id);
+    }
+    if (wanted->with_values) {
+        text_put_string(target, "&values=true");
     }
     if (s->has_place) {
         call_put_number(target, "&after=", s->place);
@@ -589,11 +615,13 @@ enum callsign_result watch_run(struct watch *w)
     trouble_init(&w->own_trouble, w->c->troubles, CALLSIGN_TROUBLE_WATCH,
                  "the watch of '%.80s%s' in environment %" PRIu64, text != NULL ? text : "",
                  w->wanted->name != NULL ? "" : "*", w->wanted->env_id);
+    text_init(&s.value, CALLSIGN_VALUE_MAX + 1);
     sse_init(&s.sse, on_sse, &s);
     set_channel(w, ch);
     follow(&s, ch);
     set_channel(w, NULL);
     channel_free(ch);
+    text_fini(&s.value);
     sse_fini(&s.sse);
     json_doc_fini(&s.doc);
     return w->answer->result;

@@ -4,7 +4,7 @@
 #include "client/call.h"
 #include "client/watch.h"
 
-enum { RESERVED_N = 2 };
+enum { RESERVED_N = 1 };
 
 bool watch_check(const struct callsign *c, const struct callsign_watch *wanted,
                  struct callsign_answer *answer)
@@ -42,5 +42,8 @@ bool watch_accepts_name(const struct callsign_watch *wanted, uint64_t env_id, co
 
 bool watch_knows(const struct callsign_watch *wanted, enum callsign_event_kind kind)
 {
+    if (kind == CALLSIGN_EVENT_SET || kind == CALLSIGN_EVENT_UNSET) {
+        return wanted->with_values;
+    }
     return kind <= CALLSIGN_EVENT_DISCONNECTED || kind <= wanted->last_event;
 }

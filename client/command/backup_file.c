@@ -172,6 +172,9 @@ static bool read_sections(struct backup_reader *in)
         case SNAPSHOT_CLAIMS:
             in->file.claims += count;
             break;
+        case SNAPSHOT_VALUES:
+            in->file.values += count;
+            break;
         case SNAPSHOT_NODES:
             in->file.nodes += count;
             break;

@@ -19,6 +19,7 @@ struct backup_file {
     uint64_t revision;
     uint64_t log_time_ms; /* the time of the last change in the backup, since 1970 */
     uint64_t names;
+    uint64_t values;
     uint64_t keys; /* idempotency keys */
     uint64_t claims;
     uint64_t nodes; /* the number of node leases */

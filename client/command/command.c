@@ -53,6 +53,9 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_GROUP_JOIN:
     case OPTIONS_GROUP_LEAVE:
         return "group list";
+    case OPTIONS_VALUE_SET:
+    case OPTIONS_VALUE_REMOVE:
+        return "value get";
     case OPTIONS_ENV_REMOVE:
         return "env list";
     case OPTIONS_SNAPSHOT_RESTORE:
@@ -404,6 +407,7 @@ enum callsign_result command_watch(struct command_state *r)
                                      .has_after = o->has_after,
                                      .after = o->after,
                                      .mark = o->mark,
+                                     .with_values = o->with_values,
                                      .last_event = CALLSIGN_EVENT_NODE_CHANGED};
 
     (void)callsign_watch(r->c, &w, on_event, r, &r->answer);
@@ -490,6 +494,10 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_CLAIM_CONFIRM] = claim_confirm,
         [OPTIONS_CLAIM_ABORT] = claim_abort,
         [OPTIONS_LEAD] = command_lead,
+        [OPTIONS_VALUE_GET] = command_value_get,
+        [OPTIONS_VALUE_SET] = command_value_set,
+        [OPTIONS_VALUE_REMOVE] = command_value_remove,
+        [OPTIONS_VALUE_LIST] = command_value_list,
         [OPTIONS_GROUP_JOIN] = command_group_join,
         [OPTIONS_GROUP_LEAVE] = command_group_leave,
         [OPTIONS_GROUP_LIST] = command_group_list,

@@ -5,6 +5,7 @@
  *     remove worker/7 --if-owner 3:42
  *     put 'worker 8' 3 43 --if-absent
  *     get leader --env 2
+ *     value set owner/7 'worker 8'
  *
  * A line has the same form as the command line of a single operation, without "callsign".
  * Words are separated by blanks; quotes and backslashes protect blanks in a word. All lines are
@@ -32,6 +33,7 @@ struct lines {
     unsigned *numbers; /* the line number of each operation */
     size_t count;
     size_t cap;
+    struct callsign_op guard; /* with --if-held: the first operation of each request */
 };
 
 /* Returns the next word at *at, or NULL if there is none. Removes the quotes in place. *ret_whole
@@ -89,6 +91,14 @@ static struct callsign_op make_op(const struct options *o)
         op.process_id = o->process_id;
     } else if (o->command == OPTIONS_GET) {
         op.kind = CALLSIGN_OP_GET;
+    } else if (o->command == OPTIONS_VALUE_SET) {
+        op.kind = CALLSIGN_OP_SET;
+        op.value = o->names[1];
+        op.value_size = strlen(o->names[1]);
+    } else if (o->command == OPTIONS_VALUE_REMOVE) {
+        op.kind = CALLSIGN_OP_UNSET;
+    } else if (o->command == OPTIONS_VALUE_GET) {
+        op.kind = CALLSIGN_OP_CHECK;
     }
     return op;
 }
@@ -232,11 +242,24 @@ static bool read_text(struct command_state *r, FILE *file, struct text_buf *text
     return true;
 }
 
+static size_t count_guards(const struct options *o)
+{
+    return o->if_held ? 1 : 0;
+}
+
+static size_t group_max(const struct options *o)
+{
+    return CALLSIGN_BATCH_MAX - count_guards(o);
+}
+
 /* Reads all lines. Nothing is sent if one of them is wrong. */
 static bool read_lines(struct command_state *r, FILE *file, struct lines *lines)
 {
     char *rest;
 
+    if (r->o->if_held && !command_find_guard(r, &lines->guard)) {
+        return false;
+    }
     if (!read_text(r, file, &lines->text)) {
         return false;
     }
@@ -250,7 +273,7 @@ static bool read_lines(struct command_state *r, FILE *file, struct lines *lines)
             !op.has_if_owner) {
             wrong = "with --incarnation, this operation needs --if-owner, which names the node";
         }
-        if (wrong == NULL && is_op && lines->count == CALLSIGN_BATCH_MAX && !r->o->chunk) {
+        if (wrong == NULL && is_op && lines->count == group_max(r->o) && !r->o->chunk) {
             wrong = "a batch has up to 128 operations; --chunk splits longer files";
         }
         if (wrong != NULL) {
@@ -291,13 +314,18 @@ static enum callsign_result run_group(struct command_state *r, const struct line
                                       size_t from, size_t to)
 {
     static struct callsign_op_result results[CALLSIGN_BATCH_MAX];
+    static struct callsign_op ops[CALLSIGN_BATCH_MAX];
+    const size_t guards = count_guards(r->o);
     const struct callsign_batch batch = {
-        .ops = lines->ops + from, .ops_count = to - from, .incarnation = r->o->incarnation};
+        .ops = ops, .ops_count = guards + to - from, .incarnation = r->o->incarnation};
     size_t refused = 0;
 
+    ops[0] = lines->guard;
+    memcpy(ops + guards, lines->ops + from, (to - from) * sizeof(ops[0]));
     if (callsign_batch(r->c, &batch, results, &refused, &r->answer) != CALLSIGN_DONE) {
-        if (r->answer.result == CALLSIGN_REFUSED) {
-            (void)refuse(r, CALLSIGN_REFUSED, lines->numbers[from + refused], r->answer.message);
+        if (r->answer.result == CALLSIGN_REFUSED && refused >= guards) {
+            (void)refuse(r, CALLSIGN_REFUSED, lines->numbers[from + refused - guards],
+                         r->answer.message);
         }
         progress_end(&r->progress);
         if (r->o->chunk) {
@@ -308,7 +336,7 @@ static enum callsign_result run_group(struct command_state *r, const struct line
     for (size_t i = from; i < to; i++) {
         if (!r->o->chunk || r->form != PRINT_TABLE || lines->ops[i].kind == CALLSIGN_OP_GET) {
             progress_end(&r->progress);
-            print_result(stdout, r->form, &r->rows, &lines->ops[i], &results[i - from]);
+            print_result(stdout, r->form, &r->rows, &lines->ops[i], &results[guards + i - from]);
         }
     }
     progress_add(&r->progress, to - from);
@@ -325,7 +353,7 @@ static enum callsign_result run(struct command_state *r, const struct lines *lin
     progress_begin(&r->progress, unit, r->o->chunk);
     while (result == CALLSIGN_DONE && from < lines->count) {
         size_t left = lines->count - from;
-        size_t to = from + MIN(left, (size_t)CALLSIGN_BATCH_MAX);
+        size_t to = from + MIN(left, group_max(r->o));
 
         result = run_group(r, lines, from, to);
         from = to;

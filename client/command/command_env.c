@@ -93,10 +93,12 @@ static bool remove_some(struct command_state *r, uint64_t *removed)
 enum callsign_result command_env_remove(struct command_state *r)
 {
     uint64_t removed = 0;
+    bool has_begun = false;
 
     while (remove_some(r, &removed)) {
+        has_begun = true;
     }
-    if (removed > 0 && callsign_outcome(r->answer.result) == CALLSIGN_OUTCOME_NOTHING) {
+    if (has_begun && callsign_outcome(r->answer.result) == CALLSIGN_OUTCOME_NOTHING) {
         char why[CALLSIGN_MESSAGE_MAX];
 
         (void)snprintf(why, sizeof(why), "%" PRIu64 " names were removed, but not all: %.1000s",

@@ -453,7 +453,8 @@ enum callsign_result command_lead(struct command_state *r)
                                  .address = o->address,
                                  .on_lost = on_lost};
 
-    if (!reaper_start(&j.reaper, o->names + 1) || pipe2(wakeup_pipe, O_CLOEXEC | O_NONBLOCK) != 0) {
+    if (!command_export_lock(o) || !reaper_start(&j.reaper, o->names + 1) ||
+        pipe2(wakeup_pipe, O_CLOEXEC | O_NONBLOCK) != 0) {
         perror("callsign: the command cannot be started");
         return CALLSIGN_FAILED;
     }

@@ -476,16 +476,17 @@ static void print_file(const struct command_state *r, const struct backup_file *
         (void)printf("{\"revision\":%" PRIu64 ",\"last_change\":\"%s\",\"names\":%" PRIu64
                      ",\"nodes\":%" PRIu64 ",\"claims\":%" PRIu64 ",\"keys\":%" PRIu64
                      ",\"digest\":\"%016" PRIx64 "\",\"bytes\":%" PRIu64 ",\"identity\":%s"
-                     ",\"level\":%" PRIu64 ",\"credentials\":%s}\n",
+                     ",\"level\":%" PRIu64 ",\"credentials\":%s,\"values\":%" PRIu64 "}\n",
                      f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
-                     identity, f->level, f->has_credentials ? "true" : "false");
+                     identity, f->level, f->has_credentials ? "true" : "false", f->values);
         return;
     }
     (void)printf("revision\t%" PRIu64 "\nlast change\t%s\nnames\t%" PRIu64 "\nnodes\t%" PRIu64
                  "\nclaims\t%" PRIu64 "\nkeys\t%" PRIu64 "\ndigest\t%016" PRIx64 "\nbytes\t%" PRIu64
-                 "\nidentity\t%s\nlevel\t%" PRIu64 "\ncredentials\t%s\n",
+                 "\nidentity\t%s\nlevel\t%" PRIu64 "\ncredentials\t%s\nvalues\t%" PRIu64 "\n",
                  f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
-                 has_identity ? f->identity : "-", f->level, f->has_credentials ? "yes" : "no");
+                 has_identity ? f->identity : "-", f->level, f->has_credentials ? "yes" : "no",
+                 f->values);
 }
 
 enum callsign_result command_snapshot_inspect(struct command_state *r)

@@ -81,6 +81,17 @@ enum callsign_result command_remove_names(struct command_state *r);
 
 enum callsign_result command_lead(struct command_state *r);
 
+/* Puts the lock of `callsign run` into the environment of its command. Returns false and sets errno
+ * if that fails. */
+bool command_export_lock(const struct options *o);
+/* Finds that lock for --if-held. Returns false and sets r->answer if there is none. */
+bool command_find_guard(struct command_state *r, struct callsign_op *ret_guard);
+
+enum callsign_result command_value_get(struct command_state *r);
+enum callsign_result command_value_set(struct command_state *r);
+enum callsign_result command_value_remove(struct command_state *r);
+enum callsign_result command_value_list(struct command_state *r);
+
 enum callsign_result command_group_join(struct command_state *r);
 enum callsign_result command_group_leave(struct command_state *r);
 enum callsign_result command_group_list(struct command_state *r);

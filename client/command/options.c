@@ -29,6 +29,7 @@ static const struct {
                  {"he", "help"},
                  {"p", "prefix"},
                  {"pr", "prefix"},
+                 {"v", "version"},
                  {"w", "wait"},
                  {"at", "at-least"},
                  {"k", "key"},
@@ -360,13 +361,15 @@ static enum options_action parse_options(int argc, char **argv, struct options *
 }
 
 /* Whether an operation in a batch accepts the option. It accepts the options of put or remove, but
- * not the global ones. A get in a batch accepts the conditions of a remove. */
+ * not the global ones. A get in a batch accepts the conditions of a remove, and a value get those of a value set. */
 static bool is_of_op(const struct options_spec *spec, enum options_command command)
 {
     uint64_t commands = OPTIONS_BIT(command);
 
     if (command == OPTIONS_GET) {
         commands |= ON(REMOVE);
+    } else if (command == OPTIONS_VALUE_GET) {
+        commands |= ON(VALUE_SET);
     }
     return spec->commands != OPTIONS_COMMANDS_ALL &&
            (spec->commands & (ON(PUT) | ON(REMOVE))) != 0 && (spec->commands & commands) != 0;
@@ -388,10 +391,12 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
         return action;
     }
     if (action != OPTIONS_RUN ||
-        (OPTIONS_BIT(o->command) & (ON(PUT) | ON(GET) | ON(REMOVE))) == 0) {
-        return wrong(ret_why, "a batch takes only put, get and remove");
+        (OPTIONS_BIT(o->command) & (ON(PUT) | ON(GET) | ON(REMOVE) | ON(VALUE_SET) | ON(VALUE_GET) |
+                                    ON(VALUE_REMOVE))) == 0) {
+        return wrong(ret_why,
+                     "a batch takes only put, get and remove, and value set, get and remove");
     }
-    if (o->names_count > 1 && o->command != OPTIONS_PUT) {
+    if (o->names_count > 1 && o->command != OPTIONS_PUT && o->command != OPTIONS_VALUE_SET) {
         return wrong(ret_why, "%s in a batch takes one name", options_commands[o->command].name);
     }
     if (o->incarnation != 0) {

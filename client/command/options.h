@@ -32,6 +32,10 @@ enum options_command {
     OPTIONS_CLAIM_CONFIRM,
     OPTIONS_CLAIM_ABORT,
     OPTIONS_LEAD, /* callsign run */
+    OPTIONS_VALUE_GET,
+    OPTIONS_VALUE_SET,
+    OPTIONS_VALUE_REMOVE,
+    OPTIONS_VALUE_LIST,
     OPTIONS_GROUP_JOIN,
     OPTIONS_GROUP_LEAVE,
     OPTIONS_GROUP_LIST,
@@ -158,6 +162,8 @@ struct options {
     bool has_skip_status;
     uint64_t skip_status;
     bool if_absent;
+    bool if_held;
+    bool with_values;
     bool replace;
     bool without_authority;
     bool with_credentials;

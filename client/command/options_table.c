@@ -10,13 +10,15 @@
 enum { TIMEOUT_MAX_MS = 3600000 };
 
 /* Bits of the commands that take an option. */
-#define ON(command) OPTIONS_BIT(OPTIONS_##command)
-#define ON_ALL      OPTIONS_COMMANDS_ALL
-#define ON_GROUP    (ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(GROUP_LIST) | ON(GROUP_WATCH))
+#define ON(command)    OPTIONS_BIT(OPTIONS_##command)
+#define ON_ALL         OPTIONS_COMMANDS_ALL
+#define ON_GROUP       (ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(GROUP_LIST) | ON(GROUP_WATCH))
+#define ON_VALUE_READ  (ON(VALUE_GET) | ON(VALUE_LIST))
+#define ON_VALUE_WRITE (ON(VALUE_SET) | ON(VALUE_REMOVE))
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
-     ON(HISTORY) | ON_GROUP)
-#define ON_READ  (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY))
+     ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE)
+#define ON_READ  (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ)
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
 
 const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
@@ -40,6 +42,12 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                              "give up the claim; the next client gets it"},
     [OPTIONS_LEAD] = {"run", NULL, "NAME -- COMMAND...", 2, OPTIONS_ARGUMENTS_ANY,
                       "wait for the name, and run a command that holds it"},
+    [OPTIONS_VALUE_GET] = {"value", "get", "KEY", 1, 1, "print the bytes of a value"},
+    [OPTIONS_VALUE_SET] = {"value", "set", "KEY TEXT", 2, 2,
+                           "store up to 32 KiB; - is standard input"},
+    [OPTIONS_VALUE_REMOVE] = {"value", "remove", "KEY", 1, 1, "remove a value"},
+    [OPTIONS_VALUE_LIST] = {"value", "list", "[PREFIX]", 0, 1,
+                            "list keys and sizes; with --json, also contents"},
     [OPTIONS_GROUP_JOIN] = {"group", "join", "GROUP NODE_ID PROCESS_ID", 3, 3,
                             "add a process to a group"},
     [OPTIONS_GROUP_LEAVE] = {"group", "leave", "GROUP NODE_ID PROCESS_ID", 3, 3,
@@ -55,7 +63,8 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                            "revoke a lease: remove names, release locks"},
     [OPTIONS_ENV_LIST] = {"env", "list", "", 0, 0,
                           "list the environments, with the number of names"},
-    [OPTIONS_ENV_REMOVE] = {"env", "remove", "ENV_ID", 1, 1, "remove all names of an environment"},
+    [OPTIONS_ENV_REMOVE] = {"env", "remove", "ENV_ID", 1, 1,
+                            "remove all names and values of an environment"},
     [OPTIONS_MEMBER_LIST] = {"member", "list", "", 0, 0, "list the replicas of the cluster"},
     [OPTIONS_MEMBER_INVITE] = {"member", "invite", "[--replace ID]", 0, 1,
                                "print the command with which a host joins"},
@@ -355,7 +364,12 @@ static bool set_color(struct options *o, char *value)
 
 const struct options_spec options_specs[] = {
     {"env", "N", ON_ENV, set_env, 0, "environment of the names (1)"},
-    {"if-absent", NULL, ON(PUT), NULL, TO(if_absent), "only if the name is free"},
+    {"if-absent", NULL, ON(PUT) | ON(VALUE_SET), NULL, TO(if_absent),
+     "only if the name is free, or the key has no value"},
+    {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH), NULL, TO(if_held),
+     "inside 'callsign run': only if its lock is still\nheld"},
+    {"values", NULL, ON(WATCH), NULL, TO(with_values),
+     "also the values whose keys match; with --json,\ntheir contents in base64"},
     {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
      "restore: also if names are registered; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},
@@ -374,8 +388,8 @@ const struct options_spec options_specs[] = {
     {"with-credentials", NULL, ON(SNAPSHOT_SAVE), NULL, TO(with_credentials),
      "add the tokens and the key of the CA, for callsignd\ninit --from-backup; a reader can pose "
      "as a replica"},
-    {"if-revision", "N", ON(PUT) | ON(REMOVE), set_if_revision, 0,
-     "only if the entry has that revision"},
+    {"if-revision", "N", ON(PUT) | ON(REMOVE) | ON_VALUE_WRITE, set_if_revision, 0,
+     "only if the entry or value has that revision"},
     {"if-owner", "NODE:PROCESS", ON(REMOVE), set_if_owner, 0, "only if that process has the name"},
     {"prefix", "TEXT", ON(LIST) | ON(WATCH), NULL, TO(prefix), "only names that begin with TEXT"},
     {"unleased", NULL, ON(LIST), NULL, TO(unleased),

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/base64.h"
 #include "client/call.h"
 #include "client/callsign.h"
 #include "client/command/print_table.h"
@@ -18,7 +19,7 @@
 #define YELLOW "\x1b[33m"
 #define NORMAL "\x1b[0m"
 
-enum { TEXT_MAX = 16 << 10 }; /* JSON takes up to 6 bytes for a byte of a name */
+enum { TEXT_MAX = 64 << 10 }; /* JSON takes up to 6 KiB for a name, and 43 KiB for a value */
 
 static bool colors;  /* see print_use_colors() */
 static bool headers; /* see print_use_headers() */
@@ -66,6 +67,23 @@ void print_visible(FILE *out, const char *message)
     text_fini(&t);
 }
 
+void print_visible_lines(FILE *out, const char *bytes, size_t n)
+{
+    const char *end = bytes + n;
+
+    while (bytes < end) {
+        const char *feed = memchr(bytes, '\n', (size_t)(end - bytes));
+        const char *line_end = feed != NULL ? feed : end;
+        struct text_buf t;
+
+        text_init(&t, 4 * n + 1);
+        text_put_visible_bytes(&t, bytes, (size_t)(line_end - bytes));
+        (void)fprintf(out, "%s\n", text_string(&t));
+        text_fini(&t);
+        bytes = feed != NULL ? feed + 1 : end;
+    }
+}
+
 /* Appends an entry as a JSON object, without the closing brace. */
 static void put_entry_members(struct text_buf *t, const struct callsign_entry *e)
 {
@@ -102,7 +120,8 @@ static void print_entry_json(FILE *out, const struct callsign_entry *e)
 enum { CELLS_N = 4 }; /* columns before the name, which is the last because it may be long */
 
 struct print_row {
-    const char *const *headings; /* one heading for each cell */
+    const char *const *headings; /* one for each cell; NULL after the last if there are fewer */
+    const char *name_heading;    /* NULL for "NAME" */
     char cells[CELLS_N][24];
     const char *color; /* the color of the first cell, or NULL */
     const char *name;
@@ -110,6 +129,11 @@ struct print_row {
 };
 
 static const char *const entry_headings[CELLS_N] = {"NODE", "PROCESS", "REVISION", "ENV"};
+
+static bool has_cell(const struct print_row *row, unsigned column)
+{
+    return column < CELLS_N && row->headings[column] != NULL;
+}
 
 /* Prints headings on a terminal, or if they are wanted. */
 static void put_headings(FILE *out, enum print_form form, const struct print_rows *rows,
@@ -123,11 +147,11 @@ static void put_headings(FILE *out, enum print_form form, const struct print_row
     if (bold) {
         (void)fputs(BOLD, out);
     }
-    for (unsigned c = 0; c < CELLS_N; c++) {
+    for (unsigned c = 0; has_cell(row, c); c++) {
         (void)fprintf(out, "%-*s%s", rows->widths[c], row->headings[c],
                       form == PRINT_TABLE ? "  " : "\t");
     }
-    (void)fputs("NAME", out);
+    (void)fputs(row->name_heading != NULL ? row->name_heading : "NAME", out);
     if (row->node != NULL) {
         (void)fputs("\tADDRESS\tATTRIBUTES", out);
     }
@@ -155,7 +179,7 @@ static void put_row(FILE *out, enum print_form form, struct print_rows *rows,
 {
     const bool colored = colors && row->color != NULL;
 
-    for (unsigned c = 0; form == PRINT_TABLE && c < CELLS_N; c++) {
+    for (unsigned c = 0; form == PRINT_TABLE && has_cell(row, c); c++) {
         int heading = (int)strlen(row->headings[c]);
         int cell = (int)strlen(row->cells[c]);
 
@@ -166,7 +190,7 @@ static void put_row(FILE *out, enum print_form form, struct print_rows *rows,
         put_headings(out, form, rows, row);
         rows->begun = true;
     }
-    for (unsigned c = 0; c < CELLS_N; c++) {
+    for (unsigned c = 0; has_cell(row, c); c++) {
         if (c == 0 && colored) {
             (void)fprintf(out, "%s%s" NORMAL, row->color, row->cells[c]);
         } else {
@@ -274,6 +298,51 @@ void print_location(FILE *out, enum print_form form, struct print_rows *rows,
     }
 }
 
+static void put_contents(struct text_buf *t, const void *bytes, size_t size)
+{
+    call_put_number(t, ",\"size\":", size);
+    if (bytes != NULL) {
+        text_put_string(t, ",\"value\":\"");
+        base64_put(t, bytes, size);
+        text_put_string(t, "\"");
+    }
+}
+
+static void print_value_json(FILE *out, const struct print_value *value)
+{
+    struct text_buf t;
+
+    text_init(&t, TEXT_MAX);
+    text_put_string(&t, "{\"key\":");
+    text_put_json(&t, value->key);
+    call_put_number(&t, ",\"env_id\":", value->env_id);
+    call_put_number(&t, ",\"revision\":", value->revision);
+    put_contents(&t, value->bytes, value->size);
+    text_put_string(&t, "}");
+    print_line(out, &t);
+}
+
+void print_value_row(FILE *out, enum print_form form, struct print_rows *rows,
+                     const struct print_value *value)
+{
+    static const char *const headings[CELLS_N] = {"SIZE", "REVISION", "ENV"};
+    struct print_row row = {.headings = headings, .name_heading = "KEY", .name = value->key};
+
+    if (form == PRINT_JSON) {
+        print_value_json(out, value);
+        return;
+    }
+    format_cell(&row, 0, value->size);
+    format_cell(&row, 1, value->revision);
+    format_cell(&row, 2, value->env_id);
+    put_row(out, form, rows, &row);
+}
+
+static bool is_of_value(const struct callsign_op *op)
+{
+    return op->kind >= CALLSIGN_OP_SET && op->kind <= CALLSIGN_OP_CHECK;
+}
+
 static void print_result_json(FILE *out, const struct callsign_op *op,
                               const struct callsign_op_result *result)
 {
@@ -282,10 +351,12 @@ static void print_result_json(FILE *out, const struct callsign_op *op,
     text_init(&t, TEXT_MAX);
     text_put_string(&t, "{\"outcome\":");
     text_put_json(&t, callsign_result_name(result->result));
-    if (op->kind == CALLSIGN_OP_PUT) {
+    if (op->kind == CALLSIGN_OP_PUT || op->kind == CALLSIGN_OP_SET) {
         text_put_string(&t, result->created ? ",\"created\":true" : ",\"created\":false");
     }
-    if (result->has_entry) {
+    if (result->has_entry && is_of_value(op)) {
+        call_put_number(&t, ",\"revision\":", result->entry.revision);
+    } else if (result->has_entry) {
         text_put_string(&t, ",\"entry\":");
         put_entry_json(&t, &result->entry);
     }
@@ -301,9 +372,12 @@ void print_result(FILE *out, enum print_form form, struct print_rows *rows,
 
     if (form == PRINT_JSON) {
         print_result_json(out, op, result);
-    } else if (result->has_entry) {
+    } else if (result->has_entry && !is_of_value(op)) {
         print_entry_row(out, form, rows, &result->entry);
     } else {
+        if (result->has_entry) {
+            format_cell(&nobody, 2, result->entry.revision);
+        }
         format_cell(&nobody, 3, op->env_id);
         put_row(out, form, rows, &nobody);
     }
@@ -324,7 +398,14 @@ static const struct {
     [CALLSIGN_EVENT_DISCONNECTED] = {"disconnected", YELLOW},
     [CALLSIGN_EVENT_NODE_UP] = {"node_up", GREEN},
     [CALLSIGN_EVENT_NODE_CHANGED] = {"node_changed", YELLOW},
+    [CALLSIGN_EVENT_SET] = {"set", GREEN},
+    [CALLSIGN_EVENT_UNSET] = {"unset", RED},
 };
+
+static bool has_key(const struct callsign_event *e)
+{
+    return e->kind == CALLSIGN_EVENT_SET || e->kind == CALLSIGN_EVENT_UNSET;
+}
 
 static void print_event_json(FILE *out, const struct callsign_event *e)
 {
@@ -344,8 +425,8 @@ static void print_event_json(FILE *out, const struct callsign_event *e)
     if (e->kind == CALLSIGN_EVENT_PUT) {
         text_put_string(&t, ",\"entry\":");
         put_entry_json(&t, &e->entry);
-    } else if (e->kind == CALLSIGN_EVENT_REMOVE) {
-        text_put_string(&t, ",\"name\":");
+    } else if (e->kind == CALLSIGN_EVENT_REMOVE || has_key(e)) {
+        text_put_string(&t, has_key(e) ? ",\"key\":" : ",\"name\":");
         text_put_json(&t, e->entry.name);
         call_put_number(&t, ",\"env_id\":", e->entry.env_id);
     } else if (e->kind == CALLSIGN_EVENT_NODE_DOWN) {
@@ -357,6 +438,9 @@ static void print_event_json(FILE *out, const struct callsign_event *e)
         call_put_number(&t, ",\"node_id\":", e->node_id);
         text_put_string(&t, ",\"address\":");
         text_put_json(&t, e->address);
+    }
+    if (e->kind == CALLSIGN_EVENT_SET) {
+        put_contents(&t, e->value, e->value_size);
     }
     if (e->has_previous) {
         call_put_number(&t, ",\"previous\":{\"node_id\":", e->previous_node_id);
@@ -390,7 +474,7 @@ void print_event(FILE *out, enum print_form form, struct print_rows *rows,
         print_event_json(out, e);
         return;
     }
-    if (has_owner || e->kind == CALLSIGN_EVENT_REMOVE) {
+    if (has_owner || e->kind == CALLSIGN_EVENT_REMOVE || has_key(e)) {
         row.name = e->entry.name;
     }
     if (form == PRINT_TABLE) {

@@ -11,6 +11,7 @@
 #define CALLSIGN_CLIENT_PRINT_H
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 
 struct call_levels;
@@ -57,6 +58,18 @@ void print_location(FILE *out, enum print_form form, struct print_rows *rows,
 void print_result(FILE *out, enum print_form form, struct print_rows *rows,
                   const struct callsign_op *op, const struct callsign_op_result *result);
 
+struct print_value {
+    const char *key;
+    uint64_t env_id;
+    uint64_t revision;
+    uint64_t size;
+    const void *bytes; /* only for JSON; NULL leaves them out */
+};
+
+/* Prints a value in the columns size, revision, environment and key. */
+void print_value_row(FILE *out, enum print_form form, struct print_rows *rows,
+                     const struct print_value *value);
+
 /* Prints a table. Not for PRINT_JSON. */
 void print_rows_of(FILE *out, enum print_form form, const struct print_table *t);
 
@@ -87,5 +100,7 @@ void print_foreign_json(FILE *out, const char *json);
 
 /* Prints an untrusted string, with control characters as \xNN. */
 void print_visible(FILE *out, const char *message);
+/* The same for any bytes, but line feeds stay, and the output ends with one. */
+void print_visible_lines(FILE *out, const char *bytes, size_t n);
 
 #endif

@@ -71,6 +71,8 @@ static bool on_event(void *data, const struct callsign_event *event)
     case CALLSIGN_EVENT_BOOKMARK:
     case CALLSIGN_EVENT_NODE_UP:
     case CALLSIGN_EVENT_NODE_CHANGED:
+    case CALLSIGN_EVENT_SET:
+    case CALLSIGN_EVENT_UNSET:
         break;
     }
     return show_change(f);

@@ -70,7 +70,7 @@ static bool on_change(void *data, const struct history_change *c)
 
     if (c->kind == HISTORY_NODE_DOWN) {
         w->changed = !w->held; /* the node may have had the name */
-    } else if (!history_is_of_node(c)) {
+    } else if (history_is_of_name(c)) {
         w->changed = e->env_id == w->get->env_id && e->name_len == strlen(w->get->name) &&
                      memcmp(e->name, w->get->name, e->name_len) == 0;
     }

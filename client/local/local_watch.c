@@ -156,7 +156,7 @@ static bool on_change(void *data, const struct history_change *c)
     if (history_is_of_node(c)) {
         copy_node_change(c, &f->event);
         f->found = (!w->has_node || c->node_id == w->node_id) && watch_knows(w, f->event.kind);
-    } else {
+    } else if (history_is_of_name(c)) {
         copy_change(c, &f->event);
         f->found = accepts(w, &f->event);
     }

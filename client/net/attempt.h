@@ -62,8 +62,10 @@ struct channel_alarm {
 
 struct channel_request {
     const char *method;
-    const char *target;    /* path and query, encoded */
-    const char *body;      /* JSON; NULL: none */
+    const char *target; /* path and query, encoded */
+    const char *body;   /* JSON; NULL: none */
+    const void *value;  /* sent instead of JSON; NULL: none */
+    size_t value_size;
     const char *condition; /* a complete header line, or NULL */
     const char *key;       /* Idempotency-Key, or NULL */
     /* If set, the request is sent once, on a new connection. Otherwise it is sent again if a kept
@@ -96,6 +98,7 @@ struct channel_answer {
     bool has_revision;
     char type[CHANNEL_TYPE_MAX]; /* Content-Type, "" if there is none */
     uint64_t revision;           /* Callsign-Revision */
+    uint64_t etag;               /* the number in ETag, or 0 */
     uint64_t mark;               /* Callsign-Mark; 0: the header is missing */
     uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
     uint64_t leader;             /* the leader that an error response names, or 0 */

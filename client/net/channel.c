@@ -263,6 +263,11 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
         text_put_u64(t, n);
         text_put(t, "\r\n\r\n", 4);
         text_put(t, request->body, n);
+    } else if (request->value != NULL) {
+        text_put_string(t, "Content-Type: application/octet-stream\r\nContent-Length: ");
+        text_put_u64(t, request->value_size);
+        text_put(t, "\r\n\r\n", 4);
+        text_put(t, request->value, request->value_size);
     } else if (request->source != NULL) {
         /* Without "Expect", an early refusal may be lost while the body is sent. */
         text_put_string(t, "Expect: 100-continue\r\nContent-Length: ");

@@ -50,6 +50,7 @@ static void forget(struct channel_answer *a)
 {
     a->has_revision = false;
     a->mark = 0;
+    a->etag = 0;
     a->served_by = 0;
     a->pings = false;
     a->retry_after_ms = 0;
@@ -103,6 +104,8 @@ static void take_header(struct talk *t)
         (void)mark_parse(t->value, t->value_len, &a->mark);
     } else if (is_name(t, "Callsign-Served-By")) {
         (void)decimal_parse(t->value, t->value_len, &a->served_by);
+    } else if (is_name(t, "ETag") && t->value_len > 2) {
+        (void)decimal_parse(t->value + 1, t->value_len - 2, &a->etag);
     } else if (is_name(t, "Callsign-Ping")) {
         a->pings = true;
     } else if (is_name(t, "Retry-After") && t->parser.status_code == CHANNEL_STATUS_LIMITED) {

@@ -1,10 +1,10 @@
 #include "client/command/kubernetes/kube_secret.h"
 
-#include <gnutls/gnutls.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/decimal.h"
+#include "client/base64.h"
 #include "client/call.h"
 
 #define APPLY "Content-Type: application/apply-patch+yaml"
@@ -62,34 +62,15 @@ bool kube_secret_has(const struct kube_secret *s, const char *key)
 
 uint64_t kube_secret_number(const struct kube_secret *s, const char *key)
 {
-    const unsigned value = find_value(s, key);
-    gnutls_datum_t encoded, plain;
+    struct text_buf digits;
     uint64_t number = 0;
 
-    if (value == JSON_DOC_NONE) {
-        return 0;
+    text_init(&digits, KUBE_API_BYTES_MAX);
+    if (base64_read(&s->object.doc, find_value(s, key), &digits)) {
+        (void)decimal_parse(text_string(&digits), digits.len, &number);
     }
-    encoded.data = (unsigned char *)(uintptr_t)s->object.doc.nodes[value].text.raw;
-    encoded.size = (unsigned)s->object.doc.nodes[value].text.raw_len;
-    if (gnutls_base64_decode2(&encoded, &plain) < 0) {
-        return 0;
-    }
-    (void)decimal_parse((const char *)plain.data, plain.size, &number);
-    gnutls_free(plain.data);
+    text_fini(&digits);
     return number;
-}
-
-static void put_base64(struct text_buf *out, const void *bytes, size_t n)
-{
-    const gnutls_datum_t plain = {(unsigned char *)(uintptr_t)bytes, (unsigned)n};
-    gnutls_datum_t encoded;
-
-    if (gnutls_base64_encode2(&plain, &encoded) < 0) {
-        out->failed = true;
-        return;
-    }
-    text_put(out, encoded.data, encoded.size);
-    gnutls_free(encoded.data);
 }
 
 bool kube_secret_equals(const struct kube_secret *s, const char *key, const void *bytes, size_t n)
@@ -104,7 +85,7 @@ bool kube_secret_equals(const struct kube_secret *s, const char *key, const void
     }
     stored = &s->object.doc.nodes[value].text;
     text_init(&encoded, KUBE_API_BYTES_MAX);
-    put_base64(&encoded, bytes, n);
+    base64_put(&encoded, bytes, n);
     is_equal = encoded.len == stored->raw_len &&
                memcmp(text_string(&encoded), stored->raw, encoded.len) == 0;
     text_fini(&encoded);
@@ -127,7 +108,7 @@ void kube_secret_set(struct kube_secret *s, const char *key, const void *bytes, 
     }
     begin_change(s, key);
     text_put_string(&s->changes, "\"");
-    put_base64(&s->changes, bytes, n);
+    base64_put(&s->changes, bytes, n);
     text_put_string(&s->changes, "\"");
 }
 

@@ -1,0 +1,199 @@
+/* callsign value, and the lock that `callsign run` passes to it. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/decimal.h"
+#include "client/base64.h"
+#include "client/call.h"
+#include "client/command/command_state.h"
+
+enum { PATH_BYTES_MAX = 8192 };
+
+/* --- The lock of callsign run ---------------------------------------------------------- */
+
+bool command_export_lock(const struct options *o)
+{
+    char env_id[DECIMAL_MAX];
+
+    (void)decimal_format(o->env_id, env_id);
+    if (setenv("CALLSIGN_LOCK", o->name, 1) != 0) {
+        return false;
+    }
+    return setenv("CALLSIGN_LOCK_ENV", env_id, 1) == 0;
+}
+
+static bool read_variable(const char *name, uint64_t *ret_number)
+{
+    const char *text = getenv(name);
+
+    return text != NULL && decimal_parse(text, strlen(text), ret_number);
+}
+
+bool command_find_guard(struct command_state *r, struct callsign_op *ret_guard)
+{
+    struct callsign_op guard = {
+        .kind = CALLSIGN_OP_GUARD, .name = getenv("CALLSIGN_LOCK"), .has_if_revision = true};
+
+    if (guard.name == NULL || !read_variable("CALLSIGN_REVISION", &guard.if_revision) ||
+        !read_variable("CALLSIGN_LOCK_ENV", &guard.env_id)) {
+        (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
+                          "--if-held works only in a command that 'callsign run' has started");
+        return false;
+    }
+    if (guard.env_id != r->o->env_id) {
+        (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
+                          "--if-held needs the same --env as 'callsign run'");
+        return false;
+    }
+    *ret_guard = guard;
+    return true;
+}
+
+/* --- One value ----------------------------------------------------------------------- */
+
+enum callsign_result command_value_get(struct command_state *r)
+{
+    static struct callsign_value value;
+    const struct options *o = r->o;
+    const struct callsign_value_get get = {.env_id = o->env_id,
+                                           .key = o->name,
+                                           .consistency = o->consistency,
+                                           .at_least = o->at_least};
+
+    if (callsign_value_get(r->c, &get, &value, &r->answer) != CALLSIGN_DONE) {
+        return command_fail(r);
+    }
+    if (r->form == PRINT_JSON) {
+        const struct print_value shown = {o->name, o->env_id, value.revision, value.size,
+                                          value.bytes};
+
+        print_value_row(stdout, r->form, &r->rows, &shown);
+    } else if (isatty(STDOUT_FILENO) != 0) {
+        print_visible_lines(stdout, value.bytes, value.size);
+    } else {
+        (void)fwrite(value.bytes, 1, value.size, stdout);
+    }
+    return CALLSIGN_DONE;
+}
+
+/* Returns false if --if-held finds no lock. */
+static bool make_change(struct command_state *r, struct callsign_value_change *ret_change)
+{
+    const struct options *o = r->o;
+    struct callsign_op guard = {.name = NULL};
+
+    if (o->if_held && !command_find_guard(r, &guard)) {
+        return false;
+    }
+    *ret_change = (struct callsign_value_change){.env_id = o->env_id,
+                                                 .key = o->name,
+                                                 .lock = guard.name,
+                                                 .token = guard.if_revision,
+                                                 .if_absent = o->if_absent,
+                                                 .has_if_revision = o->has_if_revision,
+                                                 .if_revision = o->if_revision};
+    return true;
+}
+
+enum callsign_result command_value_set(struct command_state *r)
+{
+    static char input[CALLSIGN_VALUE_MAX + 1]; /* with one more byte, the library refuses it */
+    struct print_value shown = {.key = r->o->name, .env_id = r->o->env_id};
+    struct callsign_value_change change;
+
+    if (!make_change(r, &change)) {
+        return command_fail(r);
+    }
+    change.bytes = r->o->names[1];
+    change.size = strlen(r->o->names[1]);
+    if (strcmp(r->o->names[1], "-") == 0) {
+        change.bytes = input;
+        change.size = fread(input, 1, sizeof(input), stdin);
+    }
+    if (ferror(stdin) != 0) {
+        return command_fail_here(r, "standard input", strerror(errno));
+    }
+    if (callsign_value_set(r->c, &change, &r->answer) != CALLSIGN_DONE) {
+        return command_fail(r);
+    }
+    shown.revision = r->answer.revision;
+    shown.size = change.size;
+    print_value_row(stdout, r->form, &r->rows, &shown);
+    return CALLSIGN_DONE;
+}
+
+enum callsign_result command_value_remove(struct command_state *r)
+{
+    struct callsign_value_change change;
+
+    if (make_change(r, &change)) {
+        (void)callsign_value_remove(r->c, &change, &r->answer);
+    }
+    return command_finish(r, "removed");
+}
+
+/* --- Lists --------------------------------------------------------------------------- */
+
+static bool print_listed(struct command_state *r, const struct json_doc *doc, unsigned node,
+                         struct text_buf *bytes)
+{
+    char key[CALLSIGN_NAME_MAX + 1];
+    struct print_value shown = {.key = key, .env_id = r->o->env_id};
+
+    if (!json_doc_string(doc, node, "key", key, sizeof(key)) ||
+        !json_doc_u64(doc, node, "revision", &shown.revision) ||
+        !json_doc_u64(doc, node, "size", &shown.size)) {
+        return false;
+    }
+    if (r->form == PRINT_JSON) {
+        if (!base64_read(doc, json_doc_member(doc, node, "value"), bytes) ||
+            bytes->len != shown.size) {
+            return false;
+        }
+        shown.bytes = text_string(bytes);
+    }
+    print_value_row(stdout, r->form, &r->rows, &shown);
+    return true;
+}
+
+static void print_values(struct command_state *r, const struct command_body *page, bool first)
+{
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, "values");
+    struct text_buf bytes;
+
+    if (r->form == PRINT_TABLE && first && json_doc_first(doc, list) == JSON_DOC_NONE) {
+        (void)printf("no such values in environment %" PRIu64 "\n", r->o->env_id);
+    }
+    text_init(&bytes, CALLSIGN_VALUE_MAX + 1);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        if (!print_listed(r, doc, i, &bytes)) {
+            command_refuse_body(r);
+            break;
+        }
+    }
+    text_fini(&bytes);
+}
+
+enum callsign_result command_value_list(struct command_state *r)
+{
+    const struct options *o = r->o;
+    struct text_buf path;
+
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_number(&path, "/api/values?limit=1000&env_id=", o->env_id);
+    if (r->form != PRINT_JSON) {
+        text_put_string(&path, "&keys_only=true");
+    }
+    call_put_consistency(&path, o->consistency, o->at_least);
+    if (o->name != NULL) {
+        call_put_text(&path, "&prefix=", o->name);
+    }
+    (void)command_fetch_list(r, text_string(&path), "values", print_values);
+    text_fini(&path);
+    return command_finish_quietly(r);
+}
