@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "clients_claims.h"
 #include "clients_nodes.h"
+#include "clients_values.h"
 #include "node.h"
 #include "world.h"
 
@@ -178,6 +179,9 @@ static void fill_read(struct world *w, struct client_call *c)
     } else {
         r->consistency = SERVICE_STALE;
     }
+    if (rng_chance(&w->rng, 200)) {
+        clients_values_fill_read(c);
+    }
 }
 
 struct client_call *clients_call(struct node *n, uint32_t timeout_ms)
@@ -199,6 +203,7 @@ void clients_drop(struct client_call *c)
     free(c->request.cluster);
     free(c->request.nodes);
     free(c->request.locks);
+    free(c->request.values);
     free(c->request.metrics);
     free(c->request.members);
     buf_fini(&c->ops);
@@ -222,7 +227,7 @@ void clients_repeat(struct world *w, const struct client_call *of)
     memcpy(c->text, of->text, sizeof c->text);
     *k = of->asked;
     k->key = c->text;
-    if (k->op == COMMAND_BATCH) {
+    if (command_is_batch(k->op)) {
         buf_put(&c->ops, of->ops.data, of->ops.len);
         k->ops.bytes = c->ops.data;
     } else if (k->name != NULL) {
@@ -302,6 +307,8 @@ static void submit_any(struct world *w)
     c->request.op = SERVICE_WRITE;
     if (chance < 2) {
         fill_vault(w, c);
+    } else if (chance < 9 && !w->tuning.long_names) {
+        clients_values_fill_write(c);
     } else if (chance < 40) {
         fill_put(w, c);
     } else if (chance < 52) {
@@ -430,6 +437,10 @@ static void judge_state_read(struct world *w, struct client_call *c)
         world_fail(w, "a read of at least revision %" PRIu64 " is answered from %" PRIu64,
                    r->at_least, r->revision);
     }
+    if (r->op == SERVICE_VALUES) {
+        clients_values_judge_read(c);
+        return;
+    }
     history_read(&w->history, &r->command, found ? &r->found : NULL, r->revision);
     if (found) {
         note_owner(w, &r->found);
@@ -509,7 +520,7 @@ void clients_collect(struct node *n)
         judge_time(w, c);
         if (r->op == SERVICE_WRITE) {
             judge_write(w, c);
-        } else if (r->op == SERVICE_READ) {
+        } else if (r->op == SERVICE_READ || r->op == SERVICE_VALUES) {
             judge_read(w, c);
         } else if (r->op == SERVICE_HEARTBEAT || r->op == SERVICE_NODES) {
             clients_nodes_judge(c);

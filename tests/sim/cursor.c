@@ -4,8 +4,10 @@
 
 #include "../../raft_fsm/history.h"
 #include "base/mem.h"
+#include "model_values.h"
 
 struct sim_cursor {
+    struct history *history;
     struct history_cursor at;
 };
 
@@ -13,11 +15,31 @@ struct sim_cursor *sim_cursor_open(void *history, uint64_t after)
 {
     struct sim_cursor *c = mem_zalloc(1, sizeof *c);
 
+    c->history = history;
     if (!history_seek(history, after, &c->at)) {
         free(c);
         return NULL;
     }
     return c;
+}
+
+/* Describes the change as that of the entry which stands for the value in the model. */
+static enum cursor_next read_value(struct sim_cursor *c, const struct history_change *change,
+                                   struct cursor_change *ret)
+{
+    static uint8_t bytes[VALUE_SIZE_MAX];
+    const struct entry *e = &change->entry;
+    struct value v = {e->env_id, e->name, e->name_len, change->revision, bytes, 0};
+
+    if (change->kind == HISTORY_SET) {
+        if (!history_copy_value(c->history, change, bytes)) {
+            return CURSOR_GONE;
+        }
+        v.size = change->value_size;
+        ret->put = true;
+    }
+    ret->entry = model_values_entry(&v);
+    return CURSOR_CHANGE;
 }
 
 enum cursor_next sim_cursor_next(struct sim_cursor *c, struct cursor_change *ret)
@@ -44,7 +66,7 @@ enum cursor_next sim_cursor_next(struct sim_cursor *c, struct cursor_change *ret
         .node_id = change.node_id,
         .names_removed = change.names_removed,
     };
-    return CURSOR_CHANGE;
+    return history_is_of_value(&change) ? read_value(c, &change, ret) : CURSOR_CHANGE;
 }
 
 uint64_t sim_cursor_mark(void *history)

@@ -100,7 +100,7 @@ uint64_t history_key(struct history *h, const struct command *c)
     uint64_t key;
 
     anonymous.flags &= ~(unsigned)COMMAND_AUTHORED;
-    if (c->op == COMMAND_LOCKS) {
+    if (c->op == COMMAND_LOCKS || c->op == COMMAND_VALUES) {
         anonymous.limits.bytes_max = 0; /* the replica sets it */
     }
     buf_reset(&h->scratch);

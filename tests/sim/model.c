@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "feature.h"
 #include "history.h"
+#include "model_values.h"
 #include "world.h"
 
 static struct history_name *name_row(struct history *h, const struct command *c)
@@ -204,13 +205,16 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
             op.flags |= c->flags & COMMAND_INCARNATION;
             op.incarnation = c->incarnation;
         }
+        if (command_is_of_value(op.op)) {
+            op.env_id = model_values_shadow(op.env_id);
+        }
         names[done] = model_name(h, &op);
         h->revision = before;
-        one = apply_one(h, &op);
-        if (one.err == ERR_PROCESS_NOT_FOUND &&
+        one = command_needs_values(op.op) ? model_values_apply(h, &op) : apply_one(h, &op);
+        if ((one.err == ERR_PROCESS_NOT_FOUND || one.err == ERR_VALUE_NOT_FOUND) &&
             (op.flags & (COMMAND_IF_REVISION | COMMAND_IF_OWNER)) == 0) {
+            v.results->at[done].err = one.err;
             one.err = ERR_OK;
-            v.results->at[done].err = ERR_PROCESS_NOT_FOUND;
         }
         if (op.op == COMMAND_GET && !one.has_owner) {
             v.results->at[done].err = ERR_PROCESS_NOT_FOUND;
@@ -246,7 +250,7 @@ static void end_claims(struct history *h, const struct command *c, const struct 
         struct command op;
 
         command_ops_next(&c->ops, &at, &op);
-        if (v->results->at[i].created) {
+        if (op.op == COMMAND_PUT && v->results->at[i].created) {
             model_claims_end_all(&h->claims, &op);
         }
     }
@@ -386,12 +390,13 @@ static struct verdict apply_any(struct history *h, const struct command *c)
     if (command_locks(c->op)) {
         return model_locks_apply(h, c);
     }
-    v.err = c->op != COMMAND_BATCH ? model_nodes_judge(&h->nodes, c) : ERR_OK;
+    v.err = !command_is_batch(c->op) ? model_nodes_judge(&h->nodes, c) : ERR_OK;
     if (v.err != ERR_OK) {
         return v;
     }
     switch (c->op) {
     case COMMAND_BATCH:
+    case COMMAND_VALUES:
         v = apply_batch(h, c);
         end_claims(h, c, &v);
         return v;
@@ -518,7 +523,7 @@ static void apply_raise(struct history *h, const struct command *c)
         now.owner.revision = h->revision;
         if (is_locked(h, i)) {
             change(h, &h->names[i], false, (struct owner){0});
-        } else if (now.held) {
+        } else if (now.held && !model_values_is_shadow(h->names[i].env_id)) {
             change(h, &h->names[i], true, now.owner);
         }
     }

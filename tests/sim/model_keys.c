@@ -54,7 +54,7 @@ static struct model_owner owner_of(const struct model_keys *k, const struct comm
     struct command first = *c;
     size_t at = 0;
 
-    if (k->scoped && c->op == COMMAND_BATCH) {
+    if (k->scoped && command_is_batch(c->op)) {
         command_ops_next(&c->ops, &at, &first);
     } else if (k->scoped && command_claims(c->op) && c->op != COMMAND_CLAIM) {
         return (struct model_owner){MODEL_CLAIMS, 0};

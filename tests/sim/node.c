@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "identity.h"
+#include "model_values.h"
 #include "roster.h"
 #include "world.h"
 
@@ -361,6 +362,7 @@ static void configure(struct node *n, struct core_config *config, uint64_t *memb
         .consensus = {.id = n->id,
                       .election_timeout_ms = w->tuning.election_timeout_ms,
                       .heartbeat_ms = w->tuning.heartbeat_ms,
+                      .values_bytes_max = MODEL_VALUES_QUOTA,
                       .snapshot_threshold = w->tuning.snapshot_threshold,
                       .snapshot_trailing = w->tuning.snapshot_trailing,
                       .log_bytes_max = w->tuning.log_bytes_max,

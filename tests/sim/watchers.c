@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "cursor.h"
 #include "model.h"
+#include "model_values.h"
 #include "node.h"
 #include "registry.h"
 #include "world.h"
@@ -134,6 +135,9 @@ static bool apply(struct watcher *x, const struct cursor_change *change)
     if (change->put) {
         r->owner = change->entry.owner;
     }
+    if (model_values_is_shadow(r->env_id)) {
+        return true; /* such a change does not say what was before it */
+    }
     return follows && (change->put || change->has_previous);
 }
 
@@ -186,6 +190,13 @@ static bool on_entry(void *data, const struct entry *e)
     return true;
 }
 
+static bool on_value(void *data, const struct value *v)
+{
+    const struct entry e = model_values_entry(v);
+
+    return on_entry(data, &e);
+}
+
 /* Fills the table with the current entries, because the replica no longer has the missed changes.
  * */
 static void start_anew(struct world *w, struct watcher *x, const struct fsm *f)
@@ -200,6 +211,9 @@ static void start_anew(struct world *w, struct watcher *x, const struct fsm *f)
     w->seen[SEEN_WATCH_RESET] += x->began;
     clear(x);
     registry_view_walk(view, on_entry, x);
+    for (uint64_t env_id = 1; env_id <= 2; env_id++) {
+        registry_view_walk_values(view, &(struct registry_range){.env_id = env_id}, on_value, x);
+    }
     registry_view_free(view);
     x->revision = registry_revision(f->registry);
     x->mark = registry_marks_current(f->registry);

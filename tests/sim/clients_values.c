@@ -1,0 +1,124 @@
+#include "clients_values.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "clients.h"
+#include "model.h"
+#include "model_values.h"
+#include "node.h"
+#include "world.h"
+
+enum { KEYS = 8, SIZE_LIMIT = 300, RECENT_HOLDERS = 20 };
+
+/* The keys are also used as names. */
+static struct command choose_key(struct world *w, struct client_call *c)
+{
+    const unsigned which = (unsigned)rng_below(&w->rng, KEYS);
+    const int len = snprintf(c->name, sizeof c->name, "name/%u", which);
+
+    return (struct command){.env_id = 1 + which % 2, .name = c->name, .name_len = (size_t)len};
+}
+
+/* Takes the token of a recent holder, whether or not it still has the lock. */
+static bool add_guard(struct world *w, struct client_call *c)
+{
+    const size_t skipped = (size_t)rng_below(&w->rng, RECENT_HOLDERS);
+
+    for (size_t i = w->holders.count - MIN(skipped, w->holders.count); i > 0; i--) {
+        const struct holder *t = &w->holders.rows[i - 1];
+        struct command op = model_name_command(&w->history, t->name);
+
+        if (t->granted != 0) {
+            op.op = COMMAND_GUARD;
+            op.flags = COMMAND_IF_REVISION;
+            op.if_revision = t->granted;
+            command_ops_add(&c->ops, &op);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void choose_condition(struct world *w, struct command *op)
+{
+    struct command shadow = *op;
+
+    shadow.env_id = model_values_shadow(op->env_id);
+    if (rng_chance(&w->rng, 200)) {
+        op->flags = COMMAND_IF_REVISION;
+        op->if_revision = model_state_at(&w->history, &shadow, w->history.seen_revision).revision;
+    } else if (op->op != COMMAND_UNSET && rng_chance(&w->rng, 100)) {
+        op->flags = COMMAND_IF_ABSENT;
+    }
+}
+
+static void add_operation(struct world *w, struct client_call *c)
+{
+    const uint64_t chance = rng_below(&w->rng, 100);
+    struct command op = choose_key(w, c);
+    uint8_t bytes[SIZE_LIMIT];
+
+    if (chance < 60) {
+        memset(bytes, (int)rng_below(&w->rng, 256), sizeof bytes);
+        op.op = COMMAND_SET;
+        op.value = (struct command_value){bytes, (size_t)rng_below(&w->rng, sizeof bytes)};
+    } else if (chance < 75) {
+        op.op = COMMAND_UNSET;
+    } else if (chance < 85) {
+        op.op = COMMAND_CHECK;
+    } else {
+        op.op = COMMAND_PUT;
+        op.node_id = 1 + rng_below(&w->rng, 5);
+        op.process_id = ++w->clients.last_process;
+    }
+    choose_condition(w, &op);
+    command_ops_add(&c->ops, &op);
+}
+
+void clients_values_fill_write(struct client_call *c)
+{
+    struct world *w = c->node->world;
+    unsigned count = 0;
+
+    if (rng_chance(&w->rng, 500) && add_guard(w, c)) {
+        count++;
+    }
+    for (uint64_t left = 1 + rng_below(&w->rng, 3); left > 0; left--) {
+        add_operation(w, c);
+        count++;
+    }
+    c->request.command = (struct command){
+        .op = COMMAND_VALUES, .env_id = 1, .ops = {c->ops.data, c->ops.len, count}};
+}
+
+void clients_values_fill_read(struct client_call *c)
+{
+    struct service_request *r = &c->request;
+
+    r->op = SERVICE_VALUES;
+    r->command = choose_key(c->node->world, c);
+    r->list = (struct service_list){.prefix = c->name,
+                                    .prefix_len = r->command.name_len,
+                                    .is_exact = true,
+                                    .bytes_max = SERVICE_VALUE_BYTES_MAX,
+                                    .limit = 1};
+}
+
+void clients_values_judge_read(const struct client_call *c)
+{
+    struct world *w = c->node->world;
+    const struct service_request *r = &c->request;
+    struct command shadow = r->command;
+    struct entry found;
+
+    shadow.env_id = model_values_shadow(shadow.env_id);
+    if (r->values->count == 0) {
+        history_read(&w->history, &shadow, NULL, r->revision);
+        return;
+    }
+    w->seen[SEEN_VALUE_READ]++;
+    found = model_values_entry(&r->values->at[0]);
+    history_read(&w->history, &shadow, &found.owner, r->revision);
+}
