@@ -31,6 +31,7 @@
 //	              those that lead; operator.go: what is done to them
 //	locks.go      a run with only these candidates, of all clients; candidate/ has
 //	              the programs in Go and Python; lunatic.go: a real node
+//	values.go     a run with holders that write checkpoints, also after a freeze
 //	history.go    the operations of all clients
 //	model.go      the registry as a state machine, for porcupine
 //	judge*.go     the checks
@@ -70,6 +71,7 @@ type options struct {
 	applications string
 	candidates   string
 	locks        bool
+	values       bool
 	replicas     int
 	seconds      int
 	seed         int64
@@ -107,6 +109,7 @@ func parse() *options {
 		"the absolute path of the programs of tests/chaos/candidate/build, for --locks and --self-test")
 	flag.BoolVar(&o.locks, "locks", false,
 		"only run candidates of all clients, and an operator who also restores backups")
+	flag.BoolVar(&o.values, "values", false, "only run holders that write guarded checkpoints")
 	flag.IntVar(&o.replicas, "replicas", 3, "3 or 5")
 	flag.IntVar(&o.seconds, "seconds", 25, "how long faults happen")
 	flag.Int64Var(&o.seed, "seed", 0,
@@ -234,7 +237,7 @@ func runNamespaced(o *options, extra ...string) (int, error) {
 	args := []string{"--inside", "--netns=yes", "--bin", o.bin, "--dir", o.dir,
 		"--released=" + o.released, "--mirror=" + o.mirror, "--applications=" + o.applications,
 		"--candidates=" + o.candidates, "--locks=" + strconv.FormatBool(o.locks),
-		"--lockless=" + strconv.FormatBool(o.lockless),
+		"--lockless=" + strconv.FormatBool(o.lockless), "--values=" + strconv.FormatBool(o.values),
 		"--replicas", strconv.Itoa(o.replicas), "--seconds", strconv.Itoa(o.seconds),
 		"--seed", strconv.FormatInt(o.seed, 10), "--faults", o.faults,
 		"--self-test=" + strconv.FormatBool(o.selfTest), "--links=" + strconv.FormatBool(o.links),

@@ -136,7 +136,7 @@ func (r *run) possible(kinds []*fault) []*fault {
 func (r *run) prepare(kinds []*fault) error {
 	rng := rand.New(rand.NewSource(r.o.seed))
 	thresholds := []int{32, 100, 400, 2000}
-	if r.o.locks {
+	if r.o.locks || r.o.values {
 		thresholds = thresholds[:2] // such a run has only some hundred entries
 	}
 	r.snapshotThreshold = thresholds[rng.Intn(len(thresholds))]
@@ -200,6 +200,9 @@ func (r *run) phases(ctx context.Context, kinds []*fault) error {
 	r.noteDisturbance(0, r.history.now())
 	if r.o.locks {
 		return r.lockPhases(ctx, kinds)
+	}
+	if r.o.values {
+		return r.valuePhases(ctx, kinds)
 	}
 	if r.o.mirror != "" {
 		if err := r.startMirror(); err != nil {
@@ -319,7 +322,9 @@ func (r *run) conclude(kinds []*fault) {
 	if r.linkCut != nil && r.linkCut.end > 0 {
 		r.o.scenario.judge(r, r.linkCut)
 	}
-	if !r.o.locks {
+	if r.o.values {
+		r.judgeShardCoverage()
+	} else if !r.o.locks {
 		r.judgeCoverage()
 	}
 	v := judge(r.history.ops, r.end, r.o.dir)
@@ -448,6 +453,8 @@ func (r *run) summary() string {
 	text += listCounts(r.nemesis.struck)
 	if r.o.locks {
 		text += r.end.Applications.summary()
+	} else if r.o.values {
+		text += r.summaryOfShards()
 	} else {
 		text += r.summaryOfRequests()
 	}

@@ -31,6 +31,7 @@ const (
 	deafLeaders      plant = "deaf-leaders"       // a leader does not notice that its name is gone
 	loyalWatchers    plant = "loyal-watchers"     // a watcher stays with its replica
 	earlyGrant       plant = "early-grant"        // a lock whose name is removed passes on without a release
+	missingGuard     plant = "missing-guard"      // the guard of a write is ignored
 )
 
 // plants has all simulated bugs, with the kinds of findings that the judge has to
@@ -43,6 +44,7 @@ var plants = map[plant][]string{
 	earlyExpiry: {"linearizability"},
 	lateExpiry:  {"lease"}, lostEvents: {"watch"}, staleMirrors: {"real-time"},
 	deafLeaders: {"loss"}, loyalWatchers: {"behind"}, earlyGrant: {"overlap"},
+	missingGuard: {"checkpoint"},
 }
 
 const (
@@ -195,6 +197,7 @@ func selfTest(ctx context.Context, o *options) int {
 		{halfBatches + "+" + lateExpiry + "+" + lostEvents, "none", 4},
 		{deafLeaders + "+" + loyalWatchers, "long-pause", 12},
 		{earlyGrant, "none", 6},
+		{missingGuard, "none", 4},
 	}
 	status := exitPass
 	for i, s := range runs {
@@ -218,6 +221,7 @@ func tryPlantedRun(ctx context.Context, o *options, number int, s plantedRun) (b
 		mine := *o
 		mine.plant, mine.faults, mine.seconds = s.plant, s.faults, s.seconds
 		mine.locks = s.plant.has(earlyGrant)
+		mine.values = s.plant.has(missingGuard)
 		mine.seed = o.seed + int64(try)
 		mine.dir = filepath.Join(o.dir, fmt.Sprintf("self-test-%d-%d", number, try))
 		if err := os.MkdirAll(mine.dir, 0o755); err != nil {
