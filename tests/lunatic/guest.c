@@ -36,6 +36,7 @@
 enum {
     NODES_MAX = 64,
     LOOKUPS = 2000,
+    RENEWALS = 100,   /* each one waits for the disks */
     PARAM_BYTES = 17, /* the type, and 16 bytes of value */
     PARAM_I64 = 0x7e,
     SAME = -1, /* the configuration or module of this process */
@@ -302,14 +303,14 @@ static void renew(void)
 {
     struct place place;
 
-    for (uint64_t i = 0; i < LOOKUPS; i++) {
+    for (uint64_t i = 0; i < RENEWALS; i++) {
         registry_put(name, sizeof(name) - 1, node_id(), process_id() + i % 2);
         if (registry_get(name, sizeof(name) - 1, &place.node, &place.process) != 0 ||
             place.process != process_id() + i % 2) {
             print_number("stale ", i);
         }
     }
-    print_number("renewed ", LOOKUPS);
+    print_number("renewed ", RENEWALS);
 }
 
 /* --- Building blocks ------------------------------------------------------------ */
