@@ -41,9 +41,11 @@ LABELS = {
     "shards": "one program takes {shards:,} shards, ms",
     "takeover": "it stops, and a standby has them all, ms",
     "handover": "the same, if it releases each lock, ms",
+    "write": "guarded writes of 1 KiB per second, {workers}",
+    "read": "linearizable reads of 1 KiB per second, {workers}",
 }
 ROWS = (*LABELS, "floor", "scale")
-ONLY_GO = ("handover", "scale")
+ONLY_GO = ("handover", "write", "read", "scale")
 NOT_RATES = ("shards", "takeover", "handover")
 
 

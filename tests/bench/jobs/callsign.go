@@ -37,6 +37,11 @@ func (p callsignProgram) get(name string) error {
 	return err
 }
 
+func (p callsignProgram) read(key string) ([]byte, error) {
+	value, err := p.client.GetValue(ctx, key)
+	return value.Data, err
+}
+
 func (p callsignProgram) register(name string) error {
 	_, err := p.session.Put(ctx, name, 1, callsign.IfAbsent())
 	return err
@@ -75,5 +80,10 @@ func (p callsignProgram) close() {
 }
 
 func (l callsignLock) lost() bool { return l.Context().Err() != nil }
+
+func (l callsignLock) write(key string, data []byte) error {
+	_, err := l.SetValue(ctx, key, data)
+	return err
+}
 
 func (l callsignLock) release() error { return l.Release(ctx) }

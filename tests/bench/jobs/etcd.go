@@ -75,6 +75,14 @@ func (p etcdProgram) get(name string) error {
 	return err
 }
 
+func (p etcdProgram) read(key string) ([]byte, error) {
+	response, err := p.client.Get(ctx, key)
+	if err != nil || response.Count != 1 {
+		return nil, err
+	}
+	return response.Kvs[0].Value, nil
+}
+
 func (p etcdProgram) register(name string) error {
 	free := etcd.Compare(etcd.CreateRevision(name), "=", 0)
 	put := etcd.OpPut(name, "1", etcd.WithLease(p.session.Lease()))
@@ -113,6 +121,15 @@ func (p etcdProgram) watch(ctx context.Context, prefix string, report func(int64
 func (p etcdProgram) close() { p.client.Close() }
 
 func (l etcdLock) lost() bool { return l.session.Ctx().Err() != nil }
+
+func (l etcdLock) write(key string, data []byte) error {
+	put := etcd.OpPut(key, string(data))
+	response, err := l.session.Client().Txn(ctx).If(l.mutex.IsOwner()).Then(put).Commit()
+	if err == nil && !response.Succeeded {
+		return errors.New("the lock is lost")
+	}
+	return err
+}
 
 func (l etcdLock) release() error {
 	return patiently(func() error { return l.mutex.Unlock(ctx) })

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"log"
 	"math"
 	"runtime"
@@ -15,7 +16,7 @@ const (
 	rivals     = 16   // programs that compete for one lock
 )
 
-// ../jobs_client.py has the same jobs, except for the last two.
+// ../jobs_client.py has the same jobs, except for the last four.
 var jobs = map[string]func(start func() program) figures{
 	"one-put":   func(start func() program) figures { return puts(start(), 1) },
 	"put":       func(start func() program) figures { return puts(start(), goroutines) },
@@ -26,6 +27,8 @@ var jobs = map[string]func(start func() program) figures{
 	"shards":    holdShards,
 	"takeover":  func(start func() program) figures { return takeOver(start, stop) },
 	"handover":  func(start func() program) figures { return takeOver(start, releaseEach) },
+	"write":     guardedWrites,
+	"read":      reads,
 	"fleet":     runFleet,
 }
 
@@ -64,6 +67,36 @@ func gets(start func() program) figures {
 		}
 	})
 	return rate(goroutines, func(_, number int) { check(p.get(name(number % names))) })
+}
+
+var checkpoint = bytes.Repeat([]byte("0123456789abcdef"), 64)
+
+// valueKey is the same in each run, so that the runs stay within the quota.
+func valueKey(number int) string {
+	return "/values/" + strconv.Itoa(number%names)
+}
+
+func guardedWrites(start func() program) figures {
+	p := start()
+	held := must(p.lock(name(0)))
+	defer stop(p, []lock{held})
+	return rate(goroutines, func(_, number int) { check(held.write(valueKey(number), checkpoint)) })
+}
+
+func reads(start func() program) figures {
+	p := start()
+	held := must(p.lock(name(0)))
+	defer stop(p, []lock{held})
+	parallel(goroutines, func(worker int) {
+		for number := worker; number < names; number += goroutines {
+			check(held.write(valueKey(number), checkpoint))
+		}
+	})
+	return rate(goroutines, func(_, number int) {
+		if !bytes.Equal(must(p.read(valueKey(number))), checkpoint) {
+			log.Fatal("a value has changed")
+		}
+	})
 }
 
 func registrations(start func() program) figures {

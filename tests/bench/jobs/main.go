@@ -43,6 +43,7 @@ var ctx = context.Background()
 type program interface {
 	put(name string, value int) error
 	get(name string) error
+	read(key string) ([]byte, error)
 	// register adds a name that must be free, and that ends with the session.
 	register(name string) error
 	lock(name string) (lock, error)
@@ -59,6 +60,8 @@ type program interface {
 type lock interface {
 	// lost reports whether the client has given up the lock.
 	lost() bool
+	// write stores a value only if the lock is still held.
+	write(key string, data []byte) error
 	release() error
 }
 
