@@ -5,6 +5,7 @@ import drivers
 import pytest
 import test_faults
 
+import cluster as clusters
 import release
 import sandboxes
 
@@ -24,6 +25,20 @@ def test_calls_and_watches(folder, client):
     with sandboxes.Sandbox(folder, "--secure") as sandbox:
         test_faults.test_names_arrive_unchanged(sandbox, client)
         test_faults.test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client)
+
+
+@pytest.mark.parametrize("client", RELEASED)
+def test_watchers_see_only_the_names_of_mixed_batches(folder, client):
+    with (sandboxes.Sandbox(folder) as sandbox,
+          drivers.Running(client, sandbox.env, folder / "watch", "watch", "w/") as watcher):
+        for number in range(1, 7):
+            if number == 4:
+                sandbox("kill", 1)
+            lines = f"value set w/a x\nput w/a 5 {number}\nvalue remove w/a\nvalue set w/b y\n"
+            done = sandbox.callsign("batch", input=lines)
+            assert done.returncode == 0, done
+            clusters.eventually("it has the name",
+                                lambda n=number: watcher.names() == {"w/a": (5, n)})
 
 
 def test_clients_of_both_versions_elect_and_watch_under_faults(folder, monkeypatch):
