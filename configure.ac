@@ -147,7 +147,7 @@ AM_CONDITIONAL([HARDENED], [test -z "$sanitizers" && test "$enable_coverage" = n
 AM_CONDITIONAL([COVERAGE_ENABLED], [test "$enable_coverage" = yes])
 
 AC_CONFIG_FILES([Makefile])
-AC_CONFIG_FILES([callsign.pc:client/callsign.pc.in])
+AC_CONFIG_FILES([callsign.pc:client/c/callsign.pc.in])
 AC_OUTPUT
 
 AC_MSG_NOTICE([

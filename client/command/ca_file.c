@@ -11,7 +11,7 @@
 
 #include "base/decimal.h"
 #include "base/file.h"
-#include "client/text.h"
+#include "client/c/text.h"
 #include "trust/certify.h"
 
 #define PEM_BEGIN "-----BEGIN CERTIFICATE-----"

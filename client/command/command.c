@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 
 /* --- Failures --------------------------------------------------------------------- */

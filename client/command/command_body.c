@@ -1,7 +1,7 @@
 /* Requests whose JSON response a command reads itself, including paged lists. */
 #include <string.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 
 enum {

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 
 /* Prints the JSON of the replica unchanged. */

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 #include "client/command/print_table.h"
 

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 
 enum {

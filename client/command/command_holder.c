@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 #include "client/command/print_table.h"
 

@@ -26,8 +26,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "client/call.h"
-#include "client/candidate.h"
+#include "client/c/call.h"
+#include "client/c/lock/candidate.h"
 #include "client/command/command.h"
 #include "client/command/command_state.h"
 #include "client/command/reaper.h"

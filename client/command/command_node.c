@@ -3,10 +3,10 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "client/c/keeper/keeper.h"
+#include "client/c/keeper/lease.h"
 #include "client/command/command_state.h"
 #include "client/command/print_table.h"
-#include "client/keeper.h"
-#include "client/lease.h"
 
 static void put_json_number(struct print_table *t, unsigned column, const struct json_doc *doc,
                             unsigned object, const char *name)

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/backup_file.h"
 #include "client/command/command_state.h"
 

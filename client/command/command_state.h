@@ -7,12 +7,12 @@
 #ifndef CALLSIGN_CLIENT_COMMAND_STATE_H
 #define CALLSIGN_CLIENT_COMMAND_STATE_H
 
+#include "client/c/json_doc.h"
+#include "client/c/text.h"
 #include "client/callsign.h"
 #include "client/command/options.h"
 #include "client/command/print.h"
 #include "client/command/progress.h"
-#include "client/json_doc.h"
-#include "client/text.h"
 
 struct command_state {
     struct callsign *c;

@@ -4,7 +4,7 @@
 
 #include "base/decimal.h"
 #include "base/utf8.h"
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 #include "client/command/print_table.h"
 

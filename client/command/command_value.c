@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/decimal.h"
-#include "client/base64.h"
-#include "client/call.h"
+#include "client/c/base64.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 
 enum { PATH_BYTES_MAX = 8192 };

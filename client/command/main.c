@@ -17,7 +17,9 @@
 
 #include "base/redact.h"
 #include "base/standard.h"
-#include "client/call.h"
+#include "client/c/call.h"
+#include "client/c/token_file.h"
+#include "client/c/trouble.h"
 #include "client/callsign.h"
 #include "client/command/ca_file.h"
 #include "client/command/command.h"
@@ -26,8 +28,6 @@
 #include "client/command/sandbox/sandbox.h"
 #include "client/command/settings.h"
 #include "client/command/shell.h"
-#include "client/token_file.h"
-#include "client/trouble.h"
 
 static bool wants_colors(const struct options *o)
 {

@@ -8,8 +8,8 @@
 
 #include "base/decimal.h"
 #include "base/redact.h"
+#include "client/c/text.h"
 #include "client/command/options_suggest.h"
-#include "client/text.h"
 
 enum {
     TIMEOUT_DEFAULT_MS = 5000,

@@ -3,9 +3,9 @@
 #include <strings.h>
 
 #include "base/decimal.h"
+#include "client/c/mark.h"
+#include "client/c/text.h"
 #include "client/command/options.h"
-#include "client/mark.h"
-#include "client/text.h"
 
 enum { TIMEOUT_MAX_MS = 3600000 };
 

@@ -6,12 +6,12 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/base64.h"
-#include "client/call.h"
+#include "client/c/base64.h"
+#include "client/c/call.h"
+#include "client/c/mark.h"
+#include "client/c/text.h"
 #include "client/callsign.h"
 #include "client/command/print_table.h"
-#include "client/mark.h"
-#include "client/text.h"
 
 #define BOLD   "\x1b[1m"
 #define RED    "\x1b[31m"

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <sys/param.h>
 
-#include "client/text.h"
+#include "client/c/text.h"
 
 void print_table_begin(struct print_table *t, const char *const *headings)
 {

@@ -1,6 +1,6 @@
 /*
  * json_token.h - the one reader of JSON (RFC 8259). http/json.c uses it to read requests into
- * structs, client/json_doc.c to read responses into an array.
+ * structs, client/c/json_doc.c to read responses into an array.
  *
  * Invariants of a text that json_scan_start(), json_scan_value() and json_scan_end() accepted
  *   1. It is one JSON value in well-formed UTF-8, without trailing text. A leading byte order mark

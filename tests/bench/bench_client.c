@@ -14,9 +14,9 @@
 #include <sys/socket.h>
 #include <time.h>
 
+#include "client/c/net/channel.h"
+#include "client/c/net/connection.h"
 #include "client/callsign.h"
-#include "client/net/channel.h"
-#include "client/net/connection.h"
 
 #define NAME "my_app::Counter/lunatic::serializer::bincode::Bincode/ProcessRef/hello"
 

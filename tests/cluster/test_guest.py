@@ -1,5 +1,5 @@
 """Real WebAssembly guests use the registry functions for lunatic, in two engines: compiled to C by
-wasm2c, and in the interpreter of wabt. client/guest.c runs under ASan."""
+wasm2c, and in the interpreter of wabt. client/c/guest.c runs under ASan."""
 
 import pathlib
 import shutil
@@ -57,7 +57,7 @@ def hosts(tmp_path_factory):
     build("clang", "--target=wasm32", "-O2", "-ffreestanding", "-nostdlib", "-Wl,--no-entry",
           "-Wall", "-Wextra", "-Werror", GUEST / "guest.c", "-o", wasm)
     build("wasm2c", wasm, "-n", "guest", "-o", "guest_wasm.c")
-    ours = [clusters.TOP / "client" / "guest.c", clusters.TOP / "client" / "text.c",
+    ours = [clusters.TOP / "client/c/guest.c", clusters.TOP / "client/c/text.c",
             clusters.TOP / "src" / "base" / "utf8.c", GUEST / "host.c"]
     objects = [compiled("gcc", source) for source in ours]
     version = f"-DWABT_{wabt_version().replace('.', '_')}"

@@ -26,9 +26,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
+#include "client/c/net/channel.h"
 #include "client/callsign.h"
-#include "client/net/channel.h"
 
 enum {
     DOCTOR_LOOKS_MAX = CALLSIGN_ENDPOINTS_MAX + CALLSIGN_MEMBERS_MAX,

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/doctor/doctor.h"
 
 static const char *const metric_names[DOCTOR_METRICS_N] = {

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/c/net/loopback.h"
 #include "client/command/doctor/doctor.h"
-#include "client/net/loopback.h"
 
 #define DATA      "/var/lib/callsignd/data"
 #define HTTP      "/etc/callsignd/http"

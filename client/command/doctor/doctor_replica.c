@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/c/net/loopback.h"
 #include "client/command/doctor/doctor.h"
-#include "client/net/loopback.h"
 
 enum {
     NAMES_N = 4,

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "base/decimal.h"
+#include "client/c/net/loopback.h"
 #include "client/command/doctor/doctor.h"
-#include "client/net/loopback.h"
 
 /* The commands of each job. "@" stands for the directory of a local cluster, and "#" for the id of
  * the replica. */

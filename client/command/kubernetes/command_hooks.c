@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/command/command_state.h"
 #include "client/command/kubernetes/kube_seed.h"
 

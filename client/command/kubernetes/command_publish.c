@@ -16,10 +16,10 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "base/file.h"
-#include "client/call.h"
+#include "client/c/call.h"
+#include "client/c/token_file.h"
 #include "client/command/command_state.h"
 #include "client/command/kubernetes/kube_seed.h"
-#include "client/token_file.h"
 
 #define DATA_DIR "data/" /* in the volume */
 

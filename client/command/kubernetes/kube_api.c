@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/call.h"
-#include "client/token_file.h"
+#include "client/c/call.h"
+#include "client/c/token_file.h"
 
 #define ACCOUNT_DIR "/var/run/secrets/kubernetes.io/serviceaccount/"
 

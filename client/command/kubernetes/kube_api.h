@@ -9,9 +9,9 @@
 #ifndef CALLSIGN_CLIENT_COMMAND_KUBE_API_H
 #define CALLSIGN_CLIENT_COMMAND_KUBE_API_H
 
+#include "client/c/json_doc.h"
+#include "client/c/text.h"
 #include "client/callsign.h"
-#include "client/json_doc.h"
-#include "client/text.h"
 
 enum { KUBE_API_NAME_MAX = 254, KUBE_API_BYTES_MAX = 2 << 20 };
 

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/decimal.h"
-#include "client/base64.h"
-#include "client/call.h"
+#include "client/c/base64.h"
+#include "client/c/call.h"
 
 #define APPLY "Content-Type: application/apply-patch+yaml"
 #define MERGE "Content-Type: application/merge-patch+json"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
 
 #define USED_KEY "used.%s.%s"
 

@@ -12,8 +12,8 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "client/c/text.h"
 #include "client/command/sandbox/sandbox_internal.h"
-#include "client/text.h"
 
 enum { REPLICAS_DEFAULT = 3, TIMEOUT_DEFAULT_S = 30, TIMEOUT_MAX_S = 99999, SEEDS = 1000000 };
 

@@ -12,10 +12,10 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "client/c/text.h"
 #include "client/command/sandbox/port.h"
 #include "client/command/sandbox/proxy.h"
 #include "client/command/sandbox/sandbox_internal.h"
-#include "client/text.h"
 
 enum {
     ASK_MS = 500, /* timeout of a status request to one replica */

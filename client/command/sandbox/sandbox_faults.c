@@ -9,9 +9,9 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "client/c/text.h"
 #include "client/command/sandbox/proxy.h"
 #include "client/command/sandbox/sandbox_internal.h"
-#include "client/text.h"
 
 enum { LATENCY_MAX_MS = 60000, LINE_MAX_BYTES = 256 };
 

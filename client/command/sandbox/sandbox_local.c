@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "base/decimal.h"
+#include "client/c/text.h"
 #include "client/command/sandbox/sandbox_internal.h"
-#include "client/text.h"
 
 enum {
     CONF_MAX = 1 << 16,

@@ -21,10 +21,10 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "client/c/text.h"
 #include "client/command/descendants.h"
 #include "client/command/sandbox/sandbox_internal.h"
 #include "client/command/shell.h"
-#include "client/text.h"
 
 enum {
     WAIT_MS = 5,

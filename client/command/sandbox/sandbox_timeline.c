@@ -13,8 +13,8 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "client/c/text.h"
 #include "client/command/sandbox/sandbox_internal.h"
-#include "client/text.h"
 
 enum {
     LINES_MAX = 10000,

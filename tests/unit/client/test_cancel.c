@@ -1,6 +1,6 @@
 /* The library as a guest in a process: calls can be cancelled, its threads take no signals, and a
  * child of fork() does not disturb its parent. */
-#include "client/cancel.h"
+#include "client/c/cancel.h"
 
 #include <pthread.h>
 #include <sched.h>

@@ -1,4 +1,4 @@
-#include "client/holdings.h"
+#include "client/c/keeper/holdings.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

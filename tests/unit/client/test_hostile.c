@@ -16,8 +16,8 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "client/c/watch.h"
 #include "client/callsign.h"
-#include "client/watch.h"
 #include "scripted_server.h"
 
 enum {

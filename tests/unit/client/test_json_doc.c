@@ -1,4 +1,4 @@
-#include "client/json_doc.h"
+#include "client/c/json_doc.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

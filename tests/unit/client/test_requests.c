@@ -11,9 +11,9 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "client/call.h"
+#include "client/c/call.h"
+#include "client/c/keeper/lease.h"
 #include "client/callsign.h"
-#include "client/lease.h"
 #include "scripted_server.h"
 
 /* A busy machine may delay any answer. SHORT_MS is for writes whose answer is wrong: they are

@@ -1,4 +1,4 @@
-#include "client/text.h"
+#include "client/c/text.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

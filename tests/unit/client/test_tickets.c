@@ -1,5 +1,5 @@
 /* The proof of locks, with orders of responses that real replicas produce only by chance. */
-#include "client/tickets.h"
+#include "client/c/lock/tickets.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

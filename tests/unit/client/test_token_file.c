@@ -1,4 +1,4 @@
-#include "client/token_file.h"
+#include "client/c/token_file.h"
 
 #include <errno.h>
 #include <setjmp.h>

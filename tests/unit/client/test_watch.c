@@ -1,4 +1,4 @@
-#include "client/watch.h"
+#include "client/c/watch.h"
 
 #include <pthread.h>
 #include <sched.h>
@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/callsign.h"
 #include "scripted_server.h"
 

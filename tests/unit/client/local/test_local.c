@@ -1,4 +1,4 @@
-#include "client/local/local.h"
+#include "client/c/local/local.h"
 
 #include <fcntl.h>
 #include <pthread.h>

@@ -3,7 +3,7 @@
  * times. Each call of the library either gives the same result as on a second handle that has
  * memory, or reports the failure and changes nothing.
  */
-#include "client/local/local_state.h"
+#include "client/c/local/local_state.h"
 
 #include <inttypes.h>
 #include <setjmp.h>
@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "client/call.h"
+#include "client/c/call.h"
 #include "client/callsign.h"
 
 enum { POINTS = 200, STEPS = 600, NAMES = 3000, NODES = 40, OPS = CALLSIGN_BATCH_MAX, CLAIMS = 64 };

@@ -2,7 +2,7 @@
  * Random histories of a cluster, seen through a late event stream and late probes. At each moment
  * the copy must have all that it promises: see callsign_mirror_get().
  */
-#include "client/mirror/mirror.h"
+#include "client/c/mirror/mirror.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -12,10 +12,10 @@
 
 #include <cmocka.h>
 
+#include "client/c/mirror/mirror.h"
+#include "client/c/mirror/mirror_probe.h"
+#include "client/c/mirror/mirror_table.h"
 #include "client/callsign.h"
-#include "client/mirror/mirror.h"
-#include "client/mirror/mirror_probe.h"
-#include "client/mirror/mirror_table.h"
 #include "tests/unit/client/scripted_server.h"
 
 enum { ANY_AGE = UINT32_MAX, LONG_MS = 600000 };

@@ -1,5 +1,5 @@
 /* The names of a mirror against a plain array, and with readers in other threads. */
-#include "client/mirror/mirror_store.h"
+#include "client/c/mirror/mirror_store.h"
 
 #include <pthread.h>
 #include <setjmp.h>

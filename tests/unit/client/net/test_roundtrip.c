@@ -1,5 +1,5 @@
 /* Tests that need access to both ends of the connection. */
-#include "client/net/roundtrip.h"
+#include "client/c/net/roundtrip.h"
 
 #include <arpa/inet.h>
 #include <poll.h>
@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "client/net/channel.h"
+#include "client/c/net/channel.h"
 #include "tests/unit/client/scripted_server.h"
 
 enum {

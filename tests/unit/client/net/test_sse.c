@@ -1,4 +1,4 @@
-#include "client/net/sse.h"
+#include "client/c/net/sse.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "client/net/transport.h"
+#include "client/c/net/transport.h"
 
 #include <arpa/inet.h>
 #include <sched.h>

@@ -1,0 +1,224 @@
+#include <stdio.h>
+#include <string.h>
+
+#include "client/c/base64.h"
+#include "client/c/call.h"
+#include "client/c/local/local.h"
+#include "client/callsign.h"
+
+enum { OP_RESERVED_N = 2, BATCH_RESERVED_N = 3 };
+
+static bool is_of_value(const struct callsign_op *op)
+{
+    return op->kind >= CALLSIGN_OP_SET && op->kind <= CALLSIGN_OP_CHECK;
+}
+
+static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
+{
+    for (unsigned i = 0; i < OP_RESERVED_N; i++) {
+        if (op->reserved[i] != 0) {
+            return false;
+        }
+    }
+    if (incarnation != 0 && op->kind != CALLSIGN_OP_PUT && !op->has_if_owner) {
+        return false;
+    }
+    if (op->kind != CALLSIGN_OP_SET && (op->value != NULL || op->value_size != 0)) {
+        return false;
+    }
+    switch (op->kind) {
+    case CALLSIGN_OP_UNSET:
+    case CALLSIGN_OP_GUARD:
+        return !op->has_if_owner && !op->if_absent;
+    case CALLSIGN_OP_SET:
+    case CALLSIGN_OP_CHECK:
+    case CALLSIGN_OP_PUT:
+        return !op->has_if_owner && !(op->if_absent && op->has_if_revision);
+    case CALLSIGN_OP_REMOVE:
+    case CALLSIGN_OP_GET:
+        return !op->if_absent;
+    }
+    return false;
+}
+
+static bool check(const struct callsign *c, const struct callsign_batch *batch,
+                  struct callsign_answer *a)
+{
+    if (!call_check(c, a, batch->reserved, BATCH_RESERVED_N)) {
+        return false;
+    }
+    if (batch->ops_count == 0 || batch->ops_count > CALLSIGN_BATCH_MAX) {
+        (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
+                          "a batch must have 1 to 128 operations");
+        return false;
+    }
+    for (size_t i = 0; i < batch->ops_count; i++) {
+        char message[CALLSIGN_MESSAGE_MAX];
+
+        if (!call_check_name(a, batch->ops[i].name)) {
+            return false;
+        }
+        if (!is_well_formed(&batch->ops[i], batch->incarnation)) {
+            (void)snprintf(message, sizeof(message), "operation %zu does not take these conditions",
+                           i);
+            (void)call_finish(a, CALLSIGN_INVALID, "bad_request", message);
+            return false;
+        }
+        if (batch->ops[i].value_size > CALLSIGN_VALUE_MAX) {
+            (void)call_finish(a, CALLSIGN_INVALID, "body_too_large",
+                              "a value has up to 32768 bytes");
+            return false;
+        }
+        if (c->local != NULL && batch->ops[i].kind >= CALLSIGN_OP_SET) {
+            (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
+                              "local mode has no values and no locks");
+            return false;
+        }
+    }
+    return true;
+}
+
+static void put_op(struct text_buf *body, const struct callsign_op *op)
+{
+    static const char *const kinds[] = {
+        [CALLSIGN_OP_PUT] = "put",     [CALLSIGN_OP_REMOVE] = "remove",
+        [CALLSIGN_OP_GET] = "get",     [CALLSIGN_OP_SET] = "set",
+        [CALLSIGN_OP_UNSET] = "unset", [CALLSIGN_OP_CHECK] = "check",
+        [CALLSIGN_OP_GUARD] = "guard"};
+
+    text_put_string(body, "{\"op\":\"");
+    text_put_string(body, kinds[op->kind]);
+    text_put_string(body, is_of_value(op) ? "\",\"key\":" : "\",\"name\":");
+    text_put_json(body, op->name);
+    call_put_number(body, ",\"env_id\":", op->env_id);
+    if (op->kind == CALLSIGN_OP_PUT || op->has_if_owner) {
+        call_put_number(body, ",\"node_id\":", op->node_id);
+        call_put_number(body, ",\"process_id\":", op->process_id);
+    }
+    if (op->if_absent) {
+        text_put_string(body, ",\"if_absent\":true");
+    }
+    if (op->kind == CALLSIGN_OP_SET) {
+        text_put_string(body, ",\"value\":\"");
+        base64_put(body, op->value, op->value_size);
+        text_put_string(body, "\"");
+    }
+    if (op->kind == CALLSIGN_OP_GUARD) {
+        call_put_number(body, ",\"token\":", op->if_revision);
+    } else if (op->has_if_revision) {
+        call_put_number(body, ",\"if_revision\":", op->if_revision);
+    }
+    text_put_string(body, "}");
+}
+
+/* Reads the result of `op`: an entry with its name, or "not found". */
+static bool parse_result(const struct json_doc *doc, unsigned node, const struct callsign_op *op,
+                         struct callsign_op_result *ret_result)
+{
+    struct callsign_op_result *r = ret_result;
+    uint64_t status = 0;
+
+    if (!json_doc_u64(doc, node, "status", &status)) {
+        return false;
+    }
+    r->created = status == 201;
+    r->has_entry = status != 404;
+    if (status == 404) {
+        r->result = CALLSIGN_NOT_FOUND;
+        return op->kind != CALLSIGN_OP_PUT;
+    }
+    r->result = CALLSIGN_DONE;
+    if (is_of_value(op)) {
+        r->entry = (struct callsign_entry){.env_id = op->env_id};
+        (void)text_copy(r->entry.name, sizeof(r->entry.name), op->name, strlen(op->name));
+        return json_doc_u64(doc, node, "revision", &r->entry.revision);
+    }
+    return (status == 200 || status == 201) &&
+           call_parse_named(doc, json_doc_member(doc, node, "entry"), op->env_id, op->name,
+                            &r->entry);
+}
+
+/* Whether there is a valid result for each operation. ret_results may be NULL. */
+static bool parse_results(const struct json_doc *doc, const struct callsign_batch *batch,
+                          struct callsign_op_result *ret_results)
+{
+    unsigned results = json_doc_member(doc, 0, "results");
+    struct callsign_op_result seen;
+    size_t n = 0;
+
+    for (unsigned i = json_doc_first(doc, results); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, results, i)) {
+        struct callsign_op_result *result = &seen;
+
+        if (n == batch->ops_count) {
+            return false;
+        }
+        if (ret_results != NULL) {
+            result = &ret_results[n];
+        }
+        if (!parse_result(doc, i, &batch->ops[n], result)) {
+            return false;
+        }
+        n++;
+    }
+    return n == batch->ops_count;
+}
+
+static bool take(struct call *call, const void *data)
+{
+    return parse_results(&call->from->doc, data, NULL);
+}
+
+/* Reads the index of the refused operation. A refusal without one is not from callsign. */
+static void take_refusal(const struct call *call, size_t count, size_t *ret_index)
+{
+    const struct json_doc *doc = &call->from->doc;
+    struct callsign_answer *a = call->answer;
+    uint64_t index = 0;
+    char reason[CALLSIGN_CODE_MAX];
+
+    if (json_doc_string(doc, 0, "reason", reason, sizeof(reason))) {
+        (void)snprintf(a->message, sizeof(a->message), "%s; nothing of the batch was applied",
+                       reason);
+    }
+    if (json_doc_u64(doc, 0, "index", &index) && index < count) {
+        *ret_index = (size_t)index;
+    } else {
+        a->has_entry = false;
+        (void)call_finish(a, CALLSIGN_FAILED, "bad_answer",
+                          "the batch was refused, but the response names no operation");
+    }
+}
+
+enum callsign_result callsign_batch(struct callsign *c, const struct callsign_batch *batch,
+                                    struct callsign_op_result *ret_results,
+                                    size_t *ret_refused_index, struct callsign_answer *ret_answer)
+{
+    struct call call;
+
+    if (!check(c, batch, ret_answer)) {
+        return ret_answer->result;
+    }
+    if (c->local != NULL) {
+        return local_batch(c->local, batch, ret_results, ret_refused_index, ret_answer);
+    }
+    if (!call_begin(&call, c, batch->timeout_ms, ret_answer)) {
+        return ret_answer->result;
+    }
+    text_put_string(call.target, "/api/batch");
+    call_put_incarnation(call.target, batch->incarnation);
+    text_put_string(call.body, "{\"ops\":[");
+    for (size_t i = 0; i < batch->ops_count; i++) {
+        if (i > 0) {
+            text_put_string(call.body, ",");
+        }
+        put_op(call.body, &batch->ops[i]);
+    }
+    text_put_string(call.body, "]}");
+    if (call_send(&call, "POST", TRANSPORT_KEYED, take, batch) == CALLSIGN_DONE) {
+        (void)parse_results(&call.from->doc, batch, ret_results);
+    } else if (ret_answer->result == CALLSIGN_REFUSED) {
+        take_refusal(&call, batch->ops_count, ret_refused_index);
+    }
+    return call_end(&call);
+}

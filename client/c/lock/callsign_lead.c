@@ -1,0 +1,183 @@
+/*
+ * Leaders: a node with one lock (candidate.h, locker.h). Removing the node releases the lock.
+ *
+ * If the cluster has no locks, the rest of the call does without them (lockless.h).
+ */
+#include <string.h>
+
+#include "base/clock.h"
+#include "client/c/lock/candidate.h"
+#include "client/c/lock/locker.h"
+#include "client/c/lock/lockless.h"
+
+enum { RESERVED_N = 4 };
+
+uint64_t callsign_lead_left_ms(const struct callsign_leadership *l)
+{
+    uint64_t left_ms;
+
+    if (l->lock != NULL) {
+        left_ms = locker_left_ms(l->lock);
+    } else {
+        left_ms = callsign_keeper_left_ms(l->keeper);
+    }
+    if (atomic_load(&l->stage) == CANDIDATE_LOST) {
+        return 0;
+    }
+    return left_ms;
+}
+
+enum callsign_loss callsign_lead_loss(const struct callsign_leadership *l)
+{
+    enum callsign_loss loss;
+
+    if (l->lock != NULL) {
+        return locker_loss(l->lock);
+    }
+    if (callsign_lead_left_ms(l) > 0) {
+        return CALLSIGN_LOSS_NONE;
+    }
+    loss = atomic_load(&l->loss);
+    if (loss != CALLSIGN_LOSS_NONE) {
+        return loss;
+    }
+    /* The keeper has not reported it yet. */
+    if (atomic_load(&l->keeper->end_ms) == 0) {
+        return CALLSIGN_LOSS_LEASE_ENDED;
+    }
+    return CALLSIGN_LOSS_NO_PROOF;
+}
+
+uint64_t callsign_lead_token(const struct callsign_leadership *l)
+{
+    return atomic_load(&l->token);
+}
+
+static void on_lock_lost(void *data, struct callsign_lock *lock)
+{
+    candidate_lose(data, locker_loss(lock));
+}
+
+/* Called with the mutex of the locker. The thread of the candidate does not use what
+ * candidate_note() changes until the keeper is stopped. */
+static void on_lock_answer(void *data, const struct callsign_answer *a)
+{
+    struct callsign_leadership *l = data;
+
+    if (callsign_lead_token(l) == 0 && !lock_call_is_unsupported(a)) {
+        candidate_note(l->candidate, a);
+    }
+}
+
+/* Waits for the lock. Returns false if this node cannot lead, and writes the reason to `a`. */
+static bool take_lock(struct callsign_leadership *l, struct callsign_answer *a)
+{
+    struct candidate *k = l->candidate;
+    const struct callsign_locking locking = {
+        .env_id = k->lead.env_id, .name = k->lead.name, .on_lost = on_lock_lost, .data = l};
+    struct locker_options options = {.locking = &locking, .is_single = true, .cancel = k->c.cancel};
+
+    locker_keep_quiet(l->keeper->locker, k->past.quiet_ms);
+    for (size_t failures = 0;; failures++) {
+        const uint64_t now_ms = clock_now_ms();
+        const bool is_first = k->c.until_ms == 0;
+
+        options.first_ms = 0;
+        if (is_first) {
+            options.first_ms = now_ms + k->c.timeout_ms;
+        }
+        options.is_try = is_first && (k->lead.wait_ms == 1 || now_ms >= k->until_ms);
+        options.until_ms = options.is_try ? options.first_ms : k->until_ms;
+        memset(a, 0, sizeof(*a));
+        if (locker_take(l->keeper->locker, &options, &l->lock, a) == CALLSIGN_DONE) {
+            l->process_id = a->entry.process_id;
+            atomic_store(&l->token, locker_token(l->lock));
+            return true;
+        }
+        if (strcmp(a->code, "too_many_locks") != 0 ||
+            !candidate_pause(k, transport_pause_ms(failures))) {
+            return false;
+        }
+    }
+}
+
+/* Adds the entry to the refusal of a candidate that has waited in the queue. */
+static void find_holder(struct candidate *k, struct callsign_answer *a)
+{
+    const struct callsign_get get = {.env_id = k->lead.env_id, .name = k->lead.name};
+    struct callsign c = call_detach(&k->c, k->c.cancel);
+    struct callsign_answer holder;
+
+    c.until_ms = clock_now_ms() + CANDIDATE_WITHDRAW_MS;
+    if (callsign_get(&c, &get, &holder) == CALLSIGN_DONE) {
+        a->has_entry = true;
+        a->entry = holder.entry;
+    } else if (holder.result == CALLSIGN_NOT_FOUND) {
+        (void)call_finish(a, CALLSIGN_REFUSED, "name_taken",
+                          "the last holder may still be working");
+    }
+}
+
+static bool try_with_lock(struct candidate *k, void *data, struct callsign_answer *a)
+{
+    const struct keeper_owner owner = {.on_lock_answer = on_lock_answer};
+    struct callsign_leadership l;
+
+    (void)data;
+    if (!candidate_take_node(k, &owner, &l, a)) {
+        return false;
+    }
+    if (take_lock(&l, a)) {
+        candidate_work(&l, a);
+    }
+    if (a->result != CALLSIGN_DONE) {
+        k->past = locker_past(l.keeper->locker);
+    }
+    candidate_release(&l, a);
+    if (!a->has_entry && strcmp(a->code, "name_taken") == 0) {
+        find_holder(k, a);
+    }
+    return callsign_lead_token(&l) != 0;
+}
+
+enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
+                                   callsign_work_cb work, void *data,
+                                   struct callsign_answer *ret_answer)
+{
+    struct candidate k = {
+        .c = *c,
+        .lead = *lead,
+        .work = work,
+        .data = data,
+        .until_ms = UINT64_MAX,
+    };
+
+    if (lead->wait_ms != 0) {
+        k.until_ms = clock_now_ms() + lead->wait_ms;
+    }
+    if (!call_check(c, ret_answer, lead->reserved, RESERVED_N) ||
+        !call_check_name(ret_answer, lead->name) ||
+        !call_check_timeout(ret_answer, lead->timeout_ms)) {
+        return ret_answer->result;
+    }
+    if (lead->timeout_ms != 0) {
+        k.c.timeout_ms = lead->timeout_ms;
+    }
+    trouble_init(&k.trouble, c->troubles, CALLSIGN_TROUBLE_LEAD, "the candidate for '%.80s'",
+                 lead->name);
+    if (c->local == NULL) {
+        candidate_repeat(&k, try_with_lock, NULL, ret_answer);
+    }
+    if (c->local != NULL || lock_call_is_unsupported(ret_answer)) {
+        lockless_lead(&k, ret_answer);
+    }
+    if (ret_answer->result != CALLSIGN_DONE && ret_answer->result != CALLSIGN_UNKNOWN &&
+        cancel_is_set(c->cancel)) {
+        ret_answer->has_entry = false;
+        return call_finish_cancelled(ret_answer);
+    }
+    if (ret_answer->result != CALLSIGN_DONE) {
+        text_add_cause(ret_answer->message, sizeof(ret_answer->message), k.cause);
+    }
+    return ret_answer->result;
+}

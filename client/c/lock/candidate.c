@@ -1,0 +1,265 @@
+#include "client/c/lock/candidate.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "client/c/keeper/lease.h"
+#include "client/c/lock/locker.h"
+
+/* --- The wait -------------------------------------------------------------------------- */
+
+/* A refused token is retried if it comes from a file, because the file may get a new token. */
+bool candidate_may_retry(const struct candidate *k, const struct callsign_answer *a)
+{
+    if (strcmp(a->code, "unauthorized") == 0) {
+        return k->was_admitted && k->c.waits_for_tokens && transport_follows_token(k->c.transport);
+    }
+    return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
+}
+
+/* A request that failed only because the wait ended is not recorded as the cause. */
+void candidate_note(struct candidate *k, const struct callsign_answer *a)
+{
+    const bool is_decided = callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED;
+    const bool is_over = clock_now_ms() >= k->until_ms || cancel_is_set(k->c.cancel);
+
+    if (is_decided && a->result != CALLSIGN_INVALID) {
+        k->was_admitted = true;
+        k->cause[0] = '\0';
+        trouble_recover(&k->trouble);
+    } else if (!is_over && candidate_may_retry(k, a)) {
+        (void)snprintf(k->cause, sizeof(k->cause), "%s", a->message);
+        trouble_fail(&k->trouble, a->code, a->message);
+    }
+}
+
+bool candidate_history_changed(struct candidate *k, const struct callsign_answer *a)
+{
+    const uint64_t before = k->past.revision;
+
+    if (!a->has_revision) {
+        return false;
+    }
+    k->past.revision = a->revision;
+    if (!lease_is_break(before, a->revision)) {
+        return false;
+    }
+    k->past.quiet_ms = clock_now_ms() + k->lead.ttl_ms;
+    return true;
+}
+
+bool candidate_may_wait(struct candidate *k)
+{
+    k->c.until_ms = k->until_ms;
+    return clock_now_ms() < k->until_ms && !cancel_is_set(k->c.cancel);
+}
+
+bool candidate_pause(struct candidate *k, uint64_t ms)
+{
+    const uint64_t now_ms = clock_now_ms();
+    const uint64_t left_ms = now_ms < k->until_ms ? k->until_ms - now_ms : 0;
+
+    if (!candidate_may_wait(k)) {
+        return false;
+    }
+    (void)cancel_sleep(k->c.cancel, MIN(ms, left_ms));
+    return candidate_may_wait(k);
+}
+
+void candidate_repeat(struct candidate *k, candidate_try_cb try_node, void *data,
+                      struct callsign_answer *a)
+{
+    size_t failures = 0;
+    uint64_t pause_ms;
+
+    do {
+        if (try_node(k, data, a)) {
+            failures = 0;
+            pause_ms = 0;
+        } else {
+            pause_ms = transport_pause_ms(failures++);
+        }
+        if (a->result == CALLSIGN_DONE || (lock_call_is_unsupported(a) && !k->is_lockless)) {
+            return;
+        }
+    } while (candidate_may_retry(k, a) && candidate_pause(k, pause_ms));
+}
+
+/* --- Nodes that were left during an outage ----------------------------------------------- */
+
+/* Records a node for later removal. If all slots are in use, its lease is left to expire. */
+static void remember_node(const struct callsign *c, uint64_t node_id)
+{
+    for (size_t i = 0; i < CALL_LEFTOVERS_MAX; i++) {
+        uint64_t none = 0;
+
+        if (atomic_compare_exchange_strong(&c->leftovers[i], &none, node_id)) {
+            return;
+        }
+    }
+}
+
+/* Returns whether a replica has decided. Otherwise the node is remembered. */
+static bool remove_node(struct callsign *c, uint64_t node_id, uint64_t *ret_removed,
+                        struct callsign_answer *a)
+{
+    (void)callsign_node_remove(c, node_id, ret_removed, a);
+    if (callsign_outcome(a->result) != CALLSIGN_OUTCOME_DECIDED) {
+        remember_node(c, node_id);
+        return false;
+    }
+    return true;
+}
+
+/* Removes the recorded nodes. A new leader of the cluster renews their leases, which would make all
+ * candidates wait for another TTL. */
+static void remove_leftovers(struct callsign *c)
+{
+    for (size_t i = 0; i < CALL_LEFTOVERS_MAX; i++) {
+        const uint64_t node_id = atomic_exchange(&c->leftovers[i], 0);
+        struct callsign_answer a;
+        uint64_t removed;
+
+        if (node_id != 0 && !remove_node(c, node_id, &removed, &a)) {
+            return;
+        }
+    }
+}
+
+/* --- One node ---------------------------------------------------------------------------- */
+
+void candidate_lose(struct callsign_leadership *l, enum callsign_loss loss)
+{
+    const struct candidate *k = l->candidate;
+    enum callsign_loss none = CALLSIGN_LOSS_NONE;
+    enum candidate_stage before;
+
+    (void)atomic_compare_exchange_strong(&l->loss, &none, loss);
+    before = atomic_exchange(&l->stage, CANDIDATE_LOST);
+    if (before == CANDIDATE_WORKS && k->lead.on_lost != NULL) {
+        k->lead.on_lost(k->data);
+    }
+}
+
+bool candidate_give_up(struct callsign_answer *a, const char *why)
+{
+    a->has_entry = false;
+    (void)call_finish(a, CALLSIGN_UNAVAILABLE, "node_down", why);
+    return false;
+}
+
+/* Reports failed heartbeats only during the work. While the candidate waits, its own requests
+ * report the same failures. */
+static void on_health(void *data, const struct callsign_answer *failure)
+{
+    struct callsign_leadership *l = data;
+
+    if (atomic_load(&l->stage) != CANDIDATE_WORKS) {
+        return;
+    }
+    if (failure != NULL) {
+        trouble_fail(&l->trouble, failure->code, failure->message);
+    } else {
+        trouble_recover(&l->trouble);
+    }
+}
+
+bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
+                         struct callsign_leadership *l, struct callsign_answer *a)
+{
+    static const char *const marks[] = {CANDIDATE_ATTRIBUTE, "1", NULL};
+    struct callsign_node node = {.node_id = lease_random_id(),
+                                 .ttl_ms = k->lead.ttl_ms,
+                                 .address = k->lead.address,
+                                 .last_event = CALLSIGN_NODE_EXPIRED};
+    struct keeper_owner own = *owner;
+    struct lease_origin origin;
+
+    *l = (struct callsign_leadership){.candidate = k, .node_id = node.node_id};
+    trouble_init(&l->trouble, k->c.troubles, CALLSIGN_TROUBLE_LEAD, "the leader of '%.80s'",
+                 k->lead.name);
+    cancel_init(&l->ending, NULL);
+    node.attributes = lease_add_origin(&origin, marks);
+    own.on_health = on_health;
+    own.data = l;
+    own.heartbeats = LOCKER_HEARTBEATS_N;
+    own.cancel = &l->ending;
+    if (keeper_start(&k->c, &node, &own, &l->keeper, a) == CALLSIGN_UNKNOWN) {
+        a->result = CALLSIGN_UNAVAILABLE; /* the name is definitely not registered */
+        (void)snprintf(a->code, sizeof(a->code), "unreachable");
+    }
+    candidate_note(k, a);
+    if (a->result != CALLSIGN_DONE) {
+        cancel_fini(&l->ending);
+        return false;
+    }
+    (void)candidate_history_changed(k, a);
+    remove_leftovers(&k->c);
+    return true;
+}
+
+void candidate_work(struct callsign_leadership *l, struct callsign_answer *a)
+{
+    enum candidate_stage stage = CANDIDATE_WAITS;
+
+    if (!atomic_compare_exchange_strong(&l->stage, &stage, CANDIDATE_WORKS)) {
+        (void)candidate_give_up(a, "the name was lost before the work began");
+        return;
+    }
+    l->candidate->work(l->candidate->data, l);
+    atomic_store(&l->stage, CANDIDATE_LOST); /* on_lost is not called any more */
+}
+
+/* Releases the lock explicitly, because older replicas keep a ticket that has outlasted its lease
+ * when the node is removed. */
+static void release_ticket(struct callsign *c, const struct callsign_leadership *l)
+{
+    const struct callsign_lead *lead = &l->candidate->lead;
+    const struct lock_call_item item = {
+        .env_id = lead->env_id, .name = lead->name, .process_id = l->process_id};
+    struct lock_call_batch batch;
+    struct callsign_answer a;
+
+    lock_call_init(&batch, l->node_id, 0);
+    lock_call_add_release(&batch, &item);
+    (void)lock_call_send(c, &batch, NULL, NULL, &a);
+    lock_call_fini(&batch);
+}
+
+void candidate_release(struct callsign_leadership *l, struct callsign_answer *a)
+{
+    struct callsign c = call_detach(&l->candidate->c, NULL);
+    const bool had_lock = l->lock != NULL;
+    struct callsign_answer removal;
+    uint64_t removed = 0;
+
+    if (call_is_inherited(&c)) {
+        return; /* `work` has returned in a child */
+    }
+    cancel_set(&l->ending);
+    if (locker_has_foreign(l->keeper->locker)) {
+        /* Removing the node would release the locks of another program. */
+        (void)callsign_lock_release(l->lock, NULL);
+        callsign_keeper_stop(l->keeper);
+        cancel_fini(&l->ending);
+        return;
+    }
+    if (strcmp(a->code, "node_down") == 0) {
+        callsign_keeper_stop(l->keeper); /* releases a grant that was lost before the work */
+    } else {
+        keeper_abandon(l->keeper);
+    }
+    cancel_fini(&l->ending);
+    (void)callsign_lock_release(l->lock, NULL);
+    if (a->result != CALLSIGN_DONE && c.timeout_ms > CANDIDATE_WITHDRAW_MS) {
+        c.timeout_ms = CANDIDATE_WITHDRAW_MS;
+    }
+    if (remove_node(&c, l->node_id, &removed, &removal) && had_lock && removed == 0) {
+        release_ticket(&c, l);
+    }
+    if (removal.result == CALLSIGN_DONE && a->result == CALLSIGN_UNKNOWN) {
+        (void)candidate_give_up(a, "the registration was not answered, and was withdrawn");
+    }
+}

@@ -1,0 +1,163 @@
+/*
+ * transport.h - sends a request to one replica after the other until one answers, and
+ * reports whether it may have taken effect.
+ *
+ * The first endpoint is that of the leader, if it is known, otherwise the one that answered
+ * last. Sessions have their own (home.h).
+ *
+ * The result of an attempt decides whether the next endpoint is tried:
+ *
+ *     what happened                        READ      REPEATABLE  ONCE
+ *     no connection, or nothing was sent   next      next        next
+ *     503 of a replica, or with its codes  next      next        next
+ *     a 4xx that is not of callsign        next      next        next
+ *     sent, but no complete response       next      next, lost  UNKNOWN
+ *     504, or a 5xx not of callsign        next      next, lost  UNKNOWN
+ *     another response not of callsign     next      next, lost  UNKNOWN
+ *     401 or 403 of a replica              next      next        next
+ *     any other response                   ANSWERED  ANSWERED    ANSWERED
+ *
+ * "lost": the request may have taken effect, or may still. So the outcome is UNKNOWN unless
+ * a later attempt is answered. After the last endpoint, the next round begins with the first
+ * one, after a random pause that grows, until the deadline: an election takes about a
+ * second. If no endpoint could be reached and no request was lost, there is no other round.
+ * Attempts at an endpoint whose host name has several addresses go to one after the other.
+ *
+ * Replicas may have different tokens, so 401 or 403 is the response only if no other replica
+ * accepts the token. If an endpoint is silent, reads and writes with a key are sent to the next one
+ * as well (hedge.h). If TLS fails or the token is refused while its file is being replaced
+ * (credentials.h), there is another round.
+ *
+ * Invariants
+ *   1. A write is sent again only if the first attempt had no effect, or with the
+ *      same Idempotency-Key within TRANSPORT_REPEAT_MS, or if it is idempotent.
+ *   2. A request ends at its deadline, or when it is cancelled.
+ *
+ * Threads: any number. Each call uses its own channel; up to TRANSPORT_IDLE_MAX
+ * channels are kept for later calls, but only two of them for more than 5 s without use.
+ * Memory: that of the channels.
+ */
+#ifndef CALLSIGN_CLIENT_NET_TRANSPORT_H
+#define CALLSIGN_CLIENT_NET_TRANSPORT_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "client/c/net/channel.h"
+
+struct cancel;
+
+enum {
+    TRANSPORT_ENDPOINTS_MAX = 16,
+    TRANSPORT_IDLE_MAX = 64,
+    /* The cluster remembers a key for ten minutes, and the client retries for five. The difference
+     * allows for different clocks and for requests that are still on their way. */
+    TRANSPORT_REPEAT_MS = 300000,
+};
+
+enum transport_kind {
+    TRANSPORT_READ,
+    TRANSPORT_KEYED,      /* a write with an Idempotency-Key: repeatable */
+    TRANSPORT_IDEMPOTENT, /* an idempotent write without a key: repeatable */
+    TRANSPORT_ONCE,       /* a write that is sent once */
+};
+
+enum transport_outcome {
+    TRANSPORT_ANSWERED,     /* a replica decided; channel_answer() says what */
+    TRANSPORT_NOTHING_DONE, /* no effect; `why` has the reasons */
+    TRANSPORT_UNKNOWN,      /* a write that may have taken effect, now or later */
+};
+
+/* Marks the heartbeats and polls of a session. It is zero for other requests. */
+struct transport_session {
+    uint32_t ttl_ms;
+    uint64_t renewed_ms; /* only for a heartbeat: when the last successful one was sent */
+};
+
+struct transport_request {
+    enum transport_kind kind;
+    struct transport_session session;
+    struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
+    struct cancel *cancel;       /* may be NULL */
+    uint64_t deadline_ms;        /* in the time of clock_now_ms() */
+    uint64_t hold_ms; /* how long the replica may hold the request; part of deadline_ms */
+    /* If not 0, each attempt sends the rest of this time as "wait=". It is part of hold_ms. */
+    uint32_t wait_s;
+    /* Whether the response is a valid callsign response to this request: another HTTP server must
+     * not be taken for a replica. NULL: every response is accepted. */
+    bool (*accept)(void *data);
+    void *accept_data;
+};
+
+struct transport_result {
+    enum transport_outcome outcome;
+    const char *endpoint;      /* the last endpoint tried; owned by the transport */
+    bool strange;              /* the last response was not from callsign */
+    bool guarded;              /* the token may not be sent to any endpoint (channel.h) */
+    char why[CHANNEL_WHY_MAX]; /* why the attempts failed; "" with ANSWERED */
+};
+
+struct transport;
+
+/* Endpoints are "http://host:port", "https://host:port" or "host:port" (attempt_normalize_url()).
+ * The transport takes the strings of `config`, which are on the heap, even on failure. Returns
+ * false if an endpoint is malformed or may not receive the token, there are too many, or libcurl or
+ * memory failed; `ret_why` (CHANNEL_WHY_MAX bytes) has the reason. */
+bool transport_new(const char *const *endpoints, size_t count, struct channel_config *config,
+                   char *ret_why, struct transport **ret_transport);
+void transport_free(struct transport *t);
+
+/* Sets channel_config.update_ca. Call it before the first request. */
+void transport_set_ca_updater(struct transport *t, void (*update_ca)(const char *path));
+
+/* Whether the token is from a file, so that a refused one can be replaced. */
+bool transport_follows_token(const struct transport *t);
+
+/* As credentials_are_changing(), for the last attempt of `ch`. */
+bool transport_awaits_files(const struct transport *t, const struct channel *ch);
+
+/* Takes a channel, to be returned with transport_give(). Returns NULL if out of memory. */
+struct channel *transport_take(struct transport *t, const struct transport_session *session);
+void transport_give(struct transport *t, struct channel *ch);
+
+/* Makes a channel that the caller frees. */
+struct channel *transport_new_channel(struct transport *t);
+
+void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
+                  struct transport_result *ret_result);
+
+/* For streams, which make their own attempts: the endpoint to begin with, and the URL of one. */
+size_t transport_first(struct transport *t);
+const char *transport_url(const struct transport *t, size_t index);
+/* After this long without a byte, another endpoint is probably faster: 200 ms, or three times as
+ * long as answers usually take. */
+uint64_t transport_patience_ms(const struct transport *t);
+size_t transport_endpoints(const struct transport *t);
+/* The number of addresses of endpoint `index`, as far as they are known; at least 1. An attempt
+ * that is CHANNEL_UNREACHABLE has tried all of them, and every other attempt has tried one. */
+size_t transport_addresses(const struct transport *t, struct channel *ch, size_t index);
+
+/* Makes later requests begin with replica `id`, the leader. Does nothing if `id` is 0. */
+void transport_note_leader(struct transport *t, uint64_t id);
+
+/* The highest revision that the handle has returned. Mirrors use nothing older. */
+atomic_uint_fast64_t *transport_seen(struct transport *t);
+
+/* Waits for a condition from thread_cond_init(), with `lock` held, until clock_now_ms() is
+ * until_ms; UINT64_MAX: without a limit. Returns false if the time is over. */
+bool transport_wait(pthread_cond_t *condition, pthread_mutex_t *lock, uint64_t until_ms);
+
+/* Writes a random Idempotency-Key of CHANNEL_KEY_MAX bytes or less, for requests that are repeated
+ * by the caller as well. */
+void transport_make_key(char *ret_key);
+
+/* A random time from ms/2 to ms. */
+uint64_t transport_jitter_ms(uint64_t ms);
+
+/* Returns a random pause that grows with the number of failures, up to a second. */
+uint64_t transport_pause_ms(size_t failures);
+
+#endif
