@@ -73,6 +73,14 @@ export function showUnreachable(why) {
   document.body.className = "old";
 }
 
+// Withdraws a state that is older than this, even while its next request still waits.
+export function expireCluster(age_ms) {
+  if (document.body.className === "" && Date.now() - answered > age_ms) {
+    showHealth("out of date", "warn", "This page is waiting for the replica. Its last state is below.");
+    document.body.className = "old";
+  }
+}
+
 export function showDenied() {
   showHealth("no access", "bad", "");
   document.body.className = "denied";

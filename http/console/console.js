@@ -2,19 +2,22 @@
 
 import {getCluster, getText, hasToken, setToken} from "./api.js";
 import {showMetrics} from "./charts.js";
-import {showCluster, showDenied, showUnreachable} from "./cluster.js";
+import {expireCluster, showCluster, showDenied, showUnreachable} from "./cluster.js";
 import {byId, duration, say} from "./dom.js";
 import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
 import {getNodes, showNodes} from "./nodes.js";
-import {redraw, search, show, showMore} from "./registry.js";
+import {namesAreOld, redraw, search, show, showMore} from "./registry.js";
 import {getValues, showValues} from "./values.js";
 
 const PERIOD_MS = 1000;
+const HIDDEN_PERIOD_MS = 10000;
 const TIMEOUT_MS = 5000;
 const OLD_MS = 3000;
 
 let heard; // when this replica was last known to be up to date; -Infinity: never since it started
+let reason = ""; // why the data may be old
+let wake = () => {}; // ends the pause before the next turn
 
 // The parts of the page besides the cluster and the names. `show` returns what to
 // say about the part; `every`: asked for in each such turn.
@@ -50,12 +53,17 @@ async function refresh(part) {
   }
 }
 
-function showAge(reason) {
+// It also runs on a timer, so that it depends on no request.
+function showAge() {
+  expireCluster(OLD_MS + (document.hidden ? HIDDEN_PERIOD_MS : 0));
   const age = Date.now() - heard;
   const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
     : `The data below is ${duration(age)} old and may have changed.`;
   for (const id of ["names-age", "values-age", "nodes-age"]) {
     say(id, age > OLD_MS ? `${reason} ${text}` : "");
+  }
+  if (namesAreOld() && byId("names-age").hidden) {
+    say("names-age", "The names below may have changed.");
   }
 }
 
@@ -69,20 +77,25 @@ function askForToken(error) {
 async function poll(turn) {
   try {
     showCluster(await getCluster(AbortSignal.timeout(TIMEOUT_MS)));
+    reason = "This replica may not be up to date.";
     for (const part of parts.filter((p) => turn % p.every === 0 && !p.denied)) {
       await refresh(part);
     }
-    showAge("This replica may not be up to date.");
   } catch (error) {
     if (isDenied(error)) {
       askForToken(error);
       return; // a new token begins again
     }
     showUnreachable(error.status === undefined ? "" : `: ${error.message}`);
-    showAge("This replica does not answer.");
+    reason = "This replica does not answer.";
   }
+  showAge();
   redraw();
-  setTimeout(poll, document.hidden ? 10 * PERIOD_MS : PERIOD_MS, turn + 1);
+  await new Promise((resolve) => {
+    wake = resolve;
+    setTimeout(resolve, document.hidden ? HIDDEN_PERIOD_MS : PERIOD_MS);
+  });
+  poll(turn + 1);
 }
 
 function start() {
@@ -116,5 +129,10 @@ byId("search").addEventListener("submit", (event) => {
 });
 byId("more").addEventListener("click", showMore);
 window.addEventListener("hashchange", show);
+document.addEventListener("visibilitychange", () => {
+  showAge();
+  wake();
+});
+setInterval(showAge, PERIOD_MS);
 
 start();

@@ -2,6 +2,9 @@
 // history. The first ones are read as a list, which needs no majority; then
 // GET /api/watch keeps them up to date. When the replica or the majority is lost,
 // the names stay: console.js says how old they are.
+//
+// A browser has only six connections to a replica. So only the page that was used last
+// has a stream. Other visible pages read the list each second, and hidden ones nothing.
 
 import {getStale, hasToken, stream} from "./api.js";
 import {addChange, drawChanges, showReach, startChanges} from "./changes.js";
@@ -15,6 +18,14 @@ const PAGE = 500;
 const DRAW_MS = 200;
 const FRESH_MS = 2000; // how long a change is marked
 const RETRY_MS = 1000;
+const SILENCE_MS = 12000; // a stream has a bookmark every 5 s
+
+const otherPages = new BroadcastChannel("stream");
+let hasStream = true;
+let silence; // timer
+let isCurrent = false;
+
+export const namesAreOld = () => loaded !== undefined && !isCurrent;
 
 let wanted; // {env, prefix, name}; name: null, or the single one
 let pages = 1;
@@ -124,6 +135,7 @@ function onEvent({event, data}) {
     throw new Error("reading the list again");
   }
   seen = change.revision;
+  noteNews();
   if (!["put", "remove", "node_down"].includes(event)) {
     return;
   }
@@ -136,6 +148,12 @@ function onEvent({event, data}) {
 }
 
 // --- Watching -----------------------------------------------------------------
+
+function noteNews() {
+  isCurrent = true;
+  clearTimeout(silence);
+  silence = setTimeout(watch, SILENCE_MS);
+}
 
 async function load(signal) {
   const {env, prefix, name} = wanted;
@@ -156,6 +174,7 @@ async function load(signal) {
   entries.clear();
   found.forEach((entry) => entries.set(entry.name, entry));
   loaded = revision;
+  noteNews();
   redraw();
 }
 
@@ -175,6 +194,10 @@ async function findBeginning(signal) {
 
 async function follow(signal) {
   await load(signal);
+  if (!hasStream) {
+    byId("stream").textContent = "another window is watching: changes are listed when you return here";
+    return;
+  }
   const after = await findBeginning(signal);
   const {env, prefix, name} = wanted;
   byId("stream").textContent = "watching";
@@ -187,13 +210,16 @@ async function watch() {
   controller.abort();
   controller = new AbortController();
   const {signal} = controller;
-  while (!signal.aborted) {
+  clearTimeout(silence);
+  isCurrent = false;
+  while (!signal.aborted && !document.hidden) {
     try {
       await follow(signal);
     } catch (error) {
       if (signal.aborted) {
         return;
       }
+      isCurrent = false;
       byId("stream").textContent = error.status === undefined ? "connecting" : `not watching: ${error.message}`;
       if (error.status < 500) {
         return; // asking again would not help
@@ -202,6 +228,25 @@ async function watch() {
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
 }
+
+function takeStream() {
+  if (!document.hidden) {
+    hasStream = true;
+    otherPages.postMessage("taken");
+  }
+  watch();
+}
+
+otherPages.addEventListener("message", () => {
+  hasStream = false;
+  watch();
+});
+document.addEventListener("visibilitychange", takeStream);
+window.addEventListener("focus", () => {
+  if (!hasStream) {
+    takeStream();
+  }
+});
 
 // Shows what the address of the page says.
 export function show() {
@@ -221,7 +266,7 @@ export function show() {
   startValues(wanted);
   byId("stream").textContent = "connecting";
   redraw();
-  watch();
+  takeStream();
 }
 
 export function search() {

@@ -161,6 +161,33 @@ def test_values_are_shown_without_contents(page, shared):
     assert "a secret" not in page.page_source
 
 
+@pytest.mark.parametrize("where", ["tab", "window", None])
+def test_it_is_live_at_the_seventh_visit(browser, shared, where):
+    """A browser has six connections to a replica."""
+    first = browser.current_window_handle
+    try:
+        for visit in range(7):
+            if where is not None:
+                browser.switch_to.new_window(where)
+            browser.get("about:blank")
+            search(look_at(browser, shared[2]), 52, f"{where}/{visit}")
+        shared[1].ask("PUT", f"/api/registry/{where}/6?env_id=52", {"node_id": 1, "process_id": 1})
+        clusters.eventually("the name is shown", lambda: shown_names(browser) == [f"{where}/6"])
+    finally:
+        for handle in set(browser.window_handles) - {first}:
+            browser.switch_to.window(handle)
+            browser.close()
+        browser.switch_to.window(first)
+
+
+def test_stalled_requests_are_not_shown_as_ok(page):
+    clusters.eventually("the page says ok", lambda: text(page, "health") == "ok")
+    clusters.eventually("the parts have come", lambda: rows(page, "log"))
+    page.execute_script("window.fetch = () => new Promise(() => {})")
+    clusters.eventually("it says so", lambda: text(page, "health") == "out of date")
+    clusters.eventually("the age is shown", lambda: "may have changed" in text(page, "nodes-age"))
+
+
 def test_a_name_and_its_history(page, shared):
     """Includes changes from before the page was opened."""
     with shared[1].api() as a:
