@@ -172,14 +172,13 @@ def example(name, *arguments, timeout=40):
 def test_examples(cluster):
     all_urls = urls(cluster)
     assert example("lookup", "one", *all_urls).returncode == 1
-    first = example("singleton", "one", 3, 42, *all_urls)
-    assert first.returncode == 0 and "I am one" in first.stdout, first.stderr
-    second = example("singleton", "one", 4, 43, *all_urls)
-    assert second.returncode == 3 and "process 42 of node 3" in second.stdout
+    assert example("singleton", "count", 2, *all_urls).stdout == "1\n2\n"
+    registered = cluster[1].ask("PUT", "/api/registry/one", {"node_id": 3, "process_id": 42})
+    assert registered.status == 201
     cluster.leader().kill()
     found = example("lookup", "one", *all_urls)
     assert (found.returncode, found.stdout) == (0, "3 42\n"), found.stderr
-    assert example("singleton", "one", 1, 2).returncode == 0, "local mode"
+    assert example("singleton", "count", 4, *all_urls).stdout == "3\n4\n"
     assert example("spawn", "one", 1).stdout.startswith("spawned 1 ")
 
 
