@@ -6,11 +6,13 @@ import signal
 import threading
 import time
 
+import jobs_systems
 import network
 import report
 import slowdisk
 import systems
 
+KINDS = (jobs_systems.Callsign, jobs_systems.Etcd)
 ATTEMPT_S = 0.1
 BEFORE_S = 5  # of writes before each fault: callsign distrusts a leader that has just been elected
 FLAP_S, FLAP_DOWN_S = 10, 0.3
@@ -25,7 +27,7 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self.system = system
         self.at = system.follower().index
-        self.connections = [systems.connection(m, attempt_s) for m in system.members]
+        self.connections = [system.connection(m, attempt_s) for m in system.members]
         self.taken = []  # (when it began, when it was accepted)
         self.stopping = threading.Event()
 
@@ -104,7 +106,6 @@ FAULTS = (
 
 
 def one_gap(system, fault, before_s):
-    system.log_in()
     with Writer(system, ATTEMPT_S) as writer:
         writer.wait_past(time.monotonic() + before_s)
         leader, began = system.leader(), time.monotonic()
@@ -116,7 +117,7 @@ def one_gap(system, fault, before_s):
 
 def slow_put_ms(kind, folder):
     """The median time of a put, once the leader's disk has been slow for ten seconds."""
-    system = kind(folder, secured=True)
+    system = kind(folder)
     with contextlib.ExitStack() as stack:
         flushes = [stack.enter_context(slowdisk.mounted(folder / f"{kind.name}-disk-{m.index}"))
                    for m in system.members]
@@ -135,9 +136,9 @@ def run(options, folder):
     has_network = network.is_possible()
     faults = [f for f in FAULTS if has_network or not f[3]]
     gaps = {what: {} for what, *_ in faults}
-    for kind in (systems.Callsign, systems.Etcd):
+    for kind in KINDS:
         with (network.Network() if has_network else contextlib.nullcontext() as net,
-              kind(folder, secured=True, network=net) as system):
+              kind(folder, network=net) as system):
             for what, fault, before_s, _ in faults:
                 runs = min(options.runs, 2) if fault is flap else options.runs
                 gaps[what][kind.name] = [one_gap(system, fault, before_s) for _ in range(runs)]
@@ -145,7 +146,7 @@ def run(options, folder):
              report.spread(of["etcd"])] for what, of in gaps.items()]
     data = {"gaps_s": gaps}
     if slowdisk.is_possible() and not options.quick:
-        data["slow_put_ms"] = [slow_put_ms(k, folder) for k in (systems.Callsign, systems.Etcd)]
+        data["slow_put_ms"] = [slow_put_ms(k, folder) for k in KINDS]
         rows.append([f"put in ms, 10 s after the leader's disk began to take "
                      f"{SLOW_FLUSH_S * 1000:.0f} ms", *map(report.figure, data["slow_put_ms"])])
     page.say(f"One client writes, and asks the next member after a failure or {ATTEMPT_S} s. "

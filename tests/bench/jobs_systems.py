@@ -1,9 +1,10 @@
-"""The secured clusters of ./bench jobs. Each one adds two methods to its class in systems.py:
+"""The secured clusters of the benchmarks. Each one adds two methods to its class in systems.py:
 
     credentials()                 the options with which a client authenticates
     all_wait(member, name, count) whether the standby of `name` waits for `count` locks
 """
 
+import http.client
 import pathlib
 import socket
 import ssl
@@ -11,17 +12,19 @@ import subprocess
 import urllib.parse
 
 import systems
+from network import Network
 
 Member = systems.Member
 
 
-def make_certificate(certs: pathlib.Path) -> None:
+def make_certificate(certs: pathlib.Path, members: list[Member]) -> None:
     """Creates both.crt and both.key, which serve for clients and for servers, and both.pem with
     the two. The type of key is that of callsign's certificates."""
+    hosts = ",".join({f"IP:{member.host}" for member in members})
     subprocess.run(
         ["openssl", "req", "-x509", "-config", "/dev/null", "-CA", "ca.crt", "-CAkey", "ca.key",
          "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-subj", "/CN=bench",
-         "-addext", f"subjectAltName=IP:{systems.HOST}",
+         "-addext", f"subjectAltName={hosts}",
          "-addext", "extendedKeyUsage=serverAuth,clientAuth",
          "-keyout", "both.key", "-out", "both.crt"], cwd=certs, check=True, capture_output=True)
     (certs / "both.pem").write_text((certs / "both.key").read_text() +
@@ -34,8 +37,11 @@ class Callsign(systems.Callsign):
     title = "callsign"
     warm_up_s = 0.3
 
-    def __init__(self, folder: pathlib.Path) -> None:
-        super().__init__(folder, secured=True)
+    def __init__(self, folder: pathlib.Path, network: Network | None = None) -> None:
+        super().__init__(folder, secured=True, network=network)
+
+    def connection(self, member: Member, timeout: float) -> http.client.HTTPConnection:
+        return systems.connection(member, timeout)
 
     def credentials(self) -> list[object]:
         return ["--token", self.members[0].token]
@@ -65,9 +71,9 @@ class Etcd(systems.Etcd):
     title = "etcd"
     warm_up_s = 0.3
 
-    def __init__(self, folder: pathlib.Path) -> None:
-        super().__init__(folder, secured=True)
-        make_certificate(self.certs)
+    def __init__(self, folder: pathlib.Path, network: Network | None = None) -> None:
+        super().__init__(folder, secured=True, network=network)
+        make_certificate(self.certs, self.members)
 
     def security_flags(self, member: Member) -> list[object]:
         flags: list[object] = ["--listen-client-http-urls", self.metrics_url(member)]
@@ -83,8 +89,8 @@ class Etcd(systems.Etcd):
     def is_ready(self, member: Member) -> bool:
         return systems.get_json(f"{self.metrics_url(member)}/health").get("health") == "true"
 
-    def prepare(self) -> None:
-        """There are no users to create."""
+    def connection(self, member: Member, timeout: float) -> http.client.HTTPConnection:
+        return http.client.HTTPConnection(member.host, member.extra_port, timeout=timeout)
 
     def credentials(self) -> list[object]:
         return ["--cert", self.certs / "both.crt", "--key", self.certs / "both.key"]
@@ -107,7 +113,7 @@ class ZooKeeper(systems.ZooKeeper):
 
     def __init__(self, folder: pathlib.Path) -> None:
         super().__init__(folder, secured=True)
-        make_certificate(self.certs)
+        make_certificate(self.certs, self.members)
         self.context = ssl.create_default_context(cafile=self.certs / "ca.crt")
         self.context.load_cert_chain(self.certs / "both.pem")
 

@@ -16,11 +16,6 @@ WRK_KINDS = {"wrk": "callsign", "wrk-v3": "etcd-v3"}
 
 def command(how, member, work, connections, keys, seconds):
     """The command line that drives `member`."""
-    if how == "grpc":
-        return [systems.TOOLS / "etcdload", *systems.Etcd.load_options(member), "--work", work,
-                "--keys", keys, "--connections", connections, "--seconds", seconds]
-    if how == "c-client":
-        return [systems.TOOLS / "zkload", member.endpoint, work, connections, keys, seconds]
     # wrk takes whole seconds only.
     return ["wrk", "--threads", 1, "--connections", connections, "--duration", f"{seconds}s",
             "--timeout", "10s", "--script", systems.BENCH / "wrk" / "load.lua",
@@ -32,7 +27,7 @@ def run(system, how, member, work, connections, keys, seconds):
     """Drives the member and measures all of them."""
     line = [str(part) for part in command(how, member, work, connections, keys, seconds)]
     before = system.cpu_s()
-    # A system's configuration of OpenSSL may make wrk choose a slower key exchange than etcdload.
+    # A system's configuration of OpenSSL may make wrk choose a slow key exchange.
     done = subprocess.run(line, check=True, capture_output=True, text=True,
                           env={**os.environ, "OPENSSL_CONF": os.devnull})
     spent_s = system.cpu_s() - before

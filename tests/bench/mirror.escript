@@ -1,11 +1,8 @@
 #!/usr/bin/env escript
 %% What Erlang needs for the same look-ups: mirror.escript NAMES SECONDS
 %%
-%% Prints the look-ups a second of one process as JSON: in an ETS table, and with
-%% global:whereis_name/1. A global name needs a process, so there are at most 10,000 of them.
+%% Prints the look-ups a second of one process in an ETS table, as JSON.
 -mode(compile).
-
--define(GLOBAL_MAX, 10000).
 
 main([Names, Seconds]) ->
     Count = list_to_integer(Names),
@@ -14,13 +11,7 @@ main([Names, Seconds]) ->
     Table = ets:new(names, [set, public, {read_concurrency, true}]),
     lists:foreach(fun(Key) -> true = ets:insert(Table, {Key, 3, 42, 1}) end, Keys),
     Ets = rate(fun() -> ets_pass(Table, Keys) end, Count, Ms),
-    Global = lists:sublist(Keys, ?GLOBAL_MAX),
-    lists:foreach(fun(Key) -> yes = global:register_name(Key, spawn(fun wait/0)) end, Global),
-    GlobalRate = rate(fun() -> global_pass(Global) end, length(Global), Ms),
-    io:format("{\"ets_rate\":~w,\"global_rate\":~w}~n", [round(Ets), round(GlobalRate)]).
-
-wait() ->
-    receive stop -> ok end.
+    io:format("{\"ets_rate\":~w}~n", [round(Ets)]).
 
 shuffled(Count) ->
     Names = [{rand:uniform(), name(I)} || I <- lists:seq(1, Count)],
@@ -33,12 +24,6 @@ ets_pass(Table, [Key | Others]) ->
     [{_, _, _, _}] = ets:lookup(Table, Key),
     ets_pass(Table, Others);
 ets_pass(_, []) ->
-    ok.
-
-global_pass([Key | Others]) ->
-    true = is_pid(global:whereis_name(Key)),
-    global_pass(Others);
-global_pass([]) ->
     ok.
 
 %% Passes are repeated for Ms milliseconds.

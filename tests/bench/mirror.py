@@ -30,8 +30,7 @@ def run(options, folder):
         for way, rate, p99_us in (
                 ("mirror of libcallsign", ours["mirror_rate"], ours["mirror_p99_us"]),
                 ("hash table with a lock", ours["table_rate"], ours["table_p99_us"]),
-                ("ETS", erlang["ets_rate"], None),
-                ("global:whereis_name", erlang["global_rate"], None)):
+                ("ETS", erlang["ets_rate"], None)):
             rows.append([f"{names:,}", way, report.figure(rate / 1e6),
                          report.figure(ours["mirror_rate"] / rate),
                          "" if p99_us is None else report.figure(p99_us)])
@@ -40,7 +39,7 @@ def run(options, folder):
                       *(report.figure(ours[f"{since}_{part}_us"] / 1e3)
                         for since in ("answered", "sent") for part in ("p50", "p99"))])
     page.say(f"One thread looks up names in random order. The 99th percentile is measured while "
-             f"{CHANGES:,} names change each second. Erlang's `global` has 10,000 names.")
+             f"{CHANGES:,} names change each second.")
     page.say(report.table(["names", "", "million lookups/s", "mirror's rate ratio", "p99 us"],
                           rows))
     page.say("The time to load a mirror, its memory, and the delay until it has a change, counted "

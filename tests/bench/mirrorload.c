@@ -349,7 +349,7 @@ static void make_names(void)
         random = random * 6364136223846793005u + 1442695040888963407u;
         other = (size_t)((random >> 33) % (i + 1));
         memcpy(names[i], names[other], NAME_BYTES);
-        (void)snprintf(names[other], NAME_BYTES, "my_app::Counter/session/%012zu", i);
+        (void)snprintf(names[other], NAME_BYTES, "my_app::Counter/session/%012u", (unsigned)i);
     }
 }
 

@@ -10,7 +10,6 @@ import report
 import systems
 
 KEYS = 10000
-MILLION = 1000000
 FILL_MAX_S = 1500
 CONNECTIONS = (1, 16, 64, 256, 1024)
 SIZES = (1, 3, 5)
@@ -18,7 +17,7 @@ SIZES = (1, 3, 5)
 
 # --- Many names ------------------------------------------------------------------------------
 
-def fill_callsign(system, names):
+def fill(system, names):
     """Registers them through 64 connections; the time it took."""
     leader = system.leader()
     began = time.monotonic()
@@ -32,14 +31,6 @@ def fill_callsign(system, names):
     return time.monotonic() - began
 
 
-def fill(system, names):
-    if isinstance(system, systems.Callsign):
-        return fill_callsign(system, names)
-    began = time.monotonic()
-    system.fill(names)
-    return time.monotonic() - began
-
-
 def restart_times(system, count=3):
     member = system.follower()
     times = []
@@ -47,24 +38,6 @@ def restart_times(system, count=3):
         times.append(systems.ready_after_restart_s(system, member))
         systems.eventually("the member is back", lambda: system.is_ready(member), 60)
     return times
-
-
-def million(options, folder):
-    page = report.Report(options.results, "million", "A million names")
-    rows, data = [], []
-    for cls in (systems.Callsign, systems.Etcd, systems.ZooKeeper):
-        with cls(folder) as system:
-            fill(system, MILLION)
-            rss, disk = system.rss_mb(), system.disk_mb()
-            times = restart_times(system)
-            rows.append([system.name, report.figure(rss), report.figure(disk),
-                         report.spread(times)])
-            data.append({"system": system.name, "rss_mb": rss, "disk_mb": disk, "restart_s": times})
-    page.say(f"3 members with {MILLION:,} names. Sizes are those of the largest member, right "
-             "after writing. The restart time is that of a follower, from kill -9 to its first "
-             "response.")
-    page.say(report.table(["system", "RSS MB", "disk MB", "restart s"], rows))
-    page.end(data)
 
 
 # --- What else a registry is asked -----------------------------------------------------------
@@ -143,26 +116,6 @@ def connections(options, folder):
     page.end(data)
 
 
-def floor(options, folder):
-    """What no server of HTTP gets below here, whatever it does for a request."""
-    page = report.Report(options.results, "floor", "Baseline")
-    rows, data = [], {}
-    for system_class, work, connections, what in (
-            (systems.Bare, "get", 64, "responds, 64 connections"),
-            (systems.BareLog, "put", 1, "responds when two of three have synced, 1 connection")):
-        with system_class(folder) as system:
-            runs = [load.run(system, "wrk", system.leader(), work, connections, KEYS,
-                             options.seconds) for _ in range(options.runs)]
-        rows.append([what, report.spread([r.rate for r in runs]),
-                     report.spread([r.p50 for r in runs]),
-                     report.spread([r.cpu_us for r in runs]), sum(r.errors for r in runs)])
-        data[system_class.name] = as_data(runs)
-    page.say(f"Servers that send a fixed response and do nothing else, {options.runs} runs of "
-             f"{options.seconds} s.")
-    page.say(report.table(["a server that", "req/s", "p50 ms", "CPU us/request", "errors"], rows))
-    page.end(data)
-
-
 def replicas(options, folder):
     page = report.Report(options.results, "replicas", "Replicas")
     rows, data = [], []
@@ -183,7 +136,7 @@ def growth(options, folder):
     rows, data = [], []
     for names in options.names:
         with systems.Callsign(folder) as system:
-            filled_s = fill_callsign(system, names)
+            filled_s = fill(system, names)
             runs = works(system, names, options.seconds)
             leader = system.leader()
             snapshots = system.metric(leader, "callsign_snapshots_taken_total")

@@ -1,11 +1,10 @@
-"""Machines for the members of a system, with a network that delays or drops their packets.
+"""Machines for the members of a system, with a network that can drop their packets.
 
 Each machine is a network namespace with one TUN device, and a process passes the packets on. So the
 faults are those of a real network, with TCP's retransmissions, and need no netem. Machine 0 has the
-clients, and its packets are not delayed. Needs root.
+clients. Needs root.
 """
 
-import collections
 import contextlib
 import ctypes
 import fcntl
@@ -15,13 +14,12 @@ import os
 import select
 import struct
 import subprocess
-import time
 
 CLONE_NEWNET = 0x40000000
 TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
 FIRST_HOST = 10  # the last byte of the address of machine 0
 MACHINES = 4
-DELAY = MACHINES * MACHINES  # in `state`, after a byte for each link that is 1 if it is cut
+LINKS = MACHINES * MACHINES  # `state` has a byte for each, which is 1 if it is cut
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -44,22 +42,15 @@ def own_namespace():
 
 
 def route(devices, state):
-    late = collections.deque()
     while True:
-        wait = max(0, late[0][0] - time.monotonic()) if late else None
-        for device in select.select(devices, [], [], wait)[0]:
+        for device in select.select(devices, [], [])[0]:
             packet = os.read(device, 2048)
             source, target = devices.index(device), packet[19] - FIRST_HOST
             if packet[0] >> 4 != 4 or not 0 <= target < MACHINES:
                 continue
             if state[source * MACHINES + target]:
                 continue
-            if source and target and state[DELAY]:
-                late.append((time.monotonic() + state[DELAY] / 1000, devices[target], packet))
-            else:
-                os.write(devices[target], packet)
-        while late and late[0][0] <= time.monotonic():
-            os.write(*late.popleft()[1:])
+            os.write(devices[target], packet)
 
 
 class Network:
@@ -68,7 +59,7 @@ class Network:
     def __enter__(self):
         self.outside = own_namespace()
         self.namespaces, self.devices = [], []
-        self.state = mmap.mmap(-1, DELAY + 1)
+        self.state = mmap.mmap(-1, LINKS)
         for machine in range(MACHINES):
             must(libc.unshare(CLONE_NEWNET))
             self.namespaces.append(own_namespace())
@@ -99,12 +90,9 @@ class Network:
         finally:
             must(libc.setns(self.namespaces[0], CLONE_NEWNET))
 
-    def set_round_trip(self, ms):
-        self.state[DELAY] = ms // 2
-
     def cut(self, machine, others):
         for other in others:
             self.state[machine * MACHINES + other] = self.state[other * MACHINES + machine] = 1
 
     def mend(self):
-        self.state[:DELAY] = bytes(DELAY)
+        self.state[:] = bytes(LINKS)

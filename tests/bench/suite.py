@@ -3,14 +3,9 @@
 
     suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [OPTION...] [MODE...]
 
-Modes, up to million by default:
+Modes, up to gap by default:
     jobs          what applications do, through the Go and Python clients: 5 minutes
-    floor         what a server costs that does nothing
-    side-by-side  rates, latency and CPU of callsign, etcd and ZooKeeper, secured and plain
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
-    distance      rates with round trips of 2, 30 and 150 ms between the members (as root)
-    handshakes    CPU of a new HTTPS connection, and 4,000 clients that reconnect at once
-    million       RSS, disk and restart with 1,000,000 names
     fleet         3,000 programs with locks while one member fails, next to etcd
     compare       CPU time of a plain put, next to that of another callsignd (--other)
     connections   1 to 1024 of them
@@ -20,15 +15,14 @@ Modes, up to million by default:
     soak          full load and scanning lists for 10 minutes, in which no leader may be elected
     crowd         a writer and a reader under all loads that another tenant can produce
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
-    mirror        lookups from memory, next to Erlang's ETS and global, and a table with a lock
+    mirror        lookups from memory, next to Erlang's ETS and a table with a lock
     erlang        lookups and registrations of the Erlang client, next to global, on 3 and 10 nodes
     memory        four million names, written three times, next to the sizing rule
     scale         ten million names, ten thousand nodes and event streams
     backup        saving and restoring a million names, and the latency meanwhile
     node-death    the end of a lease with a million names, and the latency meanwhile
     watch         memory of idle event streams, and the time until 1,000 have a change
---quick is floor and side-by-side alone with fewer and shorter runs; crowd with --quick is a small
-one that shows only that the benchmark works.
+--quick makes the runs so short that they show only that the benchmark works.
 --publish writes results into their blocks in docs/performance.md and docs/internals/benchmarks.md.
 """
 
@@ -47,11 +41,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import compare  # noqa: E402
 import crowd  # noqa: E402
-import distance  # noqa: E402
 import erlang  # noqa: E402
 import fleet  # noqa: E402
 import gaps  # noqa: E402
-import handshakes  # noqa: E402
 import jobs  # noqa: E402
 import memory  # noqa: E402
 import mirror  # noqa: E402
@@ -59,7 +51,6 @@ import modes  # noqa: E402
 import nodes  # noqa: E402
 import report  # noqa: E402
 import scale  # noqa: E402
-import side_by_side  # noqa: E402
 import soak  # noqa: E402
 import systems  # noqa: E402
 
@@ -67,12 +58,7 @@ import systems  # noqa: E402
 PROGRAMS = ("backup", "node-death", "watch")
 MODES = {
     "jobs": jobs.run,
-    "floor": modes.floor,
-    "side-by-side": side_by_side.run,
     "gap": gaps.run,
-    "distance": distance.run,
-    "handshakes": handshakes.run,
-    "million": modes.million,
     "compare": compare.run,
     "fleet": fleet.run,
     "connections": modes.connections,
@@ -90,7 +76,6 @@ MODES = {
 BY_DEFAULT = list(MODES)[:list(MODES).index("compare")]
 # Runs and their seconds, for the modes that do not have the usual 5 of 4 s.
 LENGTHS = {"jobs": (3, 2), "compare": (30, 1), "erlang": (3, 0.5)}
-QUICK = ("floor", "side-by-side")
 
 
 def arguments():
@@ -112,7 +97,7 @@ def arguments():
     parser.add_argument("--publish", action="store_true")
     parser.add_argument("--results", type=pathlib.Path, default=systems.BUILD / "results")
     options = parser.parse_args()
-    options.modes = options.modes or list(QUICK if options.quick else BY_DEFAULT)
+    options.modes = options.modes or list(BY_DEFAULT)
     options.crowd_seconds = options.seconds
     if "compare" in options.modes and not (options.other and options.other.is_file()):
         parser.error("compare needs --other with the path of a callsignd")
@@ -146,10 +131,8 @@ def awake(wanted):
 
 
 def machine(chosen, options):
-    with_peers = {"side-by-side", "gap", "distance", "handshakes", "million", "features"} & chosen
-    if {"jobs", "fleet"} & chosen and options.systems != ["callsign"]:
-        with_peers = True
-    return (f"{systems.versions() + '; ' if with_peers else ''}{os.cpu_count()} CPUs, "
+    with_peers = {"jobs", "fleet", "gap"} & chosen and options.systems != ["callsign"]
+    return (f"{systems.versions(bool(with_peers))}; {os.cpu_count()} CPUs, "
             f"Linux {platform.release().partition('-')[0]}")
 
 
@@ -172,11 +155,7 @@ def main():
     print(f"written to {options.results}")
     if options.publish:
         for name in options.modes:
-            report.publish(options.results, "summary" if name == "side-by-side" else name,
-                           machine({name}, options), systems.TOP / "docs")
-        if "side-by-side" in options.modes:
-            shutil.copy(options.results / "side-by-side-rate.svg",
-                        systems.TOP / "docs" / "performance")
+            report.publish(options.results, name, machine({name}, options), systems.TOP / "docs")
 
 
 if __name__ == "__main__":

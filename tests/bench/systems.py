@@ -29,7 +29,6 @@ import network as networks  # noqa: E402
 
 HOST = "127.0.0.1"
 TICKS = os.sysconf("SC_CLK_TCK")
-ETCD_PASSWORD = "bench"
 eventually = clusters.eventually
 
 # For questions about the state of the members, which this process has started itself.
@@ -63,14 +62,16 @@ def connection(member, timeout):
                                        context=ssl.create_default_context(cafile=member.ca))
 
 
-def versions():
+def versions(with_peers):
     """Of the systems, in one line."""
     def last_word(*command):
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout \
             .splitlines()[0].split()[-1]
+    ours = f"callsign {last_word(BUILD / 'callsignd', '--version')}"
+    if not with_peers:
+        return ours
     zookeeper = last_word("dpkg-query", "--show", "zookeeper").partition("-")[0]
-    return (f"callsign {last_word(BUILD / 'callsignd', '--version')}, "
-            f"etcd {last_word(TOOLS / 'etcd', '--version')}, ZooKeeper {zookeeper}")
+    return f"{ours}, etcd {last_word(TOOLS / 'etcd', '--version')}, ZooKeeper {zookeeper}"
 
 
 def cpu_s(pid: int) -> float:
@@ -163,7 +164,6 @@ class System:
             for member in self.members:
                 self.launch(member)
             self.leader()
-            self.prepare()
         except BaseException:
             self.__exit__()
             raise
@@ -176,12 +176,6 @@ class System:
 
     def launch(self, member):
         raise NotImplementedError
-
-    def prepare(self):
-        """Called once, when the members have their first leader."""
-
-    def log_in(self):
-        """Renews the tokens of the members, if they can be lost."""
 
     def leads(self, member):
         raise NotImplementedError
@@ -288,40 +282,8 @@ class Callsign(System):
             return False
 
 
-class Bare(System):
-    """A server that knows nothing (bare.c)."""
-
-    name = "bare"
-
-    def __init__(self, folder):
-        super().__init__(folder, 1)
-
-    def launch(self, member):
-        member.spawn([TOOLS / "bare", member.port])
-
-    def leads(self, member):
-        return get_json(f"http://{member.endpoint}/") != {}
-
-
-class BareLog(Bare):
-    """Three of them. The first one answers when it and another one have synced the request."""
-
-    name = "barelog"
-
-    def __init__(self, folder: pathlib.Path) -> None:
-        System.__init__(self, folder, 3)
-
-    def launch(self, member: Member) -> None:
-        peers = [other.port for other in self.members[1:]] if member.index == 0 else []
-        member.spawn([TOOLS / "bare", member.port, member.folder / "log.data", *peers])
-
-    def leads(self, member: Member) -> bool:
-        return all(get_json(f"http://{m.endpoint}/") for m in reversed(self.members))
-
-
 class Etcd(System):
-    """The etcd that etcdload/go.mod names, with its own defaults; every write is synced. If it is
-    secured, clients are its root user with a simple token, which costs etcd least."""
+    """The etcd that etcd/go.mod names, with its own defaults; every write is synced."""
 
     name = "etcd"
 
@@ -334,34 +296,11 @@ class Etcd(System):
                       "--advertise-client-urls", member.url, "--listen-peer-urls", peer,
                       "--initial-advertise-peer-urls", peer, "--initial-cluster", everybody,
                       "--initial-cluster-token", "bench", "--initial-cluster-state", "new",
-                      "--quota-backend-bytes", str(8 << 30), "--auth-token-ttl", 86400,
+                      "--quota-backend-bytes", str(8 << 30),
                       "--log-level", "error", *(self.security_flags(member) if self.certs else [])])
 
     def security_flags(self, member):
-        return ["--cert-file", self.certs / "http.crt", "--key-file", self.certs / "http.key",
-                "--peer-auto-tls", "--bcrypt-cost", 4]
-
-    def prepare(self):
-        if self.certs:
-            root = {"name": "root", "password": ETCD_PASSWORD}
-            for path, body in (("user/add", root), ("role/add", {"name": "root"}),
-                               ("user/grant", {"user": "root", "role": "root"}), ("enable", {})):
-                answer = self.ask(self.leader(), f"/v3/auth/{path}", body)
-                assert answer, f"etcd refuses {path}"
-            self.log_in()
-
-    def log_in(self):
-        """A simple token is lost when a member restarts."""
-        root = {"name": "root", "password": ETCD_PASSWORD}
-        answer = eventually("etcd gives a token", lambda: get_json(
-            f"{self.members[0].url}/v3/auth/authenticate", json.dumps(root).encode()), 60)
-        for member in self.members:
-            member.token = answer["token"]
-
-    @staticmethod
-    def ask(member, path, body):
-        return get_json(urllib.request.Request(member.url + path, headers=member.headers),
-                        json.dumps(body).encode())
+        raise NotImplementedError
 
     def metrics_url(self, member):
         return member.url
@@ -382,16 +321,6 @@ class Etcd(System):
         key, value = (base64.b64encode(text.encode()).decode()
                       for text in (f"gap/{number % 100}", str(number)))
         return "/v3/kv/put", json.dumps({"key": key, "value": value})
-
-    @staticmethod
-    def load_options(member):
-        """How etcdload reaches the member."""
-        secure = ["--ca", member.ca, "--password", ETCD_PASSWORD] if member.ca else []
-        return ["--endpoint", member.endpoint, *secure]
-
-    def fill(self, keys):
-        subprocess.run([TOOLS / "etcdload", *self.load_options(self.leader()),
-                        "--work", "fill", "--keys", str(keys)], check=True)
 
     def is_ready(self, member):
         return get_json(f"{member.url}/health").get("health") == "true"
@@ -435,10 +364,6 @@ class ZooKeeper(System):
 
     def leads(self, member):
         return "Mode: leader" in self.ask(member, b"srvr")
-
-    def fill(self, keys):
-        subprocess.run([TOOLS / "zkload", self.leader().endpoint, "fill", "16",
-                        str(keys), "0"], check=True, stdout=subprocess.DEVNULL)
 
     def is_ready(self, member):
         return "Mode: " in self.ask(member, b"srvr")

@@ -1,4 +1,4 @@
-module callsign/tests/bench/etcdload
+module callsign/tests/bench/etcd
 
 go 1.26.0
 
