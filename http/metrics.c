@@ -355,7 +355,7 @@ static void put_watches(struct buf *out, const struct metrics_http *const *threa
              "Event streams that were reset because the history they needed was gone.");
     put_value(out, "callsign_watch_resets_total", SUM(watch_resets));
     put_head(out, "callsign_watch_releases_total", "counter",
-             "Views of the registry released before the client of an event stream had read them.");
+             "Event streams whose client was too slow to read the current names from one view.");
     put_value(out, "callsign_watch_releases_total", SUM(watch_releases));
 }
 

@@ -45,14 +45,14 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a still uses old certificates or tokens.
-              action: Correct the file that its log names, and send SIGHUP again.
+              action: Correct the file that its log names.
       - eval_time: 8m
         alertname: CallsignTokensDiffer
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
               summary: The replicas of callsign accept different tokens.
-              action: Copy the right file to all replicas, and send them SIGHUP.
+              action: Copy the right file to all replicas.
 
   - name: one replica cut off is a ticket
     interval: 10s
@@ -241,7 +241,7 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: A certificate of a expires within two weeks.
-              action: Replace the file and send SIGHUP to the replica.
+              action: Replace the file; the replica reads it again.
       - eval_time: 12m
         alertname: CallsignLogLost
         exp_alerts:

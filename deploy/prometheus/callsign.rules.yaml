@@ -186,7 +186,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: A certificate of {{ $labels.instance }} expires within two weeks.
-          action: Replace the file and send SIGHUP to the replica.
+          action: Replace the file; the replica reads it again.
       - alert: CallsignClockDiffers
         # A replica whose clock differs from those of more than half of its peers.
         expr: avg by (job, instance) (abs(callsign_peer_clock_offset_seconds) > bool 5) > 0.5
@@ -201,14 +201,14 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} still uses old certificates or tokens.
-          action: Correct the file that its log names, and send SIGHUP again.
+          action: Correct the file that its log names.
       - alert: CallsignTokensDiffer
         expr: max by (job) (callsign_tokens_digest) != min by (job) (callsign_tokens_digest)
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: The replicas of {{ $labels.job }} accept different tokens.
-          action: Copy the right file to all replicas, and send them SIGHUP.
+          action: Copy the right file to all replicas.
       - alert: CallsignLogLost
         expr: increase(callsign_log_lines_dropped_total[10m]) > 0
         labels: {severity: ticket}

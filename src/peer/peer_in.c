@@ -532,9 +532,8 @@ void peer_in_tick(struct peers *p)
         if (s->kept == NULL) {
             peer_link_close(s, "no HELLO in time");
         } else {
-            peer_link_close(s, "it belongs to a cluster, but no replica in "
-                               "--initial-cluster or --join has confirmed that "
-                               "cluster: name one of its members there");
+            peer_link_close(s, "its cluster is not confirmed; add a member of that cluster to "
+                               "--initial-cluster or --join");
         }
     }
     admit_waiting(p);

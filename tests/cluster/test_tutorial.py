@@ -184,6 +184,35 @@ class Reader:
         self.run("./quickstart stop")
 
 
+def test_the_quick_start_of_the_readme(folder):
+    _, block = BLOCK.findall((clusters.TOP / "README.md").read_text(encoding="utf-8"))[0]
+    reader = Reader(folder)
+    try:
+        reader.type(f"export CALLSIGN_ENDPOINTS=127.0.0.1:{reader.http}")
+        status, printed = reader.run(block)
+    finally:
+        reader.close()
+    assert status == 0 and "B takes over\n" in printed, printed
+
+
+def test_the_example_of_locks_continues_after_a_loss(folder, cluster):
+    def has_counted_beyond(count):
+        answer = cluster[1].ask("GET", "/api/values/shard/7")
+        return answer.status == 200 and int(answer.body) > count
+    reader = Reader(folder)
+    reader.link_python_environment("venv")
+    reader.follow(*BLOCK.findall((clusters.TOP / "docs/locks.md").read_text(encoding="utf-8"))[0])
+    endpoints = f"CALLSIGN_ENDPOINTS={api.HOST}:{cluster[1].http_port}"
+    program = Terminal(f"{endpoints} exec venv/bin/python candidate.py", folder)
+    try:
+        clusters.eventually("it counts", lambda: has_counted_beyond(1), clusters.LONG_WAIT_S)
+        assert cluster[1].ask("DELETE", "/api/registry/shard/7").status == 200
+        last = int(cluster[1].ask("GET", "/api/values/shard/7").body)
+        clusters.eventually("it has the lock again", lambda: has_counted_beyond(last))
+    finally:
+        program.close()
+
+
 def test_the_commands_of_the_page(folder):
     if shutil.which("curl") is None:
         pytest.skip("curl is not installed")
