@@ -17,7 +17,7 @@ import urllib.parse
 import pytest
 
 import cluster as clusters
-import conftest
+import fixtures
 
 hypothesis = pytest.importorskip("hypothesis")
 jsonschema = pytest.importorskip("jsonschema")
@@ -251,7 +251,7 @@ def check_answer(operation_id, target, answer):
 @pytest.mark.parametrize("operation_id", OPERATIONS)
 def test_answers_are_in_the_document(three, operation_id):
     # CALLSIGN_SEED can be any text, but a number is needed here.
-    number = int.from_bytes(conftest.SEED.encode(), "big")
+    number = int.from_bytes(fixtures.SEED.encode(), "big")
 
     @hypothesis.seed(number)
     @hypothesis.settings(max_examples=EXAMPLES, deadline=None, database=None,

@@ -3,16 +3,14 @@
 The build needs `make all cluster-programs`, client/erlang/compile and tests/conformance/build.
 """
 
-import importlib.util
 import pathlib
+import sys
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
-_spec = importlib.util.spec_from_file_location("cluster_fixtures", TESTS / "cluster/conftest.py")
-_fixtures = importlib.util.module_from_spec(_spec)
-_spec.loader.exec_module(_fixtures)  # also adds tests/lib to the path
+import fixtures  # noqa: E402
 
-pytest_configure = _fixtures.pytest_configure
-pytest_runtest_makereport = _fixtures.pytest_runtest_makereport
-folder = _fixtures.folder
-released = _fixtures.released
+pytest_configure = fixtures.pytest_configure
+pytest_runtest_makereport = fixtures.pytest_runtest_makereport
+folder = fixtures.folder
+released = fixtures.released

@@ -50,20 +50,18 @@ prints ok PROCESS, or foreign NODE for the name of another client. settings prin
 SCHEME://HOST:PORT, and the four files.
 """
 
-import importlib.util
 import os
 import pathlib
+import sys
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
-_spec = importlib.util.spec_from_file_location("cluster_fixtures", TESTS / "cluster/conftest.py")
-_fixtures = importlib.util.module_from_spec(_spec)
-_spec.loader.exec_module(_fixtures)  # also adds tests/lib to the path
+import fixtures  # noqa: E402
 
 # Otherwise OpenSSL parses the CAs of the system at each start of a driver.
 os.environ["SSL_CERT_FILE"] = os.devnull
 
-pytest_configure = _fixtures.pytest_configure
-pytest_runtest_makereport = _fixtures.pytest_runtest_makereport
-folder = _fixtures.folder
-new_managed = _fixtures.new_managed
+pytest_configure = fixtures.pytest_configure
+pytest_runtest_makereport = fixtures.pytest_runtest_makereport
+folder = fixtures.folder
+new_managed = fixtures.new_managed

@@ -3,31 +3,28 @@
 The first run on a machine builds lunatic, which takes ten minutes or more.
 """
 
-import importlib.util
 import itertools
 import os
 import pathlib
 import shutil
 import subprocess
+import sys
 
 import pytest
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
-
-_spec = importlib.util.spec_from_file_location("cluster_fixtures", TESTS / "cluster/conftest.py")
-_fixtures = importlib.util.module_from_spec(_spec)
-_spec.loader.exec_module(_fixtures)  # also adds tests/lib to the path
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import api  # noqa: E402
 import certs  # noqa: E402
 import cluster as clusters  # noqa: E402
+import fixtures  # noqa: E402
 import lunatic_node  # noqa: E402
 
-pytest_configure = _fixtures.pytest_configure
-pytest_runtest_makereport = _fixtures.pytest_runtest_makereport
-folder, new_cluster, cluster = _fixtures.folder, _fixtures.new_cluster, _fixtures.cluster
-rng = _fixtures.rng
-released, released_cluster = _fixtures.released, _fixtures.released_cluster
+pytest_configure = fixtures.pytest_configure
+pytest_runtest_makereport = fixtures.pytest_runtest_makereport
+folder, new_cluster, cluster = fixtures.folder, fixtures.new_cluster, fixtures.cluster
+rng = fixtures.rng
+released, released_cluster = fixtures.released, fixtures.released_cluster
 
 NODE_CFG = clusters.TOP / "deploy" / "haproxy" / "node.cfg"
 

@@ -1,0 +1,207 @@
+"""Fixtures of the tests on real daemons.
+
+CALLSIGN_BUILDDIR names the build to test. The folders with data and logs are kept after a failure,
+and the report names them. CALLSIGN_KEEP=1 always keeps them.
+"""
+
+import contextlib
+import itertools
+import os
+import pathlib
+import random
+import shutil
+import tempfile
+import time
+
+import pytest
+
+import cluster as clusters
+import release
+from managed import Managed
+
+# In the environment, because the processes of pytest-xdist must have the same seed.
+SEED = os.environ.setdefault("CALLSIGN_SEED", str(time.time_ns() % 2**32))
+
+# Files with long tests, or with a long series on one cluster. They run first, so that all processes
+# of pytest-xdist finish at about the same time.
+FIRST = ("test_console", "test_hostile", "test_lunatic", "test_openapi", "test_sequences",
+         "test_strangers", "test_tutorial", "test_upgrade", "test_watch")
+
+_name_numbers = itertools.count()
+
+
+def pytest_report_header():
+    return [f"callsign: programs of {clusters.BUILD}, CALLSIGN_SEED={SEED}"]
+
+
+def pytest_configure(config):
+    # Linux may divide the CPU among sessions first, and each daemon has its own. In one common
+    # session, all workers together would get only as much CPU time as one daemon.
+    if hasattr(config, "workerinput") and os.getsid(0) != os.getpid():
+        os.setsid()
+    config.addinivalue_line("markers", "alone: measures how soon something happens, or uses "
+                                       "all cores, so that nothing else may run beside it")
+    config.addinivalue_line("markers", "smoke: one of the quick tests that ./check fast runs")
+    config.addinivalue_line("markers", "released: uses the programs of a release (automatic)")
+    config.addinivalue_line("markers", "only_release(version): about what that release lacks; runs "
+                                       "only if CALLSIGN_RELEASE selects it")
+    config.addinivalue_line("markers", "since_release(version): about what earlier releases lack; "
+                                       "does not run if CALLSIGN_RELEASE selects one of them")
+    config.addinivalue_line("markers", "until_release(version): about what later releases have "
+                                       "added; uses that release instead of a later one")
+    for program in (clusters.DAEMON, clusters.COMMAND):
+        if not os.access(program, os.X_OK):
+            pytest.exit(f"{program} is missing: build it, or set CALLSIGN_BUILDDIR", 2)
+
+
+def _fits_release(item):
+    only = item.get_closest_marker("only_release")
+    if only is not None:
+        return only.args[0] == release.VERSION
+    versions = list(release.COMMITS)
+    return all(versions.index(since.args[0]) <= versions.index(release.VERSION)
+               for since in item.iter_markers("since_release"))
+
+
+@pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the marks
+def pytest_collection_modifyitems(config, items):
+    """With --dist loadgroup, tests that share the cluster of their module run in one process, one
+    after the other. Each other test runs in the next free process."""
+    others = [item for item in items if not _fits_release(item)]
+    config.hook.pytest_deselected(items=others)
+    items[:] = [item for item in items if item not in others]
+    items.sort(key=lambda item: not item.path.stem.startswith(FIRST))
+    for item in items:
+        if "released" in item.fixturenames:
+            item.add_marker(pytest.mark.released)
+        fixtures = [f for found in item._fixtureinfo.name2fixturedefs.values() for f in found]
+        if any(f.scope == "module" for f in fixtures):
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    report = (yield).get_result()
+    folder = getattr(item, "callsign_folder", None)
+    if report.failed:
+        item.callsign_failed = True
+        if folder is not None:
+            report.sections.append(("kept", f"data and logs are in {folder}"))
+            for log in sorted(folder.glob("*.log")):
+                tail = log.read_text(errors="replace").splitlines()[-15:]
+                report.sections.append((log.name, "\n".join(tail)))
+
+
+def _new_folder():
+    return pathlib.Path(tempfile.mkdtemp(prefix="callsign-"))
+
+
+def _drop(folder, failed):
+    if not failed and not os.environ.get("CALLSIGN_KEEP"):
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+@pytest.fixture
+def rng(request):
+    """Random numbers that are the same for the same CALLSIGN_SEED."""
+    return random.Random(f"{SEED} {request.node.name}")
+
+
+@pytest.fixture
+def folder(request):
+    """An empty folder for this test, kept if it fails."""
+    path = _new_folder()
+    request.node.callsign_folder = path
+    yield path
+    _drop(path, getattr(request.node, "callsign_failed", False))
+
+
+@pytest.fixture
+def new_cluster(folder):
+    """Creates clusters that are stopped after the test."""
+    made = []
+
+    def make(count=3, flags=(), name="cluster", calm=True):
+        path = folder / name if name != "cluster" else folder
+        made.append(clusters.Cluster(path, count, flags, calm))
+        return made[-1]
+
+    yield make
+    for one in made:
+        one.stop()
+    for one in made:
+        one.check_logs()
+
+
+@pytest.fixture
+def new_managed(folder):
+    """Creates clusters for init and join, which are stopped after the test."""
+    with contextlib.ExitStack() as made:
+        yield lambda name=".", flags=(): made.enter_context(Managed(folder / name, flags))
+
+
+@pytest.fixture
+def managed(new_managed):
+    """Three replicas, from one init and two joins."""
+    cluster = new_managed().init()
+    cluster.join()
+    cluster.join()
+    return cluster
+
+
+@pytest.fixture(params=[1, 2, 3])
+def replica(shared, request):
+    """Each replica of the shared cluster, one after the other: the leader and the followers must
+    give the same answers."""
+    return shared[request.param]
+
+
+@pytest.fixture
+def name(request):
+    """A registry name that no other test uses."""
+    return f"{request.node.nodeid}/{next(_name_numbers)}"
+
+
+@pytest.fixture
+def cluster(new_cluster):
+    """Three replicas that are ready. Only this test uses them, so it may damage them."""
+    return new_cluster().start().wait_ready()
+
+
+@pytest.fixture
+def released(request):
+    """The programs of a release. Skips the test where they cannot be built."""
+    version = release.VERSION
+    until = request.node.get_closest_marker("until_release")
+    if until is not None:
+        version = min(version, until.args[0], key=list(release.COMMITS).index)
+    try:
+        release.require(version)
+    except release.Missing as why:
+        pytest.skip(str(why))
+    return release.Release(version)
+
+
+@pytest.fixture
+def released_cluster(released, new_cluster):
+    """Creates clusters whose replicas run that release."""
+    def make(*args, **more):
+        cluster = new_cluster(*args, **more)
+        for replica in cluster:
+            replica.daemon = released.DAEMON
+        return cluster
+
+    return make
+
+
+@pytest.fixture(scope="module")
+def shared(request):
+    """One cluster of three for all tests of a module. They must not stop or damage it."""
+    path = _new_folder()
+    failed_before = request.session.testsfailed
+    with clusters.Cluster(path) as one:
+        yield one.start().wait_ready()
+    failed = request.session.testsfailed > failed_before
+    if failed:
+        print(f"data and logs are in {path}")
+    _drop(path, failed)
