@@ -5,7 +5,7 @@
 
 #include "http/api/api.h"
 #include "http/api/vault_call.h"
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "trust/keyholders.h"

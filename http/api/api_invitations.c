@@ -13,7 +13,7 @@
 #include "http/api/api.h"
 #include "http/api/invitations.h"
 #include "http/api/vault_call.h"
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 #include "http/cursor.h"
 #include "http/json.h"
 #include "http/server/exchange.h"

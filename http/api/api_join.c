@@ -14,7 +14,7 @@
 #include "http/api/invitations.h"
 #include "http/api/vault_call.h"
 #include "http/auth.h"
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/token.h"

@@ -39,7 +39,7 @@ struct control_thread {
     struct sign_authority *authority;
     /* The CA with the key of --node-ca-key, or NULL without that option. */
     struct sign_authority *file;
-    struct list asking;  /* exchanges with a call (node_call.h) that wait for the core */
+    struct list asking;  /* exchanges with a call (step_call.h) that wait for the core */
     struct list waiting; /* exchanges with a call that wait for a newer roster */
     /* Indexed by node id modulo CONTROL_POLLERS. A collision restarts the count. */
     struct control_poller pollers[CONTROL_POLLERS];

@@ -33,7 +33,7 @@ struct backup;
 struct hub;
 struct longpoll;
 struct modstore_job;
-struct node_call;
+struct step_call;
 struct disconnect_table;
 struct problem;
 struct stream;
@@ -149,7 +149,7 @@ struct exchange {
     bool is_head;                   /* HEAD: the response has no body */
     bool asked;                     /* the handler called exchange_ask() */
     struct longpoll *poll;          /* WAIT: the long poll that responds instead of the core */
-    struct node_call *call;         /* owned: a request to the control routes; or NULL */
+    struct step_call *call;         /* owned: a request to the control routes; or NULL */
     const struct exchange_job *job; /* work for another thread, or NULL if there is none */
     struct list job_link;           /* in host->jobs while the job runs */
     struct backup *backup;          /* owned: the backup to send, once it is written */

@@ -10,11 +10,11 @@ void exchange_call_begin(struct exchange *x)
     uint32_t timeout_ms = x->host->config->request_timeout_ms;
 
     x->call = mem_zalloc(1, sizeof(*x->call));
-    x->call->end_ms = x->host->conns.now_ms + MIN(timeout_ms, (uint32_t)NODE_CALL_MS);
+    x->call->end_ms = x->host->conns.now_ms + MIN(timeout_ms, (uint32_t)STEP_CALL_MS);
     buf_init(&x->call->texts, (size_t)EXCHANGE_BODY_MAX + SERVICE_NODE_TEXT_MAX);
 }
 
-void exchange_call_wait(struct exchange *x, node_call_shown_cb shown,
+void exchange_call_wait(struct exchange *x, step_call_shown_cb shown,
                         void (*then)(struct exchange *x))
 {
     x->call->shown = shown;

@@ -1,5 +1,5 @@
 /*
- * exchange_call.h - exchanges with a call (control/node_call.h), which wait for a newer roster.
+ * exchange_call.h - exchanges with a call (control/step_call.h), which wait for a newer roster.
  *
  * Threads: the HTTP thread of the exchange.
  */
@@ -8,7 +8,7 @@
 
 #include <stdint.h>
 
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 
 struct exchange;
 struct exchange_host;
@@ -17,7 +17,7 @@ struct exchange_host;
 void exchange_call_begin(struct exchange *x);
 
 /* Waits until `shown` returns true or the call times out, and then calls `then`. */
-void exchange_call_wait(struct exchange *x, node_call_shown_cb shown,
+void exchange_call_wait(struct exchange *x, step_call_shown_cb shown,
                         void (*then)(struct exchange *x));
 
 /* Takes the newest roster, and calls `step` for each exchange whose wait is over. */

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
 
@@ -53,7 +53,7 @@ static void hand_over(struct exchange *x)
     struct exchange_host *h = x->host;
 
     if (x->call != NULL) {
-        x->expires_ms = x->call->end_ms + NODE_CALL_SLACK_MS;
+        x->expires_ms = x->call->end_ms + STEP_CALL_SLACK_MS;
         list_push_back(&h->control.asking, &x->link);
     } else {
         x->expires_ms = h->conns.now_ms + x->request.timeout_ms + CORE_SLACK_MS;
@@ -75,7 +75,7 @@ void exchange_core_ask(struct exchange *x)
 
     CHECK(x->state == EXCHANGE_WAIT);
     if (x->call != NULL) {
-        x->request.timeout_ms = node_call_left_ms(x->call, h->conns.now_ms);
+        x->request.timeout_ms = step_call_left_ms(x->call, h->conns.now_ms);
     } else {
         x->request.timeout_ms = timeout_ms + x->request.wait_ms;
     }

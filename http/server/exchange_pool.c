@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "http/backup.h"
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
 #include "http/upload.h"
@@ -84,7 +84,7 @@ void exchange_pool_release(struct exchange *x)
     x->location = NULL;
     free(x->node_refusal);
     x->node_refusal = NULL;
-    node_call_free(x->call);
+    step_call_free(x->call);
     x->call = NULL;
     if (h->backup == x) {
         backup_free(x->backup);

@@ -6,7 +6,7 @@
 #include "base/hex.h"
 #include "http/auth.h"
 #include "http/backup.h"
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
 #include "http/server/exchange_pool.h"

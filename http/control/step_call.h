@@ -1,16 +1,15 @@
 /*
- * node_call.h - the state of a request to the control routes (api_control.c), which may take
- * several steps: requests to the core, and waits until the roster shows a change (exchange_call.h).
+ * step_call.h - the state of a request of a lunatic node, or for tokens, invitations, joins or the CA. It may take several steps: requests to the core, and waits until the roster shows a change (exchange_call.h).
  *
  * Lunatic nodes have no timeouts: a node whose poll is not answered never polls again. So the whole
- * request has one time limit, NODE_CALL_MS, which is shorter than that of other requests. When it
+ * request has one time limit, STEP_CALL_MS, which is shorter than that of other requests. When it
  * is over, `then` is called with the current roster. A response is sent after 1.5 s at the latest.
  *
  * Threads: the HTTP thread of the exchange. Memory: 100 bytes, 5 KiB for a registration, and the
  * strings.
  */
-#ifndef CALLSIGN_HTTP_CONTROL_NODE_CALL_H
-#define CALLSIGN_HTTP_CONTROL_NODE_CALL_H
+#ifndef CALLSIGN_HTTP_CONTROL_STEP_CALL_H
+#define CALLSIGN_HTTP_CONTROL_STEP_CALL_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,12 +22,12 @@ struct nodelist;
 struct roster;
 
 enum {
-    NODE_CALL_MS = 900,       /* time limit for all steps together */
-    NODE_CALL_SLACK_MS = 100, /* extra wait, in case the core thread is blocked */
+    STEP_CALL_MS = 900,       /* time limit for all steps together */
+    STEP_CALL_SLACK_MS = 100, /* extra wait, in case the core thread is blocked */
 };
 
 /* Whether the roster shows what a call waits for. */
-typedef bool (*node_call_shown_cb)(const struct exchange *x, const struct roster *r);
+typedef bool (*step_call_shown_cb)(const struct exchange *x, const struct roster *r);
 
 /* A node that registers. */
 struct node_registration {
@@ -38,11 +37,11 @@ struct node_registration {
     char *ca_certificate; /* owned; the certificate of the CA that signed `certificate` */
 };
 
-struct node_call {
+struct step_call {
     /* The next step: sets the response, or calls exchange_ask() or exchange_call_wait().
      * x->request.err is what the core answered. */
     void (*then)(struct exchange *x);
-    node_call_shown_cb shown;               /* the condition that ends the current wait */
+    step_call_shown_cb shown;               /* the condition that ends the current wait */
     uint64_t end_ms;                        /* the deadline, on the clock of host->conns.now_ms */
     struct node_registration *registration; /* owned, or NULL */
     struct buf texts;                       /* strings that the command points to */
@@ -53,9 +52,9 @@ struct node_call {
 };
 
 /* NULL-safe. */
-void node_call_free(struct node_call *c);
+void step_call_free(struct step_call *c);
 
 /* Milliseconds until the deadline of the call, at least 1. */
-uint32_t node_call_left_ms(const struct node_call *c, uint64_t now_ms);
+uint32_t step_call_left_ms(const struct step_call *c, uint64_t now_ms);
 
 #endif

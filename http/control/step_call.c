@@ -1,11 +1,11 @@
-#include "http/control/node_call.h"
+#include "http/control/step_call.h"
 
 #include <stdlib.h>
 
 #include "http/control/nodelist.h"
 #include "roster.h"
 
-void node_call_free(struct node_call *c)
+void step_call_free(struct step_call *c)
 {
     if (c == NULL) {
         return;
@@ -22,7 +22,7 @@ void node_call_free(struct node_call *c)
     free(c);
 }
 
-uint32_t node_call_left_ms(const struct node_call *c, uint64_t now_ms)
+uint32_t step_call_left_ms(const struct step_call *c, uint64_t now_ms)
 {
     if (now_ms >= c->end_ms) {
         return 1;
