@@ -1,6 +1,7 @@
 package callsign
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -122,11 +123,20 @@ func unsent(endpoint int, err error) attempt {
 	return attempt{endpoint: endpoint, verdict: unreachable, err: err}
 }
 
+func readBody(resp *http.Response) ([]byte, error) {
+	var body bytes.Buffer
+	if resp.ContentLength > 0 && resp.ContentLength <= bodyBytesMax {
+		body.Grow(int(resp.ContentLength) + bytes.MinRead)
+	}
+	_, err := body.ReadFrom(io.LimitReader(resp.Body, bodyBytesMax))
+	return body.Bytes(), err
+}
+
 // judge reads and closes a response. It may come from a gateway or from an unrelated server.
 func judge(endpoint int, resp *http.Response) attempt {
 	defer resp.Body.Close()
 	a := attempt{endpoint: endpoint, verdict: lost, status: resp.StatusCode, header: resp.Header}
-	a.body, a.err = io.ReadAll(io.LimitReader(resp.Body, bodyBytesMax))
+	a.body, a.err = readBody(resp)
 	if a.err != nil {
 		return a
 	}
