@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "http/json.h"
-#include "registry_types.h"
+#include "registry.h"
 
 void value_put_fields(struct buf *out, const struct value *v)
 {

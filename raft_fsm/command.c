@@ -38,7 +38,7 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/codec.h"
-#include "registry_types.h"
+#include "state_types.h"
 #include "table/siphash.h"
 
 enum {

@@ -11,8 +11,8 @@
 #include "authority.h"
 #include "command_name.h"
 #include "command_node.h"
-#include "registry_types.h"
 #include "runtimes.h"
+#include "state_types.h"
 
 enum { NODE_UP = 1 << 0, NODE_INCARNATION = 1 << 1, NODE_FLAGS_KNOWN = (1 << 2) - 1 };
 

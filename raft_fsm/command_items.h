@@ -50,8 +50,8 @@ void command_code_entry(struct codec x, struct entry *e);
 void command_code_node_info(struct codec x, struct node_info *i);
 void command_code_value(struct codec x, struct value *v);
 
-/* Whether a restore brings back items of that kind: entries, nodes, values, the authority and lunatic
- * nodes. */
+/* Whether a restore brings back items of that kind: entries, nodes, values, the authority and
+ * lunatic nodes. */
 bool command_carries_items(unsigned kind);
 
 /* Skips one item of a kind that a restore brings back. Sets in->bad if the item is incomplete or

@@ -31,7 +31,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "registry_types.h"
+#include "state_types.h"
 
 struct history;
 struct history_chunk;

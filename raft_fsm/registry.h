@@ -27,7 +27,7 @@
 #include "base/err.h"
 #include "feature.h"
 #include "keys.h"
-#include "registry_types.h"
+#include "state_types.h"
 #include "verdict.h"
 
 struct command;
@@ -91,9 +91,9 @@ const struct vault *registry_vault(const struct registry *r);
 /* Bytes of the entries in a snapshot. From REGISTRY_ENTRIES_BYTES_MAX on no further name is
  * registered. Otherwise the state could become too large for a snapshot; then the log would grow
  * until the disk is full, and not even a removal would be possible. A snapshot has room for 1 GiB
- * and the values (fsm.c). The rest is for nodes, at most 82 MiB, claims, at most 67 MiB, locks, 36 MiB and
- * up to twice as much for the plain entries that they wait for, and idempotency keys.
- * Only the keys can exceed it, after many large batches and for ten minutes. */
+ * and the values (fsm.c). The rest is for nodes, at most 82 MiB, claims, at most 67 MiB, locks, 36
+ * MiB and up to twice as much for the plain entries that they wait for, and idempotency keys. Only
+ * the keys can exceed it, after many large batches and for ten minutes. */
 enum { REGISTRY_ENTRIES_BYTES_MAX = 768 << 20 };
 uint64_t registry_entries_bytes(const struct registry *r);
 
@@ -184,9 +184,9 @@ bool registry_permits(const struct registry *r, const struct command *c);
 const struct command *registry_writable(const struct registry *r, const struct command *c,
                                         struct command *copy);
 
-/* To load a snapshot, pass all entries and values in rising order of (env_id, name), and finally the counters.
- * Returns ERR_MALFORMED if the order is wrong, a name is not valid, or a revision is above
- * `revision`. */
+/* To load a snapshot, pass all entries and values in rising order of (env_id, name), and finally
+ * the counters. Returns ERR_MALFORMED if the order is wrong, a name is not valid, or a revision is
+ * above `revision`. */
 enum err registry_load_entry(struct registry *r, const struct entry *e);
 enum err registry_load_value(struct registry *r, const struct value *v);
 enum err registry_load_end(struct registry *r, uint64_t revision, uint64_t log_time_ms);

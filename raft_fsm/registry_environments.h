@@ -29,10 +29,10 @@ struct registry_environments {
     struct registry_environment at[REGISTRY_ENVIRONMENTS_PAGE];
 };
 
-/* Lists the environments that have names or values, in rising order, starting at `from`. `limit` is 1 to
- * REGISTRY_ENVIRONMENTS_PAGE. A page may be shorter or empty even if it is not the last one. Names
- * of a dead node may be counted until their memory is freed, if they are more than 10,000. Takes a
- * millisecond at most. */
+/* Lists the environments that have names or values, in rising order, starting at `from`. `limit` is
+ * 1 to REGISTRY_ENVIRONMENTS_PAGE. A page may be shorter or empty even if it is not the last one.
+ * Names of a dead node may be counted until their memory is freed, if they are more than 10,000.
+ * Takes a millisecond at most. */
 void registry_environments_list(const struct registry *r, uint64_t from, unsigned limit,
                                 struct registry_environments *ret);
 

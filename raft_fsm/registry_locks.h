@@ -26,7 +26,7 @@
 #include <stdint.h>
 
 #include "base/histogram.h"
-#include "registry_types.h"
+#include "state_types.h"
 
 struct command;
 struct lock_session;

@@ -7,10 +7,10 @@
  *     abort   drops the table
  *
  * So a reader sees the whole backup or nothing of it, and no log entry takes long to apply. A
- * restore brings back the names and values, all at one new revision, and the leases that were running, which
- * start again. The cluster keeps its own claims, idempotency keys, vault and table of locks, in
- * which all locks are lost; those of the backup are not restored. registry_control_keep() says what
- * happens to lunatic nodes.
+ * restore brings back the names and values, all at one new revision, and the leases that were
+ * running, which start again. The cluster keeps its own claims, idempotency keys, vault and table
+ * of locks, in which all locks are lost; those of the backup are not restored.
+ * registry_control_keep() says what happens to lunatic nodes.
  *
  * If a client sends the same request with the same key to two replicas, both restore the backup.
  * Their commands have the same id (command_restore_id()), so each part is loaded once, whichever

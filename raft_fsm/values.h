@@ -16,8 +16,8 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "registry_types.h"
 #include "shares.h"
+#include "state_types.h"
 #include "table/registry_tree.h"
 
 enum {

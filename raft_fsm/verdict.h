@@ -18,7 +18,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "registry_types.h"
+#include "state_types.h"
 
 struct buf;
 struct cursor;

@@ -361,7 +361,8 @@ static enum options_action parse_options(int argc, char **argv, struct options *
 }
 
 /* Whether an operation in a batch accepts the option. It accepts the options of put or remove, but
- * not the global ones. A get in a batch accepts the conditions of a remove, and a value get those of a value set. */
+ * not the global ones. A get in a batch accepts the conditions of a remove, and a value get those
+ * of a value set. */
 static bool is_of_op(const struct options_spec *spec, enum options_command command)
 {
     uint64_t commands = OPTIONS_BIT(command);

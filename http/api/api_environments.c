@@ -1,8 +1,10 @@
 /*
- * /api/environments: lists the environments with their numbers of names and values, and empties one.
+ * /api/environments: lists the environments with their numbers of names and values, and empties
+ * one.
  *
  * A removal alternates between two requests to the core: one lists a page of names, and the next
- * removes them in a batch. The values follow, when no lock is left to guard a write. It ends when nothing is left or its time limit is reached.
+ * removes them in a batch. The values follow, when no lock is left to guard a write. It ends when
+ * nothing is left or its time limit is reached.
  */
 #include <string.h>
 

@@ -1,5 +1,7 @@
 /*
- * step_call.h - the state of a request of a lunatic node, or for tokens, invitations, joins or the CA. It may take several steps: requests to the core, and waits until the roster shows a change (exchange_call.h).
+ * step_call.h - the state of a request of a lunatic node, or for tokens, invitations, joins or the
+ * CA. It may take several steps: requests to the core, and waits until the roster shows a change
+ * (exchange_call.h).
  *
  * Lunatic nodes have no timeouts: a node whose poll is not answered never polls again. So the whole
  * request has one time limit, STEP_CALL_MS, which is shorter than that of other requests. When it

@@ -34,9 +34,9 @@ size_t exchange_budget_needed(const struct exchange *x);
 /* Reserves x->answer_budget bytes for the response. Returns false if they are not free now. */
 bool exchange_budget_for_answer(struct exchange *x);
 
-/* Whether one more entry, node or value fits into the memory reserved for the text of a page. A full page
- * of names without escapes always fits; with many escapes a page has fewer entries, but at least
- * one. */
+/* Whether one more entry, node or value fits into the memory reserved for the text of a page. A
+ * full page of names without escapes always fits; with many escapes a page has fewer entries, but
+ * at least one. */
 bool exchange_budget_for_entry(const struct exchange *x);
 bool exchange_budget_for_node(const struct exchange *x);
 bool exchange_budget_for_value(const struct exchange *x, const struct value *v);

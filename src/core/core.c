@@ -166,7 +166,8 @@ static bool exceeds_quota(struct core *c, const struct service_request *r, struc
 }
 
 /* Stores the quotas in a COMMAND_LOCKS instead of refusing it, so that its releases are always
- * applied. A COMMAND_VALUES gets its quota too. Returns true if the token's quota affects one of its operations. */
+ * applied. A COMMAND_VALUES gets its quota too. Returns true if the token's quota affects one of
+ * its operations. */
 static bool add_limits(struct core *c, struct service_request *r)
 {
     if (r->command.op == COMMAND_VALUES) {
@@ -182,7 +183,8 @@ static bool add_limits(struct core *c, struct service_request *r)
     return registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
 }
 
-/* Whether a wrong ERR_UPGRADE_IN_PROGRESS would make the client use a weaker protocol, or give up. */
+/* Whether a wrong ERR_UPGRADE_IN_PROGRESS would make the client use a weaker protocol, or give
+ * up. */
 static bool has_fallback(const struct command *k)
 {
     return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || command_spares_locks(k);

@@ -10,7 +10,8 @@
 
 #include "service.h"
 
-/* Returns the page that request->list selects. With request->lookup, it has as many of these keys as fit, with revision 0 for one without a value. The caller calls free(). */
+/* Returns the page that request->list selects. With request->lookup, it has as many of these keys
+ * as fit, with revision 0 for one without a value. The caller calls free(). */
 struct service_values *core_values_page(const struct registry *r,
                                         const struct service_request *request);
 

@@ -2,8 +2,8 @@
  * model_values.h - values and guards in the model.
  *
  * The model keeps a value as a name in a shadow of its environment. The owner is a node that does
- * not exist, and its process id has the size and a hash of the bytes. So batches, reads and watchers
- * are checked by the same code as for names.
+ * not exist, and its process id has the size and a hash of the bytes. So batches, reads and
+ * watchers are checked by the same code as for names.
  */
 #ifndef CALLSIGN_TESTS_SIM_MODEL_VALUES_H
 #define CALLSIGN_TESTS_SIM_MODEL_VALUES_H
@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "registry_types.h"
+#include "state_types.h"
 
 struct command;
 struct history;

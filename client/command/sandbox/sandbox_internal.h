@@ -118,7 +118,7 @@ bool sandbox_start(struct sandbox *s, unsigned id, bool waits);
 void sandbox_signal(const struct sandbox *s, unsigned id, int number);
 /* Like sandbox_signal(), but waits until the replica has exited. */
 bool sandbox_end(struct sandbox *s, unsigned id, int number);
-/* Reads the status of a replica. Returns false if it is down, paused or silent. The result never has the JSON in ret_view->text. */
+/* Reads the status of a replica. Returns false if it is down, paused or silent. */
 bool sandbox_ask(struct sandbox *s, unsigned id, struct callsign_cluster *ret_view);
 /* sandbox_leader() waits for a leader that reaches a majority. sandbox_ready() waits until all
  * replicas are ready. */

@@ -1,8 +1,8 @@
 /*
- * registry_types.h - the types of the registry that commands, the history and snapshots use too.
+ * state_types.h - the types of the registry that commands, the history and snapshots use too.
  */
-#ifndef CALLSIGN_RAFT_FSM_REGISTRY_TYPES_H
-#define CALLSIGN_RAFT_FSM_REGISTRY_TYPES_H
+#ifndef CALLSIGN_RAFT_FSM_STATE_TYPES_H
+#define CALLSIGN_RAFT_FSM_STATE_TYPES_H
 
 #include <stddef.h>
 #include <stdint.h>
