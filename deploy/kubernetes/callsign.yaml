@@ -197,7 +197,7 @@ spec:
           resources:
             requests: {cpu: 250m, memory: 256Mi}
             # Enough for the names that --names-max-mib permits, also during a restore: see
-            # "Memory" in docs/operations/setup.md.
+            # "Memory" in docs/operations/setup.md. Values need more.
             limits: {memory: 4Gi}
           securityContext:
             allowPrivilegeEscalation: false

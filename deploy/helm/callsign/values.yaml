@@ -13,7 +13,7 @@ replicas: 3
 # Options of callsignd, without the dashes. The quotas must fit the limit of memory: see "Memory"
 # in docs/operations/setup.md.
 options:
-  names-max-mib: 72
+  names-max-mib: 70
   values-max-mib: 16
 
 # More host names for the certificates of the replicas.
