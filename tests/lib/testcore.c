@@ -195,7 +195,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         }
         break;
     case SERVICE_VALUES:
-        r->values = core_values_page(core->registry, c->env_id, &r->list);
+        r->values = core_values_page(core->registry, r);
         break;
     case SERVICE_WATCH:
         if (r->consistency == SERVICE_AT_LEAST && r->at_least > r->revision) {
