@@ -218,7 +218,7 @@ def test_a_stream_begins_with_all_values(shared):
 
 
 def test_overwrites_beside_a_stalled_watcher_need_bounded_memory(new_cluster):
-    replica = start(new_cluster)[1]
+    replica = start(new_cluster, flags=["--snapshot-log-mib", "16"])[1]
     head = b"PUT /api/values/hot HTTP/1.1\r\nHost: localhost\r\nContent-Length: 32768\r\n\r\n"
     peak_kib = 0
     with watch.Stream(replica.http_port, "values=true") as stalled:
