@@ -25,12 +25,13 @@ FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnaps
 # Values for the path, the query and the body.
 VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "ttl_ms": 60_000,
           "id": 99, "token": "admin", "file": "console.js", "names": ["theirs"],
+          "key": "theirs", "keys": ["theirs"],
           "ops": [{"op": "put", "name": "theirs", "node_id": NODE, "process_id": 1}]}
 
 # Parameters that cannot select another environment.
 NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wait", "ids",
            "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
-           "if_unlocked"}
+           "if_unlocked", "attributes", "values", "keys_only", "lock"}
 
 
 class Theirs:
@@ -47,10 +48,11 @@ class Theirs:
         return self.cluster[1 + self.turn % 3].ask(method, target, body, headers or self.admin)
 
     def renew(self):
-        """Restores the lease and the name, and returns the id of a new claim."""
+        """Restores the lease, the name and the value, and returns the id of a new claim."""
         owner = {"node_id": NODE, "process_id": 1}
         assert self.ask("PUT", f"/api/nodes/{NODE}", {"ttl_ms": 600_000}).status == 200
         assert self.ask("PUT", f"/api/registry/theirs?env_id={ENV}", owner).status in (200, 201)
+        assert self.ask("PUT", f"/api/values/theirs?env_id={ENV}", b"x").status in (200, 201)
         claimed = self.ask("POST", f"/api/claims?env_id={ENV}",
                            {"name": str(self.turn), "node_id": NODE, "ttl_ms": 600_000})
         assert claimed.status == 201, claimed
@@ -99,16 +101,17 @@ def requests_of(method, path, operation, claim_id):
              if p["in"] == "query"}
     assert set(query) <= set(VALUES) | NEUTRAL, "does the new parameter keep to the bindings?"
     guard = {"node_id", "process_id"} if method == "DELETE" else set()
-    used = [name for name in query if name in {"env_id", "name"} | guard]
+    used = [name for name in query if name in {"env_id", "name", "key"} | guard]
     content = operation.get("requestBody", {}).get("content", {}).get("application/json")
     schema = resolve(content["schema"]) if content else {"required": []}
     body = {name: values.get(name) for name in schema["required"]} or None
     if "acquire" in schema.get("properties", {}):
         body["acquire"] = [{"name": "theirs", "process_id": 2}]
     requests = [(method, target_of(path, used, values), body)]
-    if "name" in query and not query["name"].get("required"):
-        used.remove("name")
-        requests.append((method, target_of(path, used, values), body))
+    for single in {"name", "key"} & query.keys():
+        if not query[single].get("required"):
+            used.remove(single)
+            requests.append((method, target_of(path, used, values), body))
     if "ops" in schema["required"]:
         ops = [{**op, "env_id": ENV} for op in values["ops"]]
         requests.append((method, path, {"ops": ops}))

@@ -127,7 +127,7 @@ def requests(draw, operation_id):
     content = operation.get("requestBody", {}).get("content", {})
     if "application/octet-stream" in content:
         body = draw(st.binary(max_size=200))
-        sound = sound and path != "/api/snapshot"  # random bytes are never a valid backup
+        sound = sound and path.startswith("/api/values")  # random bytes are no backup or module
     elif content:
         schema = content["application/json"]["schema"]
         body = value_of(schema)
