@@ -60,9 +60,10 @@ LONG_OF_0_2_0 = (
     "test_restore.py::test_the_replica_that_restores_dies",
 )
 # A backup may exceed 1 GiB now, by the space for values.
-RAISED_LIMITS = ("test_restore.py::test_a_backup_that_is_too_large_is_refused_before_it_is_sent",)
+RAISED_LIMITS = ("test_restore.py::test_a_backup_that_is_too_large_is_refused_before_it_is_sent",
+                 "test_restore.py::test_too_large_is_said_before_it_is_sent")
 SINCE_0_2_0 = (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0, *RAISED_LIMITS)
-LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG),
+LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG, *RAISED_LIMITS),
             "0.2.0": SINCE_0_2_0, "0.3.0": SINCE_0_2_0, "0.4.0": SINCE_0_2_0}
 
 
