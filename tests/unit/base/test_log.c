@@ -350,7 +350,7 @@ static void a_full_pipe_blocks_no_thread(void **state)
     log_stop();
     took_ms += now_ms() - began_ms;
     restore_stderr(&c);
-    assert_in_range(took_ms, 0, 20000);
+    assert_in_range(took_ms, 0, 120000); /* formatting alone can take 40 s under TSan */
     capture_free(&c);
 }
 

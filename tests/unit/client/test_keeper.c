@@ -1,5 +1,6 @@
 /* The names and incarnations of keepers, mostly in the registry of this process. What their
  * heartbeats do is in test_requests. */
+#include <fnmatch.h>
 #include <pthread.h>
 #include <sched.h>
 #include <setjmp.h>
@@ -541,7 +542,8 @@ static void a_new_lease_is_lost_too(void **state)
     assert_int_equal(callsign_new(&config, NULL, &c), CALLSIGN_DONE);
     start(&n, c, CALLSIGN_TTL_MIN_MS, 0);
     wait_event(&n, 'R');
-    assert_non_null(strstr(n.text, "LSL"));
+    /* On a busy machine, the slow answer may also outlast the lease, which is a further event. */
+    assert_int_equal(fnmatch("*LS*L*R*", n.text, 0), 0);
     callsign_keeper_stop(n.keeper);
     callsign_free(c);
     scripted_server_stop(s);
