@@ -405,7 +405,7 @@ static void refuse_batch(struct exchange *x)
 {
     const struct command *c = &x->request.command;
     const struct verdict *v = &x->request.verdict;
-    struct command op;
+    struct command op = {.name = NULL};
     struct problem p = {.err = ERR_BATCH_REFUSED, .index = v->refused_at, .reason = v->refused_by};
     struct entry current;
     size_t at = 0;
