@@ -55,8 +55,8 @@ async function refresh(part) {
 
 // It also runs on a timer, so that it depends on no request.
 function showAge() {
-  expireCluster(OLD_MS + (document.hidden ? HIDDEN_PERIOD_MS : 0));
-  const age = Date.now() - heard;
+  expireCluster(TIMEOUT_MS + (document.hidden ? HIDDEN_PERIOD_MS : OLD_MS));
+  const age = heard === undefined ? 0 : Date.now() - heard;
   const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
     : `The data below is ${duration(age)} old and may have changed.`;
   for (const id of ["names-age", "values-age", "nodes-age"]) {
