@@ -34,8 +34,9 @@ type locker struct {
 
 	mu sync.Mutex
 	tickets
-	renewal          renewal // the last one; empty before begin
-	ended            error   // why no further lock is granted; set with the end of ctx
+	renewal          renewal         // the last one; empty before begin
+	ended            error           // why no further lock is granted; set with the end of ctx
+	clientAtEnd      context.Context // set with ended; the next Close of the client cancels it
 	isClosed         bool
 	senders          int
 	isSenderStarting bool // a sender has not yet taken its first batch
@@ -124,6 +125,7 @@ func (k *locker) end(cause, err error) {
 		return
 	}
 	k.ended = err
+	k.clientAtEnd = k.c.t.background.context()
 	k.cancel()
 	for _, t := range k.byID {
 		k.interrupt(t, cause, err)
@@ -264,7 +266,11 @@ func (k *locker) startSender() {
 	if len(k.outbox) > 0 && k.hasBegun() && !k.isPaused && !k.isSenderStarting && k.senders < sendersMax {
 		k.senders++
 		k.isSenderStarting = true
-		go k.runSender(k.c.t.background.context())
+		client := k.clientAtEnd
+		if client == nil {
+			client = k.c.t.background.context()
+		}
+		go k.runSender(client)
 	}
 }
 
