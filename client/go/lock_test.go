@@ -321,6 +321,32 @@ func TestReleaseIsRetriedAfterClose(t *testing.T) {
 	release(t, second)
 }
 
+func TestClosedClientDoesNotRetryLaterReleases(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	proxy := newProxy(t, box)
+	var isDown atomic.Bool
+	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if isLockRequest(r) && isDown.Load() {
+			w.WriteHeader(http.StatusNotFound)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	})
+	s := newSession(t, c, long)
+	first, second := ok(s.Lock(ctx, "a"))(t), ok(s.Lock(ctx, "b"))(t)
+	result(nil, s.Close())(t, "ok")
+	c.Close()
+
+	isDown.Store(true)
+	patience := timeout(t, limit/2)
+	if err := first.Release(patience); err == nil || patience.Err() != nil {
+		t.Fatal("the release has not given up by itself:", err)
+	}
+	isDown.Store(false)
+	release(t, second)
+}
+
 func TestCloseKeepsLocksThatMayBeInUse(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
