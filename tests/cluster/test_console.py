@@ -188,6 +188,20 @@ def test_stalled_requests_are_not_shown_as_ok(page):
     clusters.eventually("the age is shown", lambda: "may have changed" in text(page, "nodes-age"))
 
 
+def test_no_age_is_shown_before_the_first_response(page):
+    script = page.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": """
+        window.fetch = () => new Promise(() => {});
+        window.timers = [];
+        window.setInterval = (run) => timers.push(run);"""})
+    try:
+        page.refresh()
+    finally:
+        page.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script)
+    assert page.execute_script("timers.forEach((run) => run()); return timers.length") > 0
+    assert text(page, "nodes-age") == ""
+    assert text(page, "health") != "ok"
+
+
 def test_a_name_and_its_history(page, shared):
     """Includes changes from before the page was opened."""
     with shared[1].api() as a:
