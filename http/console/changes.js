@@ -43,7 +43,8 @@ function newOwner(change) {
 
 function describe(event, change) {
   if (event === "node_down") {
-    return [`node ${change.node_id} down: ${change.removed} names removed`, "bad"];
+    const noun = Number(change.removed) === 1 ? "name" : "names";
+    return [`node ${change.node_id} down: ${change.removed} ${noun} removed`, "bad"];
   }
   if (event === "remove") {
     return [`removed: ${owner(change.previous)}`, "bad"];

@@ -290,7 +290,7 @@ def test_a_node_goes_with_its_names(page, shared):
     clusters.eventually("its names are gone", lambda: owners(page) == [["of/78", "78", "1"]])
     clusters.eventually("it is down", lambda: ["77", "down"] in [
         row[:2] for row in rows(page, "nodes")])
-    assert "node 77 down: 1 names removed" in text(page, "changes")
+    assert "node 77 down: 1 name removed" in text(page, "changes")
     assert not page.find_element("id", "token-form").is_displayed()
 
 
