@@ -74,6 +74,7 @@ MODES = {
     "scale": scale.run,
 }
 BY_DEFAULT = list(MODES)[:list(MODES).index("compare")]
+PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",)}
 # Runs and their seconds, for the modes that do not have the usual 5 of 4 s.
 LENGTHS = {"jobs": (3, 2), "compare": (30, 1), "erlang": (3, 0.5)}
 
@@ -131,8 +132,8 @@ def awake(wanted):
 
 
 def machine(chosen, options):
-    with_peers = {"jobs", "fleet", "gap"} & chosen and options.systems != ["callsign"]
-    return (f"{systems.versions(bool(with_peers))}; {os.cpu_count()} CPUs, "
+    peers = {peer for mode in chosen for peer in PEERS.get(mode, ()) if peer in options.systems}
+    return (f"{systems.versions(peers)}; {os.cpu_count()} CPUs, "
             f"Linux {platform.release().partition('-')[0]}")
 
 

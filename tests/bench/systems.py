@@ -62,16 +62,18 @@ def connection(member, timeout):
                                        context=ssl.create_default_context(cafile=member.ca))
 
 
-def versions(with_peers):
+def versions(peers):
     """Of the systems, in one line."""
     def last_word(*command):
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout \
             .splitlines()[0].split()[-1]
-    ours = f"callsign {last_word(BUILD / 'callsignd', '--version')}"
-    if not with_peers:
-        return ours
-    zookeeper = last_word("dpkg-query", "--show", "zookeeper").partition("-")[0]
-    return f"{ours}, etcd {last_word(TOOLS / 'etcd', '--version')}, ZooKeeper {zookeeper}"
+    found = [f"callsign {last_word(BUILD / 'callsignd', '--version')}"]
+    if "etcd" in peers:
+        found.append(f"etcd {last_word(TOOLS / 'etcd', '--version')}")
+    if "zookeeper" in peers:
+        package = last_word("dpkg-query", "--show", "zookeeper")
+        found.append(f"ZooKeeper {package.partition('-')[0]}")
+    return ", ".join(found)
 
 
 def cpu_s(pid: int) -> float:
