@@ -4,7 +4,7 @@
     suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [OPTION...] [MODE...]
 
 Modes, up to gap by default:
-    jobs          what applications do, through the Go and Python clients: 5 minutes
+    jobs          what applications do, through the Go and Python clients: 6 minutes
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
     compare       CPU time of a plain put, next to that of another callsignd (--other)
