@@ -69,3 +69,8 @@ PROGRAMS = {
     "drivers/rust": "calls the client inside of lunatic nodes",
     "tests/client/settings": "calls the settings of the command",
 }
+
+# Files in tests/conformance with a bug in the test. Those of this version replace them.
+CORRECTED = {
+    "test_watches.py": "fails if a name arrives between two readings of the driver's output",
+}

@@ -141,5 +141,7 @@ def test_conformance(tree: Tree, python: str) -> None:
     driver = tree.build / "drivers/python"
     driver.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     driver.chmod(0o755)
+    for name in left_out.CORRECTED:
+        shutil.copy(clusters.TOP / "tests/conformance" / name, tree.top / "tests/conformance")
     ignored = [f"--ignore=tests/conformance/{name}" for name in left_out.CONFORMANCE]
     tree.run_pytest(SYSTEM_PYTHON, "tests/conformance", *ignored)

@@ -51,8 +51,9 @@ def test_an_outage_is_an_event(sandbox, folder, client):
 
 def places(watcher):
     """The address and the zone, by name."""
+    names = watcher.names()  # first, because more lines can arrive in between
     last = {line[1]: " ".join(line[5:]) for line in watcher.lines() if line[0] == "put"}
-    return {name: last[name] for name in watcher.names()}
+    return {name: last[name] for name in names}
 
 
 @pytest.mark.parametrize("client", drivers.GO_AND_PYTHON)
