@@ -18,7 +18,7 @@ AM_CFLAGS = \
 	$(CMOCKA_CFLAGS) $(JANSSON_CFLAGS)
 AM_LDFLAGS = $(CALLSIGN_LDFLAGS)
 # Of what calls a replica, never of the daemon.
-CLIENT_LIBS = $(CURL_LIBS) $(HTTP_PARSER_LIBS)
+CLIENT_LIBS = $(CURL_LIBS)
 
 bin_PROGRAMS =
 sbin_PROGRAMS =

@@ -56,15 +56,7 @@ CALLSIGN_RAFT
 CALLSIGN_NEEDS([UV], [libuv >= 1.44], [libuv1-dev])
 CALLSIGN_NEEDS([MHD], [libmicrohttpd >= 0.9.75], [libmicrohttpd-dev])
 CALLSIGN_NEEDS([GNUTLS], [gnutls >= 3.7], [libgnutls28-dev])
-CALLSIGN_NEEDS([CURL], [libcurl >= 7.88], [libcurl4-gnutls-dev])
-
-# It comes without a file for pkg-config.
-AC_CHECK_HEADER([http_parser.h],
-    [AC_CHECK_LIB([http_parser], [http_parser_execute], [HTTP_PARSER_LIBS=-lhttp_parser])])
-AS_IF([test -z "$HTTP_PARSER_LIBS"],
-    [AC_MSG_ERROR([http_parser is missing: install Debian's libhttp-parser-dev, dnl
-or run tools/install-deps build])])
-AC_SUBST([HTTP_PARSER_LIBS])
+CALLSIGN_NEEDS([CURL], [libcurl >= 7.88], [libcurl4-gnutls-dev or libcurl4-openssl-dev])
 
 AC_DEFUN([CALLSIGN_TEST_NEEDS], [
 PKG_CHECK_MODULES([$1], [$2], [],

@@ -20,7 +20,7 @@ RUN ./autogen.sh \
 FROM debian:bookworm-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        libcurl3-gnutls libgnutls30 libhttp-parser2.9 libmicrohttpd12 libraft2 libuv1 \
+        libcurl3-gnutls libgnutls30 libmicrohttpd12 libraft2 libuv1 \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 65532 --home-dir /var/lib/callsignd --shell /usr/sbin/nologin callsignd \
     && install -d -o callsignd -g callsignd -m 0700 /var/lib/callsignd

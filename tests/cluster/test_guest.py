@@ -42,7 +42,7 @@ def hosts(tmp_path_factory):
     wasm = folder / "guest.wasm"
     sanitized = ["-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all"]
     includes = [f"-I{d}" for d in (folder, clusters.TOP, clusters.TOP / "src", GUEST, RUNTIME)]
-    libraries = ["-lhttp_parser", *clusters.run("pkg-config", "--libs", "libcurl").stdout.split()]
+    libraries = clusters.run("pkg-config", "--libs", "libcurl").stdout.split()
 
     def build(*command, cwd=folder):
         done = clusters.run(*command, cwd=cwd, timeout=120)

@@ -88,7 +88,7 @@ def test_ten_lines(installed, shared, folder):
     for mode, more in (("shared", []), ("static", ["-Wl,-Bstatic", "-lcallsign", "-Wl,-Bdynamic"])):
         if mode == "static":
             curl = clusters.run("pkg-config", "--libs", "libcurl").stdout.split()
-            flags = [f for f in flags if f != "-lcallsign"] + more + ["-lhttp_parser"] + curl
+            flags = [f for f in flags if f != "-lcallsign"] + more + curl
         built = clusters.run("cc", "-Wall", "-Werror", folder / "ten.c", "-o", folder / mode,
                              *flags)
         assert built.returncode == 0, built.stderr

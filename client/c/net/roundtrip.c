@@ -1,24 +1,21 @@
 #include "client/c/net/roundtrip.h"
 
 #include <curl/curl.h>
-#include <http_parser.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/param.h>
 #include <time.h>
 
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "client/c/mark.h"
+#include "client/c/net/response_parser.h"
 
 enum {
     RECEIVE_BYTES = 16 << 10,
     SOURCE_BYTES = 16 << 10,
-    HEADERS_MAX = 64 << 10, /* limit for response headers; a replica sends about 300 bytes */
     CONTINUE_MS = 1000,     /* wait for "100 Continue" before the body is sent anyway */
     PINGS_MISSED_MS = 3000, /* a replica that promises pings sends one every second */
-    /* Longer names and values are cut, because no header that is used is longer. */
-    NAME_BYTES = 24,
+    /* Longer values are cut, because no header that is used is longer. */
     VALUE_BYTES = CHANNEL_TYPE_MAX - 1,
     DELAY_MAX_S = 24 * 3600, /* limit for Retry-After; longer than any call */
 };
@@ -31,21 +28,12 @@ struct talk {
     uint64_t source_ms; /* when the body is sent, if no 100 arrives before */
     bool send_failed;   /* the server does not read any more */
     bool moved;         /* bytes were sent or received since the last check of the time */
-    http_parser parser;
-    /* The current header, which may arrive in pieces. */
-    char name[NAME_BYTES];
-    size_t name_len;
-    char value[VALUE_BYTES];
-    size_t value_len;
-    bool has_value;
-    size_t header_bytes;
-    bool has_headers; /* the final headers are complete; those of a 100 do not count */
-    bool done;
+    struct response_parser parser;
 };
 
 /* --- The response ----------------------------------------------------------------------- */
 
-/* Clears the headers of an incomplete response, or of a 100 before the response. */
+/* Clears the headers of an incomplete response. */
 static void forget(struct channel_answer *a)
 {
     a->has_revision = false;
@@ -56,20 +44,6 @@ static void forget(struct channel_answer *a)
     a->retry_after_ms = 0;
     a->type[0] = '\0';
     a->date[0] = '\0';
-}
-
-static void append(char *to, size_t size, size_t *len, const char *bytes, size_t n)
-{
-    if (n > size - *len) {
-        n = size - *len;
-    }
-    memcpy(to + *len, bytes, n);
-    *len += n;
-}
-
-static bool is_name(const struct talk *t, const char *name)
-{
-    return t->name_len == strlen(name) && strncasecmp(t->name, name, t->name_len) == 0;
 }
 
 /* Returns how long a server wants the client to wait: seconds or a date (RFC 9110, 10.2.3). */
@@ -94,149 +68,65 @@ static uint64_t read_delay_ms(const char *value, size_t len)
 }
 
 /* Stores the headers that the client uses. */
-static void take_header(struct talk *t)
+static void on_header(void *data, const char *name, const char *value)
 {
+    const struct talk *t = data;
+    const size_t len = strnlen(value, VALUE_BYTES);
     struct channel_answer *a = t->x->answer;
 
-    if (is_name(t, "Callsign-Revision")) {
-        a->has_revision = decimal_parse(t->value, t->value_len, &a->revision);
-    } else if (is_name(t, "Callsign-Mark")) {
-        (void)mark_parse(t->value, t->value_len, &a->mark);
-    } else if (is_name(t, "Callsign-Served-By")) {
-        (void)decimal_parse(t->value, t->value_len, &a->served_by);
-    } else if (is_name(t, "ETag") && t->value_len > 2) {
-        (void)decimal_parse(t->value + 1, t->value_len - 2, &a->etag);
-    } else if (is_name(t, "Callsign-Ping")) {
+    if (strcmp(name, "callsign-revision") == 0) {
+        a->has_revision = decimal_parse(value, len, &a->revision);
+    } else if (strcmp(name, "callsign-mark") == 0) {
+        (void)mark_parse(value, len, &a->mark);
+    } else if (strcmp(name, "callsign-served-by") == 0) {
+        (void)decimal_parse(value, len, &a->served_by);
+    } else if (strcmp(name, "etag") == 0 && len > 2) {
+        (void)decimal_parse(value + 1, len - 2, &a->etag);
+    } else if (strcmp(name, "callsign-ping") == 0) {
         a->pings = true;
-    } else if (is_name(t, "Retry-After") && t->parser.status_code == CHANNEL_STATUS_LIMITED) {
-        a->retry_after_ms = read_delay_ms(t->value, t->value_len);
-    } else if (is_name(t, "Date")) {
-        (void)text_copy(a->date, sizeof(a->date), t->value, t->value_len);
-    } else if (is_name(t, "Content-Type")) {
-        (void)text_copy(a->type, sizeof(a->type), t->value, t->value_len);
+    } else if (strcmp(name, "retry-after") == 0 && t->parser.status == CHANNEL_STATUS_LIMITED) {
+        a->retry_after_ms = read_delay_ms(value, len);
+    } else if (strcmp(name, "date") == 0) {
+        (void)text_copy(a->date, sizeof(a->date), value, len);
+    } else if (strcmp(name, "content-type") == 0) {
+        (void)text_copy(a->type, sizeof(a->type), value, len);
     }
 }
 
-static void end_header(struct talk *t)
+static const char *on_body(void *data, const char *bytes, size_t n)
 {
-    if (t->has_value && !t->has_headers) {
-        take_header(t);
-    }
-    t->name_len = 0;
-    t->value_len = 0;
-    t->has_value = false;
-}
+    const struct talk *t = data;
+    const struct channel_request *request = t->x->request;
+    struct channel_answer *a = t->x->answer;
 
-static int on_name(http_parser *parser, const char *bytes, size_t n)
-{
-    struct talk *t = parser->data;
-
-    if (t->has_value) {
-        end_header(t);
-    }
-    append(t->name, sizeof(t->name), &t->name_len, bytes, n);
-    return 0;
-}
-
-static int on_value(http_parser *parser, const char *bytes, size_t n)
-{
-    struct talk *t = parser->data;
-
-    t->has_value = true;
-    append(t->value, sizeof(t->value), &t->value_len, bytes, n);
-    return 0;
-}
-
-/* Returns 0 normally, 1 if no body follows despite the headers, and -1 for an invalid response. */
-static int on_headers(http_parser *parser)
-{
-    struct talk *t = parser->data;
-    unsigned status = parser->status_code;
-
-    end_header(t);
-    if (parser->http_major != 1 || status < 100 || status == 101) {
-        t->x->why = "not an HTTP/1.1 response";
-        return -1;
-    }
-    t->has_headers = status >= 200;
-    if (!t->has_headers) {
-        forget(t->x->answer);
-        t->source_ms = 0;
-    }
-    return status < 200 || status == 204 || status == 304 ||
-           strcmp(t->x->request->method, "HEAD") == 0;
-}
-
-static int on_body(http_parser *parser, const char *bytes, size_t n)
-{
-    struct roundtrip *x = ((struct talk *)parser->data)->x;
-    const struct channel_request *request = x->request;
-
-    if (request->sink != NULL && parser->status_code == 200) {
-        x->answer->unwanted = !request->sink(request->data, bytes, n);
-        if (x->answer->unwanted) {
-            x->why = "the client stopped reading the response";
-            return -1;
+    if (request->sink != NULL && t->parser.status == 200) {
+        a->unwanted = !request->sink(request->data, bytes, n);
+        if (a->unwanted) {
+            return "the client stopped reading the response";
         }
     } else {
-        text_put(&x->answer->body, bytes, n);
-        if (x->answer->body.failed) {
-            x->why = "the response body is too long";
-            return -1;
+        text_put(&a->body, bytes, n);
+        if (a->body.failed) {
+            return "the response body is too long";
         }
     }
-    x->why = NULL;
-    return 0;
+    return NULL;
 }
-
-/* The parser stops after the response, because later bytes do not belong to a request. */
-static int on_end(http_parser *parser)
-{
-    struct talk *t = parser->data;
-
-    t->done = parser->status_code >= 200;
-    if (t->done) {
-        t->x->reusable = http_should_keep_alive(parser) != 0;
-        http_parser_pause(parser, 1);
-    }
-    return 0;
-}
-
-static const http_parser_settings callbacks = {
-    .on_header_field = on_name,
-    .on_header_value = on_value,
-    .on_headers_complete = on_headers,
-    .on_body = on_body,
-    .on_message_complete = on_end,
-};
 
 /* Parses n bytes; n is 0 if the connection was closed. Returns false if there is no valid
  * response. */
 static bool read_bytes(struct talk *t, const char *bytes, size_t n)
 {
-    struct roundtrip *x = t->x;
-    bool had_headers = t->has_headers;
-    size_t read = http_parser_execute(&t->parser, &callbacks, bytes, n);
-    enum http_errno error = HTTP_PARSER_ERRNO(&t->parser);
-
-    if (t->done) {
-        x->reusable = x->reusable && n > 0 && read == n;
-        return true;
+    if (n == 0) {
+        response_parser_end(&t->parser);
+    } else {
+        response_parser_feed(&t->parser, bytes, n);
     }
-    if (!had_headers) {
-        t->header_bytes += n;
+    if (t->parser.had_interim) {
+        t->source_ms = 0;
     }
-    if (x->why != NULL) {
-        return false; /* a callback has set the error */
-    }
-    if (error != HPE_OK) {
-        x->why = http_errno_description(error);
-    } else if (n == 0) {
-        x->why = "the connection closed without a response";
-    } else if (t->header_bytes > HEADERS_MAX) {
-        x->why = "unterminated headers";
-    }
-    return x->why == NULL;
+    t->x->why = t->parser.why;
+    return t->parser.state != RESPONSE_PARSER_FAILED;
 }
 
 /* --- Sending and receiving ------------------------------------------------------------ */
@@ -338,7 +228,7 @@ static bool run(struct talk *t)
     struct roundtrip *x = t->x;
     uint64_t idle_ms = x->request->idle_ms;
 
-    while (!t->done) {
+    while (t->parser.state != RESPONSE_PARSER_DONE) {
         uint64_t now_ms = clock_now_ms();
 
         if (x->heard && idle_ms != 0 && t->moved) {
@@ -362,17 +252,21 @@ static bool run(struct talk *t)
 bool roundtrip_run(struct roundtrip *x)
 {
     struct talk t = {.x = x, .source_left = x->request->source_bytes};
+    bool sent_all;
 
     if (t.source_left > 0) {
         t.source_ms = clock_now_ms() + CONTINUE_MS;
     }
-    http_parser_init(&t.parser, HTTP_RESPONSE);
+    t.parser.is_head = strcmp(x->request->method, "HEAD") == 0;
+    t.parser.on_header = on_header;
+    t.parser.on_body = on_body;
     t.parser.data = &t;
     if (!run(&t)) {
         forget(x->answer);
         return false;
     }
-    x->answer->status = t.parser.status_code;
-    x->reusable = x->reusable && t.out_sent == x->out->len && t.source_left == 0;
+    x->answer->status = t.parser.status;
+    sent_all = t.out_sent == x->out->len && t.source_left == 0;
+    x->reusable = sent_all && response_parser_keeps_alive(&t.parser);
     return true;
 }

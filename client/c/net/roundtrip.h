@@ -1,6 +1,5 @@
 /*
- * roundtrip.h - sends one HTTP/1.1 request over a connection and receives the response, which
- * libhttp-parser parses.
+ * roundtrip.h - sends one HTTP/1.1 request over a connection and receives the response.
  *
  * Invariants
  *   1. It ends at `until_ms`, even if the server reads or writes slowly.
