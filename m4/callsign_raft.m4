@@ -7,8 +7,8 @@ AC_DEFUN([CALLSIGN_RAFT], [
 AC_REQUIRE([AC_CANONICAL_HOST])
 AC_ARG_VAR([RAFT_DIR], [prefix of an installed libraft 0.15, which is linked statically])
 AC_MSG_CHECKING([for libraft 0.15])
-raft_advice="On Debian and Ubuntu, run tools/install-deps build. Elsewhere, build and install
-canonical/raft 0.15 with --enable-static --with-pic, and configure with RAFT_DIR=ITS-PREFIX."
+raft_advice="Run tools/install-deps build. Or build and install canonical/raft 0.15 with
+--enable-static --with-pic, and configure with RAFT_DIR=ITS-PREFIX."
 raft_dir=$RAFT_DIR
 raft_version=`$PKG_CONFIG --modversion raft 2>/dev/null`
 AS_CASE([$raft_dir:$raft_version],

@@ -7,6 +7,7 @@
 # order on SIGTERM (leadership handed over, requests answered).
 FROM debian:bookworm AS build
 WORKDIR /src
+COPY tools/dependencies tools/dependencies
 COPY tools/install-deps tools/install-deps
 RUN tools/install-deps build
 COPY . .

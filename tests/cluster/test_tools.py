@@ -46,7 +46,7 @@ def test_a_libraft_with_another_checksum_is_not_used(folder):
     shutil.copy(TOP / "tools/get-libraft", folder / "tools")
     write(folder / "mirror/pool/main/r/raft/libraft-dev_0.15.0-1_arm64.deb", "something else")
     done = clusters.run(folder / "tools/get-libraft", "arm64",
-                        env={**os.environ, "DEBIAN_MIRROR": f"copy:{folder}/mirror"})
+                        env={**os.environ, "DEBIAN_MIRROR": f"file://{folder}/mirror"})
     assert done.returncode == 1 and "wrong checksum" in done.stderr, done.stderr
     assert list((folder / "build/libraft").iterdir()) == []
 

@@ -113,7 +113,7 @@ class Reader:
         if line.startswith("export "):
             self.exports += line + "\n"
         elif line.startswith("sudo apt install "):  # tests do not change the system
-            assert line.split()[-1] in (clusters.TOP / "tools/install-deps").read_text().split()
+            assert line.split()[-1] in (clusters.TOP / "tools/dependencies").read_text().split()
         elif line.startswith("python3 -m venv "):
             self.link_python_environment(line.split()[3])
         elif line.startswith("make "):  # tests do not build the project

@@ -1,0 +1,27 @@
+# The compiler and libraries for a build without root: docs/install.md, "Without root".
+channels:
+  - conda-forge
+  - nodefaults
+dependencies:
+  - autoconf
+  - automake
+  - c-compiler
+  - curl
+  - gnutls=3.8
+  - libcurl=8
+  - libmicrohttpd=1.0
+  - libtool
+  - libuv=1.52
+  - make
+  - pkg-config
+  - xz
+  - zlib # pkg-config needs it for libcurl
+  # For ./check unit smoke:
+  - cmocka
+  - jansson
+  - openssl
+  - procps-ng
+  - pytest
+  - pytest-timeout
+  - pytest-xdist
+  - pyyaml
