@@ -104,8 +104,6 @@ def test_go(tree: Tree) -> None:
 
 def test_python(tree: Tree, python: str) -> None:
     shutil.rmtree(tree.top / "client/python/src")
-    for path in tree.top.glob("client/python/tests/test_*.py"):
-        delete_matches(path, r"^from callsign\._.*")  # only for the tests that are left out
     tree.run_pytest(python, *deselect("tests", left_out.PYTHON), cwd="client/python")
 
 
@@ -141,7 +139,5 @@ def test_conformance(tree: Tree, python: str) -> None:
     driver = tree.build / "drivers/python"
     driver.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     driver.chmod(0o755)
-    for name in left_out.CORRECTED:
-        shutil.copy(clusters.TOP / "tests/conformance" / name, tree.top / "tests/conformance")
     ignored = [f"--ignore=tests/conformance/{name}" for name in left_out.CONFORMANCE]
     tree.run_pytest(SYSTEM_PYTHON, "tests/conformance", *ignored)
