@@ -20,6 +20,9 @@ import (
 // released returns a program of release 0.3.0, which tests/lib/release.py builds.
 func released(t *testing.T, program string) string {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs release 0.3.0")
+	}
 	pattern := filepath.Join(ok(os.UserCacheDir())(t), "callsign/release-0.3.0-*/build/work", program)
 	for _, path := range ok(filepath.Glob(pattern))(t) {
 		if exec.Command(path, "--version").Run() == nil { // it may be built for another system

@@ -32,7 +32,7 @@ func measureDayAtBoot() int64 {
 	return best
 }
 
-func (a *applications) hasLunatic() bool { return a.run.o.locks && !a.run.o.selfTest }
+func (a *applications) hasLunatic() bool { return a.run.o.lunatic }
 
 // proxyAddress returns an address that no other run uses.
 func (l *lab) proxyAddress() string {

@@ -71,6 +71,7 @@ type options struct {
 	applications string
 	candidates   string
 	locks        bool
+	lunatic      bool
 	values       bool
 	replicas     int
 	seconds      int
@@ -100,6 +101,7 @@ func parse() *options {
 	flag.StringVar(&o.released, "released", "",
 		"a daemon of the last release: all replicas start with it, and are upgraded and "+
 			"downgraded during the run")
+	flag.BoolVar(&o.lunatic, "lunatic", false, "with --locks, a real lunatic node competes too")
 	flag.BoolVar(&o.lockless, "lockless", false, "the daemon of --released has no locks")
 	flag.StringVar(&o.mirror, "mirror", "",
 		"the program tests/client/lookups: some names are looked up with it, in the memory of a client")
@@ -238,6 +240,7 @@ func runNamespaced(o *options, extra ...string) (int, error) {
 		"--released=" + o.released, "--mirror=" + o.mirror, "--applications=" + o.applications,
 		"--candidates=" + o.candidates, "--locks=" + strconv.FormatBool(o.locks),
 		"--lockless=" + strconv.FormatBool(o.lockless), "--values=" + strconv.FormatBool(o.values),
+		"--lunatic=" + strconv.FormatBool(o.lunatic),
 		"--replicas", strconv.Itoa(o.replicas), "--seconds", strconv.Itoa(o.seconds),
 		"--seed", strconv.FormatInt(o.seed, 10), "--faults", o.faults,
 		"--self-test=" + strconv.FormatBool(o.selfTest), "--links=" + strconv.FormatBool(o.links),

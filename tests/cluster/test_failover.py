@@ -11,6 +11,8 @@ import api
 import cluster as clusters
 import writers
 
+pytestmark = pytest.mark.essential
+
 # Statuses of requests without an effect, and with an unknown outcome.
 REFUSED = {503}
 UNKNOWN = {504}

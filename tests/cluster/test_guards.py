@@ -6,6 +6,8 @@ import urllib.parse
 
 import pytest
 
+pytestmark = pytest.mark.essential
+
 NODE = 5
 OWNER = {"node_id": NODE, "process_id": 2}
 _numbers = itertools.count(100)

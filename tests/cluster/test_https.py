@@ -15,6 +15,8 @@ import certs
 import cluster as clusters
 import watch
 
+pytestmark = pytest.mark.essential
+
 
 @pytest.fixture(scope="module")
 def secure(tmp_path_factory):

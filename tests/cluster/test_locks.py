@@ -12,6 +12,8 @@ import api
 from cluster import eventually
 from test_tokens import bearer, new_token
 
+pytestmark = pytest.mark.essential
+
 TTL_MS = 600_000  # longer than any test takes
 IDS = itertools.count(1)
 

@@ -18,6 +18,8 @@ import stranger
 import writers
 from stranger import ENDS_S, all_of
 
+pytestmark = pytest.mark.essential
+
 
 @pytest.fixture(scope="module")
 def three(tmp_path_factory):

@@ -19,6 +19,8 @@ from command import DONE, NOT_FOUND, REFUSED, USAGE, callsign, url
 from test_command_holders import acquire, lease
 from test_upgrade import upgrade, wait_switched
 
+pytestmark = pytest.mark.essential
+
 FULL = bytes(range(256)) * 128
 OVERWRITES = int(os.environ.get("CALLSIGN_OVERWRITES", "10000"))
 
@@ -260,7 +262,7 @@ def test_the_command_has_values_in_batches_and_watches(shared):
         assert base64.b64decode(next(events)["value"]) == b"two words"
 
 
-@pytest.mark.since_release("0.4.0")
+@pytest.mark.only_release("0.4.0")
 def test_values_are_refused_until_the_upgrade_is_complete(released_cluster):
     cluster = released_cluster().start().wait_ready()
     wait_switched(cluster)

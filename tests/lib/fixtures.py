@@ -42,6 +42,8 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "alone: measures how soon something happens, or uses "
                                        "all cores, so that nothing else may run beside it")
     config.addinivalue_line("markers", "smoke: one of the quick tests that ./check fast runs")
+    config.addinivalue_line("markers", "essential: ./check runs it, unless it needs a release or "
+                                       "the whole machine")
     config.addinivalue_line("markers", "released: uses the programs of a release (automatic)")
     config.addinivalue_line("markers", "only_release(version): about what that release lacks; runs "
                                        "only if CALLSIGN_RELEASE selects it")

@@ -17,6 +17,13 @@ ENV_IDS = itertools.count(2)
 RELEASE = Path(__file__).parents[3] / "tests" / "lib" / "release.py"
 
 
+@pytest.hookimpl(tryfirst=True)  # before -m selects
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if "released" in item.fixturenames:
+            item.add_marker(pytest.mark.released)
+
+
 @pytest.fixture(autouse=True)
 def isolation(monkeypatch, tmp_path):
     """Hides the settings of the user, and fails a test that leaves a thread of a client."""

@@ -174,7 +174,7 @@ def test_lost_response_to_the_registration(sandbox, own_client, monkeypatch):
 
 
 @pytest.mark.callsign_sandbox(replicas=1)
-@pytest.mark.parametrize("release", ["this", "0.3.0"])
+@pytest.mark.parametrize("release", ["this", pytest.param("0.3.0", marks=pytest.mark.released)])
 def test_competes_with_the_command(sandbox, own_client, release, request):
     arguments = command("run", "job", "--", "sh", "-c", "echo $CALLSIGN_REVISION; exec cat")
     if release != "this":
