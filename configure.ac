@@ -65,6 +65,9 @@ run tools/install-deps test, or configure with --disable-tests])])
 ])
 AS_IF([test "$enable_tests" = yes], [
     CALLSIGN_TEST_NEEDS([CMOCKA], [cmocka >= 1.1.5], [libcmocka-dev])
+    # cmocka 2 deprecates assert_in_range, but 1.1 lacks its successors. 2.0.1 misspells the macro.
+    AS_VAR_APPEND([CMOCKA_CFLAGS], [" -DCMOCKA_DISABLE_DEPRECATION_WARNINGS"])
+    AS_VAR_APPEND([CMOCKA_CFLAGS], [" -DCMOCKA_DISABLE_DEPRECTATION_WARNINGS"])
     CALLSIGN_TEST_NEEDS([JANSSON], [jansson >= 2.13], [libjansson-dev])
 ], [AC_MSG_NOTICE([--disable-tests: make check will run no tests])])
 

@@ -15,7 +15,7 @@
 
 uint64_t command_restore_id(const struct command *c)
 {
-    static const uint8_t digest_key[16] = "callsign restore";
+    static const uint8_t digest_key[] = "callsign restore";
     const struct command_fingerprint print = command_fingerprint(c);
     uint64_t id = siphash_1_3(digest_key, print.words, 2, c->key, c->key_len);
 

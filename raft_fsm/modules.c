@@ -13,7 +13,7 @@
 
 enum { CAPACITY_MIN = 16 };
 
-static const uint8_t digest_key[16] = "callsign modules";
+static const uint8_t digest_key[] = "callsign modules";
 
 static uint64_t mix(const struct module *m)
 {

@@ -13,7 +13,7 @@
 
 enum { CAPACITY_MIN = 16 };
 
-static const uint8_t digest_key[16] = "callsign lunatic";
+static const uint8_t digest_key[] = "callsign lunatic";
 
 static uint64_t mix(const struct runtime *r)
 {

@@ -105,7 +105,7 @@ static uint64_t start(struct fixture *f)
     return up.node_id;
 }
 
-static void stop(struct fixture *f, uint64_t id)
+static void stop_runtime(struct fixture *f, uint64_t id)
 {
     const struct command c = {.op = COMMAND_RUNTIME_REMOVE, .node_id = id};
 
@@ -186,7 +186,7 @@ static void unused_modules_are_deleted(void **state)
     assert_int_equal(scan(f), 2);
     assert_int_equal(scan(f), 2); /* the first node may use them */
     add_module(f, 3);
-    stop(f, first);
+    stop_runtime(f, first);
     assert_int_equal(scan(f), 3); /* it might only have been unreachable */
     assert_int_equal(scan(f), 1);
     assert_int_equal(registry_control(f->registry)->modules.at[0].hash[0], 3);
@@ -198,7 +198,7 @@ static void modules_stay_while_no_node_runs(void **state)
 
     core_runtimes_turn(&f->core);
     add_module(f, 1);
-    stop(f, start(f));
+    stop_runtime(f, start(f));
     assert_int_equal(scan(f), 1);
     assert_int_equal(scan(f), 1);
     assert_int_equal(scan(f), 1);

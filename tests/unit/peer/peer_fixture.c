@@ -93,7 +93,7 @@ const char *rig_address(uint64_t id)
 
 const uint8_t *rig_cluster_id(void)
 {
-    static const uint8_t cluster_id[16] = "a test's cluster";
+    static const uint8_t cluster_id[] = "a test's cluster";
 
     return cluster_id;
 }

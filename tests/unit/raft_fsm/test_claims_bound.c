@@ -12,7 +12,7 @@
 #include "registry.h"
 #include "registry_claims.h"
 
-static const uint8_t hash_key[16] = "claims bound....";
+static const uint8_t hash_key[] = "claims bound....";
 
 enum { ENV = 7, NODE = 3, NONCE = 99 };
 

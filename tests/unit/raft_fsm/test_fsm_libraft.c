@@ -53,7 +53,7 @@ static bool on_may_snapshot(void *data)
 
 static void open_replica(struct fixture *f, bool first)
 {
-    static const uint8_t key[16] = "test_fsm_libraft";
+    static const uint8_t key[] = "test_fsm_libraft";
     const struct storage_config config = {.path = f->dir, .replica_id = 1};
     struct raft_configuration configuration;
     char why[STORAGE_WHY_MAX] = "";

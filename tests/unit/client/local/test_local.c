@@ -1,6 +1,7 @@
 #include "client/c/local/local.h"
 
 #include <fcntl.h>
+#include <linux/sched.h> /* CLONE_NEWTIME, before glibc 2.36 */
 #include <pthread.h>
 #include <sched.h>
 #include <setjmp.h>
