@@ -64,8 +64,10 @@ static void add_length(struct head *h, const char *value)
         value++;
         len--;
     }
-    if (!decimal_parse(value, len, &h->content_length)) {
+    if (len == 0 || strspn(value, "0123456789") < len) {
         refuse_broken(h, ERR_BAD_HEADER, "Content-Length is not a number");
+    } else if (!decimal_parse(value, len, &h->content_length)) {
+        refuse_broken(h, ERR_BODY_TOO_LARGE, "Content-Length must be less than 2^64");
     }
 }
 

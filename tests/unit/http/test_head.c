@@ -127,7 +127,7 @@ static void doubtful_messages_are_broken(void **state)
         {{{"Content-Length", ""}}, ERR_BAD_HEADER, true},
         {{{"Content-Length", "1,1"}}, ERR_BAD_HEADER, true},
         {{{"Content-Length", "0x1"}}, ERR_BAD_HEADER, true},
-        {{{"Content-Length", "18446744073709551616"}}, ERR_BAD_HEADER, true},
+        {{{"Content-Length", "18446744073709551616"}}, ERR_BODY_TOO_LARGE, true},
         {{{"Transfer-Encoding", "xchunked"}}, ERR_NOT_IMPLEMENTED, true},
         {{{"Transfer-Encoding", "gzip, chunked"}}, ERR_NOT_IMPLEMENTED, true},
         {{{"Transfer-Encoding", "identity"}}, ERR_NOT_IMPLEMENTED, true},
