@@ -182,6 +182,16 @@ void conn_forget_memory(struct MHD_Connection *connection)
     }
 }
 
+void conn_forget_all_memory(struct conn_table *t)
+{
+    for (struct list *link = t->conns.next; link != &t->conns; link = link->next) {
+        struct conn *c = LIST_ENTRY(link, struct conn, link);
+
+        c->memory.bytes = NULL;
+        c->memory.len = 0;
+    }
+}
+
 void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase)
 {
     if (c->phase == CONN_CUT) {

@@ -124,6 +124,10 @@ struct conn *conn_of(struct MHD_Connection *connection);
 /* Call it when a request has failed: libmicrohttpd frees the memory of its connection early. */
 void conn_forget_memory(struct MHD_Connection *connection);
 
+/* Call it when libmicrohttpd has freed the memory of an unknown connection. The memory of the
+ * others is found again at their next request. */
+void conn_forget_all_memory(struct conn_table *t);
+
 void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase);
 
 /* Call it when a request line has arrived. Decides whether a new connection is `surplus`. */

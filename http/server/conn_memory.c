@@ -7,6 +7,31 @@
 
 #include "http/watch/direct.h"
 
+/* Version 1.0.1 was checked against memorypool.c and connection.c of libmicrohttpd, and all of
+ * these must pass test_conn_memory. Do both before you add a version. */
+static const char *const supported_versions[] = {
+    "0.9.75",
+    "1.0.1",
+    "1.0.10",
+};
+
+bool conn_memory_supports(const char *version)
+{
+    for (size_t i = 0; i < sizeof(supported_versions) / sizeof(supported_versions[0]); i++) {
+        if (strcmp(version, supported_versions[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* If a request line with an unknown method fills the block, version 1.0 frees the block, but
+ * reports the closed connection only at its next event. */
+bool conn_memory_was_freed(const char *message)
+{
+    return strstr(message, "No space left in the read buffer") != NULL;
+}
+
 /* Returns the distance from `at` to the next multiple of `unit`. */
 static size_t padding(const char *at, size_t unit)
 {
@@ -26,6 +51,12 @@ void conn_memory_find(struct conn_memory *m, struct MHD_Connection *connection)
     }
     if (m->bytes != NULL) {
         return;
+    }
+    if (!conn_memory_supports(MHD_get_version())) {
+        return;
+    }
+    if (MHD_is_feature_supported(MHD_FEATURE_MESSAGES) != MHD_YES) {
+        return; /* invariant 2 needs the log */
     }
     host = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_HOST);
     if (host == NULL || host[0] == '\0') {

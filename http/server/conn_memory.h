@@ -5,6 +5,14 @@
  * all of its pages stay resident. A page that was returned reads as zeros again. So libmicrohttpd
  * sees no change if only pages of zeros are returned.
  *
+ * This relies on details that libmicrohttpd does not promise, so it is done only with the versions
+ * that are listed in conn_memory.c. With others, an idle connection takes up to 16 KiB more.
+ *
+ * Invariants of these versions
+ *   1. The block does not move. The text of a header is in it, and later a pointer to its value.
+ *   2. The run that frees the block reports the closed connection or a failed request, or logs a
+ *      message for which conn_memory_was_freed() is true. The idle timeout is the only exception.
+ *
  * Threads: the HTTP thread of the connection. Memory: none.
  */
 #ifndef CALLSIGN_HTTP_SERVER_CONN_MEMORY_H
@@ -25,7 +33,15 @@ struct conn_memory {
     bool is_initialized; /* libmicrohttpd first fills the block after the first request */
 };
 
-/* Finds the block, unless it is known. Call it once for each complete request. */
+/* Whether the invariants were checked for this result of MHD_get_version(). */
+bool conn_memory_supports(const char *version);
+
+/* Whether this log message of libmicrohttpd means that it has freed the block of a connection. The
+ * message does not say of which one. */
+bool conn_memory_was_freed(const char *message);
+
+/* Finds the block, unless it is known or the library is not supported. Call it once for each
+ * complete request. */
 void conn_memory_find(struct conn_memory *m, struct MHD_Connection *connection);
 
 /* Returns pages of zeros to the kernel. libmicrohttpd must not have closed the connection. */

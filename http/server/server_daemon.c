@@ -19,6 +19,7 @@ static void on_log(void *cls, const char *format, va_list args)
  * logged for debugging only. */
 static void on_log(void *cls, const char *format, va_list args)
 {
+    struct exchange_host *h = cls;
     char text[512];
     int n;
 
@@ -26,13 +27,16 @@ static void on_log(void *cls, const char *format, va_list args)
         va_list copy;
 
         va_copy(copy, args);
-        request_on_refusal(cls, va_arg(copy, unsigned));
+        request_on_refusal(h, va_arg(copy, unsigned));
         va_end(copy);
+    }
+    n = vsnprintf(text, sizeof(text), format, args);
+    if (n > 0 && conn_memory_was_freed(text)) {
+        conn_forget_all_memory(&h->conns);
     }
     if (log_get_level() < LOG_DEBUG) {
         return;
     }
-    n = vsnprintf(text, sizeof(text), format, args);
     while (n > 0 && (size_t)n < sizeof(text) && text[n - 1] == '\n') {
         text[--n] = '\0';
     }
