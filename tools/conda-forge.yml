@@ -5,6 +5,7 @@ channels:
 dependencies:
   - autoconf
   - automake
+  - binutils
   - c-compiler
   - curl
   - gnutls=3.8

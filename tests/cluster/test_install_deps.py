@@ -6,7 +6,7 @@ import pytest
 
 import cluster as clusters
 
-PROGRAMS = ("as", "autoconf", "automake", "awk", "cc", "dirname", "env", "grep", "libtoolize",
+PROGRAMS = ("ar", "as", "autoconf", "automake", "awk", "cc", "dirname", "env", "grep", "libtoolize",
             "make", "mktemp", "pkg-config", "rm", "tail", "tr", "uname")
 LIBRARIES = {"gnutls", "libcurl", "libmicrohttpd", "libuv", "raft"}
 
