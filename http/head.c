@@ -127,6 +127,16 @@ static bool is_request_id(const char *value)
     return len >= 1 && len <= HEAD_REQUEST_ID_MAX;
 }
 
+static void add_sequence(struct head *h, const char *value)
+{
+    const bool is_first = h->sequence == 0;
+    const bool is_number = decimal_parse(value, head_value_len(value), &h->sequence);
+
+    if (!is_first || !is_number || h->sequence == 0 || h->sequence > HEAD_SEQUENCE_MAX) {
+        refuse(h, ERR_BAD_HEADER, "Callsign-Sequence must be one number from 1 to 2^53 - 1");
+    }
+}
+
 void head_add(struct head *h, const char *name, const char *value)
 {
     if (!is_token(name)) {
@@ -182,6 +192,8 @@ void head_add(struct head *h, const char *name, const char *value)
             refuse(h, ERR_BAD_HEADER,
                    "Callsign-Mark must be one history mark, from an event or a response");
         }
+    } else if (strcasecmp(name, "Callsign-Sequence") == 0) {
+        add_sequence(h, value);
     } else if (strcasecmp(name, "Callsign-Ping") == 0) {
         h->wants_pings = true;
     } else if (strcasecmp(name, "Callsign-Names-Only") == 0) {

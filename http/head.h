@@ -20,6 +20,8 @@
 
 #define HEAD_NO_HOST "a request in HTTP/1.1 needs the header Host"
 
+#define HEAD_SEQUENCE_MAX ((UINT64_C(1) << 53) - 1) /* JavaScript misreads larger numbers */
+
 enum {
     HEAD_REQUEST_ID_MAX = 128, /* bytes of X-Request-Id; a longer one is ignored */
     HEAD_TRACE_ID_BYTES = 32,  /* hexadecimal digits of a trace id */
@@ -54,6 +56,7 @@ struct head {
     const char *idempotency_key; /* NULL if absent */
     const char *last_event_id;   /* NULL if absent */
     uint64_t mark;               /* Callsign-Mark (position.h); 0 if absent */
+    uint64_t sequence;           /* Callsign-Sequence; 0 if absent */
     /* Names of the other headers that look like conditions; NULL if absent. */
     const char *if_modified_since;
     const char *if_unmodified_since;

@@ -46,6 +46,9 @@ void problem_put(struct buf *out, const struct problem *p)
     if (p->current_revision != 0) {
         json_put_number(out, ",\"current_revision\":", p->current_revision);
     }
+    if (p->sequence != 0) {
+        json_put_number(out, ",\"sequence\":", p->sequence);
+    }
     if (p->leader_id != 0) {
         buf_put_string(out, ",\"leader\":");
         buf_put_decimal(out, p->leader_id);

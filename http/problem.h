@@ -19,6 +19,7 @@ struct problem {
     const char *detail;          /* in UTF-8; if NULL, err_text(err) is used */
     const struct entry *current; /* the entry that caused the error, or NULL */
     uint64_t current_revision;   /* that of the value that caused the error, or 0 */
+    uint64_t sequence;           /* for ERR_SEQUENCE_TOO_LOW: the number that is needed */
     uint64_t leader_id;          /* 0: unknown */
     unsigned index;              /* for ERR_BATCH_REFUSED: the operation that failed */
     enum err reason;             /* for ERR_BATCH_REFUSED: the error of that operation */

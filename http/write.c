@@ -54,8 +54,12 @@ bool write_take_revision(struct exchange *x, struct command *c)
     return true;
 }
 
-void write_make_guard(const struct exchange *x, uint64_t token, struct command *op)
+void write_make_guard(struct exchange *x, uint64_t token, struct command *op)
 {
+    if (x->head.sequence != 0) {
+        x->request.command.flags |= COMMAND_ORDERED;
+        x->request.command.sequence = x->head.sequence;
+    }
     op->op = COMMAND_GUARD;
     op->flags = COMMAND_IF_REVISION;
     op->if_revision = token;

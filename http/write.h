@@ -25,8 +25,9 @@ bool write_take_key(struct exchange *x);
 bool write_take_revision(struct exchange *x, struct command *c);
 
 /* Makes `op`, which has the name of a lock, a guard with that fencing token. If the client is bound
- * to a node, the lock must be that node's. */
-void write_make_guard(const struct exchange *x, uint64_t token, struct command *op);
+ * to a node, the lock must be that node's.
+ * The command of `x` gets the sequence number of the request, if that has one. */
+void write_make_guard(struct exchange *x, uint64_t token, struct command *op);
 
 /* Copies what the token is bound to into a command that ends a claim: only the state machine knows
  * who owns the claim. */

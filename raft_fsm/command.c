@@ -17,7 +17,7 @@
  *     u64 env_id, u8 count
  *     the operations, each as u16 length and its bytes, a command of its own
  *   of locks: u64 bytes_max, 16 bytes crowded, then as of a batch
- *   of values: u64 bytes_max, then as of a batch
+ *   of values: u64 bytes_max, with ORDERED u64 sequence, then as of a batch
  *   of a locks end, away, back and skip: u64 node_id
  *     u64 session                  only of an end
  *   of a node up: u64 node_id, the terms (command_node.c)
@@ -47,7 +47,7 @@ enum {
     OP_BYTES_MAX = 3 + 2 + 8 + 16 + 8 + COMMAND_NAME_MAX,
 };
 
-_Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 1 +
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 8 + 1 +
                        sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
@@ -89,8 +89,9 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_GUARD:
         return COMMAND_IF_REVISION | COMMAND_IF_OWNER;
     case COMMAND_BATCH:
-    case COMMAND_VALUES:
         return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_KEYED;
+    case COMMAND_VALUES:
+        return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_ORDERED | COMMAND_KEYED;
     case COMMAND_NODE_UP:
     case COMMAND_CLAIM:
         return COMMAND_INCARNATION | COMMAND_KEYED;
@@ -492,6 +493,9 @@ static void code_ops(struct codec x, struct command *c)
     if (c->op == COMMAND_LOCKS) {
         codec_array(x, c->limits.crowded, sizeof c->limits.crowded);
     }
+    if (command_is_ordered(c)) {
+        c->sequence = codec_u64(x, c->sequence);
+    }
     c->env_id = codec_u64(x, c->env_id);
     c->ops.count = codec_u8(x, c->ops.count);
     c->ops.len = codec_rest(x, c->ops.len);
@@ -635,6 +639,7 @@ struct command_fingerprint command_fingerprint(const struct command *c)
         asked.restore.id = 0;
     } else if (c->op == COMMAND_VALUES) {
         asked.limits.bytes_max = 0;
+        asked.flags &= ~(unsigned)COMMAND_ORDERED; /* a client may raise the number for a retry */
     }
     buf_init(&bytes, COMMAND_ENCODED_MAX);
     buf_put_u8(&bytes, (uint8_t)c->op);

@@ -112,6 +112,7 @@ enum {
     COMMAND_AUTHORED = 1 << 5,    /* with FEATURE_AUTHORS: has an author, which is only for the
                                   history; not for operations of a batch */
     COMMAND_EARLY = 1 << 6,       /* node down, with FEATURE_LOCKS: the lease has not expired yet */
+    COMMAND_ORDERED = 1 << 6,     /* values, with FEATURE_SEQUENCES: has a sequence number */
     COMMAND_KEYED = 1 << 7,       /* has an idempotency key; not for operations of a batch */
 };
 
@@ -180,6 +181,7 @@ struct command {
         struct {
             struct command_ops ops;       /* BATCH, LOCKS, VALUES */
             struct command_limits limits; /* LOCKS, VALUES */
+            uint64_t sequence;            /* VALUES with COMMAND_ORDERED */
         };
         struct command_value value; /* SET */
         uint64_t session;           /* LOCKS_END: the number of the session */
@@ -226,6 +228,11 @@ static inline bool command_is_batch(unsigned op)
 static inline bool command_is_of_value(unsigned op)
 {
     return op >= COMMAND_SET && op <= COMMAND_CHECK;
+}
+
+static inline bool command_is_ordered(const struct command *c)
+{
+    return c->op == COMMAND_VALUES && (c->flags & COMMAND_ORDERED) != 0;
 }
 
 /* Whether an operation is allowed only in a COMMAND_VALUES. */

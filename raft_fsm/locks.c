@@ -438,17 +438,21 @@ struct lock_terms locks_terms_of(const struct lock *l)
         .node_id = l->record.node_id,
         .process_id = l->record.process_id,
         .token = l->token,
+        .sequence = l->sequence,
         .stage = l->stage,
     };
 }
 
 static uint64_t mix_ticket(const struct lock_terms *t)
 {
-    const uint64_t words[] = {t->name.env_id, t->number,     t->version, t->session,
-                              t->node_id,     t->process_id, t->token,   t->stage};
+    const uint64_t words[] = {t->name.env_id, t->number, t->version, t->session, t->node_id,
+                              t->process_id,  t->token,  t->stage,   t->sequence};
+    size_t count = sizeof words / sizeof words[0];
 
-    return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], t->name.name,
-                       t->name.name_len);
+    if (t->sequence == 0) {
+        count--; /* so that older releases have the same digest */
+    }
+    return siphash_1_3(digest_key, words, count, t->name.name, t->name.name_len);
 }
 
 static uint64_t weigh(const struct record_key *name)
@@ -504,6 +508,7 @@ struct lock *locks_make(struct locks *k, const struct lock_terms *terms, uint64_
     l->number = terms->number;
     l->version = terms->version;
     l->session_number = terms->session;
+    l->sequence = terms->sequence;
     l->token = terms->token;
     l->stage = terms->stage;
     l->record.revision = birth;
@@ -573,6 +578,7 @@ struct lock *locks_add(struct locks *k, struct lock_session *s, const struct loc
 
     made.version = ++k->version;
     made.number = made.version;
+    made.sequence = 0;
     made.session = s->terms.number;
     made.node_id = s->terms.node_id;
     l = locks_make(k, &made, birth);
@@ -619,6 +625,7 @@ struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_ter
     l->version = ++k->version;
     l->token = terms->token;
     l->stage = terms->stage;
+    l->sequence = 0;
     l->lost_ms = 0;
 
     after = locks_terms_of(l);
@@ -627,6 +634,26 @@ struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_ter
     locks_link(l->session, l);
     add_to_row(&l->index->by_stage, l, precedes_by_stage);
     return l;
+}
+
+void locks_set_sequence(struct locks *k, struct lock *l, uint64_t sequence, uint64_t birth)
+{
+    struct lock_terms terms = locks_terms_of(l);
+
+    CHECK(l->stage == LOCK_HOLDS);
+    k->digest -= mix_ticket(&terms);
+    if (registry_heap_shared(k->heap, l->birth)) {
+        struct list *before = l->record.link.prev;
+
+        list_remove(&l->record.link);
+        remove_from_row(&l->index->by_stage, l, precedes_by_stage);
+        l = copy_ticket(k, l, birth);
+        list_push_front(before, &l->record.link); /* its old place: invariant 4 */
+        add_to_row(&l->index->by_stage, l, precedes_by_stage);
+    }
+    l->sequence = sequence;
+    terms = locks_terms_of(l);
+    k->digest += mix_ticket(&terms);
 }
 
 void locks_remove(struct locks *k, struct lock *l, uint64_t birth)

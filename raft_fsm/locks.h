@@ -11,14 +11,14 @@
  *   ENDED    no ticket counts any more. They are removed a few at a time
  *
  * Invariants
- *   1. Each change of a ticket gives it the next version of the table. Numbers of tickets and
- *      sessions are versions too, so they rise and are never used again.
+ *   1. Each change of a ticket's token or stage gives it the next version of the table. Numbers of
+ *      tickets and sessions are versions too, so they rise and are never used again.
  *   2. A ticket that a view can see never changes, except for the members that views do not read.
  *   3. A node has at most one live session.
  *   4. The lists of a session are in the order of the versions, also after a snapshot was loaded.
  *
  * Threads: one changes and finds; any other may walk a view at the same time.
- * Memory: about 180 bytes and the name for each ticket, 170 bytes and the name for each name with
+ * Memory: about 190 bytes and the name for each ticket, 170 bytes and the name for each name with
  * tickets, and 170 bytes for each session.
  */
 #ifndef CALLSIGN_RAFT_FSM_LOCKS_H
@@ -84,7 +84,8 @@ struct lock_terms {
     uint64_t session; /* the number of its session */
     uint64_t node_id;
     uint64_t process_id;
-    uint64_t token; /* the revision of its entry; 0 while it waits */
+    uint64_t token;    /* the revision of its entry; 0 while it waits */
+    uint64_t sequence; /* the highest number of a change that it has guarded, or 0 */
     enum lock_stage stage;
 };
 
@@ -138,6 +139,7 @@ struct lock {
     uint64_t version;
     uint64_t session_number;
     uint64_t token;
+    uint64_t sequence;
     enum lock_stage stage;
     struct record record; /* last, because the key follows (ticket_key.h) */
 };
@@ -202,6 +204,9 @@ struct lock *locks_add(struct locks *k, struct lock_session *s, const struct loc
 /* Replaces the ticket by one with the token and stage of the terms, and returns that. */
 struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_terms *terms,
                           uint64_t birth);
+/* Replaces a ticket in LOCK_HOLDS by one with that sequence number. Clients do not see the number,
+ * so the version stays. */
+void locks_set_sequence(struct locks *k, struct lock *l, uint64_t sequence, uint64_t birth);
 void locks_remove(struct locks *k, struct lock *l, uint64_t birth);
 
 /* Return false to end the walk. The table must not change meanwhile. */

@@ -274,6 +274,9 @@ const struct command *registry_writable(const struct registry *r, const struct c
     if (!registry_has(r, FEATURE_AUTHORS)) {
         unknown |= COMMAND_AUTHORED;
     }
+    if (command_is_ordered(c) && !registry_has(r, FEATURE_SEQUENCES)) {
+        unknown |= COMMAND_ORDERED;
+    }
     if ((c->flags & unknown) == 0) {
         return c;
     }

@@ -123,12 +123,19 @@ static enum err judge_value(const struct command *c, const struct owner *held)
 }
 
 /* A lock is held exactly while its entry has the token (registry_locks.h, invariant 3). */
-static enum err judge_guard(const struct command *c, const struct owner *held)
+static enum err judge_guard(const struct registry *r, const struct command *c,
+                            const struct owner *held)
 {
     if (held == NULL || held->revision != c->if_revision) {
         return ERR_LOCK_NOT_HELD;
     }
-    if ((c->flags & COMMAND_IF_OWNER) != 0 && held->node_id != c->node_id) {
+    if ((c->flags & COMMAND_IF_OWNER) == 0) {
+        return ERR_OK;
+    }
+    if (held->node_id != c->node_id) {
+        return ERR_LOCK_NOT_HELD;
+    }
+    if (registry_has(r, FEATURE_BOUND_GUARDS) && registry_sequence_find_lock(r, c) == NULL) {
         return ERR_LOCK_NOT_HELD;
     }
     return ERR_OK;
@@ -158,7 +165,7 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
     case COMMAND_CHECK:
         return judge_value(c, held);
     case COMMAND_GUARD:
-        return judge_guard(c, held);
+        return judge_guard(r, c, held);
     case COMMAND_VALUES:
     case COMMAND_CLAIM:
     case COMMAND_CLAIM_CONFIRM:
@@ -483,12 +490,27 @@ bool registry_key_decides(const struct registry *r, const struct keys_use *use, 
     return false;
 }
 
-static void apply_keyed(struct registry *r, const struct command *c, struct verdict *v)
+/* Applies a command, unless it was applied before or a later one has overtaken it. */
+static void apply_once(struct registry *r, const struct command *c, struct verdict *v)
 {
-    const struct keys_use use = {c, command_fingerprint(c), r->log_time_ms};
+    const bool is_keyed = (c->flags & COMMAND_KEYED) != 0;
+    const uint64_t needed = registry_sequence_advance(r, c);
+    struct keys_use use = {.command = c, .now_ms = r->log_time_ms};
 
-    if (!registry_key_decides(r, &use, v)) {
-        apply(r, c, v);
+    if (is_keyed) {
+        use.print = command_fingerprint(c);
+        if (registry_key_decides(r, &use, v)) {
+            return;
+        }
+    }
+    /* The key does not keep this refusal, so that a retry with a higher number is applied. */
+    if (needed != 0) {
+        *v = (struct verdict){
+            .err = ERR_SEQUENCE_TOO_LOW, .sequence = needed, .revision = r->revision};
+        return;
+    }
+    apply(r, c, v);
+    if (is_keyed) {
         keys_add(&r->keys, &use, v, r->revision);
     }
 }
@@ -515,11 +537,7 @@ void registry_apply(struct registry *r, const struct command *c, uint64_t now_ms
     DCHECK(command_check(c) == ERR_OK);
     CHECK(!command_restores(c->op));
     registry_begin(r, now_ms);
-    if ((c->flags & COMMAND_KEYED) != 0) {
-        apply_keyed(r, c, &v);
-    } else {
-        apply(r, c, &v);
-    }
+    apply_once(r, c, &v);
     registry_locks_settle(r);
     *ret_verdict = v;
 }

@@ -39,6 +39,7 @@ struct plan {
     uint64_t bytes_max;    /* the registry is full once its entries take this much */
     uint64_t values_bytes; /* the cost of all values after the steps so far */
     uint64_t values_bytes_max;
+    unsigned exceeding; /* the step since which is_over_values_quota() holds */
     struct step *steps;
     unsigned count;
     bool changes;
@@ -118,6 +119,12 @@ static bool exceeds_values_quota(const struct plan *p, const struct step *s)
     return cost > s->cost && p->values_bytes - s->cost + cost > p->values_bytes_max;
 }
 
+/* The same for the sum of the steps so far. */
+static bool is_over_values_quota(const struct plan *p)
+{
+    return p->values_bytes > MAX(p->values_bytes_max, p->registry->values.bytes);
+}
+
 /* Records the state of the name after the step. */
 static void end_step(struct plan *p, struct step *s)
 {
@@ -144,7 +151,8 @@ static enum err judge_step(const struct plan *p, const struct step *s)
     if (err == ERR_OK) {
         err = registry_judge_with_limit(p->registry, &s->op, owner_of(s), p->bytes_max);
     }
-    if (err == ERR_OK && exceeds_values_quota(p, s)) {
+    if (err == ERR_OK && exceeds_values_quota(p, s) &&
+        !registry_has(p->registry, FEATURE_NET_QUOTA)) {
         return ERR_VALUES_FULL;
     }
     if ((err == ERR_NAME_CLAIMED || err == ERR_NAME_LOCKED) && s->ours) {
@@ -185,6 +193,9 @@ static bool plan_step(struct plan *p, unsigned at, struct verdict_result *result
     }
     s->changes = err == ERR_OK && registry_changes(&s->op, owner_of(s));
     p->changes |= s->changes;
+    if (!is_over_values_quota(p)) {
+        p->exceeding = at;
+    }
     result->err = err;
     result->created = s->changes && stores(&s->op) && !s->held;
     /* A remove or get reports the owner before the step, and a put the owner after it. */
@@ -212,6 +223,13 @@ static bool plan(struct plan *p, const struct command *c, struct verdict *v)
         if (!plan_step(p, i, &v->results->at[i], v)) {
             return false;
         }
+    }
+    if (is_over_values_quota(p)) {
+        struct step before = {.op = p->steps[p->exceeding].op};
+
+        look_up(p->registry, &before);
+        refuse_batch(&before, p->exceeding, ERR_VALUES_FULL, v);
+        return false;
     }
     if (p->changes && p->registry->revision == UINT64_MAX) {
         v->err = ERR_REVISION_EXHAUSTED;

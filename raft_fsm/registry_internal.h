@@ -155,6 +155,13 @@ void registry_change_entry(struct registry *r, const struct registry_change *cha
  * nodes that have to be copied. */
 void registry_free_gone(struct registry *r, struct record *record, uint64_t revision);
 
+/* Returns the ticket of the held lock that a COMMAND_GUARD names, or NULL. */
+struct lock *registry_sequence_find_lock(const struct registry *r, const struct command *guard);
+
+/* Lets the locks that guard `c` remember its sequence number. Returns 0 if `c` may be applied, and
+ * otherwise the higher number that it would need. */
+uint64_t registry_sequence_advance(struct registry *r, const struct command *c);
+
 /* Applies a batch; sets all of the verdict except its revision. */
 void registry_apply_batch(struct registry *r, const struct command *c, struct verdict *v);
 /* Computes the result of a batch, except `changed`, without applying it.

@@ -2,8 +2,8 @@
  * COMMAND_RAISE: continues after a loss of data with revisions above those of the lost writes.
  *
  * Any name may have had a later owner with a higher fencing token. So, as in a restore, each held
- * lock is lost, and all other names get the new revision. This takes linear time, in which the
- * cluster serves no requests anyway.
+ * lock is lost, and all other names and all values get the new revision. This takes linear time,
+ * in which the cluster serves no requests anyway.
  */
 #include <stdlib.h>
 #include <sys/param.h>
@@ -83,6 +83,9 @@ bool registry_raise(struct registry *r, const struct command *c, uint64_t now_ms
     }
     registry_set_history(r, NULL);
     renew_entries(r, highest + RESTORE_REVISIONS);
+    if (registry_has(r, FEATURE_RAISED_VALUES)) {
+        values_renew(&r->values, highest + RESTORE_REVISIONS);
+    }
     r->revision = highest + RESTORE_REVISIONS;
     *ret_verdict = (struct verdict){.changed = true, .revision = r->revision};
     return true;

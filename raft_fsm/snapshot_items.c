@@ -6,13 +6,16 @@
  *   claim turn  u16 name_len, u64 env_id, u64 holder, u64 taken_by, name
  *   session     u64 node_id, u64 number, u64 incarnation, u64 news, u32 ttl_ms, u8 state, u8 away
  *   lock        u16 name_len, u64 env_id, u64 number, u64 version, u64 session, u64 node_id,
- *               u64 process_id, u64 token, u8 stage, name
+ *               u64 process_id, u64 token, u8 stage, name. If the highest bit of the stage is set
+ *               (FEATURE_SEQUENCES), u64 sequence precedes the name; it is not 0
  */
 #include "snapshot_items.h"
 
 #include "claims.h"
 #include "keys.h"
 #include "locks.h"
+
+enum { STAGE_HAS_SEQUENCE = 0x80 };
 
 void snapshot_code_key(struct codec x, struct keys_entry *e)
 {
@@ -57,6 +60,25 @@ void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
     t->presence = (enum lock_presence)codec_u8(x, t->presence);
 }
 
+static void code_stage(struct codec x, struct lock_terms *t)
+{
+    unsigned byte = t->stage;
+
+    if (t->sequence != 0) {
+        byte |= STAGE_HAS_SEQUENCE;
+    }
+    byte = codec_u8(x, byte);
+    t->stage = (enum lock_stage)(byte & ~(unsigned)STAGE_HAS_SEQUENCE);
+    if ((byte & STAGE_HAS_SEQUENCE) == 0) {
+        t->sequence = 0;
+        return;
+    }
+    t->sequence = codec_u64(x, t->sequence);
+    if (t->sequence == 0 && x.in != NULL) {
+        x.in->bad = true;
+    }
+}
+
 void snapshot_code_lock(struct codec x, struct lock_terms *t)
 {
     t->name.name_len = codec_u16(x, t->name.name_len);
@@ -67,6 +89,6 @@ void snapshot_code_lock(struct codec x, struct lock_terms *t)
     t->node_id = codec_u64(x, t->node_id);
     t->process_id = codec_u64(x, t->process_id);
     t->token = codec_u64(x, t->token);
-    t->stage = (enum lock_stage)codec_u8(x, t->stage);
+    code_stage(x, t);
     t->name.name = codec_bytes(x, t->name.name, t->name.name_len);
 }

@@ -23,7 +23,7 @@ enum {
     SNAPSHOT_CLAIM_HEAD_BYTES = 38,
     SNAPSHOT_CLAIM_TURN_HEAD_BYTES = 26,
     SNAPSHOT_LOCK_SESSION_BYTES = 38,
-    SNAPSHOT_LOCK_HEAD_BYTES = 59,
+    SNAPSHOT_LOCK_HEAD_BYTES = 67, /* with a sequence number */
 };
 
 /* Write or read one item. */

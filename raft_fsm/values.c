@@ -1,8 +1,10 @@
 #include "values.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "command_name.h"
 #include "table/registry_heap.h"
 #include "table/siphash.h"
@@ -144,6 +146,31 @@ void values_unset(struct values *t, const struct record_key *key, uint64_t revis
     registry_tree_remove(&t->tree, key, revision);
     count_values(t, key->env_id, -1);
     retire(t, old);
+}
+
+static bool on_renewed(void *data, const struct record *r)
+{
+    const struct record ***next = data;
+
+    **next = r;
+    (*next)++;
+    return true;
+}
+
+/* The tree must not change during a walk, so the records are collected first. */
+void values_renew(struct values *t, uint64_t revision)
+{
+    const struct record **all = mem_zalloc(t->count + 1, sizeof(const struct record *));
+    const struct record **next = all;
+
+    registry_tree_walk(t->tree.root, NULL, on_renewed, &next);
+    for (uint64_t i = 0; i < t->count; i++) {
+        struct value v = values_of_record(all[i]);
+
+        v.revision = revision;
+        values_set(t, &v);
+    }
+    free(all);
 }
 
 enum err values_load(struct values *t, const struct value *v)

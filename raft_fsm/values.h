@@ -50,6 +50,8 @@ bool values_find(const struct values *t, const struct record_key *key, struct va
 void values_set(struct values *t, const struct value *v);
 /* Removes a value, which must exist. `revision` is that of the change. */
 void values_unset(struct values *t, const struct record_key *key, uint64_t revision);
+/* Gives all values that revision. */
+void values_renew(struct values *t, uint64_t revision);
 
 /* Returns the value that a record of the tree belongs to. */
 struct value values_of_record(const struct record *r);

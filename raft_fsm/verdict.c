@@ -6,6 +6,7 @@
  *   u64 revision   of the registry
  *   owner          with FLAG_OWNER: u64 node, u64 process, u64 revision
  *   u64 removed    with FLAG_REMOVED: number of removed names, not 0
+ *   u64 sequence   with FLAG_SEQUENCE: not 0
  *   u64 id, u64 nonce
  *                  with FLAG_CLAIM: of a ticket
  *   u64 env_id, u16 len, name
@@ -35,6 +36,7 @@ enum {
     FLAG_CLAIM = 1 << 6,
     FLAG_NAME = 1 << 7,
     FLAG_REMOVED = 1 << 8,
+    FLAG_SEQUENCE = 1 << 9,
 };
 
 enum { RESULT_CREATED = 1 << 0, RESULT_OWNER = 1 << 1, RESULT_FLAGS_KNOWN = (1 << 2) - 1 };
@@ -74,6 +76,7 @@ static const struct {
     {65, ERR_VALUE_EXISTS},
     {66, ERR_VALUES_FULL},
     {67, ERR_LOCK_NOT_HELD},
+    {68, ERR_SEQUENCE_TOO_LOW},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };
@@ -155,6 +158,9 @@ static void code_numbers(struct codec x, unsigned flags, struct verdict *v)
     if ((flags & FLAG_REMOVED) != 0) {
         v->removed = codec_u64(x, v->removed);
     }
+    if ((flags & FLAG_SEQUENCE) != 0) {
+        v->sequence = codec_u64(x, v->sequence);
+    }
     if ((flags & FLAG_CLAIM) != 0) {
         v->claim.id = codec_u64(x, v->claim.id);
         v->claim.nonce = codec_u64(x, v->claim.nonce);
@@ -207,6 +213,9 @@ static unsigned flags_of(const struct verdict *v)
     }
     if (v->removed != 0) {
         flags |= FLAG_REMOVED;
+    }
+    if (v->sequence != 0) {
+        flags |= FLAG_SEQUENCE;
     }
     if (v->claim.id != 0) {
         flags |= FLAG_CLAIM;

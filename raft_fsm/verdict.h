@@ -66,6 +66,9 @@ struct verdict {
     /* NODE_DOWN: how many names were removed with the node. */
     uint64_t removed;
 
+    /* With SEQUENCE_TOO_LOW, the number that the command would need. */
+    uint64_t sequence;
+
     /* CLAIM: with OK the granted claim, with CLAIM_HELD the waiting ticket, if any. */
     struct verdict_claim claim;
     /* CLAIM_CONFIRM: the claimed name, owned; else NULL. */

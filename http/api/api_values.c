@@ -149,7 +149,7 @@ static bool take_conditions(struct exchange *x, struct command *op)
     return true;
 }
 
-static void add_guard(const struct exchange *x, struct buf *ops)
+static void add_guard(struct exchange *x, struct buf *ops)
 {
     const struct query *q = &x->query;
     struct command guard = {.env_id = query_env_id(q), .name = q->lock, .name_len = q->lock_len};

@@ -109,6 +109,9 @@ void exchange_refuse(struct exchange *x, enum err err, const char *detail)
         p = (struct problem){.err = err,
                              .detail = "some names were removed; retry the request for the rest"};
     }
+    if (err == ERR_SEQUENCE_TOO_LOW) {
+        p.sequence = x->request.verdict.sequence;
+    }
     /* The fields of a request that belongs to the core must not be read. */
     if (err == ERR_NO_LEADER || err == ERR_OVERLOADED || err == ERR_NOT_CAUGHT_UP ||
         err == ERR_OUTCOME_UNKNOWN) {

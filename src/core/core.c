@@ -197,6 +197,9 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     if (has_fallback(&r->command) && !registry_permits(registry(c), &r->command)) {
         return true;
     }
+    if (command_is_ordered(&r->command) && !registry_has(registry(c), FEATURE_SEQUENCES)) {
+        return true; /* the number may be dropped only if the cluster really lacks the level */
+    }
     if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */
     }

@@ -129,6 +129,17 @@ def test_locks_are_granted_at_the_quota(new_cluster):
     assert write(replica, "new", FULL).status == 201
 
 
+def test_the_quota_applies_to_the_result_of_a_batch(new_cluster):
+    replica = start(new_cluster, flags=["--values-max-mib", "1"])[1]
+    for number in range(31):
+        write(replica, number, FULL)
+    assert batch(replica, set_op("moved", FULL), {"op": "unset", "key": "0"}).status == 200
+    refused = batch(replica, set_op("a", FULL), {"op": "unset", "key": "1"}, set_op("b", FULL),
+                    {"op": "check", "key": "2"}).json()
+    assert (refused["reason"], refused["index"]) == ("values_full", 2)
+    assert read(replica, 1).body == FULL
+
+
 def test_snapshots_have_values(new_cluster):
     cluster = start(new_cluster, 3, ["--snapshot-threshold", "32", "--snapshot-trailing", "4"])
     leader = cluster.leader()
@@ -196,8 +207,13 @@ def test_bindings_apply_and_logs_have_no_bytes(new_cluster, folder):
     for target in ("/api/values/job", "/api/values", "/api/watch?values=true"):
         assert replica.ask("GET", target, None, tenant).status == 403
     assert replica.ask("POST", "/api/lookup/values", {"keys": ["job"]}, tenant).status == 403
-    entry = replica.ask("PUT", "/api/registry/job", {"node_id": 1, "process_id": 1}, holder)
-    key = f"job?lock=job&token={entry.json()['revision']}"
+    entry = replica.ask("PUT", "/api/registry/plain", {"node_id": 1, "process_id": 1}, holder)
+    plain = f"job?lock=plain&token={entry.json()['revision']}"
+    assert write(replica, plain, secret, holder).code == "lock_not_held"
+    assert replica.ask("PUT", "/api/nodes/1", {"ttl_ms": 600_000}, holder).status == 200
+    wanted = {"node_id": 1, "acquire": [{"name": "job", "process_id": 1}]}
+    granted = replica.ask("POST", "/api/locks", wanted, holder).json()["acquire"][0]
+    key = f"job?lock=job&token={granted['token']}"
     assert write(replica, key, secret, rival).code == "lock_not_held"
     assert write(replica, key, secret, holder).status == 201
     assert replica.terminate() == 0

@@ -233,6 +233,9 @@ void clients_repeat(struct world *w, const struct client_call *of)
     } else if (k->name != NULL) {
         k->name = c->name;
     }
+    if (command_is_ordered(k) && rng_chance(&w->rng, 500)) {
+        k->sequence = ++w->clients.last_sequence; /* its caller still waits */
+    }
     list_push_back(&w->clients.repeats, &c->link);
 }
 
@@ -389,7 +392,7 @@ static void judge_write(struct world *w, struct client_call *c)
             w->seen[SEEN_CONFIRM] += r->command.claim.id != 0 && r->err == ERR_OK &&
                                      r->command.op == COMMAND_CLAIM_CONFIRM;
         }
-        if (rng_chance(&w->rng, 50)) {
+        if (r->err == ERR_SEQUENCE_TOO_LOW || rng_chance(&w->rng, 50)) {
             clients_repeat(w, c);
         }
         if (r->verdict.has_owner) {

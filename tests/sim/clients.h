@@ -60,7 +60,8 @@ struct clients {
     unsigned told_at;
     struct client_session sessions[CLIENTS_SESSIONS];
     uint64_t last_poll;
-    unsigned joins; /* lunatic nodes that were submitted */
+    uint64_t last_sequence; /* of a guarded batch */
+    unsigned joins;         /* lunatic nodes that were submitted */
     unsigned submitted;
     uint64_t last_process;
     struct owner recent[CLIENTS_RECENT]; /* owners in recent answers */

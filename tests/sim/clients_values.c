@@ -21,16 +21,18 @@ static struct command choose_key(struct world *w, struct client_call *c)
     return (struct command){.env_id = 1 + which % 2, .name = c->name, .name_len = (size_t)len};
 }
 
-/* Takes the token of a recent holder, whether or not it still has the lock. */
+/* Takes the token of a recent holder, which often does not have the lock any more. */
 static bool add_guard(struct world *w, struct client_call *c)
 {
-    const size_t skipped = (size_t)rng_below(&w->rng, RECENT_HOLDERS);
+    const bool must_hold = rng_chance(&w->rng, 500);
+    const size_t skipped = must_hold ? 0 : (size_t)rng_below(&w->rng, RECENT_HOLDERS);
 
     for (size_t i = w->holders.count - MIN(skipped, w->holders.count); i > 0; i--) {
         const struct holder *t = &w->holders.rows[i - 1];
         struct command op = model_name_command(&w->history, t->name);
+        const bool holds = model_now(&w->history, t->name).owner.revision == t->granted;
 
-        if (t->granted != 0) {
+        if (t->granted != 0 && (holds || !must_hold)) {
             op.op = COMMAND_GUARD;
             op.flags = COMMAND_IF_REVISION;
             op.if_revision = t->granted;
@@ -77,20 +79,57 @@ static void add_operation(struct world *w, struct client_call *c)
     command_ops_add(&c->ops, &op);
 }
 
-void clients_values_fill_write(struct client_call *c)
+/* Adds changes to the `count` operations that the call has. */
+static void fill_changes(struct world *w, struct client_call *c, unsigned count)
 {
-    struct world *w = c->node->world;
-    unsigned count = 0;
-
-    if (rng_chance(&w->rng, 500) && add_guard(w, c)) {
-        count++;
-    }
     for (uint64_t left = 1 + rng_below(&w->rng, 3); left > 0; left--) {
         add_operation(w, c);
         count++;
     }
     c->request.command = (struct command){
         .op = COMMAND_VALUES, .env_id = 1, .ops = {c->ops.data, c->ops.len, count}};
+}
+
+static void fill_checkpoint(struct world *w, struct client_call *c)
+{
+    fill_changes(w, c, 1);
+    c->request.command.flags = COMMAND_ORDERED;
+    c->request.command.sequence = ++w->clients.last_sequence;
+}
+
+/* Returns a write with the operations that `of` has so far. It is submitted later, and without an
+ * idempotency key, as if that was evicted. */
+static struct client_call *delay_copy(struct world *w, const struct client_call *of)
+{
+    struct client_call *c = clients_call(of->node, of->request.timeout_ms);
+
+    buf_put(&c->ops, of->ops.data, of->ops.len);
+    c->request.op = SERVICE_WRITE;
+    c->request.command = of->request.command;
+    c->request.command.ops.bytes = c->ops.data;
+    list_push_front(&w->clients.repeats, &c->link);
+    return c;
+}
+
+void clients_values_fill_write(struct client_call *c)
+{
+    struct world *w = c->node->world;
+
+    if (rng_chance(&w->rng, 500) || !add_guard(w, c)) {
+        fill_changes(w, c, 0);
+        return;
+    }
+    if (rng_chance(&w->rng, 200)) {
+        fill_changes(w, c, 1); /* as a client of release 0.5.0 */
+        return;
+    }
+    if (rng_chance(&w->rng, 500)) {
+        fill_checkpoint(w, delay_copy(w, c)); /* an earlier one, which the holder has given up */
+    }
+    fill_checkpoint(w, c);
+    if (rng_chance(&w->rng, 300)) {
+        (void)delay_copy(w, c);
+    }
 }
 
 void clients_values_fill_read(struct client_call *c)

@@ -6,7 +6,8 @@
 
 struct client_call;
 
-/* Fills in a batch with values, and often with a guard. */
+/* Fills in a batch with values, and often with a guard. Guarded batches are also delayed and
+ * duplicated. */
 void clients_values_fill_write(struct client_call *c);
 
 /* Turns the read of a name into that of a value. */

@@ -73,8 +73,10 @@ struct history_name {
     size_t len;
     struct history_change *changes; /* by rising revision */
     size_t count, capacity;
-    bool had_tickets;   /* of locks */
-    bool queue_changed; /* the present command has added or removed one */
+    uint64_t guard_token;    /* of the last lock on it that has guarded a numbered batch */
+    uint64_t guard_sequence; /* the highest number under that lock */
+    bool had_tickets;        /* of locks */
+    bool queue_changed;      /* the present command has added or removed one */
 };
 
 struct history_table {

@@ -187,6 +187,18 @@ static void take_back(struct history *h, const size_t *names, unsigned count, ui
     }
 }
 
+static struct verdict refuse_for_quota(struct history *h, unsigned at, size_t name)
+{
+    const struct history_change now = model_now(h, name);
+
+    h->world->seen[SEEN_VALUES_FULL]++;
+    return (struct verdict){.err = ERR_BATCH_REFUSED,
+                            .refused_at = at,
+                            .refused_by = ERR_VALUES_FULL,
+                            .has_owner = now.held,
+                            .owner.revision = now.owner.revision};
+}
+
 /* Applies the operations in order, all at the same revision. If one is refused, the changes of
  * those before it are undone. */
 static struct verdict apply_batch(struct history *h, const struct command *c)
@@ -195,6 +207,7 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
     size_t names[COMMAND_OPS_MAX], at = 0;
     uint64_t before = h->revision;
     unsigned done = 0;
+    unsigned fitting = 0; /* the most operations after which the values are within their quota */
 
     for (; done < c->ops.count && v.err == ERR_OK; done++) {
         struct command op;
@@ -223,6 +236,9 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
         v.results->at[done].has_owner = one.has_owner;
         v.results->at[done].owner = one.owner;
         v.changed = v.changed || one.changed;
+        if (c->op != COMMAND_VALUES || model_values_fit(h)) {
+            fitting = done + 1;
+        }
         if (one.err != ERR_OK) {
             v = (struct verdict){.err = ERR_BATCH_REFUSED,
                                  .refused_at = done,
@@ -236,6 +252,11 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
     if (v.err != ERR_OK) {
         verdict_drop_results(&v);
         take_back(h, names, done, before);
+    } else if (fitting < done) {
+        verdict_drop_results(&v);
+        take_back(h, names, done, before);
+        h->revision = before;
+        v = refuse_for_quota(h, fitting, names[fitting]);
     }
     v.revision = h->revision;
     return v;
@@ -523,7 +544,7 @@ static void apply_raise(struct history *h, const struct command *c)
         now.owner.revision = h->revision;
         if (is_locked(h, i)) {
             change(h, &h->names[i], false, (struct owner){0});
-        } else if (now.held && !model_values_is_shadow(h->names[i].env_id)) {
+        } else if (now.held) {
             change(h, &h->names[i], true, now.owner);
         }
     }
@@ -553,8 +574,34 @@ void model_originate(struct history *h, const struct command *c)
     }
 }
 
+/* Returns the number of a later batch of the same holder that has arrived before `c`, or 0. The
+ * clients put the guard first. */
+static uint64_t find_overtaker(struct history *h, const struct command *c)
+{
+    struct history_name *row;
+    struct command guard;
+    size_t at = 0, name;
+
+    if (!command_is_ordered(c)) {
+        return 0;
+    }
+    command_ops_next(&c->ops, &at, &guard);
+    name = model_name(h, &guard);
+    if (!is_locked(h, name) || model_now(h, name).owner.revision != guard.if_revision) {
+        return 0;
+    }
+    row = &h->names[name];
+    if (row->guard_token == guard.if_revision && row->guard_sequence > c->sequence) {
+        return row->guard_sequence;
+    }
+    row->guard_token = guard.if_revision;
+    row->guard_sequence = c->sequence;
+    return 0;
+}
+
 struct verdict model_apply(struct history *h, const struct command *c)
 {
+    const uint64_t overtaker = find_overtaker(h, c);
     struct verdict v;
 
     h->claims.now_us = h->world->now_us;
@@ -562,6 +609,11 @@ struct verdict model_apply(struct history *h, const struct command *c)
         v.revision = v.replayed ? v.revision : h->revision;
         h->world->seen[v.replayed ? SEEN_REPLAYED : SEEN_MISMATCH]++;
         return v;
+    }
+    if (overtaker != 0) {
+        h->world->seen[SEEN_VALUE_OVERTAKEN]++;
+        return (struct verdict){
+            .err = ERR_SEQUENCE_TOO_LOW, .sequence = overtaker, .revision = h->revision};
     }
     if (command_restores(c->op)) {
         v = apply_restore(h, c);

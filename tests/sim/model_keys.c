@@ -41,6 +41,9 @@ static uint64_t request_of(const struct command *c)
     }
     plain.flags &= ~(unsigned)(COMMAND_KEYED | COMMAND_AUTHORED);
     plain.key_len = 0;
+    if (c->op == COMMAND_VALUES) {
+        plain.flags &= ~(unsigned)COMMAND_ORDERED;
+    }
     buf_init(&bytes, COMMAND_ENCODED_MAX);
     command_encode(&plain, &bytes);
     hash = history_hash(bytes.data, bytes.len);

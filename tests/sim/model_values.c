@@ -38,14 +38,12 @@ static uint64_t cost_of(const struct history *h, size_t name)
     return OVERHEAD_BYTES + h->names[name].len + now.owner.process_id % (1 << SIZE_BITS);
 }
 
-static bool fits(const struct history *h, const struct command *op, size_t name)
+bool model_values_fit(const struct history *h)
 {
-    uint64_t bytes = OVERHEAD_BYTES + op->name_len + op->value.size;
+    uint64_t bytes = 0;
 
     for (size_t i = 0; i < h->names_count; i++) {
-        if (i != name) {
-            bytes += cost_of(h, i);
-        }
+        bytes += cost_of(h, i);
     }
     return bytes <= MODEL_VALUES_QUOTA;
 }
@@ -69,10 +67,6 @@ static enum err refusal(struct history *h, const struct command *op, size_t name
     }
     if ((op->flags & COMMAND_IF_REVISION) != 0 && !matches) {
         return ERR_PRECONDITION_FAILED;
-    }
-    if (op->op == COMMAND_SET && !fits(h, op, name)) {
-        h->world->seen[SEEN_VALUES_FULL]++;
-        return ERR_VALUES_FULL;
     }
     return ERR_OK;
 }

@@ -24,6 +24,9 @@ bool model_values_is_shadow(uint64_t env_id);
 /* Returns the entry that stands for the value. */
 struct entry model_values_entry(const struct value *v);
 
+/* Whether all values together are within their quota. */
+bool model_values_fit(const struct history *h);
+
 /* Applies a set, unset or check in a shadow environment, or a guard. */
 struct verdict model_values_apply(struct history *h, const struct command *op);
 

@@ -33,7 +33,7 @@ bool verdicts_same(const struct verdict *a, const struct verdict *b)
            a->claim.id == b->claim.id && a->claim.nonce == b->claim.nonce &&
            (a->name != NULL) == (b->name != NULL) && a->refused_at == b->refused_at &&
            a->refused_by == b->refused_by && same_results(a->results, b->results) &&
-           a->removed == b->removed;
+           a->removed == b->removed && a->sequence == b->sequence;
 }
 
 static uint64_t mix(uint64_t h, uint64_t x)

@@ -411,6 +411,56 @@ static void a_snapshot_with_tickets_is_no_backup(void **state)
     registry_free(r);
 }
 
+/* Applies a batch that has only a guard. */
+static enum err guard_with(struct registry *r, const char *name, uint64_t sequence)
+{
+    struct command guard = {.op = COMMAND_GUARD,
+                            .flags = COMMAND_IF_REVISION,
+                            .env_id = 1,
+                            .name = name,
+                            .name_len = strlen(name)};
+    struct command c = {.op = COMMAND_VALUES, .flags = COMMAND_ORDERED, .sequence = sequence};
+    struct owner owner;
+    struct verdict v;
+    struct buf ops;
+
+    assert_true(registry_find(r, 1, name, guard.name_len, &owner));
+    guard.if_revision = owner.revision;
+    buf_init(&ops, COMMAND_OPS_BYTES_MAX);
+    command_ops_add(&ops, &guard);
+    c.ops = (struct command_ops){ops.data, ops.len, 1};
+    registry_apply(r, &c, 0, &v);
+    verdict_drop_results(&v);
+    buf_fini(&ops);
+    return v.err;
+}
+
+static void a_snapshot_has_the_sequence_number_of_its_view(void **state)
+{
+    struct registry *r = new_example();
+    struct registry_view *view;
+    struct registry *loaded;
+    struct buf b;
+
+    (void)state;
+    assert_int_equal(guard_with(r, "held", 5), ERR_OK);
+    view = registry_view_new(r);
+    assert_int_equal(guard_with(r, "held", 9), ERR_OK);
+    buf_init(&b, SNAPSHOT_PIECE_MAX);
+    assert_int_equal(snapshot_write(view, testsnapshot_collect, &b), ERR_OK);
+    assert_int_equal(snapshot_read(b.data, b.len, hash_key, &loaded), ERR_OK);
+    assert_int_equal(guard_with(loaded, "held", 4), ERR_SEQUENCE_TOO_LOW);
+    assert_int_equal(guard_with(loaded, "held", 5), ERR_OK);
+    assert_true(registry_digest(loaded) != registry_digest(r));
+    assert_int_equal(guard_with(loaded, "held", 9), ERR_OK);
+    assert_true(registry_digest(loaded) == registry_digest(r));
+    assert_int_equal(testlocks_release(r, "held", 1, 1), ERR_OK);
+    buf_fini(&b);
+    registry_view_free(view);
+    registry_free(loaded);
+    registry_free(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -420,6 +470,7 @@ int main(void)
         cmocka_unit_test(a_table_that_contradicts_itself_is_refused),
         cmocka_unit_test(a_backup_has_neither_tickets_nor_the_entries_of_locks),
         cmocka_unit_test(a_snapshot_with_tickets_is_no_backup),
+        cmocka_unit_test(a_snapshot_has_the_sequence_number_of_its_view),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

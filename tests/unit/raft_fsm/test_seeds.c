@@ -395,11 +395,14 @@ static void settle_values(const struct command_ops *ops)
         testlocks_put("a", 1, 9),
         {.op = COMMAND_VALUES, .env_id = 1, .ops = *ops, .limits.bytes_max = 1000},
     };
+    const struct command ordered = {
+        .op = COMMAND_VALUES, .flags = COMMAND_ORDERED, .env_id = 1, .ops = *ops, .sequence = 7};
     const unsigned count = sizeof all / sizeof all[0];
     struct registry *r = registry_new(key);
     struct buf b;
 
     settle_commands("value", all, count);
+    settle_commands("ordered", &ordered, 1);
     for (unsigned i = 0; i < count; i++) {
         testlocks_apply(r, &all[i]);
     }
