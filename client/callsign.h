@@ -495,7 +495,8 @@ struct callsign_value_change {
     const void *bytes; /* only for a set */
     size_t size;
     /* Only if this lock, in the same environment, is still held with this fencing token. Otherwise
-     * the result is REFUSED "lock_not_held". NULL and 0: no guard. */
+     * the result is REFUSED "lock_not_held". NULL and 0: no guard. A guarded change that has
+     * returned, even as UNKNOWN, is never applied after a later one is DONE. */
     const char *lock;
     uint64_t token;
     uint64_t if_revision;

@@ -213,6 +213,7 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
             text_put_string(call.body, ",");
         }
         put_op(call.body, &batch->ops[i]);
+        call.request.is_ordered |= batch->ops[i].kind == CALLSIGN_OP_GUARD;
     }
     text_put_string(call.body, "]}");
     if (call_send(&call, "POST", TRANSPORT_KEYED, take, batch) == CALLSIGN_DONE) {

@@ -103,6 +103,7 @@ static enum callsign_result change_value(struct callsign *c,
     if (change->lock != NULL) {
         call_put_text(call.target, "&lock=", change->lock);
         call_put_number(call.target, "&token=", change->token);
+        call.request.is_ordered = true;
     }
     if (change->if_absent) {
         call.request.http.condition = "If-None-Match: *";

@@ -127,6 +127,7 @@ type BatchResult struct {
 // Commit is [Client.Batch] with the revisions in its result.
 func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 	list := make([]object, len(ops))
+	isGuarded := false
 	for i, op := range ops {
 		fields, err := op.fields()
 		if err != nil {
@@ -135,6 +136,7 @@ func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 		}
 		fields["op"] = op.kind
 		list[i] = fields
+		isGuarded = isGuarded || op.kind == "guard"
 	}
 	var body struct {
 		Revision uint64 `json:"revision"`
@@ -145,7 +147,7 @@ func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 	}
 	accept := into(&body, func() bool { return body.Results != nil && len(body.Results) == len(ops) })
 	r := newWrite(http.MethodPost, "/api/batch", c.query(), object{"ops": list}, accept)
-	if _, err := c.t.do(ctx, r); err != nil {
+	if err := c.t.change(ctx, r, isGuarded); err != nil {
 		return BatchResult{}, err
 	}
 	done := BatchResult{Revision: body.Revision}

@@ -259,6 +259,9 @@ func (r *request) message(host, token string) ([]byte, error) {
 	if r.key != "" {
 		m = appendAll(m, "Idempotency-Key: ", r.key, "\r\n")
 	}
+	if r.sequence != 0 {
+		m = appendAll(m, "Callsign-Sequence: ", decimal(r.sequence), "\r\n")
+	}
 	if r.isRaw {
 		m = appendAll(m, "Content-Type: ", valueType, "\r\n")
 	} else if r.body != nil {

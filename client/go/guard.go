@@ -9,6 +9,9 @@ import (
 // with its token; otherwise the error matches [ErrLockNotHeld]. So a former holder cannot overwrite
 // its successor's state, and a successor reads all that the former holder will ever have written.
 //
+// The writes of one holder are ordered too: one that has returned, even with [ErrUnknown], is never
+// applied after a later one has succeeded.
+//
 // A [Lock] has these methods, and [Leadership] returns them for a leader.
 type Guard struct {
 	c        *Client

@@ -34,6 +34,7 @@ type request struct {
 	body         []byte
 	isRaw        bool                // the body is a value, not JSON
 	key          string              // Idempotency-Key; empty unless this is a write
+	sequence     uint64              // Callsign-Sequence; 0 unless this is a guarded change
 	hold         time.Duration       // how long a replica may wait before it responds
 	accept       func(*attempt) bool // decodes a success; false if it is not one of callsign
 	// needsUpgrade marks a route that older clusters lack. If a replica says so, and no other one

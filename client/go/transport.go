@@ -29,6 +29,7 @@ type transport struct {
 	running     [laneCount]chan struct{} // a value for each running request; nil without a limit
 	background  background
 	lookups     lookups
+	sequence    sequence
 	lastFailure atomic.Pointer[string] // of any attempt since the last decision
 }
 

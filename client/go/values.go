@@ -83,7 +83,7 @@ func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint6
 	if fields["if_absent"] != nil {
 		r.header["If-None-Match"] = "*"
 	}
-	if _, err := c.t.do(ctx, r); err != nil {
+	if err := c.t.change(ctx, r, len(guard) > 0); err != nil {
 		return 0, err
 	}
 	return v.Revision, nil

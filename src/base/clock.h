@@ -14,6 +14,8 @@
 
 /* Milliseconds since the machine was started. */
 uint64_t clock_now_ms(void);
+/* The same in microseconds. */
+uint64_t clock_now_us(void);
 
 /* Like clock_now_ms(), but excludes the time for which the machine was suspended. */
 uint64_t clock_awake_ms(void);

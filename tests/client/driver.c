@@ -232,6 +232,7 @@ struct lock_job {
     pthread_t thread;
     sem_t announced; /* posted when "held" is printed, which must precede "lost" */
     sem_t finished;  /* posted when the work has ended */
+    _Atomic(uint64_t) token;
     bool is_try;
     char name[LINE_BYTES_MAX];
 };
@@ -267,6 +268,7 @@ static void *run_lock_job(void *data)
         (void)callsign_keeper_lock(job->keeper, &locking, &lock, &a);
     }
     if (a.result == CALLSIGN_DONE) {
+        job->token = callsign_lock_token(lock);
         (void)printf("held %s %" PRIu64 " %" PRIu64 "\n", job->name, callsign_lock_token(lock),
                      monotonic_ns());
         (void)sem_post(&job->announced);
@@ -313,6 +315,48 @@ static struct lock_job *find_lock_job(struct lock_job *jobs, const char *name)
     abort();
 }
 
+struct save_job {
+    struct lock_job *holder;
+    char text[LINE_BYTES_MAX];
+};
+
+static void *run_save_job(void *data)
+{
+    struct save_job *job = data;
+    const struct callsign_value_change change = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                                 .key = job->holder->name,
+                                                 .bytes = job->text,
+                                                 .size = strlen(job->text),
+                                                 .lock = job->holder->name,
+                                                 .token = job->holder->token};
+    struct callsign_answer a;
+
+    if (callsign_value_set(job->holder->branch, &change, &a) == CALLSIGN_DONE) {
+        (void)printf("saved %s\n", change.key);
+    } else {
+        (void)printf("unsaved %s %s\n", change.key, a.message);
+    }
+    free(job);
+    return NULL;
+}
+
+/* The test must wait for the result before it ends the input. */
+static void start_save_job(struct lock_job *holder, const char *text)
+{
+    struct save_job *job = calloc(1, sizeof(*job));
+    pthread_t thread;
+
+    if (job == NULL) {
+        abort();
+    }
+    job->holder = holder;
+    (void)snprintf(job->text, sizeof(job->text), "%s", text);
+    if (pthread_create(&thread, NULL, run_save_job, job) != 0) {
+        abort();
+    }
+    (void)pthread_detach(thread);
+}
+
 static void end_lock_jobs(struct lock_job *jobs)
 {
     while (jobs != NULL) {
@@ -349,9 +393,11 @@ static void run_locks(struct callsign *c, char **words)
     while (fgets(line, sizeof(line), stdin) != NULL) {
         char *rest = line;
         const char *verb = strsep(&rest, " ");
-        const char *name = strsep(&rest, "\n");
+        const char *name = strsep(&rest, " \n");
 
-        if (strcmp(verb, "cancel") == 0) {
+        if (strcmp(verb, "save") == 0) {
+            start_save_job(find_lock_job(jobs, name), strsep(&rest, "\n"));
+        } else if (strcmp(verb, "cancel") == 0) {
             callsign_cancel(find_lock_job(jobs, name)->branch);
         } else if (strcmp(verb, "release") == 0) {
             (void)sem_post(&find_lock_job(jobs, name)->finished);

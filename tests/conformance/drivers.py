@@ -162,3 +162,7 @@ class Locker(Concurrent):
     def release(self, name):
         self.tell("release", name)
         self.expect("released", name)
+
+    def save(self, name, text):
+        self.tell("save", name, text)
+        self.expect("saved", name)

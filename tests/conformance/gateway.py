@@ -52,6 +52,7 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.lock, self.released = threading.Lock(), threading.Event()
         self.faults = {}  # by pattern
         self.latency_s = 0  # of each response
+        self.evicts_keys = False  # a late request arrives without its idempotency key
         self.exchanges = []
         self.connections = set()  # the open ones
         self.dead_connections = set()  # whose requests are ignored
@@ -123,7 +124,10 @@ class Gateway(http.server.ThreadingHTTPServer):
 
     def send_late(self, request):
         self.released.wait()
-        replica = self.send(request)
+        *parts, headers = request
+        if self.evicts_keys:
+            headers = {name: text for name, text in headers.items() if name != "Idempotency-Key"}
+        replica = self.send((*parts, headers))
         replica.getresponse().read()
         replica.close()
         with self.lock:

@@ -68,6 +68,7 @@ struct channel_request {
     size_t value_size;
     const char *condition; /* a complete header line, or NULL */
     const char *key;       /* Idempotency-Key, or NULL */
+    uint64_t sequence;     /* Callsign-Sequence, or 0 */
     /* If set, the request is sent once, on a new connection. Otherwise it is sent again if a kept
      * connection turns out to be closed. */
     bool fresh;
@@ -106,6 +107,7 @@ struct channel_answer {
     char date[CHANNEL_DATE_MAX]; /* Date, "" if there is none */
     bool denied;                 /* this replica does not accept the token; others may */
     bool unauthorized;           /* `denied`, because the token is not valid at all */
+    bool resent;                 /* a copy on a connection that broke may have had an effect */
     bool pings;                  /* Callsign-Ping: the replica promises pings */
     bool unwanted;               /* the sink ended the transfer */
     bool stalled;                /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */

@@ -253,6 +253,11 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
     text_put(t, ch->common.data, ch->common.len);
     put_header(t, "", request->condition);
     put_header(t, "Idempotency-Key: ", request->key);
+    if (request->sequence != 0) {
+        text_put_string(t, "Callsign-Sequence: ");
+        text_put_u64(t, request->sequence);
+        text_put(t, "\r\n", 2);
+    }
     if (request->idle_ms != 0) {
         put_header(t, "Callsign-Ping: ", "1");
     }
@@ -461,6 +466,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     /* A kept connection may turn out to be closed only after the request was sent. */
     do {
         reset_answer(&ch->answer);
+        ch->answer.resent = sent;
         x = (struct roundtrip){.connection = ch->connection,
                                .request = request,
                                .out = &ch->out,

@@ -17,6 +17,7 @@
 #include "client/c/net/home.h"
 #include "client/c/net/jitter.h"
 #include "client/c/net/loopback.h"
+#include "client/c/net/sequence.h"
 
 enum {
     RESOLVE_MS = 300,    /* a name that takes longer to resolve counts as one address */
@@ -52,8 +53,9 @@ struct transport {
     atomic_uint measured[TRANSPORT_ENDPOINTS_MAX]; /* up to MEASURED_N */
     size_t count;
     atomic_size_t current; /* the endpoint to begin with */
-    pthread_mutex_t lock;  /* protects the home and the idle channels */
+    pthread_mutex_t lock;  /* protects the home, the sequence and the idle channels */
     struct home home;
+    struct sequence sequence;
     struct channel *idle[TRANSPORT_IDLE_MAX];
     size_t idle_count;
     atomic_uint_fast64_t seen;
@@ -535,10 +537,15 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
     const struct channel_answer *a = channel_answer(j->channel);
     const enum channel_attempt attempt = accept_answer(j, r, why);
     const bool is_changing = transport_awaits_files(t, j->channel);
+    const bool is_lost =
+        attempt == CHANNEL_LOST || (a->resent && j->wanted->kind == TRANSPORT_KEYED);
     const bool was_silent =
         attempt == CHANNEL_LOST && a->status == 0 && r->took_ms >= j->hedge.patience_ms;
 
     note_answer(j, r->index);
+    if (is_lost && j->lost_since_ms == 0) {
+        j->lost_since_ms = r->begun_ms;
+    }
     if (attempt == CHANNEL_ANSWERED && a->denied) {
         const bool has_others = keep_denial(j, r->index, why);
 
@@ -551,9 +558,6 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
     }
     if (was_silent && !cancel_is_set(j->wanted->cancel)) {
         distrust_idle(t, t->urls[r->index], r->begun_ms);
-    }
-    if (attempt == CHANNEL_LOST && j->lost_since_ms == 0) {
-        j->lost_since_ms = r->begun_ms;
     }
     if (a->unwanted || (attempt == CHANNEL_LOST && j->wanted->kind == TRANSPORT_ONCE)) {
         return ROUND_OVER;
@@ -699,8 +703,10 @@ static void plan_hedge(struct attempts *j)
     }
 }
 
-void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
-                  struct transport_result *ret_result)
+/* Returns whether the request is settled: no copy of it can arrive any more. */
+static bool make_attempts(struct transport *t, struct channel *ch,
+                          const struct transport_request *request,
+                          struct transport_result *ret_result)
 {
     struct attempts j = {.transport = t,
                          .channel = ch,
@@ -744,4 +750,60 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
     hedge_fini(&j.hedge);
     channel_free(j.denial);
     text_fini(&j.target);
+    return j.lost_since_ms == 0;
+}
+
+/* Returns the sequence number that a refusal demands, or 0. */
+static uint64_t find_demanded(const struct channel *ch, const struct transport_result *result)
+{
+    const struct channel_answer *a = channel_answer(ch);
+    uint64_t number = 0;
+
+    if (result->outcome == TRANSPORT_ANSWERED && strcmp(a->code, "sequence_too_low") == 0) {
+        (void)json_doc_u64(&a->doc, 0, "sequence", &number);
+    }
+    return number;
+}
+
+/* Sends the request again while a later one overtakes it. */
+static void send_ordered(struct transport *t, struct channel *ch,
+                         const struct transport_request *request,
+                         struct transport_result *ret_result)
+{
+    struct transport_request numbered = *request;
+    char key[CHANNEL_KEY_MAX];
+    uint64_t least = 0;
+    bool is_settled;
+
+    transport_make_key(key);
+    numbered.http.key = key;
+    do {
+        (void)pthread_mutex_lock(&t->lock);
+        numbered.http.sequence = sequence_begin(&t->sequence, least);
+        (void)pthread_mutex_unlock(&t->lock);
+
+        is_settled = make_attempts(t, ch, &numbered, ret_result);
+
+        (void)pthread_mutex_lock(&t->lock);
+        sequence_end(&t->sequence, is_settled);
+        (void)pthread_mutex_unlock(&t->lock);
+
+        least = find_demanded(ch, ret_result);
+        if (least <= numbered.http.sequence) {
+            return;
+        }
+    } while (clock_now_ms() < request->deadline_ms);
+    ret_result->outcome = TRANSPORT_NOTHING_DONE;
+    channel_explain(ret_result->why, ret_result->endpoint,
+                    "other changes under this lock have overtaken each attempt", 0);
+}
+
+void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
+                  struct transport_result *ret_result)
+{
+    if (request->is_ordered) {
+        send_ordered(t, ch, request, ret_result);
+    } else {
+        (void)make_attempts(t, ch, request, ret_result);
+    }
 }

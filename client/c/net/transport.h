@@ -79,6 +79,7 @@ struct transport_session {
 
 struct transport_request {
     enum transport_kind kind;
+    bool is_ordered; /* a TRANSPORT_KEYED that a lock guards: it gets a number (sequence.h) */
     struct transport_session session;
     struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
     struct cancel *cancel;       /* may be NULL */

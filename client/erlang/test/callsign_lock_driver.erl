@@ -10,6 +10,8 @@ call([<<"lock">>, Name]) ->
     put({attempt, Name}, spawn_link(fun() -> lock(Name) end));
 call([<<"try">>, Name]) ->
     put({attempt, Name}, spawn_link(fun() -> try_lock(Name) end));
+call([<<"save">>, Name, Text]) ->
+    get({attempt, Name}) ! {save, Text};
 call([<<"cancel">>, Name]) ->
     get({attempt, Name}) ! cancel;
 call([<<"release">>, Name]) ->
@@ -43,8 +45,14 @@ try_lock(Name) ->
 
 %% Stop ends the holder, and keeps a singleton from waiting again.
 watch(Name, Holder, Stop) ->
-    Monitor = monitor(process, Holder),
+    watch(Name, Holder, monitor(process, Holder), Stop),
+    print("released ~ts", [Name]).
+
+watch(Name, Holder, Monitor, Stop) ->
     receive
+        {save, Text} ->
+            Holder ! {save, Text},
+            watch(Name, Holder, Monitor, Stop);
         release ->
             _ = (catch callsign:unregister_name(Name)),
             Stop();
@@ -55,8 +63,7 @@ watch(Name, Holder, Stop) ->
             receive
                 release -> ok
             end
-    end,
-    print("released ~ts", [Name]).
+    end.
 
 init([]) ->
     {ok, {#{}, []}}.
@@ -71,12 +78,22 @@ hold(Name, Attempt) ->
             Attempt ! {held, self()},
             proc_lib:init_ack({ok, self()}),
             print("held ~ts ~b ~b", [Name, Token, os_monotonic_ns()]),
-            timer:sleep(infinity);
+            save(Name);
         no ->
             proc_lib:init_ack({error, {already_started, undefined}})
     catch
         exit:{callsign, _} = Reason -> proc_lib:init_ack({error, Reason})
     end.
+
+save(Name) ->
+    receive
+        {save, Text} ->
+            case catch callsign:checkpoint(Name, Text) of
+                ok -> print("saved ~ts", [Name]);
+                Failure -> print("unsaved ~ts ~0p", [Name, Failure])
+            end
+    end,
+    save(Name).
 
 print(Format, Arguments) ->
     io:format(Format ++ "~n", Arguments).

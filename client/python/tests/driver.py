@@ -140,7 +140,17 @@ def work(holder: callsign.Leadership | callsign.Lock) -> None:
         time.sleep(WORK_PERIOD)
 
 
-async def attempt(session: callsign.AsyncSession, verb: str, name: str) -> None:
+async def save(lock: callsign.AsyncLock, text: str) -> None:
+    try:
+        await lock.set_value(lock.name, text.encode())
+        say(f"saved {lock.name}")
+    except callsign.Error as error:
+        say(f"unsaved {lock.name} {error}")
+
+
+async def attempt(
+    session: callsign.AsyncSession, verb: str, name: str, locks: dict[str, callsign.AsyncLock]
+) -> None:
     """Takes a lock, and works until it is cancelled."""
     acquire = session.try_lock if verb == "try" else session.lock
     try:
@@ -149,6 +159,7 @@ async def attempt(session: callsign.AsyncSession, verb: str, name: str) -> None:
         taken = error.code in ("name_taken", "name_claimed")
         say(f"taken {name}" if taken else f"failed {name} {error}")
         return
+    locks[name] = lock
     try:
         say(f"held {name} {lock.token} {time.monotonic_ns()}")
         await lock.wait_lost()
@@ -167,13 +178,16 @@ async def end_attempt(task: asyncio.Task[None] | None, report: str) -> None:
 
 async def run_locks(ttl: float, timeout: float) -> None:
     attempts: dict[str, asyncio.Task[None]] = {}
+    locks: dict[str, callsign.AsyncLock] = {}
     async with (callsign.AsyncClient(timeout=timeout) as client,
                 client.session(ttl=ttl) as session, asyncio.TaskGroup() as group):
         say("ready")
         while line := await asyncio.to_thread(sys.stdin.readline):
-            verb, name = line.split()
-            if verb in ("lock", "try"):
-                attempts[name] = group.create_task(attempt(session, verb, name))
+            verb, name, *rest = line.split()
+            if verb == "save":
+                group.create_task(save(locks[name], rest[0]))
+            elif verb in ("lock", "try"):
+                attempts[name] = group.create_task(attempt(session, verb, name, locks))
             else:
                 outcome = {"cancel": "cancelled", "release": "released"}[verb]
                 group.create_task(end_attempt(attempts.pop(name, None), f"{outcome} {name}"))

@@ -2,7 +2,7 @@
 %% Times and deadlines, in milliseconds of Erlang's monotonic clock.
 -module(callsign_clock).
 
--export([now/0, left/1, jitter/1]).
+-export([now/0, machine_us/0, left/1, jitter/1]).
 -export_type([time/0]).
 
 -type time() :: integer().
@@ -10,6 +10,12 @@
 -spec now() -> time().
 now() ->
     erlang:monotonic_time(millisecond).
+
+%% The monotonic clock of the operating system, which other programs on this machine can read too.
+-spec machine_us() -> integer().
+machine_us() ->
+    Native = proplists:get_value(time, erlang:system_info(os_monotonic_time_source), 0),
+    erlang:convert_time_unit(Native, native, microsecond).
 
 %% Adds up to half, so that nodes which have failed together do not retry together.
 -spec jitter(non_neg_integer()) -> pos_integer().

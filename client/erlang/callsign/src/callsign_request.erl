@@ -59,7 +59,8 @@
 %% request continues beyond its deadline until `needed_by', and they follow sooner as that nears.
 %% A client with such requests also keeps a callsign_spare.
 %% `pause_ms' replaces the pause after each round of failures. A request with an
-%% `idempotency_key' fails with `unknown' if it may have had an effect.
+%% `idempotency_key' fails with `unknown' if it may have had an effect. The refusal
+%% `sequence_too_low' is returned as a response.
 -type request() :: #{
     target := iodata(),
     expect := binary() | stream | bytes | any,
@@ -406,6 +407,8 @@ judge(#{status := Status, body := Body, revision := Revision} = Response, Header
         #{Expected := _} when Status =:= 200; Status =:= 201, Expected =:= <<"key">> ->
             {decided, {ok, Response}};
         #{} when Status =:= 304, Expected =:= <<"entries">>, Revision =/= none ->
+            {decided, {ok, Response}};
+        #{<<"code">> := <<"sequence_too_low">>, <<"sequence">> := Least} when is_integer(Least) ->
             {decided, {ok, Response}};
         #{<<"type">> := <<"urn:callsign:problem:", Code/binary>>} ->
             judge_problem(Status, {refused, Code, maps:get(<<"detail">>, Body, <<>>)});

@@ -1,6 +1,9 @@
 %% @private
 %% Reads and writes values. A caller uses one of a fixed number of workers, which bounds the
 %% connections. In the local mode, a single worker stores the values itself.
+%%
+%% One worker sends all changes under a name, one at a time, and numbers them
+%% (docs/internals/clients.md, rule 24).
 -module(callsign_values).
 -behaviour(gen_server).
 
@@ -13,6 +16,8 @@
 -define(IDLE_MS, 5000).
 %% Half of the time for which the cluster remembers an idempotency key.
 -define(REPEAT_MS_MAX, 300000).
+%% Above all clocks, so that clients on several machines can agree on a number.
+-define(SEQUENCE_SHARED, (1 bsl 52)).
 
 -record(job, {
     key :: callsign_codec:key(),
@@ -22,7 +27,7 @@
 }).
 
 -type stored() :: #{callsign_codec:key() => {binary(), callsign:revision()}}.
--type state() :: {cluster, callsign_request:client()} | {local, stored()}.
+-type state() :: {cluster, callsign_request:client(), Sequence :: pos_integer()} | {local, stored()}.
 -type result() :: {ok, term()} | {error, callsign:reason()}.
 
 -spec child_specs() -> [supervisor:child_spec()].
@@ -69,7 +74,7 @@ call_guarded(Job, Name) ->
     end.
 
 call(#job{action = Action} = Job) ->
-    Worker = worker(1 + erlang:phash2(self(), worker_count())),
+    Worker = worker(1 + erlang:phash2(queue(Job), worker_count())),
     Deadline = callsign_clock:now() + min(callsign_config:get(timeout_ms), ?REPEAT_MS_MAX),
     try
         gen_server:call(Worker, {Job, Deadline}, infinity)
@@ -78,10 +83,13 @@ call(#job{action = Action} = Job) ->
         exit:_ -> {error, {unknown, <<"the application has stopped">>}}
     end.
 
+queue(#job{guard = none}) -> self();
+queue(#job{guard = {Name, _Token}}) -> Name.
+
 -spec init([]) -> {ok, state()}.
 init([]) ->
     case callsign_config:get(mode) of
-        cluster -> {ok, {cluster, callsign_request:new()}};
+        cluster -> {ok, {cluster, callsign_request:new(), 1}};
         local -> {ok, {local, #{}}}
     end.
 
@@ -90,17 +98,41 @@ init([]) ->
 handle_call({#job{key = Key} = Job, _Deadline}, _From, {local, Stored0}) ->
     {Result, Stored} = apply_locally(Job, maps:get(Key, Stored0, {<<>>, absent}), Stored0),
     {reply, {ok, Result}, {local, Stored}, infinity};
-handle_call({#job{action = Action} = Job, Deadline}, _From, {cluster, Client0}) ->
+handle_call({#job{guard = none} = Job, Deadline}, _From, {cluster, Client0, Sequence}) ->
     {Result, Client} = callsign_request:send(Client0, request(Job), Deadline),
-    {reply, outcome(Action, Result), {cluster, Client}, ?IDLE_MS}.
+    {reply, outcome(Job#job.action, Result), {cluster, Client, Sequence}, ?IDLE_MS};
+handle_call({Job, Deadline}, _From, {cluster, Client0, Sequence0}) ->
+    {Result, Client, Sequence} = send_ordered(Client0, request(Job), Sequence0, Deadline),
+    {reply, outcome(Job#job.action, Result), {cluster, Client, Sequence}, ?IDLE_MS}.
+
+%% Sends the request again while another one overtakes it. Also returns the least next number.
+send_ordered(Client0, #{headers := Lines} = Request, Least, Deadline) ->
+    Number = max(Least, callsign_clock:machine_us()),
+    Line = ["Callsign-Sequence: ", integer_to_binary(Number), "\r\n"],
+    {Result, Client} = callsign_request:send(Client0, Request#{headers := [Line, Lines]}, Deadline),
+    IsSettled = callsign_request:unanswered(Client) =:= callsign_request:unanswered(Client0),
+    case Result of
+        {ok, #{body := #{<<"sequence">> := Demanded}}} ->
+            send_ordered(Client, Request, catch_up(Demanded), Deadline);
+        {ok, _} when IsSettled ->
+            {Result, Client, Number};
+        _ ->
+            {Result, Client, Number + 1}
+    end.
+
+catch_up(Demanded) ->
+    case Demanded > callsign_clock:machine_us() of
+        true -> max(Demanded, ?SEQUENCE_SHARED);
+        false -> Demanded
+    end.
 
 -spec handle_cast(term(), state()) -> {noreply, state()}.
 handle_cast(_Message, State) ->
     {noreply, State}.
 
 -spec handle_info(term(), state()) -> {noreply, state()}.
-handle_info(_Timeout, {cluster, Client}) ->
-    {noreply, {cluster, callsign_request:disconnect(Client)}};
+handle_info(_Timeout, {cluster, Client, Sequence}) ->
+    {noreply, {cluster, callsign_request:disconnect(Client), Sequence}};
 handle_info(_Message, State) ->
     {noreply, State}.
 

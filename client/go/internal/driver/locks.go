@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"callsign.example/callsign"
@@ -19,6 +20,7 @@ type attempt struct {
 	name              string
 	wait, work        context.Context
 	cancelWait, leave context.CancelFunc
+	lock              atomic.Pointer[callsign.Lock]
 }
 
 func runLocks(ctx context.Context, c *callsign.Client, ttlMS string) error {
@@ -35,6 +37,9 @@ func runLocks(ctx context.Context, c *callsign.Client, ttlMS string) error {
 			attempts[name] = begin(ctx, name, s.Lock)
 		case "try":
 			attempts[name] = begin(ctx, name, s.TryLock)
+		case "save":
+			name, text, _ := strings.Cut(name, " ")
+			go attempts[name].save(ctx, text)
 		case "cancel":
 			attempts[name].cancelWait()
 		case "release":
@@ -68,6 +73,7 @@ func begin(ctx context.Context, name string, take func(context.Context, string) 
 }
 
 func (a *attempt) hold(lock *callsign.Lock) {
+	a.lock.Store(lock)
 	fmt.Println("held", a.name, lock.Token(), monotonicNanoseconds())
 	select {
 	case <-a.work.Done():
@@ -76,6 +82,14 @@ func (a *attempt) hold(lock *callsign.Lock) {
 		<-a.work.Done()
 	}
 	_ = lock.Release(context.Background()) // the session retries it
+}
+
+func (a *attempt) save(ctx context.Context, text string) {
+	if _, err := a.lock.Load().SetValue(ctx, a.name, []byte(text)); err != nil {
+		fmt.Println("unsaved", a.name, err)
+		return
+	}
+	fmt.Println("saved", a.name)
 }
 
 func printLoss(name string, cause error) {

@@ -188,7 +188,8 @@ def batch(env_id: int, ops: Sequence[Op]) -> Request[BatchResult]:
         return BatchResult(member(response.body, "revision", int), entries, revisions)
 
     body = {"ops": [{"op": _OP_KINDS[type(op)], **_encode(op)} for op in ops]}
-    return Request("POST", "/api/batch", parse, {"env_id": env_id}, body, key=new_key())
+    return Request("POST", "/api/batch", parse, {"env_id": env_id}, body, key=new_key(),
+                   guarded=any(isinstance(op, Guard) for op in ops))
 
 
 def claim(

@@ -40,6 +40,7 @@ from ._errors import (
 from ._home import Home
 from ._model import parse_entry
 from ._pool import Pools
+from ._sequence import Sequence
 from ._target import Target
 
 T = TypeVar("T")
@@ -111,6 +112,12 @@ class Response:
             return self.status in (501, 507) and bool(self.code) and self.from_replica
         return bool(self.code) and not self.is_busy
 
+    @property
+    def demanded_sequence(self) -> int:
+        """The number that a guarded change needs, if it was overtaken; otherwise 0."""
+        number = self.body.get("sequence")
+        return number if self.code == "sequence_too_low" and isinstance(number, int) else 0
+
     def number(self, header: str) -> int | None:
         text = self.headers.get(header, "")
         if text.isdecimal() and len(text) <= 20:
@@ -159,6 +166,7 @@ class Request(Generic[T]):
     refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
     data: bytes | None = None  # sent instead of `body`
     needs_upgrade: bool = False  # older replicas lack the route
+    guarded: bool = False  # by a lock, so it gets a sequence number
     response: Response | None = None  # the one that decided; set by the transport
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
 
@@ -174,6 +182,7 @@ class Transport:
         self.pools = Pools()
         self.last_round_trip = 0.0
         self._round_trip = 0.0
+        self._sequence = Sequence()
         self._process = _system.process()
         self.last_failure: str | None = None  # of an attempt, if no result has arrived since
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -289,9 +298,34 @@ class Transport:
             raise Unavailable("overloaded", f"the request was not sent in time: {why}") from None
         try:
             self._check_open()
+            if request.guarded:
+                return await self._send_ordered(request, call)
             return await call.run()
         finally:
             places.release()
+
+    async def _send_ordered(self, request: Request[T], call: "_Call[T]") -> T:
+        """Sends a guarded change again while a later one overtakes it."""
+        least = 0
+        while True:
+            number, settled = self._sequence.begin(least), False
+            request.headers = {**request.headers, "Callsign-Sequence": str(number)}
+            try:
+                result = await call.run()
+                settled = request.copies == 1
+                return result
+            except Error:
+                settled = request.copies == 0
+                least = request.response.demanded_sequence if request.response else 0
+                if least <= number:
+                    raise
+            finally:
+                self._sequence.end(settled)
+            if call.time_left <= 0:
+                raise Unavailable("sequence_too_low",
+                                  "other changes under this lock have overtaken each attempt")
+            request.copies, request.response = 0, None
+            call = _Call(self, request, call.time_left)
 
     def _check_open(self) -> None:
         if self.closed:
@@ -328,6 +362,10 @@ class _Call(Generic[T]):
         self._admitted = False  # a replica has accepted the token
         self._code = "unreachable"
         self._reasons: dict[int, str] = {}
+
+    @property
+    def time_left(self) -> float:
+        return self._deadline - _system.now()
 
     async def run(self) -> T:
         try:
@@ -449,7 +487,7 @@ class _Call(Generic[T]):
 
     async def _wait(self, timeout: float | None, *attempts: asyncio.Task[None]) -> bool:
         """Waits for the result or the end of an attempt. Returns whether the call is over."""
-        left = self._deadline - _system.now()
+        left = self.time_left
         if timeout is not None:
             left = min(timeout, left)
         awaited: list[asyncio.Future[Any]] = [self._result, self._transport.closing, *attempts]
@@ -469,8 +507,9 @@ class _Call(Generic[T]):
         def on_send() -> None:
             nonlocal sent, connected
             connected = _system.now()
-            if request.key and not sent:
+            if request.key:
                 request.copies += 1
+                self._lost |= sent  # aiohttp sends it again if a kept connection breaks
             sent = True
 
         self._reasons.setdefault(index, "no response")

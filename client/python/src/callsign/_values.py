@@ -39,7 +39,7 @@ def change(env_id: int, op: SetValue | RemoveValue, guard: Guard | None = None) 
         if op.if_absent:
             headers["If-None-Match"] = "*"
     return Request(method, _PATH, parse, query, headers=headers, key=new_key(), data=data,
-                   needs_upgrade=True)
+                   needs_upgrade=True, guarded=guard is not None)
 
 
 def page(

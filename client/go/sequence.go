@@ -1,0 +1,78 @@
+package callsign
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+)
+
+// sequenceShared is above all clocks, so that clients on several machines can agree on a number.
+const sequenceShared = 1 << 52
+
+// sequence numbers the guarded changes of a client (docs/internals/clients.md, rule 24).
+type sequence struct {
+	mu      sync.Mutex
+	number  uint64
+	running int // requests that have begun and not ended
+}
+
+// begin returns the number for a request. least is the number that a refusal of it has named, or 0.
+func (s *sequence) begin(least uint64) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if least > s.number || s.running == 0 {
+		now := uint64(leaseClock().Microseconds())
+		if least > s.number && least > now {
+			s.raise(least)
+			s.raise(sequenceShared)
+		}
+		s.raise(now)
+	}
+	s.running++
+	return s.number
+}
+
+func (s *sequence) raise(to uint64) {
+	if to > s.number {
+		s.number = to
+	}
+}
+
+// end ends a request. It is settled if no copy of it can arrive any more.
+func (s *sequence) end(isSettled bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running--
+	if !isSettled {
+		s.number++
+	}
+}
+
+// change sends a write. If it is guarded, it is sent again while a later one overtakes it.
+func (t *transport) change(ctx context.Context, r *request, isGuarded bool) error {
+	if !isGuarded {
+		_, err := t.do(ctx, r)
+		return err
+	}
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = t.limit(ctx, 0)
+		defer cancel()
+	}
+	var least uint64
+	for {
+		r.sequence = t.sequence.begin(least)
+		a, err := t.do(ctx, r)
+		t.sequence.end(!a.uncertain)
+		if refusal(err).Code != "sequence_too_low" {
+			return err
+		}
+		var body struct {
+			Sequence uint64 `json:"sequence"`
+		}
+		if json.Unmarshal(a.body, &body) != nil || body.Sequence <= r.sequence {
+			return err
+		}
+		least = body.Sequence
+	}
+}
