@@ -7,26 +7,29 @@ import (
 )
 
 const (
-	shardGranted = "granted"
-	shardRead    = "read"
-	shardWritten = "written"
-	shardFenced  = "fenced" // a write was refused by its guard
-	shardFrozen  = "frozen" // only counted
+	shardGranted   = "granted"
+	shardRead      = "read"
+	shardWritten   = "written"
+	shardFenced    = "fenced"    // a write was refused by its guard
+	shardOvertaken = "overtaken" // a write was refused for its sequence number
+	shardFrozen    = "frozen"    // only counted
 )
 
-var shardTallies = []string{shardGranted, shardRead, shardWritten, shardFenced, shardFrozen}
+var shardTallies = []string{shardGranted, shardRead, shardWritten, shardFenced, shardOvertaken, shardFrozen}
 
 // shardStep is a request of a holder together with its result.
 type shardStep struct {
-	kind    string
-	token   uint64
-	content string // empty if there is no value
+	kind     string
+	token    uint64
+	sequence uint64
+	content  string // empty if there is no value
 }
 
 type shardState struct {
-	token   uint64 // of the last grant
-	lost    bool   // a lease may end at any time, but its lock never comes back
-	content string
+	token    uint64 // of the last grant
+	lost     bool   // a lease may end at any time, but its lock never comes back
+	sequence uint64 // of the content
+	content  string
 }
 
 func (s shardState) after(step shardStep) (bool, shardState) {
@@ -38,7 +41,10 @@ func (s shardState) after(step shardStep) (bool, shardState) {
 		return step.token > s.token, next
 	case shardWritten:
 		next.content = step.content
-		return step.token == s.token && !s.lost, next
+		next.sequence = step.sequence
+		return step.token == s.token && !s.lost && step.sequence > s.sequence, next
+	case shardOvertaken:
+		return step.token == s.token && step.sequence < s.sequence, next
 	case shardFenced:
 		next.lost = s.lost || step.token == s.token
 		return true, next

@@ -32,6 +32,7 @@ const (
 	loyalWatchers    plant = "loyal-watchers"     // a watcher stays with its replica
 	earlyGrant       plant = "early-grant"        // a lock whose name is removed passes on without a release
 	missingGuard     plant = "missing-guard"      // the guard of a write is ignored
+	missingOrder     plant = "missing-order"      // its sequence number is ignored
 )
 
 // plants has all simulated bugs, with the kinds of findings that the judge has to
@@ -44,7 +45,7 @@ var plants = map[plant][]string{
 	earlyExpiry: {"linearizability"},
 	lateExpiry:  {"lease"}, lostEvents: {"watch"}, staleMirrors: {"real-time"},
 	deafLeaders: {"loss"}, loyalWatchers: {"behind"}, earlyGrant: {"overlap"},
-	missingGuard: {"checkpoint"},
+	missingGuard: {"checkpoint"}, missingOrder: {"checkpoint"},
 }
 
 const (
@@ -198,6 +199,7 @@ func selfTest(ctx context.Context, o *options) int {
 		{deafLeaders + "+" + loyalWatchers, "long-pause", 12},
 		{earlyGrant, "none", 6},
 		{missingGuard, "none", 4},
+		{missingOrder, "none", 4},
 	}
 	status := exitPass
 	for i, s := range runs {
@@ -221,7 +223,7 @@ func tryPlantedRun(ctx context.Context, o *options, number int, s plantedRun) (b
 		mine := *o
 		mine.plant, mine.faults, mine.seconds = s.plant, s.faults, s.seconds
 		mine.locks = s.plant.has(earlyGrant)
-		mine.values = s.plant.has(missingGuard)
+		mine.values = s.plant.has(missingGuard) || s.plant.has(missingOrder)
 		mine.seed = o.seed + int64(try)
 		mine.dir = filepath.Join(o.dir, fmt.Sprintf("self-test-%d-%d", number, try))
 		if err := os.MkdirAll(mine.dir, 0o755); err != nil {

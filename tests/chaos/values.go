@@ -13,7 +13,8 @@ import (
 )
 
 // With --values, holders compete for shards and write checkpoints under their locks. Each one writes
-// once more after it has given up its lock, or was frozen for up to three leases.
+// once more after it has given up its lock, or was frozen for up to three leases. Some checkpoints
+// are delayed or duplicated, and arrive after the next one is acknowledged.
 
 const (
 	shardCount      = 6
@@ -21,6 +22,7 @@ const (
 	holderTTL       = time.Second
 	holderPause     = 25 * time.Millisecond
 	checkpointsMax  = 15 // in one turn
+	lateRate        = 4  // one checkpoint of this many is late
 )
 
 // shardHolder is one candidate for a shard. The shard is both the lock and the key.
@@ -126,23 +128,48 @@ func (h *shardHolder) read(ctx context.Context) {
 	}
 }
 
-func (h *shardHolder) write(ctx context.Context, token uint64) {
-	content := fmt.Sprintf("checkpoint-%d", nextProcess())
-	target := "/api/values/" + h.shard
+// newCheckpoint returns a write whose sequence number is higher than all before.
+func newCheckpoint(token uint64) shardStep {
+	number := nextProcess()
+	return shardStep{token: token, sequence: number, content: fmt.Sprintf("checkpoint-%d", number)}
+}
+
+// write uses a new idempotency key. So for a second copy, it is as if the first key was evicted.
+func (h *shardHolder) write(ctx context.Context, step shardStep) {
+	what := &request{method: "PUT", target: "/api/values/" + h.shard, body: []byte(step.content),
+		headers: [][2]string{{"Idempotency-Key", decimal(nextProcess())}}}
 	if !h.run.plant.has(missingGuard) {
-		target += fmt.Sprintf("?lock=%s&token=%d", h.shard, token)
+		what.target += fmt.Sprintf("?lock=%s&token=%d", h.shard, step.token)
+	}
+	if !h.run.plant.has(missingOrder) {
+		what.headers = append(what.headers, [2]string{"Callsign-Sequence", decimal(step.sequence)})
 	}
 	began := h.run.history.now()
-	a := h.ask(ctx, &request{method: "PUT", target: target, body: []byte(content),
-		headers: [][2]string{{"Idempotency-Key", content}}})
-	switch a.status {
-	case http.StatusOK, http.StatusCreated:
-		h.record(began, shardStep{kind: shardWritten, token: token, content: content})
-	case http.StatusConflict:
-		h.record(began, shardStep{kind: shardFenced, token: token})
+	a := h.ask(ctx, what)
+	var problem struct{ Code string }
+	_ = json.Unmarshal(a.body, &problem)
+	switch {
+	case a.status == http.StatusOK || a.status == http.StatusCreated:
+		step.kind = shardWritten
+	case problem.Code == "lock_not_held":
+		step.kind = shardFenced
+	case problem.Code == "sequence_too_low":
+		step.kind = shardOvertaken
 	default:
 		h.run.find("answer", "a write of %s got %d %s", h.shard, a.status, a.body)
+		return
 	}
+	h.record(began, step)
+}
+
+// overtake delivers a checkpoint, or a second copy of it, after the next one.
+func (h *shardHolder) overtake(ctx context.Context, token uint64) {
+	late := newCheckpoint(token)
+	if h.rng.Intn(2) == 0 {
+		h.write(ctx, late)
+	}
+	h.write(ctx, newCheckpoint(token))
+	h.write(ctx, late)
 }
 
 // takeTurn completes a turn that has begun, even if working ends.
@@ -154,7 +181,11 @@ func (h *shardHolder) takeTurn(ctx, working context.Context) {
 	}
 	for left := 1 + h.rng.Intn(checkpointsMax); left > 0; left-- {
 		h.read(ctx)
-		h.write(ctx, token)
+		if h.rng.Intn(lateRate) == 0 {
+			h.overtake(ctx, token)
+		} else {
+			h.write(ctx, newCheckpoint(token))
+		}
 	}
 	if h.rng.Intn(3) == 0 {
 		h.ask(ctx, &request{method: "DELETE", target: fmt.Sprintf("/api/nodes/%d", node)})
@@ -162,6 +193,6 @@ func (h *shardHolder) takeTurn(ctx, working context.Context) {
 		h.run.tally(shardFrozen)
 		wait(ctx, time.Duration(h.rng.Int63n(int64(3*holderTTL))))
 	}
-	h.write(ctx, token)
+	h.write(ctx, newCheckpoint(token))
 	h.read(ctx)
 }
