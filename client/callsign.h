@@ -301,7 +301,8 @@ struct callsign_batch {
     uint64_t reserved[3];
 };
 
-/* The result is DONE, or NOT_FOUND for an unconditional remove or get of a free name. */
+/* The result is DONE, or NOT_FOUND for an unconditional remove or get of a free name. A check with
+ * if_absent is DONE without an entry. */
 struct callsign_op_result {
     enum callsign_result result;
     bool created;

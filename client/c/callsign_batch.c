@@ -128,6 +128,10 @@ static bool parse_result(const struct json_doc *doc, unsigned node, const struct
         return op->kind != CALLSIGN_OP_PUT;
     }
     r->result = CALLSIGN_DONE;
+    if (op->kind == CALLSIGN_OP_CHECK && op->if_absent) {
+        r->has_entry = false;
+        return status == 200;
+    }
     if (is_of_value(op)) {
         r->entry = (struct callsign_entry){.env_id = op->env_id};
         (void)text_copy(r->entry.name, sizeof(r->entry.name), op->name, strlen(op->name));

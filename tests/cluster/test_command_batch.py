@@ -89,3 +89,10 @@ def test_without_anything(shared):
                             input="put n 1 1\n", capture_output=True, text=True, timeout=40,
                             check=False)
     assert nobody.returncode == UNAVAILABLE
+
+
+def test_a_check_for_absence(shared):
+    lines = "value get once --if-absent\nvalue set once x\n"
+    done = batch(shared[1], lines, "--json")
+    assert (done.returncode, done.stdout.splitlines()[0]) == (DONE, '{"outcome":"done"}')
+    assert batch(shared[1], lines).returncode == REFUSED

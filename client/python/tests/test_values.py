@@ -80,3 +80,8 @@ def test_a_list_of_names_has_attributes(client):
         session.put("worker", 1)
         [entry] = client.list(attributes=True)
     assert entry.attributes["zone"] == "a"
+
+
+def test_a_check_for_absence_has_no_revision(client):
+    done = client.batch([CheckValue("absent", if_absent=True), SetValue("begun", b"")])
+    assert done.revisions == (None, done.revision)

@@ -176,6 +176,8 @@ def batch(env_id: int, ops: Sequence[Op]) -> Request[BatchResult]:
     def parse_result(op: Op, result: Any) -> tuple[Entry | None, int | None]:
         if member(result, "status", int) == 404:
             return None, None
+        if isinstance(op, CheckValue) and op.if_absent:
+            return None, None
         if isinstance(op, ValueOp):
             return None, member(result, "revision", int)
         entry = parse_entry(result.get("entry"), op.name)
