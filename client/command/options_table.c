@@ -416,7 +416,8 @@ const struct options_spec options_specs[] = {
     {"skip-status", "N", ON(LEAD), set_skip_status, 0,
      "if the name is still taken after --wait, exit with\nN (0 to 255) and print no message"},
     {"chunk", NULL, ON(BATCH), NULL, TO(chunk),
-     "for long files: apply the operations in groups of\n128, each of them all or none"},
+     "for long files: apply the operations in groups\nthat fit into a request, each of them all or "
+     "none"},
     {"address", "TEXT", ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), NULL, TO(address),
      "address of the node, shown to other clients"},
     {"attribute", "NAME=TEXT", ON(NODE_UP) | ON(NODE_KEEP), set_attribute, 0,

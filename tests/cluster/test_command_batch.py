@@ -96,3 +96,27 @@ def test_a_check_for_absence(shared):
     done = batch(shared[1], lines, "--json")
     assert (done.returncode, done.stdout.splitlines()[0]) == (DONE, '{"outcome":"done"}')
     assert batch(shared[1], lines).returncode == REFUSED
+
+
+@pytest.mark.parametrize("word", [
+    r'"a\nb\\c\"d\$e\`"', r"'a\'\''b'", r"a\ b\n", "''", "'one\n# two'", '"a\\\nb"', "a\\\nb",
+    "\\\n  a", "a#b # it's a comment \\", "'#a'", "\"$'\"",
+])
+def test_quoting_is_that_of_the_shell(shared, word):
+    assert batch(shared[1], f"value set quoted {word}\nget n\n").returncode == DONE
+    stored = callsign("value", "get", "quoted", endpoints=[shared[1]]).stdout
+    assert stored == clusters.run("sh", "-c", f"printf %s {word}").stdout
+
+
+@pytest.mark.parametrize("key_size, size", [(4, 32768), (4, 600), (1024, 500)])
+def test_chunks_fit_into_a_request(shared, key_size, size):
+    lines = "".join(f"value set {n:0{key_size}} {'x' * size}\n" for n in range(130))
+    done = batch(shared[1], lines, "--chunk")
+    assert (done.returncode, len(done.stdout.splitlines())) == (DONE, 130), done.stderr
+
+
+@pytest.mark.parametrize("words", ["'' x", "k " + "x" * 32769, "k a '#b'", r"k $'\n'"], ids=len)
+def test_all_chunks_are_checked_first(shared, words):
+    done = batch(shared[1], "value set early 'a\nb'\n" * 200 + f"value set {words}", "--chunk")
+    assert done.returncode == USAGE and "line 401: " in done.stderr
+    assert callsign("value", "get", "early", endpoints=[shared[1]]).returncode == NOT_FOUND

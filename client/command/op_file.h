@@ -1,0 +1,42 @@
+/*
+ * op_file.h - the operations of a file, for `batch` and `value import`.
+ *
+ * Invariants
+ *   1. Each operation is checked when it is added, so nothing of an invalid file is sent.
+ *   2. With r->o->chunk, each group of operations is within all limits of a request.
+ *
+ * A function that returns false has set r->answer, and has not printed it.
+ *
+ * Threads: one. Memory: the whole file, up to 1 GiB, and its operations.
+ */
+#ifndef CALLSIGN_CLIENT_OP_FILE_H
+#define CALLSIGN_CLIENT_OP_FILE_H
+
+#include "client/command/command_state.h"
+
+struct op_file {
+    struct text_buf text; /* the input; the names and values in `ops` point into it */
+    struct callsign_op *ops;
+    unsigned *numbers; /* the line number of each operation */
+    size_t count;
+    size_t cap;
+    struct callsign_op guard; /* with --if-held: the first operation of each request */
+};
+
+/* Finds the guard, and reads the file r->o->name or standard input. A terminal gets `prompt` first.
+ * Always call op_file_fini() afterwards. */
+bool op_file_read(struct command_state *r, struct op_file *f, const char *prompt);
+void op_file_fini(struct op_file *f);
+
+/* Sets r->answer to a failure, and returns false. The message names `line`, unless that is 0. */
+bool op_file_refuse(struct command_state *r, enum callsign_result result, unsigned line,
+                    const char *what);
+
+/* Checks and appends the operation of a line. */
+bool op_file_add(struct command_state *r, struct op_file *f, const struct callsign_op *op,
+                 unsigned line);
+
+/* Applies the operations. Prints a failure and, for `batch`, the results. */
+enum callsign_result op_file_apply(struct command_state *r, const struct op_file *f);
+
+#endif
