@@ -139,7 +139,19 @@ static const char batches[] =
     "keeps the name and exits only when that time has passed since the start of the command,\n"
     "also if the command has failed. SIGTERM, SIGINT, SIGHUP, SIGQUIT and the loss of the name\n"
     "end the hold. The exit status is still that of the command.\n"
-    "Without\n.BR \\-\\-json ,\nonly the command writes to standard output.\n"
+    "Without\n.BR \\-\\-json ,\nonly the command writes to standard output.\n";
+
+static const char jobs[] =
+    ".SH JOBS\n"
+    "In the command of\n.BR run ,\n"
+    "this program and the clients for Go and Python use the cluster and the credentials of the\n"
+    "lock. The job's own options, and variables that it changes, have precedence. If they name\n"
+    "endpoints or a profile, none of the lock's settings is used.\n"
+    ".PP\nOn an endpoint of the lock, the default environment of\n.B value\n"
+    "(also in a batch) and of\n.B \\-\\-values\nis that of the lock. For names it is 1.\n"
+    ".PP\nAn option after the program is refused, unless \\-\\- comes before it.\n";
+
+static const char other_topics[] =
     ".SH GROUPS\n"
     "The members of a group are the names that begin with \\fIGROUP\\fR/.\n"
     ".B group join\nregisters \\fIGROUP\\fR/\\fINODE_ID\\fR/\\fIPROCESS_ID\\fR; a name of your own "
@@ -175,6 +187,9 @@ static const char batches[] =
     ".TP\n.BR CALLSIGN_CA \", \" CALLSIGN_CERT \", \" CALLSIGN_KEY\n"
     "Defaults of \\fB\\-\\-ca\\fR, \\fB\\-\\-cert\\fR and \\fB\\-\\-key\\fR.\n"
     ".TP\n.B CALLSIGN_INSECURE_TOKEN\nyes: same as \\fB\\-\\-insecure\\-token\\fR.\n"
+    ".TP\n.BR CALLSIGN_LOCK_* \", \" CALLSIGN_OUTER_*\n"
+    "Set by \\fBrun\\fR: its settings, as in \\fBCALLSIGN_LOCK_ENDPOINTS\\fR, and copies of the\n"
+    "variables above, which show whether the job has changed them.\n"
     ".TP\n.B CALLSIGN_SANDBOX\nThe directory of the sandbox in which a fault is caused.\n"
     ".TP\n.B NO_COLOR\nIf it is set, the output has no colours.\n";
 
@@ -237,6 +252,8 @@ void manual_page(FILE *out)
         put_option(out, &options_specs[i]);
     }
     (void)fputs(batches, out);
+    (void)fputs(jobs, out);
+    (void)fputs(other_topics, out);
     put_statuses(out);
     (void)fputs(examples, out);
 }

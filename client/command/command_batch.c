@@ -65,6 +65,9 @@ static const char *parse_op(const struct options *batch, char *const *words, int
     if (batch->incarnation != 0 && o.command != OPTIONS_PUT && !o.has_if_owner) {
         return "with --incarnation, this operation needs --if-owner, which names the node";
     }
+    if (!o.has_env && options_is_of_values(&o)) {
+        o.env_id = batch->values_env_id;
+    }
     *ret_op = make_op(&o);
     return NULL;
 }

@@ -43,7 +43,7 @@ bool command_find_guard(struct command_state *r, struct callsign_op *ret_guard)
                           "--if-held works only in a command that 'callsign run' has started");
         return false;
     }
-    if (guard.env_id != r->o->env_id) {
+    if (guard.env_id != r->o->values_env_id) {
         (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
                           "--if-held needs the same --env as 'callsign run'");
         return false;

@@ -23,6 +23,7 @@
 #include "client/callsign.h"
 #include "client/command/ca_file.h"
 #include "client/command/command.h"
+#include "client/command/job_variables.h"
 #include "client/command/options.h"
 #include "client/command/print.h"
 #include "client/command/sandbox/sandbox.h"
@@ -217,6 +218,10 @@ int main(int argc, char **argv)
     }
     switch (action) {
     case OPTIONS_RUN:
+        if (options.command == OPTIONS_LEAD && !job_variables_export(&options)) {
+            perror("callsign: the settings cannot be passed to the command");
+            return CALLSIGN_FAILED;
+        }
         status = run(&options);
         break;
     case OPTIONS_HELP:

@@ -464,6 +464,37 @@ static uint32_t default_timeout(enum options_command command)
     return TIMEOUT_DEFAULT_MS;
 }
 
+/* Whether the line is "run NAME PROGRAM", followed by an option without "--" before it. Earlier
+ * releases took such an option for their own, so passing it on could silently move the lock. */
+static bool has_option_after_program(int argc, char **argv)
+{
+    enum { NO_OPTION = 1, WORDS_WITH_PROGRAM = 3 };
+    struct option longs[OPTIONS_SPECS_MAX + SHORTENED_N + 1];
+    int words = 0;
+    int at;
+
+    fill_long_options(longs);
+    opterr = 0;
+    optind = 0;
+    /* With "-", getopt_long() returns all words in their order, and does not permute them. */
+    while ((at = getopt_long(argc, argv, "-:hV", longs, NULL)) != -1) {
+        if (at == NO_OPTION && words == 0 && strcmp(optarg, "run") != 0) {
+            return false;
+        }
+        if (at == NO_OPTION) {
+            words++;
+        } else if (words >= WORDS_WITH_PROGRAM) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool options_is_of_values(const struct options *o)
+{
+    return o->with_values || strcmp(options_commands[o->command].name, "value") == 0;
+}
+
 enum options_action options_parse(int argc, char **argv, struct options *ret_options, char *ret_why)
 {
     struct options *o = ret_options;
@@ -471,6 +502,10 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
 
     *o =
         (struct options){.env_id = CALLSIGN_ENV_DEFAULT, .ttl_ms = TTL_DEFAULT_MS, .color = "auto"};
+    if (has_option_after_program(argc, argv)) {
+        return wrong(ret_why, "an option after the program is ambiguous: write "
+                              "'callsign run [OPTION]... NAME -- PROGRAM [ARGUMENT]...'");
+    }
     action = parse_options(argc, argv, o, &o->given, ret_why);
     if (action == OPTIONS_RUN) {
         action = parse_words(argc - optind, argv + optind, o, ret_why);
@@ -532,6 +567,11 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
         }
         (void)wrong(ret_why, "there is no setting '%.200s': %s", name, hint);
         return false;
+    }
+    if (strcmp(name, "timeout") == 0) {
+        o->profile_timeout = value;
+    } else if (strcmp(name, "color") == 0) {
+        o->profile_color = value;
     }
     if ((o->given & OPTIONS_BIT(spec - options_specs)) != 0) {
         return true;

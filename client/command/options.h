@@ -147,7 +147,8 @@ struct options {
     const char *http_address;
 
     uint64_t env_id;
-    bool has_env; /* --env was given */
+    uint64_t values_env_id; /* differs from env_id only in a job of `callsign run` */
+    bool has_env;           /* --env was given */
     bool has_consistency;
     bool has_at_least;
     enum callsign_consistency consistency;
@@ -201,6 +202,9 @@ struct options {
     const char *cert_file;
     const char *key_file;
     bool insecure_token;
+    /* These settings as the profile has them, for the job of `callsign run`, or NULL. */
+    const char *profile_timeout;
+    const char *profile_color;
 };
 
 /* Parses the command line. If the result is OPTIONS_USAGE, `ret_why` (OPTIONS_WHY_MAX bytes) has
@@ -217,6 +221,9 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
  * conditions. */
 enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
                                      struct options *ret_options, char *ret_why);
+
+/* Whether the command is `value`, or has --values. */
+bool options_is_of_values(const struct options *o);
 
 /* Prints the help for the commands with these bits. */
 void options_help(FILE *out, uint64_t commands);

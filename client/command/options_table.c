@@ -363,7 +363,8 @@ static bool set_color(struct options *o, char *value)
 #define TO(member) offsetof(struct options, member)
 
 const struct options_spec options_specs[] = {
-    {"env", "N", ON_ENV, set_env, 0, "environment of the names (1)"},
+    {"env", "N", ON_ENV, set_env, 0,
+     "the environment (1; for values inside 'callsign\nrun': that of the lock)"},
     {"if-absent", NULL, ON(PUT) | ON(VALUE_SET), NULL, TO(if_absent),
      "only if the name is free, or the key has no value"},
     {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH), NULL, TO(if_held),

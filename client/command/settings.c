@@ -13,7 +13,9 @@
 #include <strings.h>
 #include <sys/stat.h>
 
+#include "base/decimal.h"
 #include "base/plaintext.h"
+#include "client/command/job_variables.h"
 
 enum { FILE_BYTES_MAX = 64 << 10, VARIABLE_BYTES_MAX = 8 << 10 };
 
@@ -84,6 +86,54 @@ static bool use_variables(struct options *o, char *ret_why)
         }
     }
     return true;
+}
+
+/* --- The lock of callsign run ---------------------------------------------------------------- */
+
+/* Applies a setting, unless it is empty. `copy` must live as long as the options. */
+static bool inherit(struct options *o, const char *option, const char *value,
+                    char copy[VARIABLE_BYTES_MAX], char *ret_why)
+{
+    if (value[0] == '\0') {
+        return true;
+    }
+    if (snprintf(copy, VARIABLE_BYTES_MAX, "%s", value) >= VARIABLE_BYTES_MAX) {
+        return fail(ret_why, "the setting %s is too long", option);
+    }
+    return options_configure(o, option, copy, ret_why);
+}
+
+static bool use_lock(struct options *o, char *ret_why)
+{
+    static char values[VARIABLES_N][VARIABLE_BYTES_MAX];
+    static char timeout[VARIABLE_BYTES_MAX], color[VARIABLE_BYTES_MAX];
+
+    for (unsigned i = 0; i < VARIABLES_N; i++) {
+        const char *value = job_variables_get(variables[i].name + strlen("CALLSIGN_"));
+
+        if (!inherit(o, variables[i].option, value, values[i], ret_why)) {
+            return false;
+        }
+    }
+    if (!inherit(o, "timeout", job_variables_of_lock("TIMEOUT"), timeout, ret_why)) {
+        return false;
+    }
+    return inherit(o, "color", job_variables_of_lock("COLOR"), color, ret_why);
+}
+
+/* The values of a job are in the environment of its lock. Its names stay in environment 1, where
+ * scripts for earlier releases expect them. */
+static void choose_environment(struct options *o)
+{
+    const char *of_lock = job_variables_of_lock("ENV");
+
+    o->values_env_id = o->env_id;
+    if (!o->has_env && job_variables_share_endpoint(o)) {
+        (void)decimal_parse(of_lock, strlen(of_lock), &o->values_env_id);
+    }
+    if (options_is_of_values(o)) {
+        o->env_id = o->values_env_id;
+    }
 }
 
 /* --- The file -------------------------------------------------------------------------------- */
@@ -325,12 +375,14 @@ static bool check_ca(const char *path, char *ret_why)
     return true;
 }
 
-bool settings_complete(struct options *o, char *ret_why)
+static bool choose_cluster(struct options *o, char *ret_why)
 {
     const char *name = o->profile;
     bool has_endpoint = o->endpoints_count > 0;
-    bool done;
 
+    if (name == NULL && !has_endpoint && job_variables_apply()) {
+        return use_lock(o, ret_why);
+    }
     if (name == NULL) {
         name = get_variable("CALLSIGN_PROFILE");
     }
@@ -340,13 +392,19 @@ bool settings_complete(struct options *o, char *ret_why)
                              "different clusters: unset one, or use --profile");
     }
     if (name != NULL || (!has_endpoint && !has_variables())) {
-        done = use_profile(o, name, ret_why);
-    } else {
-        done = use_variables(o, ret_why);
+        return use_profile(o, name, ret_why);
     }
+    return use_variables(o, ret_why);
+}
+
+bool settings_complete(struct options *o, char *ret_why)
+{
+    const bool done = choose_cluster(o, ret_why);
+
     if (o->endpoints_count == 0) {
         o->endpoints[o->endpoints_count++] = OPTIONS_ENDPOINT_DEFAULT;
     }
+    choose_environment(o);
     if (done && o->ca_file != NULL && uses_tls(o)) {
         return check_ca(o->ca_file, ret_why);
     }

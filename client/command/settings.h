@@ -19,6 +19,7 @@
  *   3. [default] applies only if there is neither --endpoint nor one of the variables, so commands
  *      that worked without the file still do the same.
  *   4. A file that exists and cannot be understood is an error, never the default endpoint.
+ *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h).
  *
  * Threads: one. Memory: static, which the options refer to.
  */

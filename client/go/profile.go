@@ -37,7 +37,13 @@ var variables = map[string]string{
 //  3. the section "default" of that file.
 //
 // The default endpoint is 127.0.0.1:8101.
+//
+// A job of "callsign run" gets the cluster and the credentials of its lock instead, unless it has
+// changed CALLSIGN_PROFILE or CALLSIGN_ENDPOINTS.
 func ConfigFromEnv() (Config, error) {
+	if followsLock() {
+		return configOfLock()
+	}
 	var cfg Config
 	profile, found := os.Getenv("CALLSIGN_PROFILE"), false
 	if profile != "" && os.Getenv("CALLSIGN_ENDPOINTS") != "" {
@@ -58,6 +64,41 @@ func ConfigFromEnv() (Config, error) {
 	}
 	if len(cfg.Endpoints) == 0 {
 		cfg.Endpoints = []string{"127.0.0.1:8101"}
+	}
+	return cfg, nil
+}
+
+// ofRun reads a variable of "callsign run", which sets CALLSIGN_LOCK_X to its own setting, and
+// CALLSIGN_OUTER_X to CALLSIGN_X.
+func ofRun(kind, variable string) string {
+	return os.Getenv(strings.Replace(variable, "_", "_"+kind+"_", 1))
+}
+
+func isChangedByJob(variable string) bool {
+	return os.Getenv(variable) != ofRun("OUTER", variable)
+}
+
+func followsLock() bool {
+	hasChosen := isChangedByJob("CALLSIGN_ENDPOINTS") || isChangedByJob("CALLSIGN_PROFILE")
+	return os.Getenv("CALLSIGN_LOCK_ENDPOINTS") != "" && !hasChosen
+}
+
+func configOfLock() (Config, error) {
+	values := map[string]string{"timeout": os.Getenv("CALLSIGN_LOCK_TIMEOUT")}
+	for variable, setting := range variables {
+		values[setting] = ofRun("LOCK", variable)
+		if isChangedByJob(variable) {
+			values[setting] = os.Getenv(variable)
+		}
+	}
+	var cfg Config
+	for setting, value := range values {
+		if value == "" {
+			continue
+		}
+		if err := cfg.set(setting, value, ""); err != nil {
+			return Config{}, fmt.Errorf("callsign: %s: %w", setting, err)
+		}
 	}
 	return cfg, nil
 }

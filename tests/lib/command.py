@@ -24,6 +24,15 @@ def callsign(*arguments, endpoints=(), env=None, timeout=40, program=clusters.CO
     return clusters.run(program, *arguments, timeout=timeout, env={**clean, **(env or {})})
 
 
+def script(text, folder, **variables):
+    """Runs a script that calls the command, and returns its output. Each step must succeed."""
+    env = {k: v for k, v in os.environ.items() if not k.startswith("CALLSIGN_")}
+    env["PATH"] = f"{clusters.COMMAND.resolve().parent}:{env['PATH']}"
+    done = clusters.run("bash", "-eo", "pipefail", "-c", text, cwd=folder, env={**env, **variables})
+    assert done.returncode == DONE, (text, done.stdout, done.stderr)
+    return done.stdout
+
+
 def wait_renewed(replica, node_id, times=1):
     """Waits until heartbeats have renewed the lease of the node."""
     left = [replica.ask("GET", f"/api/nodes/{node_id}").json()["lease_left_ms"]]

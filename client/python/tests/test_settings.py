@@ -55,3 +55,17 @@ def test_invalid_token_file(tmp_path, text):
         (tmp_path / "token").write_text(text)
     with pytest.raises(ConfigError, match="token"):
         Client(Settings(endpoints=["localhost:1"], token_file=tmp_path / "token"))
+
+
+def test_a_job_follows_its_lock(monkeypatch):
+    monkeypatch.setenv("CALLSIGN_ENDPOINTS", "outer:1")
+    monkeypatch.setenv("CALLSIGN_OUTER_ENDPOINTS", "outer:1")
+    monkeypatch.setenv("CALLSIGN_LOCK_ENDPOINTS", "lock:1")
+    monkeypatch.setenv("CALLSIGN_LOCK_TOKEN_FILE", "lock.token")
+    monkeypatch.setenv("CALLSIGN_TOKEN_FILE", "own.token")
+    assert Settings.load() == Settings(endpoints=["lock:1"], token_file="own.token")
+    monkeypatch.delenv("CALLSIGN_TOKEN_FILE")
+    assert Settings.load() == Settings(endpoints=["lock:1"], token_file="lock.token")
+    assert Settings.load("own:1") == Settings(endpoints=["own:1"])
+    monkeypatch.setenv("CALLSIGN_ENDPOINTS", "own:1")
+    assert Settings.load() == Settings(endpoints=["own:1"])

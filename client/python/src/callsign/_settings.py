@@ -61,7 +61,9 @@ class Settings:
     ) -> "Settings":
         """Reads the CALLSIGN_* variables or a profile, by the rules of the `callsign` command."""
         values = {key: os.environ[name] for key, name in _VARIABLES.items() if os.environ.get(name)}
-        if profile is None:
+        if profile is None and endpoints is None and _follows_lock():
+            values = _read_lock()
+        elif profile is None:
             profile = os.environ.get("CALLSIGN_PROFILE") or None
             if profile and endpoints is None and "endpoint" in values:
                 raise ConfigError("CALLSIGN_PROFILE and CALLSIGN_ENDPOINTS are both set")
@@ -79,6 +81,30 @@ class Settings:
             key=values.get("key") or None,
             insecure_token=_parse_switch(values.get("insecure-token", "no")),
         )
+
+
+def _of_run(kind: str, variable: str) -> str:
+    """`callsign run` sets CALLSIGN_LOCK_X to its setting, and CALLSIGN_OUTER_X to CALLSIGN_X."""
+    return os.environ.get(variable.replace("_", f"_{kind}_", 1), "")
+
+
+def _is_changed(variable: str) -> bool:
+    return os.environ.get(variable, "") != _of_run("OUTER", variable)
+
+
+def _follows_lock() -> bool:
+    """Whether this is a job of `callsign run` that has not chosen a cluster with a variable."""
+    has_chosen = _is_changed("CALLSIGN_ENDPOINTS") or _is_changed("CALLSIGN_PROFILE")
+    return bool(_of_run("LOCK", "CALLSIGN_ENDPOINTS")) and not has_chosen
+
+
+def _read_lock() -> dict[str, str]:
+    values = {}
+    for key, variable in _VARIABLES.items():
+        value = os.environ.get(variable) if _is_changed(variable) else _of_run("LOCK", variable)
+        if value:
+            values[key] = value
+    return values
 
 
 def _split(endpoints: str | Sequence[str]) -> list[str]:

@@ -1,0 +1,39 @@
+/*
+ * job_variables.h - passes the cluster of `callsign run` and its credentials to the job.
+ *
+ * For each variable CALLSIGN_X of settings.h, the job gets
+ *
+ *     CALLSIGN_LOCK_X     the setting that `run` uses, wherever it came from
+ *     CALLSIGN_OUTER_X    a copy of CALLSIGN_X, which shows whether the job has changed that
+ *
+ * CALLSIGN_X itself stays as it is. So a job that names another cluster never sends the credentials
+ * of the lock there, even with a client that does not know these variables.
+ *
+ * All names in this interface are the X. An empty variable counts as unset.
+ *
+ * Threads: one. Memory: static, and a copy of each file that can be read only once.
+ */
+#ifndef CALLSIGN_CLIENT_JOB_VARIABLES_H
+#define CALLSIGN_CLIENT_JOB_VARIABLES_H
+
+#include <stdbool.h>
+
+struct options;
+
+/* Sets the variables for the job. Call it before the files in `o` are read: it replaces a pipe by a
+ * copy that the job can read too. On failure, returns false and sets errno. */
+bool job_variables_export(struct options *o);
+
+/* Whether this process is a job, and has not chosen a cluster with a variable of its own. */
+bool job_variables_apply(void);
+
+/* Returns the setting of the lock, or "". */
+const char *job_variables_of_lock(const char *name);
+
+/* Returns CALLSIGN_X if the job has changed it, and otherwise the setting of the lock, or "". */
+const char *job_variables_get(const char *name);
+
+/* Whether this process is a job, and `o` has one of the endpoints of its lock. */
+bool job_variables_share_endpoint(const struct options *o);
+
+#endif
