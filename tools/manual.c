@@ -152,6 +152,12 @@ static const char jobs[] =
     ".PP\nAn option after the program is refused, unless \\-\\- comes before it.\n";
 
 static const char other_topics[] =
+    ".SH VALUES IN BULK\n"
+    ".B value export\nsaves the values with a prefix, which may be empty, at one revision.\n"
+    ".B value import\nchecks that the file is complete, and sets them in groups, as\n"
+    ".B batch \\-\\-chunk\ndoes. Other values stay. Values from another environment need\n"
+    ".BR \\-\\-env .\n.B value remove \\-\\-prefix\n"
+    "works in groups too, and refuses an empty prefix. Each prints the number of values.\n"
     ".SH GROUPS\n"
     "The members of a group are the names that begin with \\fIGROUP\\fR/.\n"
     ".B group join\nregisters \\fIGROUP\\fR/\\fINODE_ID\\fR/\\fIPROCESS_ID\\fR; a name of your own "

@@ -54,8 +54,9 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_GROUP_LEAVE:
         return "group list";
     case OPTIONS_VALUE_SET:
-    case OPTIONS_VALUE_REMOVE:
         return "value get";
+    case OPTIONS_VALUE_REMOVE:
+        return "value list";
     case OPTIONS_ENV_REMOVE:
         return "env list";
     case OPTIONS_SNAPSHOT_RESTORE:
@@ -498,6 +499,8 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_VALUE_SET] = command_value_set,
         [OPTIONS_VALUE_REMOVE] = command_value_remove,
         [OPTIONS_VALUE_LIST] = command_value_list,
+        [OPTIONS_VALUE_EXPORT] = command_value_export,
+        [OPTIONS_VALUE_IMPORT] = command_value_import,
         [OPTIONS_GROUP_JOIN] = command_group_join,
         [OPTIONS_GROUP_LEAVE] = command_group_leave,
         [OPTIONS_GROUP_LIST] = command_group_list,

@@ -22,6 +22,7 @@ struct command_state {
     struct progress progress;
     struct print_rows rows;
     struct callsign_answer answer;
+    uint64_t values_removed; /* so far, by a command that needs several requests */
 };
 
 /* Prints the failure in the chosen form, and returns the result. */
@@ -91,6 +92,10 @@ enum callsign_result command_value_get(struct command_state *r);
 enum callsign_result command_value_set(struct command_state *r);
 enum callsign_result command_value_remove(struct command_state *r);
 enum callsign_result command_value_list(struct command_state *r);
+enum callsign_result command_value_export(struct command_state *r);
+enum callsign_result command_value_import(struct command_state *r);
+/* Prints a number of values as the result of a command. `what` is a word such as "removed". */
+void command_print_value_count(const struct command_state *r, const char *what, uint64_t count);
 
 enum callsign_result command_group_join(struct command_state *r);
 enum callsign_result command_group_leave(struct command_state *r);

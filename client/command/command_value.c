@@ -125,16 +125,6 @@ enum callsign_result command_value_set(struct command_state *r)
     return CALLSIGN_DONE;
 }
 
-enum callsign_result command_value_remove(struct command_state *r)
-{
-    struct callsign_value_change change;
-
-    if (make_change(r, &change)) {
-        (void)callsign_value_remove(r->c, &change, &r->answer);
-    }
-    return command_finish(r, "removed");
-}
-
 /* --- Lists --------------------------------------------------------------------------- */
 
 static bool print_listed(struct command_state *r, const struct json_doc *doc, unsigned node,
@@ -148,7 +138,7 @@ static bool print_listed(struct command_state *r, const struct json_doc *doc, un
         !json_doc_u64(doc, node, "size", &shown.size)) {
         return false;
     }
-    if (r->form == PRINT_JSON) {
+    if (r->form == PRINT_JSON && !r->o->keys_only) {
         if (!base64_read(doc, json_doc_member(doc, node, "value"), bytes) ||
             bytes->len != shown.size) {
             return false;
@@ -186,7 +176,7 @@ enum callsign_result command_value_list(struct command_state *r)
 
     text_init(&path, PATH_BYTES_MAX);
     call_put_number(&path, "/api/values?limit=1000&env_id=", o->env_id);
-    if (r->form != PRINT_JSON) {
+    if (r->form != PRINT_JSON || o->keys_only) {
         text_put_string(&path, "&keys_only=true");
     }
     call_put_consistency(&path, o->consistency, o->at_least);
@@ -196,4 +186,101 @@ enum callsign_result command_value_list(struct command_state *r)
     (void)command_fetch_list(r, text_string(&path), "values", print_values);
     text_fini(&path);
     return command_finish_quietly(r);
+}
+
+void command_print_value_count(const struct command_state *r, const char *what, uint64_t count)
+{
+    if (r->form == PRINT_JSON) {
+        (void)printf("{\"%s\":%" PRIu64 "}\n", what, count);
+    } else if (r->form == PRINT_TABLE) {
+        (void)printf("values %s: %" PRIu64 "\n", what, count);
+    } else {
+        (void)printf("%" PRIu64 "\n", count);
+    }
+}
+
+/* --- Removing ------------------------------------------------------------------------ */
+
+/* Removes the values of one page in one batch. */
+static void remove_page(struct command_state *r, const struct command_body *page, bool first)
+{
+    static char keys[CALLSIGN_BATCH_MAX][CALLSIGN_NAME_MAX + 1];
+    static struct callsign_op ops[CALLSIGN_BATCH_MAX];
+    static struct callsign_op_result results[CALLSIGN_BATCH_MAX];
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, "values");
+    const size_t guards = r->o->if_held ? 1 : 0;
+    struct callsign_batch batch = {.ops = ops, .ops_count = guards};
+    size_t refused;
+
+    (void)first;
+    if (r->o->if_held && !command_find_guard(r, &ops[0])) {
+        return;
+    }
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        const size_t at = batch.ops_count;
+
+        if (at == CALLSIGN_BATCH_MAX ||
+            !json_doc_string(doc, i, "key", keys[at], sizeof(keys[0]))) {
+            command_refuse_body(r);
+            return;
+        }
+        ops[at] = (struct callsign_op){
+            .kind = CALLSIGN_OP_UNSET, .env_id = r->o->env_id, .name = keys[at]};
+        batch.ops_count++;
+    }
+    if (batch.ops_count == 0) {
+        return;
+    }
+    if (callsign_batch(r->c, &batch, results, &refused, &r->answer) != CALLSIGN_DONE) {
+        return;
+    }
+    for (size_t i = guards; i < batch.ops_count; i++) {
+        if (results[i].has_entry) {
+            r->values_removed++;
+        }
+    }
+}
+
+static enum callsign_result remove_prefix(struct command_state *r)
+{
+    struct text_buf path;
+
+    /* A page and the guard must fit into a batch. */
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_number(&path, "/api/values?keys_only=true&limit=", CALLSIGN_BATCH_MAX - 1);
+    call_put_number(&path, "&env_id=", r->o->env_id);
+    call_put_text(&path, "&prefix=", r->o->prefix);
+    (void)command_fetch_list(r, text_string(&path), "values", remove_page);
+    text_fini(&path);
+    if (r->answer.result == CALLSIGN_DONE) {
+        command_print_value_count(r, "removed", r->values_removed);
+        return CALLSIGN_DONE;
+    }
+    /* The failure must not look as if nothing had been changed. */
+    if (r->values_removed > 0) {
+        char why[CALLSIGN_MESSAGE_MAX];
+
+        (void)snprintf(why, sizeof(why), "at least %" PRIu64 " values were removed: %.900s",
+                       r->values_removed, r->answer.message);
+        memcpy(r->answer.message, why, strlen(why) + 1);
+        if (callsign_outcome(r->answer.result) == CALLSIGN_OUTCOME_NOTHING) {
+            r->answer.result = CALLSIGN_UNKNOWN;
+        }
+    }
+    return command_fail(r);
+}
+
+enum callsign_result command_value_remove(struct command_state *r)
+{
+    struct callsign_value_change change;
+
+    if (r->o->prefix != NULL) {
+        return remove_prefix(r);
+    }
+    if (make_change(r, &change)) {
+        (void)callsign_value_remove(r->c, &change, &r->answer);
+    }
+    return command_finish(r, "removed");
 }

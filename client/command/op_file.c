@@ -9,7 +9,6 @@
 #include "client/c/call.h"
 
 enum {
-    TEXT_BYTES_MAX = 1 << 30,
     GROUP_VALUES_BYTES_MAX = 64 << 10, /* the values of one request */
     GROUP_BYTES_MAX = 128 << 10,       /* its values, keys and names */
 };
@@ -97,7 +96,7 @@ bool op_file_read(struct command_state *r, struct op_file *f, const char *prompt
     bool done;
 
     *f = (struct op_file){.count = 0};
-    text_init(&f->text, TEXT_BYTES_MAX);
+    text_init(&f->text, OP_FILE_BYTES_MAX);
     if (r->o->if_held && !command_find_guard(r, &f->guard)) {
         return false;
     }

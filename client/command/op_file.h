@@ -14,6 +14,8 @@
 
 #include "client/command/command_state.h"
 
+enum { OP_FILE_BYTES_MAX = 1 << 30 };
+
 struct op_file {
     struct text_buf text; /* the input; the names and values in `ops` point into it */
     struct callsign_op *ops;

@@ -237,6 +237,24 @@ static enum options_action check_incarnation(const struct options *o, char *ret_
     return OPTIONS_RUN;
 }
 
+static enum options_action check_value_remove(const struct options *o, char *ret_why)
+{
+    if ((o->name == NULL) == (o->prefix == NULL)) {
+        return wrong(ret_why, "value remove takes either KEY or --prefix");
+    }
+    if (o->prefix == NULL) {
+        return OPTIONS_RUN;
+    }
+    /* An unset variable in a script must not remove everything. */
+    if (o->prefix[0] == '\0' || strlen(o->prefix) > CALLSIGN_NAME_MAX) {
+        return wrong(ret_why, "the prefix to remove must be 1 to 1024 bytes long");
+    }
+    if (o->has_if_revision) {
+        return wrong(ret_why, "--prefix and --if-revision exclude each other");
+    }
+    return OPTIONS_RUN;
+}
+
 /* Checks the combination of options. */
 static enum options_action check(struct options *o, uint64_t used, char *ret_why)
 {
@@ -277,6 +295,12 @@ static enum options_action check(struct options *o, uint64_t used, char *ret_why
     }
     if (o->command == OPTIONS_LIST && o->name != NULL) {
         o->prefix = o->name;
+    }
+    if (o->command == OPTIONS_VALUE_IMPORT) {
+        o->chunk = true;
+    }
+    if (o->command == OPTIONS_VALUE_REMOVE) {
+        return check_value_remove(o, ret_why);
     }
     return check_incarnation(o, ret_why);
 }

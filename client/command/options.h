@@ -36,6 +36,8 @@ enum options_command {
     OPTIONS_VALUE_SET,
     OPTIONS_VALUE_REMOVE,
     OPTIONS_VALUE_LIST,
+    OPTIONS_VALUE_EXPORT,
+    OPTIONS_VALUE_IMPORT,
     OPTIONS_GROUP_JOIN,
     OPTIONS_GROUP_LEAVE,
     OPTIONS_GROUP_LIST,
@@ -165,6 +167,7 @@ struct options {
     bool if_absent;
     bool if_held;
     bool with_values;
+    bool keys_only;
     bool replace;
     bool without_authority;
     bool with_credentials;
@@ -188,7 +191,7 @@ struct options {
     unsigned attributes_count;
     uint64_t incarnation; /* a node's incarnation, CALLSIGN_INCARNATION_NEW, or 0 for any */
     bool locate;
-    bool chunk;
+    bool chunk; /* --chunk, or `value import` */
     bool headers;
     bool json;
     const char *color; /* "auto", "always" or "never" */

@@ -7,7 +7,7 @@
      ON(ENV_REMOVE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |                       \
      ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) | ON(TOKEN_CREATE) |         \
      ON(TOKEN_REVOKE) | ON(CA_ROTATE) | ON(KUBERNETES_PREPARE) | ON(KUBERNETES_SHRINK) |           \
-     ON(KUBERNETES_RESTORE) | ON(VALUE_SET) | ON(VALUE_REMOVE))
+     ON(KUBERNETES_RESTORE) | ON(VALUE_SET) | ON(VALUE_REMOVE) | ON(VALUE_IMPORT))
 #define ON_FINDS                                                                                   \
     (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
      ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) |               \

@@ -17,7 +17,8 @@ enum { TIMEOUT_MAX_MS = 3600000 };
 #define ON_VALUE_WRITE (ON(VALUE_SET) | ON(VALUE_REMOVE))
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
-     ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE)
+     ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
+     ON(VALUE_IMPORT))
 #define ON_READ  (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ)
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
 
@@ -45,9 +46,14 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_VALUE_GET] = {"value", "get", "KEY", 1, 1, "print the bytes of a value"},
     [OPTIONS_VALUE_SET] = {"value", "set", "KEY TEXT", 2, 2,
                            "store up to 32 KiB; - is standard input"},
-    [OPTIONS_VALUE_REMOVE] = {"value", "remove", "KEY", 1, 1, "remove a value"},
+    [OPTIONS_VALUE_REMOVE] = {"value", "remove", "KEY | --prefix TEXT", 0, 1,
+                              "remove a value, or all with a prefix"},
     [OPTIONS_VALUE_LIST] = {"value", "list", "[PREFIX]", 0, 1,
                             "list keys and sizes; with --json, also contents"},
+    [OPTIONS_VALUE_EXPORT] = {"value", "export", "PREFIX FILE", 2, 2,
+                              "save values at one revision; - is standard output"},
+    [OPTIONS_VALUE_IMPORT] = {"value", "import", "FILE", 1, 1,
+                              "set the values of an export; - is standard input"},
     [OPTIONS_GROUP_JOIN] = {"group", "join", "GROUP NODE_ID PROCESS_ID", 3, 3,
                             "add a process to a group"},
     [OPTIONS_GROUP_LEAVE] = {"group", "leave", "GROUP NODE_ID PROCESS_ID", 3, 3,
@@ -367,10 +373,12 @@ const struct options_spec options_specs[] = {
      "the environment (1; for values inside 'callsign\nrun': that of the lock)"},
     {"if-absent", NULL, ON(PUT) | ON(VALUE_SET), NULL, TO(if_absent),
      "only if the name is free, or the key has no value"},
-    {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH), NULL, TO(if_held),
+    {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH) | ON(VALUE_IMPORT), NULL, TO(if_held),
      "inside 'callsign run': only if its lock is still\nheld"},
     {"values", NULL, ON(WATCH), NULL, TO(with_values),
      "also the values whose keys match; with --json,\ntheir contents in base64"},
+    {"keys-only", NULL, ON(VALUE_LIST), NULL, TO(keys_only),
+     "leave out the contents, also with --json"},
     {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
      "restore: also if names are registered; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},
@@ -392,7 +400,8 @@ const struct options_spec options_specs[] = {
     {"if-revision", "N", ON(PUT) | ON(REMOVE) | ON_VALUE_WRITE, set_if_revision, 0,
      "only if the entry or value has that revision"},
     {"if-owner", "NODE:PROCESS", ON(REMOVE), set_if_owner, 0, "only if that process has the name"},
-    {"prefix", "TEXT", ON(LIST) | ON(WATCH), NULL, TO(prefix), "only names that begin with TEXT"},
+    {"prefix", "TEXT", ON(LIST) | ON(WATCH) | ON(VALUE_REMOVE), NULL, TO(prefix),
+     "only names or keys that begin with TEXT"},
     {"unleased", NULL, ON(LIST), NULL, TO(unleased),
      "only names without a lease, which stay when their\nnode dies; in all environments, or that "
      "of "

@@ -1,0 +1,276 @@
+/*
+ * callsign value export and value import. The file has one JSON object in each line:
+ *
+ *     {"callsign_values":1,"env_id":1}      the version of the format, and the environment
+ *     {"key":"shard/7","value":"MzAw"}      one line for each value, with its bytes in base64
+ *     {"count":1,"revision":5}              the end, without which the file is truncated
+ *
+ * An export reads the beginning of a watch, because the pages of a list may differ in revision.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/plaintext.h"
+#include "client/c/base64.h"
+#include "client/c/call.h"
+#include "client/command/command_state.h"
+#include "client/command/op_file.h"
+
+enum { FORMAT_VERSION = 1, PATH_BYTES_MAX = 8192 };
+
+/* --- Export -------------------------------------------------------------------------- */
+
+struct value_export {
+    struct text_buf text;
+    uint64_t env_id;
+    uint64_t count;
+    bool is_complete;
+};
+
+static void begin_export(struct value_export *e)
+{
+    e->count = 0;
+    text_clear(&e->text);
+    call_put_number(&e->text, "{\"callsign_values\":", FORMAT_VERSION);
+    call_put_number(&e->text, ",\"env_id\":", e->env_id);
+    text_put_string(&e->text, "}\n");
+}
+
+static bool on_exported(void *data, const struct callsign_event *event)
+{
+    struct value_export *e = data;
+
+    if (event->kind == CALLSIGN_EVENT_RESET) {
+        begin_export(e);
+    } else if (event->kind == CALLSIGN_EVENT_SET) {
+        e->count++;
+        text_put_string(&e->text, "{\"key\":");
+        text_put_json(&e->text, event->entry.name);
+        text_put_string(&e->text, ",\"value\":\"");
+        base64_put(&e->text, event->value, event->value_size);
+        text_put_string(&e->text, "\"}\n");
+    } else if (event->kind == CALLSIGN_EVENT_SYNCED) {
+        e->is_complete = true;
+        call_put_number(&e->text, "{\"count\":", e->count);
+        call_put_number(&e->text, ",\"revision\":", event->revision);
+        text_put_string(&e->text, "}\n");
+    }
+    return !e->is_complete && event->kind != CALLSIGN_EVENT_DISCONNECTED;
+}
+
+/* Unlike a watch, a list obeys --timeout, and does not wait for a better token. */
+static bool check_access(struct command_state *r)
+{
+    struct command_body body;
+    struct text_buf path;
+    bool done;
+
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_number(&path, "/api/values?limit=1&keys_only=true&env_id=", r->o->env_id);
+    call_put_text(&path, "&prefix=", r->o->name);
+    done = command_fetch(r, text_string(&path), &body);
+    command_free_body(&body);
+    text_fini(&path);
+    return done;
+}
+
+static bool fetch_export(struct command_state *r, struct value_export *e)
+{
+    const struct callsign_watch watch = {
+        .env_id = e->env_id, .prefix = r->o->name, .with_values = true};
+
+    if (!check_access(r)) {
+        return false;
+    }
+    begin_export(e);
+    if (callsign_watch(r->c, &watch, on_exported, e, &r->answer) != CALLSIGN_DONE) {
+        return false;
+    }
+    if (!e->is_complete) {
+        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "unreachable",
+                          "no replica has sent all values");
+    } else if (e->text.failed) {
+        (void)call_finish(&r->answer, CALLSIGN_FAILED, "file", "the export is too large");
+    }
+    return r->answer.result == CALLSIGN_DONE;
+}
+
+static bool write_in_place(const char *path, const struct text_buf *text)
+{
+    FILE *file = fopen(path, "we");
+    size_t written;
+
+    if (file == NULL) {
+        return false;
+    }
+    written = fwrite(text->data, 1, text->len, file);
+    if (fclose(file) != 0) {
+        return false;
+    }
+    return written == text->len;
+}
+
+/* Replaces a regular file atomically. On failure, returns false and sets errno. */
+static bool write_export(const char *path, const struct text_buf *text)
+{
+    struct stat status;
+    const char *name;
+    int dir_fd;
+    bool done;
+
+    if (lstat(path, &status) == 0 && !S_ISREG(status.st_mode)) {
+        return write_in_place(path, text);
+    }
+    dir_fd = file_open_parent(path, &name);
+    if (dir_fd < 0) {
+        return false;
+    }
+    done = file_replace(dir_fd, name, text->data, text->len, 0600);
+    (void)close(dir_fd);
+    return done;
+}
+
+enum callsign_result command_value_export(struct command_state *r)
+{
+    const char *path = r->o->names[1];
+    struct value_export e = {.env_id = r->o->env_id};
+
+    text_init(&e.text, OP_FILE_BYTES_MAX);
+    if (!fetch_export(r, &e)) {
+        (void)command_fail(r);
+    } else if (strcmp(path, "-") == 0) {
+        (void)fputs(text_string(&e.text), stdout);
+    } else if (!write_export(path, &e.text)) {
+        (void)command_fail_here(r, path, strerror(errno));
+    } else {
+        command_print_value_count(r, "exported", e.count);
+    }
+    text_fini(&e.text);
+    return r->answer.result;
+}
+
+/* --- Import -------------------------------------------------------------------------- */
+
+struct value_import {
+    struct command_state *r;
+    struct op_file file;
+    unsigned line;
+    struct json_doc doc;   /* the current line */
+    struct text_buf bytes; /* its value */
+    bool has_begun;
+    bool has_ended;
+};
+
+static bool refuse_line(const struct value_import *in, const char *why)
+{
+    (void)snprintf(in->r->answer.code, sizeof(in->r->answer.code), "bad_request");
+    return op_file_refuse(in->r, CALLSIGN_INVALID, in->line, why);
+}
+
+static bool read_first_line(struct value_import *in)
+{
+    uint64_t version = 0;
+    uint64_t env_id = in->r->o->env_id;
+
+    (void)json_doc_u64(&in->doc, 0, "callsign_values", &version);
+    if (version != FORMAT_VERSION) {
+        return refuse_line(in, "the file is not from 'callsign value export' of this version");
+    }
+    (void)json_doc_u64(&in->doc, 0, "env_id", &env_id);
+    if (env_id != in->r->o->env_id && !in->r->o->has_env) {
+        return refuse_line(in, "the values are from another environment: choose one with --env");
+    }
+    in->has_begun = true;
+    return true;
+}
+
+/* The key and the bytes replace the text of their line, which is longer than both. */
+static bool read_value_line(struct value_import *in, char *text)
+{
+    struct callsign_op op = {.kind = CALLSIGN_OP_SET, .env_id = in->r->o->env_id};
+    char key[CALLSIGN_NAME_MAX + 1];
+    size_t key_size;
+
+    if (!json_doc_string(&in->doc, 0, "key", key, sizeof(key))) {
+        return refuse_line(in, "\"key\" must be a string of 1 to 1024 bytes without NUL");
+    }
+    if (!base64_read(&in->doc, json_doc_member(&in->doc, 0, "value"), &in->bytes)) {
+        return refuse_line(in, "\"value\" must be up to 32768 bytes in base64, without escapes");
+    }
+    key_size = strlen(key) + 1;
+    memcpy(text, key, key_size);
+    memcpy(text + key_size, text_string(&in->bytes), in->bytes.len);
+    op.name = text;
+    op.value = text + key_size;
+    op.value_size = in->bytes.len;
+    return op_file_add(in->r, &in->file, &op, in->line);
+}
+
+static bool read_import_line(struct value_import *in, char *text)
+{
+    uint64_t count;
+
+    if (in->has_ended) {
+        return refuse_line(in, "nothing may follow the line with \"count\"");
+    }
+    if (!json_doc_read(&in->doc, text, strlen(text))) {
+        return refuse_line(in, "each line must be a complete JSON object in UTF-8");
+    }
+    if (!in->has_begun) {
+        return read_first_line(in);
+    }
+    if (!json_doc_u64(&in->doc, 0, "count", &count)) {
+        return read_value_line(in, text);
+    }
+    if (count != in->file.count) {
+        return refuse_line(in, "\"count\" must be the number of values: lines were lost or added");
+    }
+    in->has_ended = true;
+    return true;
+}
+
+static bool read_import(struct value_import *in)
+{
+    char *rest;
+
+    if (!op_file_read(in->r, &in->file, "Enter the lines of an export")) {
+        return false;
+    }
+    rest = in->file.text.data;
+    while (rest != NULL) {
+        char *text = plaintext_trim(strsep(&rest, "\n"));
+
+        in->line++;
+        if (text[0] != '\0' && !read_import_line(in, text)) {
+            return false;
+        }
+    }
+    if (!in->has_ended) {
+        return refuse_line(in, "the file is truncated: its last line must have \"count\"");
+    }
+    return true;
+}
+
+enum callsign_result command_value_import(struct command_state *r)
+{
+    struct value_import in = {.r = r};
+    enum callsign_result result;
+
+    text_init(&in.bytes, CALLSIGN_VALUE_MAX);
+    if (read_import(&in)) {
+        result = op_file_apply(r, &in.file);
+    } else {
+        result = command_fail(r);
+    }
+    if (result == CALLSIGN_DONE) {
+        command_print_value_count(r, "imported", in.file.count);
+    }
+    op_file_fini(&in.file);
+    json_doc_fini(&in.doc);
+    text_fini(&in.bytes);
+    return result;
+}

@@ -1,0 +1,71 @@
+"""Values in bulk, and in the commands that are mainly about names."""
+
+import base64
+import json
+
+import pytest
+
+import cluster as clusters
+from command import DONE, REFUSED, USAGE, callsign, script, url
+
+ODD = {"b/ '\"\\\n\t\x7f\u202e/../%41": bytes(range(256)), "b/": b"", "b/" + "\1" * 1022: b"\r\n"}
+
+
+def store(replica, env_id, values):
+    for key, data in values.items():
+        op = {"op": "set", "key": key, "value": base64.b64encode(data).decode()}
+        assert replica.ask("POST", f"/api/batch?env_id={env_id}", {"ops": [op]}).status == 200
+
+
+def output(replica, *words):
+    done = callsign(*words, endpoints=[replica])
+    assert done.returncode == DONE, done.stderr
+    return done.stdout
+
+
+def stored(replica, env_id):
+    lines = output(replica, "value", "list", "--json", "--env", env_id).splitlines()
+    return {row["key"]: base64.b64decode(row["value"]) for row in map(json.loads, lines)}
+
+
+def test_export_import_and_remove(shared, folder):
+    values = {**ODD, **{f"b/{n}": bytes([n]) * (32768 if n < 40 else 1) for n in range(197)}}
+    store(shared[1], 2, {**values, "c": b"stays"})
+    file = folder / "export"
+    assert output(shared[2], "value", "export", "b/", file, "--env", 2) == "200\n"
+    assert callsign("value", "import", file, endpoints=shared).returncode == USAGE
+    assert output(shared[3], "value", "import", file, "--env", 3) == "200\n"
+    assert stored(shared[1], 3) == values
+    assert output(shared[1], "value", "remove", "--prefix", "b/", "--env", 2) == "200\n"
+    assert stored(shared[1], 2) == {"c": b"stays"}
+    row = json.loads(output(shared[1], "value", "list", "--keys-only", "--json", "--env", 2))
+    assert row["size"] == 5 and "value" not in row
+
+
+def test_an_incomplete_file_changes_nothing(shared):
+    store(shared[1], 4, {"a": b"1", "b": b"2"})
+    text = output(shared[1], "value", "export", "", "-", "--env", 4)
+    lines = text.splitlines(keepends=True)
+    damaged = [text[:size] for size in range(0, len(text) - 1, 7)]
+    for one in [*damaged, *(text.replace(line, "") for line in lines), text + text]:
+        done = clusters.run(clusters.COMMAND, "value", "import", "-", "--env", 5,
+                            "--endpoint", url(shared[1]), input=one)
+        assert done.returncode == USAGE, one
+    assert stored(shared[1], 5) == {}
+
+
+@pytest.mark.parametrize("words", [[], ["--prefix="], ["k", "--prefix=k"],
+                                   ["--prefix=k", "--if-revision=1"]])
+def test_an_unclear_removal_is_refused(shared, words):
+    assert callsign("value", "remove", *words, endpoints=shared).returncode == USAGE
+
+
+def test_only_the_holder_imports_and_removes(shared, folder):
+    store(shared[1], 6, {"a": b"1"})
+    shown = script("""callsign run n --env 6 -- sh -c '
+        callsign value export a file >/dev/null
+        for words in "remove --prefix a" "import file"; do
+            CALLSIGN_REVISION=1 callsign value $words --if-held >/dev/null; echo $?
+            callsign value $words --if-held
+        done'""", folder, CALLSIGN_ENDPOINTS=url(shared[1]))
+    assert shown == f"{REFUSED}\n1\n" * 2
