@@ -94,22 +94,16 @@ func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint6
 // It reads pages of up to 1000 values and 1 MiB. revision is the one that all pages reflect, or 0 if
 // they differ. A watch with [WatchOptions].WithValues reads any amount at one revision.
 func (c *Client) ListValues(ctx context.Context, prefix string, opts ...ReadOption) (values []Value, revision uint64, _ error) {
-	q := withOptions(c.query("prefix", prefix, "limit", "1000"), opts)
+	var at PageOptions
 	for {
-		var page struct {
-			Values   []Value `json:"values"`
-			Revision uint64  `json:"revision"`
-			Next     string  `json:"next"`
-		}
-		accept := into(&page, func() bool {
-			return page.Values != nil && (page.Next == "" || page.Next != q.Get("cursor"))
-		})
-		r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept, needsUpgrade: true}
-		if _, err := c.t.do(ctx, r); err != nil {
+		page, err := c.ListValuesPage(ctx, prefix, at, opts...)
+		if err != nil {
 			return nil, 0, err
 		}
-		values = append(values, page.Values...)
-		if !q.Has("cursor") {
+		for _, listed := range page.Values {
+			values = append(values, listed.Value)
+		}
+		if at.Cursor == "" {
 			revision = page.Revision
 		} else if page.Revision != revision {
 			revision = 0
@@ -117,6 +111,49 @@ func (c *Client) ListValues(ctx context.Context, prefix string, opts ...ReadOpti
 		if page.Next == "" {
 			return values, revision, nil
 		}
-		q.Set("cursor", page.Next)
+		at.Cursor = page.Next
 	}
+}
+
+// PageOptions selects a page of [Client.ListValuesPage].
+type PageOptions struct {
+	Cursor   string // Next of the previous page; empty for the first one
+	Limit    int    // 1 to 1000 values; 0 means 1000
+	KeysOnly bool   // leaves Data nil
+}
+
+// ListedValue is a value with its size in bytes, which is also known with KeysOnly.
+type ListedValue struct {
+	Value
+	Size int `json:"size"`
+}
+
+// ValuePage has up to 1 MiB of values at one revision.
+type ValuePage struct {
+	Values   []ListedValue `json:"values"`
+	Revision uint64        `json:"revision"`
+	Next     string        `json:"next"` // empty on the last page
+}
+
+// ListValuesPage returns one page of [Client.ListValues]. It accepts [Stale].
+func (c *Client) ListValuesPage(ctx context.Context, prefix string, at PageOptions, opts ...ReadOption) (ValuePage, error) {
+	q := withOptions(c.query("prefix", prefix, "limit", "1000"), opts)
+	if at.Cursor != "" {
+		q.Set("cursor", at.Cursor)
+	}
+	if at.Limit != 0 {
+		q.Set("limit", strconv.Itoa(at.Limit))
+	}
+	if at.KeysOnly {
+		q.Set("keys_only", "true")
+	}
+	var page ValuePage
+	accept := into(&page, func() bool {
+		return page.Values != nil && (page.Next == "" || page.Next != at.Cursor)
+	})
+	r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept, needsUpgrade: true}
+	if _, err := c.t.do(ctx, r); err != nil {
+		return ValuePage{}, err
+	}
+	return page, nil
 }

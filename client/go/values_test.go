@@ -13,6 +13,22 @@ import (
 	"callsign.example/callsign/callsigntest"
 )
 
+func TestValuesInPages(t *testing.T) {
+	t.Parallel()
+	c, ctx := callsigntest.Start(t, callsigntest.Replicas(1)).Client(), testContext(t)
+	ok(c.SetValue(ctx, "a", []byte("one")))(t)
+	ok(c.SetValue(ctx, "b", []byte("two")))(t)
+
+	page := ok(c.ListValuesPage(ctx, "", callsign.PageOptions{Limit: 1, KeysOnly: true}))(t)
+	if len(page.Values) != 1 || page.Values[0].Data != nil || page.Values[0].Size != 3 {
+		t.Fatalf("first page: %+v", page)
+	}
+	page = ok(c.ListValuesPage(ctx, "", callsign.PageOptions{Cursor: page.Next}))(t)
+	if string(page.Values[0].Data) != "two" || page.Next != "" {
+		t.Fatalf("last page: %+v", page)
+	}
+}
+
 func TestValuesWithConditions(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)

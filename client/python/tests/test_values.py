@@ -85,3 +85,11 @@ def test_a_list_of_names_has_attributes(client):
 def test_a_check_for_absence_has_no_revision(client):
     done = client.batch([CheckValue("absent", if_absent=True), SetValue("begun", b"")])
     assert done.revisions == (None, done.revision)
+
+
+def test_single_pages(client):
+    revision = client.batch([SetValue("p/a", b"one"), SetValue("p/b", b"two")]).revision
+    first = client.list_values_page("p/", limit=1, keys_only=True)
+    assert (first.keys, first.sizes, first.values) == (("p/a",), (3,), ())
+    last = client.list_values_page("p/", cursor=first.next)
+    assert (last.values, last.next) == ((Value("p/b", b"two", revision),), None)

@@ -34,6 +34,7 @@ from ._model import (
     RemoveValue,
     SetValue,
     Value,
+    ValuePage,
 )
 
 # pytest imports this package for every project, so aiohttp and ssl are loaded on first use.
@@ -114,5 +115,6 @@ __all__ = [
     "Settings",
     "Unavailable",
     "Value",
+    "ValuePage",
     "Watch",
 ]

@@ -372,6 +372,7 @@ class Client(_Facade[AsyncClient]):
     set_value = _blocking(AsyncClient.set_value)
     remove_value = _blocking(AsyncClient.remove_value)
     list_values = _blocking(AsyncClient.list_values)
+    list_values_page = _blocking(AsyncClient.list_values_page)
     batch = _blocking(AsyncClient.batch)
     node = _blocking(AsyncClient.node)
     claim = _blocking(AsyncClient.claim)

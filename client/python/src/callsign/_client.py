@@ -25,6 +25,7 @@ from ._model import (
     RemoveValue,
     SetValue,
     Value,
+    ValuePage,
     with_node,
 )
 from ._session import AsyncSession, OnLost
@@ -205,11 +206,20 @@ class AsyncClient:
         values: builtins.list[Value] = []
         cursor = None
         while True:
-            request = _values.page(self._env_id, prefix, cursor, stale)
-            page, cursor = await self._open().send(request)
-            values += page
+            page = await self.list_values_page(prefix, cursor=cursor, stale=stale)
+            values += page.values
+            cursor = page.next
             if cursor is None:
                 return values
+
+    async def list_values_page(
+        self, prefix: str = "", *, cursor: str | None = None, limit: int = _requests.PAGE_ITEMS,
+        keys_only: bool = False, stale: bool = False,
+    ) -> ValuePage:
+        """Returns up to `limit` values (1 to 1000). `cursor` is `next` of the previous page."""
+        request = _values.page(self._env_id, prefix, cursor, limit=limit, keys_only=keys_only,
+                               stale=stale)
+        return await self._open().send(request)
 
     async def batch(self, ops: Iterable[Op]) -> BatchResult:
         """Applies up to 128 operations at one revision, or none: then it raises `Conflict`."""

@@ -35,6 +35,21 @@ class Value:
 
 
 @dataclass(frozen=True, slots=True)
+class ValuePage:
+    """Up to 1 MiB of values at one revision. `next` is the cursor of the next page, or None.
+
+    `keys`, `sizes` and `revisions` are always filled in; with `keys_only`, `values` is empty.
+    """
+
+    keys: tuple[str, ...]
+    sizes: tuple[int, ...]
+    revisions: tuple[int, ...]
+    values: tuple[Value, ...]
+    revision: int
+    next: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class Node:
     """A node. `state` is "up", "down" or "unleased"; `ttl` is 0 without a lease."""
 

@@ -2,8 +2,8 @@
 
 from ._activity import Scope
 from ._errors import Error, LockLost
-from ._model import Guard, RemoveValue, SetValue, Value, member, parse_value
-from ._requests import PAGE_ITEMS, check_data, check_name, next_cursor, read_options
+from ._model import Guard, RemoveValue, SetValue, Value, ValuePage, member, parse_value
+from ._requests import check_data, check_name, next_cursor, read_options
 from ._system import new_key
 from ._transport import Request, Response
 
@@ -43,16 +43,22 @@ def change(env_id: int, op: SetValue | RemoveValue, guard: Guard | None = None) 
 
 
 def page(
-    env_id: int, prefix: str, cursor: str | None, stale: bool
-) -> Request[tuple[list[Value], str | None]]:
-    """The result has the cursor of the next page, if there is one."""
-
-    def parse(response: Response) -> tuple[list[Value], str | None]:
-        values = [parse_value(value) for value in member(response.body, "values", list)]
-        return values, next_cursor(response, cursor)
+    env_id: int, prefix: str, cursor: str | None, *, limit: int, keys_only: bool, stale: bool
+) -> Request[ValuePage]:
+    def parse(response: Response) -> ValuePage:
+        items = member(response.body, "values", list)
+        return ValuePage(
+            keys=tuple(member(item, "key", str) for item in items),
+            sizes=tuple(member(item, "size", int) for item in items),
+            revisions=tuple(member(item, "revision", int) for item in items),
+            values=() if keys_only else tuple(map(parse_value, items)),
+            revision=member(response.body, "revision", int),
+            next=next_cursor(response, cursor),
+        )
 
     query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,
-             "limit": PAGE_ITEMS, "cursor": cursor, **read_options(stale, False)}
+             "limit": limit, "cursor": cursor, "keys_only": "true" if keys_only else None,
+             **read_options(stale, False)}
     return Request("GET", _PATH, parse, query, needs_upgrade=True)
 
 
