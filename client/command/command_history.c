@@ -1,4 +1,4 @@
-/* callsign history: who changed a name, when and why. */
+/* callsign history: who changed a name or a value, when and why. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -103,35 +103,116 @@ static void print_changes(const struct command_state *r, const struct json_doc *
     } else {
         print_rows_of(stdout, r->form, &t);
     }
-    print_reach(r, doc);
+}
+
+static void print_value_changes(const struct command_state *r, const struct json_doc *doc,
+                                unsigned list)
+{
+    static const char *const headings[] = {"TIME",  "REVISION", "EVENT", "SIZE",
+                                           "CAUSE", "BY",       NULL};
+    static struct print_table t;
+
+    if (r->form == PRINT_TABLE && json_doc_first(doc, list) == JSON_DOC_NONE) {
+        (void)printf("no changes of this value\n");
+        return;
+    }
+    print_table_begin(&t, headings);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
+         i = json_doc_after(doc, list, i)) {
+        set_text(&t, 0, doc, i, "time");
+        set_number(&t, 1, doc, i, "revision");
+        set_text(&t, 2, doc, i, "event");
+        set_number(&t, 3, doc, i, "size");
+        set_text(&t, 4, doc, i, "cause");
+        set_text(&t, 5, doc, i, "by");
+        print_table_row(&t);
+    }
+    print_rows_of(stdout, r->form, &t);
+}
+
+/* Returns the list of changes, or JSON_DOC_NONE on failure. Always free the body afterwards. */
+static unsigned fetch_changes(struct command_state *r, bool of_value, struct command_body *ret_body)
+{
+    unsigned list = JSON_DOC_NONE;
+    struct text_buf path;
+
+    text_init(&path, PATH_BYTES_MAX);
+    /* The response must fit into a print_table. */
+    call_put_text(&path, "/api/history?limit=100&name=", r->o->name);
+    if (of_value) {
+        text_put_string(&path, "&values=true");
+        call_put_number(&path, "&env_id=", r->o->values_env_id);
+    } else {
+        call_put_number(&path, "&env_id=", r->o->env_id);
+    }
+    call_put_consistency(&path, r->o->consistency, r->o->at_least);
+    if (command_fetch(r, text_string(&path), ret_body)) {
+        list = json_doc_member(&ret_body->doc, 0, "changes");
+        if (list == JSON_DOC_NONE) {
+            command_refuse_body(r);
+        }
+    } else if (of_value && strcmp(r->answer.code, "bad_query") == 0) {
+        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                          "the history of values needs a replica newer than release 0.5.0");
+    }
+    text_fini(&path);
+    return list;
+}
+
+/* Adds the changes of the value whose key is the name. Scripts expect only those of the name, so
+ * they get a hint. A failure does not change the result of the command. */
+static void mention_value(const struct command_state *r)
+{
+    struct command_state aside = *r;
+    struct command_body body;
+    const unsigned list = fetch_changes(&aside, true, &body);
+    const bool has_changes =
+        list != JSON_DOC_NONE && json_doc_first(&body.doc, list) != JSON_DOC_NONE;
+
+    if (list == JSON_DOC_NONE) {
+        command_warn("a value with this key may have changes", aside.answer.message);
+    } else if (has_changes && r->form == PRINT_TABLE) {
+        (void)printf("\nthe value with this key:\n");
+        print_value_changes(r, &body.doc, list);
+        print_reach(r, &body.doc);
+    } else if (has_changes) {
+        command_warn("a value with this key has changes", "--values shows them");
+    }
+    command_free_body(&body);
+}
+
+static void print_history(const struct command_state *r, const struct command_body *body,
+                          unsigned list)
+{
+    const bool is_empty = json_doc_first(&body->doc, list) == JSON_DOC_NONE;
+
+    if (r->form == PRINT_JSON) {
+        print_foreign_json(stdout, text_string(&body->text));
+    } else if (r->o->with_values) {
+        print_value_changes(r, &body->doc, list);
+        print_reach(r, &body->doc);
+    } else {
+        print_changes(r, &body->doc, list);
+        print_reach(r, &body->doc);
+        command_holder_explain(r, NULL);
+    }
+    if (!r->o->with_values && (is_empty || r->form == PRINT_TABLE)) {
+        mention_value(r);
+    }
 }
 
 enum callsign_result command_history(struct command_state *r)
 {
     struct command_body body;
-    struct text_buf path;
+    unsigned list;
 
     if (!call_check_name(&r->answer, r->o->name)) {
         return command_fail(r);
     }
-    text_init(&path, PATH_BYTES_MAX);
-    /* The response must fit into a print_table. */
-    call_put_text(&path, "/api/history?limit=100&name=", r->o->name);
-    call_put_number(&path, "&env_id=", r->o->env_id);
-    call_put_consistency(&path, r->o->consistency, r->o->at_least);
-    if (command_fetch(r, text_string(&path), &body)) {
-        const unsigned list = json_doc_member(&body.doc, 0, "changes");
-
-        if (list == JSON_DOC_NONE) {
-            command_refuse_body(r);
-        } else if (r->form == PRINT_JSON) {
-            print_foreign_json(stdout, text_string(&body.text));
-        } else {
-            print_changes(r, &body.doc, list);
-            command_holder_explain(r, NULL);
-        }
+    list = fetch_changes(r, r->o->with_values, &body);
+    if (list != JSON_DOC_NONE) {
+        print_history(r, &body, list);
     }
     command_free_body(&body);
-    text_fini(&path);
     return command_finish_quietly(r);
 }

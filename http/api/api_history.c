@@ -1,5 +1,5 @@
 /*
- * /api/history: the changes of one name, with their time, cause and author.
+ * /api/history: the changes of one name or value, with their time, cause and author.
  *
  * The end of a node is one change, which does not list its names. So the handler tracks which node
  * holds the name, and reports the end of that node as a removal. If the name was registered before
@@ -34,7 +34,8 @@ struct history_origin {
 };
 
 struct history_line {
-    bool is_put;
+    enum history_kind kind;
+    size_t value_size;
     uint64_t revision;
     struct owner owner; /* the process that got or lost the name */
     struct history_origin origin;
@@ -44,6 +45,7 @@ struct history_line {
 
 struct history_scan {
     const struct command *name;
+    bool is_of_value; /* `name` is the key of a value */
     struct history_start start;
     struct owner holder;          /* its revision is 0 if no holder is known */
     struct history_origin origin; /* the host and pid of the holder */
@@ -72,7 +74,9 @@ void api_history_get(struct exchange *x)
 
 static bool is_of_name(const struct history_scan *s, const struct history_change *c)
 {
-    return history_is_of_name(c) && c->entry.env_id == s->name->env_id &&
+    const bool has_kind = s->is_of_value ? history_is_of_value(c) : history_is_of_name(c);
+
+    return has_kind && c->entry.env_id == s->name->env_id &&
            c->entry.name_len == s->name->name_len &&
            memcmp(c->entry.name, s->name->name, s->name->name_len) == 0;
 }
@@ -149,7 +153,8 @@ static void add_line(struct history_scan *s, const struct history_change *c,
     if (c->kind == HISTORY_PUT) {
         s->origin = origin_of(c->node);
     }
-    *line = (struct history_line){.is_put = c->kind == HISTORY_PUT,
+    *line = (struct history_line){.kind = c->kind,
+                                  .value_size = c->value_size,
                                   .revision = c->revision,
                                   .owner = *owner,
                                   .origin = s->origin,
@@ -172,10 +177,10 @@ static void scan(struct history_scan *s, struct history *h, const struct service
     struct history_change c;
 
     seek_start(h, &s->start, &cursor);
-    if (r->err == ERR_OK) {
+    if (!s->is_of_value && r->err == ERR_OK) {
         consider_holder(s, &r->found, UINT64_MAX);
     }
-    if (history_departed(h) != NULL) {
+    if (!s->is_of_value && history_departed(h) != NULL) {
         find_departed(s, history_departed(h));
     }
     while (history_next(&cursor, &c) == HISTORY_CHANGE && c.revision <= r->revision) {
@@ -202,6 +207,26 @@ static void put_origin(struct buf *out, const struct history_origin *origin)
     }
 }
 
+static void put_name_change(struct buf *out, const struct history_line *line)
+{
+    buf_printf(out,
+               "{\"event\":\"%s\",\"revision\":%" PRIu64 ",\"node_id\":%" PRIu64
+               ",\"process_id\":%" PRIu64,
+               line->kind == HISTORY_PUT ? "put" : "remove", line->revision, line->owner.node_id,
+               line->owner.process_id);
+    put_origin(out, &line->origin);
+}
+
+static void put_value_change(struct buf *out, const struct history_line *line)
+{
+    if (line->kind == HISTORY_SET) {
+        json_put_number(out, "{\"event\":\"set\",\"revision\":", line->revision);
+        json_put_number(out, ",\"size\":", line->value_size);
+    } else {
+        json_put_number(out, "{\"event\":\"unset\",\"revision\":", line->revision);
+    }
+}
+
 static void put_lines(struct buf *out, const struct history_scan *s)
 {
     const uint64_t first = s->count - MIN(s->count, s->limit);
@@ -213,12 +238,11 @@ static void put_lines(struct buf *out, const struct history_scan *s)
         if (i > first) {
             buf_put_char(out, ',');
         }
-        buf_printf(out,
-                   "{\"event\":\"%s\",\"revision\":%" PRIu64 ",\"node_id\":%" PRIu64
-                   ",\"process_id\":%" PRIu64,
-                   line->is_put ? "put" : "remove", line->revision, line->owner.node_id,
-                   line->owner.process_id);
-        put_origin(out, &line->origin);
+        if (s->is_of_value) {
+            put_value_change(out, line);
+        } else {
+            put_name_change(out, line);
+        }
         change_put_stamp(out, &line->stamp);
         buf_put_char(out, '}');
     }
@@ -234,6 +258,7 @@ void api_history_get_answer(struct exchange *x)
 
     s->name = &r->command;
     s->limit = limit;
+    s->is_of_value = x->query.with_values;
     scan(s, service_history(x->host->service), r);
     buf_put_string(out, "{\"name\":");
     json_put_text(out, x->name, x->name_len);

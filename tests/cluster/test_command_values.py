@@ -6,7 +6,7 @@ import json
 import pytest
 
 import cluster as clusters
-from command import DONE, REFUSED, USAGE, callsign, script, url
+from command import DONE, REFUSED, UNAVAILABLE, USAGE, callsign, on_terminal, script, url
 
 ODD = {"b/ '\"\\\n\t\x7f\u202e/../%41": bytes(range(256)), "b/": b"", "b/" + "\1" * 1022: b"\r\n"}
 
@@ -69,3 +69,22 @@ def test_only_the_holder_imports_and_removes(shared, folder):
             callsign value $words --if-held
         done'""", folder, CALLSIGN_ENDPOINTS=url(shared[1]))
     assert shown == f"{REFUSED}\n1\n" * 2
+
+
+def test_history(shared):
+    output(shared[1], "value", "set", "h", "abc")
+    assert "--values" in callsign("history", "h", endpoints=shared).stderr
+    for words in ("node up 8", "put h 8 1", "node down 8", "value remove h"):
+        output(shared[1], *words.split())
+    for options, events in (([], [["put", "8"], ["remove", "8"]]),
+                            (["--values"], [["set", "3"], ["unset", "-"]])):
+        lines = output(shared[2], "history", "h", *options).splitlines()
+        assert [line.split("\t")[2:4] for line in lines] == events
+    assert {"put", "set", "unset"} <= set(" ".join(on_terminal(shared[2], "history", "h")).split())
+
+
+@pytest.mark.only_release("0.5.0")
+def test_a_replica_without_a_history_of_values(released_cluster):
+    replica = released_cluster(1).start().wait_ready()[1]
+    assert callsign("history", "h", "--values", endpoints=[replica]).returncode == UNAVAILABLE
+    assert "may have changes" in on_terminal(replica, "history", "h")[-1]
