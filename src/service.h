@@ -327,6 +327,7 @@ struct service_cluster {
     uint64_t applied_index;
     uint64_t revision;
     uint64_t names;
+    uint64_t values;
     uint64_t digest; /* digest of the registry, at `applied_index` */
     bool ready;      /* caught up and knows a leader */
     enum service_health health;

@@ -464,6 +464,7 @@ void call_parse_levels(const struct json_doc *doc, struct call_levels *ret_level
     *ret_levels = (struct call_levels){.cluster = level};
     (void)json_doc_string(doc, 0, "identity", ret_levels->identity, sizeof(ret_levels->identity));
     (void)json_doc_u64(doc, 0, "id", &answering);
+    (void)json_doc_u64(doc, 0, "values", &ret_levels->values);
     for (unsigned i = json_doc_first(doc, members); i != JSON_DOC_NONE && at < CALLSIGN_MEMBERS_MAX;
          i = json_doc_after(doc, members, i)) {
         (void)json_doc_u64(doc, i, "level", &ret_levels->members[at]);

@@ -125,6 +125,7 @@ bool call_parse_cluster(const struct json_doc *doc, struct callsign_cluster *ret
 /* Members of /api/cluster that are not in the public struct callsign_cluster. */
 struct call_levels {
     char identity[33]; /* the identity of the cluster, or "" if it is not known yet */
+    uint64_t values;   /* the number of values; 0 also if the replica does not report it */
     uint64_t cluster;  /* the feature level of the cluster */
     uint64_t members[CALLSIGN_MEMBERS_MAX]; /* highest level that each member supports,
                                                in the order of callsign_cluster; 0: not known */

@@ -197,11 +197,17 @@ enum callsign_result command_finish_removed(const struct command_state *r, uint6
         return command_fail(r);
     }
     if (r->form == PRINT_JSON) {
-        (void)printf("{\"removed\":%" PRIu64 "}\n", removed);
+        (void)printf("{\"removed\":%" PRIu64, removed);
+        print_end_with_count(stdout, "values_removed", r->values_removed);
     } else if (r->form == PRINT_TABLE) {
         (void)printf("names removed: %" PRIu64 "\n", removed);
     } else {
         (void)printf("%" PRIu64 "\n", removed);
+    }
+    if (r->form != PRINT_JSON && r->values_removed > 0) {
+        FILE *out = r->form == PRINT_TABLE ? stdout : stderr; /* scripts read one number */
+
+        (void)fprintf(out, "values removed: %" PRIu64 "\n", r->values_removed);
     }
     return CALLSIGN_DONE;
 }

@@ -16,30 +16,37 @@ static const char environments[] = "/api/environments?limit=100";
 /* Below the last page, a terminal shows how many names have no lease. */
 static void print_environments(struct command_state *r, const struct command_body *page, bool first)
 {
-    static const char *const headings[] = {"ENV", "NAMES", NULL};
+    /* Only a terminal gets the third column, because scripts rely on the number of columns. */
+    const bool wide = r->form == PRINT_TABLE;
+    const char *const headings[] = {"ENV", "NAMES", wide ? "VALUES" : NULL, NULL};
     static struct print_table t;
     const struct json_doc *doc = &page->doc;
     const unsigned list = json_doc_member(doc, 0, "environments");
     uint64_t unleased = 0;
 
     if (r->form == PRINT_TABLE && first && json_doc_first(doc, list) == JSON_DOC_NONE) {
-        (void)printf("no names in any environment\n");
+        (void)printf("no names or values in any environment\n");
         return;
     }
     print_table_begin(&t, headings);
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
          i = json_doc_after(doc, list, i)) {
-        uint64_t env_id, names;
+        uint64_t env_id, names, values = 0;
 
         if (!json_doc_u64(doc, i, "env_id", &env_id) || !json_doc_u64(doc, i, "names", &names)) {
             command_refuse_body(r);
             return;
         }
+        (void)json_doc_u64(doc, i, "values", &values);
         if (r->form == PRINT_JSON) {
-            (void)printf("{\"env_id\":%" PRIu64 ",\"names\":%" PRIu64 "}\n", env_id, names);
+            (void)printf("{\"env_id\":%" PRIu64 ",\"names\":%" PRIu64, env_id, names);
+            print_end_with_count(stdout, "values", values);
         }
         print_table_number(&t, 0, true, env_id);
         print_table_number(&t, 1, true, names);
+        if (wide) {
+            print_table_number(&t, 2, true, values);
+        }
         print_table_row(&t);
     }
     if (r->form != PRINT_JSON) {
@@ -67,11 +74,11 @@ static bool take_removed(struct call *call, const void *data)
     return json_doc_u64(&call->from->doc, 0, "removed", &removed);
 }
 
-/* Sends one request, which removes as many names as it has time for. Returns whether there are
- * more. */
+/* Sends one request, which removes as many names and values as it has time for. Returns whether
+ * there are more. */
 static bool remove_some(struct command_state *r, uint64_t *removed)
 {
-    uint64_t some = 0;
+    uint64_t some = 0, values = 0;
     bool more = false;
     struct call call;
 
@@ -83,7 +90,9 @@ static bool remove_some(struct command_state *r, uint64_t *removed)
     if (call_send(&call, "DELETE", TRANSPORT_IDEMPOTENT, take_removed, NULL) == CALLSIGN_DONE) {
         (void)json_doc_u64(&call.from->doc, 0, "removed", &some);
         (void)json_doc_bool(&call.from->doc, 0, "more", &more);
+        (void)json_doc_u64(&call.from->doc, 0, "values_removed", &values);
         *removed += some;
+        r->values_removed += values;
     }
     (void)call_end(&call);
     return more;
@@ -101,8 +110,9 @@ enum callsign_result command_env_remove(struct command_state *r)
     if (has_begun && callsign_outcome(r->answer.result) == CALLSIGN_OUTCOME_NOTHING) {
         char why[CALLSIGN_MESSAGE_MAX];
 
-        (void)snprintf(why, sizeof(why), "%" PRIu64 " names were removed, but not all: %.1000s",
-                       removed, r->answer.message);
+        (void)snprintf(why, sizeof(why),
+                       "%" PRIu64 " names and %" PRIu64 " values were removed, but not all: %.900s",
+                       removed, r->values_removed, r->answer.message);
         (void)call_finish(&r->answer, CALLSIGN_UNKNOWN, "outcome_unknown", why);
     }
     return command_finish_removed(r, removed);

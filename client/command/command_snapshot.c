@@ -154,8 +154,10 @@ static enum callsign_result keep(struct command_state *r, int fd, const char *pa
     if (!file_sync(fd) || rename(part, r->o->name) != 0 || !sync_parent(r->o->name)) {
         return command_fail_here(r, r->o->name, strerror(errno));
     }
-    return command_finish(r, "saved %" PRIu64 " names at revision %" PRIu64 ", %" PRIu64 " bytes",
-                          file.names, file.revision, file.bytes);
+    return command_finish(r,
+                          "saved %" PRIu64 " names and %" PRIu64 " values at revision %" PRIu64
+                          ", %" PRIu64 " bytes",
+                          file.names, file.values, file.revision, file.bytes);
 }
 
 /* Saves a backup. The file has the suffix ".part" until it is complete and synced. */
@@ -394,11 +396,15 @@ static enum callsign_result send_file(struct command_state *r, int fd,
         return command_fail(r);
     }
     if (r->form == PRINT_JSON) {
-        (void)printf("{\"revision\":%" PRIu64 ",\"names\":%" PRIu64 "}\n", r->answer.revision,
+        (void)printf("{\"revision\":%" PRIu64 ",\"names\":%" PRIu64, r->answer.revision,
                      file->names);
+        print_end_with_count(stdout, "values", file->values);
     } else {
         (void)printf("revision\t%" PRIu64 "\nnames\t%" PRIu64 "\n", r->answer.revision,
                      file->names);
+        if (file->values > 0) {
+            (void)printf("values\t%" PRIu64 "\n", file->values);
+        }
     }
     compare_with_clock(r);
     return CALLSIGN_DONE;

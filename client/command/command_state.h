@@ -36,7 +36,7 @@ enum callsign_result command_finish_quietly(const struct command_state *r);
 void command_warn(const char *what, const char *why);
 /* Prints the entry, or the failure. A terminal shows `done` below the entry, unless it is NULL. */
 enum callsign_result command_finish_entry(struct command_state *r, const char *done);
-/* Prints how many names were removed, or the failure. */
+/* Prints how many names and values were removed, or the failure. */
 enum callsign_result command_finish_removed(const struct command_state *r, uint64_t removed);
 /* Finishes a command without a result to print. On a terminal, prints `done` to say that it has
  * succeeded. Returns the result. */

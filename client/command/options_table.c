@@ -69,7 +69,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_NODE_DOWN] = {"node", "down", "NODE_ID", 1, 1,
                            "revoke a lease: remove names, release locks"},
     [OPTIONS_ENV_LIST] = {"env", "list", "", 0, 0,
-                          "list the environments, with the number of names"},
+                          "count the names and values of each environment"},
     [OPTIONS_ENV_REMOVE] = {"env", "remove", "ENV_ID", 1, 1,
                             "remove all names and values of an environment"},
     [OPTIONS_MEMBER_LIST] = {"member", "list", "", 0, 0, "list the replicas of the cluster"},
@@ -94,7 +94,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_SNAPSHOT_SAVE] = {"snapshot", "save", "FILE", 1, 1,
                                "write a backup to a file; - is standard output"},
     [OPTIONS_SNAPSHOT_RESTORE] = {"snapshot", "restore", "FILE", 1, 1,
-                                  "restore a backup, and remove all other names"},
+                                  "replace all names and values by those of a backup"},
     [OPTIONS_SNAPSHOT_INSPECT] = {"snapshot", "inspect", "FILE", 1, 1,
                                   "check a backup file and show its contents"},
     [OPTIONS_STATUS] = {"status", NULL, "", 0, 0, "show the cluster, as seen by one replica"},
@@ -382,7 +382,7 @@ const struct options_spec options_specs[] = {
     {"keys-only", NULL, ON(VALUE_LIST), NULL, TO(keys_only),
      "leave out the contents, also with --json"},
     {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
-     "restore: also if names are registered; they are\nremoved. invite: the host takes the place "
+     "restore: also if names or values exist; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},
     {"above", "REVISION", ON(SNAPSHOT_RESTORE) | ON(KUBERNETES_RESTORE), set_above, 0,
      "the highest revision that may have been used; the\nnew one is higher, whatever the clocks "

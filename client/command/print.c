@@ -591,7 +591,11 @@ static void print_state(FILE *out, enum print_form form, const struct callsign_c
     }
     (void)fprintf(out, " in term %" PRIu64 "\n", cluster->term);
     put_label(out, form, "revision");
-    (void)fprintf(out, "%" PRIu64 ", %" PRIu64 " names\n", cluster->revision, cluster->names);
+    (void)fprintf(out, "%" PRIu64 ", %" PRIu64 " names", cluster->revision, cluster->names);
+    if (levels->values > 0) {
+        (void)fprintf(out, ", %" PRIu64 " values", levels->values);
+    }
+    (void)fputc('\n', out);
     put_label(out, form, "log");
     (void)fprintf(out, "applied %" PRIu64 ", committed %" PRIu64 "\n\n", cluster->applied_index,
                   cluster->commit_index);
@@ -631,4 +635,12 @@ void print_failure_json(FILE *out, const struct callsign_answer *answer)
     }
     text_put_string(&t, "}");
     print_line(out, &t);
+}
+
+void print_end_with_count(FILE *out, const char *name, uint64_t count)
+{
+    if (count > 0) {
+        (void)fprintf(out, ",\"%s\":%" PRIu64, name, count);
+    }
+    (void)fputs("}\n", out);
 }

@@ -103,4 +103,7 @@ void print_visible(FILE *out, const char *message);
 /* The same for any bytes, but line feeds stay, and the output ends with one. */
 void print_visible_lines(FILE *out, const char *bytes, size_t n);
 
+/* Ends a JSON object and its line. Adds the member `name` first, unless `count` is 0. */
+void print_end_with_count(FILE *out, const char *name, uint64_t count);
+
 #endif

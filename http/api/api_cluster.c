@@ -124,6 +124,9 @@ void api_cluster_get_answer(struct exchange *x)
     put_number(out, "applied_index", c->applied_index);
     put_number(out, "revision", c->revision);
     put_number(out, "names", c->names);
+    if (c->values > 0) {
+        put_number(out, "values", c->values);
+    }
     /* The digest is a string, because many JSON readers do not keep 64 bits of a number. */
     put_key(out, "digest");
     buf_printf(out, "\"%016llx\"", (unsigned long long)c->digest);

@@ -33,6 +33,7 @@ function showFacts() {
   const facts = [
     ["Replica", cluster.id], ["Leader", cluster.leader ?? "unknown"],
     ["Term", cluster.term], ["Revision", cluster.revision], ["Names", cluster.names],
+    ...(cluster.values ? [["Values", cluster.values]] : []),
     ["Commit index", cluster.commit_index], ["Applied index", cluster.applied_index],
     ["Cluster", cluster.cluster_id], ["Identity", cluster.identity ?? "none yet"],
     ["Feature level", cluster.level],

@@ -101,6 +101,7 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
     ret_cluster->applied_index = consensus_applied_index(k);
     ret_cluster->revision = registry_revision(registry);
     ret_cluster->names = registry_count(registry);
+    ret_cluster->values = registry_values_count(registry);
     ret_cluster->digest = registry_digest(registry);
     ret_cluster->ready = core_ready(c);
     ret_cluster->trouble = doubt_why(&c->doubt, ret_cluster->why, sizeof ret_cluster->why);

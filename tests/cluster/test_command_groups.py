@@ -92,7 +92,8 @@ def test_environments(shared):
     listed = callsign("env", "list", "--json", endpoints=[shared[2]]).stdout.splitlines()
     assert {"env_id": 1000, "names": 301} in map(json.loads, listed)
     heading, *rows = on_terminal(shared[2], "env", "list", "--color", "never")
-    assert heading.split() == ["ENV", "NAMES"] and ["1000", "301"] in [r.split() for r in rows]
+    assert heading.split() == ["ENV", "NAMES", "VALUES"]
+    assert ["1000", "301", "0"] in [r.split() for r in rows]
     assert rows[-1].startswith("names without a lease: ")
 
     removed = callsign("env", "remove", 1000, endpoints=[shared[3]])

@@ -58,7 +58,7 @@ def test_changes_are_confirmed_on_a_terminal(shared, folder):
     assert on_terminal(shared[1], "put", "c/1", "91", "2")[-1] == "replaced the previous process"
     assert on_terminal(shared[1], "remove", "c/1")[-1] == "removed"
     saved = on_terminal(shared[1], "snapshot", "save", folder / "backup")
-    assert saved[-1].startswith("saved ") and " names at revision " in saved[-1]
+    assert saved[-1].startswith("saved ") and " values at revision " in saved[-1]
     leader = next(r for r in shared if r.state()["leader"] == r.id)
     assert on_terminal(shared[1], "member", "lead", str(leader.id)) == [
         f"replica {leader.id} is the leader"]
@@ -70,7 +70,7 @@ def test_changes_are_confirmed_on_a_terminal(shared, folder):
 
 def test_an_empty_registry(new_cluster):
     only = new_cluster(1).start().wait_ready()[1]
-    assert on_terminal(only, "env", "list") == ["no names in any environment"]
+    assert on_terminal(only, "env", "list") == ["no names or values in any environment"]
 
 
 def piped(replica, words, reader):

@@ -88,3 +88,21 @@ def test_a_replica_without_a_history_of_values(released_cluster):
     replica = released_cluster(1).start().wait_ready()[1]
     assert callsign("history", "h", "--values", endpoints=[replica]).returncode == UNAVAILABLE
     assert "may have changes" in on_terminal(replica, "history", "h")[-1]
+
+
+def test_a_cluster_that_has_only_values(new_cluster, folder):
+    replica = new_cluster(1, ["--values-max-mib", "1"]).start().wait_ready()[1]
+    output(replica, "value", "set", "0", "x", "--env", 5)
+    store(replica, 5, {str(n): bytes(32768) for n in range(30)})
+    assert "0 names, 30 values" in output(replica, "status", "--headers")
+    assert "values_short" in callsign("doctor", "--json", endpoints=[replica]).stdout
+    assert output(replica, "env", "list") == "5\t0\n"
+    assert json.loads(output(replica, "env", "list", "--json"))["values"] == 30
+    assert on_terminal(replica, "env", "list")[1].split() == ["5", "0", "30"]
+
+    backup = folder / "backup"
+    assert "30 values" in on_terminal(replica, "snapshot", "save", backup)[-1]
+    assert callsign("snapshot", "restore", backup, endpoints=[replica]).returncode == REFUSED
+    assert on_terminal(replica, "env", "remove", "5")[-1] == "values removed: 30"
+    assert output(replica, "snapshot", "restore", backup).endswith("values\t30\n")
+    assert json.loads(output(replica, "env", "remove", 5, "--json"))["values_removed"] == 30

@@ -1,5 +1,6 @@
 /*
- * Finds clusters whose clients would not fit on the replicas that remain after the loss of one.
+ * Finds clusters whose clients would not fit on the replicas that remain after the loss of one,
+ * or whose values approach their quota.
  */
 #include <inttypes.h>
 #include <sys/param.h>
@@ -7,8 +8,9 @@
 #include "client/command/doctor/doctor.h"
 
 enum {
-    WARN_PERCENT = 80, /* clients do not spread evenly, and reconnect before they close */
-    VOTERS_MIN = 3,    /* a smaller cluster does not survive the loss of a voter */
+    WARN_PERCENT = 80,        /* clients do not spread evenly, and reconnect before they close */
+    VALUES_WARN_PERCENT = 80, /* as the alert CallsignValuesAlmostFull */
+    VOTERS_MIN = 3,           /* a smaller cluster does not survive the loss of a voter */
 };
 
 /* The use of one limit in the whole cluster. */
@@ -48,11 +50,30 @@ static void judge_use(struct doctor *d, const struct doctor_view *v, const struc
     doctor_add_job(d, f->command, DOCTOR_START, v->source->url);
 }
 
+static void judge_values(struct doctor *d, const struct doctor_look *l)
+{
+    const uint64_t used = l->first.metrics[DOCTOR_VALUES_BYTES];
+    const uint64_t quota = l->first.metrics[DOCTOR_VALUES_BYTES_MAX];
+    struct doctor_finding *f;
+
+    if (quota == 0 || used * 100 <= quota * VALUES_WARN_PERCENT) {
+        return;
+    }
+    f = doctor_find(d, DOCTOR_WARNING, "values_short");
+    doctor_say(f->what, "the values take %" PRIu64 " %% of their quota", used * 100 / quota);
+    doctor_say(f->why, "at the quota, values cannot be added or grow");
+    doctor_say(
+        f->advice,
+        "remove unused values, or raise values-max-mib on each replica and restart one at a time");
+    doctor_add_job(d, f->command, DOCTOR_START, l->url);
+}
+
 void doctor_judge_capacity(struct doctor *d, const struct doctor_view *v)
 {
     struct capacity_use streams = {.what = "watches and long polls", .option = "watch-streams"};
     struct capacity_use others = {.what = "connections", .option = "http-connections"};
 
+    judge_values(d, v->source);
     if (v->voters < VOTERS_MIN) {
         return;
     }

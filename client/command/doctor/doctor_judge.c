@@ -341,14 +341,14 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
         doctor_add(f->why, "; each callsignd init creates a cluster");
         doctor_say(f->advice,
                    "if they should be one cluster, empty the data directory of one host, which "
-                   "removes its names, and add it with callsign member invite "
+                   "removes its names and values, and add it with callsign member invite "
                    "(docs/operations/members.md, Add a replica); otherwise ");
     } else if (alone) {
         doctor_add(f->why,
                    "; each has one replica, as after a first start without initial-cluster");
         doctor_say(f->advice,
                    "if they should be one cluster, set the same initial-cluster on both, and start "
-                   "them with empty data directories, which removes their names "
+                   "them with empty data directories, which removes their names and values "
                    "(docs/operations/own-certificates.md); otherwise ");
     }
     doctor_add(f->advice, "give every client the replicas of only one cluster in --endpoint and "

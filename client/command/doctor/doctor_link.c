@@ -26,7 +26,7 @@ static unsigned weight(const struct doctor *d, const struct doctor_look *l)
 }
 
 /* Whether `l` should be in the cluster of `home`, because they name the same addresses. A cluster
- * that has a leader and names is never reported as a stray. */
+ * that has a leader, and names or values, is never reported as a stray. */
 static bool is_stray(const struct doctor *d, const struct doctor_look *l,
                      const struct doctor_look *home)
 {
@@ -40,7 +40,10 @@ static bool is_stray(const struct doctor *d, const struct doctor_look *l,
         return !is_led(l) && shared > 1;
     }
     if (is_led(l)) {
-        return shared > 0 && l->first.cluster.members_count == 1 && l->first.cluster.names == 0 &&
+        const bool is_empty = l->first.cluster.names == 0 && l->first.levels.values == 0 &&
+                              l->first.metrics[DOCTOR_VALUES_BYTES] == 0;
+
+        return shared > 0 && l->first.cluster.members_count == 1 && is_empty &&
                home->first.cluster.commit_index <= 1;
     }
     return shared > 0 &&

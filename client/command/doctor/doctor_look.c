@@ -25,6 +25,8 @@ static const char *const metric_names[DOCTOR_METRICS_N] = {
     [DOCTOR_TOKENS_DIGEST] = "callsign_tokens_digest",
     [DOCTOR_APPLIED] = "callsign_applied_index",
     [DOCTOR_SNAPSHOT] = "callsign_snapshot_index",
+    [DOCTOR_VALUES_BYTES] = "callsign_values_bytes",
+    [DOCTOR_VALUES_BYTES_MAX] = "callsign_values_max_bytes",
     [DOCTOR_WRITES] = "callsign_storage_write_duration_seconds_count",
     [DOCTOR_WRITES_FAST] = "callsign_storage_write_duration_seconds_bucket{le=\"0.05\"}",
 };
