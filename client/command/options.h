@@ -116,6 +116,8 @@ struct options_status {
 };
 
 extern const struct options_command_spec options_commands[OPTIONS_COMMANDS_N];
+/* Indented lines for a shell, or NULL. */
+extern const char *const options_examples[OPTIONS_COMMANDS_N];
 extern const struct options_spec options_specs[];
 extern const unsigned options_specs_count;
 extern const struct options_status options_statuses[];
@@ -228,7 +230,7 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
 /* Whether the command is `value`, or has --values. */
 bool options_is_of_values(const struct options *o);
 
-/* Prints the help for the commands with these bits. */
+/* Prints the help for the commands with these bits, or an overview if all are set. */
 void options_help(FILE *out, uint64_t commands);
 
 #endif

@@ -86,21 +86,26 @@ static void print_heading(FILE *out, uint64_t commands)
     (void)fprintf(out, ":\n");
 }
 
-/* Prints one line for each command. */
+/* Prints one line for each first word: the command, or the words that may follow. */
 static void print_commands(FILE *out)
 {
+    const char *last = "";
+
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
         const struct options_command_spec *spec = &options_commands[i];
-        int column = fprintf(out, "  ");
 
-        column += print_command_name(out, spec);
-        column += fprintf(out, " %s", spec->arguments);
-        if (column > HELP_COLUMN - 2) {
-            (void)fputc('\n', out);
-            column = 0;
+        if (strcmp(spec->name, last) == 0) {
+            (void)fprintf(out, " | %s", spec->sub);
+        } else if (spec->sub != NULL) {
+            (void)fprintf(out, "\n  %s %s", spec->name, spec->sub);
+        } else {
+            const int column = fprintf(out, "\n  %s %s", spec->name, spec->arguments) - 1;
+
+            (void)fprintf(out, "%*s%s", HELP_COLUMN - column, "", spec->help);
         }
-        (void)fprintf(out, "%*s%s\n", HELP_COLUMN - column, "", spec->help);
+        last = spec->name;
     }
+    (void)fputc('\n', out);
 }
 
 /* Prints how to write some of the commands, and what they do. */
@@ -121,17 +126,18 @@ static void print_usage(FILE *out, uint64_t commands)
     }
 }
 
-/* Prints the options of `commands`, grouped by the commands that accept them. Global options appear
- * only in the full help. */
+/* Prints the options of `commands`, grouped by the commands that accept them. The overview has only
+ * the global options, and no other help has them. */
 static void print_options(FILE *out, uint64_t commands)
 {
     const uint64_t all = OPTIONS_COMMANDS_ALL;
     uint64_t heading = 0;
 
     for (unsigned i = 0; i < options_specs_count; i++) {
+        const bool is_global = options_specs[i].commands == all;
         uint64_t takes = options_specs[i].commands & commands;
 
-        if (takes == 0 || (options_specs[i].commands == all && commands != all)) {
+        if (takes == 0 || is_global != (commands == all)) {
             continue;
         }
         if (takes != heading) {
@@ -142,8 +148,28 @@ static void print_options(FILE *out, uint64_t commands)
     }
 }
 
+static void print_examples(FILE *out, uint64_t commands)
+{
+    const char *heading = "\nExamples:\n";
+
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        if ((commands & OPTIONS_BIT(i)) != 0 && options_examples[i] != NULL) {
+            (void)fputs(heading, out);
+            (void)fputs(options_examples[i], out);
+            heading = "";
+        }
+    }
+}
+
 static void print_notes(FILE *out, uint64_t commands)
 {
+    if ((commands & OPTIONS_BIT(OPTIONS_LEAD)) != 0) {
+        (void)fputs(
+            "\nInside the command, callsign uses the cluster and the credentials of the lock,\n"
+            "unless it is given others. Values are in the environment of the lock, and\n"
+            "names in environment 1.\n",
+            out);
+    }
     if ((commands & OPTIONS_BIT(OPTIONS_NODE_DOWN)) != 0) {
         (void)fputs(
             "\nnode down counts as a release: whoever sends it states that the work of the\n"
@@ -181,17 +207,18 @@ static void print_statuses(FILE *out, uint64_t commands)
 void options_help(FILE *out, uint64_t commands)
 {
     if (commands == OPTIONS_COMMANDS_ALL) {
-        (void)fputs("Usage: callsign COMMAND [ARGUMENT]... [OPTION]...\n"
-                    "Client for callsign, the fault-tolerant registry of process names.\n"
-                    "'callsign help COMMAND' shows only what concerns that command.\n\n",
-                    out);
+        (void)fputs(
+            "Usage: callsign COMMAND [ARGUMENT]... [OPTION]...\n"
+            "Client for callsign, the fault-tolerant registry of process names.\n"
+            "'callsign help COMMAND' shows the arguments, options and examples of a command.\n",
+            out);
         print_commands(out);
-        print_notes(out, commands);
         print_options(out, commands);
     } else {
         print_usage(out, commands);
         print_notes(out, commands);
         print_options(out, commands);
+        print_examples(out, commands);
         (void)fputs("\n'callsign help' has the options of every command, such as --endpoint.\n",
                     out);
     }

@@ -87,6 +87,9 @@ static void pages_are_up_to_date(void **state)
 static void write_help(FILE *out)
 {
     options_help(out, OPTIONS_COMMANDS_ALL);
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        options_help(out, OPTIONS_BIT(i));
+    }
 }
 
 /* Each command and each option is in the page and in both completions. */
