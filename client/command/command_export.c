@@ -8,7 +8,7 @@
  * An export reads the beginning of a watch, because the pages of a list may differ in revision.
  */
 #include <errno.h>
-#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -24,20 +24,64 @@ enum { FORMAT_VERSION = 1, PATH_BYTES_MAX = 8192 };
 
 /* --- Export -------------------------------------------------------------------------- */
 
-struct value_export {
-    struct text_buf text;
-    uint64_t env_id;
-    uint64_t count;
-    bool is_complete;
+struct exported_change {
+    char *key;   /* owned; the bytes follow its NUL */
+    size_t size; /* of the bytes */
+    size_t order;
+    bool is_set;
 };
 
-static void begin_export(struct value_export *e)
+/* Before `synced`, a watch may also report changes of values that it has sent. So the events are
+ * collected, and the last one of each key counts. */
+struct value_export {
+    struct exported_change *changes;
+    size_t changes_count;
+    size_t changes_cap;
+    bool lacks_memory;
+    bool is_complete;
+    uint64_t env_id;
+    uint64_t revision;
+    struct text_buf text;
+    uint64_t count; /* of the values in `text` */
+};
+
+static void forget_changes(struct value_export *e)
 {
-    e->count = 0;
-    text_clear(&e->text);
-    call_put_number(&e->text, "{\"callsign_values\":", FORMAT_VERSION);
-    call_put_number(&e->text, ",\"env_id\":", e->env_id);
-    text_put_string(&e->text, "}\n");
+    for (size_t i = 0; i < e->changes_count; i++) {
+        free(e->changes[i].key);
+    }
+    e->changes_count = 0;
+}
+
+static bool keep_change(struct value_export *e, const struct callsign_event *event)
+{
+    const size_t key_size = strlen(event->entry.name) + 1;
+    struct exported_change c = {.order = e->changes_count,
+                                .is_set = event->kind == CALLSIGN_EVENT_SET};
+
+    if (e->changes_count == e->changes_cap) {
+        const size_t cap = 2 * e->changes_cap + 1;
+        struct exported_change *changes = reallocarray(e->changes, cap, sizeof(c));
+
+        if (changes == NULL) {
+            return false;
+        }
+        e->changes = changes;
+        e->changes_cap = cap;
+    }
+    if (c.is_set) {
+        c.size = event->value_size;
+    }
+    c.key = malloc(key_size + c.size);
+    if (c.key == NULL) {
+        return false;
+    }
+    memcpy(c.key, event->entry.name, key_size);
+    if (c.size > 0) {
+        memcpy(c.key + key_size, event->value, c.size);
+    }
+    e->changes[e->changes_count++] = c;
+    return true;
 }
 
 static bool on_exported(void *data, const struct callsign_event *event)
@@ -45,21 +89,54 @@ static bool on_exported(void *data, const struct callsign_event *event)
     struct value_export *e = data;
 
     if (event->kind == CALLSIGN_EVENT_RESET) {
-        begin_export(e);
-    } else if (event->kind == CALLSIGN_EVENT_SET) {
-        e->count++;
-        text_put_string(&e->text, "{\"key\":");
-        text_put_json(&e->text, event->entry.name);
-        text_put_string(&e->text, ",\"value\":\"");
-        base64_put(&e->text, event->value, event->value_size);
-        text_put_string(&e->text, "\"}\n");
+        forget_changes(e);
+    } else if (event->kind == CALLSIGN_EVENT_SET || event->kind == CALLSIGN_EVENT_UNSET) {
+        e->lacks_memory = !keep_change(e, event);
     } else if (event->kind == CALLSIGN_EVENT_SYNCED) {
         e->is_complete = true;
-        call_put_number(&e->text, "{\"count\":", e->count);
-        call_put_number(&e->text, ",\"revision\":", event->revision);
-        text_put_string(&e->text, "}\n");
+        e->revision = event->revision;
     }
-    return !e->is_complete && event->kind != CALLSIGN_EVENT_DISCONNECTED;
+    return !e->is_complete && !e->lacks_memory && event->kind != CALLSIGN_EVENT_DISCONNECTED;
+}
+
+/* Sorts by key, and puts the last change of a key first. */
+static int compare_changes(const void *left, const void *right)
+{
+    const struct exported_change *a = left, *b = right;
+    const int by_key = strcmp(a->key, b->key);
+
+    if (by_key != 0) {
+        return by_key;
+    }
+    return (a->order < b->order) - (a->order > b->order);
+}
+
+static void format_export(struct value_export *e)
+{
+    const char *last_key = "";
+
+    if (e->changes_count > 0) {
+        qsort(e->changes, e->changes_count, sizeof(e->changes[0]), compare_changes);
+    }
+    call_put_number(&e->text, "{\"callsign_values\":", FORMAT_VERSION);
+    call_put_number(&e->text, ",\"env_id\":", e->env_id);
+    text_put_string(&e->text, "}\n");
+    for (size_t i = 0; i < e->changes_count; i++) {
+        const struct exported_change *c = &e->changes[i];
+
+        if (c->is_set && strcmp(c->key, last_key) != 0) {
+            e->count++;
+            text_put_string(&e->text, "{\"key\":");
+            text_put_json(&e->text, c->key);
+            text_put_string(&e->text, ",\"value\":\"");
+            base64_put(&e->text, c->key + strlen(c->key) + 1, c->size);
+            text_put_string(&e->text, "\"}\n");
+        }
+        last_key = c->key;
+    }
+    call_put_number(&e->text, "{\"count\":", e->count);
+    call_put_number(&e->text, ",\"revision\":", e->revision);
+    text_put_string(&e->text, "}\n");
 }
 
 /* Unlike a watch, a list obeys --timeout, and does not wait for a better token. */
@@ -86,15 +163,15 @@ static bool fetch_export(struct command_state *r, struct value_export *e)
     if (!check_access(r)) {
         return false;
     }
-    begin_export(e);
     if (callsign_watch(r->c, &watch, on_exported, e, &r->answer) != CALLSIGN_DONE) {
         return false;
     }
-    if (!e->is_complete) {
+    format_export(e);
+    if (e->lacks_memory || e->text.failed) {
+        (void)call_finish(&r->answer, CALLSIGN_FAILED, "file", "the export is too large");
+    } else if (!e->is_complete) {
         (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "unreachable",
                           "no replica has sent all values");
-    } else if (e->text.failed) {
-        (void)call_finish(&r->answer, CALLSIGN_FAILED, "file", "the export is too large");
     }
     return r->answer.result == CALLSIGN_DONE;
 }
@@ -142,7 +219,7 @@ enum callsign_result command_value_export(struct command_state *r)
     text_init(&e.text, OP_FILE_BYTES_MAX);
     if (!fetch_export(r, &e)) {
         (void)command_fail(r);
-    } else if (strcmp(path, "-") == 0) {
+    } else if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdout") == 0) {
         (void)fputs(text_string(&e.text), stdout);
     } else if (!write_export(path, &e.text)) {
         (void)command_fail_here(r, path, strerror(errno));
@@ -150,6 +227,8 @@ enum callsign_result command_value_export(struct command_state *r)
         command_print_value_count(r, "exported", e.count);
     }
     text_fini(&e.text);
+    forget_changes(&e);
+    free(e.changes);
     return r->answer.result;
 }
 

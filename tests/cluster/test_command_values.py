@@ -1,7 +1,9 @@
 """Values in bulk, and in the commands that are mainly about names."""
 
 import base64
+import http.server
 import json
+import threading
 
 import pytest
 
@@ -40,6 +42,31 @@ def test_export_import_and_remove(shared, folder):
     assert stored(shared[1], 2) == {"c": b"stays"}
     row = json.loads(output(shared[1], "value", "list", "--keys-only", "--json", "--env", 2))
     assert row["size"] == 5 and "value" not in row
+
+
+class ChangingReplica(http.server.BaseHTTPRequestHandler):
+    """Reports changes before `synced`, as a replica does that lags or has a slow client."""
+
+    def do_GET(self):
+        kind, body = "application/json", '{"values":[],"revision":1}'
+        if self.path.startswith("/api/watch"):
+            kind, body = "text/event-stream", ""
+            events = ["set gone AA==", "reset - -", "set b AA==", "set c AA==", "unset c -",
+                      "set b AQ==", "set a Ag==", "synced - -"]
+            for revision, (event, key, value) in enumerate(map(str.split, events), 1):
+                data = {"key": key, "env_id": 1, "revision": revision, "size": 1, "value": value}
+                body += f"event: {event}\ndata: {json.dumps(data)}\n\n"
+        self.wfile.write(f"HTTP/1.1 200 OK\r\nContent-Type: {kind}\r\nConnection: close\r\n"
+                         f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+
+
+def test_an_export_has_the_last_state_of_each_key():
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), ChangingReplica) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        done = callsign("value", "export", "", "-", "--endpoint", f"127.0.0.1:{server.server_port}")
+        server.shutdown()
+    assert list(map(json.loads, done.stdout.splitlines()[1:])) == [
+        {"key": "a", "value": "Ag=="}, {"key": "b", "value": "AQ=="}, {"count": 2, "revision": 8}]
 
 
 def test_an_incomplete_file_changes_nothing(shared):
