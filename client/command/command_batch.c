@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/command/command_input.h"
 #include "client/command/command_state.h"
-#include "client/command/op_file.h"
 #include "client/command/words.h"
 
 static struct callsign_op make_op(const struct options *o)
@@ -73,7 +73,7 @@ static const char *parse_op(const struct options *batch, char *const *words, int
 }
 
 /* Adds the operation of the next line, unless that is empty or a comment. */
-static bool add_line(struct command_state *r, struct op_file *f, struct words_input *in)
+static bool add_line(struct command_state *r, struct command_input *f, struct words_input *in)
 {
     const unsigned line = in->line;
     struct callsign_op op;
@@ -82,7 +82,7 @@ static bool add_line(struct command_state *r, struct op_file *f, struct words_in
     int first = 0;
 
     if (wrong != NULL) {
-        return op_file_refuse(r, CALLSIGN_INVALID, line, wrong);
+        return command_input_refuse(r, CALLSIGN_INVALID, line, wrong);
     }
     if (words.before_comment > 0 && strcmp(words.at[0], "callsign") == 0) {
         first = 1;
@@ -96,16 +96,16 @@ static bool add_line(struct command_state *r, struct op_file *f, struct words_in
         wrong = parse_op(r->o, words.at + first, words.before_comment - first, &op);
     }
     if (wrong != NULL) {
-        return op_file_refuse(r, CALLSIGN_INVALID, line, wrong);
+        return command_input_refuse(r, CALLSIGN_INVALID, line, wrong);
     }
-    return op_file_add(r, f, &op, line);
+    return command_input_add(r, f, &op, line);
 }
 
-static bool read_lines(struct command_state *r, struct op_file *f)
+static bool read_lines(struct command_state *r, struct command_input *f)
 {
     struct words_input in = {.line = 1};
 
-    if (!op_file_read(r, f, "Enter lines such as 'put NAME 3 42'")) {
+    if (!command_input_read(r, f, "Enter lines such as 'put NAME 3 42'")) {
         return false;
     }
     in.rest = f->text.data;
@@ -116,7 +116,8 @@ static bool read_lines(struct command_state *r, struct op_file *f)
     }
     if (f->count == 0) {
         (void)snprintf(r->answer.code, sizeof(r->answer.code), "bad_request");
-        return op_file_refuse(r, CALLSIGN_INVALID, 0, "a batch must have 1 to 128 operations");
+        return command_input_refuse(r, CALLSIGN_INVALID, 0,
+                                    "a batch must have 1 to 128 operations");
     }
     return true;
 }
@@ -124,17 +125,17 @@ static bool read_lines(struct command_state *r, struct op_file *f)
 enum callsign_result command_batch(struct command_state *r)
 {
     enum callsign_result result;
-    struct op_file f;
+    struct command_input f;
 
     if (read_lines(r, &f)) {
-        result = op_file_apply(r, &f);
+        result = command_input_apply(r, &f);
     } else {
         result = command_fail(r);
     }
     if (result == CALLSIGN_DONE && r->form == PRINT_TABLE) {
         (void)printf("%zu operations applied\n", f.count);
     }
-    op_file_fini(&f);
+    command_input_fini(&f);
     return result;
 }
 
@@ -165,7 +166,7 @@ enum callsign_result command_remove_names(struct command_state *r)
             print_entry_row(stdout, r->form, &r->rows, &results[i].entry);
             continue;
         }
-        (void)op_file_refuse(r, CALLSIGN_NOT_FOUND, 0, "the name is not registered");
+        (void)command_input_refuse(r, CALLSIGN_NOT_FOUND, 0, "the name is not registered");
         (void)snprintf(r->answer.code, sizeof(r->answer.code), "process_not_found");
         result = command_fail(r);
     }

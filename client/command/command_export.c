@@ -17,8 +17,8 @@
 #include "base/plaintext.h"
 #include "client/c/base64.h"
 #include "client/c/call.h"
+#include "client/command/command_input.h"
 #include "client/command/command_state.h"
-#include "client/command/op_file.h"
 
 enum { FORMAT_VERSION = 1, PATH_BYTES_MAX = 8192 };
 
@@ -216,7 +216,7 @@ enum callsign_result command_value_export(struct command_state *r)
     const char *path = r->o->names[1];
     struct value_export e = {.env_id = r->o->env_id};
 
-    text_init(&e.text, OP_FILE_BYTES_MAX);
+    text_init(&e.text, COMMAND_INPUT_BYTES_MAX);
     if (!fetch_export(r, &e)) {
         (void)command_fail(r);
     } else if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdout") == 0) {
@@ -236,7 +236,7 @@ enum callsign_result command_value_export(struct command_state *r)
 
 struct value_import {
     struct command_state *r;
-    struct op_file file;
+    struct command_input file;
     unsigned line;
     struct json_doc doc;   /* the current line */
     struct text_buf bytes; /* its value */
@@ -247,7 +247,7 @@ struct value_import {
 static bool refuse_line(const struct value_import *in, const char *why)
 {
     (void)snprintf(in->r->answer.code, sizeof(in->r->answer.code), "bad_request");
-    return op_file_refuse(in->r, CALLSIGN_INVALID, in->line, why);
+    return command_input_refuse(in->r, CALLSIGN_INVALID, in->line, why);
 }
 
 static bool read_first_line(struct value_import *in)
@@ -286,7 +286,7 @@ static bool read_value_line(struct value_import *in, char *text)
     op.name = text;
     op.value = text + key_size;
     op.value_size = in->bytes.len;
-    return op_file_add(in->r, &in->file, &op, in->line);
+    return command_input_add(in->r, &in->file, &op, in->line);
 }
 
 static bool read_import_line(struct value_import *in, char *text)
@@ -316,7 +316,7 @@ static bool read_import(struct value_import *in)
 {
     char *rest;
 
-    if (!op_file_read(in->r, &in->file, "Enter the lines of an export")) {
+    if (!command_input_read(in->r, &in->file, "Enter the lines of an export")) {
         return false;
     }
     rest = in->file.text.data;
@@ -341,14 +341,14 @@ enum callsign_result command_value_import(struct command_state *r)
 
     text_init(&in.bytes, CALLSIGN_VALUE_MAX);
     if (read_import(&in)) {
-        result = op_file_apply(r, &in.file);
+        result = command_input_apply(r, &in.file);
     } else {
         result = command_fail(r);
     }
     if (result == CALLSIGN_DONE) {
         command_print_value_count(r, "imported", in.file.count);
     }
-    op_file_fini(&in.file);
+    command_input_fini(&in.file);
     json_doc_fini(&in.doc);
     text_fini(&in.bytes);
     return result;

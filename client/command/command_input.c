@@ -1,4 +1,4 @@
-#include "client/command/op_file.h"
+#include "client/command/command_input.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -13,8 +13,8 @@ enum {
     GROUP_BYTES_MAX = 128 << 10,       /* its values, keys and names */
 };
 
-bool op_file_refuse(struct command_state *r, enum callsign_result result, unsigned line,
-                    const char *what)
+bool command_input_refuse(struct command_state *r, enum callsign_result result, unsigned line,
+                          const char *what)
 {
     char where[32] = "";
     char message[CALLSIGN_MESSAGE_MAX];
@@ -28,7 +28,7 @@ bool op_file_refuse(struct command_state *r, enum callsign_result result, unsign
     return false;
 }
 
-static bool append_op(struct op_file *f, const struct callsign_op *op, unsigned number)
+static bool append_op(struct command_input *f, const struct callsign_op *op, unsigned number)
 {
     if (f->count == f->cap) {
         size_t cap = f->cap > 0 ? 2 * f->cap : CALLSIGN_BATCH_MAX;
@@ -62,10 +62,10 @@ static bool read_text(struct command_state *r, FILE *file, struct text_buf *text
         text_put(text, bytes, n);
     }
     if (text->failed) {
-        return op_file_refuse(r, CALLSIGN_FAILED, 0, "the file is too large");
+        return command_input_refuse(r, CALLSIGN_FAILED, 0, "the file is too large");
     }
     if (ferror(file) != 0) {
-        return op_file_refuse(r, CALLSIGN_FAILED, 0, "the file cannot be read");
+        return command_input_refuse(r, CALLSIGN_FAILED, 0, "the file cannot be read");
     }
     if (text->len > 0) {
         wrong = plaintext_clean(text->data, &text->len);
@@ -74,7 +74,7 @@ static bool read_text(struct command_state *r, FILE *file, struct text_buf *text
         char message[CALLSIGN_MESSAGE_MAX];
 
         (void)snprintf(message, sizeof(message), "the file %s", wrong);
-        return op_file_refuse(r, CALLSIGN_INVALID, 0, message);
+        return command_input_refuse(r, CALLSIGN_INVALID, 0, message);
     }
     return true;
 }
@@ -89,14 +89,14 @@ static size_t group_max(const struct options *o)
     return CALLSIGN_BATCH_MAX - count_guards(o);
 }
 
-bool op_file_read(struct command_state *r, struct op_file *f, const char *prompt)
+bool command_input_read(struct command_state *r, struct command_input *f, const char *prompt)
 {
     const char *path = r->o->name;
     FILE *file;
     bool done;
 
-    *f = (struct op_file){.count = 0};
-    text_init(&f->text, OP_FILE_BYTES_MAX);
+    *f = (struct command_input){.count = 0};
+    text_init(&f->text, COMMAND_INPUT_BYTES_MAX);
     if (r->o->if_held && !command_find_guard(r, &f->guard)) {
         return false;
     }
@@ -119,35 +119,36 @@ bool op_file_read(struct command_state *r, struct op_file *f, const char *prompt
     return done;
 }
 
-void op_file_fini(struct op_file *f)
+void command_input_fini(struct command_input *f)
 {
     text_fini(&f->text);
     free(f->ops);
     free(f->numbers);
 }
 
-bool op_file_add(struct command_state *r, struct op_file *f, const struct callsign_op *op,
-                 unsigned line)
+bool command_input_add(struct command_state *r, struct command_input *f,
+                       const struct callsign_op *op, unsigned line)
 {
     if (!call_check_name(&r->answer, op->name)) {
-        return op_file_refuse(r, CALLSIGN_INVALID, line, r->answer.message);
+        return command_input_refuse(r, CALLSIGN_INVALID, line, r->answer.message);
     }
     if (op->value_size > CALLSIGN_VALUE_MAX) {
         (void)snprintf(r->answer.code, sizeof(r->answer.code), "body_too_large");
-        return op_file_refuse(r, CALLSIGN_INVALID, line, "a value has up to 32768 bytes");
+        return command_input_refuse(r, CALLSIGN_INVALID, line, "a value has up to 32768 bytes");
     }
     if (f->count == group_max(r->o) && !r->o->chunk) {
-        return op_file_refuse(r, CALLSIGN_INVALID, line,
-                              "a batch has up to 128 operations; --chunk splits longer files");
+        return command_input_refuse(
+            r, CALLSIGN_INVALID, line,
+            "a batch has up to 128 operations; --chunk splits longer files");
     }
     if (!append_op(f, op, line)) {
-        return op_file_refuse(r, CALLSIGN_FAILED, line, "out of memory");
+        return command_input_refuse(r, CALLSIGN_FAILED, line, "out of memory");
     }
     return true;
 }
 
 /* Returns the index after the last operation of the group that begins at `from`. */
-static size_t find_group_end(const struct options *o, const struct op_file *f, size_t from)
+static size_t find_group_end(const struct options *o, const struct command_input *f, size_t from)
 {
     size_t values_bytes = 0;
     size_t names_bytes = 0;
@@ -182,7 +183,7 @@ static bool shows_result(const struct command_state *r, const struct callsign_op
 
 /* Reports a group of operations that failed. If earlier groups were applied, the exit status must
  * not say that nothing was changed. */
-static enum callsign_result fail_group(struct command_state *r, const struct op_file *f,
+static enum callsign_result fail_group(struct command_state *r, const struct command_input *f,
                                        size_t from, size_t to)
 {
     char message[CALLSIGN_MESSAGE_MAX];
@@ -199,8 +200,8 @@ static enum callsign_result fail_group(struct command_state *r, const struct op_
 }
 
 /* Applies the operations from `from` up to `to`, and prints their results. */
-static enum callsign_result run_group(struct command_state *r, const struct op_file *f, size_t from,
-                                      size_t to)
+static enum callsign_result run_group(struct command_state *r, const struct command_input *f,
+                                      size_t from, size_t to)
 {
     static struct callsign_op_result results[CALLSIGN_BATCH_MAX];
     static struct callsign_op ops[CALLSIGN_BATCH_MAX];
@@ -213,8 +214,8 @@ static enum callsign_result run_group(struct command_state *r, const struct op_f
     memcpy(ops + guards, f->ops + from, (to - from) * sizeof(ops[0]));
     if (callsign_batch(r->c, &batch, results, &refused, &r->answer) != CALLSIGN_DONE) {
         if (r->answer.result == CALLSIGN_REFUSED && refused >= guards) {
-            (void)op_file_refuse(r, CALLSIGN_REFUSED, f->numbers[from + refused - guards],
-                                 r->answer.message);
+            (void)command_input_refuse(r, CALLSIGN_REFUSED, f->numbers[from + refused - guards],
+                                       r->answer.message);
         }
         progress_end(&r->progress);
         if (r->o->chunk) {
@@ -232,7 +233,7 @@ static enum callsign_result run_group(struct command_state *r, const struct op_f
     return CALLSIGN_DONE;
 }
 
-enum callsign_result op_file_apply(struct command_state *r, const struct op_file *f)
+enum callsign_result command_input_apply(struct command_state *r, const struct command_input *f)
 {
     enum callsign_result result = CALLSIGN_DONE;
     char unit[64];

@@ -1,5 +1,5 @@
 /*
- * op_file.h - the operations of a file, for `batch` and `value import`.
+ * command_input.h - the operations of a file, for `batch` and `value import`.
  *
  * Invariants
  *   1. Each operation is checked when it is added, so nothing of an invalid file is sent.
@@ -9,14 +9,14 @@
  *
  * Threads: one. Memory: the whole file, up to 1 GiB, and its operations.
  */
-#ifndef CALLSIGN_CLIENT_OP_FILE_H
-#define CALLSIGN_CLIENT_OP_FILE_H
+#ifndef CALLSIGN_CLIENT_COMMAND_INPUT_H
+#define CALLSIGN_CLIENT_COMMAND_INPUT_H
 
 #include "client/command/command_state.h"
 
-enum { OP_FILE_BYTES_MAX = 1 << 30 };
+enum { COMMAND_INPUT_BYTES_MAX = 1 << 30 };
 
-struct op_file {
+struct command_input {
     struct text_buf text; /* the input; the names and values in `ops` point into it */
     struct callsign_op *ops;
     unsigned *numbers; /* the line number of each operation */
@@ -26,19 +26,19 @@ struct op_file {
 };
 
 /* Finds the guard, and reads the file r->o->name or standard input. A terminal gets `prompt` first.
- * Always call op_file_fini() afterwards. */
-bool op_file_read(struct command_state *r, struct op_file *f, const char *prompt);
-void op_file_fini(struct op_file *f);
+ * Always call command_input_fini() afterwards. */
+bool command_input_read(struct command_state *r, struct command_input *f, const char *prompt);
+void command_input_fini(struct command_input *f);
 
 /* Sets r->answer to a failure, and returns false. The message names `line`, unless that is 0. */
-bool op_file_refuse(struct command_state *r, enum callsign_result result, unsigned line,
-                    const char *what);
+bool command_input_refuse(struct command_state *r, enum callsign_result result, unsigned line,
+                          const char *what);
 
 /* Checks and appends the operation of a line. */
-bool op_file_add(struct command_state *r, struct op_file *f, const struct callsign_op *op,
-                 unsigned line);
+bool command_input_add(struct command_state *r, struct command_input *f,
+                       const struct callsign_op *op, unsigned line);
 
 /* Applies the operations. Prints a failure and, for `batch`, the results. */
-enum callsign_result op_file_apply(struct command_state *r, const struct op_file *f);
+enum callsign_result command_input_apply(struct command_state *r, const struct command_input *f);
 
 #endif
