@@ -50,7 +50,8 @@ AS_IF([test -z "$PKG_CONFIG"], [AC_MSG_ERROR([pkg-config is missing])])
 # CALLSIGN_NEEDS(VARIABLE, MODULE, DEBIAN PACKAGE)
 AC_DEFUN([CALLSIGN_NEEDS], [
 PKG_CHECK_MODULES([$1], [$2], [],
-    [AC_MSG_ERROR([$2 is missing: install Debian's $3, or run tools/install-deps build])])
+    [AC_MSG_ERROR([$2 is missing or too old: run tools/install-deps build, dnl
+install Debian's $3, or see "Without root" in docs/install.md])])
 ])
 CALLSIGN_RAFT
 CALLSIGN_NEEDS([UV], [libuv >= 1.44], [libuv1-dev])
