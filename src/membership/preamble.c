@@ -229,6 +229,9 @@ void preamble_turn(struct preamble *p)
         p->survived_ms = registry_log_time_ms(registry(p));
     }
     propose_origin(p);
+    if (p->level.busy) {
+        return; /* at the new level, a raise may cover more: FEATURE_RAISED_VALUES */
+    }
     if (!p->raise.busy && registry_has(registry(p), FEATURE_RAISES)) {
         propose_raise(p);
     }
