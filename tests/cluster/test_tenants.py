@@ -161,6 +161,7 @@ def test_own_names_needs_a_node(guarded) -> None:
     assert "needs node=ID" in guarded[1].ask("POST", "/api/tokens", body).json()["detail"]
 
 
+@pytest.mark.before_release("0.5.0")
 def test_own_names_waits_for_the_upgrade(released_cluster, folder) -> None:
     path = folder / "tokens"
     admin = new_token(path, "admin", "admin")

@@ -49,6 +49,8 @@ def pytest_configure(config):
                                        "only if CALLSIGN_RELEASE selects it")
     config.addinivalue_line("markers", "since_release(version): about what earlier releases lack; "
                                        "does not run if CALLSIGN_RELEASE selects one of them")
+    config.addinivalue_line("markers", "before_release(version): about what earlier releases lack; "
+                                       "runs only if CALLSIGN_RELEASE selects one of them")
     config.addinivalue_line("markers", "until_release(version): about what later releases have "
                                        "added; uses that release instead of a later one")
     for program in (clusters.DAEMON, clusters.COMMAND):
@@ -61,6 +63,9 @@ def _fits_release(item):
     if only is not None:
         return only.args[0] == release.VERSION
     versions = list(release.COMMITS)
+    before = item.get_closest_marker("before_release")
+    if before is not None:
+        return versions.index(release.VERSION) < versions.index(before.args[0])
     return all(versions.index(since.args[0]) <= versions.index(release.VERSION)
                for since in item.iter_markers("since_release"))
 
