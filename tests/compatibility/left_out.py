@@ -7,7 +7,10 @@ GO = {
 GO_TESTS = {}
 
 # In client/python/tests.
-PYTHON = {}
+PYTHON = {
+    "test_election.py::test_waits_for_a_released_command_whose_name_was_removed":
+        "fails if the command ends its job promptly; this version has the corrected test",
+}
 
 # Modules of client/erlang/test, and functions of the other modules.
 ERLANG_MODULES = {}

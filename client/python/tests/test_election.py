@@ -210,8 +210,11 @@ def test_waits_for_a_released_command_whose_name_was_removed(sandbox, own_client
         token = int(run.stdout.readline())
         second = pool.submit(lead_once, own_client)
         until(lambda: states(sandbox) == ["registered", "waiting"])
+        # Otherwise it may notice the removal, kill its job and leave before the next request.
+        run.send_signal(signal.SIGSTOP)
         own_client.remove("job")
         assert states(sandbox) == ["lost", "waiting"]
+        run.send_signal(signal.SIGCONT)
         run.stdin.close()
         assert second.result(LIMIT) > token
 
