@@ -119,11 +119,14 @@ static void serve(struct scripted_server *s, int fd)
     } else if (read_request(s, fd, step->kind)) {
         switch (step->kind) {
         case STEP_KEEP:
-        case STEP_ANSWER:
             (void)send(fd, step->text, strlen(step->text), MSG_NOSIGNAL);
-            if (step->kind == STEP_KEEP) {
-                (void)read_request(s, fd, step->kind);
-            }
+            (void)read_request(s, fd, step->kind);
+            break;
+        case STEP_ANSWER:
+            /* The end arrives with the last bytes. Otherwise the client might send its next write
+             * on this connection, and could not know the outcome. */
+            (void)send(fd, step->text, strlen(step->text), MSG_NOSIGNAL | MSG_MORE);
+            (void)shutdown(fd, SHUT_WR);
             break;
         case STEP_RESET:
             if (step->text != NULL) {

@@ -451,6 +451,23 @@ static void repeats_the_rest_on_a_new_connection(void **state)
     scripted_server_stop(s);
 }
 
+/* The refusal of the second copy says nothing about the first. */
+static void a_write_that_was_sent_again_may_have_an_effect(void **state)
+{
+    static const struct step steps[] = {
+        {STEP_KEEP, "HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n{\"a\":1}"},
+        {STEP_ANSWER, "HTTP/1.1 503 No\r\nContent-Length: 20\r\n\r\n{\"code\":\"no_leader\"}"}};
+    struct scripted_server *s = scripted_server_start(steps, 2);
+    struct rig r;
+
+    (void)state;
+    rig_open(&r, scripted_server_url(s), NULL, SHORT_MS);
+    assert_int_equal(rig_do(&r, &read_request, TRANSPORT_READ), TRANSPORT_ANSWERED);
+    assert_int_equal(rig_do(&r, &write_request, TRANSPORT_KEYED), TRANSPORT_UNKNOWN);
+    rig_close(&r);
+    scripted_server_stop(s);
+}
+
 /* Data after an answer does not belong to it, and must not be taken for the next answer. */
 static void takes_no_answer_for_the_next(void **state)
 {
@@ -782,6 +799,7 @@ int main(void)
         cmocka_unit_test(a_timeout_has_the_last_cause),
         cmocka_unit_test(never_repeats_a_write_on_a_kept_connection),
         cmocka_unit_test(repeats_the_rest_on_a_new_connection),
+        cmocka_unit_test(a_write_that_was_sent_again_may_have_an_effect),
         cmocka_unit_test(takes_no_answer_for_the_next),
         cmocka_unit_test(reads_an_answer_in_any_pieces),
         cmocka_unit_test(sends_no_second_header),
