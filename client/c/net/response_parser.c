@@ -258,7 +258,7 @@ static void parse_trailer(struct response_parser *p)
 /* Recognizes another protocol immediately, because its server may never end the line. */
 static bool contradicts_version(const struct response_parser *p, char c)
 {
-    if (p->state != RESPONSE_PARSER_STATUS || p->line_len >= strlen(version_prefix)) {
+    if (p->state != RESPONSE_PARSER_STATUS || p->line_len >= sizeof(version_prefix) - 1) {
         return false;
     }
     return c != version_prefix[p->line_len];
