@@ -455,6 +455,7 @@ static void flush(struct core *c)
     c->busy |= consensus_flush(&c->consensus);
     if (consensus_last_index(&c->consensus) != last) {
         disklag_follow(&c->disklag, last + 1, now(c));
+        core_commits_note_entry(c);
     }
 }
 
@@ -467,6 +468,7 @@ void core_turn(struct core *c)
         members_after_pause(&c->members);
     }
     consensus_observe(&c->consensus);
+    core_commits_observe(c);
     consensus_bound_log(&c->consensus);
     e = probation_turn(&c->probation);
     if (e == ERR_OK) {
@@ -509,6 +511,7 @@ void core_turn(struct core *c)
         return;
     }
     flush(c);
+    c->busy |= core_commits_turn(c);
     if (c->seen_leader != c->id) {
         relay_flush(&c->forward.relay, c->seen_leader, now(c));
     }

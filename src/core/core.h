@@ -99,6 +99,14 @@ struct core_heard {
     bool broken; /* a connection with the voter was closed after that response */
 };
 
+/* What the followers still have to learn from this leader (core_commits.c). */
+struct core_commits {
+    uint64_t seen_index;
+    uint64_t committed_ms; /* time of the first commit after the last message to the followers */
+    bool is_unsent;        /* no message has carried `seen_index` yet */
+    bool expects_entry;    /* writes follow each other closely */
+};
+
 /* The confirmations that this replica is up to date (core_confirm.c). */
 struct core_confirm {
     struct readgate_waiter waiter;
@@ -136,6 +144,7 @@ struct core {
     struct list parked;            /* proposals that wait for a leader */
     struct list catching;          /* reads with at_least that wait for a revision */
     uint64_t seen_revision;
+    struct core_commits commits;
     struct core_confirm confirm;
     bool is_caught_up;  /* this replica has caught up with the current leader */
     bool was_caught_up; /* this replica has caught up at least once, so it may serve stale reads */

@@ -44,6 +44,17 @@ void core_propose(struct core *c, struct service_request *r);
 /* Answers the request, which then belongs to its caller again. */
 void core_answer(struct core *c, struct service_request *r, enum err e);
 
+/* --- core_commits.c --- */
+
+/* Notices new commits. Call it in each iteration, before entries are proposed. */
+void core_commits_observe(struct core *c);
+/* Records that a new entry has carried the commit index to the followers. */
+void core_commits_note_entry(struct core *c);
+/* Sends the commit index to all followers now, if this replica leads. */
+void core_commits_push(struct core *c);
+/* Sends the commit index if it is due. Returns true if it waits for the next entry. */
+bool core_commits_turn(struct core *c);
+
 /* --- core_confirm.c --- */
 
 /* Notices a new leader, and asks for the next confirmation. Call it before readgate_turn(). */

@@ -262,19 +262,6 @@ static void check_bucket(struct core *c, struct list *bucket, const uint64_t *no
     }
 }
 
-/* Sends the commit index to all followers now, instead of with the next entry or heartbeat. */
-static void push_commit(struct core *c)
-{
-    for (unsigned i = 0; i < consensus_members(&c->consensus); i++) {
-        int role;
-        const uint64_t id = consensus_member(&c->consensus, i, &role);
-
-        if (id != c->id) {
-            raftio_push_commit(&c->consensus.raftio, id);
-        }
-    }
-}
-
 static void spread_news(struct core *c)
 {
     struct core_locks *k = &c->locks;
@@ -283,9 +270,7 @@ static void spread_news(struct core *c)
     if (news == k->seen_news) {
         return;
     }
-    if (consensus_leads_for_sure(&c->consensus)) {
-        push_commit(c);
-    }
+    core_commits_push(c); /* the next write may be that of the new holder, so do not wait for it */
     if (news - k->seen_news > REGISTRY_LOCKS_NEWS_MAX) {
         for (unsigned i = 0; i < BUCKETS; i++) {
             check_bucket(c, &k->waiting[i], NULL);

@@ -224,7 +224,56 @@ static void the_slowest_follower_serves_a_read_once_it_has_the_entry(void **stat
         finish(leader);
     }
     assert_int_equal(count_with(ERR_OK), 2 * ROUNDS);
-    assert_in_range(longest_ms(), DISK_MS / 2, DISK_MS + 2);
+    /* The time of a write is random, up to twice DISK_MS. */
+    assert_in_range(longest_ms(), DISK_MS / 2, 2 * DISK_MS + 2);
+}
+
+static void write_once(struct node *leader)
+{
+    bool done = false;
+    enum err err = ERR_OK;
+
+    clients_put(leader, "name", TIMEOUT_MS, &done, &err);
+    assert_true(world_run(w, MS(TIMEOUT_MS), directed_is_done, &done));
+    assert_int_equal(err, ERR_OK);
+}
+
+static void assert_all_have_applied(struct node *leader)
+{
+    for (unsigned i = 0; i < w->options.replicas; i++) {
+        assert_int_equal(consensus_applied_index(consensus_of(&w->nodes[i])),
+                         consensus_commit_index(consensus_of(leader)));
+    }
+}
+
+static void followers_apply_a_single_write_immediately(void **state)
+{
+    struct node *leader = begin(200);
+
+    (void)state;
+    w->tuning.disk_us = 10;
+    for (unsigned i = 0; i < 20; i++) {
+        world_pass(w, MS(17));
+        write_once(leader);
+        world_pass(w, 900);
+        assert_all_have_applied(leader);
+    }
+}
+
+static void a_series_of_writes_needs_no_messages_for_commits(void **state)
+{
+    struct node *leader = begin(200);
+    const struct simnet_line *line = simnet_line(w, leader->index, (leader->index + 1) % 3);
+    const unsigned sent_before = line->sent;
+
+    (void)state;
+    for (unsigned i = 0; i < CALLS; i++) {
+        write_once(leader);
+        world_pass(w, 300);
+    }
+    assert_in_range(line->sent - sent_before, CALLS, CALLS * 11 / 10);
+    world_pass(w, MS(3));
+    assert_all_have_applied(leader);
 }
 
 int main(void)
@@ -237,6 +286,8 @@ int main(void)
         cmocka_unit_test_teardown(a_refusal_waits_for_the_entries_in_flight, end),
         cmocka_unit_test_teardown(a_read_does_not_wait_for_an_earlier_round, end),
         cmocka_unit_test_teardown(the_slowest_follower_serves_a_read_once_it_has_the_entry, end),
+        cmocka_unit_test_teardown(followers_apply_a_single_write_immediately, end),
+        cmocka_unit_test_teardown(a_series_of_writes_needs_no_messages_for_commits, end),
     };
 
     return cmocka_run_group_tests_name("window, directed", tests, NULL, NULL);

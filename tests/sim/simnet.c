@@ -205,6 +205,7 @@ static void transmit(struct simnet_line *l, const struct simnet_frame *from, boo
         l->last_arrival_us = f->arrive_us;
     }
     l->bytes += f->n + FRAME_HEADER_BYTES;
+    l->sent++;
     insert(l, f);
     expect(l, f->arrive_us - w->now_us);
 }

@@ -50,6 +50,7 @@ struct simnet_line {
     bool full;          /* the sender waits until the queue is shorter */
     struct list frames; /* in flight, by time of arrival */
     size_t bytes;
+    unsigned sent; /* number of frames so far */
     unsigned held; /* number of frames that wait for the end of a cut */
     uint64_t last_arrival_us;
     bool cut;          /* no frame passes */

@@ -1,0 +1,68 @@
+/*
+ * When the leader tells the followers of a commit.
+ *
+ * libraft sends the commit index only with entries and heartbeats. Until then, a follower cannot
+ * serve the streams, long polls and reads that wait for the change. So the leader sends it
+ * immediately, unless the next entry is about to carry it. It expects that if the last entry closely
+ * followed the commit before it.
+ */
+#include "core/core.h"
+#include "core/core_internal.h"
+
+/* How long a commit waits for the next entry. The clock counts whole milliseconds, so the real time
+ * is 1 to 2 ms. */
+enum { NEXT_ENTRY_MS = 2 };
+
+void core_commits_push(struct core *c)
+{
+    c->commits.is_unsent = false;
+    if (!consensus_leads_for_sure(&c->consensus)) {
+        return;
+    }
+    for (unsigned i = 0; i < consensus_members(&c->consensus); i++) {
+        int role;
+        const uint64_t id = consensus_member(&c->consensus, i, &role);
+
+        if (id != c->id) {
+            raftio_push_commit(&c->consensus.raftio, id);
+        }
+    }
+}
+
+void core_commits_observe(struct core *c)
+{
+    struct core_commits *k = &c->commits;
+    const uint64_t index = consensus_commit_index(&c->consensus);
+
+    if (index == k->seen_index) {
+        return;
+    }
+    k->seen_index = index;
+    if (!k->is_unsent && consensus_leads(&c->consensus)) {
+        k->is_unsent = true;
+        k->committed_ms = c->env.now_ms(c->env.data);
+    }
+}
+
+static bool is_commit_recent(const struct core *c)
+{
+    return c->env.now_ms(c->env.data) - c->commits.committed_ms < NEXT_ENTRY_MS;
+}
+
+void core_commits_note_entry(struct core *c)
+{
+    c->commits.is_unsent = false;
+    c->commits.expects_entry = is_commit_recent(c);
+}
+
+bool core_commits_turn(struct core *c)
+{
+    if (!c->commits.is_unsent) {
+        return false;
+    }
+    if (c->commits.expects_entry && is_commit_recent(c)) {
+        return true;
+    }
+    core_commits_push(c);
+    return false;
+}
