@@ -59,15 +59,9 @@ static bool has_failed(const struct exchange *x)
            (x->status == MHD_HTTP_SERVICE_UNAVAILABLE || x->status == MHD_HTTP_GATEWAY_TIMEOUT);
 }
 
-bool access_may_log(const struct exchange_host *h, struct exchange_logged *logged)
+bool access_may_log(const struct exchange_host *h, struct exchange_rate *logged)
 {
-    uint64_t second = h->conns.now_ms / 1000;
-
-    if (second != logged->second) {
-        *logged = (struct exchange_logged){.second = second};
-    }
-    logged->lines++;
-    return logged->lines <= LINES_MAX;
+    return exchange_rate_allows(h, logged, LINES_MAX);
 }
 
 void access_log(struct exchange *x, uint64_t duration_ns)

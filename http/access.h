@@ -16,14 +16,14 @@
 
 struct exchange;
 struct exchange_host;
-struct exchange_logged;
+struct exchange_rate;
 
 /* Logs the request: x->status was sent `duration_ns` after the last byte of the request arrived. */
 void access_log(struct exchange *x, uint64_t duration_ns);
 
 /* Whether one more line of the kind that `logged` counts may be logged now. The limit keeps clients
  * from flooding the log. */
-bool access_may_log(const struct exchange_host *h, struct exchange_logged *logged);
+bool access_may_log(const struct exchange_host *h, struct exchange_rate *logged);
 
 /* Writes the address of the client into `text`; "" if it is unknown. */
 const char *access_client(const struct exchange *x, char text[INET6_ADDRSTRLEN]);

@@ -168,16 +168,11 @@ static const struct token *find_password(const struct tokens *tokens, const char
     return found;
 }
 
-static bool is_stale(const struct exchange_host *h)
-{
-    return h->conns.now_ms >= service_stale_from_ms(h->service);
-}
-
 /* Whether the cluster may have a token that this thread does not know yet. */
 static bool may_lack_tokens(const struct exchange_host *h)
 {
     return (h->config->is_managed || h->vault.len > 0) &&
-           (is_stale(h) || h->tokens_changes != service_vault_changes(h->service));
+           (exchange_host_is_stale(h) || h->tokens_changes != service_vault_changes(h->service));
 }
 
 void auth_describe_expiry(const struct exchange *x, const char *what, uint64_t expires_s,
@@ -223,7 +218,7 @@ static bool check_token(struct exchange *x)
     }
     /* A replica that is not up to date refuses writes with a replicated token. The write would wait
      * for a leader, and might then be applied long after the token was revoked. */
-    if (t->is_replicated && route_changes(route_get(x->route)) && is_stale(x->host)) {
+    if (t->is_replicated && route_changes(route_get(x->route)) && exchange_host_is_stale(x->host)) {
         exchange_refuse(x, ERR_NO_LEADER, NULL);
         return false;
     }

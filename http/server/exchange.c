@@ -57,6 +57,22 @@ void exchange_refresh_vault(struct exchange_host *h)
     }
 }
 
+bool exchange_host_is_stale(const struct exchange_host *h)
+{
+    return h->conns.now_ms >= service_stale_from_ms(h->service);
+}
+
+bool exchange_rate_allows(const struct exchange_host *h, struct exchange_rate *rate, unsigned max)
+{
+    const uint64_t second = h->conns.now_ms / 1000;
+
+    if (second != rate->second) {
+        *rate = (struct exchange_rate){.second = second};
+    }
+    rate->count++;
+    return rate->count <= max;
+}
+
 /* --- For the handlers ----------------------------------------------------- */
 
 void exchange_reply(struct exchange *x, int status, const char *content_type)

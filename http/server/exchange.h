@@ -52,10 +52,10 @@ enum {
     EXCHANGE_ANSWER_MAX = 2 * 1024 * 1024,
 };
 
-/* Lines of one kind that were logged in a second (access_may_log). */
-struct exchange_logged {
+/* How often something has happened in one second (exchange_rate_allows). */
+struct exchange_rate {
     uint64_t second;
-    unsigned lines;
+    unsigned count;
 };
 
 /* The state that all exchanges of one HTTP thread share. */
@@ -75,13 +75,14 @@ struct exchange_host {
     const struct wakeup *wake;           /* borrowed: wakes this thread */
     struct list jobs;                    /* exchanges whose job runs, by job_link */
     struct exchange *backup;             /* the exchange that makes or restores a backup, or NULL */
-    struct tokens *tokens;           /* a counted reference, or NULL if requests need no token */
-    struct vault vault;              /* see exchange_refresh_vault() */
-    uint64_t vault_changes;          /* service_vault_changes() when `vault` was copied */
-    uint64_t tokens_changes;         /* `vault_changes` when `tokens` was built */
-    struct exchange_logged refusals; /* log lines about refused admin requests */
-    struct exchange_logged failures; /* log lines about 503 and 504 responses */
-    struct exchange_logged nodes_refused;
+    struct tokens *tokens;         /* a counted reference, or NULL if requests need no token */
+    struct vault vault;            /* see exchange_refresh_vault() */
+    uint64_t vault_changes;        /* service_vault_changes() when `vault` was copied */
+    uint64_t tokens_changes;       /* `vault_changes` when `tokens` was built */
+    struct exchange_rate refusals; /* log lines about refused admin requests */
+    struct exchange_rate failures; /* log lines about 503 and 504 responses */
+    struct exchange_rate nodes_refused;
+    struct exchange_rate dismissals; /* connections that were closed for lack of a cluster */
 
     size_t held_bytes;    /* reserved for bodies and responses (exchange_budget.h) */
     bool draining;        /* requests that need the core are refused */
@@ -224,6 +225,10 @@ void exchange_host_fini(struct exchange_host *h);
 
 /* Updates h->vault. Records that were read from the previous copy become invalid. */
 void exchange_refresh_vault(struct exchange_host *h);
+/* Whether this replica cannot know that it is up to date, for example because it is cut off. */
+bool exchange_host_is_stale(const struct exchange_host *h);
+/* Counts an event. Returns false if there were more than `max` of them in the current second. */
+bool exchange_rate_allows(const struct exchange_host *h, struct exchange_rate *rate, unsigned max);
 
 /* --- For the handlers (api.h) ------------------------------------------ */
 

@@ -13,6 +13,10 @@
 #include "http/watch/disconnect.h"
 #include "http/watch/stream.h"
 
+/* Connections that a thread closes in a second for lack of a cluster. If all replicas lack it, the
+ * clients come back, and their handshakes must leave enough CPU time for the election. */
+enum { DISMISSALS_MAX = 250 };
+
 void request_answer_late(struct exchange *x)
 {
     const struct route *route = route_get(x->route);
@@ -265,6 +269,18 @@ static size_t body_bytes(const struct exchange *x)
     return x->out.len;
 }
 
+/* A replica without its cluster closes the connection of a request that has failed. A balancer then
+ * chooses a replica again, which it never does for an open connection. */
+static void dismiss_if_cut_off(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    if (x->status < MHD_HTTP_SERVICE_UNAVAILABLE || x->closes || !exchange_host_is_stale(h)) {
+        return;
+    }
+    x->closes = exchange_rate_allows(h, &h->dismissals, DISMISSALS_MAX);
+}
+
 enum MHD_Result request_answer_queue(struct exchange *x)
 {
     struct MHD_Response *r;
@@ -278,6 +294,7 @@ enum MHD_Result request_answer_queue(struct exchange *x)
     CHECK(r != NULL);
     writes_directly = x->disconnect.ahead > 0 || x->state == EXCHANGE_NEW;
     x->closes = x->closes || writes_directly;
+    dismiss_if_cut_off(x);
     add_headers(x, r);
     if (writes_directly) {
         queued = disconnect_answer(x, r);

@@ -62,7 +62,7 @@ bool hub_admit_poll(struct hub *h, struct exchange *x)
 
 bool hub_is_stale(const struct hub *h)
 {
-    return h->host->conns.now_ms >= service_stale_from_ms(h->host->service);
+    return exchange_host_is_stale(h->host);
 }
 
 void hub_seek_present(struct hub *h)

@@ -79,6 +79,18 @@ def test_a_replica_that_is_cut_off(linked, later):
     assert deaf.metric("callsign_is_stale") == 0
 
 
+def test_a_replica_that_is_cut_off_closes_failed_connections(linked):
+    deaf = linked.followers()[0]
+    put(deaf, "a")
+    linked.links[deaf.id].cut()
+    eventually("the replica is stale", lambda: deaf.metric("callsign_is_stale") == 1)
+
+    failed = deaf.ask("GET", "/api/registry/a")
+    assert (failed.status, failed.headers["Connection"]) == (503, "close")
+    served = deaf.ask("GET", "/api/registry/a?consistency=stale")
+    assert (served.status, served.headers.get("Connection")) == (200, None)
+
+
 def test_no_bookmark_and_no_304_without_proof(linked, later):
     """Both are due before the replica gives up."""
     deaf = linked.followers()[0]
