@@ -107,14 +107,10 @@ def measure_idle(system: System, fleet: Fleet) -> Figures:
             "descriptors": max(map(descriptors, system.members))}
 
 
-def wait_ready(system: System, member: systems.Member) -> None:
-    systems.eventually(f"a member of {system.name} is ready", lambda: system.is_ready(member), 120)
-
-
 def restart(system: System, member: systems.Member) -> None:
     member.process.wait()
     system.launch(member)
-    wait_ready(system, member)
+    system.wait_ready(member)
 
 
 def restart_all(system: System) -> None:
@@ -129,7 +125,7 @@ def fail_one(system: System, member: systems.Member, fault: str) -> None:
     time.sleep(FAULT_S)
     if fault == "freeze":
         member.process.send_signal(signal.SIGCONT)
-        wait_ready(system, member)
+        system.wait_ready(member)
     else:
         restart(system, member)
 
@@ -171,7 +167,7 @@ def figure_of(key: str) -> Callable[[Figures], float]:
 
 def tables(options: Options, measured: jobs.BySystem) -> list[str]:
     ratio = ["ratio"] if len(measured) > 1 else []
-    costs = [jobs.compared(label, measured, figure_of(key)) for key, label in COSTS.items()]
+    costs = [[label, *jobs.compared(measured, figure_of(key))] for key, label in COSTS.items()]
     labels = {"none": "no fault", **{fault: FAULTS[fault] for fault in options.faults}}
     losses = []
     for key, label in labels.items():

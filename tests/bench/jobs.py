@@ -43,10 +43,19 @@ LABELS = {
     "handover": "the same, if it releases each lock, ms",
     "write": "guarded writes of 1 KiB per second, {workers}",
     "read": "linearizable reads of 1 KiB per second, {workers}",
+    "programs-put": "puts per second, 64 separate programs",
+    "programs-get": "linearizable gets per second, 64 separate programs",
+    "watcher": "from a write to 1 watcher, ms",
+    "watchers": "from a write to the last of 100 watchers, ms",
 }
 ROWS = (*LABELS, "floor", "scale")
-ONLY_GO = ("handover", "write", "read", "scale")
-NOT_RATES = ("shards", "takeover", "handover")
+ONLY_GO = ("handover", "write", "read", "programs-put", "programs-get", "watcher", "watchers",
+           "scale")
+DONE_ONCE = ("shards", "takeover", "handover")  # in each run, whatever its length
+NOT_RATES = (*DONE_ONCE, "watcher", "watchers")
+# The members that the clients know, and how the titles of their columns begin.
+THROUGH = {"all": "", "leader": "leader alone: ", "follower": "follower alone: "}
+DEFAULT_THROUGH = ["all", "leader"]
 
 
 class Series:
@@ -69,6 +78,7 @@ class Series:
 
 
 BySystem = dict[str, Series]
+Columns = dict[str, BySystem]  # by the keys of THROUGH
 
 
 # --- Options ---------------------------------------------------------------------------------
@@ -88,8 +98,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
                            help=f"some of {','.join(choices)}")
     group.add_argument("--shards", type=int, default=1000,
                        help="1000 by default; the row scale also takes ten times as many")
-    group.add_argument("--through", choices=("leader", "follower"), default="leader",
-                       help="the member to which the clients connect")
+    group.add_argument("--through", type=list_of(THROUGH), default=DEFAULT_THROUGH,
+                       help=f"the members that the clients know: some of {','.join(THROUGH)}; "
+                            f"{','.join(DEFAULT_THROUGH)} by default")
     group.add_argument("--profile", action="store_true",
                        help="write CPU profiles of the Go program next to the results")
 
@@ -106,15 +117,19 @@ def chosen_tables(options: Options) -> dict[str, tuple[list[str], list[str]]]:
 
 
 def is_partial(options: Options) -> bool:
-    chosen = (options.rows, options.systems, options.languages)
-    return chosen != (list(ROWS), list(SYSTEMS), list(LANGUAGES))
+    chosen = (options.rows, options.systems, options.languages, options.through)
+    return chosen != (list(ROWS), list(SYSTEMS), list(LANGUAGES), DEFAULT_THROUGH)
 
 
 # --- Measurements ----------------------------------------------------------------------------
 
 def start(stack: contextlib.ExitStack, folder: pathlib.Path,
           names: list[str]) -> list[jobs_systems.System]:
-    return [stack.enter_context(SYSTEMS[name](folder)) for name in names]
+    clusters = [stack.enter_context(SYSTEMS[name](folder)) for name in names]
+    for system in clusters:
+        for member in system.members:
+            system.wait_ready(member)
+    return clusters
 
 
 def in_turn(options: Options, clusters: list[jobs_systems.System], jobs: list[Job]) -> BySystem:
@@ -123,15 +138,21 @@ def in_turn(options: Options, clusters: list[jobs_systems.System], jobs: list[Jo
     began = time.monotonic()
     for number, job in enumerate(jobs):
         for system in clusters[::-1] if number % 2 else clusters:
-            series[system.name].add(options, system, job)
-    print(f"{jobs[0].language}, {jobs[0].name}: took {time.monotonic() - began:.0f} s",
+            series[system.name].add(options, system, job._replace(number=number))
+    first = jobs[0]
+    print(f"{first.language}, {first.name}, {first.through}: took {time.monotonic() - began:.0f} s",
           file=sys.stderr, flush=True)
     return series
 
 
-def measure_rows(options: Options, folder: pathlib.Path, language: str) -> dict[str, BySystem]:
+def measure_row(options: Options, clusters: list[jobs_systems.System], job: Job) -> Columns:
+    return {through: in_turn(options, clusters, [job._replace(through=through)] * options.runs)
+            for through in options.through}
+
+
+def measure_rows(options: Options, folder: pathlib.Path, language: str) -> dict[str, Columns]:
     names, rows = chosen_tables(options)[language]
-    jobs = {row: Job(language, row, 0 if row in NOT_RATES else options.seconds, options.shards)
+    jobs = {row: Job(language, row, 0 if row in DONE_ONCE else options.seconds, options.shards)
             for row in rows if row in LABELS}
     if "floor" in rows:
         jobs["floor"] = Job(language, "one-put", options.seconds / 4, 0)
@@ -142,7 +163,7 @@ def measure_rows(options: Options, folder: pathlib.Path, language: str) -> dict[
         for system in clusters:
             for name in () if options.quick else ("put", "lock"):
                 Series().add(options, system, Job(language, name, system.warm_up_s, 0))
-        return {row: in_turn(options, clusters, [job] * options.runs) for row, job in jobs.items()}
+        return {row: measure_row(options, clusters, job) for row, job in jobs.items()}
 
 
 def measure_scale(options: Options, folder: pathlib.Path) -> dict[int, BySystem]:
@@ -151,7 +172,7 @@ def measure_scale(options: Options, folder: pathlib.Path) -> dict[int, BySystem]
     names, _ = chosen_tables(options)["go"]
     sizes = {}
     for shards, hold_s in ((options.shards, 0), (10 * options.shards, HOLD_S)):
-        job = Job("go", "shards", 0, shards)
+        job = Job("go", "shards", 0, shards, options.through[0])
         first = job._replace(seconds=0 if options.quick else hold_s)
         with contextlib.ExitStack() as stack:
             clusters = start(stack, folder, names)
@@ -179,11 +200,11 @@ def cell(value: float | None) -> str:
     return "failed" if value is None else report.figure(value)
 
 
-def compared(label: str, by_system: BySystem, figure: Callable[[jobs_run.Figures], float],
+def compared(by_system: BySystem, figure: Callable[[jobs_run.Figures], float],
              more_is_better: bool = False) -> list[str]:
-    """A row. Its ratio is above 1 if callsign, which comes first, is better."""
+    """The cells of one figure. The ratio is above 1 if callsign, which comes first, is better."""
     values = [series.median(figure) for series in by_system.values()]
-    row = [label, *map(cell, values)]
+    row = [cell(value) for value in values]
     if len(values) == 1:
         return row
     if None in values:
@@ -192,24 +213,36 @@ def compared(label: str, by_system: BySystem, figure: Callable[[jobs_run.Figures
     return [*row, f"{ours / theirs if more_is_better else theirs / ours:.2f}"]
 
 
-def job_rows(language: str, shards: int, measured: dict[str, BySystem]) -> Iterable[list[str]]:
-    for row, by_system in measured.items():
+def side_by_side(label: str, columns: Columns, figure: Callable[[jobs_run.Figures], float],
+                 more_is_better: bool = False) -> list[str]:
+    row = [label]
+    for by_system in columns.values():
+        row += compared(by_system, figure, more_is_better)
+    return row
+
+
+def job_rows(language: str, shards: int, measured: dict[str, Columns]) -> Iterable[list[str]]:
+    for row, columns in measured.items():
         if row == "floor":
-            yield compared("floor: one put after the other, ms", by_system,
-                           lambda run: 1000 / run["rate"])
+            yield side_by_side("floor: one put after the other, ms", columns,
+                               lambda run: 1000 / run["rate"])
             continue
         label = LABELS[row].format(workers=LANGUAGES[language].workers, shards=shards)
         if row in NOT_RATES:
-            yield compared(label, by_system, lambda run: 1000 * run["seconds"])
+            yield side_by_side(label, columns, lambda run: 1000 * run["seconds"])
         else:
-            yield compared(label, by_system, lambda run: run["rate"], more_is_better=True)
+            yield side_by_side(label, columns, lambda run: run["rate"], more_is_better=True)
         if row == "shards":
-            yield compared("its descriptors", by_system, lambda run: run["descriptors"])
+            yield side_by_side("its descriptors", columns, lambda run: run["descriptors"])
 
 
-def jobs_table(language: str, shards: int, measured: dict[str, BySystem]) -> str:
-    titles = [SYSTEMS[name].title for name in next(iter(measured.values()))]
-    head = [LANGUAGES[language].title, *titles, *(["ratio"] if len(titles) > 1 else [])]
+def jobs_table(language: str, shards: int, measured: dict[str, Columns]) -> str:
+    head = [LANGUAGES[language].title]
+    for through, by_system in next(iter(measured.values())).items():
+        first, *others = (SYSTEMS[name].title for name in by_system)
+        head.append(THROUGH[through] + first)
+        if others:
+            head += [*others, "ratio"]
     return report.table(head, job_rows(language, shards, measured))
 
 
@@ -244,24 +277,25 @@ def problems(every: list[BySystem], names: Iterable[str]) -> list[str]:
 def run(options: Options, folder: pathlib.Path) -> None:
     page = report.Report(options.results, "jobs", "Jobs")
     measured: dict[str, dict] = {}
+    every: list[BySystem] = []
     for language, (_, rows) in chosen_tables(options).items():
         if of_language := measure_rows(options, folder, language):
             measured[language] = of_language
+            for columns in of_language.values():
+                every += columns.values()
             page.say(jobs_table(language, options.shards, of_language))
         if "scale" in rows:
             measured["scale"] = measure_scale(options, folder)
+            every += measured["scale"].values()
             page.say(scale_table(measured["scale"]))
 
     synced_ms = sync_ms(folder)
     idle = ", with `--let-idle`" if options.let_idle else ""
-    page.say(f"Medians of {options.runs} runs through the {options.through}{idle}; rates are "
+    page.say(f"Medians of {options.runs} runs{idle}; rates and delays are "
              f"measured for {options.seconds} s. "
              f"One `fdatasync` takes {report.figure(synced_ms)} ms.")
-    every = [by_system for table in measured.values() for by_system in table.values()]
     for problem in problems(every, SYSTEMS):
         page.say(f"{problem}.")
-    page.end({"fdatasync_ms": synced_ms,
-              **{table: {row: {name: vars(series) for name, series in by_system.items()}
-                         for row, by_system in rows.items()} for table, rows in measured.items()}})
+    page.end({"fdatasync_ms": synced_ms, **measured})
     if problems(every, ["callsign"]):
         sys.exit("jobs: FAILED")

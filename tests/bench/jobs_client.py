@@ -47,9 +47,9 @@ class Callsign:
         import callsign
 
         settings = callsign.Settings(
-            endpoints=[options.endpoint], token=options.token, ca=options.ca)
+            endpoints=options.endpoint.split(","), token=options.token, ca=options.ca)
         self.opened = contextlib.ExitStack()
-        self.client = self.opened.enter_context(callsign.Client(settings, timeout=60))
+        self.client = self.opened.enter_context(callsign.Client(settings))
         self.session = self.opened.enter_context(self.client.session(ttl=TTL_S))
 
     def create(self, name: str) -> None:
@@ -82,7 +82,7 @@ class Kazoo:
         from kazoo.client import KazooClient
 
         self.client = KazooClient(
-            options.endpoint.removeprefix("https://"), timeout=TTL_S, use_ssl=True, ca=options.ca,
+            options.endpoint.replace("https://", ""), timeout=TTL_S, use_ssl=True, ca=options.ca,
             certfile=options.cert, keyfile=options.key)
         self.client.start(timeout=60)
         self.client.ensure_path(options.prefix)

@@ -32,17 +32,34 @@ class Failed(Exception):
 class Job(NamedTuple):
     language: str
     name: str
-    seconds: float  # for which a rate is measured, or the shards are held
+    seconds: float  # for which a rate or a delay is measured, or the shards are held
     shards: int
+    through: str = "all"  # the members that the clients know: "all", "leader" or "follower"
+    number: int = 0  # among the runs of one cell
 
 
-def command(options: argparse.Namespace, system: jobs_systems.System, member: systems.Member,
-            job: Job, prefix: str) -> list[str]:
-    line = [*PROGRAMS[job.language], "--endpoint", member.url, "--ca", member.ca,
+def endpoints(system: jobs_systems.System, job: Job) -> list[str]:
+    """A client may prefer its first endpoint, so the leader has each position once in three runs.
+    A single run has the usual case, in which a follower is first."""
+    leader = system.leader()
+    if job.through == "leader":
+        return [leader.url]
+    urls = [member.url for member in system.members if member is not leader]
+    if job.through == "follower":
+        return urls[:1]
+    urls.insert((job.number + 1) % len(system.members), leader.url)
+    return urls
+
+
+def command(options: argparse.Namespace, system: jobs_systems.System, job: Job,
+            prefix: str) -> list[str]:
+    urls = ",".join(endpoints(system, job))
+    line = [*PROGRAMS[job.language], "--endpoint", urls, "--ca", system.members[0].ca,
             *system.credentials(), "--prefix", prefix, "--seconds", job.seconds,
             "--shards", job.shards]
     if options.profile and job.language == "go":
-        line += ["--profile", options.results / f"jobs-{system.name}-{job.name}.pprof"]
+        profile = f"jobs-{system.name}-{job.name}-{job.through}.pprof"
+        line += ["--profile", options.results / profile]
     return [str(part) for part in (*line, system.name, job.name)]
 
 
@@ -65,13 +82,13 @@ def started(line: list[str], errors: IO[str], limit_s: float) -> Iterator[subpro
             kill()
 
 
-def follow(program: subprocess.Popen[str], system: jobs_systems.System, member: systems.Member,
-           job: Job, prefix: str) -> Figures:
+def follow(program: subprocess.Popen[str], system: jobs_systems.System, job: Job,
+           prefix: str) -> Figures:
     """Responds to the pauses of the program, and returns its figures with those of the members."""
     figures = {"idle_member_mb": system.rss_mb()}
     for line in program.stdout:
         if line == "waiting\n":
-            while program.poll() is None and not system.all_wait(member, f"{prefix}/0", job.shards):
+            while program.poll() is None and not system.all_wait(f"{prefix}/0", job.shards):
                 time.sleep(0.2)
         elif line == "holding\n":
             time.sleep(job.seconds)
@@ -85,12 +102,11 @@ def follow(program: subprocess.Popen[str], system: jobs_systems.System, member: 
 
 
 def run(options: argparse.Namespace, system: jobs_systems.System, job: Job) -> Figures:
-    member = system.leader() if options.through == "leader" else system.follower()
     prefix = f"/run{next(run_numbers)}"
-    line = command(options, system, member, job, prefix)
+    line = command(options, system, job, prefix)
     limit_s = job.seconds + LIMIT_S
     with tempfile.TemporaryFile("w+") as errors, started(line, errors, limit_s) as program:
-        figures = follow(program, system, member, job, prefix)
+        figures = follow(program, system, job, prefix)
         status = program.wait()
         errors.seek(0)
         said = errors.read().strip()

@@ -1,7 +1,7 @@
 """The secured clusters of the benchmarks. Each one adds two methods to its class in systems.py:
 
-    credentials()                 the options with which a client authenticates
-    all_wait(member, name, count) whether the standby of `name` waits for `count` locks
+    credentials()          the options with which a client authenticates
+    all_wait(name, count)  whether the standby of `name` waits for `count` locks
 """
 
 import http.client
@@ -46,7 +46,8 @@ class Callsign(systems.Callsign):
     def credentials(self) -> list[object]:
         return ["--token", self.members[0].token]
 
-    def all_wait(self, member: Member, name: str, count: int) -> bool:
+    def all_wait(self, name: str, count: int) -> bool:
+        member = self.leader()
         query = urllib.parse.urlencode({"name": name})
         tickets = systems.get_json(self.request(member, f"/api/locks?{query}")).get("locks", [])
         if len(tickets) < 2:
@@ -95,9 +96,12 @@ class Etcd(systems.Etcd):
     def credentials(self) -> list[object]:
         return ["--cert", self.certs / "both.crt", "--key", self.certs / "both.key"]
 
-    def all_wait(self, member: Member, name: str, count: int) -> bool:
-        watches = self.metric(member, "etcd_debugging_mvcc_watcher_total") or 0
-        behind = self.metric(member, "etcd_debugging_mvcc_slow_watcher_total")
+    def all_wait(self, name: str, count: int) -> bool:
+        def total(metric: str) -> float:
+            return sum(self.metric(member, metric) or 0 for member in self.members)
+
+        watches = total("etcd_debugging_mvcc_watcher_total")
+        behind = total("etcd_debugging_mvcc_slow_watcher_total")
         return watches >= count and behind == 0
 
 
@@ -132,8 +136,9 @@ class ZooKeeper(systems.ZooKeeper):
     def credentials(self) -> list[object]:
         return ["--cert", self.certs / "both.crt", "--key", self.certs / "both.key"]
 
-    def all_wait(self, member: Member, name: str, count: int) -> bool:
-        return (systems.value_of("zk_watch_count", self.ask(member, b"mntr")) or 0) >= count
+    def all_wait(self, name: str, count: int) -> bool:
+        states = [self.ask(member, b"mntr") for member in self.members]
+        return sum(systems.value_of("zk_watch_count", state) or 0 for state in states) >= count
 
 
 System = Callsign | Etcd | ZooKeeper

@@ -55,5 +55,6 @@ class Report:
     def end(self, data):
         text = "\n\n".join(self.text) + "\n"
         (self.folder / f"{self.name}.md").write_text(text)
-        (self.folder / f"{self.name}.json").write_text(json.dumps(data, indent=1) + "\n")
+        encoded = json.dumps(data, indent=1, default=vars)
+        (self.folder / f"{self.name}.json").write_text(encoded + "\n")
         print(text, flush=True)

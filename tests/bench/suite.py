@@ -4,7 +4,7 @@
     suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [OPTION...] [MODE...]
 
 Modes, up to gap by default:
-    jobs          what applications do, through the Go and Python clients: 6 minutes
+    jobs          what applications do, through the Go and Python clients: about 15 minutes
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
     compare       CPU time of a plain put, next to that of another callsignd (--other)
@@ -79,13 +79,17 @@ PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",)}
 LENGTHS = {"jobs": (3, 2), "compare": (30, 1), "erlang": (3, 0.5)}
 
 
+def duration(text):
+    return int(text) if text.isdigit() else float(text)
+
+
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("modes", nargs="*", metavar="MODE", choices=[*MODES, *PROGRAMS, []])
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--runs", type=int)
-    parser.add_argument("--seconds", type=int)
+    parser.add_argument("--seconds", type=duration, help="of a run; jobs also takes fractions")
     parser.add_argument("--names", default="10000,100000,1000000",
                         help="of growth, with commas between")
     parser.add_argument("--minutes", type=float, default=10, help="of soak")
@@ -100,12 +104,14 @@ def arguments():
     options = parser.parse_args()
     options.modes = options.modes or list(BY_DEFAULT)
     options.crowd_seconds = options.seconds
+    if isinstance(options.seconds, float) and options.modes != ["jobs"]:
+        parser.error("--seconds must be a whole number, except for jobs")
     if "compare" in options.modes and not (options.other and options.other.is_file()):
         parser.error("compare needs --other with the path of a callsignd")
     if "jobs" in options.modes and not jobs.chosen_tables(options):
         parser.error("jobs has no such rows for these systems and this language")
     if options.publish and jobs.is_partial(options):
-        parser.error("--publish needs all rows and systems of jobs")
+        parser.error("--publish needs all rows, columns and systems of jobs")
     options.names = [int(n) for n in options.names.split(",")]
     return options
 

@@ -182,6 +182,12 @@ class System:
     def leads(self, member):
         raise NotImplementedError
 
+    def is_ready(self, member):
+        raise NotImplementedError
+
+    def wait_ready(self, member):
+        eventually(f"a member of {self.name} is ready", lambda: self.is_ready(member), 120)
+
     def leader(self, timeout=60):
         """The member that leads."""
         def look():

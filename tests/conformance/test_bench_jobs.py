@@ -52,10 +52,34 @@ def test_every_job_has_a_figure(folder, language):
     results = json.loads((folder / "results" / "jobs.json").read_text())
     rows = set(jobs.ROWS) - {"scale", *(jobs.ONLY_GO if language == "python" else ())}
     assert set(results[language]) == rows
-    for row, by_system in results[language].items():
-        (run,) = by_system["callsign"]["runs"]
-        assert run["seconds" if row in jobs.NOT_RATES else "rate"] > 0
+    for row, columns in results[language].items():
+        assert list(columns) == ["all", "leader"]
+        for by_system in columns.values():
+            (run,) = by_system["callsign"]["runs"]
+            assert run["seconds" if row in jobs.NOT_RATES else "rate"] > 0
     assert list(results.get("scale", [])) == (["20", "200"] if language == "go" else [])
+
+
+def test_leader_has_each_position_among_the_endpoints(folder, monkeypatch):
+    lists = []
+    started = jobs_run.started
+
+    def record(line, *rest):
+        lists.append(line[line.index("--endpoint") + 1].split(","))
+        return started(line, *rest)
+
+    monkeypatch.setattr(jobs_run, "started", record)
+    chosen = options(folder, "--through", "all,leader,follower")
+    chosen.runs = 3
+    with jobs_systems.Callsign(folder) as system:
+        leader = system.leader()
+        # An election on a busy machine must not change what is expected.
+        monkeypatch.setattr(system, "leader", lambda: leader)
+        jobs.measure_row(chosen, [system], jobs.Job("go", "one-put", 0.01, 0))
+        follower = system.follower()
+    assert [set(urls) for urls in lists[:3]] == [{member.url for member in system.members}] * 3
+    assert [urls.index(leader.url) for urls in lists[:3]] == [1, 2, 0]
+    assert lists[3:] == [[leader.url]] * 3 + [[follower.url]] * 3
 
 
 def test_lock_that_is_removed_counts_as_lost(folder, monkeypatch):
@@ -102,5 +126,16 @@ def test_ratio_of_medians_is_above_one_if_callsign_is_better():
         "takeover": {"callsign": series({"seconds": 0.1}), "etcd": series({"seconds": 0.4})},
         "handover": {"callsign": series({"seconds": 0.1}), "etcd": series(failure="too slow")},
     }
-    assert [row[1:] for row in jobs.job_rows("go", 1000, measured)] == [
+    rows = {row: {"all": by_system} for row, by_system in measured.items()}
+    assert [row[1:] for row in jobs.job_rows("go", 1000, rows)] == [
         ["300", "100", "3.00"], ["100", "400", "4.00"], ["100", "failed", ""]]
+
+
+def test_leader_alone_has_columns_of_its_own():
+    columns = {
+        "all": {"callsign": series({"seconds": 0.002}), "etcd": series({"seconds": 0.003})},
+        "leader": {"callsign": series({"seconds": 0.001}), "etcd": series({"seconds": 0.004})},
+    }
+    head, _, row = jobs.jobs_table("go", 1000, {"watcher": columns}).splitlines()
+    assert head == "| Go | callsign | etcd | ratio | leader alone: callsign | etcd | ratio |"
+    assert row == "| from a write to 1 watcher, ms | 2 | 3 | 1.50 | 1 | 4 | 4.00 |"

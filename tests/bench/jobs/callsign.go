@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"strings"
-	"time"
 
 	"callsign.example/callsign"
 )
@@ -15,57 +14,65 @@ type callsignProgram struct {
 
 type callsignLock struct{ *callsign.Lock }
 
-func startCallsign() (program, error) {
+func connectCallsign() (program, error) {
 	client, err := callsign.New(callsign.Config{
 		Endpoints: strings.Split(*endpoint, ","), CAFile: *caFile, Token: *token,
-		Timeout: time.Minute,
 	})
 	if err != nil {
 		return nil, err
 	}
-	session, err := client.NewSession(ctx, callsign.SessionOptions{TTL: ttl})
-	return callsignProgram{client, session}, err
+	return &callsignProgram{client: client}, nil
 }
 
-func (p callsignProgram) put(name string, value int) error {
+func (p *callsignProgram) openSession() (err error) {
+	p.session, err = p.client.NewSession(ctx, callsign.SessionOptions{TTL: ttl})
+	return err
+}
+
+func (p *callsignProgram) put(name string, value int) error {
 	_, err := p.client.Put(ctx, name, 1, uint64(value))
 	return err
 }
 
-func (p callsignProgram) get(name string) error {
+func (p *callsignProgram) get(name string) error {
 	_, err := p.client.Get(ctx, name)
 	return err
 }
 
-func (p callsignProgram) read(key string) ([]byte, error) {
+func (p *callsignProgram) read(key string) ([]byte, error) {
 	value, err := p.client.GetValue(ctx, key)
 	return value.Data, err
 }
 
-func (p callsignProgram) register(name string) error {
+func (p *callsignProgram) register(name string) error {
 	_, err := p.session.Put(ctx, name, 1, callsign.IfAbsent())
 	return err
 }
 
-func (p callsignProgram) lock(name string) (lock, error) {
+func (p *callsignProgram) lock(name string) (lock, error) {
 	held, err := p.session.Lock(ctx, name)
 	return callsignLock{held}, err
 }
 
-func (p callsignProgram) count(prefix string) (int, error) {
+func (p *callsignProgram) count(prefix string) (int, error) {
 	entries, err := p.client.List(ctx, prefix)
 	return len(entries), err
 }
 
 // Close alone would leave the locks to expire, because their work might still run.
-func (p callsignProgram) stop(locks []lock) error {
+func (p *callsignProgram) stop(locks []lock) error {
 	releaseAll(locks)
 	return p.session.Close()
 }
 
-func (p callsignProgram) watch(ctx context.Context, prefix string, report func(int64)) {
+func (p *callsignProgram) watch(
+	ctx context.Context, prefix string, established func(), report func(int64),
+) {
 	err := p.client.Watch(ctx, prefix, func(event callsign.Event) {
-		if event.Kind == callsign.EventPut {
+		switch event.Kind {
+		case callsign.EventSynced:
+			established()
+		case callsign.EventPut:
 			report(int64(event.Entry.ProcessID))
 		}
 	})
@@ -74,8 +81,10 @@ func (p callsignProgram) watch(ctx context.Context, prefix string, report func(i
 	}
 }
 
-func (p callsignProgram) close() {
-	p.session.Close()
+func (p *callsignProgram) close() {
+	if p.session != nil {
+		p.session.Close()
+	}
 	p.client.Close()
 }
 

@@ -27,9 +27,9 @@ type etcdLock struct {
 	session *concurrency.Session
 }
 
-func init() { systems["etcd"] = startEtcd }
+func init() { systems["etcd"] = connectEtcd }
 
-func startEtcd() (program, error) {
+func connectEtcd() (program, error) {
 	files := transport.TLSInfo{TrustedCAFile: *caFile, CertFile: *certFile, KeyFile: *keyFile}
 	secured, err := files.ClientConfig()
 	if err != nil {
@@ -43,12 +43,12 @@ func startEtcd() (program, error) {
 	if err != nil {
 		return nil, err
 	}
-	session, err := concurrency.NewSession(client, concurrency.WithTTL(int(ttl.Seconds())))
-	if err != nil {
-		client.Close()
-		return nil, err
-	}
-	return etcdProgram{client, session}, nil
+	return &etcdProgram{client: client}, nil
+}
+
+func (p *etcdProgram) openSession() (err error) {
+	p.session, err = concurrency.NewSession(p.client, concurrency.WithTTL(int(ttl.Seconds())))
+	return err
 }
 
 // patiently retries while etcd refuses requests because thousands are not yet applied.
@@ -62,12 +62,12 @@ func patiently(request func() error) error {
 	}
 }
 
-func (p etcdProgram) put(name string, value int) error {
+func (p *etcdProgram) put(name string, value int) error {
 	_, err := p.client.Put(ctx, name, strconv.Itoa(value))
 	return err
 }
 
-func (p etcdProgram) get(name string) error {
+func (p *etcdProgram) get(name string) error {
 	response, err := p.client.Get(ctx, name)
 	if err == nil && response.Count != 1 {
 		return fmt.Errorf("%s does not exist", name)
@@ -75,7 +75,7 @@ func (p etcdProgram) get(name string) error {
 	return err
 }
 
-func (p etcdProgram) read(key string) ([]byte, error) {
+func (p *etcdProgram) read(key string) ([]byte, error) {
 	response, err := p.client.Get(ctx, key)
 	if err != nil || response.Count != 1 {
 		return nil, err
@@ -83,7 +83,7 @@ func (p etcdProgram) read(key string) ([]byte, error) {
 	return response.Kvs[0].Value, nil
 }
 
-func (p etcdProgram) register(name string) error {
+func (p *etcdProgram) register(name string) error {
 	free := etcd.Compare(etcd.CreateRevision(name), "=", 0)
 	put := etcd.OpPut(name, "1", etcd.WithLease(p.session.Lease()))
 	response, err := p.client.Txn(ctx).If(free).Then(put).Commit()
@@ -93,13 +93,13 @@ func (p etcdProgram) register(name string) error {
 	return err
 }
 
-func (p etcdProgram) lock(name string) (lock, error) {
+func (p *etcdProgram) lock(name string) (lock, error) {
 	mutex := concurrency.NewMutex(p.session, name)
 	err := patiently(func() error { return mutex.Lock(ctx) })
 	return etcdLock{mutex, p.session}, err
 }
 
-func (p etcdProgram) count(prefix string) (int, error) {
+func (p *etcdProgram) count(prefix string) (int, error) {
 	response, err := p.client.Get(ctx, prefix, etcd.WithPrefix(), etcd.WithCountOnly())
 	if err != nil {
 		return 0, err
@@ -108,17 +108,22 @@ func (p etcdProgram) count(prefix string) (int, error) {
 }
 
 // Close revokes the lease, which releases all locks with one commit.
-func (p etcdProgram) stop([]lock) error { return p.session.Close() }
+func (p *etcdProgram) stop([]lock) error { return p.session.Close() }
 
-func (p etcdProgram) watch(ctx context.Context, prefix string, report func(int64)) {
-	for response := range p.client.Watch(ctx, prefix, etcd.WithPrefix()) {
+func (p *etcdProgram) watch(
+	ctx context.Context, prefix string, established func(), report func(int64),
+) {
+	for response := range p.client.Watch(ctx, prefix, etcd.WithPrefix(), etcd.WithCreatedNotify()) {
+		if response.Created {
+			established()
+		}
 		for _, event := range response.Events {
 			report(must(strconv.ParseInt(string(event.Kv.Value), 10, 64)))
 		}
 	}
 }
 
-func (p etcdProgram) close() { p.client.Close() }
+func (p *etcdProgram) close() { p.client.Close() }
 
 func (l etcdLock) lost() bool { return l.session.Ctx().Err() != nil }
 

@@ -24,7 +24,7 @@ type member struct {
 const watched = "/config/"
 
 func startMember(number int) (m member, err error) {
-	m.program, err = systems[flag.Arg(0)]()
+	m.program, err = start()
 	if err != nil {
 		return m, err
 	}
@@ -38,7 +38,7 @@ func startMember(number int) (m member, err error) {
 	}
 	watching, stopWatch := context.WithCancel(ctx)
 	m.seen, m.stopWatch = new(atomic.Int64), stopWatch
-	go m.watch(watching, watched, m.seen.Store)
+	go m.watch(watching, watched, func() {}, m.seen.Store)
 	return m, nil
 }
 
@@ -47,7 +47,7 @@ func startMember(number int) (m member, err error) {
 //	start VALUE  replaces the programs that have lost their lock, and starts the missing ones
 //	put VALUE    changes the watched name
 //	count VALUE  does nothing; "current" counts the watches that have seen the value
-func runFleet(func() program) figures {
+func runFleet() figures {
 	var members []member
 	started := 0
 	for {

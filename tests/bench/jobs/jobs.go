@@ -14,22 +14,27 @@ const (
 	goroutines = 64   // of the jobs with names
 	names      = 1000 // that puts and gets use
 	rivals     = 16   // programs that compete for one lock
+	watchers   = 100  // programs that watch one name
 )
 
-// ../jobs_client.py has the same jobs, except for the last four.
-var jobs = map[string]func(start func() program) figures{
-	"one-put":   func(start func() program) figures { return puts(start(), 1) },
-	"put":       func(start func() program) figures { return puts(start(), goroutines) },
-	"get":       gets,
-	"register":  registrations,
-	"lock":      func(start func() program) figures { return lockCycles(start, 1) },
-	"contended": func(start func() program) figures { return lockCycles(start, rivals) },
-	"shards":    holdShards,
-	"takeover":  func(start func() program) figures { return takeOver(start, stop) },
-	"handover":  func(start func() program) figures { return takeOver(start, releaseEach) },
-	"write":     guardedWrites,
-	"read":      reads,
-	"fleet":     runFleet,
+// ../jobs_client.py has the same jobs, up to "takeover".
+var jobs = map[string]func() figures{
+	"one-put":      func() figures { return puts(1, 1) },
+	"put":          func() figures { return puts(1, goroutines) },
+	"get":          func() figures { return gets(1) },
+	"register":     registrations,
+	"lock":         func() figures { return lockCycles(1) },
+	"contended":    func() figures { return lockCycles(rivals) },
+	"shards":       holdShards,
+	"takeover":     func() figures { return takeOver(stop) },
+	"handover":     func() figures { return takeOver(releaseEach) },
+	"write":        guardedWrites,
+	"read":         reads,
+	"programs-put": func() figures { return puts(goroutines, goroutines) },
+	"programs-get": func() figures { return gets(goroutines) },
+	"watcher":      oneWatcher,
+	"watchers":     manyWatchers,
+	"fleet":        runFleet,
 }
 
 func name(number int) string {
@@ -53,20 +58,39 @@ func rate(workers int, step func(worker, number int)) figures {
 	return figures{"rate": repeat(time.Duration(*seconds * float64(time.Second)))}
 }
 
-func puts(p program, workers int) figures {
-	defer stop(p, nil)
-	return rate(workers, func(_, number int) { check(p.put(name(number%names), number)) })
+func startAll(count int) []program {
+	programs := make([]program, count)
+	for i := range programs {
+		programs[i] = must(start())
+	}
+	return programs
 }
 
-func gets(start func() program) figures {
-	p := start()
-	defer stop(p, nil)
+func stopAll(programs []program) {
+	parallel(len(programs), func(i int) { stop(programs[i], nil) })
+}
+
+// puts divides the workers among count programs.
+func puts(count, workers int) figures {
+	programs := startAll(count)
+	defer stopAll(programs)
+	return rate(workers, func(worker, number int) {
+		check(programs[worker%count].put(name(number%names), number))
+	})
+}
+
+// gets divides the goroutines among count programs.
+func gets(count int) figures {
+	programs := startAll(count)
+	defer stopAll(programs)
 	parallel(goroutines, func(worker int) {
 		for number := worker; number < names; number += goroutines {
-			check(p.put(name(number), number))
+			check(programs[worker%count].put(name(number), number))
 		}
 	})
-	return rate(goroutines, func(_, number int) { check(p.get(name(number % names))) })
+	return rate(goroutines, func(worker, number int) {
+		check(programs[worker%count].get(name(number % names)))
+	})
 }
 
 var checkpoint = bytes.Repeat([]byte("0123456789abcdef"), 64)
@@ -76,15 +100,15 @@ func valueKey(number int) string {
 	return "/values/" + strconv.Itoa(number%names)
 }
 
-func guardedWrites(start func() program) figures {
-	p := start()
+func guardedWrites() figures {
+	p := must(start())
 	held := must(p.lock(name(0)))
 	defer stop(p, []lock{held})
 	return rate(goroutines, func(_, number int) { check(held.write(valueKey(number), checkpoint)) })
 }
 
-func reads(start func() program) figures {
-	p := start()
+func reads() figures {
+	p := must(start())
 	held := must(p.lock(name(0)))
 	defer stop(p, []lock{held})
 	parallel(goroutines, func(worker int) {
@@ -99,19 +123,16 @@ func reads(start func() program) figures {
 	})
 }
 
-func registrations(start func() program) figures {
-	p := start()
+func registrations() figures {
+	p := must(start())
 	defer stop(p, nil)
 	return rate(goroutines, func(_, number int) { check(p.register(name(number))) })
 }
 
 // lockCycles lets count programs lock and unlock one name.
-func lockCycles(start func() program, count int) figures {
-	programs := make([]program, count)
-	for i := range programs {
-		programs[i] = start()
-		defer stop(programs[i], nil)
-	}
+func lockCycles(count int) figures {
+	programs := startAll(count)
+	defer stopAll(programs)
 	var holders atomic.Int32
 	return rate(count, func(worker, _ int) {
 		held := must(programs[worker].lock(name(0)))
@@ -131,8 +152,8 @@ func takeShards(p program) []lock {
 	return locks
 }
 
-func holdShards(start func() program) figures {
-	p := start()
+func holdShards() figures {
+	p := must(start())
 	idleMB := peakMB()
 	began := time.Now()
 	locks := takeShards(p)
@@ -168,8 +189,9 @@ func releaseEach(p program, locks []lock) {
 }
 
 // takeOver measures from the moment at which a holder begins to leave until a standby has all shards.
-func takeOver(start func() program, leave func(program, []lock)) figures {
-	holder, standby := start(), start()
+func takeOver(leave func(program, []lock)) figures {
+	holder := must(start())
+	standby := must(start())
 	locks := takeShards(holder)
 
 	var taken []lock

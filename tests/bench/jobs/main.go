@@ -28,7 +28,7 @@ var (
 	certFile = flag.String("cert", "", "for etcd: the client's certificate")
 	keyFile  = flag.String("key", "", "for etcd: the client's key")
 	prefix   = flag.String("prefix", "job", "of all names; a new one for each run")
-	seconds  = flag.Float64("seconds", 2, "how long a rate is measured")
+	seconds  = flag.Float64("seconds", 2, "how long a rate or a delay is measured")
 	shards   = flag.Int("shards", 1000, "the number of locks")
 	profile  = flag.String("profile", "", "a file for the CPU profile of this program")
 )
@@ -41,6 +41,8 @@ var ctx = context.Background()
 
 // A program is one instance of an application: it has its own client, and its own session.
 type program interface {
+	// openSession must precede register, lock and stop.
+	openSession() error
 	put(name string, value int) error
 	get(name string) error
 	read(key string) ([]byte, error)
@@ -51,8 +53,9 @@ type program interface {
 	count(prefix string) (int, error)
 	// stop gives up the locks and the session, in the fastest way that the system has.
 	stop(locks []lock) error
-	// watch reports each value that is put under prefix, until ctx ends.
-	watch(ctx context.Context, prefix string, report func(value int64))
+	// watch reports each value that is put under prefix, until ctx ends. It calls established,
+	// at least once, when it can miss no later value.
+	watch(ctx context.Context, prefix string, established func(), report func(value int64))
 	// close ends the client, whatever has become of its session.
 	close()
 }
@@ -65,8 +68,24 @@ type lock interface {
 	release() error
 }
 
-// systems has the function that starts a program, for each system.
-var systems = map[string]func() (program, error){"callsign": startCallsign}
+// systems has the function that creates a program without a session, for each system.
+var systems = map[string]func() (program, error){"callsign": connectCallsign}
+
+// connect is that of the measured system.
+var connect func() (program, error)
+
+// start creates a program with a session.
+func start() (program, error) {
+	p, err := connect()
+	if err != nil {
+		return nil, err
+	}
+	if err := p.openSession(); err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
 
 type figures map[string]float64
 
@@ -118,14 +137,15 @@ func peakMB() float64 {
 func main() {
 	log.SetFlags(0)
 	flag.Parse()
-	start, job := systems[flag.Arg(0)], jobs[flag.Arg(1)]
-	if start == nil || job == nil {
+	connect = systems[flag.Arg(0)]
+	job := jobs[flag.Arg(1)]
+	if connect == nil || job == nil {
 		log.Fatal("usage: jobs [OPTION...] SYSTEM JOB; etcd needs the build tag etcd")
 	}
 	if *profile != "" {
 		check(pprof.StartCPUProfile(must(os.Create(*profile))))
 		defer pprof.StopCPUProfile()
 	}
-	result := job(func() program { return must(start()) })
+	result := job()
 	check(json.NewEncoder(os.Stdout).Encode(result))
 }
