@@ -73,58 +73,62 @@ static bool has_origins(const struct json_doc *doc, unsigned list)
     return false;
 }
 
-static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list)
-{
-    /* Only a terminal gets extra columns, because scripts rely on the number of columns. */
-    const bool wide = r->form == PRINT_TABLE && has_origins(doc, list);
-    const char *const headings[] = {"TIME",    "REVISION", "EVENT", "NODE",
-                                    "PROCESS", "CAUSE",    "BY",    wide ? "HOST" : NULL,
-                                    "PID",     NULL};
-    static struct print_table t;
+/* A column of the table, and the member of a change that it shows. */
+struct history_column {
+    const char *heading;
+    const char *member;
+    void (*set)(struct print_table *t, unsigned column, const struct json_doc *doc, unsigned object,
+                const char *name);
+};
 
-    print_table_begin(&t, headings);
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
-         i = json_doc_after(doc, list, i)) {
-        set_text(&t, 0, doc, i, "time");
-        set_number(&t, 1, doc, i, "revision");
-        set_text(&t, 2, doc, i, "event");
-        set_number(&t, 3, doc, i, "node_id");
-        set_number(&t, 4, doc, i, "process_id");
-        set_text(&t, 5, doc, i, "cause");
-        set_text(&t, 6, doc, i, "by");
-        if (wide) {
-            set_text(&t, 7, doc, i, "host");
-            set_text(&t, 8, doc, i, "pid");
-        }
-        print_table_row(&t);
-    }
-    if (r->form == PRINT_TABLE && json_doc_first(doc, list) == JSON_DOC_NONE) {
-        (void)printf("no changes of this name\n");
-    } else {
-        print_rows_of(stdout, r->form, &t);
-    }
-}
+enum { NAME_COLUMNS_N = 9, ORIGIN_COLUMNS_N = 2, VALUE_COLUMNS_N = 6 };
 
-static void print_value_changes(const struct command_state *r, const struct json_doc *doc,
-                                unsigned list)
+static const struct history_column name_columns[NAME_COLUMNS_N] = {
+    {"TIME", "time", set_text},
+    {"REVISION", "revision", set_number},
+    {"EVENT", "event", set_text},
+    {"NODE", "node_id", set_number},
+    {"PROCESS", "process_id", set_number},
+    {"CAUSE", "cause", set_text},
+    {"BY", "by", set_text},
+    {"HOST", "host", set_text},
+    {"PID", "pid", set_text},
+};
+
+static const struct history_column value_columns[VALUE_COLUMNS_N] = {
+    {"TIME", "time", set_text},   {"REVISION", "revision", set_number},
+    {"EVENT", "event", set_text}, {"SIZE", "size", set_number},
+    {"CAUSE", "cause", set_text}, {"BY", "by", set_text},
+};
+
+static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list,
+                          bool of_value)
 {
-    static const char *const headings[] = {"TIME",  "REVISION", "EVENT", "SIZE",
-                                           "CAUSE", "BY",       NULL};
+    const struct history_column *columns = name_columns;
+    const char *headings[NAME_COLUMNS_N + 1] = {NULL};
+    unsigned count = NAME_COLUMNS_N;
     static struct print_table t;
 
     if (r->form == PRINT_TABLE && json_doc_first(doc, list) == JSON_DOC_NONE) {
-        (void)printf("no changes of this value\n");
+        (void)printf("no changes of this %s\n", of_value ? "value" : "name");
         return;
     }
+    if (of_value) {
+        columns = value_columns;
+        count = VALUE_COLUMNS_N;
+    } else if (r->form != PRINT_TABLE || !has_origins(doc, list)) {
+        /* Only a terminal gets extra columns, because scripts rely on the number of columns. */
+        count -= ORIGIN_COLUMNS_N;
+    }
+    for (unsigned k = 0; k < count; k++) {
+        headings[k] = columns[k].heading;
+    }
     print_table_begin(&t, headings);
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
          i = json_doc_after(doc, list, i)) {
-        set_text(&t, 0, doc, i, "time");
-        set_number(&t, 1, doc, i, "revision");
-        set_text(&t, 2, doc, i, "event");
-        set_number(&t, 3, doc, i, "size");
-        set_text(&t, 4, doc, i, "cause");
-        set_text(&t, 5, doc, i, "by");
+        for (unsigned k = 0; k < count; k++) {
+            columns[k].set(&t, k, doc, i, columns[k].member);
+        }
         print_table_row(&t);
     }
     print_rows_of(stdout, r->form, &t);
@@ -173,7 +177,7 @@ static void mention_value(const struct command_state *r)
         command_warn("a value with this key may have changes", aside.answer.message);
     } else if (has_changes && r->form == PRINT_TABLE) {
         (void)printf("\nthe value with this key:\n");
-        print_value_changes(r, &body.doc, list);
+        print_changes(r, &body.doc, list, true);
         print_reach(r, &body.doc);
     } else if (has_changes) {
         command_warn("a value with this key has changes", "--values shows them");
@@ -189,10 +193,10 @@ static void print_history(const struct command_state *r, const struct command_bo
     if (r->form == PRINT_JSON) {
         print_foreign_json(stdout, text_string(&body->text));
     } else if (r->o->with_values) {
-        print_value_changes(r, &body->doc, list);
+        print_changes(r, &body->doc, list, true);
         print_reach(r, &body->doc);
     } else {
-        print_changes(r, &body->doc, list);
+        print_changes(r, &body->doc, list, false);
         print_reach(r, &body->doc);
         command_holder_explain(r, NULL);
     }
