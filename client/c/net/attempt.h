@@ -29,6 +29,7 @@ enum { CHANNEL_STATUS_LIMITED = 429 }; /* a gateway limits the requests; nothing
 #define CHANNEL_SOURCE_FAILED SIZE_MAX
 
 struct credentials;
+struct host;
 
 /* Shared by all channels of a client. Strings may be NULL. */
 struct channel_config {
@@ -40,6 +41,8 @@ struct channel_config {
     char *key_file;
     bool insecure_token;             /* the token may be sent over http to other machines */
     struct credentials *credentials; /* tracks changes of the files; needed with `token_file` */
+    /* Resolvers that the channels share, or NULL. For other endpoints, each has its own. */
+    struct host *hosts;
     /* Called before each TLS connection, by any thread, to update `ca_file`; may be NULL. */
     void (*update_ca)(const char *path);
 };
@@ -107,6 +110,7 @@ struct channel_answer {
     char date[CHANNEL_DATE_MAX]; /* Date, "" if there is none */
     bool denied;                 /* this replica does not accept the token; others may */
     bool unauthorized;           /* `denied`, because the token is not valid at all */
+    bool leaderless;             /* the replica knows no leader, and may be cut off */
     bool resent;                 /* a copy on a connection that broke may have had an effect */
     bool pings;                  /* Callsign-Ping: the replica promises pings */
     bool unwanted;               /* the sink ended the transfer */

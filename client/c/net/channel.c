@@ -9,9 +9,9 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/resolver.h"
 #include "client/c/net/connection.h"
 #include "client/c/net/credentials.h"
-#include "client/c/net/host.h"
 #include "client/c/net/roundtrip.h"
 
 enum {
@@ -114,11 +114,10 @@ void channel_steer(struct channel *ch, const struct channel *other, enum channel
     }
 }
 
-void channel_take_connection(struct channel *ch, struct channel *from, const char *endpoint)
+void channel_take_connection(struct channel *ch, struct channel *from)
 {
     struct connection *old = ch->connection;
     struct connection *taken = from->connection;
-    struct host *known = old->hosts;
     const struct text_buf common = ch->common;
 
     ch->connection = taken;
@@ -126,11 +125,9 @@ void channel_take_connection(struct channel *ch, struct channel *from, const cha
     ch->common = from->common;
     from->common = common;
     memcpy(ch->token, from->token, sizeof(ch->token));
-    /* The channel keeps its resolvers, whose addresses outlast an outage of the name servers. */
-    old->hosts = taken->hosts;
-    taken->hosts = known;
-    taken->host = host_find(&taken->hosts, endpoint);
-    channel_steer(ch, ch, CHANNEL_SAME_ADDRESS);
+    if (taken->host != NULL) {
+        resolver_prefer(taken->host, &taken->to);
+    }
     connection_resume(taken);
 }
 
@@ -306,6 +303,7 @@ static void read_answer(struct channel_answer *a)
         (void)json_doc_string(&a->doc, 0, "code", a->code, sizeof(a->code));
         (void)json_doc_u64(&a->doc, 0, "leader", &a->leader);
     }
+    a->leaderless = strcmp(a->code, "no_leader") == 0;
     a->unauthorized = strcmp(a->code, "unauthorized") == 0;
     a->denied = a->unauthorized || strcmp(a->code, "forbidden") == 0;
     if (a->status == CHANNEL_STATUS_LIMITED && a->code[0] == '\0') {
@@ -499,6 +497,9 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     if (attempt != CHANNEL_ANSWERED || ch->answer.denied) {
         connection_avoid(ch->connection);
     }
+    if (ch->answer.leaderless) {
+        connection_close(ch->connection); /* a load balancer then chooses a replica again */
+    }
     return attempt;
 }
 
@@ -509,7 +510,7 @@ unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t ti
 
 unsigned channel_known_addresses(struct channel *ch, const char *endpoint)
 {
-    struct resolver *host = host_find(&ch->connection->hosts, endpoint);
+    struct resolver *host = connection_resolver(ch->connection, endpoint);
     unsigned count;
 
     if (host == NULL) {

@@ -50,9 +50,9 @@ enum channel_course { CHANNEL_SAME_ADDRESS, CHANNEL_ELSEWHERE };
  * address that `other` has used, or with the one after it. */
 void channel_steer(struct channel *ch, const struct channel *other, enum channel_course course);
 
-/* Moves the connection to `endpoint` from `from`, which can only be freed afterwards. No other
- * thread may interrupt either channel meanwhile. */
-void channel_take_connection(struct channel *ch, struct channel *from, const char *endpoint);
+/* Moves the connection from `from`, which can only be freed afterwards, and prefers its address. No
+ * other thread may interrupt either channel meanwhile. */
+void channel_take_connection(struct channel *ch, struct channel *from);
 /* Whether the channel has a connection or an unfinished handshake with the endpoint. */
 bool channel_is_at(const struct channel *ch, const char *endpoint);
 /* When the last attempt began. */

@@ -27,7 +27,7 @@ enum {
     TLS_CONNECT_TIMEOUT_MS = 3000, /* a busy server may need seconds for the handshake */
     HANDSHAKE_ATTEMPTS_N = 3,      /* if an alarm tries other connections meanwhile */
     HANDSHAKE_AGE_MAX_MS = 30000,  /* including the pauses between attempts */
-    PATIENCE_MS = 300,             /* wait for a name server if older addresses are known */
+    PATIENCE_MS = 300,             /* wait for a name server if the known addresses have failed */
     STEP_MS = 100,                 /* interval of checks for an interrupt while connecting */
     /* Firewalls and load balancers may silently drop a connection that is idle for longer. */
     REST_MAX_MS = 118000,
@@ -477,9 +477,19 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
     return code;
 }
 
-/* Looks a name up. While no name server answers, the addresses from earlier are used after a
- * moment. Returns the number of known addresses. */
-static unsigned resolve(struct connection *c, struct resolver *host, uint64_t timeout_ms)
+struct resolver *connection_resolver(struct connection *c, const char *endpoint)
+{
+    struct resolver *shared = host_get(c->config->hosts, endpoint);
+
+    if (shared != NULL) {
+        return shared;
+    }
+    return host_find(&c->hosts, endpoint);
+}
+
+/* Waits for the running lookup, but only for a moment if there are addresses from earlier. Returns
+ * the number of known addresses. */
+static unsigned await_lookup(struct connection *c, struct resolver *host, uint64_t timeout_ms)
 {
     uint64_t now_ms = clock_now_ms();
     uint64_t until_ms = now_ms + timeout_ms;
@@ -487,7 +497,6 @@ static unsigned resolve(struct connection *c, struct resolver *host, uint64_t ti
     if (resolver_count(host) > 0) {
         until_ms = now_ms + MIN(timeout_ms, PATIENCE_MS);
     }
-    resolver_ask(host);
     while (!resolver_wait(host, MIN(until_ms - now_ms, STEP_MS)) && !is_interrupted(c)) {
         now_ms = clock_now_ms();
         if (now_ms >= until_ms) {
@@ -507,35 +516,90 @@ static CURLcode explain_host(struct connection *c)
     return CURLE_COULDNT_RESOLVE_HOST;
 }
 
-/* Tries the addresses of the host until one is connected. Each gets its part of the time. */
+/* The addresses for one connection. They are copies, because other threads change their order. */
+struct dial {
+    struct sockaddr_storage at[2 * RESOLVER_ADDRESSES_MAX]; /* from before and after a lookup */
+    unsigned count, tried;
+    uint64_t until_ms;
+    CURLcode code; /* the result of the last address */
+};
+
+/* Returns the index of the address, or `count` if it is missing. */
+static unsigned find_address(const struct sockaddr_storage *all, unsigned count,
+                             const struct sockaddr_storage *address)
+{
+    unsigned i = 0;
+
+    while (i < count && memcmp(&all[i], address, sizeof(*address)) != 0) {
+        i++;
+    }
+    return i;
+}
+
+/* Adds the known addresses that `d` lacks, beginning where the hint says. */
+static void add_addresses(struct connection *c, struct dial *d)
+{
+    struct sockaddr_storage known[RESOLVER_ADDRESSES_MAX];
+    unsigned count = 0;
+    unsigned first;
+
+    while (count < RESOLVER_ADDRESSES_MAX && resolver_get(c->host, count, &known[count])) {
+        count++;
+    }
+    first = find_address(known, count, &c->hint);
+    if (first < count && c->skips_hint) {
+        first++;
+    }
+    c->hint.ss_family = 0;
+    for (unsigned i = 0; i < count; i++) {
+        const struct sockaddr_storage *address = &known[(first + i) % count];
+
+        if (find_address(d->at, d->count, address) == d->count) {
+            d->at[d->count++] = *address;
+        }
+    }
+}
+
+/* Tries the known addresses that `d` has not tried. Each gets its part of the time. Returns false
+ * if all have failed. */
+static bool try_addresses(struct connection *c, const char *endpoint, struct dial *d)
+{
+    add_addresses(c, d);
+    for (; d->tried < d->count; d->tried++) {
+        const uint64_t now_ms = clock_now_ms();
+
+        if (now_ms >= d->until_ms) {
+            return false;
+        }
+        c->to = d->at[d->tried];
+        d->code = connect_once(c, endpoint, (d->until_ms - now_ms) / (d->count - d->tried) + 1);
+        if (d->code == CURLE_OK) {
+            return true;
+        }
+        resolver_avoid(c->host, &c->to);
+        if (d->code == CURLE_ABORTED_BY_CALLBACK) {
+            return false;
+        }
+    }
+    return false;
+}
+
+/* Looks the host up while it tries the known addresses. If they fail, the host may have moved. */
 static CURLcode connect_any(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
-    uint64_t until_ms = clock_now_ms() + timeout_ms;
-    unsigned count = resolve(c, c->host, timeout_ms);
-    CURLcode code = CURLE_OPERATION_TIMEDOUT;
+    struct dial d = {.until_ms = clock_now_ms() + timeout_ms, .code = CURLE_OPERATION_TIMEDOUT};
+    uint64_t now_ms;
 
-    if (count == 0) {
+    resolver_ask(c->host);
+    if (try_addresses(c, endpoint, &d) || d.code == CURLE_ABORTED_BY_CALLBACK) {
+        return d.code;
+    }
+    now_ms = clock_now_ms();
+    if (await_lookup(c, c->host, d.until_ms - MIN(now_ms, d.until_ms)) == 0) {
         return explain_host(c);
     }
-    if (c->hint.ss_family != 0) {
-        resolver_prefer(c->host, &c->hint);
-        if (c->skips_hint) {
-            resolver_avoid(c->host, &c->hint);
-        }
-        c->hint.ss_family = 0;
-    }
-    for (unsigned i = 0; i < count && code != CURLE_OK && code != CURLE_ABORTED_BY_CALLBACK; i++) {
-        uint64_t now_ms = clock_now_ms();
-
-        if (now_ms >= until_ms || !resolver_get(c->host, 0, &c->to)) {
-            break;
-        }
-        code = connect_once(c, endpoint, (until_ms - now_ms) / (count - i) + 1);
-        if (code != CURLE_OK) {
-            resolver_avoid(c->host, &c->to);
-        }
-    }
-    return code;
+    (void)try_addresses(c, endpoint, &d);
+    return d.code;
 }
 
 static CURLcode connect_endpoint(struct connection *c, const char *endpoint, uint64_t timeout_ms)
@@ -569,7 +633,7 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
     c->certificate_end = 0;
     c->block_ms = 0;
     c->is_tls = strncmp(endpoint, "https:", 6) == 0;
-    c->host = host_find(&c->hosts, endpoint);
+    c->host = connection_resolver(c, endpoint);
     code = connect_endpoint(c, endpoint, timeout_ms);
     c->untrusted = is_trouble_with_tls(code);
     c->guarded = c->guarded && !c->tried;
@@ -597,7 +661,7 @@ void connection_avoid(struct connection *c)
 
 unsigned connection_addresses(struct connection *c, const char *endpoint, uint64_t timeout_ms)
 {
-    struct resolver *host = host_find(&c->hosts, endpoint);
+    struct resolver *host = connection_resolver(c, endpoint);
     unsigned count;
 
     if (host == NULL) {
@@ -605,7 +669,8 @@ unsigned connection_addresses(struct connection *c, const char *endpoint, uint64
     }
     count = resolver_count(host);
     if (count == 0) {
-        count = resolve(c, host, timeout_ms);
+        resolver_ask(host);
+        count = await_lookup(c, host, timeout_ms);
     }
     return MAX(count, 1);
 }

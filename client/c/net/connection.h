@@ -7,7 +7,8 @@
  *   2. No proxy is used.
  *   3. If the configuration has a token, there is no connection without TLS to another machine,
  *      unless it allows that. Each address is checked before anything is sent to it.
- *   4. All addresses of a host name are tried, beginning with the one that worked last.
+ *   4. All addresses of a host name are tried, beginning with the one that worked last. Known
+ *      addresses are tried without waiting for a name server.
  *   5. After connection_interrupt() nothing is sent or received, and no connection is made,
  *      until connection_resume().
  *   6. A TLS handshake that has run out of time is continued by the next connection_open().
@@ -43,7 +44,7 @@ struct connection {
     /* The alarm of the current attempt, or NULL. It is cleared when the first byte arrives. */
     struct channel_alarm *alarm;
     char *endpoint;               /* URL of the connected endpoint */
-    struct host *hosts;           /* resolvers of all endpoints used so far */
+    struct host *hosts;           /* resolvers of endpoints that `config` does not have */
     struct resolver *host;        /* resolver of the last endpoint; NULL for an IP address */
     struct sockaddr_storage to;   /* the last address that was tried, if `host` is set */
     struct sockaddr_storage hint; /* address to try first next time; unset if its family is 0 */
@@ -77,6 +78,8 @@ void connection_close(struct connection *c);
 /* The last address was connected, but is of no use now. If its host has others, closes the
  * connection, and the next one goes to another address. */
 void connection_avoid(struct connection *c);
+/* The resolver of an endpoint, as from host_find(). */
+struct resolver *connection_resolver(struct connection *c, const char *endpoint);
 /* The number of addresses of an endpoint, at least 1. Looks up a name that is not known yet, for at
  * most timeout_ms. */
 unsigned connection_addresses(struct connection *c, const char *endpoint, uint64_t timeout_ms);

@@ -366,7 +366,7 @@ bool hedge_collect(struct hedge *h, char *ret_why, struct hedge_result *ret)
     *ret = helper->flight.result;
     channel_swap_answers(h->channel, helper->flight.channel);
     if (ret->attempt == CHANNEL_ANSWERED) {
-        channel_take_connection(h->channel, helper->flight.channel, h->urls[ret->index]);
+        channel_take_connection(h->channel, helper->flight.channel);
     }
     if (strstr(ret_why, helper->why) == NULL) {
         (void)snprintf(ret_why + len, CHANNEL_WHY_MAX - len, "%s%s", len > 0 ? "; " : "",

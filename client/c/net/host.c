@@ -32,25 +32,48 @@ static struct resolver *make_resolver(const char *endpoint)
     return resolver_new(host, (uint16_t)port);
 }
 
-struct resolver *host_find(struct host **hosts, const char *endpoint)
+static const struct host *find_endpoint(const struct host *h, const char *endpoint)
 {
-    size_t size = strlen(endpoint) + 1;
-    struct host *h = *hosts;
-
     while (h != NULL && strcmp(h->endpoint, endpoint) != 0) {
         h = h->next;
     }
-    if (h == NULL) {
-        h = malloc(sizeof(*h) + size);
-        if (h == NULL) {
-            return NULL;
-        }
-        memcpy(h->endpoint, endpoint, size);
-        h->resolver = make_resolver(endpoint);
-        h->next = *hosts;
-        *hosts = h;
+    return h;
+}
+
+struct resolver *host_find(struct host **hosts, const char *endpoint)
+{
+    const struct host *known = find_endpoint(*hosts, endpoint);
+    const size_t size = strlen(endpoint) + 1;
+    struct host *h;
+
+    if (known != NULL) {
+        return known->resolver;
     }
+    h = malloc(sizeof(*h) + size);
+    if (h == NULL) {
+        return NULL;
+    }
+    memcpy(h->endpoint, endpoint, size);
+    h->resolver = make_resolver(endpoint);
+    h->next = *hosts;
+    *hosts = h;
     return h->resolver;
+}
+
+struct resolver *host_get(const struct host *hosts, const char *endpoint)
+{
+    const struct host *known = find_endpoint(hosts, endpoint);
+
+    return known != NULL ? known->resolver : NULL;
+}
+
+void host_ask_unknown(const struct host *hosts)
+{
+    for (const struct host *h = hosts; h != NULL; h = h->next) {
+        if (h->resolver != NULL && resolver_count(h->resolver) == 0) {
+            resolver_ask(h->resolver);
+        }
+    }
 }
 
 void host_free_all(struct host **hosts)

@@ -15,6 +15,7 @@
 #include "client/c/net/credentials.h"
 #include "client/c/net/hedge.h"
 #include "client/c/net/home.h"
+#include "client/c/net/host.h"
 #include "client/c/net/jitter.h"
 #include "client/c/net/loopback.h"
 #include "client/c/net/sequence.h"
@@ -36,6 +37,7 @@ enum {
     IDLE_KEPT_N = 2,             /* one for sessions, and one for other requests */
     IDLE_MAX_MS = 5000,          /* for the others */
     MEASURED_N = 8,              /* ordinary responses that measure the distance of an endpoint */
+    OVERDUE_MS = 1000,           /* the poll of a waiter may be this late */
     KEY_BYTES = 16,
     TARGET_BYTES_MAX = 16 << 10, /* a name takes 3 KiB */
 };
@@ -51,6 +53,7 @@ struct transport {
     _Atomic(uint64_t) round_trips_ms; /* SMOOTHING times the average; 0: not known */
     _Atomic(uint64_t) slowest_ms;     /* the slowest recent response; each later one halves it */
     atomic_uint measured[TRANSPORT_ENDPOINTS_MAX]; /* up to MEASURED_N */
+    atomic_bool has_session;
     size_t count;
     atomic_size_t current; /* the endpoint to begin with */
     pthread_mutex_t lock;  /* protects the home, the sequence and the idle channels */
@@ -108,6 +111,7 @@ static bool add_endpoint(struct transport *t, const char *endpoint, char *ret_wh
         return false;
     }
     t->urls[t->count++] = url;
+    (void)host_find(&t->config.hosts, url);
     /* The addresses of host names are checked when the connection is made. */
     if (attempt_guards_token(&t->config, url) && loopback_judge_url(url) == LOOPBACK_NO) {
         channel_explain(ret_why, url, CHANNEL_GUARDED, 0);
@@ -135,6 +139,7 @@ static bool add_endpoints(struct transport *t, const char *const *endpoints, siz
 static void free_config(struct channel_config *config)
 {
     credentials_free(config->credentials);
+    host_free_all(&config->hosts);
     free(config->token);
     free(config->token_file);
     free(config->ca_file);
@@ -267,8 +272,8 @@ static struct channel *take_idle(struct transport *t, const char *url)
     return NULL;
 }
 
-/* After a silence, the other connections to the endpoint are probably dead too, unless they were
- * used meanwhile. */
+/* After a silence or "no_leader", the other connections to the endpoint are probably useless too,
+ * unless they were used meanwhile. */
 static void distrust_idle(struct transport *t, const char *url, uint64_t since_ms)
 {
     (void)pthread_mutex_lock(&t->lock);
@@ -423,6 +428,12 @@ static uint64_t plan_attempt(struct attempts *j, const char *url, size_t endpoin
     }
     hold = MIN(j->hold_ms, left_ms);
     share = hold + (left_ms - hold) / parts;
+    if (j->wanted->session.has_waiter && hold != 0) {
+        const uint64_t slow_ms = atomic_load(&j->transport->slowest_ms);
+        const uint64_t late_ms = MAX(OVERDUE_MS, 2 * slow_ms);
+
+        share = MIN(share, hold + late_ms);
+    }
     share = MAX(share, ATTEMPT_MIN_MS);
     share = MIN(share, left_ms);
     share = MAX(share, 1);
@@ -556,7 +567,7 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
         j->result->outcome = TRANSPORT_ANSWERED;
         return ROUND_OVER;
     }
-    if (was_silent && !cancel_is_set(j->wanted->cancel)) {
+    if ((was_silent || a->leaderless) && !cancel_is_set(j->wanted->cancel)) {
         distrust_idle(t, t->urls[r->index], r->begun_ms);
     }
     if (a->unwanted || (attempt == CHANNEL_LOST && j->wanted->kind == TRANSPORT_ONCE)) {
@@ -801,6 +812,10 @@ static void send_ordered(struct transport *t, struct channel *ch,
 void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
                   struct transport_result *ret_result)
 {
+    /* A session needs the other endpoints after a fault, which may also hit a name server. */
+    if (request->session.ttl_ms != 0 && !atomic_exchange(&t->has_session, true)) {
+        host_ask_unknown(t->config.hosts);
+    }
     if (request->is_ordered) {
         send_ordered(t, ch, request, ret_result);
     } else {

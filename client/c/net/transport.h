@@ -75,6 +75,7 @@ enum transport_outcome {
 struct transport_session {
     uint32_t ttl_ms;
     uint64_t renewed_ms; /* only for a heartbeat: when the last successful one was sent */
+    bool has_waiter;     /* only for a poll: it leaves a silent replica early */
 };
 
 struct transport_request {

@@ -215,6 +215,65 @@ static void asks_all_addresses_of_a_name(void **state)
     scripted_server_stop(two.second);
 }
 
+/* The request has another channel, as in another thread. */
+static void rig_renew(struct rig *r)
+{
+    channel_free(r->channel);
+    r->channel = transport_new_channel(r->transport);
+    assert_non_null(r->channel);
+    r->answer = channel_answer(r->channel);
+}
+
+/* A request that is sent once would be lost at the silent address. */
+static void a_new_channel_knows_the_addresses_and_the_silent_one(void **state)
+{
+    struct two_addresses two;
+    struct rig r;
+
+    (void)state;
+    two_open(&two, ok);
+    rig_open(&r, two.url, NULL, TIMEOUT_MS);
+    assert_int_equal(rig_do(&r, &read_request, TRANSPORT_READ), TRANSPORT_ANSWERED);
+    fakedns_set("two.example", NULL);
+    rig_renew(&r);
+    assert_int_equal(rig_do(&r, &write_request, TRANSPORT_ONCE), TRANSPORT_ANSWERED);
+    fakedns_set("two.example", "none");
+    rig_close(&r);
+    (void)close(two.first);
+    scripted_server_stop(two.second);
+}
+
+static void follows_a_host_that_has_moved(void **state)
+{
+    struct two_addresses two;
+    struct rig r;
+
+    (void)state;
+    two_open(&two, ok);
+    (void)close(two.first);
+    fakedns_set("two.example", "127.0.0.2");
+    rig_open(&r, two.url, NULL, TIMEOUT_MS);
+    assert_int_equal(rig_do(&r, &read_request, TRANSPORT_READ), TRANSPORT_NOTHING_DONE);
+    fakedns_set("two.example", "127.0.0.1");
+    assert_int_equal(rig_do(&r, &read_request, TRANSPORT_READ), TRANSPORT_ANSWERED);
+    rig_close(&r);
+    scripted_server_stop(two.second);
+}
+
+static void leaves_the_connection_of_a_replica_without_a_leader(void **state)
+{
+    const struct step steps[] = {{STEP_KEEP, no_leader[0].text}, ok[0]};
+    struct scripted_server *s = scripted_server_start(steps, 2);
+    struct rig r;
+
+    (void)state;
+    rig_open(&r, scripted_server_url(s), NULL, TIMEOUT_MS);
+    assert_int_equal(rig_do(&r, &write_request, TRANSPORT_IDEMPOTENT), TRANSPORT_ANSWERED);
+    assert_int_equal(scripted_server_requests(s), 2);
+    rig_close(&r);
+    scripted_server_stop(s);
+}
+
 static bool take_event(void *data, const struct callsign_event *e)
 {
     atomic_store((atomic_int *)data, (int)e->kind);
@@ -786,6 +845,9 @@ int main(void)
         cmocka_unit_test(asks_all_addresses_of_a_name),
         cmocka_unit_test(a_watch_asks_all_addresses_of_a_name),
         cmocka_unit_test(repeats_a_write_under_its_key),
+        cmocka_unit_test(a_new_channel_knows_the_addresses_and_the_silent_one),
+        cmocka_unit_test(follows_a_host_that_has_moved),
+        cmocka_unit_test(leaves_the_connection_of_a_replica_without_a_leader),
         cmocka_unit_test(turns_to_the_leader),
         cmocka_unit_test(hands_out_a_body_in_pieces),
         cmocka_unit_test(ends_when_a_body_is_not_wanted),
