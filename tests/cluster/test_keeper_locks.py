@@ -15,6 +15,7 @@ import cluster as clusters
 from cluster import eventually
 from command import url, wait_renewed
 from links import Link
+from test_run_leadership import proxy
 
 NODES = itertools.count(1)
 NO_INCARNATION = {"NO_INCARNATION": "1"}
@@ -305,3 +306,18 @@ def test_local_mode_is_refused(start):
 def test_a_cluster_without_locks(released_cluster, start):
     replica = released_cluster(1).start().wait_ready()[1]
     assert start(replica).ask("lock a") == ["unavailable", "a", "upgrade_in_progress"]
+
+
+def test_only_a_waiter_has_short_polls_and_it_ends_a_silent_long_one(shared, start, name):
+    holder = start(shared[1])
+    holder.lock(name)
+    with proxy(shared[1]) as way:
+        program = start(way.url, env=NO_INCARNATION)
+        program.lock(f"{name}/own")
+        assert way.silenced.get(timeout=clusters.WAIT_S).endswith("wait=30")
+        program.tell(f"lock {name}")
+        assert way.silenced.get(timeout=clusters.WAIT_S).endswith("wait=2")
+        holder.ask(f"release {name}")
+        program.granted(name)
+        eventually("its polls are long again",
+                   lambda: way.silenced.get(timeout=clusters.WAIT_S).endswith("wait=30"))

@@ -3,6 +3,7 @@
 import contextlib
 import http.server
 import os
+import queue
 import subprocess
 import threading
 
@@ -18,11 +19,12 @@ WORK = ["--", "sh", "-c", "echo $$; exec sleep 600"]
 
 class Proxy(http.server.BaseHTTPRequestHandler):
     """Passes requests on, without their Idempotency-Key. Streams and the long poll for locks stay
-    silent. `server.drops` says which answers are lost."""
+    silent, and are put into `server.silenced`. `server.drops` says which answers are lost."""
 
     def forward(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if self.path.startswith("/api/watch") or "/locks" in self.path and "wait=" in self.path:
+            self.server.silenced.put(self.path)
             self.rfile.read(1)  # until the client leaves
             return
         conditions = {k: v for k, v in self.headers.items() if k.startswith("If-")}
@@ -43,6 +45,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
 def proxy(replica):
     with http.server.ThreadingHTTPServer((api.HOST, 0), Proxy) as server:
         server.replica, server.drops = replica, lambda _: False
+        server.silenced = queue.Queue()
         server.url = f"http://{api.HOST}:{server.server_address[1]}"
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield server

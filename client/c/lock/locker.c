@@ -273,7 +273,7 @@ bool locker_minds_foreign(struct locker *l)
 
     enter_locker(l);
     if (l->tickets.has_foreign) {
-        minds = has_ticket(l, TICKET_WAITING) || !has_ticket(l, TICKET_HELD);
+        minds = !list_empty(&l->tickets.waiters) || !has_ticket(l, TICKET_HELD);
     }
     leave_locker(l);
     return minds;

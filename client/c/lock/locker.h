@@ -58,11 +58,13 @@ struct locker {
     struct list releasing;          /* releases that are being sent */
     struct callsign_answer failure; /* the error of the sender's last request, or DONE */
     struct callsign_answer end;     /* why new locks are refused; DONE: they are accepted */
-    uint64_t renewals;              /* calls of locker_renew() */
-    bool is_used;                   /* the cluster has accepted a ticket */
-    bool needs_poll;                /* an acquire or a late copy of it may create a ticket */
-    bool is_closed;                 /* tells the notifier to exit */
-    bool is_stopped;                /* tells the sender and the listener to exit */
+    struct cancel *long_poll;  /* ends the running poll, if it is too long for a waiter; or NULL */
+    uint64_t long_poll_end_ms; /* when the sender ends that poll; UINT64_MAX: never */
+    uint64_t renewals;         /* calls of locker_renew() */
+    bool is_used;              /* the cluster has accepted a ticket */
+    bool needs_poll;           /* an acquire or a late copy of it may create a ticket */
+    bool is_closed;            /* tells the notifier to exit */
+    bool is_stopped;           /* tells the sender and the listener to exit */
 };
 
 /* A call that waits for a release. */

@@ -14,6 +14,8 @@
 enum {
     POLL_UNIT_MS = 1000, /* replicas wait for whole seconds */
     ALTERNATING_TTL_MIN_MS = 4 * POLL_UNIT_MS,
+    /* The longest poll while a ticket waits. Only an overdue poll reveals a frozen replica. */
+    WAITER_POLL_MS = 2 * POLL_UNIT_MS,
     MOMENTS_PER_TTL = 40, /* a heartbeat and a poll wait for each other for a moment */
     MOMENT_MAX_MS = 250,
 };
@@ -385,6 +387,23 @@ static uint64_t send_due_ms(const struct lock_sender *sender)
     return sender->send.at_ms;
 }
 
+/* A replica responds to the poll when a ticket begins to wait. If it does not, it may be frozen, so
+ * this ends the poll. Returns when to call it again, or UINT64_MAX for never. */
+static uint64_t limit_long_poll(struct locker *l)
+{
+    const uint64_t now_ms = clock_now_ms();
+
+    if (l->long_poll == NULL || list_empty(&l->tickets.waiters)) {
+        return UINT64_MAX;
+    }
+    if (now_ms >= l->long_poll_end_ms) {
+        cancel_set(l->long_poll);
+        return UINT64_MAX;
+    }
+    l->long_poll_end_ms = MIN(l->long_poll_end_ms, now_ms + WAITER_POLL_MS);
+    return l->long_poll_end_ms;
+}
+
 void *locker_run_sender(void *data)
 {
     struct locker *l = data;
@@ -393,7 +412,7 @@ void *locker_run_sender(void *data)
 
     (void)pthread_mutex_lock(&l->mutex);
     while (!l->is_stopped) {
-        uint64_t list_ms, send_ms;
+        uint64_t due_ms;
 
         if (clock_now_ms() >= list_due_ms(&sender)) {
             list_tickets(&sender);
@@ -403,10 +422,11 @@ void *locker_run_sender(void *data)
             send_batch(&sender);
             locker_wake(l);
         }
-        list_ms = list_due_ms(&sender);
-        send_ms = send_due_ms(&sender);
-        if (!l->is_stopped && list_ms != 0 && send_ms != 0) {
-            (void)transport_wait(&l->wakes[LOCKER_SENDER], &l->mutex, MIN(list_ms, send_ms));
+        due_ms = limit_long_poll(l);
+        due_ms = MIN(due_ms, list_due_ms(&sender));
+        due_ms = MIN(due_ms, send_due_ms(&sender));
+        if (!l->is_stopped && due_ms != 0) {
+            (void)transport_wait(&l->wakes[LOCKER_SENDER], &l->mutex, due_ms);
         }
     }
     (void)call_finish(&stopped, CALLSIGN_UNKNOWN, "outcome_unknown",
@@ -471,6 +491,9 @@ static uint32_t poll_wait_ms(const struct lock_listener *listener)
     if (listener->has_failed || listener->page.more) {
         return 0;
     }
+    if (!list_empty(&listener->locker->tickets.waiters)) {
+        return MIN(period_ms, WAITER_POLL_MS);
+    }
     return MIN(period_ms, CALLSIGN_WAIT_MAX_MS);
 }
 
@@ -496,13 +519,34 @@ static void yield_to_heartbeat(struct locker *l, uint64_t sent_ms, uint32_t wait
     }
 }
 
+static void send_poll(struct lock_request *r, struct lock_call_page *page,
+                      struct callsign_answer *a)
+{
+    struct locker *l = r->locker;
+    struct callsign c = hurried_handle(l);
+    struct cancel cancel;
+
+    cancel_init(&cancel, &l->cancel);
+    c.cancel = &cancel;
+    c.session.ttl_ms = l->tickets.ttl_ms;
+    c.session.has_waiter = !list_empty(&l->tickets.waiters);
+    if (page->wait_ms > WAITER_POLL_MS) {
+        l->long_poll = &cancel;
+        l->long_poll_end_ms = UINT64_MAX;
+    }
+    (void)pthread_mutex_unlock(&l->mutex);
+    (void)lock_call_list(&c, page, on_report, r, a);
+    (void)pthread_mutex_lock(&l->mutex);
+    l->long_poll = NULL;
+    cancel_fini(&cancel);
+}
+
 static void poll_tickets(struct lock_listener *listener)
 {
     struct locker *l = listener->locker;
     struct lock_call_page *page = &listener->page;
     struct lock_request r = {.locker = l, .leases = l->tickets.leases};
     const uint64_t sent_ms = clock_now_ms();
-    struct callsign c = hurried_handle(l);
     struct callsign_answer a;
     bool is_early;
 
@@ -510,12 +554,9 @@ static void poll_tickets(struct lock_listener *listener)
         listener->histories = l->tickets.histories;
         page->has_after = page->more = false;
     }
-    c.session.ttl_ms = l->tickets.ttl_ms;
     page->incarnation = l->tickets.incarnation;
     page->wait_ms = poll_wait_ms(listener);
-    (void)pthread_mutex_unlock(&l->mutex);
-    (void)lock_call_list(&c, page, on_report, &r, &a);
-    (void)pthread_mutex_lock(&l->mutex);
+    send_poll(&r, page, &a);
     note_lock_answer(&r, &a);
     if (!is_retryable(l, &a)) {
         tickets_refuse_all(&l->tickets, &a);

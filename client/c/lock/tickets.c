@@ -322,6 +322,7 @@ void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, v
     list_init(&s->all);
     list_init(&s->acquires);
     list_init(&s->paused);
+    list_init(&s->waiters);
     list_init(&s->releases);
 }
 
@@ -515,6 +516,7 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
     case LOCK_CALL_WAITING:
         if (t->state == TICKET_SENT) {
             list_remove(&t->queue);
+            list_push_back(&s->waiters, &t->queue);
             t->state = TICKET_WAITING;
         }
         break;

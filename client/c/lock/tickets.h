@@ -76,7 +76,7 @@ struct ticket {
     uint64_t revision;               /* the cluster's revision before the acquire */
     struct callsign_answer *refusal; /* why the ticket is REFUSED; NULL if out of memory */
     struct list link;                /* in `all` */
-    struct list queue;               /* in `acquires` or `paused` */
+    struct list queue;               /* in `acquires`, `paused` or `waiters` */
     struct ticket *next;             /* in its bucket */
 };
 
@@ -122,6 +122,7 @@ struct tickets {
 
     struct list acquires; /* tickets whose acquire is to be sent */
     struct list paused;   /* tickets of claimed names, acquired again at resume_ms */
+    struct list waiters;  /* the WAITING tickets */
     struct list releases;
     uint64_t resume_ms;
 
