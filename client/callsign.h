@@ -815,7 +815,8 @@ typedef void (*callsign_work_cb)(void *data, const struct callsign_leadership *l
 
 /*
  * Waits for the lock on the name, calls `work`, and releases the lock.
- * An outage of the cluster prolongs the wait, and does not end it.
+ * An outage of the cluster prolongs the wait, and does not end it. If the release fails, a thread
+ * retries it until callsign_free().
  * DONE: `work` has returned. REFUSED, UNAVAILABLE, UNKNOWN: wait_ms has passed, and *ret_answer
  * says why; after UNKNOWN the name may be registered until the lease expires. INVALID FAILED
  *

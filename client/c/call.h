@@ -21,10 +21,9 @@
 #include "client/callsign.h"
 
 struct cancel;
+struct leftovers;
 struct local;
 struct trouble_queue;
-
-enum { CALL_LEFTOVERS_MAX = 16 };
 
 struct callsign {
     struct transport *transport;    /* NULL in local mode */
@@ -35,13 +34,12 @@ struct callsign {
     bool waits_for_tokens;
     uint32_t timeout_ms;
     bool is_inner;         /* for internal requests, whose results the program never sees */
-    bool is_branch;        /* does not own `transport`, `local` and `troubles` */
+    bool is_branch;        /* does not own `transport`, `local`, `troubles` and `leftovers` */
     struct cancel *cancel; /* NULL if the calls of this handle cannot be cancelled */
     uint64_t until_ms;     /* the latest deadline of any request, or 0 for no limit */
     struct transport_session session; /* set in a copy of the handle, for one request */
-    /* Ids of the nodes that callsign_lead() could not remove; 0: unused. Shared with branches. */
-    _Atomic(uint64_t) *leftovers;
-    unsigned forks; /* call_count_forks() when the handle was created */
+    struct leftovers *leftovers;      /* the nodes that callsign_lead() could not remove */
+    unsigned forks;                   /* call_count_forks() when the handle was created */
 };
 
 /* Returns the number of forks between the process that first called this and the current one. */

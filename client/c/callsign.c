@@ -10,6 +10,7 @@
 #include "client/c/call.h"
 #include "client/c/cancel.h"
 #include "client/c/local/local.h"
+#include "client/c/lock/leftovers.h"
 #include "client/c/node_doc.h"
 #include "client/c/token_file.h"
 #include "client/c/trouble.h"
@@ -185,7 +186,6 @@ static enum callsign_result open_local(struct callsign *c, char *ret_why)
 struct handle {
     struct callsign c; /* must be the first member */
     struct cancel cancel;
-    _Atomic(uint64_t) leftovers[CALL_LEFTOVERS_MAX]; /* not used in a branch */
 };
 
 /* Returns NULL if out of memory. */
@@ -199,9 +199,6 @@ static struct callsign *new_handle(const struct callsign *like)
     cancel_init(&h->cancel, like->cancel);
     h->c = *like;
     h->c.cancel = &h->cancel;
-    if (like->leftovers == NULL) {
-        h->c.leftovers = h->leftovers;
-    }
     return &h->c;
 }
 
@@ -232,6 +229,11 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
     if (result != CALLSIGN_DONE) {
         callsign_free(c);
         return result;
+    }
+    c->leftovers = leftovers_new(c);
+    if (c->leftovers == NULL) {
+        callsign_free(c);
+        return fail(ret_why, CALLSIGN_FAILED, "out of memory");
     }
     *ret_handle = c;
     return CALLSIGN_DONE;
@@ -267,6 +269,7 @@ void callsign_free(struct callsign *c)
         return;
     }
     if (!c->is_branch) {
+        leftovers_free(c->leftovers);
         trouble_queue_free(c->troubles);
         transport_free(c->transport);
         local_free(c->local);

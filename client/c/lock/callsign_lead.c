@@ -3,6 +3,8 @@
  *
  * If the cluster has no locks, the rest of the call does without them (lockless.h).
  */
+#include "client/c/lock/lead.h"
+
 #include <string.h>
 
 #include "base/clock.h"
@@ -130,7 +132,7 @@ static bool try_with_lock(struct candidate *k, void *data, struct callsign_answe
     if (take_lock(&l, a)) {
         candidate_work(&l, a);
     }
-    if (a->result != CALLSIGN_DONE) {
+    if (!call_is_inherited(&k->c)) { /* `work` may have returned in a child */
         k->past = locker_past(l.keeper->locker);
     }
     candidate_release(&l, a);
@@ -140,15 +142,15 @@ static bool try_with_lock(struct candidate *k, void *data, struct callsign_answe
     return callsign_lead_token(&l) != 0;
 }
 
-enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
-                                   callsign_work_cb work, void *data,
-                                   struct callsign_answer *ret_answer)
+enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *lead,
+                              struct lead_task *task, struct callsign_answer *ret_answer)
 {
     struct candidate k = {
         .c = *c,
         .lead = *lead,
-        .work = work,
-        .data = data,
+        .work = task->work,
+        .data = task->data,
+        .past = task->past,
         .until_ms = UINT64_MAX,
     };
 
@@ -171,6 +173,7 @@ enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lea
     if (c->local != NULL || lock_call_is_unsupported(ret_answer)) {
         lockless_lead(&k, ret_answer);
     }
+    task->past = k.past;
     if (ret_answer->result != CALLSIGN_DONE && ret_answer->result != CALLSIGN_UNKNOWN &&
         cancel_is_set(c->cancel)) {
         ret_answer->has_entry = false;
@@ -180,4 +183,13 @@ enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lea
         text_add_cause(ret_answer->message, sizeof(ret_answer->message), k.cause);
     }
     return ret_answer->result;
+}
+
+enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
+                                   callsign_work_cb work, void *data,
+                                   struct callsign_answer *ret_answer)
+{
+    struct lead_task task = {.work = work, .data = data};
+
+    return lead_run(c, lead, &task, ret_answer);
 }

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "client/c/keeper/lease.h"
+#include "client/c/lock/leftovers.h"
 #include "client/c/lock/locker.h"
 
 /* --- The wait -------------------------------------------------------------------------- */
@@ -87,47 +88,6 @@ void candidate_repeat(struct candidate *k, candidate_try_cb try_node, void *data
     } while (candidate_may_retry(k, a) && candidate_pause(k, pause_ms));
 }
 
-/* --- Nodes that were left during an outage ----------------------------------------------- */
-
-/* Records a node for later removal. If all slots are in use, its lease is left to expire. */
-static void remember_node(const struct callsign *c, uint64_t node_id)
-{
-    for (size_t i = 0; i < CALL_LEFTOVERS_MAX; i++) {
-        uint64_t none = 0;
-
-        if (atomic_compare_exchange_strong(&c->leftovers[i], &none, node_id)) {
-            return;
-        }
-    }
-}
-
-/* Returns whether a replica has decided. Otherwise the node is remembered. */
-static bool remove_node(struct callsign *c, uint64_t node_id, uint64_t *ret_removed,
-                        struct callsign_answer *a)
-{
-    (void)callsign_node_remove(c, node_id, ret_removed, a);
-    if (callsign_outcome(a->result) != CALLSIGN_OUTCOME_DECIDED) {
-        remember_node(c, node_id);
-        return false;
-    }
-    return true;
-}
-
-/* Removes the recorded nodes. A new leader of the cluster renews their leases, which would make all
- * candidates wait for another TTL. */
-static void remove_leftovers(struct callsign *c)
-{
-    for (size_t i = 0; i < CALL_LEFTOVERS_MAX; i++) {
-        const uint64_t node_id = atomic_exchange(&c->leftovers[i], 0);
-        struct callsign_answer a;
-        uint64_t removed;
-
-        if (node_id != 0 && !remove_node(c, node_id, &removed, &a)) {
-            return;
-        }
-    }
-}
-
 /* --- One node ---------------------------------------------------------------------------- */
 
 void candidate_lose(struct callsign_leadership *l, enum callsign_loss loss)
@@ -196,7 +156,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
         return false;
     }
     (void)candidate_history_changed(k, a);
-    remove_leftovers(&k->c);
+    (void)leftovers_flush(k->c.leftovers, &k->c); /* they must not refuse a single attempt */
     return true;
 }
 
@@ -212,28 +172,22 @@ void candidate_work(struct callsign_leadership *l, struct callsign_answer *a)
     atomic_store(&l->stage, CANDIDATE_LOST); /* on_lost is not called any more */
 }
 
-/* Releases the lock explicitly, because older replicas keep a ticket that has outlasted its lease
- * when the node is removed. */
-static void release_ticket(struct callsign *c, const struct callsign_leadership *l)
+static struct leftover describe_node(const struct callsign_leadership *l)
 {
     const struct callsign_lead *lead = &l->candidate->lead;
-    const struct lock_call_item item = {
-        .env_id = lead->env_id, .name = lead->name, .process_id = l->process_id};
-    struct lock_call_batch batch;
-    struct callsign_answer a;
+    struct leftover node = {
+        .entry = {.node_id = l->node_id, .process_id = l->process_id, .env_id = lead->env_id},
+        .had_lock = l->lock != NULL};
 
-    lock_call_init(&batch, l->node_id, 0);
-    lock_call_add_release(&batch, &item);
-    (void)lock_call_send(c, &batch, NULL, NULL, &a);
-    lock_call_fini(&batch);
+    (void)snprintf(node.entry.name, sizeof(node.entry.name), "%s", lead->name);
+    return node;
 }
 
 void candidate_release(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct callsign c = call_detach(&l->candidate->c, NULL);
-    const bool had_lock = l->lock != NULL;
+    const struct leftover node = describe_node(l);
     struct callsign_answer removal;
-    uint64_t removed = 0;
 
     if (call_is_inherited(&c)) {
         return; /* `work` has returned in a child */
@@ -256,9 +210,7 @@ void candidate_release(struct callsign_leadership *l, struct callsign_answer *a)
     if (a->result != CALLSIGN_DONE && c.timeout_ms > CANDIDATE_WITHDRAW_MS) {
         c.timeout_ms = CANDIDATE_WITHDRAW_MS;
     }
-    if (remove_node(&c, l->node_id, &removed, &removal) && had_lock && removed == 0) {
-        release_ticket(&c, l);
-    }
+    leftovers_remove(c.leftovers, &c, &node, &removal);
     if (removal.result == CALLSIGN_DONE && a->result == CALLSIGN_UNKNOWN) {
         (void)candidate_give_up(a, "the registration was not answered, and was withdrawn");
     }

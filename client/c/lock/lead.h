@@ -1,0 +1,22 @@
+/*
+ * lead.h - callsign_lead() for a caller that leads repeatedly.
+ *
+ * Threads: one at a time for each task. Memory: that of the caller.
+ */
+#ifndef CALLSIGN_CLIENT_LEAD_H
+#define CALLSIGN_CLIENT_LEAD_H
+
+#include "client/c/lock/tickets.h"
+#include "client/callsign.h"
+
+struct lead_task {
+    callsign_work_cb work;
+    void *data;
+    struct tickets_past past; /* zero before the first call */
+};
+
+/* As callsign_lead(), but also notices a restore during or after the last call with this task. */
+enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *lead,
+                              struct lead_task *task, struct callsign_answer *ret_answer);
+
+#endif
