@@ -9,6 +9,9 @@
  * With --hold, this program then keeps the name for the rest of that time, unless it has got a
  * signal that asks it to end.
  *
+ * With --restart, a command that was ended because of the lease is started again with the next
+ * grant. Each start is a new job, with a new node.
+ *
  * If the terminal stops the command, this program stops as well. So the shell notices it, and
  * others get the name if the shell does not continue both before the end of the lease.
  *
@@ -28,6 +31,7 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/c/lock/candidate.h"
+#include "client/c/lock/lead.h"
 #include "client/command/command.h"
 #include "client/command/command_state.h"
 #include "client/command/reaper.h"
@@ -53,6 +57,7 @@ struct job {
     bool has_asked;        /* SIGTERM was sent because the lease is about to expire */
     bool has_killed;
     bool is_interrupted; /* this program has got a signal that asks it to end */
+    bool is_last;        /* the same, except for SIGHUP, which makes many services reload */
     bool is_lost;        /* the command was ended because of the lease */
     int terminal;        /* a descriptor of /dev/tty, or -1 without a terminal */
     bool wants_terminal;
@@ -103,6 +108,9 @@ static void forward_signal(struct job *j, int number)
     if (number == SIGTERM || (of_terminal && number != SIGTSTP)) {
         j->is_interrupted = true;
     }
+    if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
+        j->is_last = true;
+    }
     if (number == SIGTERM) {
         terminate_all(j);
     } else if (!j->has_ended) {
@@ -150,6 +158,29 @@ static void catch_signals(void)
     }
     for (int number = SIGRTMIN; number <= SIGRTMAX; number++) {
         catch_signal(number);
+    }
+}
+
+struct signal_actions {
+    struct sigaction of[NSIG];
+};
+
+static void save_signals(struct signal_actions *ret_actions)
+{
+    for (int number = 1; number < NSIG; number++) {
+        (void)sigaction(number, NULL, &ret_actions->of[number]);
+    }
+}
+
+/* Undoes catch_signals(). */
+static void restore_signals(const struct signal_actions *actions)
+{
+    for (int number = 1; number < NSIG; number++) {
+        struct sigaction current;
+
+        if (sigaction(number, NULL, &current) == 0 && current.sa_handler == on_signal) {
+            (void)sigaction(number, &actions->of[number], NULL);
+        }
     }
 }
 
@@ -321,12 +352,15 @@ static void tend_children(const struct job *j)
     }
 }
 
-/* Handles the reports of the reaper. Returns false if the reaper has exited. */
+/* Handles the reports of the reaper. Returns false if it has no descendants, or has exited. */
 static bool take_reports(struct job *j)
 {
     struct reaper_message m;
 
     while (reaper_receive(&j->reaper, false, &m)) {
+        if (m.word == REAPER_EMPTY) {
+            return false;
+        }
         if (m.word == REAPER_STATUS) {
             on_status(j, (int)m.value);
         } else if (m.word == REAPER_EXPIRED) {
@@ -392,6 +426,11 @@ static void hold_name(struct job *j, const struct callsign_leadership *l, uint64
     }
 }
 
+static bool wants_restart(const struct job *j)
+{
+    return j->o->restart && j->is_lost && !j->is_last && j->reaper.fd >= 0;
+}
+
 static void work(void *data, const struct callsign_leadership *l)
 {
     struct job *j = data;
@@ -409,12 +448,36 @@ static void work(void *data, const struct callsign_leadership *l)
         tend_children(j);
         await_events(j, rest_ms);
     }
+    if (wants_restart(j)) {
+        return;
+    }
     if (!reaper_finish(&j->reaper) && !j->has_ended) {
         j->status = SIGKILL;
         command_warn("the process run-reaper was killed", "the command was killed as well");
     }
     take_terminal(j);
     hold_name(j, l, hold_end_ms);
+}
+
+/* Makes `j` the next job, if there is one. Signals then act as they did during the first wait. */
+static bool prepare_restart(struct job *j, const struct signal_actions *actions)
+{
+    if (!wants_restart(j)) {
+        return false;
+    }
+    restore_signals(actions);
+    await_events(j, 0); /* a signal may have arrived during the release */
+    if (j->is_last) {
+        (void)reaper_finish(&j->reaper);
+        return false;
+    }
+    if (j->terminal >= 0) {
+        (void)close(j->terminal);
+    }
+    reaper_send(&j->reaper, REAPER_RESET, 0);
+    *j = (struct job){.o = j->o, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
+    command_warn("the name was lost", "waiting for it to start the command again");
+    return true;
 }
 
 /* Reports why the command was not started. Writes to standard output only with --json. */
@@ -452,16 +515,21 @@ enum callsign_result command_lead(struct command_state *r)
                                  .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost};
+    struct lead_task task = {.work = work, .data = &j};
+    static struct signal_actions actions;
 
     if (!command_export_lock(o) || !reaper_start(&j.reaper, o->names + 1) ||
         pipe2(wakeup_pipe, O_CLOEXEC | O_NONBLOCK) != 0) {
         perror("callsign: the command cannot be started");
         return CALLSIGN_FAILED;
     }
-    if (callsign_lead(r->c, &lead, work, &j, &r->answer) != CALLSIGN_DONE) {
-        (void)reaper_finish(&j.reaper);
-        return report_no_run(r);
-    }
+    save_signals(&actions);
+    do {
+        if (lead_run(r->c, &lead, &task, &r->answer) != CALLSIGN_DONE) {
+            (void)reaper_finish(&j.reaper);
+            return report_no_run(r);
+        }
+    } while (prepare_restart(&j, &actions));
     if (j.pid == 0) {
         command_warn("the command was not started", "the process run-reaper has exited");
         return CALLSIGN_FAILED;

@@ -34,6 +34,8 @@ static const struct {
                  {"at", "at-least"},
                  {"k", "key"},
                  {"ke", "key"},
+                 {"r", "replace"},
+                 {"re", "replace"},
                  {"wi", "without-authority"},
                  {"wit", "without-authority"},
                  {"with", "without-authority"}};
@@ -289,6 +291,9 @@ static enum options_action check(struct options *o, uint64_t used, char *ret_why
     }
     if (o->command == OPTIONS_MEMBER_INVITE && o->replace != (o->name != NULL)) {
         return wrong(ret_why, "member invite takes no arguments, or --replace ID");
+    }
+    if (o->restart && (o->has_wait || o->has_skip_status || o->hold_ms != 0)) {
+        return wrong(ret_why, "--restart cannot be combined with --wait, --skip-status or --hold");
     }
     if (o->has_skip_status && !o->has_wait) {
         return wrong(ret_why, "--skip-status needs --wait, such as --wait 0");

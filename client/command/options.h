@@ -164,6 +164,7 @@ struct options {
     bool has_wait;
     uint32_t ttl_ms;
     uint64_t hold_ms;
+    bool restart;
     bool has_skip_status;
     uint64_t skip_status;
     bool if_absent;

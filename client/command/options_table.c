@@ -422,6 +422,8 @@ const struct options_spec options_specs[] = {
      "without a limit);\n0 tries once"},
     {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 500ms, 2m"},
+    {"restart", NULL, ON(LEAD), NULL, TO(restart),
+     "for services: after the name was lost, wait for it\nand start the command again"},
     {"hold", "DURATION", ON(LEAD), set_hold, 0,
      "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
      "fails"},

@@ -197,14 +197,39 @@ static int enforce_deadline(struct reaping *r)
     return r->kill_again_ms;
 }
 
-/* Reaps children. Returns false if all descendants have exited, or the owner has exited before the
- * start. */
-static bool keep_serving(const struct reaping *r)
+/* Reports the end of all descendants, and discards the orders that were meant for them. Returns
+ * false if the owner needs no other start. */
+static bool await_reset(struct reaping *r)
+{
+    const struct reaper_message empty = {.word = REAPER_EMPTY};
+    struct reaper_message m;
+
+    /* This report must not be dropped, and there is no deadline to enforce while it blocks. */
+    if (r->owner.fd < 0 || send(r->owner.fd, &empty, sizeof(empty), MSG_NOSIGNAL) < 0) {
+        return false;
+    }
+    while (reaper_receive(&r->owner, true, &m)) {
+        if (m.word == REAPER_RESET) {
+            r->command = 0;
+            r->deadline_ms = 0;
+            r->kill_again_ms = 0;
+            r->denied = false;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Reaps children. Returns false if there is no descendant, and the owner has closed its socket. */
+static bool keep_serving(struct reaping *r)
 {
     if (r->command == 0) {
         return r->owner.fd >= 0;
     }
-    return reap(r);
+    if (reap(r)) {
+        return true;
+    }
+    return await_reset(r);
 }
 
 /* The main loop of the reaper. All signals are blocked. */

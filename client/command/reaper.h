@@ -5,11 +5,11 @@
  *                  <--reports--
  *
  * It is a subreaper, so all descendants of the command remain its own. It kills them if `callsign
- * run` ends, or lets their deadline pass because it is stopped, and exits when none is left. It has
- * a process group and a name of its own, so that a SIGKILL for `callsign run` misses it.
+ * run` ends, or lets their deadline pass because it is stopped, and reports when none is left. It
+ * has a process group and a name of its own, so that a SIGKILL for `callsign run` misses it.
  *
  * It is started before the first connection or thread. So the command inherits only the descriptors
- * that `callsign run` itself has inherited.
+ * that `callsign run` itself has inherited. For that reason, it also serves all restarts.
  *
  * Threads: one. Memory: see descendants.h.
  */
@@ -26,11 +26,13 @@ enum reaper_word {
     REAPER_DEADLINE,
     REAPER_START,  /* fork the command with this fencing token; it waits for SIGCONT */
     REAPER_SIGNAL, /* send this signal to all descendants */
+    REAPER_RESET,  /* after REAPER_EMPTY: prepare for another start */
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
     REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */
     REAPER_EXPIRED, /* the deadline has passed */
     REAPER_DENIED,  /* a descendant cannot be killed */
+    REAPER_EMPTY,   /* no descendant is left; orders are ignored until REAPER_RESET */
 };
 
 struct reaper_message {
