@@ -515,3 +515,23 @@ func TestLockReleasedByAnotherClientIsLost(t *testing.T) {
 	awaitLoss(t, released.Context(), callsign.ErrNameRemoved)
 	result(nil, kept.Context().Err())(t, "ok")
 }
+
+func TestOnlyWaitersSendShortPolls(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1))
+	held := startLock(t, newSession(t, box.Client(), long), "a").granted(t)
+	var wait atomic.Value // of the last poll
+	g := newGate(t, proxyTo(t, box.Endpoints[0]), func(r *http.Request) bool {
+		if isTicketList(r) {
+			wait.Store(r.URL.Query().Get("wait"))
+		}
+		return false
+	})
+	s := newSession(t, newClient(t, callsign.Config{Endpoints: []string{g.url}}), long)
+	w := startLock(t, s, "a")
+	eventually(t, "the polls are short", func() bool { return wait.Load() == "2" })
+	release(t, held)
+	granted := w.granted(t)
+	eventually(t, "the polls are long", func() bool { return wait.Load() == "30" })
+	release(t, granted)
+}

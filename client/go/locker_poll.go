@@ -9,6 +9,10 @@ const (
 	// alternatingTTLMin is the shortest TTL with room for a poll between two heartbeats.
 	alternatingTTLMin = 4 * time.Second
 	pollFailuresMax   = 3 // before polls go to the next endpoint
+	// Only an overdue poll shows a waiter that its replica is frozen. These limits give it the pace of
+	// the default TTL, however long its own is.
+	waiterHoldMax = 2 * time.Second
+	waiterTTLMax  = 10 * time.Second
 )
 
 // poller learns of grants, losses and late copies of acquires. It only shortens the time until they
@@ -38,6 +42,9 @@ func (k *locker) awaitHeartbeat() {
 			hold := k.renewal.pollHold()
 			if hold < time.Second && !mustPoll {
 				return
+			}
+			if k.isWaiting() {
+				hold = shorter(hold, waiterHoldMax)
 			}
 			k.startPoll(longer(hold, time.Second))
 		}
@@ -73,7 +80,10 @@ func (k *locker) awaitPoll() (isDue bool) {
 		return true
 	case <-k.beatNow:
 		return true
-	case <-k.firstTicket:
+	case <-k.paceChanged:
+		if k.isWaiting() { // the running poll may be a long one
+			p.overdueAt = shorter(p.overdueAt, k.pollOverdueAt(waiterHoldMax))
+		}
 	case <-k.pollNow:
 		p.isWanted, p.retryAt = true, 0
 	case <-timer.C:
@@ -131,7 +141,7 @@ func (k *locker) startPoll(hold time.Duration) {
 	ctx, cancel := context.WithCancel(k.ctx)
 	result := make(chan error, 1)
 	p.result, p.cancel = result, cancel
-	p.overdueAt = leaseClock() + hold + k.renewal.took + k.pollGrace()
+	p.overdueAt = k.pollOverdueAt(hold)
 	order := k.c.t.home.order()
 	endpoint := order[p.failures/pollFailuresMax%len(order)]
 	p.endpoint = endpoint
@@ -178,8 +188,21 @@ func (r renewal) pollHold() time.Duration {
 	return shorter(left.Truncate(time.Second), holdMax)
 }
 
+func (k *locker) isWaiting() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.waiting > 0
+}
+
+func (k *locker) pollOverdueAt(hold time.Duration) time.Duration {
+	return leaseClock() + hold + k.renewal.took + k.pollGrace()
+}
+
 // pollGrace returns how long a heartbeat waits for the connection of a late poll.
 func (k *locker) pollGrace() time.Duration {
 	ttl := longer(k.renewal.ttl, alternatingTTLMin)
+	if k.isWaiting() {
+		ttl = shorter(ttl, waiterTTLMax)
+	}
 	return shorter(ttl/16, 2*time.Second) + shorter(k.c.t.extraPatience(), ttl/10)
 }

@@ -44,6 +44,7 @@ type ticket struct {
 	proof    renewal     // the last one that is valid for this ticket
 	expected ticketState // the state that the running heartbeat has yet to prove
 
+	hasQueued    bool // it has waited in the cluster while it was awaited
 	isPending    bool // it is queued or in flight, so a release cannot overtake its acquire
 	needsRelease bool // the cluster may have it, even after the release that is in flight
 
@@ -60,11 +61,12 @@ type tickets struct {
 	outbox          []*ticket // to be acquired or released
 	firstID, nextID uint64    // the range of the process ids that this record has made
 	working         int       // tickets with useWorking
+	waiting         int       // tickets with useAwaited and hasQueued
 	history         *historyTracker
 	nextStop        time.Duration // no work has to stop before this time
 	beatNow         chan struct{} // asks for a heartbeat
 	stopSooner      chan struct{} // reports that nextStop has fallen
-	firstTicket     chan struct{} // reports that hadTickets has become true
+	paceChanged     chan struct{} // reports the first ticket, and the first one that waits
 	cursor          uint64        // the record has all changes up to this position of the list
 	forgotten       uint64        // counts the calls of forget
 }
@@ -73,13 +75,13 @@ func newTickets(history *historyTracker) tickets {
 	id := 1<<52 + random()%(1<<51) // far above pids and counters, and below 2^53 for JavaScript
 	return tickets{
 		byID: map[ticketID]*ticket{}, firstID: id, nextID: id, history: history, beatNow: make(chan struct{}, 1),
-		stopSooner: make(chan struct{}, 1), firstTicket: make(chan struct{}, 1),
+		stopSooner: make(chan struct{}, 1), paceChanged: make(chan struct{}, 1),
 	}
 }
 
 func (ts *tickets) add(t *ticket) {
 	if !ts.hadTickets() {
-		notify(ts.firstTicket)
+		notify(ts.paceChanged)
 	}
 	t.ProcessID = ts.nextID
 	ts.nextID++
@@ -127,6 +129,9 @@ func (ts *tickets) learn(t *ticket, state ticketState, token uint64, proof renew
 	if isNews {
 		t.state, t.token = state, token
 	}
+	if isNews && state == ticketWaiting && t.use == useAwaited {
+		ts.beginWait(t)
+	}
 	if t.state >= ticketLost {
 		ts.interrupt(t, ErrNameRemoved, errTicketGone)
 		return
@@ -135,6 +140,21 @@ func (ts *tickets) learn(t *ticket, state ticketState, token uint64, proof renew
 	if isNews && t.isGrantDelayed() {
 		notify(ts.beatNow)
 	}
+}
+
+func (ts *tickets) beginWait(t *ticket) {
+	t.hasQueued = true
+	ts.waiting++
+	if ts.waiting == 1 {
+		notify(ts.paceChanged)
+	}
+}
+
+func (ts *tickets) endWait(t *ticket) {
+	if t.hasQueued {
+		ts.waiting--
+	}
+	close(t.decided)
 }
 
 func (t *ticket) isGrantDelayed() bool { return t.state == ticketHeld && t.use == useAwaited }
@@ -173,7 +193,7 @@ func (ts *tickets) prove(t *ticket, proof renewal) {
 	if begins {
 		t.use, t.work.token = useWorking, t.token
 		ts.working++
-		close(t.decided)
+		ts.endWait(t)
 	}
 }
 
@@ -252,7 +272,7 @@ func (ts *tickets) refuse(t *ticket, err error) {
 	if t.use == useAwaited {
 		t.work.cancel(context.Canceled)
 		t.refusal = err
-		close(t.decided)
+		ts.endWait(t)
 		ts.discard(t)
 	}
 }
