@@ -275,7 +275,7 @@ func (k *locker) startSender() {
 }
 
 // runSender sends batches until the outbox is empty. After the end of the locker, it retries them
-// only until the client is closed, or for removeLaterMax.
+// only until the client is closed.
 func (k *locker) runSender(client context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -296,7 +296,7 @@ func (k *locker) runSender(client context.Context) {
 			k.isPolling = true
 			notify(k.pollNow)
 		}
-		givesUp := k.ended != nil && (client.Err() != nil || leaseClock() > proof.sent+removeLaterMax)
+		givesUp := k.ended != nil && client.Err() != nil
 		k.settleReleases(b, err, givesUp)
 		k.settleAcquires(b, err, proof)
 		if !undecided(err) || givesUp {

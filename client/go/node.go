@@ -12,8 +12,6 @@ import (
 const (
 	// restoreRevisions is half of the amount by which restoring a backup raises the revision.
 	restoreRevisions = 500_000_000
-	// removeLaterMax ends the attempts to remove a node from a cluster that does not return.
-	removeLaterMax = time.Hour
 
 	// The limits of the replicas for the attributes of a node.
 	attributesMax      = 16
@@ -182,11 +180,10 @@ func (c *Client) removeNode(ctx context.Context, id, incarnation uint64) error {
 
 // removeNodeLater repeats removeNode in the background, until it is decided or the client is closed.
 func (c *Client) removeNodeLater(id, incarnation uint64) {
-	ctx, cancel := context.WithTimeout(c.t.background.context(), removeLaterMax)
+	ctx := c.t.background.context()
 	go func() {
-		defer cancel()
 		for failures := 0; sleep(ctx, backoff(failures)); failures++ {
-			if !undecided(c.removeNode(hiddenDeadline{ctx}, id, incarnation)) {
+			if !undecided(c.removeNode(ctx, id, incarnation)) {
 				return
 			}
 		}
