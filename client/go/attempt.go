@@ -27,6 +27,9 @@ var ownCodes = map[string]bool{
 	"not_caught_up": true, "disk_low": true,
 }
 
+// detachedCodes come from a replica that has no cluster, or is leaving it.
+var detachedCodes = map[string]bool{"no_leader": true, "not_caught_up": true, "shutting_down": true}
+
 // verdict says what one attempt means for its request.
 type verdict int
 
@@ -89,7 +92,7 @@ func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with
 	resp, copies, err := t.send(ctx, endpoint, r, with)
 	a := attempt{endpoint: endpoint, verdict: lost, err: err}
 	if err == nil {
-		a = judge(endpoint, resp)
+		a = t.receive(endpoint, resp)
 		a.sent = resp.Body.(*responseBody).sent
 	} else if copies == 0 {
 		a = unsent(endpoint, err)
@@ -130,6 +133,23 @@ func readBody(resp *http.Response) ([]byte, error) {
 	}
 	_, err := body.ReadFrom(io.LimitReader(resp.Body, bodyBytesMax))
 	return body.Bytes(), err
+}
+
+// receive judges a response. If the replica has no cluster, the next attempt gets a new connection,
+// which may lead to another replica. A crowd that has other endpoints keeps its connections, or each
+// election would cost thousands of handshakes.
+func (t *transport) receive(endpoint int, resp *http.Response) attempt {
+	a := judge(endpoint, resp)
+	body := resp.Body.(*responseBody)
+	if a.status >= http.StatusInternalServerError && a.verdict != decided {
+		body.demoteSender()
+	}
+	mayReconnect := detachedCodes[a.code] && t.extraPatience() == 0
+	hasMoved := a.verdict != decided && !body.pool.dialer.book.has(body.address)
+	if mayReconnect || hasMoved {
+		body.leaveSender()
+	}
+	return a
 }
 
 // judge reads and closes a response. It may come from a gateway or from an unrelated server.

@@ -6,13 +6,11 @@ package callsign
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"io"
 	"math"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"os"
 	"strconv"
 	"strings"
@@ -27,50 +25,10 @@ const (
 
 var errBadHeader = errors.New("a header has a control character")
 
-// dialer connects to one endpoint.
-type dialer struct {
-	tcp     net.Dialer
-	address string
-	tls     *tls.Config // nil for http
-}
-
-func (d *dialer) dial(ctx context.Context) (*connection, error) {
-	tcp, err := d.tcp.DialContext(ctx, "tcp", d.address)
-	if err != nil {
-		return nil, err
-	}
-	c := &connection{tcp: tcp, stream: tcp}
-	if d.tls != nil {
-		c.stream, err = d.handshake(ctx, tcp)
-		if err != nil {
-			c.abort()
-			return nil, err
-		}
-	}
-	c.limited.R = c.stream
-	c.reader = bufio.NewReader(&c.limited)
-	return c, nil
-}
-
-// handshake reports to an [httptrace.ClientTrace] in ctx, as the dial does.
-func (d *dialer) handshake(ctx context.Context, tcp net.Conn) (*tls.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.tcp.Timeout)
-	defer cancel()
-	trace := httptrace.ContextClientTrace(ctx)
-	if trace != nil && trace.TLSHandshakeStart != nil {
-		trace.TLSHandshakeStart()
-	}
-	secured := tls.Client(tcp, d.tls)
-	err := secured.HandshakeContext(ctx)
-	if trace != nil && trace.TLSHandshakeDone != nil {
-		trace.TLSHandshakeDone(secured.ConnectionState(), err)
-	}
-	return secured, err
-}
-
 // connection carries one HTTP/1.1 request at a time.
 type connection struct {
 	tcp, stream  net.Conn // stream is tcp, or TLS on it
+	address      string   // as in the address book
 	limited      io.LimitedReader
 	reader       *bufio.Reader
 	idleSince    time.Time // zero if it was never idle
@@ -142,7 +100,9 @@ func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *ht
 			exchange = p.exchangeToEnd
 		}
 		began := time.Now()
+		settle := p.dialer.book.expect(ctx, c.address, r.hold+patience)
 		resp, err := exchange(ctx, c, r.method, message)
+		settle(err)
 		if err == nil {
 			return resp, copies, nil
 		}
@@ -170,7 +130,7 @@ func (p *pool) exchange(ctx context.Context, c *connection, method string, messa
 		return nil, err
 	}
 	resp.Body = &responseBody{
-		content: resp.Body, pool: p, connection: c, stop: stop, sent: sent,
+		content: resp.Body, pool: p, connection: c, address: c.address, stop: stop, sent: sent,
 		isLast: resp.Close, hasEnded: resp.Body == http.NoBody,
 	}
 	return resp, nil
@@ -210,6 +170,7 @@ type responseBody struct {
 	content    io.Reader
 	pool       *pool
 	connection *connection // nil after Close
+	address    string      // of the connection
 	stop       func() bool // false if the context has aborted the connection
 	isLast     bool        // the server closes the connection
 	hasEnded   bool
@@ -231,6 +192,14 @@ func (b *responseBody) Close() error {
 		b.pool.give(c, isOpen && b.hasEnded && !b.isLast && c.reader.Buffered() == 0)
 	}
 	return nil
+}
+
+// demoteSender lets new connections try the address that has sent the response last.
+func (b *responseBody) demoteSender() { b.pool.dialer.book.demote(b.address) }
+
+// leaveSender closes the idle connections to the address that has sent the response.
+func (b *responseBody) leaveSender() {
+	b.pool.closeMatching(func(c *connection) bool { return c.address == b.address })
 }
 
 // message returns the bytes of a request.

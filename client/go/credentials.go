@@ -36,6 +36,7 @@ type credentials struct {
 type credentialFiles struct {
 	cfg     Config
 	targets []target
+	books   []*addressBook // for each target; they outlast the pools
 	current access
 	loaded  [3]os.FileInfo // the files that current.pools was made from
 }
@@ -55,6 +56,9 @@ func newCredentials(cfg Config, targets []target) (*credentials, error) {
 		*path = absolute(*path)
 	}
 	files := credentialFiles{cfg: cfg, targets: targets, current: access{token: cfg.Token}}
+	for _, to := range targets {
+		files.books = append(files.books, newAddressBook(to))
+	}
 	if err := files.loadToken(); err != nil {
 		return nil, err
 	}
@@ -204,7 +208,7 @@ func (c *credentialFiles) loadTLS() error {
 		go old.closeIdle() // closing a TLS connection writes to it
 	}
 	guarded := c.current.token != "" && !c.cfg.InsecureToken
-	c.current.pools = newPools(c.targets, tlsConfig, c.cfg.Timeout, guarded)
+	c.current.pools = newPools(c.targets, c.books, tlsConfig, c.cfg.Timeout, guarded)
 	c.loaded = files
 	return nil
 }

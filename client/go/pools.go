@@ -49,10 +49,10 @@ type pools struct {
 }
 
 // newPools returns empty pools. If guarded is set, http connects only to loopback.
-func newPools(targets []target, tlsConfig *tls.Config, timeout time.Duration, guarded bool) *pools {
+func newPools(targets []target, books []*addressBook, tlsConfig *tls.Config, timeout time.Duration, guarded bool) *pools {
 	ps := &pools{byEndpoint: make([]pool, len(targets))}
 	for i, to := range targets {
-		d := &dialer{tcp: net.Dialer{Timeout: longer(timeout, dialTimeMin)}, address: to.address}
+		d := &dialer{tcp: net.Dialer{Timeout: longer(timeout, dialTimeMin)}, book: books[i]}
 		if to.isSecure {
 			d.tls = tlsConfig.Clone()
 			d.tls.ServerName = to.serverName
@@ -75,6 +75,17 @@ func (ps *pools) closeIdle() {
 	for i := range ps.byEndpoint {
 		ps.byEndpoint[i].cancelUnwantedDials()
 		ps.byEndpoint[i].closeIdle(0)
+	}
+}
+
+// resolveUnknown looks up the endpoints that have no address yet. When they are needed, a name server
+// may have failed together with the replica.
+func (ps *pools) resolveUnknown(ctx context.Context) {
+	for i := range ps.byEndpoint {
+		book := ps.byEndpoint[i].dialer.book
+		if len(book.known()) == 0 {
+			book.refresh(ctx)
+		}
 	}
 }
 
@@ -200,6 +211,7 @@ func (p *pool) findDial(ctx context.Context, l lane) *dial {
 
 func (p *pool) runDial(ctx context.Context, d *dial) {
 	defer d.cancel()
+	p.owner.resolveUnknown(ctx)
 	c, err := p.dialer.dial(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()

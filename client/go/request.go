@@ -67,6 +67,7 @@ func newWrite(method, path string, query url.Values, body object, accept func(*a
 // withWait returns a copy of r that asks the replica to wait.
 func (r *request) withWait(hold time.Duration) *request {
 	held := *r
+	held.hold = hold
 	held.query = url.Values{"wait": {decimal(uint64(hold / time.Second))}}
 	for name, values := range r.query {
 		held.query[name] = values

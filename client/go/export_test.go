@@ -1,0 +1,13 @@
+package callsign
+
+import "context"
+
+// SetResolver replaces the name server of a client that has not been used yet.
+func SetResolver(c *Client, lookUp func(ctx context.Context, host string) ([]string, error)) {
+	for _, book := range c.t.credentials.files.books {
+		book.lookUp = lookUp
+	}
+}
+
+// JoinCrowd has the effect of a heartbeat in a cluster with 2,000 leases.
+func JoinCrowd(c *Client) { c.t.home.setSpread(4000) }
