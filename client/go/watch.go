@@ -126,6 +126,8 @@ type watcher struct {
 	served       bool          // a stream has begun
 	offline      bool          // EventDisconnected was reported
 	reasons      []string      // for each endpoint, its failure since a stream last began
+
+	promptAttempts int // that may still follow a planned stop without yielding to the sessions
 }
 
 // streamEvent is an event as a replica sends it.

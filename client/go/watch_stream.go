@@ -22,7 +22,11 @@ const (
 	spreadsMax = 4
 )
 
-var errHomeIsBack = errors.New("the watch returns to its home")
+var (
+	errHomeIsBack = errors.New("the watch returns to its home")
+	// errDismissed is the orderly end of a stream, as when its replica is stopped.
+	errDismissed = errors.New("the replica ended the stream")
+)
 
 // run reads the stream of one endpoint after the other.
 func (w *watcher) run(ctx context.Context) error {
@@ -64,45 +68,55 @@ func (w *watcher) run(ctx context.Context) error {
 			pause = a.retryAfter()
 		}
 		sleep(ctx, pause)
-		if w.served && !errors.Is(a.err, errNoHistory) {
-			w.yieldToCrowd(ctx)
+		w.noteMove(a)
+		if w.served && a.err != errNoHistory {
+			w.yieldToSessions(ctx)
 		}
 		if w.served && w.failures == 1 {
-			w.yieldToHeartbeats(ctx)
 			order = withFirst(w.t.home.order(), endpoint)
 		}
 		order = append(order[1:], endpoint)
 	}
 }
 
-// yieldToHeartbeats waits for the heartbeats in flight. The longer they take, the more clients are
-// probably reconnecting, so it then leaves some time to theirs.
-func (w *watcher) yieldToHeartbeats(ctx context.Context) {
-	var waited time.Duration
-	for i := 0; w.t.home.heartbeats.Load() > 0 && waited < silenceMax/2; i++ {
-		pause := backoff(i / 2)
-		sleep(ctx, pause)
-		waited += pause
+// noteMove records whether the watch moves because of a planned stop. That holds until a stream
+// breaks, an endpoint is silent, or all have failed.
+func (w *watcher) noteMove(a attempt) {
+	hasBroken := a.status == http.StatusOK && a.err != errNoHistory
+	switch {
+	case a.err == errDismissed:
+		w.promptAttempts = len(w.t.endpoints) + 1
+	case hasBroken, a.err == errNoResponse:
+		w.promptAttempts = 0
+	case w.promptAttempts > 0:
+		w.promptAttempts--
 	}
-	sleep(ctx, between(0, shorter(4*waited, silenceMax)))
 }
 
-// yieldToCrowd lets the sessions of all clients move first. A long wait is reported as an outage.
-func (w *watcher) yieldToCrowd(ctx context.Context) {
+// yieldToSessions lets the sessions of this client and of the crowd move first. They need that only
+// after a failure, which has already cost them time. A long wait is reported as an outage.
+func (w *watcher) yieldToSessions(ctx context.Context) {
+	if w.promptAttempts > 0 {
+		return
+	}
 	home := w.t.home
 	began := leaseClock()
+	limit := spreadsMax * home.spread()
+	if w.failures == 1 {
+		limit = longer(limit, silenceMax/2)
+	}
 	pause := between(home.spread(), 2*home.spread())
-	for {
+	for round := 0; ; round++ {
 		if leaseClock()+pause-began > silenceMax {
 			w.reportOutage(ctx)
 		}
-		if !sleep(ctx, pause) || leaseClock()-began >= spreadsMax*home.spread() {
+		if !sleep(ctx, pause) || leaseClock()-began >= limit {
 			return
 		}
 		if !home.isCongested() && home.heartbeats.Load() == 0 {
 			return
 		}
-		pause = between(0, home.spread())
+		pause = longer(backoff(round), between(0, home.spread()))
 	}
 }
 
@@ -207,7 +221,7 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 		return unsent(endpoint, err)
 	}
 	if resp.StatusCode >= 400 {
-		return w.judgeRefusal(judge(endpoint, resp))
+		return w.judgeRefusal(w.t.receive(endpoint, resp))
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK || !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
@@ -227,6 +241,9 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	err = w.readEvents(ctx, body)
 	wasSilent := streamCtx.Err() != nil && ctx.Err() == nil
 	homing.stop()
+	if !isHomeBack && ctx.Err() == nil {
+		resp.Body.(*responseBody).demoteSender()
+	}
 	if isHomeBack {
 		err = errHomeIsBack
 	} else if wasSilent {
@@ -279,7 +296,7 @@ func (w *watcher) readEvents(ctx context.Context, body io.Reader) error {
 	if err := lines.Err(); err != nil {
 		return fmt.Errorf("the stream is silent or broken: %w", err)
 	}
-	return io.ErrUnexpectedEOF
+	return errDismissed
 }
 
 // timedReader runs a timer during each read, so that a slow handler does not count as silence.

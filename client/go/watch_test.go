@@ -2,6 +2,7 @@ package callsign_test
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
 	"time"
 
@@ -65,5 +66,29 @@ func TestWatchMissesNoChange(t *testing.T) {
 				w.expect(fmt.Sprint("put ", i), fmt.Sprint("remove ", i))
 			}
 		})
+	}
+}
+
+func TestWatchInACrowdPausesOnlyAfterAFailure(t *testing.T) {
+	t.Parallel()
+	const synced = "event: synced\nid: 1\ndata: {\"revision\":1}\n\n"
+	const put = "event: put\nid: 2\ndata: {\"name\":\"a\",\"revision\":2}\n\n"
+	stream := func(events string, breaks bool) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			fmt.Fprint(w, events)
+			w.(http.Flusher).Flush()
+			if breaks {
+				hangUp(w, r)
+			}
+		}
+	}
+	c := fake(t, sequence(stream(synced, false), stream(put, true)))
+	callsign.JoinCrowd(c)
+	w := startWatch(t, c, "")
+	for _, want := range []callsign.EventKind{callsign.EventSynced, callsign.EventPut, callsign.EventDisconnected} {
+		if e := receive(t, string(want), w.events); e.Kind != want {
+			t.Fatalf("got %q, want %q", e.Kind, want)
+		}
 	}
 }
