@@ -6,6 +6,9 @@
 
 -define(WAIT_MS, 30000).
 -define(LISTEN, [binary, {ip, loopback}, {active, false}]).
+-define(HOST, "replica.test").
+-define(FIRST, {127, 0, 0, 1}).
+-define(SECOND, {127, 0, 0, 2}).
 -define(OK, "HTTP/1.1 200 OK\r\n").
 -define(SIZED, "Content-Length: 2\r\n\r\n{}").
 -define(CHUNKED, ?OK "Transfer-Encoding: Chunked\r\n\r\n").
@@ -14,6 +17,9 @@ http_test_() ->
     callsign_fixture:tests(#{}, [
         fun unusual_responses_are_read/0,
         fun a_closed_connection_is_replaced/0,
+        fun a_silent_address_is_tried_last/0,
+        fun an_address_without_a_cluster_is_tried_last/0,
+        fun addresses_are_kept_and_refreshed/0,
         fun malformed_responses_are_refused/0,
         fun any_certificate_of_the_chain_can_be_trusted/0,
         fun trust_does_not_replace_the_other_checks/0,
@@ -40,6 +46,47 @@ unusual_responses_are_read() ->
 a_closed_connection_is_replaced() ->
     Responses = [?OK "\r\n{}", ?OK "Connection: a, Close\r\n" ?SIZED, "HTTP/1.0 200 OK\r\n" ?SIZED],
     [?assertEqual({Text, ok}, {Text, get_twice(plain(Text, close))}) || Text <- Responses].
+
+a_silent_address_is_tried_last() ->
+    expect_second_address(plain("", keep)).
+
+an_address_without_a_cluster_is_tried_last() ->
+    Problem = "{\"type\":\"urn:callsign:problem:no_leader\"}",
+    Head = io_lib:format("HTTP/1.1 503 No\r\nContent-Length: ~b\r\n\r\n", [length(Problem)]),
+    expect_second_address(plain([Head, Problem], keep)).
+
+expect_second_address(#{port := Port} = Faulty) ->
+    Test = self(),
+    Response = ?OK "Content-Length: 7\r\n\r\n{\"a\":1}",
+    Serve = fun(Socket) -> respond(Test, gen_tcp, Socket, Response, keep) end,
+    {ok, Listener} = gen_tcp:listen(Port, [binary, {ip, ?SECOND}, {active, false}]),
+    spawn(fun() -> accept(Listener, Serve) end),
+    Endpoint = Faulty#{host := ?HOST},
+    with_hosts([?FIRST, ?SECOND], fun() ->
+        Client = callsign_request:new([Endpoint]),
+        Request = #{target => "/", expect => <<"a">>},
+        ?assertMatch({{ok, _}, _}, callsign_request:send(Client, Request, deadline())),
+        ?assertEqual({ok, [?SECOND, ?FIRST]}, callsign_addresses:find(Endpoint))
+    end).
+
+addresses_are_kept_and_refreshed() ->
+    Find = fun() -> callsign_addresses:find(#{host => ?HOST}) end,
+    ?assertEqual({error, nxdomain}, with_hosts([], Find)),
+    ?assertEqual({ok, [?FIRST]}, with_hosts([?FIRST], Find)),
+    ?assertEqual({ok, [?FIRST]}, with_hosts([], Find)),
+    with_hosts([?SECOND], fun() ->
+        callsign_fixture:eventually(fun() -> Find() =:= {ok, [?SECOND]} end)
+    end).
+
+%% Lookups may outlive Fun, so this node never asks a name server afterwards either.
+with_hosts(Addresses, Fun) ->
+    ok = inet_db:set_lookup([file]),
+    [ok = inet_db:add_host(Address, [?HOST]) || Address <- Addresses],
+    try
+        Fun()
+    after
+        lists:foreach(fun inet_db:del_host/1, Addresses)
+    end.
 
 malformed_responses_are_refused() ->
     Responses = [

@@ -3,7 +3,7 @@
 %% exits, which closes the connection. Decision 0117 says why this is not httpc.
 -module(callsign_http).
 
--export([connect/2, exchange/5, exchange/6, read_part/2, read_body/2]).
+-export([connect/2, allow_wait/2, demote/1, exchange/5, exchange/6, read_part/2, read_body/2]).
 -export_type([connection/0]).
 
 -define(BODY_BYTES_MAX, (8 bsl 20)).
@@ -11,13 +11,17 @@
 -define(HEADERS_MAX, 1000).
 -define(INTERIM_RESPONSES_MAX, 100).
 -define(HANDSHAKE_MS, 10000).
+%% An address counts as silent after this time, before callsign_request begins another attempt.
+-define(SILENCE_MS, 100).
 
 -record(connection, {
     endpoint :: callsign_config:endpoint(),
+    address :: inet:ip_address(),
     transport :: gen_tcp | ssl,
     socket :: term(),
     %% The headers of all requests. In a fun, so that a crash report does not show the token.
     headers :: fun(() -> iolist()),
+    wait_ms = 0 :: non_neg_integer(),
     buffer = <<>> :: binary(),
     %% Whether the server accepts another request after the current response.
     is_persistent = true :: boolean(),
@@ -30,25 +34,27 @@
 
 %% The last address of the host is tried before `Soon', and gets the full time for its handshake.
 -spec connect(callsign_config:endpoint(), time()) -> connection().
-connect(#{transport := Transport, host := Host, authority := Authority} = Endpoint, Soon) ->
+connect(#{transport := Transport, authority := Authority} = Endpoint, Soon) ->
     Headers = ["Host: ", Authority, "\r\nCallsign-Ping: 1\r\n" | callsign_credentials:headers()],
-    Socket = connect_any(resolve(Host, Soon), Endpoint, Soon),
-    Hidden = fun() -> Headers end,
-    #connection{endpoint = Endpoint, transport = Transport, socket = Socket, headers = Hidden}.
+    Addresses = value(callsign_addresses:find(Endpoint)),
+    {Address, Socket} = connect_any(Addresses, Endpoint, Soon),
+    #connection{
+        endpoint = Endpoint,
+        address = Address,
+        transport = Transport,
+        socket = Socket,
+        headers = fun() -> Headers end
+    }.
 
-%% If the name server fails or is slow, the last addresses are used.
-resolve(Address, _Deadline) when is_tuple(Address) ->
-    [Address];
-resolve(Host, Deadline) ->
-    Timeout = callsign_clock:left(Deadline) div 3,
-    Results = [inet:getaddrs(Host, Family, Timeout) || Family <- [inet, inet6]],
-    case [Address || {ok, Addresses} <- Results, Address <- lists:sort(Addresses)] of
-        [] ->
-            value(persistent_term:get({?MODULE, Host}, hd(Results)));
-        Found ->
-            persistent_term:put({?MODULE, Host}, {ok, Found}),
-            Found
-    end.
+%% The server may hold the next request for this time.
+-spec allow_wait(connection(), non_neg_integer()) -> connection().
+allow_wait(C, Ms) ->
+    C#connection{wait_ms = Ms}.
+
+%% New connections try the address of this one last.
+-spec demote(connection()) -> ok.
+demote(#connection{endpoint = Endpoint, address = Address}) ->
+    callsign_addresses:demote(Endpoint, Address).
 
 connect_any([Address | Others], #{transport := Transport, port := Port} = Endpoint, Soon) ->
     %% With this linger, closing never waits for a replica that does not read.
@@ -61,10 +67,12 @@ connect_any([Address | Others], #{transport := Transport, port := Port} = Endpoi
         end,
     case Transport:connect(Address, Port, Options, Timeout) of
         {ok, Socket} ->
-            Socket;
+            {Address, Socket};
         {error, Reason} when Others =:= [] ->
+            callsign_addresses:demote(Endpoint, Address),
             throw({http, Reason});
         {error, Reason} ->
+            callsign_addresses:demote(Endpoint, Address),
             try
                 connect_any(Others, Endpoint, Soon)
             catch
@@ -100,7 +108,19 @@ exchange(Used, Method, Target, Lines, Body, Deadline) ->
     Length = ["Content-Length: ", integer_to_binary(iolist_size(Body)), "\r\n"],
     Request = [Method, " ", Target, " HTTP/1.1\r\n", Common(), Lines, Length, "\r\n", Body],
     ok = value(Transport:send(Socket, Request)),
-    read_head(C0, ?INTERIM_RESPONSES_MAX, Deadline).
+    C1 = await_response(C0, Used#connection.wait_ms, Deadline),
+    read_head(C1, ?INTERIM_RESPONSES_MAX, Deadline).
+
+%% A silent address is demoted while the request waits. If it was only slow, it is first again.
+await_response(#connection{endpoint = Endpoint, address = Address} = C0, WaitMs, Deadline) ->
+    try
+        fill(C0, min(callsign_clock:now() + WaitMs + ?SILENCE_MS, Deadline))
+    catch
+        throw:{http, timeout} ->
+            C1 = fill(C0, Deadline),
+            callsign_addresses:promote(Endpoint, Address),
+            C1
+    end.
 
 %% Bytes that have followed the last response must not be taken for the next one.
 reuse(#connection{is_persistent = true, rest = 0, buffer = <<>>} = C, _Deadline) ->
@@ -214,8 +234,15 @@ read_packet(#connection{buffer = Buffer} = C, Type, Deadline) ->
     end.
 
 fill(#connection{transport = Transport, socket = Socket, buffer = Buffer} = C, Deadline) ->
-    Bytes = value(Transport:recv(Socket, 0, callsign_clock:left(Deadline))),
-    C#connection{buffer = <<Buffer/binary, Bytes/binary>>}.
+    case Transport:recv(Socket, 0, callsign_clock:left(Deadline)) of
+        {ok, Bytes} ->
+            C#connection{buffer = <<Buffer/binary, Bytes/binary>>};
+        {error, timeout} ->
+            demote(C),
+            throw({http, timeout});
+        {error, Reason} ->
+            throw({http, Reason})
+    end.
 
 parse_size(Digits, Base) ->
     try binary_to_integer(Digits, Base) of

@@ -58,6 +58,7 @@
 %% start/2. `on_failure' is called after each failed or late attempt. While attempts are silent, the
 %% request continues beyond its deadline until `needed_by', and they follow sooner as that nears.
 %% A client with such requests also keeps a callsign_spare.
+%% `patience_ms_max' limits the silence after which the next attempt begins.
 %% `pause_ms' replaces the pause after each round of failures. A request with an
 %% `idempotency_key' fails with `unknown' if it may have had an effect. The refusal
 %% `sequence_too_low' is returned as a response.
@@ -69,6 +70,7 @@
     idempotency_key => binary(),
     body => map() | binary(),
     wait_ms => non_neg_integer(),
+    patience_ms_max => pos_integer(),
     pause_ms => pos_integer(),
     needed_by => callsign_clock:time(),
     on_failure => fun((callsign:reason()) -> ok)
@@ -124,7 +126,8 @@ attempt(Client0, Call0) ->
     }).
 
 silence_ms(#attempt{connection = Connection, is_reused = IsReused}, Client, Call) ->
-    Usual = callsign_clock:jitter(Client#client.patience_ms),
+    Longest = maps:get(patience_ms_max, Call#call.request, ?PATIENCE_MS_MAX),
+    Usual = callsign_clock:jitter(min(Client#client.patience_ms, Longest)),
     IsConnecting = callsign_connection:is_connecting(Connection),
     Ms =
         case endpoint(Client) of
@@ -351,7 +354,8 @@ run(Connection, Request, Deadline) ->
     callsign_connection:run(Connection, Job, Deadline).
 
 %% Runs in the process of the connection.
-exchange(C0, #{target := Target} = Request, TimeoutMs) ->
+exchange(Http, #{target := Target} = Request, TimeoutMs) ->
+    C0 = callsign_http:allow_wait(Http, maps:get(wait_ms, Request, 0)),
     Sent = callsign_clock:now(),
     Limit = Sent + TimeoutMs,
     Method = maps:get(method, Request, "GET"),
@@ -361,8 +365,11 @@ exchange(C0, #{target := Target} = Request, TimeoutMs) ->
     Revision = number(<<"callsign-revision">>, Headers),
     Response = #{status => Status, body => Body, revision => Revision, sent => Sent},
     case judge(Response, Headers, Request) of
-        {decided, Result} -> {{Result, callsign_clock:now() - Sent}, C2};
-        {failed, Failure} -> throw(Failure)
+        {decided, Result} ->
+            {{Result, callsign_clock:now() - Sent}, C2};
+        {failed, Failure} ->
+            callsign_http:demote(C2),
+            throw(Failure)
     end.
 
 patience(Ms) ->
