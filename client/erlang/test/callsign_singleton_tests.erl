@@ -12,6 +12,7 @@ singleton_test_() ->
         fun a_takeover_does_not_depend_on_the_mirror/0,
         fun a_child_that_is_ignored_frees_the_name/0,
         fun a_standby_that_stops_leaves_the_queue/0,
+        fun only_a_standby_sends_short_polls/0,
         fun a_lost_name_is_no_crash/0,
         fun a_child_may_have_another_name/0,
         fun only_the_child_may_take_the_name/0,
@@ -65,6 +66,24 @@ a_standby_that_stops_leaves_the_queue() ->
     await_tickets(2),
     ok = gen_server:stop(Top),
     await_tickets(0).
+
+only_a_standby_sends_short_polls() ->
+    1 = erlang:trace_pattern({callsign_request, start, 2}, true),
+    1 = erlang:trace(whereis(callsign_lease), true, [call]),
+    command("put $E :a 5 6"),
+    supervise(0, a),
+    await_poll(2000),
+    command("remove $E :a"),
+    await_poll(10000).
+
+%% Discards the polls before it.
+await_poll(WaitMs) ->
+    eventually(fun() ->
+        receive
+            {trace, _, call, {_, start, [_, #{wait_ms := Ms}]}} -> Ms =:= WaitMs
+        after 0 -> false
+        end
+    end).
 
 a_lost_name_is_no_crash() ->
     Top = supervise(0, a),

@@ -19,6 +19,10 @@
 -define(HEARTBEATS_PER_TTL, 6).
 -define(RETRY_MS, 100).
 -define(POLL_S_MAX, 10).
+%% Only an overdue poll shows a waiter that its replica is frozen.
+-define(WAITER_POLL_S_MAX, 2).
+%% However long an outage lasts, attempts follow at this interval, so that its end is noticed.
+-define(PATIENCE_MS_MAX, 1500).
 %% How late a poll may be and still share its connection with the next heartbeat.
 -define(POLL_SLACK_MS, 100).
 -define(POLL_PAUSE_MS_MAX, 2000).
@@ -127,6 +131,9 @@ handle_info({nodeup, Node}, #state{lease = #{} = Lease} = State) when Node =:= n
     {noreply, wake(State#state{lease = Lease#{address := outdated}})};
 handle_info(resume_polls, #state{poll = paused} = State) ->
     {noreply, wake(State#state{poll = none})};
+handle_info({overdue, Poll}, #state{poll = Poll} = State) ->
+    cancel_poll(Poll),
+    {noreply, wake(on_polled(undecided, State#state{poll = none}))};
 handle_info(Message, #state{poll = {Monitor, _} = Poll} = State) when
     element(2, Message) =:= Monitor
 ->
@@ -293,6 +300,7 @@ send_batch(Batch, #state{node_id = NodeId} = State0) ->
     Body = Batch#{node_id => NodeId, env_id => callsign_config:get(env_id)},
     Post = #{method => "POST", target => "/api/locks", body => Body, expect => <<"acquire">>},
     {#{body := Results}, State} = request(locks, Post, State0),
+    limit_poll(Results, State),
     {Events, _} = Settled = callsign_tickets:settle(Results, State#state.tickets),
     case [Error || {_, {error, _} = Error} <- Events] of
         [] -> callsign_log:report(locks, ok);
@@ -320,7 +328,10 @@ announce({Events, Tickets}, #state{revision = Revision} = State0) ->
 
 request(Duty, Request, #state{client = Client0} = State0) ->
     Deadline = callsign_clock:now() + time_limit_ms(Duty, State0),
-    Reporting = Request#{on_failure => fun callsign_holders:failing/1},
+    Reporting = Request#{
+        on_failure => fun callsign_holders:failing/1,
+        patience_ms_max => max(?PATIENCE_MS_MAX, 4 * State0#state.round_trip_ms)
+    },
     {Result, Client} = callsign_request:send(Client0, urge(Duty, Reporting, State0), Deadline),
     State =
         case callsign_request:unanswered(Client) - callsign_request:unanswered(Client0) of
@@ -375,7 +386,7 @@ hold_off(Revision, State) ->
 %% The next heartbeat waits for a poll that ends within a quarter of the ttl after the last one.
 poll(#state{poll = none, lease = #{}, node_id = NodeId, heartbeat_at = HeartbeatAt} = State0) ->
     Seconds = seconds_for_poll(State0),
-    WaitS = min(max(Seconds, 1), ?POLL_S_MAX),
+    WaitS = min(max(Seconds, 1), longest_poll_s(State0)),
     Request = listing(NodeId, State0#state.polled, WaitS),
     {Poll, Client} = callsign_request:start(State0#state.client, Request),
     End = callsign_clock:now() + 1000 * WaitS,
@@ -386,6 +397,26 @@ poll(#state{poll = none, lease = #{}, node_id = NodeId, heartbeat_at = Heartbeat
     end;
 poll(State) ->
     State.
+
+longest_poll_s(#state{tickets = Tickets}) ->
+    case callsign_tickets:has_waiters(Tickets) of
+        true -> ?WAITER_POLL_S_MAX;
+        false -> ?POLL_S_MAX
+    end.
+
+%% A poll that began before the first waiter may be a long one.
+limit_poll(#{<<"acquire">> := Results}, #state{poll = {_, _} = Poll, poll_end = End}) ->
+    Ms = 1000 * ?WAITER_POLL_S_MAX,
+    Waiters = [Result || #{<<"state">> := <<"waiting">>} = Result <- Results],
+    case Waiters =/= [] andalso callsign_clock:left(End) > Ms of
+        true ->
+            _ = erlang:send_after(Ms, self(), {overdue, Poll}),
+            ok;
+        false ->
+            ok
+    end;
+limit_poll(_Results, _State) ->
+    ok.
 
 %% The route takes whole seconds.
 seconds_for_poll(#state{proven_at = ProvenAt, ttl_ms = Ttl}) ->

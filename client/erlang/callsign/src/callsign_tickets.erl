@@ -8,7 +8,7 @@
 
 -export([new/1, acquire/4, release/2, batch/1, doubt/2, settle/2, is_proven/2]).
 -export([audit/2, audit_changes/3]).
--export([known/1, queued/1, has_releases/1, is_shared/1]).
+-export([known/1, queued/1, has_releases/1, has_waiters/1, is_shared/1]).
 -export_type([tickets/0, ref/0, ticket/0, mode/0, event/0]).
 
 -define(BATCH_MAX, 128).
@@ -55,6 +55,10 @@ queued(#tickets{acquires = Acquires}) ->
 -spec has_releases(tickets()) -> boolean().
 has_releases(#tickets{releases = Releases}) ->
     Releases =/= [].
+
+-spec has_waiters(tickets()) -> boolean().
+has_waiters(#tickets{known = Known}) ->
+    lists:keymember(waiting, 2, maps:values(Known)).
 
 %% Whether another client has tickets under this lease.
 -spec is_shared(tickets()) -> boolean().
