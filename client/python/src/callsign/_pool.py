@@ -9,7 +9,8 @@ import asyncio
 import contextlib
 import math
 import ssl
-from collections.abc import Awaitable, Callable
+import weakref
+from collections.abc import Awaitable, Callable, Sequence
 from types import SimpleNamespace
 from typing import Any
 
@@ -17,7 +18,7 @@ import aiohttp
 from aiohttp.client_proto import ResponseHandler
 from aiohttp.connector import Connection
 
-from ._resolver import Resolver
+from ._resolver import Host, Resolver, find_host, format_address
 from ._system import now
 
 _HANDSHAKE_MAX = 10.0  # after its request has ended
@@ -30,8 +31,9 @@ _SWEEP_EVERY = 2.0
 class _Line(aiohttp.TCPConnector):
     """Has at most one connection."""
 
-    def __init__(self, resolver: Resolver) -> None:
-        super().__init__(limit=0, resolver=resolver, use_dns_cache=False)
+    def __init__(self, host: Host | None) -> None:
+        self.resolver = Resolver(host)
+        super().__init__(limit=0, resolver=self.resolver, use_dns_cache=False)
         self.dialed = 0.0
         self.used = 0.0  # infinite during a request
         self._own_protocol: ResponseHandler | None = None
@@ -47,6 +49,9 @@ class _Line(aiohttp.TCPConnector):
         if transport and transport is not self._own_transport:
             self.abort()
             self._own_protocol, self._own_transport = connection.protocol, transport
+            peer = transport.get_extra_info("peername")
+            if peer:
+                self.resolver.note_connection(format_address(peer))
             context = transport.get_extra_info("sslcontext")
             if context and context.verify_mode == ssl.CERT_NONE:
                 # aiohttp's choice if a patch has replaced `ssl.SSLContext` during the attempt
@@ -65,10 +70,11 @@ class _Line(aiohttp.TCPConnector):
 class _Pool(aiohttp.BaseConnector):
     """Lines to one endpoint. A request gets the one that was used last."""
 
-    def __init__(self, resolver: Resolver, on_idle: Callable[[], None]) -> None:
+    def __init__(self, host: Host | None, on_idle: Callable[[], None]) -> None:
         super().__init__()
         self.lines: list[_Line] = []
-        self._name_resolver, self._on_idle = resolver, on_idle
+        self.last_lines = weakref.WeakKeyDictionary[object, _Line]()  # by task
+        self._own_host, self._on_idle = host, on_idle
         self._idle: list[_Line] = []
         self._empty: list[_Line] = []
         self._handshakes: set[asyncio.Task[Connection]] = set()
@@ -79,6 +85,7 @@ class _Pool(aiohttp.BaseConnector):
         if line is None:
             line, connection = await self._dial(lambda new: new.connect(*args, **kwargs))
         else:
+            self.last_lines[asyncio.current_task()] = line
             try:
                 connection = await line.connect(*args, **kwargs)
             except BaseException:
@@ -118,6 +125,7 @@ class _Pool(aiohttp.BaseConnector):
         self, connect: Callable[[_Line], Awaitable[Connection]]
     ) -> tuple[_Line, Connection]:
         line, handshake = self._adopt() or self._begin_handshake(connect)
+        self.last_lines[asyncio.current_task()] = line
         try:
             await asyncio.wait([handshake])
         except asyncio.CancelledError:
@@ -138,7 +146,7 @@ class _Pool(aiohttp.BaseConnector):
         if self._empty:
             line = self._empty.pop()
         else:
-            line = _Line(self._name_resolver)
+            line = _Line(self._own_host)
             self.lines.append(line)
         line.dialed, line.used = now(), math.inf
         handshake = asyncio.ensure_future(connect(line))
@@ -190,9 +198,11 @@ class Pools:
     file descriptors.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, urls: Sequence[str]) -> None:
         self._loop = asyncio.get_running_loop()
-        self._resolver = Resolver()
+        self._hosts = [find_host(url) for url in urls]
+        for host in filter(None, self._hosts):
+            host.refresh()  # a name server may fail together with the first replica
         self._pools: dict[tuple[int, bool], _Pool] = {}
         self._http: dict[tuple[int, bool], aiohttp.ClientSession] = {}
         self._timer: asyncio.TimerHandle | None = None
@@ -200,13 +210,24 @@ class Pools:
     def http(self, index: int, vital: bool) -> aiohttp.ClientSession:
         key = index, vital
         if key not in self._http:
-            self._pools[key] = _Pool(self._resolver, self._plan_sweep)
+            self._pools[key] = _Pool(self._hosts[index], self._plan_sweep)
             self._http[key] = _make_http(self._pools[key])
         return self._http[key]
 
-    def distrust(self, index: int, since: float) -> None:
-        """Closes the connections to an endpoint that have been idle since a silence began."""
-        self._resolver.rotate()
+    def may_have_moved(self, index: int, since: float) -> bool:
+        host = self._hosts[index]
+        return host is not None and host.may_have_moved(since)
+
+    def distrust(self, index: int, since: float, task: asyncio.Task[Any] | None = None) -> None:
+        """Leaves the replica that has failed a task, by default the current one.
+
+        Its address is tried last from now on. The connections to its endpoint are closed if they
+        have been idle since the failure began, so that a balancer chooses again.
+        """
+        task = task or asyncio.current_task()
+        for (pool_index, _), pool in self._pools.items():
+            if pool_index == index and task in pool.last_lines:
+                pool.last_lines.pop(task).resolver.note_failure()
         for line in self._open_lines(lambda its_index, _: its_index == index):
             if line.used <= since:
                 line.abort()

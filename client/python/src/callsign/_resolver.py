@@ -1,11 +1,20 @@
-"""Looks up host names without the executor of the event loop, which the program can exhaust."""
+"""The addresses of host names, in the order in which to try them.
+
+They are kept for the whole process and refreshed in the background, so only a first connection
+waits for a name server. Lookups have their own threads, because the program can exhaust the
+executor of an event loop. Nothing here takes a lock, which fork() could leave locked.
+"""
 
 import asyncio
 import contextlib
+import ipaddress
+import math
+import os
 import socket
 from typing import TYPE_CHECKING
 
 from aiohttp.abc import AbstractResolver
+from yarl import URL
 
 from . import _green, _threads
 from ._system import now
@@ -13,79 +22,131 @@ from ._system import now
 if TYPE_CHECKING:
     from aiohttp.abc import ResolveResult
 
-_FRESH = 1.0  # for this long, a result serves further connections
-_PATIENCE = 0.1  # after this, a connection uses the last known addresses
+_FRESH = 1.0  # for this long after a lookup, a new connection begins no other
+
+_hosts: dict[tuple[str, int], "Host"] = {}
+_lookups: dict["Host", set[asyncio.Future[None]]] = {}  # the running ones, with their waiters
+os.register_at_fork(after_in_child=_lookups.clear)  # their threads stay with the parent
 
 
-class _Host:
-    """One host and port, with at most one lookup at a time."""
+class Host:
+    """One host name and port, with at most one lookup at a time. Any thread may use it."""
 
     def __init__(self, name: str, port: int) -> None:
         self._name, self._port = name, port
-        self._loop = asyncio.get_running_loop()
-        self._addresses: list[ResolveResult] = []
+        self._addresses: dict[str, ResolveResult] = {}
+        self._failed: dict[str, float] = {}  # when each address has last failed
         self._failure = ""
-        self._expires = 0.0
-        self._lookup: asyncio.Future[None] | None = None
+        self._looked_up = self._changed = -math.inf
+
+    def refresh(self) -> None:
+        """Begins a lookup, unless one is running or recent."""
+        if self._addresses and now() - self._looked_up < _FRESH:
+            return
+        waiters: set[asyncio.Future[None]] = set()
+        if _lookups.setdefault(self, waiters) is not waiters:
+            return
+        try:
+            _threads.start_own(self._look_up)
+        except RuntimeError as error:
+            self._on_result({}, str(error))
 
     async def resolve(self) -> "list[ResolveResult]":
-        if self._lookup is None and now() >= self._expires:
-            try:
-                _threads.start_own(self._look_up)
-                self._lookup = self._loop.create_future()
-            except RuntimeError as error:
-                self._failure = str(error)
-        if self._lookup is not None:
-            await asyncio.wait([self._lookup], timeout=_PATIENCE if self._addresses else None)
+        self.refresh()
+        if not self._addresses:
+            await self._await_lookup()
         if not self._addresses:
             raise OSError(None, f"cannot look up the name: {self._failure}")
-        return list(self._addresses)
+        return sorted(self._addresses.values(), key=lambda a: self._failed.get(a["host"], 0.0))
+
+    def try_last(self, address: str) -> None:
+        self._failed[address] = now()
+
+    def may_have_moved(self, since: float) -> bool:
+        """Whether a connection that began at this time may have used outdated addresses."""
+        is_refreshing = bool(self._addresses) and self in _lookups
+        return is_refreshing or self._changed >= since
+
+    async def _await_lookup(self) -> None:
+        waiters = _lookups.get(self, set())
+        waiter = asyncio.get_running_loop().create_future()
+        waiters.add(waiter)
+        try:
+            if _lookups.get(self) is waiters:  # otherwise it has ended meanwhile
+                await asyncio.wait([waiter])
+        finally:
+            waiters.discard(waiter)
 
     def _look_up(self) -> None:
         """Runs in a thread."""
-        addresses: list[ResolveResult] = []
+        addresses: dict[str, ResolveResult] = {}
         failure = "it has no address"
         try:
             getaddrinfo = _green.original("socket", "getaddrinfo")
             for family, _, proto, _, address in getaddrinfo(self._name, self._port,
                                                             type=socket.SOCK_STREAM):
-                scope = f"%{address[3]}" if family == socket.AF_INET6 and address[3] else ""
-                addresses.append({
-                    "hostname": self._name, "host": address[0] + scope, "port": self._port,
+                host = format_address(address)
+                addresses[host] = {
+                    "hostname": self._name, "host": host, "port": self._port,
                     "family": family, "proto": proto, "flags": socket.AI_NUMERICHOST,
-                })
+                }
         except Exception as error:
             failure = str(error)
-        with contextlib.suppress(RuntimeError):  # the loop is closed
-            self._loop.call_soon_threadsafe(self._on_result, addresses, failure)
+        self._on_result(addresses, failure)
 
-    def _on_result(self, addresses: "list[ResolveResult]", failure: str) -> None:
-        assert self._lookup is not None
-        self._lookup.set_result(None)
-        self._lookup, self._failure = None, failure
+    def _on_result(self, addresses: "dict[str, ResolveResult]", failure: str) -> None:
         if addresses:
-            self._addresses, self._expires = addresses, now() + _FRESH
+            if self._addresses and addresses != self._addresses:
+                self._changed = now()
+            self._addresses = addresses
+            for gone in self._failed.copy().keys() - addresses.keys():
+                del self._failed[gone]
+        self._looked_up, self._failure = now(), failure
+        for waiter in _lookups.pop(self).copy():
+            with contextlib.suppress(RuntimeError):  # its loop is closed
+                waiter.get_loop().call_soon_threadsafe(waiter.set_result, None)
+
+
+def format_address(address: tuple[str, int] | tuple[str, int, int, int]) -> str:
+    """Returns a socket address without its port."""
+    if len(address) == 4 and address[3]:
+        return f"{address[0]}%{address[3]}"
+    return address[0]
+
+
+def find_host(endpoint: str) -> Host | None:
+    """Returns None unless the endpoint has a host name."""
+    url = URL(endpoint, encoded=True)
+    name, port = url.raw_host or "", url.port or 0
+    with contextlib.suppress(ValueError):
+        ipaddress.ip_address(name)
+        return None
+    return _hosts.setdefault((name, port), Host(name, port))
 
 
 class Resolver(AbstractResolver):
-    """Keeps the last addresses of each endpoint, so that an outage of DNS costs no lease."""
+    """Serves one connection. `address` is the one that it has, or else that it tries first."""
 
-    def __init__(self) -> None:
-        self._hosts: dict[tuple[str, int], _Host] = {}
-        self._turn = 0
-
-    def rotate(self) -> None:
-        """Prefers the next address of each host, because a frozen replica accepts connections."""
-        self._turn += 1
+    def __init__(self, host: Host | None) -> None:
+        self.address: str | None = None
+        self._host = host
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_UNSPEC
     ) -> "list[ResolveResult]":
-        if (host, port) not in self._hosts:
-            self._hosts[host, port] = _Host(host, port)
-        addresses = await self._hosts[host, port].resolve()
-        first = self._turn % len(addresses)
-        return addresses[first:] + addresses[:first]
+        known = self._host or Host(host, port)  # older aiohttp looks up an address with a scope
+        addresses = await known.resolve()
+        self.address = addresses[0]["host"]
+        return addresses
+
+    def note_connection(self, address: str) -> None:
+        if address != self.address:
+            self.note_failure()
+        self.address = address
+
+    def note_failure(self) -> None:
+        if self._host and self.address:
+            self._host.try_last(self.address)
 
     async def close(self) -> None:
         """A lookup cannot be interrupted. Its thread ends by itself."""

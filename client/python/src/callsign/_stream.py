@@ -163,7 +163,7 @@ class Stream:
             failures = 0 if self._advanced else failures + 1
             verdict = None
             if response:
-                verdict = self._judge(response)
+                verdict = self._judge(index, response)
             elif failures and verdicts and _is_denial(verdicts[-1]):
                 verdict = verdicts[-1]  # an unreachable replica has not accepted the token either
             if token == transport.target.token:
@@ -200,8 +200,10 @@ class Stream:
             self._causes.clear()
             self._on_outage(None)
 
-    def _judge(self, response: Response) -> Error | None:
+    def _judge(self, index: int, response: Response) -> Error | None:
         """Returns the error that ends the watch if all endpoints respond like this."""
+        if response.lacks_cluster:
+            self._transport.pools.distrust(index, now())
         if response.is_denial:
             self._transport.target.reload_token()
             return response.to_error()

@@ -3,6 +3,7 @@
     result of an attempt                              next
     no connection; a foreign 4xx; 401; 403            next endpoint
     503 of a replica; 408; 425; 429                   next endpoint, and another round
+    503 of a replica without a cluster                the same, on a new connection
     sent without a valid response; 504; foreign 5xx   the same, and a write is "lost"
     200 ms of silence (a heartbeat: about 1 s)        next endpoint as well
     about 1 s of silence, then twice as much          a new connection to the same one as well
@@ -56,6 +57,7 @@ _PROBE_EVERY = 1.0  # while a replica holds a request
 _CALLS_MAX = 64  # at a time, each with at most two connections to each endpoint
 _BODY_BYTES_MAX = 8 << 20
 _BUSY_CODES = ("no_leader", "overloaded", "shutting_down", "not_caught_up", "disk_low")
+_NO_CLUSTER_CODES = ("no_leader", "shutting_down", "not_caught_up")
 _ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found", "value_not_found")
 
 
@@ -102,6 +104,11 @@ class Response:
         """Whether nothing was done, and a later attempt may succeed."""
         own = self.code in _BUSY_CODES or bool(self.code and self.from_replica)
         return self.status in (408, 425, 429) or (self.status == 503 and own)
+
+    @property
+    def lacks_cluster(self) -> bool:
+        """Whether the replica cannot serve, although others at the same endpoint may."""
+        return self.status == 503 and self.code in _NO_CLUSTER_CODES
 
     @property
     def is_refusal(self) -> bool:
@@ -179,7 +186,7 @@ class Transport:
         self.loop = asyncio.get_running_loop()
         self.first = 0  # the endpoint that gave the last result of a request that is not vital
         self.home = Home(len(target.urls))
-        self.pools = Pools()
+        self.pools = Pools(target.urls)
         self.last_round_trip = 0.0
         self._round_trip = 0.0
         self._sequence = Sequence()
@@ -374,7 +381,7 @@ class _Call(Generic[T]):
             running = self._running()
             for attempt in running:
                 if _system.now() >= attempt.overdue:
-                    self._transport.pools.distrust(attempt.endpoint, attempt.begun)
+                    self._transport.pools.distrust(attempt.endpoint, attempt.begun, attempt.task)
             await cancel_all(*(attempt.task for attempt in running))
         if self._result.done():
             return self._result.result()()
@@ -436,7 +443,7 @@ class _Call(Generic[T]):
         first = next(attempt for attempt in running if attempt.endpoint == silent.endpoint)
         if silent is not first and not self._request.vital:
             silent.task.cancel()
-        self._transport.pools.distrust(silent.endpoint, silent.begun)
+        self._transport.pools.distrust(silent.endpoint, silent.begun, silent.task)
         self._repeats += 1
         self._begin_attempt(silent.endpoint)
 
@@ -519,7 +526,7 @@ class _Call(Generic[T]):
             async with asyncio.timeout(None) as limit:
                 probes = []
                 if request.wait and request.probed:
-                    probes.append(asyncio.create_task(self._probe(index, limit)))
+                    probes.append(asyncio.create_task(self._probe(self._latest[index], limit)))
                 try:
                     opened = await self._transport.open(index, request, on_send)
                     async with opened:
@@ -537,6 +544,7 @@ class _Call(Generic[T]):
                 self._transport.home.note_failure(index)
             self._note(index, self._transport.describe(error))
             self._worth_a_round |= sent or isinstance(error, _TRANSIENT) or _is_shortage(error)
+            self._worth_a_round |= self._transport.pools.may_have_moved(index, begun)
         finally:
             if request.key and sent:
                 if harmless:
@@ -549,12 +557,12 @@ class _Call(Generic[T]):
         if not self._result.done():
             self._transport.last_failure = f"{self._transport.target.urls[index]}: {reason}"
 
-    async def _probe(self, index: int, limit: asyncio.Timeout) -> None:
+    async def _probe(self, attempt: _Attempt, limit: asyncio.Timeout) -> None:
         """Ends a held attempt if its replica does not respond on another connection either."""
         await asyncio.sleep(self._transport.patience)
-        while await self._transport.responds(index):
+        while await self._transport.responds(attempt.endpoint):
             await asyncio.sleep(_PROBE_EVERY)
-        self._transport.pools.distrust(index, _system.now() - _PROBE_EVERY)
+        self._transport.pools.distrust(attempt.endpoint, _system.now() - _PROBE_EVERY, attempt.task)
         limit.reschedule(0)
 
     def _judge(self, index: int, response: Response, token: str | None) -> bool:
@@ -572,6 +580,8 @@ class _Call(Generic[T]):
         if self._request.needs_upgrade and response.code == "route_not_found":
             self._code = "upgrade_in_progress"
             return True
+        if response.lacks_cluster:
+            self._transport.pools.distrust(index, _system.now())
         if response.is_busy or response.status >= 500:
             self._worth_a_round = True
             self._code = response.code or self._code
