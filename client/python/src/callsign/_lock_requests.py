@@ -74,7 +74,8 @@ def change(
         "release": [key._asdict() for key in releases] or None,
         "acquire": [{**key._asdict(), "try": once} for key, once in acquires] or None,
     }
-    return Request("POST", "/api/locks", parse, body=body, vital=True, refusals=NO_LOCKS)
+    return Request("POST", "/api/locks", parse, body=body, vital=True, refusals=NO_LOCKS,
+                   frees=True)  # even without releases, because later ones wait for it
 
 
 def page(node_id: int, incarnation: int | None, after: int | None, wait: int) -> Request[Page]:

@@ -275,7 +275,7 @@ def heartbeat(node_id: int, incarnation: int | None, urgency: Urgency | None) ->
 
 def drop_lease(node_id: int, incarnation: int | None = None) -> Request[int]:
     return Request("DELETE", f"/api/nodes/{node_id}", lambda r: member(r.body, "removed", int),
-                   {"incarnation": incarnation}, key=new_key(), vital=True)
+                   {"incarnation": incarnation}, key=new_key(), vital=True, frees=True)
 
 
 def revision_of(request: Request[Any]) -> int | None:

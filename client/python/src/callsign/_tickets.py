@@ -31,6 +31,7 @@ from ._transport import Request, Urgency
 
 _CLAIMED_PAUSE = 0.25
 _POLL_WAIT_MAX = 5  # a frozen replica is noticed only when its poll is overdue
+_WAITER_POLL_MAX = 3  # so that a waiter has left such a replica after 5 s
 _ALTERNATE_TTL_MIN = 4  # a quarter of it is the shortest poll
 _YIELD_MAX = 0.5  # for which one kind of request waits for another
 _CHANGE_LISTS = 3  # before all tickets are listed; news can overtake a list
@@ -85,6 +86,7 @@ class Tickets:
         self._undecided: set[Key] = set()  # releases that were sent and not answered
         self._cursor: int | None = None  # the record has all changes up to here
         self._poll_end = 0.0
+        self._poll_check: asyncio.TimerHandle | None = None
         self._renewal = asyncio.Event()  # clear from the start of a heartbeat until one succeeds
         self._not_sending = asyncio.Event()
         self._not_sending.set()
@@ -308,6 +310,7 @@ class Tickets:
             self._on_unexpected(key, news)
         elif news.state == "waiting":
             ticket.state = ticket.state or "waiting"
+            self._check_long_poll()
         elif news.state != "held" or ticket.token not in (0, news.token):
             self._on_lost(ticket, "removed")
         elif not ticket.token:
@@ -422,6 +425,23 @@ class Tickets:
         """The whole seconds that are left until the next heartbeat."""
         return int(self._heartbeat_time() + self._grace() / 2 - now())
 
+    def _poll_wait(self) -> int:
+        has_waiter = any(not ticket.token for ticket in self._tickets.values())
+        limit = _WAITER_POLL_MAX if has_waiter else _POLL_WAIT_MAX
+        return min(max(self._poll_time(), 1), limit)
+
+    def _check_long_poll(self) -> None:
+        """Lets a heartbeat test the replica if the running poll is too long for a new waiter."""
+        if self._poll_check is None and self._poll_end > now() + _WAITER_POLL_MAX:
+            loop = self._scope.transport.loop
+            self._poll_check = loop.call_later(_WAITER_POLL_MAX, self._on_doubt)
+
+    def _begin_poll(self, wait: int) -> None:
+        self._poll_end = now() + wait
+        if self._poll_check is not None:
+            self._poll_check.cancel()
+            self._poll_check = None
+
     def _hold_time(self) -> float:
         return max(min(_YIELD_MAX, self.ttl / 10), self._scope.transport.patience)
 
@@ -435,8 +455,8 @@ class Tickets:
             await self._leased.wait()
             leases_ended, after, more = self._leases_ended, None, False
             while leases_ended == self._leases_ended:
-                wait = 0 if more else min(max(self._poll_time(), 1), _POLL_WAIT_MAX)
-                self._poll_end = now() + wait
+                wait = 0 if more else self._poll_wait()
+                self._begin_poll(wait)
                 request = _lock_requests.page(self._node_id, self._incarnation, after, wait)
                 try:
                     page = await self._scope.send(request, self._list_timeout())

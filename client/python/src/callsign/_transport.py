@@ -168,6 +168,7 @@ class Request(Generic[T]):
     wait: int = 0  # seconds for which a replica may hold the request
     vital: bool = False  # a lease depends on it: it goes to the home, and waits for no other
     urgency: Urgency | None = None  # of a heartbeat
+    frees: bool = False  # others may wait for it, so its attempts stay frequent in a long outage
     probed: bool = True  # during the wait; otherwise only an overdue response counts as silence
     optional: bool = False  # it fails as soon as each endpoint has failed once
     refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
@@ -412,7 +413,8 @@ class _Call(Generic[T]):
         """Returns an interval that doubles, but shrinks as holders get close to their end."""
         transport, urgency = self._transport, self._request.urgency
         interval = max(_SILENCE, transport.patience, 2 * transport.last_round_trip)
-        interval *= 1 << min(self._repeats, 4)
+        doublings_max = 1 if self._request.frees else 4
+        interval *= 1 << min(self._repeats, doublings_max)
         if urgency and urgency.stop > _system.now():
             share = (urgency.stop - _system.now()) / 4
             interval = min(interval, max(share, urgency.ttl / 40))
@@ -441,7 +443,8 @@ class _Call(Generic[T]):
             return
         silent = min(unanswered, key=lambda attempt: attempt.begun)
         first = next(attempt for attempt in running if attempt.endpoint == silent.endpoint)
-        if silent is not first and not self._request.vital:
+        keeps_all = self._request.vital and not self._request.frees
+        if silent is not first and not keeps_all:
             silent.task.cancel()
         self._transport.pools.distrust(silent.endpoint, silent.begun, silent.task)
         self._repeats += 1
