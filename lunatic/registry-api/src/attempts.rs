@@ -1,5 +1,5 @@
-//! The attempts of one request. The URL usually belongs to a proxy, so each may reach another
-//! replica.
+//! The attempts of one request. The URL usually belongs to a proxy, or has a host name with several
+//! addresses, so each may reach another replica.
 //!
 //! An attempt that is silent for too long continues, and the next one begins beside it. The first
 //! decision ends the others. All requests of this crate can be repeated.
@@ -7,7 +7,8 @@
 use std::{
     env, fs,
     future::Future,
-    sync::Mutex,
+    net::SocketAddr,
+    sync::{Arc, Mutex},
     time::{Duration, SystemTime},
 };
 
@@ -18,7 +19,10 @@ use tokio::{
     time::{sleep_until, timeout, Instant},
 };
 
-use crate::callsign::{Answer, PATIENCE};
+use crate::{
+    callsign::{Answer, PATIENCE},
+    hosts::{Host, Resolver},
+};
 
 /// For one answer.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
@@ -96,12 +100,15 @@ where
 }
 
 pub(crate) struct Attempts {
+    host: Arc<Host>,
     state: Mutex<State>,
     pub late_min: Duration,
 }
 
 struct State {
     kept: Client,
+    /// Where the connections of `kept` probably lead. reqwest does not tell before a response.
+    kept_address: Option<SocketAddr>,
     /// How long `kept` keeps a connection without use.
     idle: Duration,
     /// For all attempts but the first. It keeps no connections, which may all lead to one replica.
@@ -118,6 +125,7 @@ fn new_client(idle: Option<Duration>) -> Client {
     // A redirected POST would arrive as GET and without its token.
     Client::builder()
         .redirect(Policy::none())
+        .dns_resolver(Arc::new(Resolver))
         .pool_max_idle_per_host(idle_max)
         .pool_idle_timeout(idle)
         .build()
@@ -130,17 +138,18 @@ fn read_trusted() -> Option<Vec<u8>> {
 }
 
 impl Attempts {
-    pub fn new() -> Self {
+    pub fn new(host: &str) -> Self {
         let state = State {
             trusted: read_trusted(),
             kept: new_client(Some(IDLE)),
+            kept_address: None,
             idle: IDLE,
             fresh: new_client(None),
             replaced: Instant::now(),
             round_trip: Duration::ZERO,
             has_warned: false,
         };
-        Self { state: Mutex::new(state), late_min: LATE_MIN }
+        Self { host: Host::named(host), state: Mutex::new(state), late_min: LATE_MIN }
     }
 
     /// Keeps unused connections for at least this time.
@@ -149,6 +158,7 @@ impl Attempts {
         if state.idle < idle {
             state.idle = idle;
             state.kept = new_client(Some(idle));
+            state.kept_address = None;
         }
     }
 
@@ -165,7 +175,7 @@ impl Attempts {
     {
         let (deadline, overdue) = (Instant::now() + patience, Instant::now() + wait + PATIENCE);
         let held = if wait.is_zero() { wait } else { wait + WAIT_SLACK };
-        let (kept, mut late) = self.begin();
+        let (kept, mut address, mut late) = self.begin();
         let mut kept = Some(kept);
         let mut running = JoinSet::new();
         let (mut next, mut pause, mut denials) = (Instant::now(), PAUSE_MIN, 0);
@@ -174,22 +184,25 @@ impl Attempts {
         loop {
             let began = Instant::now();
             if began >= next && began < deadline && running.len() < AT_A_TIME_MAX {
+                if !is_first {
+                    address = self.next_address(address);
+                }
                 let client = kept.take().unwrap_or_else(|| self.fresh());
                 let answer = timeout((deadline - began).min(wait + ATTEMPT), attempt(&client));
-                running.spawn(async move { (is_first, began, answer.await) });
+                running.spawn(async move { (is_first, address, began, answer.await) });
                 next = began + held + with_jitter(late);
                 late = late.max(ATTEMPT.min(late * 2));
                 is_first = false;
             }
             let may_begin = next.max(began) < deadline && running.len() < AT_A_TIME_MAX;
-            let (was_first, began, answer) = tokio::select! {
+            let (was_first, its_address, began, answer) = tokio::select! {
                 Some(ended) = running.join_next() => ended?,
                 () = sleep_until(next), if may_begin => continue,
                 else => return Err(error),
             };
             match answer {
                 Ok(Ok(Outcome::Decided(answer))) => {
-                    self.note(was_first, wait.is_zero().then(|| began.elapsed()));
+                    self.note(was_first, its_address, wait.is_zero().then(|| began.elapsed()));
                     return Ok(answer);
                 }
                 Ok(Ok(Outcome::Denied(answer))) if denials + 1 == DENIALS_MAX => return Ok(answer),
@@ -206,6 +219,13 @@ impl Attempts {
                 self.warn(&error);
             }
         }
+    }
+
+    /// Leaves the address of an attempt that is late or has failed. `None`: it waited for a lookup.
+    fn next_address(&self, last: Option<SocketAddr>) -> Option<SocketAddr> {
+        let last = last.or_else(|| self.host.first())?;
+        self.host.try_last(last);
+        self.host.first()
     }
 
     /// The client of a later attempt, which trusts the CAs that are in the file now.
@@ -227,14 +247,19 @@ impl Attempts {
         }
     }
 
-    /// The client of a first attempt, and when that is late.
-    fn begin(&self) -> (Client, Duration) {
-        let state = self.state.lock().unwrap();
-        (state.kept.clone(), self.late_min.max(state.round_trip * LATE_ROUND_TRIPS))
+    /// The client and the address of a first attempt, and when that is late.
+    fn begin(&self) -> (Client, Option<SocketAddr>, Duration) {
+        let mut state = self.state.lock().unwrap();
+        state.kept_address = state.kept_address.or_else(|| self.host.first());
+        (
+            state.kept.clone(),
+            state.kept_address,
+            self.late_min.max(state.round_trip * LATE_ROUND_TRIPS),
+        )
     }
 
     /// If only a later attempt was decided, the kept connections may lead to a bad replica.
-    fn note(&self, was_first: bool, round_trip: Option<Duration>) {
+    fn note(&self, was_first: bool, address: Option<SocketAddr>, round_trip: Option<Duration>) {
         let mut state = self.state.lock().unwrap();
         if state.has_warned {
             state.has_warned = false;
@@ -243,7 +268,14 @@ impl Attempts {
         if let Some(last) = round_trip {
             state.round_trip = (state.round_trip * (SMOOTHING - 1) + last) / SMOOTHING;
         }
-        if !was_first && state.replaced.elapsed() >= REPLACE_MIN {
+        if was_first {
+            return;
+        }
+        if let Some(address) = address {
+            self.host.try_first(address);
+        }
+        if state.replaced.elapsed() >= REPLACE_MIN {
+            state.kept_address = address;
             (state.kept, state.replaced) = (new_client(Some(state.idle)), Instant::now());
         }
     }

@@ -113,7 +113,7 @@ impl Callsign {
     pub fn new(api_base: &str, token: &str, node_name: &str) -> Option<Self> {
         let api = Self::api(api_base)?;
         Some(Self {
-            attempts: Attempts::new(),
+            attempts: Attempts::new(api.host_str()?),
             api,
             token: token.into(),
             node_name: node_name.into(),

@@ -10,6 +10,7 @@ pub mod bid;
 pub mod callsign;
 pub mod events;
 pub mod groups;
+mod hosts;
 pub mod lead;
 pub mod lead_without_locks;
 pub mod lease;
