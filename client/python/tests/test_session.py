@@ -11,7 +11,16 @@ import urllib.request
 import pytest
 from support import LIMIT, by_name, command, end_lease, holder, until, warnings_of
 
-from callsign import AsyncClient, Client, Closed, Conflict, OutcomeUnknown, Refused, Unavailable
+from callsign import (
+    AsyncClient,
+    Client,
+    Closed,
+    Conflict,
+    Entry,
+    OutcomeUnknown,
+    Refused,
+    Unavailable,
+)
 
 
 def test_names_end_with_the_session(client):
@@ -188,4 +197,52 @@ def test_changes_are_concurrent_but_in_order_for_each_name(shared, env_id):
         revisions = [entry.revision for entry in entries]
         assert revisions[:20] == sorted(revisions[:20]) and min(revisions[20:]) < revisions[19]
 
+    asyncio.run(main())
+
+
+def put_all(session, count):
+    return [asyncio.create_task(session.put(f"{i:03}", i, if_absent=True)) for i in range(count)]
+
+
+@pytest.mark.parametrize("misfit", [None, "taken", "invalid", "not JSON"])
+def test_concurrent_puts_share_requests_but_not_failures(shared, client, env_id, misfit):
+    async def main():
+        async with shared.async_client(env_id=env_id, timeout=LIMIT) as own:
+            async with own.session(ttl=600) as session:
+                puts = put_all(session, 140)
+                process_id = {"invalid": -1, "not JSON": object()}.get(misfit, 1)
+                last = asyncio.create_task(session.put("last", process_id, if_absent=True))
+                await asyncio.sleep(0)
+                puts.pop().cancel()  # before its batch is sent
+                *entries, result = await asyncio.gather(*puts, last, return_exceptions=True)
+                assert entries == [entry for entry in client.list() if entry.name != "last"]
+                assert len({entry.revision for entry in entries}) < 20
+                assert session.names - {"last"} == {entry.name for entry in entries}
+                return type(result)
+
+    if misfit == "taken":
+        client.put("last", 7, 1)
+    expected = {None: Entry, "taken": Conflict, "invalid": Refused, "not JSON": TypeError}
+    assert asyncio.run(main()) is expected[misfit]
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+@pytest.mark.parametrize("taken", [[], ["005"]])
+def test_undecided_batch_is_completed(sandbox, own_client, taken):
+    async def main():
+        async with sandbox.async_client(timeout=2) as client, client.session(
+            ttl=600, on_lost=lambda name, _: lost.append(name)
+        ) as session:
+            sandbox.pause(1)
+            results = await asyncio.gather(*put_all(session, 8), return_exceptions=True)
+            assert {type(result) for result in results} == {OutcomeUnknown}
+            sandbox.resume(1)
+            await session.remove("004")
+            names = {f"{i:03}" for i in range(8)} - {"004", *taken}
+            await asyncio.to_thread(until, lambda: session.names == names and lost == taken)
+            assert {e.name for e in own_client.list() if e.node_id == session.node_id} == names
+
+    lost = []
+    for name in taken:
+        own_client.put(name, 7, 1)
     asyncio.run(main())

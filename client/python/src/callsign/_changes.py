@@ -19,7 +19,7 @@ from ._transport import REPEAT_MAX, Request
 
 T = TypeVar("T")
 
-_SEND_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
+SEND_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
 
 
 @dataclass
@@ -34,6 +34,13 @@ class Change(Generic[T]):
     on_result: Callable[[T], object] | None = None
     on_refusal: Callable[[Error], object] | None = None
     begun: float = field(default_factory=now)
+
+    @property
+    def may_take_effect(self) -> bool:
+        return self.request.copies > 0
+
+    async def send(self, scope: Scope, deadline: float) -> T:
+        return await scope.send(self.request, max(deadline - now(), SEND_MIN))
 
 
 class Changes:
@@ -64,9 +71,9 @@ class Changes:
     async def send(self, name: str, change: Change[T], deadline: float) -> T:
         """Sends a change, within the turn of its name."""
         try:
-            result = await self._scope.send(change.request, max(deadline - now(), _SEND_MIN))
+            result = await change.send(self._scope, deadline)
         except (OutcomeUnknown, asyncio.CancelledError):
-            if change.request.copies:
+            if change.may_take_effect:
                 self.open[name] = change
                 self._on_open()
             raise

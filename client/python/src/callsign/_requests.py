@@ -172,7 +172,7 @@ def page(
     return Request("GET", "/api/registry", parse, query)
 
 
-def batch(env_id: int, ops: Sequence[Op]) -> Request[BatchResult]:
+def batch(env_id: int, ops: Sequence[Op], incarnation: int | None = None) -> Request[BatchResult]:
     def parse_result(op: Op, result: Any) -> tuple[Entry | None, int | None]:
         if member(result, "status", int) == 404:
             return None, None
@@ -190,7 +190,8 @@ def batch(env_id: int, ops: Sequence[Op]) -> Request[BatchResult]:
         return BatchResult(member(response.body, "revision", int), entries, revisions)
 
     body = {"ops": [{"op": _OP_KINDS[type(op)], **_encode(op)} for op in ops]}
-    return Request("POST", "/api/batch", parse, {"env_id": env_id}, body, key=new_key(),
+    query = {"env_id": env_id, "incarnation": incarnation}
+    return Request("POST", "/api/batch", parse, query, body, key=new_key(),
                    guarded=any(isinstance(op, Guard) for op in ops))
 
 

@@ -20,6 +20,7 @@ from ._health import Health, OnError
 from ._lock import Acquisition, AsyncLock, AsyncLockSet, G
 from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
+from ._registrations import Registration, gather_batches
 from ._system import backoff, now, random_id
 from ._tenure import History, check_margin, send_last, send_last_late, with_identity
 from ._tickets import Ticket, Tickets
@@ -69,6 +70,7 @@ class AsyncSession(Activity):
         self._heartbeat_due = asyncio.Event()  # a request was refused because there is no lease
         self._repair_due = asyncio.Event()
         self._changes = Changes(scope, self._repair_due.set)
+        self._batches = gather_batches(scope, self.incarnation)
         self._dropped = False  # the removal of the node has begun
         self._uses_locks = asyncio.Event()
         self._tickets = Tickets(scope, self.node_id, ttl, History(ttl), self._health,
@@ -260,7 +262,8 @@ class AsyncSession(Activity):
     async def _register(self, op: Put, deadline: float) -> Entry:
         generation = self._generation
         request = _requests.put(self._scope.env_id, op, self.incarnation)
-        change = self._registration(request, op.name, op.process_id)
+        alone = self._registration(request, op.name, op.process_id)
+        change = Registration(alone, op, self._batches)
         try:
             return await self._changes.send(op.name, change, deadline)
         except Conflict as error:
@@ -377,6 +380,7 @@ class AsyncSession(Activity):
                 else:
                     raise
             await asyncio.sleep(_RETRY)
+        self._batches = gather_batches(self._scope, self.incarnation)
         self._renewed, self._revision = sent, _requests.revision_of(request) or 0
         self._tickets.renew(self.incarnation, sent, self._ttl, request)
         self._begin_generation()
