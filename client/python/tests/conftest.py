@@ -31,6 +31,7 @@ def isolation(monkeypatch, tmp_path):
         if name.startswith("CALLSIGN_") and name != "CALLSIGN_BIN":
             monkeypatch.delenv(name)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    monkeypatch.setattr("callsign._resolver._hosts", {})
     yield
     until(lambda: not _threads._own)
     until(lambda: all(thread.name != "callsign" for thread in threading.enumerate()))

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from support import LIMIT, by_name, end_lease, run_python, spawn, tickets_on, until
 
-from callsign import AsyncClient, Client, Conflict, Error, NotFound, Unavailable
+from callsign import AsyncClient, Client, Conflict, Error, NotFound
 
 pytestmark = pytest.mark.each_aiohttp
 
@@ -193,8 +193,6 @@ def test_last_addresses_serve_while_dns_hangs(sandbox, own_client, monkeypatch):
         monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: done.wait(LIMIT) and [])
         assert client.get("a") == entry
         done.set()
-    with Client(by_name(sandbox)) as client, pytest.raises(Unavailable, match="look up"):
-        client.get("a")
 
 
 def test_finalizers_in_the_thread_of_the_client(program, client):

@@ -16,6 +16,7 @@ from support import (
     LIMIT,
     command,
     end_lease,
+    has_locks,
     holder,
     http_json,
     problem,
@@ -520,3 +521,32 @@ def test_cluster_in_an_upgrade_refuses_without_retries():
 
         asyncio.run(main())
         assert [path for path, _ in old.requests].count("/api/locks") == 1
+
+
+def test_only_a_session_that_waits_has_short_polls(client, pool, monkeypatch):
+    send, waits = Transport.send, []
+
+    async def record(transport, request, timeout):
+        if request.wait:
+            waits.append(request.wait)
+        return await send(transport, request, timeout)
+
+    monkeypatch.setattr(Transport, "send", record)
+    with client.session(ttl=600) as session:
+        with session.lock("a"):
+            assert set(until(lambda: waits)) == {5}
+            waiter = pool.submit(lock_once, session)
+            until(lambda: waits[-1] == 3)
+        waiter.result(LIMIT)
+        until(lambda: waits[-1] == 5)
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_lost_lock_is_released_after_a_long_silence(sandbox):
+    with sandbox.client(timeout=1) as client, client.session(ttl=4) as session:
+        with session.lock("a") as lock:
+            sandbox.pause(1)
+            assert lock.wait_lost(LIMIT)
+        sandbox.kill(1)  # with the requests that its kernel has accepted
+        sandbox.restart(1)
+        until(lambda: has_locks(sandbox) and tickets_on(sandbox, "a") == [])
