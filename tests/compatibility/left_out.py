@@ -10,6 +10,8 @@ GO_TESTS = {}
 PYTHON = {
     "test_election.py::test_waits_for_a_released_command_whose_name_was_removed":
         "fails if the command ends its job promptly; this version has the corrected test",
+    "test_guest.py::test_last_addresses_serve_while_dns_hangs":
+        "expects that a new client fails, because it has forgotten the addresses",
 }
 
 # Modules of client/erlang/test, and functions of the other modules.
