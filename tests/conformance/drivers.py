@@ -166,3 +166,16 @@ class Locker(Concurrent):
     def save(self, name, text):
         self.tell("save", name, text)
         self.expect("saved", name)
+
+
+class Job(Concurrent):
+    """`callsign run`, whose command prints held NAME TOKEN, and lost NAME when it is stopped."""
+
+    SCRIPT = """trap 'echo lost $0; kill $!; exit' TERM
+                sleep 3600 &
+                echo held $0 $CALLSIGN_REVISION
+                wait"""
+
+    def __init__(self, env, path, name, *options):
+        super().__init__(clusters.COMMAND, env, path, "run", name, *options, "--",
+                         "sh", "-c", self.SCRIPT, name)
