@@ -4,10 +4,11 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
     put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
         prints one of: ok NODE PROCESS REVISION (remove: ok; list: ok COUNT), not_found,
         refused CODE, unavailable, unknown. The message of the last two is on standard error
-    watch PREFIX [exact] [outages] [addresses]
+    watch PREFIX [exact] [outages] [addresses] [session]
         prints put NAME NODE PROCESS REVISION, remove NAME REVISION and synced; the C client also
         node_down NODE and reset, which the others turn into removals. outages adds disconnected and
-        (not C) reconnected. addresses (not C) adds ADDRESS ZONE to put, with - for none
+        (not C) reconnected. addresses (not C) adds ADDRESS ZONE to put, with - for none.
+        session (only Go) opens a session first, whose heartbeats tell the client of a crowd
     node ID
         prints ok ADDRESS ZONE, where ZONE is the attribute "zone", or a failure as above
     session TTL_MS ADDRESS ZONE

@@ -12,6 +12,9 @@ WITH_LEASES = (*COMPLETE, "erlang")
 WITH_LOCKS = (*ALL, "erlang")
 GO_AND_PYTHON = ("go", "python")
 
+DEFAULT_TTL_S = 10
+DEFAULT_TIMEOUT_S = 5
+
 
 def run(client, env, *words, timeout_ms=clusters.LONG_WAIT_S * 1000):
     done = subprocess.run([clusters.BUILD / "drivers" / client, *map(str, words)], text=True,
@@ -179,3 +182,12 @@ class Job(Concurrent):
     def __init__(self, env, path, name, *options):
         super().__init__(clusters.COMMAND, env, path, "run", name, *options, "--",
                          "sh", "-c", self.SCRIPT, name)
+
+
+def start_candidate(client, env, path, *run_options):
+    """Asks for the lock that is named like the file, with the default ttl. `client` may be "run"."""
+    if client == "run":
+        return Job(env, path, path.name, *run_options)
+    locker = Locker(client, env, path, DEFAULT_TTL_S)
+    locker.tell("lock", path.name)
+    return locker

@@ -19,6 +19,7 @@ PASS = "pass"
 LOSE_REQUEST = "lose request"  # and close the connection
 LOSE_RESPONSE = "lose response"
 IGNORE = "ignore"  # lose the request, and leave the connection open
+NO_LEADER = "no leader"  # respond with 503, and leave the connection open
 # These last until Gateway.release():
 DELAY = "delay"  # the first request; its response and the other requests are lost
 DELAY_RESPONSE = "delay response"
@@ -55,7 +56,7 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.evicts_keys = False  # a late request arrives without its idempotency key
         self.exchanges = []
         self.connections = set()  # the open ones
-        self.dead_connections = set()  # whose requests are ignored
+        self.connection_faults = {}  # by connection; they override the others
         self.delayed = 0  # requests that the replica has not yet responded to
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
@@ -81,8 +82,7 @@ class Gateway(http.server.ThreadingHTTPServer):
         with self.lock:
             pattern = next((one for one in self.faults if re.search(one, request)), None)
             exchange.fault = self.faults.get(pattern, PASS)
-            if connection in self.dead_connections:
-                exchange.fault = IGNORE
+            exchange.fault = self.connection_faults.get(connection, exchange.fault)
             if exchange.fault in (DELAY, DUPLICATE):
                 self.delayed += 1
             if exchange.fault == DELAY:
@@ -104,10 +104,15 @@ class Gateway(http.server.ThreadingHTTPServer):
             exchange.fault = fault
         return waiting
 
+    def spoil_connections(self, fault):
+        """For the following requests on the connections that are open now."""
+        with self.lock:
+            self.connection_faults = dict.fromkeys(self.connections, fault)
+
     def forget_connections(self):
         """All open connections go silent. New ones work."""
+        self.spoil_connections(IGNORE)
         with self.lock:
-            self.dead_connections = set(self.connections)
             for exchange in self.exchanges:
                 if exchange.status == 0:
                     exchange.fault = IGNORE
@@ -151,6 +156,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         request = (self.command, self.path, body, dict(self.headers))
         exchange = gateway.begin_exchange(self.requestline + body.decode(), self.client_address[1])
         self.close_connection = True  # unless the client gets a response
+        if exchange.fault == NO_LEADER:
+            self.respond_no_leader(exchange)
+            return
         if exchange.fault == DELAY:
             gateway.send_late(request)
             return
@@ -190,6 +198,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
         time.sleep(self.server.latency_s)
         self.close_connection = False
         self.pass_head(response)
+        self.wfile.write(exchange.body)
+
+    def respond_no_leader(self, exchange):
+        exchange.status = 503
+        exchange.body = json.dumps({"status": 503, "code": "no_leader", "message": "none"}).encode()
+        self.close_connection = False
+        self.send_response_only(exchange.status)
+        self.send_header("Content-Type", "application/problem+json")
+        self.send_header("Content-Length", len(exchange.body))
+        self.send_header("Callsign-Served-By", 1)
+        self.send_header("Retry-After", 1)
+        self.end_headers()
         self.wfile.write(exchange.body)
 
     def pass_stream(self, response, exchange):

@@ -16,8 +16,8 @@ import network as networks
 import api
 import sandboxes
 
-TTL_S = 10
-TIMEOUT_MS = 5000
+TTL_S = drivers.DEFAULT_TTL_S
+TIMEOUT_MS = drivers.DEFAULT_TIMEOUT_S * 1000
 
 
 def host_name(*machines):
@@ -46,11 +46,7 @@ class Holder:
         env = {**sandboxes.environment(folder), "CALLSIGN_ENDPOINTS": endpoints,
                "DRIVER_TIMEOUT_MS": str(TIMEOUT_MS), "no_proxy": "*", "NO_PROXY": "*"}
         self.name = name
-        if client == "run":
-            self.program = drivers.Job(env, folder / name, name)
-        else:
-            self.program = drivers.Locker(client, env, folder / name, TTL_S)
-            self.program.tell("lock", name)
+        self.program = drivers.start_candidate(client, env, folder / name)
         self.token = int(self.program.expect("held", name)[0])
 
     def find_loss(self, replica):

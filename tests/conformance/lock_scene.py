@@ -28,6 +28,13 @@ def let_pass(seconds, since):
     time.sleep(max(0, since + seconds - time.monotonic()))
 
 
+def make_crowd(replica, leases):
+    with replica.api() as connection:
+        for node in range(1, leases + 1):
+            response = connection.request("PUT", f"/api/nodes/{node}", {"ttl_ms": LONG_TTL_S * 1000})
+            assert response.status == 200, response
+
+
 class LockScene:
     def __init__(self, stack, folder):
         self.stack, self.folder = stack, folder

@@ -12,7 +12,8 @@ import time
 import drivers
 import gateway as gateways
 import pytest
-from lock_scene import HEARTBEAT, LIST, POLL, RIVAL, LockScene, let_pass
+from drivers import DEFAULT_TTL_S
+from lock_scene import HEARTBEAT, LIST, POLL, RIVAL, LockScene, let_pass, make_crowd
 
 import api
 import cluster as clusters
@@ -21,7 +22,6 @@ import sandboxes
 
 PROGRAMS = int(os.environ.get("CALLSIGN_CONFORMANCE_PROGRAMS", "15"))
 TTL_S = 4
-DEFAULT_TTL_S = 10
 WATCH = r"^GET /api/watch"
 LOOKUP = r"^GET /api/registry|^POST /api/lookup"
 
@@ -178,16 +178,10 @@ def test_a_refused_watch_backs_off(scene, client):
     watcher.wait_for("synced")
 
 
-def make_crowd(scene):
-    with scene.replica.api() as connection:
-        for node in range(1, 201):
-            assert connection.request("PUT", f"/api/nodes/{node}", {"ttl_ms": 600000}).status == 200
-
-
 @each_client
 @pytest.mark.parametrize("fault", [gateways.LOSE_REQUEST, gateways.IGNORE])
 def test_a_session_in_a_crowd_moves_and_polls_again(scene, client, fault):
-    make_crowd(scene)
+    make_crowd(scene.replica, 200)
     scene.add_gateway()
     scene.add_gateway()
     locker = scene.start(client, DEFAULT_TTL_S)
