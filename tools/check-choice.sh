@@ -50,7 +50,8 @@ declare -A own_files=(
     [upgrade-0.2.0]=$level_files
     [upgrade-0.3.0]=$level_files
     [upgrade-0.4.0]=$level_files
-    [clients-more]="tests/conformance/test_faults.py tests/erlang/test_rounds.py"
+    [clients-more]="tests/conformance/test_faults.py tests/conformance/*layouts.py
+        tests/erlang/test_rounds.py"
     [lunatic-more]="tests/lunatic/test_chat_rounds.py"
     [generators]="http/openapi.json tests/generators/*"
     [kubernetes]="deploy/helm/* deploy/kubernetes/* tests/kubernetes/* tools/get-kubernetes
