@@ -185,7 +185,7 @@ class Job(Concurrent):
 
 
 def start_candidate(client, env, path, *run_options):
-    """Asks for the lock that is named like the file, with the default ttl. `client` may be "run"."""
+    """Asks for the lock named like the file, with the default ttl. `client` may be "run"."""
     if client == "run":
         return Job(env, path, path.name, *run_options)
     locker = Locker(client, env, path, DEFAULT_TTL_S)

@@ -29,9 +29,10 @@ def let_pass(seconds, since):
 
 
 def make_crowd(replica, leases):
+    lease = {"ttl_ms": LONG_TTL_S * 1000}
     with replica.api() as connection:
         for node in range(1, leases + 1):
-            response = connection.request("PUT", f"/api/nodes/{node}", {"ttl_ms": LONG_TTL_S * 1000})
+            response = connection.request("PUT", f"/api/nodes/{node}", lease)
             assert response.status == 200, response
 
 

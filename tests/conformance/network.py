@@ -1,4 +1,4 @@
-"""Three machines with a replica each, and one for the clients, around a router that can drop packets.
+"""Three machines with a replica each, and one for the clients, around a router that drops packets.
 
 Each is a network namespace. The calling process is on the machine of the clients. It must have been
 started with UNSHARE, so that nothing outside is changed, and all processes exit with it.

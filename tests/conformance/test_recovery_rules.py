@@ -76,7 +76,7 @@ def test_a_new_connection_follows_a_503_without_cluster(scene, client):
 
 
 def test_work_continues_promptly_after_a_long_outage(scene):
-    """The restarted replica begins all leases again, so only releases can free the names in time."""
+    """The restarted replica begins all leases again, so only releases free the names in time."""
     holders = {client: start_holder(scene, client, client)[0] for client in drivers.WITH_LOCKS}
     for name in holders:
         assert scene.acquire(name) == "waiting"
