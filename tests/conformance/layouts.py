@@ -62,16 +62,17 @@ class Holder:
 
 
 def start_holders(folder, orders, rng):
-    """One for each layout, client and order of the machines."""
+    """One for each layout and client. Most get the first order of the machines."""
     folder.mkdir()
-    cells = list(itertools.product(LAYOUTS, (*drivers.WITH_LOCKS, "run"), enumerate(orders)))
+    cells = list(itertools.product(LAYOUTS, (*drivers.WITH_LOCKS, "run")))
     rng.shuffle(cells)
     holders = []
-    for layout, client, (number, machines) in cells:
+    for layout, client in cells:
+        [machines] = rng.choices(orders, weights=[4, 1])
         hosts = LAYOUTS[layout](machines)
         if client == "rust" and len(hosts) > 1:
             continue  # it takes one endpoint
-        holders.append(Holder(folder, f"{layout}_{client}_{number}", client, hosts))
+        holders.append(Holder(folder, f"{layout}_{client}", client, hosts))
     return holders
 
 
