@@ -169,6 +169,11 @@ func watchWith(ctx context.Context, c *callsign.Client, prefix string, options [
 	for _, option := range options {
 		has[option] = true
 	}
+	if has["session"] {
+		if _, err := c.NewSession(ctx, callsign.SessionOptions{}); err != nil {
+			return err
+		}
+	}
 	opts := callsign.WatchOptions{Exact: has["exact"], WithNode: has["addresses"]}
 	return c.WatchWith(ctx, prefix, opts, func(e callsign.NodeEvent) {
 		isOutage := e.Kind == callsign.EventDisconnected || e.Kind == callsign.EventReconnected
