@@ -69,12 +69,13 @@ enum {
     CALLSIGN_TIMEOUT_DEFAULT_MS = 5000,
     CALLSIGN_TIMEOUT_MAX_MS = 3600000,
     CALLSIGN_REFRESH_DEFAULT_MS = 200, /* refresh interval of a mirror */
-    CALLSIGN_BATCH_MAX = 128,          /* operations */
+    CALLSIGN_BATCH_MAX = 128,          /* operations; also the names or keys of a lookup */
     CALLSIGN_CLAIM_ID_MAX = 64,        /* bytes with NUL */
     CALLSIGN_TTL_MIN_MS = 1000,        /* TTL of a lease or a claim */
     CALLSIGN_TTL_MAX_MS = 600000,
-    CALLSIGN_WAIT_MAX_MS = 30000,   /* wait for a claim or a name */
-    CALLSIGN_ATTRIBUTES_MAX = 1032, /* bytes in callsign_node_info */
+    CALLSIGN_LONG_TTL_MAX_MS = 172860000, /* only for callsign_node_register() */
+    CALLSIGN_WAIT_MAX_MS = 30000,         /* wait for a claim or a name */
+    CALLSIGN_ATTRIBUTES_MAX = 1032,       /* bytes in callsign_node_info */
 };
 
 /* As the value of callsign_node.incarnation, begins a new incarnation. */
@@ -461,6 +462,22 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
                                    callsign_entry_cb visit, void *data,
                                    struct callsign_answer *ret_answer);
 
+struct callsign_lookup {
+    uint64_t env_id;
+    const char *const *names; /* names, or the keys of values */
+    size_t names_count;       /* 1 to CALLSIGN_BATCH_MAX */
+    enum callsign_consistency consistency;
+    uint32_t timeout_ms; /* for each request */
+    uint64_t at_least;
+    uint64_t reserved[4];
+};
+
+/* Visits those of the names that are registered, in the order of the request, and all as of
+ * ret_answer->revision. DONE INVALID UNAVAILABLE FAILED; INVALID in local mode. */
+enum callsign_result callsign_lookup(struct callsign *c, const struct callsign_lookup *lookup,
+                                     callsign_entry_cb visit, void *data,
+                                     struct callsign_answer *ret_answer);
+
 /*
  * Applies all operations or none, at one revision. ret_results has ops_count elements,
  * which are set only with DONE; NULL: they are not needed. REFUSED: a condition of operation
@@ -524,6 +541,45 @@ enum callsign_result callsign_value_set(struct callsign *c,
 enum callsign_result callsign_value_remove(struct callsign *c,
                                            const struct callsign_value_change *change,
                                            struct callsign_answer *ret_answer);
+
+/* Valid during the callback. Later versions may add members. */
+struct callsign_value_item {
+    const char *key;
+    const char *bytes; /* a NUL follows them; NULL with `keys_only` */
+    size_t size;
+    uint64_t revision; /* of its last write */
+    uint64_t as_of;    /* the revision of the registry at which its page was read */
+};
+
+/* Returns false to stop. The callback may use the handle. */
+typedef bool (*callsign_value_cb)(void *data, const struct callsign_value_item *item);
+
+struct callsign_value_list {
+    uint64_t env_id;
+    const char *prefix; /* only keys that begin with it; NULL: all */
+    enum callsign_consistency consistency;
+    uint32_t timeout_ms; /* for each page */
+    uint64_t at_least;
+    bool keys_only; /* do not read the bytes */
+    uint64_t reserved[4];
+};
+
+/*
+ * lookup  visits those of the keys that have a value, in the order of the request; a page has about
+ *         128 KiB
+ * list    visits the values in the order of their keys' bytes; a page has up to 1000 values
+ *         and 1 MiB
+ *
+ * Each page is consistent, and ret_answer->revision is that of the last one. So the whole result is
+ * consistent if each `as_of` equals it.
+ * DONE INVALID UNAVAILABLE FAILED; the result is complete only with DONE.
+ */
+enum callsign_result callsign_value_lookup(struct callsign *c, const struct callsign_lookup *lookup,
+                                           callsign_value_cb visit, void *data,
+                                           struct callsign_answer *ret_answer);
+enum callsign_result callsign_value_list(struct callsign *c, const struct callsign_value_list *list,
+                                         callsign_value_cb visit, void *data,
+                                         struct callsign_answer *ret_answer);
 
 /* --- Claims: which client starts a process ------------------------------------ */
 
