@@ -1,0 +1,21 @@
+/*
+ * config.h - the options of the gateway. NULL means that an option was not given.
+ */
+#ifndef CALLSIGN_CONSUL_CONFIG_H
+#define CALLSIGN_CONSUL_CONFIG_H
+
+#include <stdint.h>
+
+struct consul_config {
+    uint64_t env_id;
+    /* gateway_run() gives these three their defaults. */
+    const char *listen;
+    const char *node_name;
+    const char *advertise;
+
+    const char *secret_file;
+    const char *services_file;
+    const char *allow_checks_to;
+};
+
+#endif

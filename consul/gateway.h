@@ -1,0 +1,17 @@
+/*
+ * gateway.h - `callsign gateway`: Consul's HTTP API on loopback, translated to calls of callsign.h.
+ *
+ * Threads: one for each connection, and a few for the watch, sessions and services.
+ */
+#ifndef CALLSIGN_CONSUL_GATEWAY_H
+#define CALLSIGN_CONSUL_GATEWAY_H
+
+#include "client/callsign.h"
+
+struct consul_config;
+
+/* Serves until SIGTERM or SIGINT, and returns DONE. If it cannot start, prints the reason and
+ * returns INVALID or FAILED. The process must have no other thread that accepts these signals. */
+enum callsign_result gateway_run(struct callsign *client, const struct consul_config *config);
+
+#endif

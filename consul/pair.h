@@ -1,0 +1,72 @@
+/*
+ * pair.h - one of Consul's keys, and how it is stored. N is the byte PAIR_NOTE.
+ *
+ *     value KEY            the bytes, if they fit in one value
+ *     value KEY N          the note: all that a value lacks, as JSON; only if it is needed
+ *     value KEY N UPLOAD/I part I of larger bytes. The note names the upload. If the value KEY
+ *                          exists too, another client has set it, and it wins
+ *     name  KEY            while a session holds the key, and during the lock delay
+ *
+ * Threads: pure functions. Memory: that of the task.
+ */
+#ifndef CALLSIGN_CONSUL_PAIR_H
+#define CALLSIGN_CONSUL_PAIR_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define PAIR_NOTE "\x1f"
+#define PAIR_HIDDEN "\x1e" /* the gateway's own keys and names begin with it */
+
+enum { PAIR_KEY_MAX = 1000, PAIR_SIZE_MAX = 512 << 10 };
+
+struct task;
+
+struct pair {
+    const char *key;
+    bool exists;
+    const char *bytes;
+    size_t size;
+    uint64_t flags;
+    uint64_t lock_index;
+    const char *session; /* the holder; "": none */
+    bool ephemeral;      /* it is deleted when the session ends */
+    uint64_t created;    /* 0: the write in progress */
+    uint64_t modified;   /* 0: the write in progress */
+
+    /* What is stored. A revision of 0 means that the value is absent. */
+    uint64_t value_revision;
+    uint64_t note_revision;
+    uint64_t upload;
+    size_t parts; /* 0: the note names no upload */
+};
+
+/* Pairs that exist, in the order of their keys. */
+struct pair_list {
+    struct pair *items;
+    size_t count;
+    uint64_t revision; /* they include all changes up to this one */
+};
+
+struct pair pair_absent(const char *key);
+
+/* Checks a key or a prefix that a client has sent. Fails with 400. */
+bool pair_check_key(struct task *t, const char *key, bool is_prefix);
+
+/* Whether `key` is in the tree. Hidden keys are only in the trees of hidden prefixes. */
+bool pair_is_below(const char *key, const char *prefix);
+
+const char *pair_note_key(struct task *t, const char *key);
+const char *pair_part_key(struct task *t, const struct pair *p, size_t part);
+
+/* Returns the note, or NULL if the pair needs none. */
+const char *pair_format_note(struct task *t, const struct pair *p);
+
+/* Sets the members that a note has. Returns false, and changes nothing, if it is malformed. */
+bool pair_read_note(struct task *t, struct pair *p, const char *note, size_t size);
+
+/* Appends the pair to the response. */
+void pair_put(struct task *t, const struct pair *p);
+
+#endif

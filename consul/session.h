@@ -1,0 +1,90 @@
+/*
+ * session.h - Consul's sessions.
+ *
+ * A session is a random node with a lease of twice the TTL. It lives while that node has the name
+ * SESSION_PREFIX + ID. With a lock delay, a second node holds the names of its keys; that lease is
+ * longer by the delay. The ID consists of the two node ids.
+ *
+ * Invariants
+ *   1. The second lease is taken and renewed first, so it never ends before the session.
+ *   2. A node is renewed or revoked only if it has had the name. So an ID that a client makes up
+ *      cannot reach the node of another program.
+ *   3. The description of a session never changes, so it may be cached.
+ *
+ * Threads: any. Memory: that of the task.
+ */
+#ifndef CALLSIGN_CONSUL_SESSION_H
+#define CALLSIGN_CONSUL_SESSION_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "consul/pair.h"
+
+#define SESSION_PREFIX PAIR_HIDDEN "session/"
+
+enum {
+    SESSION_ID_SIZE = 37, /* sizes include the NUL */
+    SESSION_TEXT_SIZE = 257,
+    SESSION_TTL_SIZE = 33,
+    SESSION_PROCESS = 1,     /* the process id of all names */
+    SESSION_RENEW_MS = 3000, /* how often a session without a TTL is renewed */
+};
+
+struct session {
+    char id[SESSION_ID_SIZE];
+    char name[SESSION_TEXT_SIZE];
+    char node[SESSION_TEXT_SIZE];
+    char ttl[SESSION_TTL_SIZE]; /* as the client wrote it; "": none */
+    uint64_t delay_ns;
+    bool ephemeral; /* Behavior "delete" */
+    bool unchecked; /* it lacks the check serfHealth, so without a TTL it outlives its gateway */
+    bool internal;  /* clients do not see it, and its creator must renew it; the lease is 20 s */
+    uint64_t index;
+};
+
+struct session_nodes {
+    uint64_t own;
+    uint64_t holder; /* has the names of the keys; `own` if there is no lock delay */
+};
+
+struct session_list {
+    struct session *items;
+    size_t count;
+    uint64_t revision;
+};
+
+enum session_state {
+    SESSION_LIVE,
+    SESSION_ENDED,   /* or it never existed */
+    SESSION_UNKNOWN, /* the task has failed */
+};
+
+/* Reads the body of a request to create a session, without I/O. Fails with 400 or 500. */
+bool session_parse(struct task *t, struct session *ret_session);
+
+/* Both nodes are 0 if the ID is malformed. */
+struct session_nodes session_nodes(const char *id);
+
+/* 0: it has none. */
+uint64_t session_ttl_ms(const struct session *s);
+
+/* Creates the session that `s` describes, and sets its id, node and index. */
+bool session_create(struct task *t, struct session *s);
+
+/* Asks the replicas. */
+enum session_state session_find(struct task *t, const char *id, struct session *ret_session);
+
+/* The same, but prefers the cache, so a session that has ended may appear as live. */
+enum session_state session_recall(struct task *t, const char *id, struct session *ret_session);
+
+enum session_state session_renew(struct task *t, const char *id, struct session *ret_session);
+
+/* Also succeeds if the session has ended. */
+bool session_destroy(struct task *t, const char *id);
+
+/* The sessions of clients whose ID begins with `prefix`. */
+bool session_list(struct task *t, const char *prefix, struct session_list *ret_list);
+
+#endif
