@@ -159,6 +159,14 @@ void call_wait(struct call *call, uint32_t wait_ms)
     call_hold(call, wait_ms);
 }
 
+void call_explain_missing_route(struct call *call, const char *message)
+{
+    if (call->answer->result == CALLSIGN_FAILED &&
+        strcmp(call->from->code, "route_not_found") == 0) {
+        (void)call_finish(call->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress", message);
+    }
+}
+
 enum callsign_result call_end(struct call *call)
 {
     transport_give(call->c->transport, call->channel);

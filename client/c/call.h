@@ -102,6 +102,9 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
 /* Copies the entry to the response. Returns false if it has another environment or name. */
 bool call_take_entry(struct call *call, uint64_t env_id, const char *name);
 
+/* If the call failed because the replicas lack its route, makes it UNAVAILABLE with `message`. */
+void call_explain_missing_route(struct call *call, const char *message);
+
 /* Returns the result of the call. */
 enum callsign_result call_end(struct call *call);
 
