@@ -462,9 +462,18 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
                                    callsign_entry_cb visit, void *data,
                                    struct callsign_answer *ret_answer);
 
+/* As callsign_entry_cb, with the node that has the name. */
+typedef bool (*callsign_located_cb)(void *data, const struct callsign_entry *entry,
+                                    const struct callsign_node_info *node);
+
+/* As callsign_list(), with the nodes as in callsign_locate(). INVALID in local mode. */
+enum callsign_result callsign_locate_all(struct callsign *c, const struct callsign_list *list,
+                                         callsign_located_cb visit, void *data,
+                                         struct callsign_answer *ret_answer);
+
 struct callsign_lookup {
     uint64_t env_id;
-    const char *const *names; /* names, or the keys of values */
+    const char *const *names; /* names, or the keys of values; up to 32 KiB in all */
     size_t names_count;       /* 1 to CALLSIGN_BATCH_MAX */
     enum callsign_consistency consistency;
     uint32_t timeout_ms; /* for each request */
@@ -612,7 +621,8 @@ enum callsign_result callsign_claim_abort(struct callsign *c,
 /* --- Nodes ------------------------------------------------------------------- */
 
 /* Takes or renews the lease. With an incarnation, its number is in *ret_answer, and REFUSED says
- * that it has ended. DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED */
+ * that it has ended. From release 0.6.0 of the replicas on, ttl_ms may be up to
+ * CALLSIGN_LONG_TTL_MAX_MS. DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED */
 enum callsign_result callsign_node_register(struct callsign *c, const struct callsign_node *node,
                                             struct callsign_answer *ret_answer);
 

@@ -67,7 +67,7 @@ static bool attributes_valid(const void *attributes, size_t len)
 
 bool command_node_valid(const struct command_node *n)
 {
-    return n->ttl_ms >= COMMAND_TTL_MIN_MS && n->ttl_ms <= COMMAND_TTL_MAX_MS &&
+    return n->ttl_ms >= COMMAND_TTL_MIN_MS && n->ttl_ms <= COMMAND_LONG_TTL_MAX_MS &&
            text_valid(n->address, n->address_len, COMMAND_ADDRESS_MAX) &&
            n->attributes_len <= COMMAND_ATTRIBUTES_MAX &&
            attributes_valid(n->attributes, n->attributes_len);
@@ -119,4 +119,17 @@ bool command_node_next_attribute(const void *attributes, size_t len, size_t *at,
     *ret_attribute = a;
     *at = len - cursor_left(&in);
     return true;
+}
+
+bool command_node_has_attribute(const void *attributes, size_t len, const char *key)
+{
+    struct command_attribute a;
+    size_t at = 0;
+
+    while (command_node_next_attribute(attributes, len, &at, &a)) {
+        if (a.key_len == strlen(key) && memcmp(a.key, key, a.key_len) == 0) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -18,6 +18,8 @@
 enum {
     COMMAND_TTL_MIN_MS = 1000,
     COMMAND_TTL_MAX_MS = 600000,
+    /* With FEATURE_LONG_LEASES: twice the longest TTL of a Consul session, and its lock delay. */
+    COMMAND_LONG_TTL_MAX_MS = 172860000,
     COMMAND_ADDRESS_MAX = 255,     /* bytes */
     COMMAND_ATTRIBUTES_MAX = 1024, /* bytes, as encoded */
     COMMAND_ATTRIBUTES_COUNT_MAX = 16,
@@ -55,5 +57,8 @@ bool command_node_put_attributes(struct command_attribute *attributes, unsigned 
  * with offset 0. Returns false at the end. */
 bool command_node_next_attribute(const void *attributes, size_t len, size_t *at,
                                  struct command_attribute *ret_attribute);
+
+/* The attributes must be valid. */
+bool command_node_has_attribute(const void *attributes, size_t len, const char *key);
 
 #endif

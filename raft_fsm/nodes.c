@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "command_node.h"
 #include "table/registry_heap.h"
 #include "table/siphash.h"
 #include "table/slab.h"
@@ -24,6 +25,7 @@ void nodes_init(struct nodes *n, struct registry_heap *heap, const uint8_t key[1
     n->heap = heap;
     memcpy(n->key, key, sizeof n->key);
     list_init(&n->down);
+    list_init(&n->down_spare);
     list_init(&n->gone_nodes);
 }
 
@@ -333,13 +335,53 @@ static void subtract_lease(struct nodes *n, struct node *node)
     list_remove(&node->down);
 }
 
-static void forget_oldest(struct nodes *n)
+bool nodes_is_spare(const struct nodes_terms *terms)
+{
+    return terms->ttl_ms > COMMAND_TTL_MAX_MS ||
+           command_node_has_attribute(terms->attributes, terms->attributes_len, "callsign.spare");
+}
+
+static void append_down(struct nodes *n, struct node *node)
+{
+    const struct nodes_terms terms = nodes_terms_of(node->lease);
+
+    list_push_back(nodes_is_spare(&terms) ? &n->down_spare : &n->down, &node->down);
+}
+
+static int compare_revisions(const void *a, const void *b)
+{
+    const struct node *const *x = a;
+    const struct node *const *y = b;
+
+    if ((*x)->lease->revision != (*y)->lease->revision) {
+        return (*x)->lease->revision < (*y)->lease->revision ? -1 : 1;
+    }
+    return (*x)->id < (*y)->id ? -1 : 1;
+}
+
+/* Returns the list that begins with the lease that ended first. */
+static struct list *find_oldest_down(struct nodes *n)
+{
+    const struct node *ordinary, *spare;
+
+    if (list_empty(&n->down_spare)) {
+        return &n->down;
+    }
+    if (list_empty(&n->down)) {
+        return &n->down_spare;
+    }
+    ordinary = LIST_ENTRY(n->down.next, struct node, down);
+    spare = LIST_ENTRY(n->down_spare.next, struct node, down);
+    return compare_revisions(&ordinary, &spare) < 0 ? &n->down : &n->down_spare;
+}
+
+static void forget_first(struct nodes *n, struct list *down)
 {
     struct node *node;
     unsigned at;
 
-    CHECK(!list_empty(&n->down));
-    node = LIST_ENTRY(n->down.next, struct node, down);
+    CHECK(!list_empty(down));
+    node = LIST_ENTRY(down->next, struct node, down);
     at = nodes_locate(n, node->id);
     CHECK(at < n->leases_count && n->leases[at] == node->lease);
     n->leases_count--;
@@ -352,7 +394,14 @@ static void forget_oldest(struct nodes *n)
 
 bool nodes_has_room(const struct nodes *n)
 {
-    return n->leases_count < NODES_LEASES_MAX || !list_empty(&n->down);
+    return n->up_count < NODES_LEASES_MAX;
+}
+
+void nodes_forget_spare(struct nodes *n)
+{
+    if (n->leases_count == NODES_LEASES_MAX && !list_empty(&n->down_spare)) {
+        forget_first(n, &n->down_spare);
+    }
 }
 
 /* Adds the first lease of a node to `leases`. */
@@ -361,7 +410,7 @@ static void insert_lease(struct nodes *n, struct node_lease *lease)
     unsigned at;
 
     if (n->leases_count == NODES_LEASES_MAX) {
-        forget_oldest(n);
+        forget_first(n, find_oldest_down(n));
     }
     if (n->leases_count == n->leases_capacity) {
         n->leases_capacity = MAX(2 * n->leases_capacity, LEASES_MIN);
@@ -393,19 +442,8 @@ void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms)
     if (made->up) {
         n->up_count++;
     } else {
-        list_push_back(&n->down, &node->down);
+        append_down(n, node);
     }
-}
-
-static int compare_revisions(const void *a, const void *b)
-{
-    const struct node *const *x = a;
-    const struct node *const *y = b;
-
-    if ((*x)->lease->revision != (*y)->lease->revision) {
-        return (*x)->lease->revision < (*y)->lease->revision ? -1 : 1;
-    }
-    return (*x)->id < (*y)->id ? -1 : 1;
 }
 
 void nodes_load_end(struct nodes *n)
@@ -413,6 +451,7 @@ void nodes_load_end(struct nodes *n)
     struct node **down = mem_alloc((n->leases_count + 1) * sizeof(struct node *));
     unsigned count = 0;
 
+    list_splice_back(&n->down, &n->down_spare);
     while (!list_empty(&n->down)) {
         struct list *link = list_pop_front(&n->down);
 
@@ -422,7 +461,7 @@ void nodes_load_end(struct nodes *n)
      * ids decide, so that all replicas have the same order. */
     qsort(down, count, sizeof(struct node *), compare_revisions);
     for (unsigned i = 0; i < count; i++) {
-        list_push_back(&n->down, &down[i]->down);
+        append_down(n, down[i]);
     }
     free(down);
 }

@@ -18,7 +18,8 @@
  *   2. A record is in a list of its node: in `records` while it is an entry, in `gone` after the
  *      death of the node. A record that was retired is in neither.
  *   3. A node that is down holds no entry.
- *   4. `leases` is in rising order of node_id. `down` is in the order in which the leases ended.
+ *   4. `leases` is in rising order of node_id. `down` and `down_spare` are in the order in
+ *      which the leases ended.
  *   5. A lease never changes, except for its clock and its hint. A changed lease is a new object,
  *      so that a view can keep the old one (registry_heap.h).
  *
@@ -43,6 +44,7 @@ enum {
     /* Limit on the number of leases, including those that ended. At this limit, a new lease
      * replaces the one that ended first. */
     NODES_LEASES_MAX = 65536,
+    NODES_SPARE_MAX = NODES_LEASES_MAX / 2, /* no spare lease begins while this many leases run */
     NODES_SHARDS = 1024,
 };
 
@@ -77,7 +79,7 @@ struct node {
     uint64_t digest;          /* the sum of their hashes, modulo 2^64 */
     uint64_t names_bytes;     /* the sum of the lengths of their names */
     struct node_lease *lease; /* NULL if the node never had a lease, or it was forgotten */
-    struct list down;         /* in the list `down` of struct nodes, if the lease has ended */
+    struct list down;         /* in nodes.down or nodes.down_spare, if the lease has ended */
     struct list gone;         /* records that ended with the node and are not freed yet */
     uint64_t gone_revision;   /* revision at which the last record in `gone` ended */
     struct list gone_link;    /* link in nodes.gone_nodes, unless `gone` is empty */
@@ -99,7 +101,8 @@ struct nodes {
     unsigned leases_capacity;
     unsigned up_count;
     uint64_t version;       /* counts the changes of leases; not part of the state */
-    struct list down;       /* nodes whose leases have ended, by node.down */
+    struct list down;       /* nodes whose ordinary leases have ended, by node.down */
+    struct list down_spare; /* the same for spare leases */
     uint64_t digest;        /* the sum of the leases' hashes, modulo 2^64 */
     struct list gone_nodes; /* nodes with records in `gone`, by node.gone_link */
     unsigned gone_nodes_count;
@@ -166,11 +169,18 @@ struct nodes_terms {
 /* Whether a node without a lease can get one, if necessary in place of one that has ended. */
 bool nodes_has_room(const struct nodes *n);
 
+/* Whether the lease is long, or has the attribute callsign.spare. Such leases are easily abandoned,
+ * and must not displace the others. */
+bool nodes_is_spare(const struct nodes_terms *terms);
+
+/* At NODES_LEASES_MAX, forgets the spare lease that ended first, if there is one. */
+void nodes_forget_spare(struct nodes *n);
+
 /* Gives the node this lease in place of its present one. If it has none, nodes_has_room() must be
  * true. */
 void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms);
 
-/* To be called after all leases were loaded in rising order of node_id: sorts `down`. */
+/* To be called after all leases were loaded in rising order of node_id: sorts the ended ones. */
 void nodes_load_end(struct nodes *n);
 
 struct nodes_terms nodes_terms_of(const struct node_lease *l);

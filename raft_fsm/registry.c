@@ -248,6 +248,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
     if (c->op == COMMAND_VALUES) {
         return registry_has(r, FEATURE_VALUES);
     }
+    if (c->op == COMMAND_NODE_UP && c->node.ttl_ms > COMMAND_TTL_MAX_MS) {
+        return registry_has(r, FEATURE_LONG_LEASES);
+    }
     if (c->op == COMMAND_LOCKS_SKIP) {
         return registry_has(r, FEATURE_ROLL_CALLS);
     }

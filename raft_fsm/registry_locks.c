@@ -156,20 +156,13 @@ void registry_locks_drop(struct registry *r, struct lock *l)
 static bool is_legacy_leader(const struct registry *r, uint64_t node_id)
 {
     const struct node_lease *lease = nodes_find_lease(&r->nodes, node_id);
-    struct command_attribute a;
     struct nodes_terms terms;
-    size_t at = 0;
 
     if (lease == NULL) {
         return false;
     }
     terms = nodes_terms_of(lease);
-    while (command_node_next_attribute(terms.attributes, terms.attributes_len, &at, &a)) {
-        if (a.key_len == strlen(lead_attribute) && memcmp(a.key, lead_attribute, a.key_len) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return command_node_has_attribute(terms.attributes, terms.attributes_len, lead_attribute);
 }
 
 /* Moves the ticket to a new lingering session, which blocks the name for ttl_ms. This timer

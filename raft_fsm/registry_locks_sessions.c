@@ -10,11 +10,18 @@
 #include "registry_internal.h"
 #include "ticket_key.h"
 
+/* The time that a holder may count with. It is limited for a long lease, or a former holder would
+ * block its successor for days. Responses have the same limit in ttl_ms. */
+static uint32_t lock_ttl_ms(const struct node_lease *lease)
+{
+    return MIN(lease->ttl_ms, (uint32_t)COMMAND_TTL_MAX_MS);
+}
+
 static uint32_t find_ttl_ms(const struct registry *r, uint64_t node_id)
 {
     const struct node_lease *lease = nodes_find_running_lease(&r->nodes, node_id);
 
-    return lease != NULL ? lease->ttl_ms : 0;
+    return lease != NULL ? lock_ttl_ms(lease) : 0;
 }
 
 static void add_news(struct registry *r, uint64_t node_id)
@@ -37,7 +44,7 @@ struct lock_session *registry_locks_open_session(struct registry *r, uint64_t no
     lease = nodes_find_running_lease(&r->nodes, node_id);
     if (lease != NULL) {
         terms.incarnation = lease->incarnation;
-        terms.ttl_ms = lease->ttl_ms;
+        terms.ttl_ms = lock_ttl_ms(lease);
     }
     return locks_add_session(r->locks, &terms);
 }
@@ -227,9 +234,9 @@ uint32_t registry_locks_ttl_before(const struct registry *r, uint64_t node_id, b
         return 0;
     }
     if (!registry_has(r, FEATURE_LONGEST_TTL)) {
-        return continues ? lease->ttl_ms : 0;
+        return continues ? lock_ttl_ms(lease) : 0;
     }
-    return s != NULL ? s->terms.ttl_ms : lease->ttl_ms;
+    return s != NULL ? s->terms.ttl_ms : lock_ttl_ms(lease);
 }
 
 void registry_locks_forget_ttl(struct registry *r, uint64_t node_id)
@@ -250,13 +257,13 @@ void registry_locks_forget_ttl(struct registry *r, uint64_t node_id)
 void registry_locks_note_lease(struct registry *r, const struct node_lease *lease,
                                uint32_t ttl_before_ms)
 {
-    const uint32_t longest_ms = MAX(lease->ttl_ms, ttl_before_ms);
+    const uint32_t longest_ms = MAX(lock_ttl_ms(lease), ttl_before_ms);
     struct lock_session *s;
 
     if (!registry_has(r, FEATURE_LOCKS)) {
         return;
     }
-    if (lease->ttl_ms < ttl_before_ms) {
+    if (lock_ttl_ms(lease) < ttl_before_ms) {
         s = registry_locks_open_session(r, lease->node_id);
     } else {
         s = locks_find_live(r->locks, lease->node_id);

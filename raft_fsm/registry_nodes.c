@@ -147,6 +147,15 @@ static void report_up(struct registry *r, const struct nodes_terms *t)
     }
 }
 
+/* Whether a node that is not up can get this lease. */
+static bool has_room_for(const struct registry *r, const struct nodes_terms *terms)
+{
+    if (registry_has(r, FEATURE_SPARE_LEASES) && nodes_is_spare(terms)) {
+        return r->nodes.up_count < NODES_SPARE_MAX;
+    }
+    return nodes_has_room(&r->nodes);
+}
+
 /* Takes or replaces the lease. */
 static void node_up(struct registry *r, const struct command *c, struct verdict *v)
 {
@@ -177,9 +186,12 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         v->err = ERR_NODE_DOWN; /* the incarnation ended with the lease */
         return;
     }
-    if (!has_lease(node) && !nodes_has_room(&r->nodes)) {
+    if (!was_up && !has_room_for(r, &terms)) {
         v->err = ERR_TOO_MANY_NODES;
         return;
+    }
+    if (!has_lease(node) && registry_has(r, FEATURE_SPARE_LEASES)) {
+        nodes_forget_spare(&r->nodes);
     }
     if (runtime != NULL) {
         runtimes_raise(&r->control.runtimes, c->node_id, RUNTIME_STARTED);

@@ -108,6 +108,9 @@ static bool nodes_follow(struct scan *s, const struct registry *r)
         if (n->leases[i]->incarnation != 0) {
             require_feature(s, FEATURE_INCARNATIONS);
         }
+        if (n->leases[i]->ttl_ms > COMMAND_TTL_MAX_MS) {
+            require_feature(s, FEATURE_LONG_LEASES);
+        }
     }
     s->has_node = true;
     s->last_node = n->leases[n->leases_count - 1]->node_id;

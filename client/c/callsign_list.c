@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/c/local/local.h"
+#include "client/c/node_doc.h"
 #include "client/callsign.h"
 
 enum {
@@ -11,11 +12,10 @@ enum {
     RESERVED_N = 4,
 };
 
-static void put_target(struct text_buf *target, const struct callsign_list *list,
-                       const char *cursor)
+static void put_selection(struct text_buf *target, const struct callsign_list *list,
+                          const char *cursor)
 {
-    text_clear(target);
-    call_put_number(target, "/api/registry?limit=1000&env_id=", list->env_id);
+    call_put_number(target, "&env_id=", list->env_id);
     if (list->prefix != NULL) {
         call_put_text(target, "&prefix=", list->prefix);
     }
@@ -31,6 +31,9 @@ static void put_target(struct text_buf *target, const struct callsign_list *list
 /* The position in a list. */
 struct place {
     const struct callsign_list *list;
+    callsign_entry_cb visit;
+    callsign_located_cb visit_located; /* set instead of `visit`, to get the nodes too */
+    void *data;
     /* The cursor of the next page. It is "" before the first page and after the last. */
     char cursor[CURSOR_MAX];
     char last[CALLSIGN_NAME_MAX + 1]; /* the last name that was visited; "": none */
@@ -46,6 +49,13 @@ static bool belongs(const struct callsign_list *list, const struct callsign_entr
            (list->prefix == NULL || strncmp(e->name, list->prefix, strlen(list->prefix)) == 0);
 }
 
+static bool read_holder(const struct json_doc *doc, unsigned entry, struct callsign_node_info *node)
+{
+    const unsigned member = json_doc_member(doc, entry, "node");
+
+    return member != JSON_DOC_NONE && node_doc_read(doc, member, node);
+}
+
 /* Checks a page before its names are visited: over all pages, each name must be greater than the
  * one before, so that a faulty server cannot cause an endless list. */
 static bool take_page(struct call *call, const void *data)
@@ -54,6 +64,7 @@ static bool take_page(struct call *call, const void *data)
     const struct place *place = data;
     unsigned entries = json_doc_member(doc, 0, "entries");
     struct callsign_entry seen[2];
+    struct callsign_node_info node;
     const char *last = place->last;
     char cursor[CURSOR_MAX];
     unsigned n = 0;
@@ -70,14 +81,28 @@ static bool take_page(struct call *call, const void *data)
         if (!call_parse_entry(doc, i, e) || !belongs(place->list, e, last)) {
             return false;
         }
+        if (place->visit_located != NULL && !read_holder(doc, i, &node)) {
+            return false;
+        }
         last = e->name;
     }
     return true;
 }
 
+static bool visit_entry(const struct place *place, const struct json_doc *doc, unsigned at,
+                        const struct callsign_entry *e)
+{
+    struct callsign_node_info node;
+
+    if (place->visit != NULL) {
+        return place->visit(place->data, e);
+    }
+    (void)read_holder(doc, at, &node);
+    return place->visit_located(place->data, e, &node);
+}
+
 /* Visits the names of a page. Returns false if it was the last page. */
-static bool visit_page(const struct json_doc *doc, callsign_entry_cb visit, void *data,
-                       struct place *place)
+static bool visit_page(const struct json_doc *doc, struct place *place)
 {
     unsigned entries = json_doc_member(doc, 0, "entries");
     struct callsign_entry e = {.name = ""};
@@ -89,7 +114,7 @@ static bool visit_page(const struct json_doc *doc, callsign_entry_cb visit, void
          i = json_doc_after(doc, entries, i)) {
         (void)call_parse_entry(doc, i, &e);
         place->has_items = true;
-        if (!visit(data, &e)) {
+        if (!visit_entry(place, doc, i, &e)) {
             return false;
         }
     }
@@ -99,11 +124,10 @@ static bool visit_page(const struct json_doc *doc, callsign_entry_cb visit, void
     return place->cursor[0] != '\0';
 }
 
-enum callsign_result callsign_list(struct callsign *c, const struct callsign_list *list,
-                                   callsign_entry_cb visit, void *data,
-                                   struct callsign_answer *ret_answer)
+static enum callsign_result visit_pages(struct callsign *c, struct place *place,
+                                        struct callsign_answer *ret_answer)
 {
-    struct place place = {.list = list};
+    const struct callsign_list *list = place->list;
     uint64_t deadline_ms = 0;
     bool more = true;
     struct call call;
@@ -114,28 +138,49 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
          !call_check_name(ret_answer, list->prefix))) {
         return ret_answer->result;
     }
-    if (c->local != NULL) {
-        return local_list(c->local, list, visit, data, ret_answer);
+    if (c->local != NULL && place->visit != NULL) {
+        return local_list(c->local, list, place->visit, place->data, ret_answer);
     }
     while (more) {
         /* An empty page does not restart the timeout, so endless empty pages fail the call. */
-        if (deadline_ms != 0 && !place.has_items && clock_now_ms() >= deadline_ms) {
+        if (deadline_ms != 0 && !place->has_items && clock_now_ms() >= deadline_ms) {
             return call_finish(ret_answer, CALLSIGN_UNAVAILABLE, "unreachable",
                                "the replicas sent only empty pages until the deadline");
         }
         if (!call_begin(&call, c, list->timeout_ms, ret_answer)) {
             return ret_answer->result;
         }
-        if (deadline_ms != 0 && !place.has_items) {
+        if (deadline_ms != 0 && !place->has_items) {
             call.request.deadline_ms = deadline_ms;
         }
         deadline_ms = call.request.deadline_ms;
-        put_target(call.target, list, place.cursor);
+        /* With nodes, fewer names fit into JSON_DOC_NODES_MAX. */
+        text_put_string(call.target, place->visit != NULL ? "/api/registry?limit=1000"
+                                                          : "/api/registry?limit=200&node=true");
+        put_selection(call.target, list, place->cursor);
         more = false;
-        if (call_send(&call, "GET", TRANSPORT_READ, take_page, &place) == CALLSIGN_DONE) {
-            more = visit_page(&call.from->doc, visit, data, &place);
+        if (call_send(&call, "GET", TRANSPORT_READ, take_page, place) == CALLSIGN_DONE) {
+            more = visit_page(&call.from->doc, place);
         }
         (void)call_end(&call);
     }
     return ret_answer->result;
+}
+
+enum callsign_result callsign_list(struct callsign *c, const struct callsign_list *list,
+                                   callsign_entry_cb visit, void *data,
+                                   struct callsign_answer *ret_answer)
+{
+    struct place place = {.list = list, .visit = visit, .data = data};
+
+    return visit_pages(c, &place, ret_answer);
+}
+
+enum callsign_result callsign_locate_all(struct callsign *c, const struct callsign_list *list,
+                                         callsign_located_cb visit, void *data,
+                                         struct callsign_answer *ret_answer)
+{
+    struct place place = {.list = list, .visit_located = visit, .data = data};
+
+    return visit_pages(c, &place, ret_answer);
 }

@@ -66,7 +66,11 @@ bool node_doc_read(const struct json_doc *doc, unsigned node, struct callsign_no
     *info = (struct callsign_node_info){.node_id = 0};
     info->has_lease_left = json_doc_u64(doc, node, "lease_left_ms", &info->lease_left_ms);
     (void)json_doc_u64(doc, node, "incarnation", &info->incarnation);
-    if (!json_doc_u64(doc, node, "ttl_ms", &ttl_ms) || ttl_ms > CALLSIGN_TTL_MAX_MS) {
+    if (!json_doc_u64(doc, node, "ttl_ms", &ttl_ms)) {
+        return false;
+    }
+    (void)json_doc_u64(doc, node, "long_ttl_ms", &ttl_ms);
+    if (ttl_ms > UINT32_MAX) {
         return false;
     }
     info->ttl_ms = (uint32_t)ttl_ms;

@@ -37,12 +37,13 @@ static void print_nodes(struct command_state *r, const struct command_body *page
     print_table_begin(&t, headings);
     for (unsigned i = json_doc_first(doc, nodes); i != JSON_DOC_NONE && !print_table_is_full(&t);
          i = json_doc_after(doc, nodes, i)) {
+        const bool is_long = json_doc_member(doc, i, "long_ttl_ms") != JSON_DOC_NONE;
         char text[PRINT_TABLE_CELL_MAX] = "";
 
         put_json_number(&t, 0, doc, i, "node_id");
         (void)json_doc_string(doc, i, "state", text, sizeof(text));
         print_table_text(&t, 1, text);
-        put_json_number(&t, 2, doc, i, "ttl_ms");
+        put_json_number(&t, 2, doc, i, is_long ? "long_ttl_ms" : "ttl_ms");
         put_json_number(&t, 3, doc, i, "lease_left_ms");
         put_json_number(&t, 4, doc, i, "names");
         text[0] = '\0';

@@ -23,15 +23,22 @@ static const char *const states[] = {[REGISTRY_NODE_UP] = "up",
 /* The body of a PUT. */
 struct node_body {
     uint64_t ttl_ms;
+    uint64_t long_ttl_ms;
     struct json_text address;
     struct json_map attributes;
     uint64_t incarnation;
 };
 
-enum { NODE_TTL_MS = 1 << 0, NODE_ADDRESS = 1 << 1, NODE_ATTRIBUTES = 1 << 2 };
+enum {
+    NODE_TTL_MS = 1 << 0,
+    NODE_LONG_TTL_MS = 1 << 1,
+    NODE_ADDRESS = 1 << 2,
+    NODE_ATTRIBUTES = 1 << 3,
+};
 
 static const struct json_member node_members[] = {
     {"ttl_ms", JSON_ID, offsetof(struct node_body, ttl_ms)},
+    {"long_ttl_ms", JSON_ID, offsetof(struct node_body, long_ttl_ms)},
     {"address", JSON_TEXT, offsetof(struct node_body, address)},
     {"attributes", JSON_MAP, offsetof(struct node_body, attributes)},
     {"revision", JSON_ANY, 0}, /* present if a node is sent back as it was read */
@@ -74,6 +81,41 @@ static bool keep_texts(struct exchange *x, struct node_body *body)
     return true;
 }
 
+/* A long lease has its own member, so that no client gets one without knowing its rules. Returns
+ * false if the request was refused. */
+static bool take_ttl(struct exchange *x, const struct node_body *body, uint32_t seen)
+{
+    uint64_t ttl_ms = body->ttl_ms;
+
+    if ((seen & NODE_LONG_TTL_MS) != 0) {
+        /* A node that is sent back as it was read has both. */
+        const bool conflicts = (seen & NODE_TTL_MS) != 0 && ttl_ms != COMMAND_TTL_MAX_MS;
+
+        ttl_ms = body->long_ttl_ms;
+        if (conflicts || ttl_ms <= COMMAND_TTL_MAX_MS || ttl_ms > COMMAND_LONG_TTL_MAX_MS) {
+            exchange_refuse(x, ERR_BAD_JSON,
+                            "long_ttl_ms must be from 600001 to 172860000, and replaces ttl_ms");
+            return false;
+        }
+    } else if (ttl_ms < COMMAND_TTL_MIN_MS || ttl_ms > COMMAND_TTL_MAX_MS) {
+        exchange_refuse(x, ERR_BAD_JSON, "the body takes ttl_ms, from 1000 to 600000");
+        return false;
+    }
+    x->request.command.node.ttl_ms = (uint32_t)ttl_ms;
+    return true;
+}
+
+/* Holders of locks count with ttl_ms, and C clients up to release 0.5.0 refuse a higher one. */
+static void put_ttl(struct buf *out, uint64_t ttl_ms)
+{
+    if (ttl_ms > COMMAND_TTL_MAX_MS) {
+        json_put_number(out, "\"ttl_ms\":", COMMAND_TTL_MAX_MS);
+        json_put_number(out, ",\"long_ttl_ms\":", ttl_ms);
+    } else {
+        json_put_number(out, "\"ttl_ms\":", ttl_ms);
+    }
+}
+
 void api_nodes_put(struct exchange *x)
 {
     struct command *c = &x->request.command;
@@ -90,13 +132,10 @@ void api_nodes_put(struct exchange *x)
         write_refuse_json(x, err, &result);
         return;
     }
-    if ((result.seen & NODE_TTL_MS) == 0 || body.ttl_ms < COMMAND_TTL_MIN_MS ||
-        body.ttl_ms > COMMAND_TTL_MAX_MS) {
-        exchange_refuse(x, ERR_BAD_JSON, "the body takes ttl_ms, from 1000 to 600000");
+    if (!take_ttl(x, &body, result.seen)) {
         return;
     }
     c->op = COMMAND_NODE_UP;
-    c->node.ttl_ms = (uint32_t)body.ttl_ms;
     if (!write_add_incarnation(x, body.incarnation)) {
         return;
     }
@@ -117,8 +156,8 @@ void api_nodes_put_answer(struct exchange *x)
     }
     buf_put_string(&x->out, "{\"node_id\":");
     buf_put_decimal(&x->out, r->command.node_id);
-    buf_put_string(&x->out, ",\"state\":\"up\",\"ttl_ms\":");
-    buf_put_decimal(&x->out, r->command.node.ttl_ms);
+    buf_put_string(&x->out, ",\"state\":\"up\",");
+    put_ttl(&x->out, r->command.node.ttl_ms);
     buf_put_string(&x->out, ",\"revision\":");
     buf_put_decimal(&x->out, r->verdict.revision);
     if ((r->command.flags & COMMAND_INCARNATION) != 0) {
@@ -162,8 +201,8 @@ void api_nodes_beat_answer(struct exchange *x)
         exchange_refuse(x, r->err, NULL);
         return;
     }
-    buf_put_string(&x->out, "{\"ttl_ms\":");
-    buf_put_decimal(&x->out, r->ask.ttl_ms);
+    buf_put_string(&x->out, "{");
+    put_ttl(&x->out, r->ask.ttl_ms);
     if (lock_proof_any(&r->ask.locks)) {
         buf_put_string(&x->out, ",\"locks\":");
         api_nodes_put_proof(&x->out, &r->ask.locks);
@@ -247,8 +286,8 @@ static void put_node(struct buf *out, const struct service_node *n)
     buf_put_decimal(out, i->node_id);
     buf_put_string(out, ",\"state\":\"");
     buf_put_string(out, states[i->state]);
-    buf_put_string(out, "\",\"ttl_ms\":");
-    buf_put_decimal(out, i->ttl_ms);
+    buf_put_string(out, "\",");
+    put_ttl(out, i->ttl_ms);
     buf_put_string(out, ",\"lease_left_ms\":");
     if (n->left_known) {
         buf_put_decimal(out, n->left_ms);

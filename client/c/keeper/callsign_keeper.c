@@ -558,8 +558,14 @@ enum callsign_result keeper_start(struct callsign *c, const struct callsign_node
                                   struct callsign_keeper **ret_keeper,
                                   struct callsign_answer *ret_answer)
 {
-    struct callsign_keeper *k = new_keeper(c, node, owner);
+    struct callsign_keeper *k;
 
+    if (node->ttl_ms < CALLSIGN_TTL_MIN_MS || node->ttl_ms > CALLSIGN_TTL_MAX_MS) {
+        *ret_answer = (struct callsign_answer){.has_entry = false};
+        return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
+                           "a lease must last 1 s to 10 min");
+    }
+    k = new_keeper(c, node, owner);
     if (k == NULL) {
         return call_finish(ret_answer, CALLSIGN_FAILED, "no_memory", "out of memory");
     }

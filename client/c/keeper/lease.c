@@ -69,10 +69,10 @@ static bool check(const struct callsign *c, const struct callsign_node *node,
     if (!call_check(c, a, node->reserved, RESERVED_N)) {
         return false;
     }
-    if (node->ttl_ms < CALLSIGN_TTL_MIN_MS || node->ttl_ms > CALLSIGN_TTL_MAX_MS ||
+    if (node->ttl_ms < CALLSIGN_TTL_MIN_MS || node->ttl_ms > CALLSIGN_LONG_TTL_MAX_MS ||
         (node->address != NULL && !utf8_valid(node->address, strlen(node->address)))) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
-                          "a lease must last 1 s to 10 min, and an address must be UTF-8");
+                          "a lease must last 1 s to 172860 s, and an address must be UTF-8");
         return false;
     }
     for (const char *const *at = node->attributes; at != NULL && at[0] != NULL; at += 2) {
@@ -88,7 +88,9 @@ static bool check(const struct callsign *c, const struct callsign_node *node,
 
 static void put_body(struct text_buf *body, const struct callsign_node *node)
 {
-    call_put_number(body, "{\"ttl_ms\":", node->ttl_ms);
+    const bool is_long = node->ttl_ms > CALLSIGN_TTL_MAX_MS;
+
+    call_put_number(body, is_long ? "{\"long_ttl_ms\":" : "{\"ttl_ms\":", node->ttl_ms);
     if (node->address != NULL) {
         text_put_string(body, ",\"address\":");
         text_put_json(body, node->address);
@@ -160,6 +162,12 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     put_body(call.body, node);
     /* Always with a key: a late copy must not revive a node that was removed meanwhile. */
     (void)call_send(&call, "PUT", TRANSPORT_KEYED, take_lease, &node->incarnation);
+    /* The duration is valid, so only a replica that does not know long_ttl_ms misses it. */
+    if (node->ttl_ms > CALLSIGN_TTL_MAX_MS && ret_answer->result == CALLSIGN_INVALID &&
+        strstr(ret_answer->message, "the body takes ttl_ms") != NULL) {
+        (void)call_finish(ret_answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                          "a lease of more than 10 min needs release 0.6.0 on all replicas");
+    }
     return call_end(&call);
 }
 

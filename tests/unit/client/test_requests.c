@@ -250,7 +250,7 @@ static void leases(void **state)
     assert_int_equal(callsign_node_remove(p.client, 3, &removed, &answer), CALLSIGN_DONE);
     was_sent(&p, "DELETE /api/nodes/3 HTTP/1.1\r\n");
     assert_int_equal(removed, 12);
-    node.ttl_ms = 600001;
+    node.ttl_ms = CALLSIGN_LONG_TTL_MAX_MS + 1;
     assert_int_equal(callsign_node_register(p.client, &node, &answer), CALLSIGN_INVALID);
     pair_close(&p);
 

@@ -28,9 +28,9 @@ static void a_lease_has_its_bounds(void **state)
     assert_true(valid(plain));
     n.ttl_ms = COMMAND_TTL_MIN_MS - 1;
     assert_false(valid(n));
-    n.ttl_ms = COMMAND_TTL_MAX_MS;
+    n.ttl_ms = COMMAND_LONG_TTL_MAX_MS;
     assert_true(valid(n));
-    n.ttl_ms = COMMAND_TTL_MAX_MS + 1;
+    n.ttl_ms = COMMAND_LONG_TTL_MAX_MS + 1;
     assert_false(valid(n));
     n = plain;
     n.address = address;
