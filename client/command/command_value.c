@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "base/decimal.h"
-#include "client/c/base64.h"
 #include "client/c/call.h"
 #include "client/command/command_state.h"
 
@@ -127,64 +126,37 @@ enum callsign_result command_value_set(struct command_state *r)
 
 /* --- Lists --------------------------------------------------------------------------- */
 
-static bool print_listed(struct command_state *r, const struct json_doc *doc, unsigned node,
-                         struct text_buf *bytes)
-{
-    char key[CALLSIGN_NAME_MAX + 1];
-    struct print_value shown = {.key = key, .env_id = r->o->env_id};
+struct value_listing {
+    struct command_state *r;
+    bool is_empty;
+};
 
-    if (!json_doc_string(doc, node, "key", key, sizeof(key)) ||
-        !json_doc_u64(doc, node, "revision", &shown.revision) ||
-        !json_doc_u64(doc, node, "size", &shown.size)) {
-        return false;
-    }
-    if (r->form == PRINT_JSON && !r->o->keys_only) {
-        if (!base64_read(doc, json_doc_member(doc, node, "value"), bytes) ||
-            bytes->len != shown.size) {
-            return false;
-        }
-        shown.bytes = text_string(bytes);
-    }
+static bool print_listed(void *data, const struct callsign_value_item *item)
+{
+    struct value_listing *listing = data;
+    struct command_state *r = listing->r;
+    const struct print_value shown = {item->key, r->o->env_id, item->revision, item->size,
+                                      item->bytes};
+
+    listing->is_empty = false;
     print_value_row(stdout, r->form, &r->rows, &shown);
-    return true;
-}
-
-static void print_values(struct command_state *r, const struct command_body *page, bool first)
-{
-    const struct json_doc *doc = &page->doc;
-    const unsigned list = json_doc_member(doc, 0, "values");
-    struct text_buf bytes;
-
-    if (r->form == PRINT_TABLE && first && json_doc_first(doc, list) == JSON_DOC_NONE) {
-        (void)printf("no such values in environment %" PRIu64 "\n", r->o->env_id);
-    }
-    text_init(&bytes, CALLSIGN_VALUE_MAX + 1);
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        if (!print_listed(r, doc, i, &bytes)) {
-            command_refuse_body(r);
-            break;
-        }
-    }
-    text_fini(&bytes);
+    return ferror(stdout) == 0;
 }
 
 enum callsign_result command_value_list(struct command_state *r)
 {
     const struct options *o = r->o;
-    struct text_buf path;
+    const struct callsign_value_list list = {.env_id = o->env_id,
+                                             .prefix = o->name,
+                                             .consistency = o->consistency,
+                                             .at_least = o->at_least,
+                                             .keys_only = r->form != PRINT_JSON || o->keys_only};
+    struct value_listing listing = {.r = r, .is_empty = true};
 
-    text_init(&path, PATH_BYTES_MAX);
-    call_put_number(&path, "/api/values?limit=1000&env_id=", o->env_id);
-    if (r->form != PRINT_JSON || o->keys_only) {
-        text_put_string(&path, "&keys_only=true");
+    (void)callsign_value_list(r->c, &list, print_listed, &listing, &r->answer);
+    if (r->answer.result == CALLSIGN_DONE && r->form == PRINT_TABLE && listing.is_empty) {
+        (void)printf("no such values in environment %" PRIu64 "\n", o->env_id);
     }
-    call_put_consistency(&path, o->consistency, o->at_least);
-    if (o->name != NULL) {
-        call_put_text(&path, "&prefix=", o->name);
-    }
-    (void)command_fetch_list(r, text_string(&path), "values", print_values);
-    text_fini(&path);
     return command_finish_quietly(r);
 }
 

@@ -88,13 +88,9 @@ static bool take_ttl(struct exchange *x, const struct node_body *body, uint32_t 
     uint64_t ttl_ms = body->ttl_ms;
 
     if ((seen & NODE_LONG_TTL_MS) != 0) {
-        /* A node that is sent back as it was read has both. */
-        const bool conflicts = (seen & NODE_TTL_MS) != 0 && ttl_ms != COMMAND_TTL_MAX_MS;
-
         ttl_ms = body->long_ttl_ms;
-        if (conflicts || ttl_ms <= COMMAND_TTL_MAX_MS || ttl_ms > COMMAND_LONG_TTL_MAX_MS) {
-            exchange_refuse(x, ERR_BAD_JSON,
-                            "long_ttl_ms must be from 600001 to 172860000, and replaces ttl_ms");
+        if (ttl_ms <= COMMAND_TTL_MAX_MS || ttl_ms > COMMAND_LONG_TTL_MAX_MS) {
+            exchange_refuse(x, ERR_BAD_JSON, "long_ttl_ms must be from 600001 to 172860000");
             return false;
         }
     } else if (ttl_ms < COMMAND_TTL_MIN_MS || ttl_ms > COMMAND_TTL_MAX_MS) {

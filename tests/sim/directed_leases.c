@@ -265,6 +265,19 @@ static void frames_that_lie_are_refused(void **state)
     end();
 }
 
+static void a_long_lease_lasts_its_whole_time(void **state)
+{
+    const uint32_t ttl_ms = COMMAND_TTL_MAX_MS + 10 * TTL_MS;
+
+    (void)state;
+    directed_begin_real(w, 3);
+    assert_int_equal(ask(follower(), TTL_MS), ERR_OK);
+    assert_int_equal(ask(follower(), ttl_ms), ERR_OK);
+    assert_int_equal(ask(follower(), 0), ERR_OK);
+    assert_in_range(wait_down(ttl_ms + AFTER_MS), ttl_ms - 10, ttl_ms + AFTER_MS);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -275,6 +288,7 @@ int main(void)
         cmocka_unit_test(a_pause_of_the_only_replica_is_added_to_leases),
         cmocka_unit_test(no_name_is_registered_without_a_lease),
         cmocka_unit_test(frames_that_lie_are_refused),
+        cmocka_unit_test(a_long_lease_lasts_its_whole_time),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

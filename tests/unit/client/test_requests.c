@@ -684,6 +684,87 @@ static void fetches_paths_as_they_are(void **state)
     pair_close(&p);
 }
 
+/* --- Several names and values -------------------------------------------------------- */
+
+#define VALUE(key, text)                                                                           \
+    "{\"key\":\"" key "\",\"env_id\":1,\"revision\":9,\"size\":2,\"value\":\"" text "\"}"
+
+static const char *const two_names[] = {"b", "a"};
+static const struct callsign_lookup lookup = {
+    .env_id = 1, .names = two_names, .names_count = 2, .timeout_ms = SHORT_MS};
+
+static bool count_looked_up(void *data, const struct callsign_entry *entry)
+{
+    assert_string_equal(entry->name, "a");
+    ++*(unsigned *)data;
+    return true;
+}
+
+static bool count_value(void *data, const struct callsign_value_item *item)
+{
+    assert_string_equal(item->key, "a");
+    assert_string_equal(item->bytes, "on");
+    assert_int_equal(item->revision, 9);
+    assert_int_equal(item->as_of, 1042);
+    ++*(unsigned *)data;
+    return true;
+}
+
+static void a_lookup_needs_a_result_for_each_name(void **state)
+{
+    static const char *const bodies[] = {"{\"entries\":[null," ENTRY "]}", "{\"entries\":[null]}",
+                                         "{\"entries\":[" ENTRY ",null]}"};
+    unsigned count = 0;
+    struct pair p;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(bodies) / sizeof(bodies[0]); i++) {
+        pair_open(&p, "200 OK", bodies[i]);
+        assert_int_equal(callsign_lookup(p.client, &lookup, count_looked_up, &count, &answer),
+                         i == 0 ? CALLSIGN_DONE : CALLSIGN_FAILED);
+        was_sent(&p, "{\"names\":[\"b\",\"a\"]}");
+        assert_int_equal(count, 1);
+        pair_close(&p);
+    }
+}
+
+static void a_lookup_of_values_asks_again_for_the_rest(void **state)
+{
+    unsigned count = 0;
+    struct pair p;
+
+    (void)state;
+    pair_open(&p, "200 OK", "{\"values\":[null]}");
+    assert_int_equal(callsign_value_lookup(p.client, &lookup, count_value, &count, &answer),
+                     CALLSIGN_DONE);
+    was_sent(&p, "{\"keys\":[\"a\"]}");
+    assert_int_equal(count, 0);
+    pair_close(&p);
+}
+
+static void faulty_pages_of_values_fail(void **state)
+{
+    static const char *const bodies[] = {
+        "{\"values\":[],\"next\":\"x\"}",
+        "{\"values\":[" VALUE("a", "b24=") "],\"next\":\"x\"}",
+        "{\"values\":[" VALUE("b", "b2") "]}",
+    };
+    const struct callsign_value_list list = {.env_id = 1, .timeout_ms = SHORT_MS};
+    unsigned count = 0;
+    struct pair p;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(bodies) / sizeof(bodies[0]); i++) {
+        pair_open(&p, "200 OK", bodies[i]);
+        assert_int_equal(callsign_value_list(p.client, &list, count_value, &count, &answer),
+                         CALLSIGN_FAILED);
+        assert_int_equal(callsign_value_lookup(p.client, &lookup, count_value, &count, &answer),
+                         CALLSIGN_FAILED);
+        pair_close(&p);
+    }
+    assert_int_equal(count, 1); /* the page that repeats is valid once */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -705,6 +786,9 @@ int main(void)
         cmocka_unit_test(leaves_time_for_a_late_answer),
         cmocka_unit_test(keeps_nothing_of_the_last_answer),
         cmocka_unit_test(fetches_paths_as_they_are),
+        cmocka_unit_test(a_lookup_needs_a_result_for_each_name),
+        cmocka_unit_test(a_lookup_of_values_asks_again_for_the_rest),
+        cmocka_unit_test(faulty_pages_of_values_fail),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -507,6 +507,69 @@ static void leases_that_contradict_are_refused(void **state)
     registry_free(r);
 }
 
+static struct verdict up_spare(struct registry *r, uint64_t node_id)
+{
+    static const char spare[] = "\16\0\0callsign.spare";
+    const struct command_node terms = {
+        .ttl_ms = 10000, .attributes = spare, .attributes_len = sizeof spare - 1};
+
+    return apply(r, (struct command){.op = COMMAND_NODE_UP, .node_id = node_id, .node = terms});
+}
+
+static void spare_leases_leave_half_of_the_nodes(void **state)
+{
+    const struct command long_lease = {
+        .op = COMMAND_NODE_UP, .node_id = UINT64_MAX, .node.ttl_ms = COMMAND_TTL_MAX_MS + 1};
+    struct registry *r = registry_new(hash_key);
+
+    (void)state;
+    for (uint64_t i = 0; i <= NODES_SPARE_MAX; i++) {
+        assert_int_equal(up_spare(r, i).err, ERR_OK);
+    }
+    assert_false(registry_permits(r, &long_lease));
+    apply(r, (struct command){.op = COMMAND_LEVEL, .origin.level = 13});
+    assert_true(registry_permits(r, &long_lease));
+    down(r, 0);
+    assert_int_equal(up_spare(r, 0).err, ERR_TOO_MANY_NODES);
+    assert_int_equal(apply(r, long_lease).err, ERR_TOO_MANY_NODES);
+    assert_int_equal(up_spare(r, 1).err, ERR_OK);
+    down(r, 1);
+    assert_int_equal(apply(r, long_lease).err, ERR_OK);
+    assert_int_equal(up(r, NODES_LEASES_MAX).err, ERR_OK);
+    registry_free(r);
+}
+
+/* Takes a new lease, and checks which ended one makes room for it. */
+static void assert_forgets(struct registry *r, uint64_t node_id)
+{
+    assert_true(registry_nodes_is_down(r, node_id));
+    up(r, NODES_LEASES_MAX + node_id);
+    assert_false(registry_nodes_is_down(r, node_id));
+}
+
+static void spare_leases_are_forgotten_first_from_level_13(void **state)
+{
+    struct registry *r = registry_new(hash_key), *restored;
+
+    (void)state;
+    for (uint64_t i = 0; i < NODES_LEASES_MAX; i += 2) {
+        up(r, i);
+        up_spare(r, i + 1);
+    }
+    for (uint64_t i = 0; i < 4; i++) {
+        down(r, i);
+    }
+    assert_forgets(r, 0);
+    assert_forgets(r, 1);
+    apply(r, (struct command){.op = COMMAND_LEVEL, .origin.level = 13});
+    restored = copy(r);
+    assert_forgets(r, 3);
+    assert_forgets(restored, 3);
+    assert_forgets(restored, 2);
+    registry_free(r);
+    registry_free(restored);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -525,6 +588,8 @@ int main(void)
         cmocka_unit_test(a_copy_forgets_in_the_same_order),
         cmocka_unit_test(what_is_gone_is_in_no_snapshot),
         cmocka_unit_test(leases_that_contradict_are_refused),
+        cmocka_unit_test(spare_leases_leave_half_of_the_nodes),
+        cmocka_unit_test(spare_leases_are_forgotten_first_from_level_13),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

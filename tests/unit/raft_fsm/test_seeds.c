@@ -541,6 +541,21 @@ static void seeds_of_snapshots(void **state)
     registry_free(r);
 }
 
+static void long_and_spare_leases(void **state)
+{
+    static const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 13},
+        {.op = COMMAND_NODE_UP, .node_id = 1, .node.ttl_ms = COMMAND_LONG_TTL_MAX_MS},
+        {.op = COMMAND_NODE_UP,
+         .node_id = 1,
+         .node = {.ttl_ms = 1000, .attributes = "\16\0\0callsign.spare", .attributes_len = 17}},
+        {.op = COMMAND_NODE_DOWN, .node_id = 1},
+    };
+
+    (void)state;
+    settle_commands("spare", all, sizeof all / sizeof all[0]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -550,6 +565,7 @@ int main(void)
         cmocka_unit_test(seeds_of_snapshots),    cmocka_unit_test(seeds_of_control),
         cmocka_unit_test(seeds_of_incarnations), cmocka_unit_test(seeds_of_the_vault),
         cmocka_unit_test(seeds_of_locks),        cmocka_unit_test(seeds_of_values),
+        cmocka_unit_test(long_and_spare_leases),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
