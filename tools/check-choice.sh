@@ -18,6 +18,7 @@ find_general_stages() { # PATH
     tests/archives/* | tests/generators/* | tests/kubernetes/* | tests/packages/* | tests/systems/*)
         concerned=
         ;;
+    consul/examples/* | tests/consul/* | tools/get-consul) concerned= ;;
     client/go/* | client/python/*) concerned="cluster clients chaos compatibility" ;;
     client/erlang/*) concerned="clients erlang compatibility" ;;
     lunatic/* | tests/bench/* | tests/services/*) concerned="cluster clients" ;;
@@ -54,6 +55,7 @@ declare -A own_files=(
         tests/erlang/test_rounds.py"
     [lunatic-more]="tests/lunatic/test_chat_rounds.py"
     [generators]="http/openapi.json tests/generators/*"
+    [consul]="consul/* tests/consul/* tools/get-consul"
     [kubernetes]="deploy/helm/* deploy/kubernetes/* tests/kubernetes/* tools/get-kubernetes
         client/command/kubernetes/* src/setup/pod*"
     [packages]="deploy/build-deb deploy/container/* deploy/debian/* deploy/systemd/*

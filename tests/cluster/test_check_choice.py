@@ -85,6 +85,8 @@ def checkout(passed_release, folder):
     ("client/erlang/callsign/src/callsign.erl", {"erlang", "compatibility"}, {"lunatic"}),
     ("lunatic/patches/new.patch", {"lunatic"}, {"cluster"}),
     ("http/api/api_locks.c", {"lunatic", "cluster"}, {"kubernetes"}),
+    ("consul/local.am", {"consul", "cluster"}, {"kubernetes"}),
+    ("tests/consul/conftest.py", {"consul"}, {"cluster"}),
     ("deploy/helm/callsign/values.yaml", {"kubernetes"}, {"lunatic"}),
     ("an unknown/file", {"cluster", "clients", "asan", "compatibility"}, {"lunatic"}),
     ("CHANGELOG.md", set(), {"cluster"}),

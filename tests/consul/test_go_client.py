@@ -1,0 +1,44 @@
+"""The unchanged tests of Consul's Go client. Each starts agent/consul, which runs a gateway."""
+
+import re
+from pathlib import Path
+
+import pytest
+from consul_host import PARTS
+
+pytestmark = pytest.mark.calm
+
+AGENT = Path(__file__).resolve().parent / "agent"
+SOURCE = PARTS["go"].parent / "source"
+FILES = ["kv_test.go", "lock_test.go", "semaphore_test.go", "session_test.go", "txn_test.go"]
+TESTS = [name for file in FILES
+         for name in re.findall(r"^func TestAPI_(\w+)", (SOURCE / file).read_text(), re.MULTILINE)]
+
+# They write to the catalog, or tie a session to a check.
+REFUSED = ["ClientTxn", "ClientTxnWrite", "SessionNodeChecks", "SessionServiceChecks"]
+TIMED = ["LockOneShot", "SemaphoreOneShot"]
+SUPPORTED = [pytest.param(name, marks=[pytest.mark.alone] if name in TIMED else [])
+             for name in TESTS if name not in REFUSED]
+
+
+def run(host, name):
+    path = f"{AGENT}:{host.env['PATH']}"
+    done = host.attempt("api.test", "-test.v", f"-test.run=^TestAPI_{name}$", env={"PATH": path})
+    print(done.stdout, done.stderr)
+    return done.stdout
+
+
+def test_all_tests_are_found():
+    assert (len(TESTS), len(SUPPORTED)) == (40, 36)
+
+
+@pytest.mark.parametrize("name", SUPPORTED)
+def test_passes(host, name):
+    assert f"--- PASS: TestAPI_{name} " in run(host, name)
+
+
+@pytest.mark.parametrize("name", REFUSED)
+def test_fails_because_the_gateway_refuses_a_feature(host, name):
+    output = run(host, name)
+    assert f"--- FAIL: TestAPI_{name} " in output
+    assert re.search("unsupported|not support", output, re.IGNORECASE)
