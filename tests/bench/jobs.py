@@ -91,9 +91,13 @@ def list_of(choices: Iterable[str]) -> Callable[[str], list[str]]:
     return parse
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
+def add_options(parser: argparse.ArgumentParser, more_rows: Iterable[str],
+                more_systems: Iterable[str]) -> None:
+    """--rows and --systems also accept those of other modes."""
+    rows = dict.fromkeys([*ROWS, *more_rows])
+    names = dict.fromkeys([*SYSTEMS, *more_systems])
     group = parser.add_argument_group("options of jobs")
-    for name, choices in (("--rows", ROWS), ("--systems", SYSTEMS), ("--languages", LANGUAGES)):
+    for name, choices in (("--rows", rows), ("--systems", names), ("--languages", LANGUAGES)):
         group.add_argument(name, type=list_of(choices), default=list(choices),
                            help=f"some of {','.join(choices)}")
     group.add_argument("--shards", type=int, default=1000,
@@ -108,17 +112,18 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def chosen_tables(options: Options) -> dict[str, tuple[list[str], list[str]]]:
     """The systems and the rows of each language that has any."""
     tables = {}
+    chosen_rows = [row for row in ROWS if row in options.rows]
     for language in options.languages:
         names = [n for n in options.systems if n in ("callsign", LANGUAGES[language].other)]
-        rows = [row for row in options.rows if language == "go" or row not in ONLY_GO]
+        rows = [row for row in chosen_rows if language == "go" or row not in ONLY_GO]
         if names and rows:
             tables[language] = names, rows
     return tables
 
 
 def is_partial(options: Options) -> bool:
-    chosen = (options.rows, options.systems, options.languages, options.through)
-    return chosen != (list(ROWS), list(SYSTEMS), list(LANGUAGES), DEFAULT_THROUGH)
+    omitted = {*ROWS, *SYSTEMS, *LANGUAGES} - {*options.rows, *options.systems, *options.languages}
+    return bool(omitted) or options.through != DEFAULT_THROUGH
 
 
 # --- Measurements ----------------------------------------------------------------------------
@@ -274,6 +279,13 @@ def problems(every: list[BySystem], names: Iterable[str]) -> list[str]:
     return found
 
 
+def conditions(options: Options, synced_ms: float) -> str:
+    idle = ", with `--let-idle`" if options.let_idle else ""
+    return (f"Medians of {options.runs} runs{idle}; rates and delays are "
+            f"measured for {options.seconds} s. "
+            f"One `fdatasync` takes {report.figure(synced_ms)} ms.")
+
+
 def run(options: Options, folder: pathlib.Path) -> None:
     page = report.Report(options.results, "jobs", "Jobs")
     measured: dict[str, dict] = {}
@@ -290,10 +302,7 @@ def run(options: Options, folder: pathlib.Path) -> None:
             page.say(scale_table(measured["scale"]))
 
     synced_ms = sync_ms(folder)
-    idle = ", with `--let-idle`" if options.let_idle else ""
-    page.say(f"Medians of {options.runs} runs{idle}; rates and delays are "
-             f"measured for {options.seconds} s. "
-             f"One `fdatasync` takes {report.figure(synced_ms)} ms.")
+    page.say(conditions(options, synced_ms))
     for problem in problems(every, SYSTEMS):
         page.say(f"{problem}.")
     page.end({"fdatasync_ms": synced_ms, **measured})

@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import IO, NamedTuple
 
 import jobs_systems
@@ -104,9 +104,15 @@ def follow(program: subprocess.Popen[str], system: jobs_systems.System, job: Job
 def run(options: argparse.Namespace, system: jobs_systems.System, job: Job) -> Figures:
     prefix = f"/run{next(run_numbers)}"
     line = command(options, system, job, prefix)
+    return run_program(line, system, job, lambda program: follow(program, system, job, prefix))
+
+
+def run_program(line: list[str], system: systems.System, job: Job,
+                read_figures: Callable[[subprocess.Popen[str]], Figures]) -> Figures:
+    """Raises Failed unless the program succeeds in time."""
     limit_s = job.seconds + LIMIT_S
     with tempfile.TemporaryFile("w+") as errors, started(line, errors, limit_s) as program:
-        figures = follow(program, system, job, prefix)
+        figures = read_figures(program)
         status = program.wait()
         errors.seek(0)
         said = errors.read().strip()

@@ -17,10 +17,11 @@ from network import Network
 Member = systems.Member
 
 
-def make_certificate(certs: pathlib.Path, members: list[Member]) -> None:
+def make_certificate(certs: pathlib.Path, members: list[Member], *names: str) -> None:
     """Creates both.crt and both.key, which serve for clients and for servers, and both.pem with
     the two. The type of key is that of callsign's certificates."""
-    hosts = ",".join({f"IP:{member.host}" for member in members})
+    hosts = ",".join({f"IP:{member.host}" for member in members} |
+                     {f"DNS:{name}" for name in names})
     subprocess.run(
         ["openssl", "req", "-x509", "-config", "/dev/null", "-CA", "ca.crt", "-CAkey", "ca.key",
          "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-subj", "/CN=bench",

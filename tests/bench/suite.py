@@ -7,6 +7,7 @@ Modes, up to gap by default:
     jobs          what applications do, through the Go and Python clients: about 15 minutes
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
+    consul        the gateway next to Consul, through Consul's Go client; has --rows and --systems
     compare       CPU time of a plain put, next to that of another callsignd (--other)
     connections   1 to 1024 of them
     replicas      1, 3 and 5
@@ -40,6 +41,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
 import compare  # noqa: E402
+import consul_jobs  # noqa: E402
 import crowd  # noqa: E402
 import erlang  # noqa: E402
 import fleet  # noqa: E402
@@ -61,6 +63,7 @@ MODES = {
     "gap": gaps.run,
     "compare": compare.run,
     "fleet": fleet.run,
+    "consul": consul_jobs.run,
     "connections": modes.connections,
     "replicas": modes.replicas,
     "growth": modes.growth,
@@ -74,9 +77,9 @@ MODES = {
     "scale": scale.run,
 }
 BY_DEFAULT = list(MODES)[:list(MODES).index("compare")]
-PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",)}
+PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",), "consul": ("consul",)}
 # Runs and their seconds, for the modes that do not have the usual 5 of 4 s.
-LENGTHS = {"jobs": (3, 2), "compare": (30, 1), "erlang": (3, 0.5)}
+LENGTHS = {"jobs": (3, 2), "consul": (3, 1), "compare": (30, 1), "erlang": (3, 0.5)}
 
 
 def duration(text):
@@ -89,13 +92,15 @@ def arguments():
     parser.add_argument("modes", nargs="*", metavar="MODE", choices=[*MODES, *PROGRAMS, []])
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--runs", type=int)
-    parser.add_argument("--seconds", type=duration, help="of a run; jobs also takes fractions")
+    parser.add_argument("--seconds", type=duration, help="of a run; jobs and consul take fractions")
     parser.add_argument("--names", default="10000,100000,1000000",
                         help="of growth, with commas between")
     parser.add_argument("--minutes", type=float, default=10, help="of soak")
     parser.add_argument("--loads", help="of crowd, with commas between; all by default")
     parser.add_argument("--other", type=pathlib.Path, help="of compare: the other callsignd")
-    jobs.add_options(parser)
+    parser.add_argument("--consul", type=pathlib.Path, default=systems.TOOLS / "consul",
+                        help="of consul: another Consul than the one that ./bench installs")
+    jobs.add_options(parser, consul_jobs.ROWS, consul_jobs.SYSTEMS)
     fleet.add_options(parser)
     parser.add_argument("--let-idle", action="store_true",
                         help="do not keep the CPUs awake, for example under a profiler")
@@ -104,14 +109,21 @@ def arguments():
     options = parser.parse_args()
     options.modes = options.modes or list(BY_DEFAULT)
     options.crowd_seconds = options.seconds
-    if isinstance(options.seconds, float) and options.modes != ["jobs"]:
-        parser.error("--seconds must be a whole number, except for jobs")
+    if isinstance(options.seconds, float) and set(options.modes) - {"jobs", "consul"}:
+        parser.error("--seconds must be a whole number, except for jobs and consul")
     if "compare" in options.modes and not (options.other and options.other.is_file()):
         parser.error("compare needs --other with the path of a callsignd")
     if "jobs" in options.modes and not jobs.chosen_tables(options):
         parser.error("jobs has no such rows for these systems and this language")
     if options.publish and jobs.is_partial(options):
         parser.error("--publish needs all rows, columns and systems of jobs")
+    if "consul" in options.modes:
+        if not all(consul_jobs.chosen(options)):
+            parser.error("consul has no such rows or systems")
+        if "consul" in options.systems and not options.consul.is_file():
+            parser.error("--consul must be the path of Consul's program")
+        if options.publish and consul_jobs.is_partial(options):
+            parser.error("--publish needs all rows and systems of consul")
     options.names = [int(n) for n in options.names.split(",")]
     return options
 
@@ -139,7 +151,7 @@ def awake(wanted):
 
 def machine(chosen, options):
     peers = {peer for mode in chosen for peer in PEERS.get(mode, ()) if peer in options.systems}
-    return (f"{systems.versions(peers)}; {os.cpu_count()} CPUs, "
+    return (f"{systems.versions(peers, options.consul)}; {os.cpu_count()} CPUs, "
             f"Linux {platform.release().partition('-')[0]}")
 
 
@@ -155,7 +167,7 @@ def main():
             if mode in PROGRAMS:
                 subprocess.run([systems.TOP / "tests" / "bench" / mode], check=True)
             else:
-                with awake(mode in (*BY_DEFAULT, "compare") and not options.let_idle):
+                with awake(mode in (*BY_DEFAULT, "compare", "consul") and not options.let_idle):
                     MODES[mode](options_of(mode, options), folder)
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -62,14 +62,23 @@ def connection(member, timeout):
                                        context=ssl.create_default_context(cafile=member.ca))
 
 
-def versions(peers):
-    """Of the systems, in one line."""
-    def last_word(*command):
-        return subprocess.run(command, check=True, capture_output=True, text=True).stdout \
-            .splitlines()[0].split()[-1]
-    found = [f"callsign {last_word(BUILD / 'callsignd', '--version')}"]
+def last_word(*command):
+    """Of the first line that a command prints."""
+    output = subprocess.run(command, check=True, capture_output=True, text=True).stdout
+    return output.splitlines()[0].split()[-1]
+
+
+def version_of(program):
+    return last_word(program, "--version").removeprefix("v")
+
+
+def versions(peers, consul):
+    """Of the systems, in one line. `consul` is the path of that program."""
+    found = [f"callsign {version_of(BUILD / 'callsignd')}"]
     if "etcd" in peers:
-        found.append(f"etcd {last_word(TOOLS / 'etcd', '--version')}")
+        found.append(f"etcd {version_of(TOOLS / 'etcd')}")
+    if "consul" in peers:
+        found.append(f"Consul {version_of(consul.resolve())}")
     if "zookeeper" in peers:
         package = last_word("dpkg-query", "--show", "zookeeper")
         found.append(f"ZooKeeper {package.partition('-')[0]}")

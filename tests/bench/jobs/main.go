@@ -2,6 +2,7 @@
 //
 //	jobs [OPTION...] SYSTEM JOB
 //
+// The SYSTEM "agent" is any server of Consul's HTTP API, for ../consul_jobs.py. Otherwise
 // ../jobs.py runs it, and describes the jobs. The last line is a JSON object with the figures. A
 // job that depends on the state of the servers prints a word, and waits for a line of input.
 package main
@@ -71,6 +72,9 @@ type lock interface {
 // systems has the function that creates a program without a session, for each system.
 var systems = map[string]func() (program, error){"callsign": connectCallsign}
 
+// agentJobs are the jobs of Consul's client, which has other operations than a program.
+var agentJobs map[string]func() figures
+
 // connect is that of the measured system.
 var connect func() (program, error)
 
@@ -138,9 +142,14 @@ func main() {
 	log.SetFlags(0)
 	flag.Parse()
 	connect = systems[flag.Arg(0)]
-	job := jobs[flag.Arg(1)]
-	if connect == nil || job == nil {
-		log.Fatal("usage: jobs [OPTION...] SYSTEM JOB; etcd needs the build tag etcd")
+	var job func() figures
+	if connect != nil {
+		job = jobs[flag.Arg(1)]
+	} else if flag.Arg(0) == "agent" {
+		job = agentJobs[flag.Arg(1)]
+	}
+	if job == nil {
+		log.Fatal("usage: jobs [OPTION...] SYSTEM JOB; etcd and agent need their build tags")
 	}
 	if *profile != "" {
 		check(pprof.StartCPUProfile(must(os.Create(*profile))))

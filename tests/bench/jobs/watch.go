@@ -48,13 +48,19 @@ func startAudience(size int) *audience {
 
 // delay is the time from the call that writes a new value until the last program has it.
 func (a *audience) delay(writer program, value int) time.Duration {
+	write := func() { check(writer.put(name(0), value)) }
+	return delayOfWrite(write, value, a.arrivals, len(a.programs))
+}
+
+// delayOfWrite pauses, and measures from the call of write until value has arrived count times.
+func delayOfWrite(write func(), value int, arrivals <-chan arrival, count int) time.Duration {
 	time.Sleep(quiet + time.Duration(rand.Int63n(int64(quiet))))
 	began := time.Now()
-	check(writer.put(name(0), value))
+	write()
 
 	last := began
-	for missing := len(a.programs); missing > 0; {
-		next := <-a.arrivals
+	for missing := count; missing > 0; {
+		next := <-arrivals
 		if next.value != int64(value) {
 			continue
 		}
@@ -74,16 +80,21 @@ func (a *audience) stop() {
 	}
 }
 
-// medianDelay calls measure with new values for the time of a run, and at least once.
+// medianDelay is medianOfWrites with one program as the writer.
 func medianDelay(measure func(writer program, value int) time.Duration) figures {
 	writer := must(connect())
 	defer writer.close()
-	measure(writer, 1) // opens the writer's connections
+	return medianOfWrites(func(value int) time.Duration { return measure(writer, value) })
+}
+
+// medianOfWrites calls measure with new values for the time of a run, and at least once.
+func medianOfWrites(measure func(value int) time.Duration) figures {
+	measure(1) // opens the writer's connections
 
 	var delays []float64
 	began := time.Now()
 	for value := 2; len(delays) == 0 || time.Since(began).Seconds() < *seconds; value++ {
-		delay := measure(writer, value)
+		delay := measure(value)
 		delays = append(delays, delay.Seconds())
 	}
 	sort.Float64s(delays)
