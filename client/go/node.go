@@ -40,6 +40,9 @@ func (c *Client) Node(ctx context.Context, id uint64, opts ...ReadOption) (Node,
 	if info.State != "up" && info.State != "down" {
 		return Node{}, ErrNotFound
 	}
+	if info.LongMillis != 0 {
+		info.TTLMillis = info.LongMillis
+	}
 	return Node{
 		ID: id, Up: info.State == "up", TTL: time.Duration(info.TTLMillis) * time.Millisecond,
 		Incarnation: info.Incarnation, Address: info.Address, Attributes: copyAttributes(info.Attributes),
@@ -50,6 +53,7 @@ func (c *Client) Node(ctx context.Context, id uint64, opts ...ReadOption) (Node,
 type nodeInfo struct {
 	State       string            `json:"state"`
 	TTLMillis   int64             `json:"ttl_ms"`
+	LongMillis  int64             `json:"long_ttl_ms"`
 	Incarnation uint64            `json:"incarnation"`
 	Address     string            `json:"address"`
 	Attributes  map[string]string `json:"attributes"`

@@ -224,7 +224,7 @@ def parse_node(document: Any) -> Node:
     return Node(
         member(document, "node_id", int),
         member(document, "state", str),
-        (document.get("ttl_ms") or 0) / 1000,
+        (document.get("long_ttl_ms") or document.get("ttl_ms") or 0) / 1000,
         document.get("address") or "",
         document.get("attributes") or {},
     )
