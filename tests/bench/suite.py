@@ -115,8 +115,6 @@ def arguments():
         parser.error("compare needs --other with the path of a callsignd")
     if "jobs" in options.modes and not jobs.chosen_tables(options):
         parser.error("jobs has no such rows for these systems and this language")
-    if options.publish and jobs.is_partial(options):
-        parser.error("--publish needs all rows, columns and systems of jobs")
     if "consul" in options.modes:
         if not all(consul_jobs.chosen(options)):
             parser.error("consul has no such rows or systems")
@@ -124,6 +122,8 @@ def arguments():
             parser.error("--consul must be the path of Consul's program")
         if options.publish and consul_jobs.is_partial(options):
             parser.error("--publish needs all rows and systems of consul")
+    if options.publish and jobs.is_partial(options):
+        parser.error("--publish needs all rows, columns and systems of jobs")
     options.names = [int(n) for n in options.names.split(",")]
     return options
 
