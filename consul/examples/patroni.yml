@@ -35,7 +35,7 @@ postgresql:
     replication: {username: replicator}
   basebackup: {checkpoint: fast}
   parameters:
-    unix_socket_directories: .
+    unix_socket_directories: "" # only TCP
   pg_hba:
     - host all all samenet scram-sha-256
     - host replication replicator samenet scram-sha-256

@@ -188,7 +188,7 @@ class RealConsul(Agent):
     def __init__(self, host):
         super().__init__(8500)
         host.start("consul", "consul", "agent", "-dev", "-bind", "127.0.0.1", "-node", "real",
-                   "-log-level", "warn", "-hcl", "disable_update_check = true")
+                   "-grpc-port=-1", "-log-level", "warn", "-hcl", "disable_update_check = true")
         soon("Consul has registered its node", self.is_ready)
 
     def is_ready(self):

@@ -30,7 +30,7 @@ class Side:
         self.last_request = None
 
     def create_session(self, behavior):
-        fields = {"TTL": "900s", "LockDelay": "0s", "Behavior": behavior}
+        fields = {"TTL": "240s", "LockDelay": "0s", "Behavior": behavior}
         return self.agent.put("session/create", fields)["ID"]
 
     def send(self, method, route, body=None):
