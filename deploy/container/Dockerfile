@@ -1,4 +1,4 @@
-# One replica of callsign.
+# One replica of callsign or, with the command `callsign gateway`, a gateway for Consul's clients.
 #
 #   docker build -t callsign -f deploy/container/Dockerfile .
 #

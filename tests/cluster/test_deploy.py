@@ -93,6 +93,7 @@ def test_the_watchdog_starves_when_the_core_stands_still(managed):
 
 @pytest.mark.parametrize("unit, program", (("callsignd", "/usr/sbin/callsignd"),
                                            ("callsign-backup", "/usr/bin/callsign"),
+                                           ("callsign-gateway", "/usr/bin/callsign"),
                                            ("lunatic-node", "/usr/local/bin/lunatic")))
 def test_the_units_are_sound(folder, unit, program):
     analyze = needs("systemd-analyze")

@@ -79,6 +79,9 @@ def test_upgraded_used_and_purged(released, debs, new_root):
     assert shown.count(version) == 0, shown
     assert "42" in root.run("callsign", "get", "from/a/package", env=endpoint).stdout
 
+    assert root.has("/lib/systemd/system/callsign-gateway.service")
+    assert not root.has("/etc/systemd/system/multi-user.target.wants/callsign-gateway.service")
+
     services.stop()
     daemon = root.start("/usr/sbin/callsignd", "--config", "/etc/callsignd/callsignd.conf",
                         user="callsignd:callsignd")
