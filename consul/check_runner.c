@@ -1,0 +1,82 @@
+#include "consul/check_runner.h"
+
+#include "consul/check_probe.h"
+
+/* NULL: the check was removed or replaced. */
+static struct checkup *check_of(const struct service_table *table, const struct check_probe *probe)
+{
+    for (size_t i = 0; i < table->checks_count; i++) {
+        if (table->checks[i].state.probe == probe) {
+            return &table->checks[i];
+        }
+    }
+    return NULL;
+}
+
+static bool collect_results(struct check_runner *r, const struct service_table *table,
+                            uint64_t now_ms)
+{
+    bool has_changed = false;
+    size_t running = 0;
+
+    for (size_t i = 0; i < r->probes_count; i++) {
+        struct check_probe *probe = r->probes[i];
+        const struct check_result *result = check_probe_result(probe);
+        struct checkup *c = check_of(table, probe);
+
+        if (c == NULL) {
+            check_probe_cancel(probe);
+        } else if (result != NULL) {
+            has_changed |= checkup_update(c, result->status, result->output, now_ms);
+            c->state.probe = NULL;
+        }
+        if (result == NULL) {
+            r->probes[running++] = probe;
+        } else {
+            check_probe_free(probe);
+        }
+    }
+    r->probes_count = running;
+    return has_changed;
+}
+
+static bool run_due_check(struct check_runner *r, struct checkup *c, uint64_t now_ms)
+{
+    struct check_probe *probe;
+
+    if (c->kind == CHECKUP_TTL) {
+        return checkup_update(c, CHECKUP_CRITICAL, "TTL expired", now_ms);
+    }
+    if (c->state.probe != NULL || r->probes_count == SERVICE_TABLE_CHECKS_MAX) {
+        return false;
+    }
+    probe = check_probe_new(c, &r->guard);
+    if (probe == NULL) {
+        return checkup_update(c, CHECKUP_CRITICAL, "The gateway lacks memory or threads", now_ms);
+    }
+    r->probes[r->probes_count++] = probe;
+    c->state.probe = probe;
+    return false;
+}
+
+bool check_runner_step(struct check_runner *r, const struct service_table *table, uint64_t now_ms)
+{
+    bool has_changed = collect_results(r, table, now_ms);
+
+    for (size_t i = 0; i < table->checks_count; i++) {
+        if (table->checks[i].state.due_ms <= now_ms) {
+            has_changed |= run_due_check(r, &table->checks[i], now_ms);
+        }
+    }
+    return has_changed;
+}
+
+void check_runner_fini(struct check_runner *r)
+{
+    for (size_t i = 0; i < r->probes_count; i++) {
+        check_probe_cancel(r->probes[i]);
+    }
+    for (size_t i = 0; i < r->probes_count; i++) {
+        check_probe_free(r->probes[i]);
+    }
+}

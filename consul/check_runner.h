@@ -1,0 +1,25 @@
+/*
+ * check_runner.h - expires TTLs, starts the probes that are due, and records their results.
+ *
+ * Threads: one at a time. Memory: at most SERVICE_TABLE_CHECKS_MAX probes.
+ */
+#ifndef CALLSIGN_CONSUL_CHECK_RUNNER_H
+#define CALLSIGN_CONSUL_CHECK_RUNNER_H
+
+#include "consul/check_guard.h"
+#include "consul/service_table.h"
+
+/* It begins as zeros. */
+struct check_runner {
+    struct check_guard guard;
+    struct check_probe *probes[SERVICE_TABLE_CHECKS_MAX]; /* owned; they may outlive their checks */
+    size_t probes_count;
+};
+
+/* Does not block. Returns whether a status has changed. */
+bool check_runner_step(struct check_runner *r, const struct service_table *table, uint64_t now_ms);
+
+/* Cancels the probes, and waits for them. */
+void check_runner_fini(struct check_runner *r);
+
+#endif

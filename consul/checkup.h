@@ -1,0 +1,89 @@
+/*
+ * checkup.h - a health check of a service: its definition and its state. (CHECK is an assertion.)
+ *
+ * Threads: pure functions. Memory: that of the task.
+ */
+#ifndef CALLSIGN_CONSUL_CHECKUP_H
+#define CALLSIGN_CONSUL_CHECKUP_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "consul/fields.h"
+
+enum { CHECKUP_OUTPUT_SIZE = 512, CHECKUP_HEADERS_MAX = 64 };
+
+enum checkup_kind { CHECKUP_TTL, CHECKUP_HTTP, CHECKUP_TCP };
+enum checkup_status { CHECKUP_CRITICAL, CHECKUP_WARNING, CHECKUP_PASSING };
+
+struct check_probe;
+struct service;
+
+struct checkup_header {
+    const char *name;
+    const char *value;
+};
+
+/* Times are those of clock_now_ms(). */
+struct checkup_state {
+    enum checkup_status status;
+    uint64_t since_ms;               /* when it got this status */
+    uint64_t due_ms;                 /* the TTL expires, or the next probe starts */
+    const struct check_probe *probe; /* in progress; borrowed */
+    char output[CHECKUP_OUTPUT_SIZE];
+};
+
+/* Strings that were not given are "". */
+struct checkup {
+    const char *id;
+    const char *name;
+    const char *notes;
+    const char *service_id;
+    enum checkup_kind kind;
+    uint64_t period_ms;     /* TTL or Interval */
+    uint64_t deregister_ms; /* DeregisterCriticalServiceAfter; 0: never */
+
+    const char *target; /* the URL, or HOST:PORT */
+    uint64_t timeout_ms;
+    const char *method;
+    const char *body;
+    struct checkup_header *headers;
+    size_t headers_count;
+    bool skip_verify;
+
+    struct checkup_state state;
+};
+
+/* What the catalog knows about a check. It lacks the target and headers, which may be secret. */
+struct checkup_summary {
+    const char *id;
+    const char *name;
+    const char *notes;
+    const char *type;
+    const char *status;
+    const char *output;
+};
+
+/* Reads a definition. Of the state, it sets only the status. Fails with 400 or 413. */
+bool checkup_parse(struct fields f, struct checkup *ret_check);
+
+/* Fails with 400 if the name is unknown. */
+enum checkup_status checkup_parse_status(struct task *t, const char *name);
+
+/* Records a result, and begins the next period. A long output is cut. Returns whether the status
+ * has changed. */
+bool checkup_update(struct checkup *c, enum checkup_status status, const char *output,
+                    uint64_t now_ms);
+
+/* Appends the object that checkup_parse() reads, with the current status. */
+void checkup_put_definition(struct task *t, const struct checkup *c);
+
+/* The result points into `c`. */
+struct checkup_summary checkup_summarize(const struct checkup *c);
+
+/* Appends the object of agent/checks and of the health routes. */
+void checkup_put(struct task *t, const struct checkup_summary *c, const char *node,
+                 const struct service *service);
+
+#endif
