@@ -192,7 +192,7 @@ static void run_round(struct service_publisher *p, struct task *t, const struct 
     for (size_t i = 0; i < wanted->count; i++) {
         stored[i] = pair_absent(wanted->items[i].key);
     }
-    if (!keys_refresh(t, stored, wanted->count)) {
+    if (!keys_refresh(t, stored, wanted->count, true)) {
         return;
     }
     for (size_t i = 0; i < wanted->count; i++) {
