@@ -35,6 +35,7 @@ include src/local.am
 include raft_fsm/local.am
 include http/local.am
 include client/local.am
+include consul/local.am
 include tests/local.am
 include tools/local.am
 include docs/local.am

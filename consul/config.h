@@ -4,10 +4,7 @@
 #ifndef CALLSIGN_CONSUL_CONFIG_H
 #define CALLSIGN_CONSUL_CONFIG_H
 
-#include <stdint.h>
-
 struct consul_config {
-    uint64_t env_id;
     /* gateway_run() gives these three their defaults. */
     const char *listen;
     const char *node_name;

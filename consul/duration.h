@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #define DURATION_MS UINT64_C(1000000)
-#define DURATION_S UINT64_C(1000000000)
+#define DURATION_S  UINT64_C(1000000000)
 
 /* Returns false if the text is malformed, or the duration is negative or above INT64_MAX. */
 bool duration_parse(const char *text, uint64_t *ret_ns);

@@ -8,10 +8,13 @@
 
 #include "client/callsign.h"
 
+enum { GATEWAY_TIMEOUT_MS = 3500 }; /* the timeout that the handle must have */
+
 struct consul_config;
 
 /* Serves until SIGTERM or SIGINT, and returns DONE. If it cannot start, prints the reason and
  * returns INVALID or FAILED. The process must have no other thread that accepts these signals. */
-enum callsign_result gateway_run(struct callsign *client, const struct consul_config *config);
+enum callsign_result gateway_run(struct callsign *client, uint64_t env_id,
+                                 const struct consul_config *config);
 
 #endif

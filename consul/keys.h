@@ -27,6 +27,6 @@ bool keys_get(struct task *t, const char *key, enum keys_scope scope, struct pai
 bool keys_read(struct task *t, const char *key, enum keys_scope scope, struct pair_list *ret_list);
 
 /* Replaces each pair by the current state of its key, which may be absent. */
-bool keys_refresh(struct task *t, struct pair *pairs, size_t count);
+bool keys_refresh(struct task *t, struct pair *pairs, size_t count, bool with_bytes);
 
 #endif

@@ -16,18 +16,25 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define PAIR_NOTE "\x1f"
+#define PAIR_NOTE   "\x1f"
 #define PAIR_HIDDEN "\x1e" /* the gateway's own keys and names begin with it */
 
-enum { PAIR_KEY_MAX = 1000, PAIR_SIZE_MAX = 512 << 10 };
+enum {
+    PAIR_KEY_MAX = 1000,
+    PAIR_SIZE_MAX = 512 << 10,
+    PAIR_PARTS_MAX = 16,
+    PAIR_DIGEST_SIZE = 32,
+    PAIR_SESSION_SIZE = 37, /* a UUID with NUL */
+};
 
 struct task;
 
 struct pair {
     const char *key;
     bool exists;
-    const char *bytes;
+    const char *bytes; /* NULL: they were not read */
     size_t size;
+    uint8_t digest[PAIR_DIGEST_SIZE]; /* shows whether a write changes the bytes; not in trees */
     uint64_t flags;
     uint64_t lock_index;
     const char *session; /* the holder; "": none */
@@ -50,6 +57,8 @@ struct pair_list {
 };
 
 struct pair pair_absent(const char *key);
+
+bool pair_is_held(const struct pair *p);
 
 /* Checks a key or a prefix that a client has sent. Fails with 400. */
 bool pair_check_key(struct task *t, const char *key, bool is_prefix);

@@ -6,7 +6,7 @@
  * longer by the delay. The ID consists of the two node ids.
  *
  * Invariants
- *   1. The second lease is taken and renewed first, so it never ends before the session.
+ *   1. The second lease is taken and renewed first, so it outlasts what a client was promised.
  *   2. A node is renewed or revoked only if it has had the name. So an ID that a client makes up
  *      cannot reach the node of another program.
  *   3. The description of a session never changes, so it may be cached.
@@ -25,10 +25,9 @@
 #define SESSION_PREFIX PAIR_HIDDEN "session/"
 
 enum {
-    SESSION_ID_SIZE = 37, /* sizes include the NUL */
+    SESSION_ID_SIZE = PAIR_SESSION_SIZE, /* sizes include the NUL */
     SESSION_TEXT_SIZE = 257,
     SESSION_TTL_SIZE = 33,
-    SESSION_PROCESS = 1,     /* the process id of all names */
     SESSION_RENEW_MS = 3000, /* how often a session without a TTL is renewed */
 };
 
@@ -63,6 +62,8 @@ enum session_state {
 
 /* Reads the body of a request to create a session, without I/O. Fails with 400 or 500. */
 bool session_parse(struct task *t, struct session *ret_session);
+
+const char *session_name(struct task *t, const char *id);
 
 /* Both nodes are 0 if the ID is malformed. */
 struct session_nodes session_nodes(const char *id);

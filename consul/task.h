@@ -75,9 +75,15 @@ struct task_route {
 void task_init(struct task *t, struct store *store);
 void task_fini(struct task *t);
 
+/* Starts the timeout again: after a wait, or when a long job has made progress. */
+void task_extend(struct task *t);
+
 /* Replaces the response by this status and message, unless the task has failed. Returns false. */
 bool task_fail(struct task *t, unsigned status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* Fails in the same way as `other`. Returns false. */
+bool task_fail_as(struct task *t, const struct task *other);
 
 /* These never return NULL. The memory is zeroed, and a NUL follows a copy. */
 void *task_alloc(struct task *t, size_t size);

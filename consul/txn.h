@@ -58,6 +58,8 @@ struct txn {
     size_t results_count;
 };
 
+bool txn_is_of_tree(const struct txn_op *op);
+
 /* Reads the body of the task, without I/O. Fails with 400 or 413. */
 bool txn_parse(struct task *t, struct txn *ret_txn);
 

@@ -29,6 +29,7 @@
 #include "client/command/sandbox/sandbox.h"
 #include "client/command/settings.h"
 #include "client/command/shell.h"
+#include "consul/gateway.h"
 
 static bool wants_colors(const struct options *o)
 {
@@ -116,6 +117,9 @@ static int run(const struct options *o)
     if (o->command == OPTIONS_SNAPSHOT_INSPECT) {
         config.endpoints_count = 0; /* `snapshot inspect` needs no replica */
     }
+    if (o->command == OPTIONS_GATEWAY) {
+        config.timeout_ms = GATEWAY_TIMEOUT_MS;
+    }
     if (o->ca_file != NULL) {
         ca_file_follow_replica(o->ca_file);
     }
@@ -139,7 +143,11 @@ static int run(const struct options *o)
     warn_of_http(&config);
     print_use_colors(form != PRINT_JSON && wants_colors(o));
     print_use_headers(o->headers);
-    result = command_run(c, &config, o, form);
+    if (o->command == OPTIONS_GATEWAY) {
+        result = gateway_run(c, o->env_id, &o->gateway);
+    } else {
+        result = command_run(c, &config, o, form);
+    }
     callsign_free(c);
     return (int)result;
 }

@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "client/callsign.h"
+#include "consul/config.h"
 
 struct options;
 
@@ -67,6 +68,7 @@ enum options_command {
     OPTIONS_STATUS,
     OPTIONS_HEALTH,
     OPTIONS_DOCTOR,
+    OPTIONS_GATEWAY,
     OPTIONS_KUBERNETES_PREPARE,
     OPTIONS_KUBERNETES_PUBLISH,
     OPTIONS_KUBERNETES_SHRINK,
@@ -193,6 +195,7 @@ struct options {
     const char *attributes[2 * OPTIONS_ATTRIBUTES_MAX + 1];
     unsigned attributes_count;
     uint64_t incarnation; /* a node's incarnation, CALLSIGN_INCARNATION_NEW, or 0 for any */
+    struct consul_config gateway;
     bool locate;
     bool chunk; /* --chunk, or `value import` */
     bool headers;

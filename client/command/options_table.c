@@ -18,7 +18,7 @@ enum { TIMEOUT_MAX_MS = 3600000 };
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
      ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
-     ON(VALUE_IMPORT))
+     ON(VALUE_IMPORT) | ON(GATEWAY))
 #define ON_READ  (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ)
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
 
@@ -100,6 +100,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_STATUS] = {"status", NULL, "", 0, 0, "show the cluster, as seen by one replica"},
     [OPTIONS_HEALTH] = {"health", NULL, "", 0, 0, "print the health, and return it as exit status"},
     [OPTIONS_DOCTOR] = {"doctor", NULL, "", 0, 0, "find problems, and show how to fix them"},
+    [OPTIONS_GATEWAY] = {"gateway", NULL, "", 0, 0, "serve Consul's keys, sessions and services"},
     [OPTIONS_KUBERNETES_PREPARE] = {"kubernetes", "prepare", "NAME DIR [KIND=ID...]", 2, 4,
                                     "Helm chart: store credentials, permit a bootstrap"},
     [OPTIONS_KUBERNETES_PUBLISH] = {"kubernetes", "publish", "NAME DIR ENDPOINTS", 3, 3,
@@ -445,6 +446,19 @@ const struct options_spec options_specs[] = {
      "are refused"},
     {"locate", NULL, ON(GET), NULL, TO(locate),
      "also print the address and the attributes of the\nnode"},
+    {"listen", "HOST:PORT", ON(GATEWAY), NULL, TO(gateway.listen),
+     "a loopback address (127.0.0.1:8500)"},
+    {"node-name", "NAME", ON(GATEWAY), NULL, TO(gateway.node_name),
+     "the node of its sessions and services; unique for\neach gateway (default: the host name)"},
+    {"advertise", "ADDRESS", ON(GATEWAY), NULL, TO(gateway.advertise),
+     "the address of that node (default: the first IPv4\naddress of the host)"},
+    {"secret-file", "FILE", ON(GATEWAY), NULL, TO(gateway.secret_file),
+     "clients must send this secret as their token"},
+    {"services-file", "FILE", ON(GATEWAY), NULL, TO(gateway.services_file),
+     "keeps the registered services across restarts"},
+    {"allow-checks-to", "CIDRS", ON(GATEWAY), NULL, TO(gateway.allow_checks_to),
+     "networks that checks may connect to, with commas\n(default: only the addresses of this "
+     "host)"},
     {"endpoint", "URL", ON_ALL, set_endpoint, 0,
      "address of a replica. Several with commas, or by\nrepeating it: if one fails, the next is "
      "tried\n(default: CALLSIGN_ENDPOINTS, or\n" OPTIONS_ENDPOINT_DEFAULT ")"},

@@ -1,0 +1,34 @@
+/*
+ * cache.h - what the gateway has recently seen of keys and sessions.
+ *
+ * Entries may be outdated. They serve only as guesses, which a batch then checks.
+ *
+ * Threads: any. Memory: up to 18 MiB. A new entry replaces the one that has its slot.
+ */
+#ifndef CALLSIGN_CONSUL_CACHE_H
+#define CALLSIGN_CONSUL_CACHE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "consul/pair.h"
+
+struct cache;
+
+/* A cache for objects of one size. */
+struct cache *cache_new(size_t slots, size_t object_size);
+void cache_free(struct cache *c);
+void cache_put(struct cache *c, const char *key, const void *object);
+bool cache_get(struct cache *c, const char *key, void *ret_object);
+
+/* A cache for pairs, with their digests instead of their bytes. */
+struct cache *cache_new_for_pairs(void);
+void cache_put_pair(struct cache *c, const struct pair *p);
+/* Replaces `p` by the entry for its key, if there is one. */
+bool cache_get_pair(struct cache *c, struct task *t, struct pair *p);
+
+/* SHA-256. */
+void cache_digest(const void *bytes, size_t size, uint8_t ret_digest[PAIR_DIGEST_SIZE]);
+
+#endif

@@ -1,0 +1,393 @@
+#include "consul/changes.h"
+
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/list.h"
+#include "base/thread.h"
+#include "consul/plan.h"
+#include "consul/records.h"
+#include "consul/session.h"
+#include "consul/store.h"
+#include "consul/task.h"
+
+enum {
+    LOG_SIZE = 8192,
+    LINGER_MS = 5000, /* the watch outlasts the last blocked read, whose client may return */
+};
+
+enum changes_outcome {
+    CHANGES_NONE,
+    CHANGES_SEEN,
+    CHANGES_UNSURE, /* the history does not reach back far enough */
+};
+
+struct changes_entry {
+    uint64_t revision;
+    char *key; /* NULL: the node has lost its names */
+    uint64_t node_id;
+};
+
+struct changes_waiter {
+    struct list link;
+    struct task *task; /* while the waiter is linked, other threads may fail it */
+    struct changes_view view;
+    uint64_t after;
+    int wake_fd;
+    enum changes_outcome outcome;
+};
+
+struct changes {
+    struct store *store;
+    pthread_t thread;
+    unsigned waiters_max;
+
+    pthread_mutex_t lock; /* for all that follows */
+    pthread_cond_t wanted;
+    bool watching;
+    bool stopping;
+    struct list waiters;
+    unsigned waiters_count;
+    uint64_t used_ms;
+    uint64_t floor;
+    uint64_t logged; /* entries since the watch began */
+    struct changes_entry log[LOG_SIZE];
+};
+
+/* --- The log and the waiters: these functions need the lock --------------------- */
+
+static bool concerns(const struct changes_entry *e, const struct changes_view *view)
+{
+    if (e->key != NULL && view->is_prefix) {
+        return pair_is_below(e->key, view->key);
+    }
+    if (e->key != NULL) {
+        return strcmp(e->key, view->key) == 0;
+    }
+    for (size_t i = 0; i < view->nodes_count; i++) {
+        if (view->nodes[i] == e->node_id) {
+            return true;
+        }
+    }
+    return view->any_node;
+}
+
+static void wake_waiter(struct changes_waiter *w, enum changes_outcome outcome)
+{
+    w->outcome = outcome;
+    list_remove(&w->link);
+    (void)eventfd_write(w->wake_fd, 1);
+}
+
+/* If `cause` has failed, so do the waiters. */
+static void wake_all(struct changes *c, const struct task *cause)
+{
+    while (!list_empty(&c->waiters)) {
+        struct changes_waiter *w = LIST_ENTRY(c->waiters.next, struct changes_waiter, link);
+
+        if (cause->failed) {
+            (void)task_fail_as(w->task, cause);
+        }
+        wake_waiter(w, CHANGES_UNSURE);
+    }
+}
+
+static void log_entry(struct changes *c, struct changes_entry entry)
+{
+    struct changes_entry *slot = &c->log[c->logged % LOG_SIZE];
+    struct list *at = c->waiters.next;
+
+    if (c->logged >= LOG_SIZE) {
+        c->floor = slot->revision;
+    }
+    free(slot->key);
+    *slot = entry;
+    c->logged++;
+
+    while (at != &c->waiters) {
+        struct changes_waiter *w = LIST_ENTRY(at, struct changes_waiter, link);
+
+        at = at->next;
+        if (entry.revision > w->after && concerns(&entry, &w->view)) {
+            wake_waiter(w, CHANGES_SEEN);
+        }
+    }
+}
+
+/* A change of a note counts as one of its key. Parts change nothing that clients see. */
+static void log_key(struct changes *c, uint64_t revision, const char *key)
+{
+    const size_t len = strcspn(key, PAIR_NOTE);
+    struct changes_entry entry = {.revision = revision};
+
+    if (strlen(key) > len + 1) {
+        return;
+    }
+    entry.key = strndup(key, len);
+    CHECK(entry.key != NULL);
+    log_entry(c, entry);
+}
+
+static void log_event(struct changes *c, const struct callsign_event *e)
+{
+    if (e->kind == CALLSIGN_EVENT_SET || e->kind == CALLSIGN_EVENT_UNSET) {
+        log_key(c, e->revision, e->entry.name);
+    } else if (e->kind == CALLSIGN_EVENT_PUT && pair_is_below(e->entry.name, SESSION_PREFIX)) {
+        log_key(c, e->revision, e->entry.name);
+    } else if (e->kind == CALLSIGN_EVENT_REMOVE && pair_is_below(e->entry.name, SESSION_PREFIX)) {
+        log_entry(c, (struct changes_entry){e->revision, NULL, e->previous_node_id});
+    } else if (e->kind == CALLSIGN_EVENT_NODE_DOWN && e->removed > 0) {
+        log_entry(c, (struct changes_entry){e->revision, NULL, e->node_id});
+    }
+}
+
+static enum changes_outcome search_log(const struct changes *c, const struct changes_waiter *w)
+{
+    if (w->after < c->floor) {
+        return CHANGES_UNSURE;
+    }
+    for (uint64_t back = 1; back <= MIN(c->logged, LOG_SIZE); back++) {
+        const struct changes_entry *e = &c->log[(c->logged - back) % LOG_SIZE];
+
+        if (e->revision <= w->after) {
+            break;
+        }
+        if (concerns(e, &w->view)) {
+            return CHANGES_SEEN;
+        }
+    }
+    return CHANGES_NONE;
+}
+
+/* Begins at the waiter's index, unless replaying the history would delay other waiters. */
+static void request_watch(struct changes *c, const struct changes_waiter *w)
+{
+    c->floor = w->after;
+    if (w->view.revision - w->after > LOG_SIZE) {
+        c->floor = w->view.revision;
+    }
+    c->logged = 0;
+    c->watching = true;
+    (void)pthread_cond_signal(&c->wanted);
+}
+
+/* --- The watch ---------------------------------------------------------------- */
+
+static bool on_change(void *data, const struct callsign_event *event)
+{
+    struct changes *c = data;
+    bool is_needed;
+
+    /* The whole environment would follow. It is cheaper if the waiters read again. */
+    if (event->kind == CALLSIGN_EVENT_RESET) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&c->lock);
+    log_event(c, event);
+    is_needed = c->waiters_count > 0 || clock_now_ms() < c->used_ms + LINGER_MS;
+    (void)pthread_mutex_unlock(&c->lock);
+    return is_needed;
+}
+
+/* Needs the lock, and releases it while the watch runs. */
+static void watch_once(struct changes *c)
+{
+    const struct callsign_watch watch = {
+        .env_id = c->store->env_id, .has_after = true, .after = c->floor, .with_values = true};
+    struct callsign_answer answer;
+    struct task t;
+
+    (void)pthread_mutex_unlock(&c->lock);
+    task_init(&t, c->store);
+    if (callsign_watch(c->store->client, &watch, on_change, c, &answer) != CALLSIGN_DONE) {
+        (void)store_fail(&t, &answer);
+    }
+    (void)pthread_mutex_lock(&c->lock);
+    c->watching = false;
+    wake_all(c, &t);
+    task_fini(&t);
+}
+
+static void *run_watches(void *data)
+{
+    struct changes *c = data;
+
+    (void)pthread_mutex_lock(&c->lock);
+    while (!c->stopping) {
+        if (c->watching) {
+            watch_once(c);
+        } else {
+            (void)pthread_cond_wait(&c->wanted, &c->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&c->lock);
+    return NULL;
+}
+
+struct changes *changes_start(struct store *store, unsigned waiters_max)
+{
+    struct changes *c = calloc(1, sizeof(*c));
+
+    CHECK(c != NULL);
+    c->store = store;
+    c->waiters_max = waiters_max;
+    (void)pthread_mutex_init(&c->lock, NULL);
+    thread_cond_init(&c->wanted);
+    list_init(&c->waiters);
+    thread_start(&c->thread, run_watches, c);
+    return c;
+}
+
+void changes_stop(struct changes *c)
+{
+    (void)pthread_mutex_lock(&c->lock);
+    c->stopping = true;
+    (void)pthread_cond_signal(&c->wanted);
+    (void)pthread_mutex_unlock(&c->lock);
+    (void)pthread_join(c->thread, NULL);
+    for (size_t i = 0; i < LOG_SIZE; i++) {
+        free(c->log[i].key);
+    }
+    free(c);
+}
+
+void changes_probe(struct task *t)
+{
+    struct changes *c = t->store->changes;
+    bool is_needed;
+
+    (void)pthread_mutex_lock(&c->lock);
+    is_needed = c->waiters_count > 0;
+    (void)pthread_mutex_unlock(&c->lock);
+
+    t->vital = true;
+    t->deadline_ms -= CHANGES_PROBE_MS;
+    if (is_needed && !records_probe(t)) {
+        (void)pthread_mutex_lock(&c->lock);
+        wake_all(c, t);
+        (void)pthread_mutex_unlock(&c->lock);
+    }
+}
+
+/* --- Blocking reads ----------------------------------------------------------- */
+
+static bool add_waiter(struct changes *c, struct changes_waiter *w)
+{
+    enum changes_outcome outcome;
+
+    (void)pthread_mutex_lock(&c->lock);
+    if (c->waiters_count == c->waiters_max) {
+        (void)pthread_mutex_unlock(&c->lock);
+        return task_fail(w->task, 429, "the gateway takes up to %u blocked reads", c->waiters_max);
+    }
+    if (!c->watching) {
+        request_watch(c, w);
+    }
+    c->waiters_count++;
+    list_push_back(&c->waiters, &w->link);
+    outcome = search_log(c, w);
+    if (outcome != CHANGES_NONE) {
+        wake_waiter(w, outcome);
+    }
+    (void)pthread_mutex_unlock(&c->lock);
+    return true;
+}
+
+static void remove_waiter(struct changes *c, struct changes_waiter *w)
+{
+    (void)pthread_mutex_lock(&c->lock);
+    list_remove(&w->link);
+    c->waiters_count--;
+    c->used_ms = clock_now_ms();
+    (void)pthread_mutex_unlock(&c->lock);
+}
+
+static void block_waiter(struct changes_waiter *w, uint64_t wait_ms)
+{
+    struct task *t = w->task;
+    struct pollfd fds[] = {{.fd = t->client_fd, .events = POLLRDHUP}, {.events = POLLIN}};
+
+    w->wake_fd = eventfd(0, EFD_CLOEXEC);
+    if (w->wake_fd < 0) {
+        (void)task_fail(t, 429, "the gateway has too many open files");
+        return;
+    }
+    fds[1].fd = w->wake_fd;
+    if (add_waiter(t->store->changes, w)) {
+        (void)poll(fds, 2, (int)wait_ms);
+        remove_waiter(t->store->changes, w);
+    }
+    (void)close(w->wake_fd);
+    if (fds[0].revents != 0) {
+        (void)task_fail(t, 500, "the connection was closed during a blocking read");
+    }
+}
+
+/* One object that exists has its own index, which shows whether it has changed. */
+static bool has_own_index(const struct changes_view *view)
+{
+    return !view->is_prefix && view->modified != 0;
+}
+
+/* Frees the memory of the read, back to `mark`, and waits. */
+static enum changes_outcome await_change(struct task *t, const struct changes_view *view,
+                                         const struct task_block *mark, uint64_t wait_ms)
+{
+    struct changes_waiter w = {.task = t, .view = *view, .after = view->revision};
+    uint64_t *nodes = calloc(view->nodes_count + 1, sizeof(*nodes));
+
+    CHECK(nodes != NULL);
+    for (size_t i = 0; i < view->nodes_count; i++) {
+        nodes[i] = view->nodes[i];
+    }
+    w.view.nodes = nodes;
+    if (!has_own_index(view)) {
+        w.after = MIN(t->after, view->revision);
+    }
+    task_rewind(t, mark);
+    block_waiter(&w, wait_ms);
+    free(nodes);
+    task_extend(t);
+    return w.outcome;
+}
+
+bool changes_read(struct task *t, void *data, changes_read_cb read)
+{
+    const uint64_t end_ms = clock_now_ms() + t->wait_ms;
+    const struct task_block *mark = t->blocks;
+    enum changes_outcome outcome = CHANGES_NONE;
+
+    while (!t->failed) {
+        struct changes_view view = {.key = ""};
+        uint64_t now_ms;
+
+        if (!read(t, data, &view)) {
+            return false;
+        }
+        if (view.revision == 0) {
+            (void)plan_first_revision(t);
+            continue;
+        }
+        t->index = has_own_index(&view) ? view.modified : view.revision;
+        if (t->after == 0 || view.modified > t->after || outcome == CHANGES_SEEN) {
+            return true;
+        }
+        if (outcome == CHANGES_UNSURE && !has_own_index(&view)) {
+            return true;
+        }
+        now_ms = clock_now_ms();
+        if (now_ms >= end_ms) {
+            /* With a new index, clients would reload after unrelated changes. */
+            t->index = MIN(t->index, t->after);
+            return true;
+        }
+        outcome = await_change(t, &view, mark, end_ms - now_ms);
+    }
+    return false;
+}

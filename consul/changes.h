@@ -1,0 +1,52 @@
+/*
+ * changes.h - the one watch that all blocked reads share.
+ *
+ * The watch covers the environment, and runs only while reads block. Its latest changes are kept in
+ * a log, which reveals the deletions since a client's index, and all changes between a read and its
+ * wait.
+ *
+ * Invariant: each change after the revision `floor` is in the log, or the watch will still report
+ * it. A wait that begins before `floor` ends immediately.
+ *
+ * Threads: any, and one for the watch. Memory: 8192 keys; a descriptor for each blocked read.
+ */
+#ifndef CALLSIGN_CONSUL_CHANGES_H
+#define CALLSIGN_CONSUL_CHANGES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct changes;
+struct store;
+struct task;
+
+/* What a read has found, and what would change that. */
+struct changes_view {
+    const char *key; /* a key, or the name of a session; it must outlive the read's memory */
+    bool is_prefix;
+    uint64_t revision; /* of the read */
+    uint64_t modified; /* the highest index of what was found; 0: nothing was found */
+    uint64_t *nodes;   /* those of the sessions on which the result depends */
+    size_t nodes_count;
+    bool any_node; /* it depends on all sessions */
+};
+
+/* Reads, and fills in the view, which is zeroed. */
+typedef bool (*changes_read_cb)(struct task *t, void *data, struct changes_view *view);
+
+struct changes *changes_start(struct store *store, unsigned waiters_max);
+/* The store's client must be cancelled, and no read may be blocked. */
+void changes_stop(struct changes *c);
+
+/* Carries out a read with Consul's rules for `index` and `wait`, and sets t->index. It may call
+ * `read` several times, and frees the memory of all but the last. Fails with 429 if too many reads
+ * are blocked. */
+bool changes_read(struct task *t, void *data, changes_read_cb read);
+
+/* If reads are blocked, checks that the cluster works, and otherwise fails them. The watch alone
+ * would notice an outage too late. Call it every CHANGES_PROBE_MS. */
+enum { CHANGES_PROBE_MS = 400 };
+void changes_probe(struct task *t);
+
+#endif

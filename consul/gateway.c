@@ -1,0 +1,157 @@
+#include "consul/gateway.h"
+
+#include <arpa/inet.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/utf8.h"
+#include "consul/cache.h"
+#include "consul/changes.h"
+#include "consul/config.h"
+#include "consul/front.h"
+#include "consul/records.h"
+#include "consul/routes.h"
+#include "consul/services.h"
+#include "consul/session.h"
+#include "consul/store.h"
+#include "consul/upkeep.h"
+
+enum { SESSION_SLOTS = 4096 };
+
+_Static_assert((int)GATEWAY_TIMEOUT_MS == (int)TASK_TIMEOUT_MS,
+               "some calls use that of the handle");
+
+/* The first IPv4 address that other hosts may reach. */
+static const char *find_own_address(struct task *t)
+{
+    char text[INET_ADDRSTRLEN] = "127.0.0.1";
+    struct ifaddrs *all;
+
+    if (getifaddrs(&all) == 0) {
+        for (const struct ifaddrs *at = all; at != NULL; at = at->ifa_next) {
+            const struct sockaddr_in *address = (const void *)at->ifa_addr;
+            const bool is_outward = (at->ifa_flags & (IFF_RUNNING | IFF_LOOPBACK)) == IFF_RUNNING;
+
+            if (is_outward && address != NULL && address->sin_family == AF_INET) {
+                (void)inet_ntop(AF_INET, &address->sin_addr, text, sizeof(text));
+                break;
+            }
+        }
+        freeifaddrs(all);
+    }
+    return task_copy(t, text, strlen(text));
+}
+
+static void check_word(struct task *t, const char *option, const char *value)
+{
+    const size_t len = strlen(value);
+    const bool is_word =
+        utf8_valid(value, len) && text_is_line(value) && strpbrk(value, " /") == NULL;
+
+    if (len == 0 || len >= SESSION_TEXT_SIZE || !is_word) {
+        (void)task_fail(t, 400, "%s must have 1 to %d bytes, without spaces and slashes", option,
+                        SESSION_TEXT_SIZE - 1);
+    }
+}
+
+static bool complete_config(struct task *t, struct consul_config *config)
+{
+    if (config->listen == NULL) {
+        config->listen = "127.0.0.1:8500";
+    }
+    if (config->node_name == NULL) {
+        char *name = task_alloc(t, SESSION_TEXT_SIZE);
+
+        (void)gethostname(name, SESSION_TEXT_SIZE - 1);
+        config->node_name = name;
+    }
+    if (config->advertise == NULL) {
+        config->advertise = find_own_address(t);
+    }
+    check_word(t, "--node-name", config->node_name);
+    check_word(t, "--advertise", config->advertise);
+    return !t->failed;
+}
+
+/* Serves until a signal arrives, and closes the front. */
+static void serve_clients(struct task *t, struct front *front, struct consul_config *config,
+                          struct upkeep *upkeep)
+{
+    struct services *services = services_start(t, config);
+    const struct routes_table tables[] = {
+        {routes_of_keys, NULL},
+        {routes_of_sessions, upkeep},
+        {routes_of_agent, config},
+        {services_routes, services},
+        {NULL, NULL},
+    };
+    const int host_len = (int)(strrchr(config->listen, ':') - config->listen);
+    sigset_t ends;
+    int number;
+
+    /* The threads of the server inherit the mask. */
+    (void)sigemptyset(&ends);
+    (void)sigaddset(&ends, SIGTERM);
+    (void)sigaddset(&ends, SIGINT);
+    (void)pthread_sigmask(SIG_BLOCK, &ends, NULL);
+    if (services != NULL && front_serve(front, t, tables)) {
+        (void)fprintf(stderr, "callsign: the gateway of node %s listens on %.*s:%u\n",
+                      config->node_name, host_len, config->listen, listen_port(&front->listen));
+        (void)sigwait(&ends, &number);
+    }
+    front_close(front);
+    if (services != NULL) {
+        services_stop(services);
+    }
+}
+
+static void run_parts(struct task *t, struct front *front, struct consul_config *config)
+{
+    /* Blocked reads leave some connections for renewals and writes. */
+    const unsigned waiters_max = front->connections_max / 4 * 3;
+    struct store *store = t->store;
+    struct upkeep *upkeep;
+
+    store_init(store);
+    store->node_name = config->node_name;
+    store->pairs = cache_new_for_pairs();
+    store->sessions = cache_new(SESSION_SLOTS, sizeof(struct session));
+    store->records = records_new();
+    store->changes = changes_start(store, waiters_max);
+    upkeep = upkeep_start(store);
+
+    serve_clients(t, front, config, upkeep);
+
+    /* The sessions of clients stay: their holders may still work. */
+    callsign_cancel(store->client);
+    upkeep_stop(upkeep);
+    changes_stop(store->changes);
+    records_free(store->records);
+    cache_free(store->sessions);
+    cache_free(store->pairs);
+}
+
+enum callsign_result gateway_run(struct callsign *client, uint64_t env_id,
+                                 const struct consul_config *config)
+{
+    struct store store = {.client = client, .env_id = env_id};
+    struct consul_config completed = *config;
+    enum callsign_result result = CALLSIGN_DONE;
+    struct front front;
+    struct task t;
+
+    task_init(&t, &store);
+    if (complete_config(&t, &completed) && front_open(&front, &t, &completed)) {
+        run_parts(&t, &front, &completed);
+    }
+    if (t.failed) {
+        (void)fprintf(stderr, "callsign: %s\n", text_string(&t.out));
+        result = t.status == 400 ? CALLSIGN_INVALID : CALLSIGN_FAILED;
+    }
+    task_fini(&t);
+    return result;
+}

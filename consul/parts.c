@@ -1,0 +1,152 @@
+#include "consul/parts.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/hex.h"
+#include "consul/pair.h"
+#include "consul/records.h"
+#include "consul/store.h"
+#include "consul/task.h"
+
+#define MARKERS PAIR_HIDDEN "upload/"
+
+enum { PART_SIZE = CALLSIGN_VALUE_MAX, PARTS_PER_BATCH = 2 };
+
+_Static_assert(PAIR_SIZE_MAX / PART_SIZE == PAIR_PARTS_MAX, "the parts hold the largest value");
+
+static struct callsign_op *check_marker(struct plan *plan, const struct parts_upload *upload)
+{
+    const char *key = task_format(plan->task, MARKERS "%016" PRIx64, upload->id);
+
+    return plan_check(plan, key, upload->revision);
+}
+
+static bool send_step(struct plan *plan)
+{
+    if (plan_send(plan) != PLAN_APPLIED) {
+        return task_fail(plan->task, 500, "the upload was interrupted; nothing was changed");
+    }
+    task_extend(plan->task);
+    return true;
+}
+
+size_t parts_count(size_t size)
+{
+    return size > PART_SIZE ? howmany(size, PART_SIZE) : 0;
+}
+
+bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload)
+{
+    struct plan plan = {.task = t};
+
+    if (upload->revision != 0) {
+        p->upload = upload->id;
+        return true;
+    }
+    upload->id = store_random_id();
+    p->upload = upload->id;
+    plan_write(check_marker(&plan, upload), p->key, strlen(p->key));
+    if (!send_step(&plan)) {
+        return false;
+    }
+    upload->revision = plan.revision;
+
+    for (size_t first = 0; first < p->parts; first += PARTS_PER_BATCH) {
+        plan = (struct plan){.task = t};
+        (void)check_marker(&plan, upload);
+        for (size_t i = first; i < MIN(first + PARTS_PER_BATCH, p->parts); i++) {
+            struct callsign_op *op = plan_add(&plan, CALLSIGN_OP_SET, pair_part_key(t, p, i));
+            const size_t offset = i * PART_SIZE;
+
+            plan_write(op, p->bytes + offset, MIN(PART_SIZE, p->size - offset));
+        }
+        if (!send_step(&plan)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void parts_commit(struct plan *plan, const struct parts_upload *upload)
+{
+    plan_write(check_marker(plan, upload), NULL, 0);
+}
+
+void parts_discard(const struct task *t, const char *key, const struct parts_upload *upload)
+{
+    const struct pair all = {.key = key, .upload = upload->id, .parts = PAIR_PARTS_MAX};
+    struct task cleanup;
+    struct plan plan = {.task = &cleanup};
+
+    if (upload->revision == 0) {
+        return;
+    }
+    task_init(&cleanup, t->store);
+    cleanup.deadline_ms = t->deadline_ms;
+    plan_write(check_marker(&plan, upload), NULL, 0);
+    plan_remove_parts(&plan, &all);
+    (void)plan_send(&plan);
+    task_fini(&cleanup);
+}
+
+void parts_sweep(struct task *t, uint64_t *revision)
+{
+    const char *prefix = MARKERS;
+    const struct records_query query = {.kind = RECORDS_TREE, .keys = &prefix, .count = 1};
+    struct records_list markers;
+
+    if (!records_read(t, &query, &markers)) {
+        return;
+    }
+    for (size_t i = 0; i < markers.count; i++) {
+        const struct records_item *marker = &markers.items[i];
+        const char *id = marker->key + strlen(prefix);
+        struct parts_upload upload = {.revision = marker->revision};
+
+        if (marker->revision <= *revision && hex_parse_u64(id, strlen(id), &upload.id)) {
+            parts_discard(t, marker->bytes, &upload);
+        }
+    }
+    *revision = markers.first_revision;
+}
+
+void parts_join(struct task *t, struct pair *p, const struct records_list *list)
+{
+    const struct records_item *parts[PAIR_PARTS_MAX];
+    const size_t count = p->parts;
+    size_t size = 0;
+    char *at;
+
+    for (size_t i = 0; i < count; i++) {
+        parts[i] = records_find(list, pair_part_key(t, p, i));
+        if (parts[i] == NULL) {
+            return;
+        }
+        size += parts[i]->size;
+    }
+    if (!task_has_memory(t, size)) {
+        return;
+    }
+    at = task_alloc(t, size + 1);
+    p->bytes = at;
+    p->size = size;
+    for (size_t i = 0; i < count; i++) {
+        at = mempcpy(at, parts[i]->bytes, parts[i]->size);
+    }
+}
+
+bool parts_read(struct task *t, struct pair *p)
+{
+    /* One page of a list has all parts, whereas a lookup needs several. */
+    const char *first = pair_part_key(t, p, 0);
+    const char *prefix = task_copy(t, first, strlen(first) - strlen("0"));
+    const struct records_query query = {.kind = RECORDS_TREE, .keys = &prefix, .count = 1};
+    struct records_list list;
+
+    if (records_read(t, &query, &list)) {
+        parts_join(t, p, &list);
+    }
+    return !t->failed;
+}

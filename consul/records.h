@@ -1,0 +1,66 @@
+/*
+ * records.h - linearizable reads of values and names, which concurrent tasks share.
+ *
+ * While one request is in progress, the next one collects the keys of all tasks that arrive. The
+ * first of these tasks sends it. Reads of the same tree are shared likewise.
+ *
+ * Invariant: a task joins only a request that was not sent yet. An earlier one could miss a write
+ * that the task's client has seen.
+ *
+ * Threads: any. Memory: results are copied to the task.
+ */
+#ifndef CALLSIGN_CONSUL_RECORDS_H
+#define CALLSIGN_CONSUL_RECORDS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* The keys of a query; a lookup takes this many bytes even if they need escapes. */
+enum { RECORDS_KEY_BYTES_MAX = 10 << 10 };
+
+struct records;
+struct task;
+
+enum records_kind {
+    RECORDS_VALUES,
+    RECORDS_NAMES,
+    RECORDS_TREE,    /* the values whose keys begin with keys[0] */
+    RECORDS_OUTLINE, /* the same without their bytes */
+};
+
+struct records_query {
+    enum records_kind kind;
+    const char *const *keys;
+    size_t count; /* 1 to CALLSIGN_BATCH_MAX */
+    bool alone;   /* do not share the request */
+};
+
+struct records_item {
+    const char *key;
+    const char *bytes; /* NULL for names and outlines */
+    size_t size;
+    uint64_t revision;
+    uint64_t as_of; /* values: the revision of the page */
+};
+
+/* The records that exist, sorted by key. They are consistent if the two revisions are equal. */
+struct records_list {
+    struct records_item *items;
+    size_t count;
+    uint64_t first_revision;
+    uint64_t last_revision;
+};
+
+struct records *records_new(void);
+void records_free(struct records *r);
+
+bool records_read(struct task *t, const struct records_query *query, struct records_list *ret_list);
+
+/* NULL: the list does not have it. */
+const struct records_item *records_find(const struct records_list *list, const char *key);
+
+/* Succeeds if a majority of the replicas works. */
+bool records_probe(struct task *t);
+
+#endif

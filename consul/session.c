@@ -1,0 +1,307 @@
+#include "consul/session.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/decimal.h"
+#include "base/hex.h"
+#include "consul/cache.h"
+#include "consul/duration.h"
+#include "consul/plan.h"
+#include "consul/store.h"
+#include "consul/task.h"
+
+/* Replicas refuse leases with this attribute before callsign's own programs run out of nodes. */
+#define SPARE "callsign.spare"
+
+static const char *const spare_only[] = {SPARE, "1", NULL};
+
+enum {
+    KEPT_LEASE_MS = 20000, /* without a TTL, a session outlives its gateway by this time */
+    DELAY_NONE_MS = 100,   /* clients that cannot send 0 ask for a tiny delay */
+    PROMPT_MS = 400,       /* a failure within this time is a refusal, not an outage */
+};
+
+struct session_listing {
+    struct task *task;
+    struct session_list list;
+};
+
+const char *session_name(struct task *t, const char *id)
+{
+    return task_format(t, SESSION_PREFIX "%s", id);
+}
+
+/* --- Leases ------------------------------------------------------------------- */
+
+static uint64_t delay_ms_of(const struct session *s)
+{
+    return howmany(s->delay_ns, DURATION_MS);
+}
+
+static uint64_t lease_ms_of(const struct session *s)
+{
+    const uint64_t ttl_ms = session_ttl_ms(s);
+
+    if (ttl_ms != 0) {
+        return 2 * ttl_ms;
+    }
+    if (s->unchecked) {
+        return CALLSIGN_LONG_TTL_MAX_MS - delay_ms_of(s);
+    }
+    return KEPT_LEASE_MS;
+}
+
+static bool take_lease(struct task *t, uint64_t node_id, uint64_t ms, const char *const *attributes)
+{
+    struct callsign_node node = {.node_id = node_id,
+                                 .ttl_ms = (uint32_t)MAX(ms, CALLSIGN_TTL_MIN_MS),
+                                 .attributes = attributes};
+    struct callsign_answer answer;
+
+    node.timeout_ms = store_enter(t);
+    if (node.timeout_ms == 0) {
+        return false;
+    }
+    (void)callsign_node_register(t->store->client, &node, &answer);
+    return store_leave(t, &answer);
+}
+
+static enum session_state renew_lease(struct task *t, uint64_t node_id)
+{
+    struct callsign_answer answer;
+
+    if (store_enter(t) == 0) {
+        return SESSION_UNKNOWN;
+    }
+    (void)callsign_node_heartbeat(t->store->client, node_id, &answer);
+    if (!store_leave(t, &answer)) {
+        return SESSION_UNKNOWN;
+    }
+    return answer.result == CALLSIGN_DONE ? SESSION_LIVE : SESSION_ENDED;
+}
+
+static bool revoke_lease(struct task *t, uint64_t node_id)
+{
+    struct callsign_answer answer;
+    uint64_t removed;
+
+    if (store_enter(t) == 0) {
+        return false;
+    }
+    (void)callsign_node_remove(t->store->client, node_id, &removed, &answer);
+    return store_leave(t, &answer);
+}
+
+/* --- The description, in the attributes of the node ----------------------------- */
+
+static bool take_described_lease(struct task *t, const struct session *s, uint64_t node_id)
+{
+    /* clang-format off */
+    const char *const attributes[] = {
+        "consul.name", s->name,
+        "consul.node", s->node,
+        "consul.ttl", s->ttl,
+        "consul.delay_ns", task_format(t, "%" PRIu64, s->delay_ns),
+        "consul.behavior", s->ephemeral ? "delete" : "release",
+        "consul.checks", s->unchecked ? "" : "serfHealth",
+        s->internal ? "consul.internal" : SPARE, "1",
+        NULL,
+    };
+    /* clang-format on */
+
+    return take_lease(t, node_id, lease_ms_of(s), attributes);
+}
+
+static const char *attribute_of(const struct callsign_node_info *node, const char *name)
+{
+    const char *value = callsign_node_attribute(node, name);
+
+    return value != NULL ? value : "";
+}
+
+/* Returns false if the entry is not that of a session. */
+static bool read_description(const struct callsign_entry *entry,
+                             const struct callsign_node_info *node, struct session *s)
+{
+    const char *id = entry->name + strlen(SESSION_PREFIX);
+    const char *delay = attribute_of(node, "consul.delay_ns");
+
+    if (entry->node_id == 0 || entry->node_id != session_nodes(id).own ||
+        node->state != CALLSIGN_STATE_UP) {
+        return false;
+    }
+    *s = (struct session){.index = entry->revision};
+    (void)text_copy(s->id, sizeof(s->id), id, strlen(id));
+    (void)snprintf(s->name, sizeof(s->name), "%s", attribute_of(node, "consul.name"));
+    (void)snprintf(s->node, sizeof(s->node), "%s", attribute_of(node, "consul.node"));
+    (void)snprintf(s->ttl, sizeof(s->ttl), "%s", attribute_of(node, "consul.ttl"));
+    (void)decimal_parse(delay, strlen(delay), &s->delay_ns);
+    s->ephemeral = strcmp(attribute_of(node, "consul.behavior"), "delete") == 0;
+    s->unchecked = strcmp(attribute_of(node, "consul.checks"), "") == 0;
+    s->internal = strcmp(attribute_of(node, "consul.internal"), "1") == 0;
+    return true;
+}
+
+/* --- The life of a session ----------------------------------------------------- */
+
+static void choose_id(struct session *s)
+{
+    char own[HEX_U64_DIGITS + 1], holder[HEX_U64_DIGITS + 1];
+
+    hex_format_u64(store_random_id(), own);
+    hex_format_u64(delay_ms_of(s) > DELAY_NONE_MS ? store_random_id() : 0, holder);
+    (void)snprintf(s->id, sizeof(s->id), "%.8s-%.4s-%.4s-%.4s-%.12s", own, own + 8, own + 12,
+                   holder, holder + 4);
+}
+
+/* After a refusal, such as a full quota, each retry of the client would leave more leases. */
+static void abandon_nodes(const struct task *t, struct session_nodes nodes)
+{
+    struct task cleanup;
+
+    task_init(&cleanup, t->store);
+    cleanup.deadline_ms = t->deadline_ms;
+    (void)revoke_lease(&cleanup, nodes.own);
+    if (nodes.holder != nodes.own) {
+        (void)revoke_lease(&cleanup, nodes.holder);
+    }
+    task_fini(&cleanup);
+}
+
+bool session_create(struct task *t, struct session *s)
+{
+    const uint64_t begun_ms = clock_now_ms();
+    struct plan plan = {.task = t};
+    struct session_nodes nodes;
+
+    if (s->node[0] != '\0' && strcmp(s->node, t->store->node_name) != 0) {
+        return task_fail(
+            t, 500,
+            "Missing node registration: callsign supports only sessions of the gateway's own node");
+    }
+    (void)snprintf(s->node, sizeof(s->node), "%s", t->store->node_name);
+    choose_id(s);
+    nodes = session_nodes(s->id);
+    if (nodes.holder != nodes.own &&
+        !take_lease(t, nodes.holder, lease_ms_of(s) + delay_ms_of(s), spare_only)) {
+        return false;
+    }
+    plan_name(&plan, CALLSIGN_OP_PUT, session_name(t, s->id), nodes.own);
+    if (!take_described_lease(t, s, nodes.own) || plan_send(&plan) != PLAN_APPLIED) {
+        if (clock_now_ms() - begun_ms < PROMPT_MS) {
+            abandon_nodes(t, nodes);
+        }
+        return task_fail(t, 500, "the ID of the new session is in use");
+    }
+    s->index = plan.revision;
+    cache_put(t->store->sessions, s->id, s);
+    return true;
+}
+
+enum session_state session_find(struct task *t, const char *id, struct session *ret_session)
+{
+    struct callsign_get get = {.env_id = t->store->env_id, .name = session_name(t, id)};
+    const uint64_t own = session_nodes(id).own;
+    struct callsign_node_info node;
+    struct callsign_answer answer;
+
+    if (own == 0) {
+        return SESSION_ENDED;
+    }
+    get.timeout_ms = store_enter(t);
+    if (get.timeout_ms == 0) {
+        return SESSION_UNKNOWN;
+    }
+    (void)callsign_locate(t->store->client, &get, &node, &answer);
+    if (!store_leave(t, &answer)) {
+        return SESSION_UNKNOWN;
+    }
+    if (answer.result == CALLSIGN_NOT_FOUND ||
+        !read_description(&answer.entry, &node, ret_session)) {
+        return SESSION_ENDED;
+    }
+    cache_put(t->store->sessions, id, ret_session);
+    return SESSION_LIVE;
+}
+
+enum session_state session_recall(struct task *t, const char *id, struct session *ret_session)
+{
+    if (cache_get(t->store->sessions, id, ret_session)) {
+        return SESSION_LIVE;
+    }
+    return session_find(t, id, ret_session);
+}
+
+enum session_state session_renew(struct task *t, const char *id, struct session *ret_session)
+{
+    const struct session_nodes nodes = session_nodes(id);
+    const bool was_vital = t->vital;
+    enum session_state state;
+
+    t->vital = true;
+    state = session_find(t, id, ret_session);
+    if (state == SESSION_LIVE && nodes.holder != nodes.own) {
+        state = renew_lease(t, nodes.holder);
+    }
+    if (state == SESSION_LIVE) {
+        state = renew_lease(t, nodes.own);
+    }
+    t->vital = was_vital;
+    return state;
+}
+
+bool session_destroy(struct task *t, const char *id)
+{
+    const struct session_nodes nodes = session_nodes(id);
+    struct session s;
+
+    if (session_find(t, id, &s) != SESSION_LIVE) {
+        return !t->failed;
+    }
+    if (!revoke_lease(t, nodes.own)) {
+        return false;
+    }
+    if (nodes.holder == nodes.own) {
+        return true;
+    }
+    return take_lease(t, nodes.holder, delay_ms_of(&s), spare_only);
+}
+
+/* --- Lists -------------------------------------------------------------------- */
+
+static bool on_session_name(void *data, const struct callsign_entry *entry,
+                            const struct callsign_node_info *node)
+{
+    struct session_listing *listing = data;
+    struct session_list *list = &listing->list;
+    struct session s;
+
+    if (read_description(entry, node, &s) && !s.internal) {
+        list->items = task_grow(listing->task, list->items, list->count, sizeof(s));
+        list->items[list->count++] = s;
+    }
+    return task_has_memory(listing->task, sizeof(s));
+}
+
+bool session_list(struct task *t, const char *prefix, struct session_list *ret_list)
+{
+    struct callsign_list names = {.env_id = t->store->env_id, .prefix = session_name(t, prefix)};
+    struct session_listing listing = {.task = t};
+    struct callsign_answer answer;
+
+    names.timeout_ms = store_enter(t);
+    if (names.timeout_ms == 0) {
+        return false;
+    }
+    (void)callsign_locate_all(t->store->client, &names, on_session_name, &listing, &answer);
+    if (!store_leave(t, &answer)) {
+        return false;
+    }
+    *ret_list = listing.list;
+    ret_list->revision = answer.revision;
+    return true;
+}

@@ -1,0 +1,141 @@
+#include "consul/store.h"
+
+#include <string.h>
+#include <sys/random.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/crc32c.h"
+#include "base/thread.h"
+#include "consul/task.h"
+
+enum { CALLS_MAX = 64, VITAL_CALLS_MAX = 16 };
+
+bool store_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t until_ms)
+{
+    const uint64_t now_ms = clock_now_ms();
+    struct timespec deadline;
+
+    if (now_ms >= until_ms) {
+        return false;
+    }
+    deadline = clock_deadline((until_ms - now_ms) * 1000);
+    (void)pthread_cond_timedwait(cond, lock, &deadline);
+    return true;
+}
+
+static void init_gate(struct store_gate *g, unsigned vacant)
+{
+    (void)pthread_mutex_init(&g->lock, NULL);
+    thread_cond_init(&g->opened);
+    g->vacant = vacant;
+}
+
+static bool enter_gate(struct store_gate *g, struct task *t)
+{
+    (void)pthread_mutex_lock(&g->lock);
+    while (g->vacant == 0) {
+        if (!store_wait(&g->opened, &g->lock, t->deadline_ms)) {
+            (void)pthread_mutex_unlock(&g->lock);
+            return store_time_out(t);
+        }
+    }
+    g->vacant--;
+    (void)pthread_mutex_unlock(&g->lock);
+    return true;
+}
+
+static void leave_gate(struct store_gate *g)
+{
+    (void)pthread_mutex_lock(&g->lock);
+    g->vacant++;
+    (void)pthread_mutex_unlock(&g->lock);
+    (void)pthread_cond_signal(&g->opened);
+}
+
+static struct store_gate *gate_of_calls(const struct task *t)
+{
+    return t->vital ? &t->store->vital_calls : &t->store->calls;
+}
+
+static struct store_gate *gate_of_key(const struct task *t, const char *key)
+{
+    return &t->store->keys[crc32c(0, key, strlen(key)) % STORE_KEY_GATES];
+}
+
+void store_init(struct store *s)
+{
+    init_gate(&s->calls, CALLS_MAX);
+    init_gate(&s->vital_calls, VITAL_CALLS_MAX);
+    for (size_t i = 0; i < STORE_KEY_GATES; i++) {
+        init_gate(&s->keys[i], 1);
+    }
+}
+
+uint32_t store_enter(struct task *t)
+{
+    uint64_t now_ms;
+
+    if (t->failed || !enter_gate(gate_of_calls(t), t)) {
+        return 0;
+    }
+    now_ms = clock_now_ms();
+    if (now_ms >= t->deadline_ms) {
+        leave_gate(gate_of_calls(t));
+        (void)store_time_out(t);
+        return 0;
+    }
+    return (uint32_t)(t->deadline_ms - now_ms);
+}
+
+bool store_leave(struct task *t, const struct callsign_answer *answer)
+{
+    leave_gate(gate_of_calls(t));
+    if (answer != NULL && answer->result != CALLSIGN_DONE && answer->result != CALLSIGN_NOT_FOUND) {
+        return store_fail(t, answer);
+    }
+    return !t->failed;
+}
+
+bool store_lock_key(struct task *t, const char *key)
+{
+    return enter_gate(gate_of_key(t, key), t);
+}
+
+void store_unlock_key(struct task *t, const char *key)
+{
+    leave_gate(gate_of_key(t, key));
+}
+
+bool store_fail(struct task *t, const struct callsign_answer *answer)
+{
+    const char *code = answer->code;
+
+    if (answer->result == CALLSIGN_UNKNOWN) {
+        return task_fail(t, 500, "No cluster leader: the outcome is unknown: %s", answer->message);
+    }
+    if (strcmp(code, "unauthorized") == 0 || strcmp(code, "forbidden") == 0) {
+        return task_fail(t, 403, "Permission denied: %s", answer->message);
+    }
+    if (strcmp(code, "body_too_large") == 0) {
+        return task_fail(t, 413, "Transaction is too large: %s", answer->message);
+    }
+    if (answer->result == CALLSIGN_UNAVAILABLE && strcmp(code, "upgrade_in_progress") != 0) {
+        return task_fail(t, 500, "No cluster leader: %s: %s", code, answer->message);
+    }
+    return task_fail(t, 500, "%s: %s", code, answer->message);
+}
+
+bool store_time_out(struct task *t)
+{
+    return task_fail(t, 500, "No cluster leader: the request was not completed in time");
+}
+
+uint64_t store_random_id(void)
+{
+    uint64_t bits = 0;
+    const ssize_t n = getrandom(&bits, sizeof(bits), 0);
+
+    CHECK(n == (ssize_t)sizeof(bits));
+    return bits >> 2 | UINT64_C(1) << 62;
+}

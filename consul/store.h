@@ -1,0 +1,66 @@
+/*
+ * store.h - what all tasks share, and their access to the replicas.
+ *
+ * Each call to the replicas stands between store_enter() and store_leave(), which limit the number
+ * of concurrent calls, and so of connections. Vital tasks have a limit of their own.
+ *
+ * Threads: any. Memory: the gateway owns all that the store points to.
+ */
+#ifndef CALLSIGN_CONSUL_STORE_H
+#define CALLSIGN_CONSUL_STORE_H
+
+#include <pthread.h>
+
+#include "client/callsign.h"
+
+enum { STORE_KEY_GATES = 1024 };
+
+struct task;
+
+/* A semaphore whose timeout does not depend on the wall clock. */
+struct store_gate {
+    pthread_mutex_t lock;
+    pthread_cond_t opened;
+    unsigned vacant;
+};
+
+struct store {
+    struct callsign *client;
+    uint64_t env_id;
+    const char *node_name;
+    struct cache *pairs;
+    struct cache *sessions;
+    struct records *records;
+    struct changes *changes;
+
+    struct store_gate calls;
+    struct store_gate vital_calls;
+    struct store_gate keys[STORE_KEY_GATES];
+};
+
+/* Initializes the gates. */
+void store_init(struct store *s);
+
+/* Waits until the task may call the replicas. Returns the timeout for that call in milliseconds,
+ * or 0 if the task has failed. */
+uint32_t store_enter(struct task *t);
+
+/* Ends the call. Returns true for DONE and NOT_FOUND; other results fail the task. `answer` is NULL
+ * if the caller handles the result. */
+bool store_leave(struct task *t, const struct callsign_answer *answer);
+
+/* Lets the writers of a key take turns, so that they cause no conflicts for each other. */
+bool store_lock_key(struct task *t, const char *key);
+void store_unlock_key(struct task *t, const char *key);
+
+/* Fail the task as Consul would. Both return false. */
+bool store_fail(struct task *t, const struct callsign_answer *answer);
+bool store_time_out(struct task *t);
+
+/* Waits for a condition of thread_cond_init(). Returns false if `until_ms` had passed already. */
+bool store_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t until_ms);
+
+/* A random number from 2^62 to 2^63-1, far from the node ids that people choose. */
+uint64_t store_random_id(void);
+
+#endif
