@@ -466,14 +466,15 @@ enum callsign_result callsign_list(struct callsign *c, const struct callsign_lis
 typedef bool (*callsign_located_cb)(void *data, const struct callsign_entry *entry,
                                     const struct callsign_node_info *node);
 
-/* As callsign_list(), with the nodes as in callsign_locate(). INVALID in local mode. */
+/* As callsign_list(), with node_id, address and attributes of each node; its other members are 0.
+ * INVALID in local mode. */
 enum callsign_result callsign_locate_all(struct callsign *c, const struct callsign_list *list,
                                          callsign_located_cb visit, void *data,
                                          struct callsign_answer *ret_answer);
 
 struct callsign_lookup {
     uint64_t env_id;
-    const char *const *names; /* names, or the keys of values; up to 32 KiB in all */
+    const char *const *names; /* names with up to 32 KiB in all, or any keys of values */
     size_t names_count;       /* 1 to CALLSIGN_BATCH_MAX */
     enum callsign_consistency consistency;
     uint32_t timeout_ms; /* for each request */

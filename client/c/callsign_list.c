@@ -53,7 +53,7 @@ static bool read_holder(const struct json_doc *doc, unsigned entry, struct calls
 {
     const unsigned member = json_doc_member(doc, entry, "node");
 
-    return member != JSON_DOC_NONE && node_doc_read(doc, member, node);
+    return member != JSON_DOC_NONE && node_doc_read_brief(doc, member, node);
 }
 
 /* Checks a page before its names are visited: over all pages, each name must be greater than the
@@ -155,8 +155,9 @@ static enum callsign_result visit_pages(struct callsign *c, struct place *place,
         }
         deadline_ms = call.request.deadline_ms;
         /* With nodes, fewer names fit into JSON_DOC_NODES_MAX. */
-        text_put_string(call.target, place->visit != NULL ? "/api/registry?limit=1000"
-                                                          : "/api/registry?limit=200&node=true");
+        text_put_string(call.target, place->visit != NULL
+                                         ? "/api/registry?limit=1000"
+                                         : "/api/registry?limit=200&node=true&attributes=true");
         put_selection(call.target, list, place->cursor);
         more = false;
         if (call_send(&call, "GET", TRANSPORT_READ, take_page, place) == CALLSIGN_DONE) {

@@ -5,7 +5,10 @@
 #include "client/c/value_doc.h"
 #include "client/callsign.h"
 
-enum { RESERVED_N = 4 };
+enum {
+    KEYS_BYTES_MAX = 32768, /* the limit of the replicas for one request */
+    RESERVED_N = 4,
+};
 
 static bool check_lookup(const struct callsign *c, const struct callsign_lookup *lookup,
                          struct callsign_answer *a)
@@ -122,6 +125,22 @@ static bool take_values(struct call *call, const void *data)
     return count > 0 && call->from->has_revision;
 }
 
+/* Returns the first keys, as many as fit into one request. */
+static struct callsign_lookup select_keys(const struct callsign_lookup *rest)
+{
+    struct callsign_lookup first = *rest;
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < rest->names_count; i++) {
+        bytes += strlen(rest->names[i]);
+        if (bytes > KEYS_BYTES_MAX) {
+            first.names_count = i;
+            break;
+        }
+    }
+    return first;
+}
+
 static void drop_answered_keys(const struct json_doc *doc, struct callsign_lookup *rest)
 {
     const unsigned values = json_doc_member(doc, 0, "values");
@@ -142,12 +161,14 @@ enum callsign_result callsign_value_lookup(struct callsign *c, const struct call
     struct call call;
 
     while (more && rest.names_count > 0) {
+        const struct callsign_lookup asked = select_keys(&rest);
+
         if (!call_begin(&call, c, lookup->timeout_ms, ret_answer)) {
             break;
         }
-        put_lookup(&call, "/api/lookup/values", "keys", &rest);
+        put_lookup(&call, "/api/lookup/values", "keys", &asked);
         more = false;
-        if (call_send(&call, "POST", TRANSPORT_READ, take_values, &rest) == CALLSIGN_DONE) {
+        if (call_send(&call, "POST", TRANSPORT_READ, take_values, &asked) == CALLSIGN_DONE) {
             drop_answered_keys(&call.from->doc, &rest);
             more = value_doc_visit(&call, false, visit, data);
         }

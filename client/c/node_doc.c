@@ -58,12 +58,25 @@ static bool read_attributes(const struct json_doc *doc, unsigned node,
     return true;
 }
 
+bool node_doc_read_brief(const struct json_doc *doc, unsigned node,
+                         struct callsign_node_info *ret_info)
+{
+    struct callsign_node_info *info = ret_info;
+
+    *info = (struct callsign_node_info){.node_id = 0};
+    return json_doc_u64(doc, node, "node_id", &info->node_id) &&
+           json_doc_string(doc, node, "address", info->address, sizeof(info->address)) &&
+           read_attributes(doc, node, info);
+}
+
 bool node_doc_read(const struct json_doc *doc, unsigned node, struct callsign_node_info *ret_info)
 {
     struct callsign_node_info *info = ret_info;
     uint64_t ttl_ms = 0;
 
-    *info = (struct callsign_node_info){.node_id = 0};
+    if (!node_doc_read_brief(doc, node, info)) {
+        return false;
+    }
     info->has_lease_left = json_doc_u64(doc, node, "lease_left_ms", &info->lease_left_ms);
     (void)json_doc_u64(doc, node, "incarnation", &info->incarnation);
     if (!json_doc_u64(doc, node, "ttl_ms", &ttl_ms)) {
@@ -74,9 +87,7 @@ bool node_doc_read(const struct json_doc *doc, unsigned node, struct callsign_no
         return false;
     }
     info->ttl_ms = (uint32_t)ttl_ms;
-    return json_doc_u64(doc, node, "node_id", &info->node_id) &&
-           json_doc_u64(doc, node, "names", &info->names) &&
+    return json_doc_u64(doc, node, "names", &info->names) &&
            json_doc_u64(doc, node, "revision", &info->revision) &&
-           json_doc_string(doc, node, "address", info->address, sizeof(info->address)) &&
-           read_state(doc, node, &info->state) && read_attributes(doc, node, info);
+           read_state(doc, node, &info->state);
 }
