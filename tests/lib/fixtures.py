@@ -17,6 +17,7 @@ import pytest
 
 import cluster as clusters
 import release
+from gateways import Gateway
 from managed import Managed
 
 # In the environment, because the processes of pytest-xdist must have the same seed.
@@ -138,6 +139,18 @@ def new_cluster(folder):
         one.stop()
     for one in made:
         one.check_logs()
+
+
+@pytest.fixture
+def new_gateway(folder):
+    """Starts gateways, which must stop cleanly after the test."""
+    with contextlib.ExitStack() as made:
+        def make(replicas, *flags, wrapper=()):
+            gateway = Gateway(folder, replicas, flags, wrapper)
+            made.callback(gateway.stop)
+            return gateway.start()
+
+        yield make
 
 
 @pytest.fixture
