@@ -30,8 +30,8 @@ enum changes_outcome {
 
 struct changes_entry {
     uint64_t revision;
-    char *key; /* NULL: the node has lost its names */
-    uint64_t node_id;
+    char *key;        /* NULL: all names of the node */
+    uint64_t node_id; /* the node that has lost the name; 0: the key itself has changed */
 };
 
 struct changes_waiter {
@@ -62,13 +62,21 @@ struct changes {
 
 /* --- The log and the waiters: these functions need the lock --------------------- */
 
+static bool has_key(const struct changes_view *view, const char *key)
+{
+    if (view->is_prefix) {
+        return pair_is_below(key, view->key);
+    }
+    return strcmp(key, view->key) == 0;
+}
+
 static bool concerns(const struct changes_entry *e, const struct changes_view *view)
 {
-    if (e->key != NULL && view->is_prefix) {
-        return pair_is_below(e->key, view->key);
+    if (e->key != NULL && !has_key(view, e->key)) {
+        return false;
     }
-    if (e->key != NULL) {
-        return strcmp(e->key, view->key) == 0;
+    if (e->key != NULL && e->node_id == 0) {
+        return true;
     }
     for (size_t i = 0; i < view->nodes_count; i++) {
         if (view->nodes[i] == e->node_id) {
@@ -121,10 +129,11 @@ static void log_entry(struct changes *c, struct changes_entry entry)
 }
 
 /* A change of a note counts as one of its key. Parts change nothing that clients see. */
-static void log_key(struct changes *c, uint64_t revision, const char *key)
+static void log_key(struct changes *c, const struct callsign_event *e, uint64_t node_id)
 {
+    const char *key = e->entry.name;
     const size_t len = strcspn(key, PAIR_NOTE);
-    struct changes_entry entry = {.revision = revision};
+    struct changes_entry entry = {.revision = e->revision, .node_id = node_id};
 
     if (strlen(key) > len + 1) {
         return;
@@ -136,12 +145,16 @@ static void log_key(struct changes *c, uint64_t revision, const char *key)
 
 static void log_event(struct changes *c, const struct callsign_event *e)
 {
-    if (e->kind == CALLSIGN_EVENT_SET || e->kind == CALLSIGN_EVENT_UNSET) {
-        log_key(c, e->revision, e->entry.name);
-    } else if (e->kind == CALLSIGN_EVENT_PUT && pair_is_below(e->entry.name, SESSION_PREFIX)) {
-        log_key(c, e->revision, e->entry.name);
-    } else if (e->kind == CALLSIGN_EVENT_REMOVE && pair_is_below(e->entry.name, SESSION_PREFIX)) {
+    const bool is_value = e->kind == CALLSIGN_EVENT_SET || e->kind == CALLSIGN_EVENT_UNSET;
+    const bool is_name = e->kind == CALLSIGN_EVENT_PUT || e->kind == CALLSIGN_EVENT_REMOVE;
+    const bool is_session = is_name && pair_is_below(e->entry.name, SESSION_PREFIX);
+
+    if (is_value || (is_session && !e->has_previous)) {
+        log_key(c, e, 0);
+    } else if (is_session) {
         log_entry(c, (struct changes_entry){e->revision, NULL, e->previous_node_id});
+    } else if (is_name && e->has_previous) {
+        log_key(c, e, e->previous_node_id);
     } else if (e->kind == CALLSIGN_EVENT_NODE_DOWN && e->removed > 0) {
         log_entry(c, (struct changes_entry){e->revision, NULL, e->node_id});
     }

@@ -94,13 +94,13 @@ static bool look_up_pairs(struct task *t, struct pair **pairs, size_t count, uin
     return true;
 }
 
-/* How many of the first pairs fit in one lookup. */
+/* How many of the first pairs fit in one lookup, with their notes or their sessions. */
 static size_t count_fitting(struct keys_selection s)
 {
     size_t count, key_bytes = 0;
 
     for (count = 0; count < MIN(s.count, LOOKUP_PAIRS_MAX); count++) {
-        key_bytes += 2 * strlen(s.pairs[count]->key) + strlen(PAIR_NOTE);
+        key_bytes += 2 * strlen(s.pairs[count]->key) + sizeof(SESSION_PREFIX) + SESSION_ID_SIZE;
         if (key_bytes > RECORDS_KEY_BYTES_MAX) {
             break;
         }
@@ -199,7 +199,7 @@ static bool complete_bytes(struct task *t, struct pair *p, uint64_t *revision)
             return false;
         }
         if (p->modified == modified) {
-            return task_fail(t, 500, "a part of the key \"%s\" was removed: set or delete the key",
+            return task_fail(t, 500, "a part of the key \"%s\" was removed: delete the key",
                              p->key);
         }
     }
@@ -208,7 +208,20 @@ static bool complete_bytes(struct task *t, struct pair *p, uint64_t *revision)
 
 /* --- The end of sessions ------------------------------------------------------- */
 
-/* Selects the pairs whose session has ended. */
+/* Without the name of the key, the session does not exclude callsign's own locks. */
+static bool is_orphan(struct task *t, const struct pair *p, const struct records_list *names)
+{
+    const struct records_item *session = records_find(names, session_name(t, p->session));
+    const struct records_item *key = records_find(names, p->key);
+    const struct session_nodes nodes = session_nodes(p->session);
+
+    if (session == NULL || key == NULL) {
+        return true;
+    }
+    return session->node_id != nodes.own || key->node_id != nodes.holder;
+}
+
+/* Selects the pairs whose session has ended, or has lost their name. */
 static bool find_orphans(struct task *t, const struct pair_list *list,
                          struct keys_selection *orphans)
 {
@@ -219,23 +232,26 @@ static bool find_orphans(struct task *t, const struct pair_list *list,
             select_pair(t, &held, &list->items[i]);
         }
     }
-    for (size_t at = 0; at < held.count; at += CALLSIGN_BATCH_MAX) {
-        const size_t count = MIN(held.count - at, CALLSIGN_BATCH_MAX);
+    while (held.count > 0) {
+        const size_t count = count_fitting(held);
         const char *names[CALLSIGN_BATCH_MAX];
-        const struct records_query query = {.kind = RECORDS_NAMES, .keys = names, .count = count};
-        struct records_list live;
+        const struct records_query query = {RECORDS_NAMES, names, 2 * count, false};
+        struct records_list found;
 
         for (size_t i = 0; i < count; i++) {
-            names[i] = session_name(t, held.pairs[at + i]->session);
+            names[2 * i] = held.pairs[i]->key;
+            names[2 * i + 1] = session_name(t, held.pairs[i]->session);
         }
-        if (!records_read(t, &query, &live)) {
+        if (!records_read(t, &query, &found)) {
             return false;
         }
         for (size_t i = 0; i < count; i++) {
-            if (records_find(&live, names[i]) == NULL) {
-                select_pair(t, orphans, held.pairs[at + i]);
+            if (is_orphan(t, held.pairs[i], &found)) {
+                select_pair(t, orphans, held.pairs[i]);
             }
         }
+        held.pairs += count;
+        held.count -= count;
     }
     return true;
 }
@@ -261,7 +277,7 @@ static void plan_settlement(struct plan *plan, const struct pair *p)
     plan_write_string(op, note);
 }
 
-/* Stops at a conflict, which usually means that another reader does the same. */
+/* Stops at a conflict, which means that another reader does the same, or the key has changed. */
 static void settle_orphans(struct task *t, struct keys_selection orphans)
 {
     size_t i = 0;
@@ -358,13 +374,16 @@ static bool view_keys(struct task *t, void *data, struct changes_view *view)
     view->key = q->key;
     view->is_prefix = q->scope != KEYS_ONE;
     view->revision = q->list->revision;
+    view->nodes = task_alloc(t, 2 * q->list->count * sizeof(*view->nodes));
     for (size_t i = 0; i < q->list->count; i++) {
         const struct pair *p = &q->list->items[i];
 
         view->modified = MAX(view->modified, p->modified);
         if (pair_is_held(p)) {
-            view->nodes = task_grow(t, view->nodes, view->nodes_count, sizeof(*view->nodes));
-            view->nodes[view->nodes_count++] = session_nodes(p->session).own;
+            const struct session_nodes nodes = session_nodes(p->session);
+
+            view->nodes[view->nodes_count++] = nodes.own;
+            view->nodes[view->nodes_count++] = nodes.holder;
         }
     }
     return true;

@@ -106,8 +106,11 @@ static bool is_tree(enum records_kind kind)
 
 static bool on_value(void *data, const struct callsign_value_item *value)
 {
-    const struct records_item item = {value->key, value->bytes, value->size, value->revision,
-                                      value->as_of};
+    const struct records_item item = {.key = value->key,
+                                      .bytes = value->bytes,
+                                      .size = value->size,
+                                      .revision = value->revision,
+                                      .as_of = value->as_of};
     struct records_flight *f = data;
 
     f->list.first_revision = MIN(f->list.first_revision, value->as_of);
@@ -116,7 +119,7 @@ static bool on_value(void *data, const struct callsign_value_item *value)
 
 static bool on_name(void *data, const struct callsign_entry *entry)
 {
-    const struct records_item item = {.key = entry->name, .revision = entry->revision};
+    const struct records_item item = {.key = entry->name, .node_id = entry->node_id};
     struct records_flight *f = data;
 
     return append_item(&f->task, &f->list, item);

@@ -41,7 +41,8 @@ struct records_item {
     const char *bytes; /* NULL for names and outlines */
     size_t size;
     uint64_t revision;
-    uint64_t as_of; /* values: the revision of the page */
+    uint64_t as_of;   /* values: the revision of the page */
+    uint64_t node_id; /* names: the owner */
 };
 
 /* The records that exist, sorted by key. They are consistent if the two revisions are equal. */

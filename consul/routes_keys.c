@@ -138,7 +138,7 @@ static size_t delete_some(struct task *t, const struct pair *pairs, size_t count
 
         batch_ops += 2 + p->parts; /* with the value and the note */
         if (pair_is_held(p)) {
-            batch_ops += 2; /* the session and the name */
+            batch_ops += 3; /* its name, and those of the session */
         }
         if (batch_ops > PLAN_OPS_SAFE) {
             break;

@@ -35,6 +35,17 @@ const char *session_name(struct task *t, const char *id)
     return task_format(t, SESSION_PREFIX "%s", id);
 }
 
+void session_plan_names(struct plan *plan, enum callsign_op_kind kind, const char *id)
+{
+    const struct session_nodes nodes = session_nodes(id);
+
+    plan_name(plan, kind, session_name(plan->task, id), nodes.own);
+    if (nodes.holder != nodes.own) {
+        plan_name(plan, kind, task_format(plan->task, SESSION_HOLDER_PREFIX "%s", id),
+                  nodes.holder);
+    }
+}
+
 /* --- Leases ------------------------------------------------------------------- */
 
 static uint64_t delay_ms_of(const struct session *s)
@@ -130,8 +141,7 @@ static bool read_description(const struct callsign_entry *entry,
     const char *id = entry->name + strlen(SESSION_PREFIX);
     const char *delay = attribute_of(node, "consul.delay_ns");
 
-    if (entry->node_id == 0 || entry->node_id != session_nodes(id).own ||
-        node->state != CALLSIGN_STATE_UP) {
+    if (entry->node_id == 0 || entry->node_id != session_nodes(id).own || delay[0] == '\0') {
         return false;
     }
     *s = (struct session){.index = entry->revision};
@@ -190,7 +200,7 @@ bool session_create(struct task *t, struct session *s)
         !take_lease(t, nodes.holder, lease_ms_of(s) + delay_ms_of(s), spare_only)) {
         return false;
     }
-    plan_name(&plan, CALLSIGN_OP_PUT, session_name(t, s->id), nodes.own);
+    session_plan_names(&plan, CALLSIGN_OP_PUT, s->id);
     if (!take_described_lease(t, s, nodes.own) || plan_send(&plan) != PLAN_APPLIED) {
         if (clock_now_ms() - begun_ms < PROMPT_MS) {
             abandon_nodes(t, nodes);
@@ -262,13 +272,11 @@ bool session_destroy(struct task *t, const char *id)
     if (session_find(t, id, &s) != SESSION_LIVE) {
         return !t->failed;
     }
-    if (!revoke_lease(t, nodes.own)) {
+    /* In the other order, a failure between the steps would block the keys for the whole lease. */
+    if (nodes.holder != nodes.own && !take_lease(t, nodes.holder, delay_ms_of(&s), spare_only)) {
         return false;
     }
-    if (nodes.holder == nodes.own) {
-        return true;
-    }
-    return take_lease(t, nodes.holder, delay_ms_of(&s), spare_only);
+    return revoke_lease(t, nodes.own);
 }
 
 /* --- Lists -------------------------------------------------------------------- */

@@ -21,8 +21,10 @@
 #include <stdint.h>
 
 #include "consul/pair.h"
+#include "consul/plan.h"
 
-#define SESSION_PREFIX PAIR_HIDDEN "session/"
+#define SESSION_PREFIX        PAIR_HIDDEN "session/"
+#define SESSION_HOLDER_PREFIX PAIR_HIDDEN "holder/" /* shows that the second lease runs */
 
 enum {
     SESSION_ID_SIZE = PAIR_SESSION_SIZE, /* sizes include the NUL */
@@ -64,6 +66,9 @@ enum session_state {
 bool session_parse(struct task *t, struct session *ret_session);
 
 const char *session_name(struct task *t, const char *id);
+
+/* Adds an operation for the name of each node of the session. */
+void session_plan_names(struct plan *plan, enum callsign_op_kind kind, const char *id);
 
 /* Both nodes are 0 if the ID is malformed. */
 struct session_nodes session_nodes(const char *id);

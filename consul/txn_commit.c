@@ -76,7 +76,7 @@ static void plan_session(struct plan *plan, const char *id)
             return;
         }
     }
-    plan_name(plan, CALLSIGN_OP_GET, session_name(plan->task, id), own);
+    session_plan_names(plan, CALLSIGN_OP_GET, id);
 }
 
 /* The name of a held key excludes callsign's own locks, and carries the lock delay. */
@@ -88,27 +88,10 @@ static void plan_holder(struct plan *plan, const struct txn_key *k)
     if (pair_is_held(&k->before) && !stays) {
         plan_name(plan, CALLSIGN_OP_REMOVE, key, session_nodes(k->before.session).holder);
     }
-    if (pair_is_held(&k->after) && k->locker != NULL) {
+    if (pair_is_held(&k->after)) {
         plan_name(plan, stays ? CALLSIGN_OP_GET : CALLSIGN_OP_PUT, key,
                   session_nodes(k->after.session).holder);
     }
-}
-
-/* An operator may have removed or replaced the name of a held key. Then a release leaves the name
- * alone, and a repeated lock must win it again. Returns false if the name is not available. */
-static bool adapt_to_lost_name(struct callsign_op *op)
-{
-    if (op->kind == CALLSIGN_OP_PUT) {
-        return false;
-    }
-    op->has_if_owner = false;
-    if (op->kind == CALLSIGN_OP_REMOVE) {
-        op->kind = CALLSIGN_OP_GET;
-    } else {
-        op->kind = CALLSIGN_OP_PUT;
-        op->if_absent = true;
-    }
-    return true;
 }
 
 static void refuse_lock(struct txn_attempt *a, const char *key)
@@ -160,7 +143,6 @@ enum plan_result txn_commit(struct txn_attempt *a)
 {
     struct plan plan = {.task = a->task};
     enum plan_result result;
-    size_t first_holder;
 
     for (size_t i = 0; i < a->count; i++) {
         if (!plan_value(a, &plan, &a->keys[i])) {
@@ -174,8 +156,7 @@ enum plan_result txn_commit(struct txn_attempt *a)
             plan_session(&plan, a->txn->ops[i].session);
         }
     }
-    /* These come last, so if one is refused, all other conditions were met. */
-    first_holder = plan.count;
+    /* These come last, so if a name is taken, the guess was right. */
     for (size_t i = 0; i < a->count; i++) {
         plan_holder(&plan, &a->keys[i]);
     }
@@ -184,12 +165,13 @@ enum plan_result txn_commit(struct txn_attempt *a)
     }
 
     result = plan_send(&plan);
-    while (result == PLAN_CONFLICT && plan.refused >= plan.ops + first_holder) {
-        if (!adapt_to_lost_name(plan.refused)) {
-            refuse_lock(a, plan.refused->name);
-            break;
-        }
-        result = plan_send(&plan);
+    if (result == PLAN_CONFLICT && plan.refused->kind == CALLSIGN_OP_PUT) {
+        refuse_lock(a, plan.refused->name);
+    }
+    if (result == PLAN_CONFLICT && !a->is_guess &&
+        pair_is_below(plan.refused->name, SESSION_HOLDER_PREFIX)) {
+        (void)task_fail(a->task, 500, "invalid session: its second lease has ended");
+        return PLAN_FAILED;
     }
     if (result == PLAN_APPLIED) {
         record_commit(a, plan.revision);
