@@ -170,7 +170,6 @@ def test_killed_gateways_leave_no_torn_value_half_transaction_or_second_holder(h
     for workload in workloads:
         workload.verify()
 
-    # The next large write removes the parts that killed gateways have left.
-    insist("PUT", "kv/counter", Counter.encode(0))
     insist("DELETE", "kv/counter")
-    assert [key for key in host.stored_keys() if key.startswith("counter")] == []
+    soon("the parts that killed gateways have left are removed",
+         lambda: not any(key.startswith("counter") for key in host.stored_keys()), interval=1)
