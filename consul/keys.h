@@ -1,8 +1,8 @@
 /*
  * keys.h - linearizable reads of Consul's keys.
  *
- * A read first releases or deletes the keys whose session has ended, or has lost their name. A tree is read in pages; each
- * pair is from one revision.
+ * A read first releases or deletes the keys whose session has ended, or has lost their name. A tree
+ * is read in pages; each pair is from one revision.
  *
  * Threads: any. Memory: that of the task.
  */

@@ -4,9 +4,9 @@
  * An upload first sets a marker, a hidden value that names the key, and then writes the parts.
  * Readers see them only when the key's note names the upload.
  *
- * Invariant: each part belongs to a marker or to a note. Each batch that writes, commits or discards
- * the parts of an upload requires its marker, and the last two remove it. So any gateway may discard
- * any upload at any time.
+ * Invariant: each part belongs to a marker or to a note. Each batch that writes, commits or
+ * discards the parts of an upload requires its marker, and the last two remove it. So any gateway
+ * may discard any upload at any time.
  *
  * Threads: any. Memory: that of the task.
  */
@@ -31,7 +31,7 @@ bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload);
 /* Adds the removal of the marker to the batch that sets the note. */
 void parts_commit(struct plan *plan, const struct parts_upload *upload);
 
-/* Tries to remove an upload that was not committed. Works with a failed task, and never fails it. */
+/* Tries to remove an upload that was not committed. Never fails the task, which may have failed. */
 void parts_discard(const struct task *t, const char *key, const struct parts_upload *upload);
 
 /* Discards the uploads that had begun at `*revision`, and sets that to the current revision. */

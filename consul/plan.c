@@ -70,7 +70,7 @@ bool plan_fits(const struct plan *p)
     return p->count <= CALLSIGN_BATCH_MAX && bytes <= VALUES_BYTES_MAX;
 }
 
-/* Tells a conflict from other refusals, such as a full quota. The message begins with the reason. */
+/* Tells a conflict from other refusals, such as a full quota. The message has the reason. */
 static enum plan_result judge_refusal(struct task *t, const struct callsign_answer *answer)
 {
     static const char conflicts[] = "precondition_failed value_exists value_not_found name_taken "

@@ -48,8 +48,8 @@ bool plan_fits(const struct plan *p);
 /* Fails with 413 if the batch does not fit. */
 enum plan_result plan_send(struct plan *p);
 
-/* Gives a new cluster its first revision. A read cannot return the index 0, and with the index 1 its
- * client would miss the first write. */
+/* Gives a new cluster its first revision. A read cannot return the index 0, and with the index 1
+ * its client would miss the first write. */
 bool plan_first_revision(struct task *t);
 
 #endif

@@ -17,7 +17,7 @@ enum {
     RETRY_MIN_MS = 250, /* a task with this much more time than a failed request tries again */
 };
 
-/* One request to the replicas. After `sent`, only its sender changes it; after `done`, no thread. */
+/* One request. After `sent`, only its sender changes it; after `done`, no thread. */
 struct records_flight {
     struct list link;
     enum records_kind kind;

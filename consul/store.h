@@ -10,6 +10,7 @@
 #define CALLSIGN_CONSUL_STORE_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "client/callsign.h"
 
@@ -32,6 +33,7 @@ struct store {
     struct cache *sessions;
     struct records *records;
     struct changes *changes;
+    atomic_bool has_revision; /* the cluster is known not to be new */
 
     struct store_gate calls;
     struct store_gate vital_calls;

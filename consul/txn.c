@@ -50,7 +50,7 @@ static void add_named_keys(struct txn_attempt *a)
     }
 }
 
-/* Returns false if there is no useful guess. An unknown key is probably new, unless it is deleted. */
+/* Returns false without a useful guess. An unknown key is probably new, unless it is deleted. */
 static bool guess_keys(struct txn_attempt *a)
 {
     if (is_one_read(a->txn) || has_verb(a->txn, GETS | 1U << TXN_DELETE_TREE)) {
@@ -142,6 +142,24 @@ static bool try_once(struct txn_attempt *a)
     return a->txn->refused;
 }
 
+/* Consul gives no key the index 1, which clients take for "nothing yet". */
+static bool skip_first_revision(struct task *t)
+{
+    struct pair_list list;
+
+    if (t->store->has_revision) {
+        return true;
+    }
+    if (!keys_read(t, PAIR_HIDDEN, KEYS_ONE, &list)) {
+        return false;
+    }
+    if (list.revision == 0 && !plan_first_revision(t)) {
+        return false;
+    }
+    t->store->has_revision = true;
+    return true;
+}
+
 bool txn_run(struct task *t, struct txn *txn)
 {
     struct parts_upload *uploads = task_alloc(t, txn->count * sizeof(*uploads));
@@ -149,6 +167,9 @@ bool txn_run(struct task *t, struct txn *txn)
     /* After a conflict, the other verbs are usually refused, and do not try again. */
     const bool takes_turns = has_verb(txn, UNCONDITIONAL);
 
+    if (!skip_first_revision(t)) {
+        return false;
+    }
     if (takes_turns && !store_lock_key(t, txn->ops[0].key)) {
         return false;
     }

@@ -43,7 +43,7 @@ static void delete_key(struct txn_key *k, struct txn_op *op)
     k->writer = op;
 }
 
-/* Stores `next` with the bytes and flags of the operation. If that changes nothing, the index stays. */
+/* Stores `next` with the bytes and flags of the operation, unless that changes nothing. */
 static void write_key(struct txn_attempt *a, struct txn_key *k, struct txn_op *op, struct pair next)
 {
     const struct pair *p = &k->after;

@@ -57,6 +57,12 @@ def test_an_outdated_guess_decides_nothing(shared, gateway, new_gateway):
     assert gateway.put("guess?cas=0") is True
 
 
+def test_no_key_has_the_index_one(new_cluster, new_gateway):
+    gateway = new_gateway(new_cluster(1).start().wait_ready())
+    assert gateway.put("first") is True
+    assert gateway.put("first?cas=1") is False
+
+
 def test_concurrent_clients_lose_no_update_and_read_their_writes(shared, gateway, new_gateway):
     def count(through):
         done = 0
