@@ -45,7 +45,7 @@ static const char *find_header(struct MHD_Connection *connection, const char *na
 }
 
 /* Compares digests, so that the time reveals nothing about the secret. */
-static bool is_secret(const struct front *f, const char *token)
+static bool is_secret(const struct front_server *f, const char *token)
 {
     uint8_t digest[PAIR_DIGEST_SIZE];
 
@@ -56,7 +56,7 @@ static bool is_secret(const struct front *f, const char *token)
     return memcmp(digest, f->secret_digest, sizeof(digest)) == 0;
 }
 
-static bool knows_secret(const struct front *f, const struct task *t,
+static bool knows_secret(const struct front_server *f, const struct task *t,
                          struct MHD_Connection *connection)
 {
     static const char scheme[] = "Bearer ";
@@ -70,7 +70,8 @@ static bool knows_secret(const struct front *f, const struct task *t,
            is_secret(f, task_parameter(t, "token"));
 }
 
-static void check_head(const struct front *f, struct task *t, struct MHD_Connection *connection)
+static void check_head(const struct front_server *f, struct task *t,
+                       struct MHD_Connection *connection)
 {
     static const char *const unsupported[] = {"X-Consul-Namespace", "X-Consul-Partition"};
     const struct head head = {.host = find_header(connection, "Host"),
@@ -109,7 +110,7 @@ static void receive_body(struct front_request *r, const char *bytes, size_t size
     }
 }
 
-static void run_handler(const struct front *f, struct front_request *r,
+static void run_handler(const struct front_server *f, struct front_request *r,
                         struct MHD_Connection *connection, const char *method)
 {
     struct task *t = &r->task;
@@ -162,7 +163,7 @@ static enum MHD_Result send_response(struct MHD_Connection *connection, const st
 /* Only this callback gets the target before libmicrohttpd decodes it. */
 static void *on_target(void *data, const char *target, struct MHD_Connection *connection)
 {
-    const struct front *f = data;
+    const struct front_server *f = data;
     struct front_request *r = calloc(1, sizeof(*r));
 
     (void)connection;
@@ -178,7 +179,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
                                   const char *method, const char *version, const char *bytes,
                                   size_t *size, void **request)
 {
-    const struct front *f = data;
+    const struct front_server *f = data;
     struct front_request *r = *request;
 
     (void)url;
@@ -232,7 +233,7 @@ static unsigned raise_file_limit(void)
     return (unsigned)(files / FILES_PER_CONNECTION);
 }
 
-static bool read_secret(struct front *f, struct task *t, const char *path)
+static bool read_secret(struct front_server *f, struct task *t, const char *path)
 {
     char secret[TOKEN_FILE_MAX];
     const char *why = token_file_read(path, secret);
@@ -245,11 +246,11 @@ static bool read_secret(struct front *f, struct task *t, const char *path)
     return true;
 }
 
-bool front_open(struct front *f, struct task *t, const struct consul_config *config)
+bool front_open(struct front_server *f, struct task *t, const struct consul_config *config)
 {
     struct address address;
 
-    *f = (struct front){.store = t->store, .connections_max = raise_file_limit()};
+    *f = (struct front_server){.store = t->store, .connections_max = raise_file_limit()};
     if (config->secret_file != NULL && !read_secret(f, t, config->secret_file)) {
         return false;
     }
@@ -269,7 +270,7 @@ bool front_open(struct front *f, struct task *t, const struct consul_config *con
     return true;
 }
 
-bool front_serve(struct front *f, struct task *t, const struct routes_table *tables)
+bool front_serve(struct front_server *f, struct task *t, const struct routes_table *tables)
 {
     const unsigned flags =
         MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
@@ -294,7 +295,7 @@ bool front_serve(struct front *f, struct task *t, const struct routes_table *tab
     return true;
 }
 
-void front_close(struct front *f)
+void front_close(struct front_server *f)
 {
     for (unsigned i = 0; i < f->listen.count; i++) {
         if (f->daemons[i] != NULL) {

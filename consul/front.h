@@ -15,7 +15,7 @@
 
 struct consul_config;
 
-struct front {
+struct front_server {
     struct store *store;
     const struct routes_table *tables;
     unsigned connections_max;
@@ -27,12 +27,12 @@ struct front {
 
 /* Reads the secret, raises the limit of open files, and opens the sockets. Fails with 400 for a
  * wrong option, else with 500; then there is nothing to close. */
-bool front_open(struct front *f, struct task *t, const struct consul_config *config);
+bool front_open(struct front_server *f, struct task *t, const struct consul_config *config);
 
 /* Begins to accept connections. The tables must last until front_close(). */
-bool front_serve(struct front *f, struct task *t, const struct routes_table *tables);
+bool front_serve(struct front_server *f, struct task *t, const struct routes_table *tables);
 
 /* Closes all connections, and waits for their handlers. */
-void front_close(struct front *f);
+void front_close(struct front_server *f);
 
 #endif

@@ -78,7 +78,7 @@ static bool complete_config(struct task *t, struct consul_config *config)
 }
 
 /* Serves until a signal arrives, and closes the front. */
-static void serve_clients(struct task *t, struct front *front, struct consul_config *config,
+static void serve_clients(struct task *t, struct front_server *front, struct consul_config *config,
                           struct upkeep *upkeep)
 {
     struct services *services = services_start(t, config);
@@ -109,7 +109,7 @@ static void serve_clients(struct task *t, struct front *front, struct consul_con
     }
 }
 
-static void run_parts(struct task *t, struct front *front, struct consul_config *config)
+static void run_parts(struct task *t, struct front_server *front, struct consul_config *config)
 {
     /* Blocked reads leave some connections for renewals and writes. */
     const unsigned waiters_max = front->connections_max / 4 * 3;
@@ -141,7 +141,7 @@ enum callsign_result gateway_run(struct callsign *client, uint64_t env_id,
     struct store store = {.client = client, .env_id = env_id};
     struct consul_config completed = *config;
     enum callsign_result result = CALLSIGN_DONE;
-    struct front front;
+    struct front_server front;
     struct task t;
 
     task_init(&t, &store);

@@ -257,7 +257,7 @@ static bool find_orphans(struct task *t, const struct pair_list *list,
 }
 
 /* Deletes or releases the key. Its name stays until the lock delay is over. */
-static void plan_settlement(struct plan *plan, const struct pair *p)
+static void plan_settlement(struct plan_batch *plan, const struct pair *p)
 {
     struct callsign_op *op = plan_check(plan, p->key, p->value_revision);
     struct pair released = *p;
@@ -283,7 +283,7 @@ static void settle_orphans(struct task *t, struct keys_selection orphans)
     size_t i = 0;
 
     while (i < orphans.count) {
-        struct plan plan = {.task = t};
+        struct plan_batch plan = {.task = t};
 
         while (i < orphans.count && plan.count + 2 + PAIR_PARTS_MAX <= PLAN_OPS_SAFE) {
             plan_settlement(&plan, orphans.pairs[i++]);

@@ -16,14 +16,14 @@ enum { PART_SIZE = CALLSIGN_VALUE_MAX, PARTS_PER_BATCH = 2 };
 
 _Static_assert(PAIR_SIZE_MAX / PART_SIZE == PAIR_PARTS_MAX, "the parts hold the largest value");
 
-static struct callsign_op *check_marker(struct plan *plan, const struct parts_upload *upload)
+static struct callsign_op *check_marker(struct plan_batch *plan, const struct parts_upload *upload)
 {
     const char *key = task_format(plan->task, MARKERS "%016" PRIx64, upload->id);
 
     return plan_check(plan, key, upload->revision);
 }
 
-static bool send_step(struct plan *plan)
+static bool send_step(struct plan_batch *plan)
 {
     if (plan_send(plan) != PLAN_APPLIED) {
         return task_fail(plan->task, 500, "the upload was interrupted; nothing was changed");
@@ -39,7 +39,7 @@ size_t parts_count(size_t size)
 
 bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload)
 {
-    struct plan plan = {.task = t};
+    struct plan_batch plan = {.task = t};
 
     if (upload->revision != 0) {
         p->upload = upload->id;
@@ -54,7 +54,7 @@ bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload)
     upload->revision = plan.revision;
 
     for (size_t first = 0; first < p->parts; first += PARTS_PER_BATCH) {
-        plan = (struct plan){.task = t};
+        plan = (struct plan_batch){.task = t};
         (void)check_marker(&plan, upload);
         for (size_t i = first; i < MIN(first + PARTS_PER_BATCH, p->parts); i++) {
             struct callsign_op *op = plan_add(&plan, CALLSIGN_OP_SET, pair_part_key(t, p, i));
@@ -69,7 +69,7 @@ bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload)
     return true;
 }
 
-void parts_commit(struct plan *plan, const struct parts_upload *upload)
+void parts_commit(struct plan_batch *plan, const struct parts_upload *upload)
 {
     plan_write(check_marker(plan, upload), NULL, 0);
 }
@@ -78,7 +78,7 @@ void parts_discard(const struct task *t, const char *key, const struct parts_upl
 {
     const struct pair all = {.key = key, .upload = upload->id, .parts = PAIR_PARTS_MAX};
     struct task cleanup;
-    struct plan plan = {.task = &cleanup};
+    struct plan_batch plan = {.task = &cleanup};
 
     if (upload->revision == 0) {
         return;

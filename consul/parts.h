@@ -29,7 +29,7 @@ size_t parts_count(size_t size);
 bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload);
 
 /* Adds the removal of the marker to the batch that sets the note. */
-void parts_commit(struct plan *plan, const struct parts_upload *upload);
+void parts_commit(struct plan_batch *plan, const struct parts_upload *upload);
 
 /* Tries to remove an upload that was not committed. Never fails the task, which may have failed. */
 void parts_discard(const struct task *t, const char *key, const struct parts_upload *upload);

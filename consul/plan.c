@@ -9,7 +9,7 @@
 
 enum { PROCESS_ID = 1, VALUES_BYTES_MAX = 2 * CALLSIGN_VALUE_MAX };
 
-struct callsign_op *plan_add(struct plan *p, enum callsign_op_kind kind, const char *key)
+struct callsign_op *plan_add(struct plan_batch *p, enum callsign_op_kind kind, const char *key)
 {
     p->ops = task_grow(p->task, p->ops, p->count, sizeof(*p->ops));
     p->ops[p->count] =
@@ -17,7 +17,7 @@ struct callsign_op *plan_add(struct plan *p, enum callsign_op_kind kind, const c
     return &p->ops[p->count++];
 }
 
-struct callsign_op *plan_check(struct plan *p, const char *key, uint64_t revision)
+struct callsign_op *plan_check(struct plan_batch *p, const char *key, uint64_t revision)
 {
     struct callsign_op *op = plan_add(p, CALLSIGN_OP_CHECK, key);
 
@@ -43,7 +43,7 @@ void plan_write_string(struct callsign_op *op, const char *string)
     plan_write(op, string, string != NULL ? strlen(string) : 0);
 }
 
-void plan_name(struct plan *p, enum callsign_op_kind kind, const char *name, uint64_t node_id)
+void plan_name(struct plan_batch *p, enum callsign_op_kind kind, const char *name, uint64_t node_id)
 {
     struct callsign_op *op = plan_add(p, kind, name);
 
@@ -53,14 +53,14 @@ void plan_name(struct plan *p, enum callsign_op_kind kind, const char *name, uin
     op->has_if_owner = kind != CALLSIGN_OP_PUT;
 }
 
-void plan_remove_parts(struct plan *p, const struct pair *pair)
+void plan_remove_parts(struct plan_batch *p, const struct pair *pair)
 {
     for (size_t i = 0; i < pair->parts; i++) {
         (void)plan_add(p, CALLSIGN_OP_UNSET, pair_part_key(p->task, pair, i));
     }
 }
 
-bool plan_fits(const struct plan *p)
+bool plan_fits(const struct plan_batch *p)
 {
     uint64_t bytes = 0;
 
@@ -88,7 +88,7 @@ static enum plan_result judge_refusal(struct task *t, const struct callsign_answ
     return PLAN_FAILED;
 }
 
-enum plan_result plan_send(struct plan *p)
+enum plan_result plan_send(struct plan_batch *p)
 {
     struct callsign_batch batch = {.ops = p->ops, .ops_count = p->count};
     struct task *t = p->task;
@@ -120,7 +120,7 @@ enum plan_result plan_send(struct plan *p)
 
 bool plan_first_revision(struct task *t)
 {
-    struct plan p = {.task = t};
+    struct plan_batch p = {.task = t};
 
     plan_write(plan_add(&p, CALLSIGN_OP_SET, PAIR_HIDDEN), "", 0);
     (void)plan_add(&p, CALLSIGN_OP_UNSET, PAIR_HIDDEN);

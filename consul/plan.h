@@ -15,7 +15,7 @@ struct pair;
 struct task;
 
 /* Initialize it with the task. */
-struct plan {
+struct plan_batch {
     struct task *task;
     struct callsign_op *ops;
     size_t count;
@@ -30,23 +30,24 @@ enum plan_result {
 };
 
 /* These add an operation, and return it. It is valid until the next one is added. */
-struct callsign_op *plan_add(struct plan *p, enum callsign_op_kind kind, const char *key);
+struct callsign_op *plan_add(struct plan_batch *p, enum callsign_op_kind kind, const char *key);
 /* Requires the value to have this revision; 0: to be absent. */
-struct callsign_op *plan_check(struct plan *p, const char *key, uint64_t revision);
+struct callsign_op *plan_check(struct plan_batch *p, const char *key, uint64_t revision);
 
 /* Makes the operation write these bytes, or remove the value if they are NULL. */
 void plan_write(struct callsign_op *op, const char *bytes, size_t size);
 void plan_write_string(struct callsign_op *op, const char *string);
 
 /* PUT requires the name to be free. GET and REMOVE require the node to have it. */
-void plan_name(struct plan *p, enum callsign_op_kind kind, const char *name, uint64_t node_id);
+void plan_name(struct plan_batch *p, enum callsign_op_kind kind, const char *name,
+               uint64_t node_id);
 
-void plan_remove_parts(struct plan *p, const struct pair *pair);
+void plan_remove_parts(struct plan_batch *p, const struct pair *pair);
 
-bool plan_fits(const struct plan *p);
+bool plan_fits(const struct plan_batch *p);
 
 /* Fails with 413 if the batch does not fit. */
-enum plan_result plan_send(struct plan *p);
+enum plan_result plan_send(struct plan_batch *p);
 
 /* Gives a new cluster its first revision. A read cannot return the index 0, and with the index 1
  * its client would miss the first write. */

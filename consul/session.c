@@ -35,7 +35,7 @@ const char *session_name(struct task *t, const char *id)
     return task_format(t, SESSION_PREFIX "%s", id);
 }
 
-void session_plan_names(struct plan *plan, enum callsign_op_kind kind, const char *id)
+void session_plan_names(struct plan_batch *plan, enum callsign_op_kind kind, const char *id)
 {
     const struct session_nodes nodes = session_nodes(id);
 
@@ -185,7 +185,7 @@ static void abandon_nodes(const struct task *t, struct session_nodes nodes)
 bool session_create(struct task *t, struct session *s)
 {
     const uint64_t begun_ms = clock_now_ms();
-    struct plan plan = {.task = t};
+    struct plan_batch plan = {.task = t};
     struct session_nodes nodes;
 
     if (s->node[0] != '\0' && strcmp(s->node, t->store->node_name) != 0) {

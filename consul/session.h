@@ -68,7 +68,7 @@ bool session_parse(struct task *t, struct session *ret_session);
 const char *session_name(struct task *t, const char *id);
 
 /* Adds an operation for the name of each node of the session. */
-void session_plan_names(struct plan *plan, enum callsign_op_kind kind, const char *id);
+void session_plan_names(struct plan_batch *plan, enum callsign_op_kind kind, const char *id);
 
 /* Both nodes are 0 if the ID is malformed. */
 struct session_nodes session_nodes(const char *id);

@@ -21,7 +21,7 @@ static bool is_blind(const struct txn_attempt *a)
     return !a->is_guess && a->txn->count == 1 && (verb == TXN_SET || verb == TXN_DELETE);
 }
 
-static void plan_note(struct plan *plan, struct txn_key *k)
+static void plan_note(struct plan_batch *plan, struct txn_key *k)
 {
     struct task *t = plan->task;
     struct callsign_op *op =
@@ -39,7 +39,7 @@ static void plan_note(struct plan *plan, struct txn_key *k)
     }
 }
 
-static bool plan_value(struct txn_attempt *a, struct plan *plan, struct txn_key *k)
+static bool plan_value(struct txn_attempt *a, struct plan_batch *plan, struct txn_key *k)
 {
     struct callsign_op *op = plan_check(plan, k->before.key, k->before.value_revision);
 
@@ -64,7 +64,7 @@ static bool plan_value(struct txn_attempt *a, struct plan *plan, struct txn_key 
 }
 
 /* Requires the session to be live. An unknown node could register a name that never ends. */
-static void plan_session(struct plan *plan, const char *id)
+static void plan_session(struct plan_batch *plan, const char *id)
 {
     const uint64_t own = session_nodes(id).own;
 
@@ -80,7 +80,7 @@ static void plan_session(struct plan *plan, const char *id)
 }
 
 /* The name of a held key excludes callsign's own locks, and carries the lock delay. */
-static void plan_holder(struct plan *plan, const struct txn_key *k)
+static void plan_holder(struct plan_batch *plan, const struct txn_key *k)
 {
     const bool stays = strcmp(k->before.session, k->after.session) == 0;
     const char *key = k->before.key;
@@ -141,7 +141,7 @@ static void record_commit(struct txn_attempt *a, uint64_t revision)
 
 enum plan_result txn_commit(struct txn_attempt *a)
 {
-    struct plan plan = {.task = a->task};
+    struct plan_batch plan = {.task = a->task};
     enum plan_result result;
 
     for (size_t i = 0; i < a->count; i++) {
