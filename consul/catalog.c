@@ -14,7 +14,7 @@ struct catalog_tag {
     const char *tag; /* NULL stands for the service itself, and is sorted first */
 };
 
-static bool has_tag(const struct service *s, const char *tag)
+static bool has_tag(const struct service_spec *s, const char *tag)
 {
     for (size_t i = 0; i < s->tags_count; i++) {
         if (strcasecmp(s->tags[i], tag) == 0) {
@@ -44,13 +44,13 @@ static bool is_selected(const struct task *t, const struct catalog_entry *e, boo
 
 static void list_instances(struct task *t, catalog_put_cb put)
 {
-    bool only_passing = service_switch(t, "passing");
+    bool only_passing = service_spec_switch(t, "passing");
     struct pair_list list;
 
     if (t->rest[0] == '\0') {
         task_fail(t, 400, "Missing service name");
     }
-    service_check_name(t, "The service name", t->rest);
+    service_spec_check_name(t, "The service name", t->rest);
     if (t->failed) {
         return;
     }
@@ -89,7 +89,7 @@ static void put_instance(struct task *t, const struct catalog_entry *e)
     text_put_string(&t->out, "{");
     put_node_members(t, e);
     task_put_string(t, ",\"NodeMeta\":{},\"ServiceName\":", e->service.name);
-    service_put_members(t, "Service", &e->service);
+    service_spec_put_members(t, "Service", &e->service);
     text_put_string(&t->out, "}");
 }
 
@@ -112,13 +112,13 @@ static void put_health(struct task *t, const struct catalog_entry *e)
         .status = "passing",
         .output = "Agent alive and reachable",
     };
-    static const struct service no_service = {.id = "", .name = ""};
+    static const struct service_spec no_service = {.id = "", .name = ""};
 
     task_put_comma(t);
     text_put_string(&t->out, "{\"Node\":{");
     put_node_members(t, e);
     text_put_string(&t->out, ",\"Meta\":{}},\"Service\":");
-    service_put(t, &e->service);
+    service_spec_put(t, &e->service);
     text_put_string(&t->out, ",\"Checks\":[");
     checkup_put(t, &alive, e->node, &no_service);
     put_checks(t, e);

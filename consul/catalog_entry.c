@@ -18,12 +18,12 @@ const char *catalog_entry_prefix(struct task *t, const char *name)
 }
 
 static void put_stored_entry(struct task *t, const struct service_table *table,
-                             const struct service *s, const struct consul_config *config)
+                             const struct service_spec *s, const struct consul_config *config)
 {
     task_put_string(t, "{\"Node\":", config->node_name);
     task_put_string(t, ",\"Address\":", config->advertise);
     text_put_string(&t->out, ",\"Service\":");
-    service_put_definition(t, s);
+    service_spec_put_definition(t, s);
     text_put_string(&t->out, ",\"Checks\":[");
     for (size_t i = 0; i < table->checks_count; i++) {
         if (strcmp(table->checks[i].service_id, s->id) == 0) {
@@ -50,7 +50,7 @@ struct pair_list catalog_entry_format_all(struct task *t, const struct service_t
     list.items = task_alloc(t, list.count * sizeof *list.items);
     task_init(&value, NULL);
     for (size_t i = 0; i < list.count; i++) {
-        const struct service *s = &table->services[i];
+        const struct service_spec *s = &table->services[i];
         const char *prefix = catalog_entry_prefix(t, s->name);
 
         text_clear(&value.out);
@@ -84,13 +84,13 @@ bool catalog_entry_parse(struct task *t, const struct pair *p, struct catalog_en
         e.checks[i].status = fields_string(fields_get(checks[i], "Status"));
         e.checks[i].output = "";
     }
-    if (service_parse(fields_get(f, "Service"), &e.service)) {
+    if (service_spec_parse(fields_get(f, "Service"), &e.service)) {
         *ret_entry = e;
         return true;
     }
     /* The request is not at fault. */
     if (t->status != 429) {
-        service_explain(t, 500, task_format(t, ", in the stored value %s", p->key));
+        service_spec_explain(t, 500, task_format(t, ", in the stored value %s", p->key));
     }
     return false;
 }

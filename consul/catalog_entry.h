@@ -25,7 +25,7 @@ struct consul_config;
 struct catalog_entry {
     const char *node;
     const char *address;
-    struct service service;
+    struct service_spec service;
     struct checkup_summary *checks;
     size_t checks_count;
 };

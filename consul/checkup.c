@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "consul/duration.h"
-#include "consul/service.h"
+#include "consul/service_spec.h"
 #include "consul/task.h"
 
 /* As in Consul. */
@@ -108,7 +108,7 @@ static void read_http(struct checkup *c, struct fields f)
     c->target = fields_string(fields_get(f, "HTTP"));
     c->method = fields_string(fields_get(f, "Method"));
     c->body = fields_string(fields_get(f, "Body"));
-    c->skip_verify = fields_bool(service_field(f, "TLSSkipVerify", "tls_skip_verify"));
+    c->skip_verify = fields_bool(service_spec_field(f, "TLSSkipVerify", "tls_skip_verify"));
     for (size_t i = 0; i < count; i++) {
         read_header(c, headers[i]);
     }
@@ -164,8 +164,8 @@ bool checkup_parse(struct fields f, struct checkup *ret_check)
 {
     struct checkup c = {.target = "", .method = "", .body = ""};
     const char *status = fields_string(fields_get(f, "Status"));
-    struct fields deregister =
-        service_field(f, "DeregisterCriticalServiceAfter", "deregister_critical_service_after");
+    struct fields deregister = service_spec_field(f, "DeregisterCriticalServiceAfter",
+                                                  "deregister_critical_service_after");
 
     read_kind(&c, f);
     c.id = fields_string(fields_get(f, "ID"));
@@ -174,7 +174,7 @@ bool checkup_parse(struct fields f, struct checkup *ret_check)
     }
     c.name = fields_string(fields_get(f, "Name"));
     c.notes = fields_string(fields_get(f, "Notes"));
-    c.service_id = fields_string(service_field(f, "ServiceID", "service_id"));
+    c.service_id = fields_string(service_spec_field(f, "ServiceID", "service_id"));
     c.deregister_ms = read_duration_ms(deregister, DEREGISTER_MIN_MS);
     c.timeout_ms = read_duration_ms(fields_get(f, "Timeout"), 1);
     if (c.timeout_ms == 0) {
@@ -278,7 +278,7 @@ struct checkup_summary checkup_summarize(const struct checkup *c)
 }
 
 void checkup_put(struct task *t, const struct checkup_summary *c, const char *node,
-                 const struct service *service)
+                 const struct service_spec *service)
 {
     task_put_string(t, "{\"Node\":", node);
     task_put_string(t, ",\"CheckID\":", c->id);
@@ -289,6 +289,6 @@ void checkup_put(struct task *t, const struct checkup_summary *c, const char *no
     task_put_string(t, ",\"Type\":", c->type);
     task_put_string(t, ",\"ServiceID\":", service->id);
     task_put_string(t, ",\"ServiceName\":", service->name);
-    service_put_tags(t, ",\"ServiceTags\":", service);
+    service_spec_put_tags(t, ",\"ServiceTags\":", service);
     text_put_string(&t->out, "}");
 }

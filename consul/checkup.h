@@ -18,7 +18,7 @@ enum checkup_kind { CHECKUP_TTL, CHECKUP_HTTP, CHECKUP_TCP };
 enum checkup_status { CHECKUP_CRITICAL, CHECKUP_WARNING, CHECKUP_PASSING };
 
 struct check_probe;
-struct service;
+struct service_spec;
 
 struct checkup_header {
     const char *name;
@@ -84,6 +84,6 @@ struct checkup_summary checkup_summarize(const struct checkup *c);
 
 /* Appends the object of agent/checks and of the health routes. */
 void checkup_put(struct task *t, const struct checkup_summary *c, const char *node,
-                 const struct service *service);
+                 const struct service_spec *service);
 
 #endif

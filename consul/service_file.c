@@ -45,7 +45,8 @@ static bool read_table(struct task *t, const char *path, size_t size,
     if (ferror(stream)) {
         task_fail(t, 500, "%s", strerror(errno));
     } else if (!service_table_parse(t, text, size, ret_table)) {
-        service_explain(t, 500, ". Repair the file, or remove it and register the services again");
+        service_spec_explain(t, 500,
+                             ". Repair the file, or remove it and register the services again");
     }
     (void)fclose(stream);
     return !t->failed;

@@ -8,7 +8,8 @@
 
 enum { FORMAT_VERSION = 1 };
 
-static void append_service(struct service_table *table, struct task *t, const struct service *s)
+static void append_service(struct service_table *table, struct task *t,
+                           const struct service_spec *s)
 {
     table->services = task_grow(t, table->services, table->services_count, sizeof *s);
     table->services[table->services_count++] = *s;
@@ -33,7 +34,7 @@ struct service_table service_table_copy(struct task *t, const struct service_tab
     return copy;
 }
 
-struct service *service_table_find(const struct service_table *table, const char *id)
+struct service_spec *service_table_find(const struct service_table *table, const char *id)
 {
     for (size_t i = 0; i < table->services_count; i++) {
         if (strcmp(table->services[i].id, id) == 0) {
@@ -53,9 +54,9 @@ struct checkup *service_table_find_check(const struct service_table *table, cons
     return NULL;
 }
 
-static bool set_service(struct service_table *table, struct task *t, const struct service *s)
+static bool set_service(struct service_table *table, struct task *t, const struct service_spec *s)
 {
-    struct service *old = service_table_find(table, s->id);
+    struct service_spec *old = service_table_find(table, s->id);
 
     if (old != NULL) {
         *old = *s;
@@ -129,7 +130,7 @@ static void collect_check(struct service_table *given, struct fields f)
 }
 
 /* Returns the checks of a registration, with Consul's default IDs and names. */
-static struct service_table read_checks(struct fields f, const struct service *s)
+static struct service_table read_checks(struct fields f, const struct service_spec *s)
 {
     struct service_table given = {0};
     struct fields *elements;
@@ -161,10 +162,10 @@ static struct service_table read_checks(struct fields f, const struct service *s
 bool service_table_register(struct service_table *table, struct fields f, bool replace_checks)
 {
     struct service_table given;
-    struct service s;
+    struct service_spec s;
 
-    service_allow(f);
-    if (!service_parse(f, &s)) {
+    service_spec_allow(f);
+    if (!service_spec_parse(f, &s)) {
         return false;
     }
     given = read_checks(f, &s);
@@ -203,7 +204,7 @@ bool service_table_register_check(struct service_table *table, struct fields f)
 
 void service_table_remove(struct service_table *table, const char *id)
 {
-    struct service *s = service_table_find(table, id);
+    struct service_spec *s = service_table_find(table, id);
 
     if (s != NULL) {
         remove_checks_of(table, id);
@@ -230,7 +231,7 @@ void service_table_put(struct task *t, const struct service_table *table)
     task_put_number(t, "{\"Version\":", FORMAT_VERSION);
     for (size_t i = 0; i < table->services_count; i++) {
         text_put_string(&t->out, "}\n{\"Service\":");
-        service_put_definition(t, &table->services[i]);
+        service_spec_put_definition(t, &table->services[i]);
     }
     for (size_t i = 0; i < table->checks_count; i++) {
         text_put_string(&t->out, "}\n{\"Check\":");
@@ -298,7 +299,7 @@ bool service_table_parse(struct task *t, const char *text, size_t size,
         }
         has_ended = read_saved_line(&table, fields_parse(t, line, strlen(line)), number);
         if (t->failed) {
-            service_explain(t, t->status, task_format(t, ", in line %zu", number));
+            service_spec_explain(t, t->status, task_format(t, ", in line %zu", number));
             return false;
         }
     }

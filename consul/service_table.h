@@ -18,7 +18,7 @@
 #define CALLSIGN_CONSUL_SERVICE_TABLE_H
 
 #include "consul/checkup.h"
-#include "consul/service.h"
+#include "consul/service_spec.h"
 
 enum {
     SERVICE_TABLE_SERVICES_MAX = 256,
@@ -28,7 +28,7 @@ enum {
 
 /* Zeros are an empty table. */
 struct service_table {
-    struct service *services;
+    struct service_spec *services;
     size_t services_count;
     struct checkup *checks;
     size_t checks_count;
@@ -38,7 +38,7 @@ struct service_table {
 struct service_table service_table_copy(struct task *t, const struct service_table *table);
 
 /* NULL: there is none. */
-struct service *service_table_find(const struct service_table *table, const char *id);
+struct service_spec *service_table_find(const struct service_table *table, const char *id);
 struct checkup *service_table_find_check(const struct service_table *table, const char *id);
 
 /* Add or replace what a client has sent. A check that exists keeps its status. `replace_checks`

@@ -145,7 +145,7 @@ static void finish_draft(struct services *s, struct task *t, const struct servic
 static void on_service_register(struct task *t, void *data)
 {
     struct fields body = fields_parse(t, t->body, t->body_size);
-    bool replace_checks = service_switch(t, "replace-existing-checks");
+    bool replace_checks = service_spec_switch(t, "replace-existing-checks");
     struct service_table draft = begin_draft(data, t);
 
     service_table_register(&draft, body, replace_checks);
@@ -251,7 +251,7 @@ static void on_agent_services(struct task *t, void *data)
         task_put_comma(t);
         text_put_json(&t->out, s->table.services[i].id);
         text_put_string(&t->out, ":");
-        service_put(t, &s->table.services[i]);
+        service_spec_put(t, &s->table.services[i]);
     }
     pthread_mutex_unlock(&s->mutex);
     text_put_string(&t->out, "}");

@@ -81,7 +81,7 @@ static void try_entry(struct task *t)
         CHECK(t->status == 500);
         return;
     }
-    service_put(t, &entry.service);
+    service_spec_put(t, &entry.service);
     fields_parse(t, task_copy(t, t->out.data, t->out.len), t->out.len);
     CHECK(!t->failed);
 }

@@ -1,17 +1,17 @@
-#include "consul/service.h"
+#include "consul/service_spec.h"
 
 #include <string.h>
 
 #include "consul/task.h"
 
-struct fields service_field(struct fields object, const char *name, const char *alias)
+struct fields service_spec_field(struct fields object, const char *name, const char *alias)
 {
     struct fields f = fields_get(object, name);
 
     return f.present ? f : fields_get(object, alias);
 }
 
-void service_explain(struct task *t, unsigned status, const char *more)
+void service_spec_explain(struct task *t, unsigned status, const char *more)
 {
     const char *message = task_copy(t, text_string(&t->out), t->out.len);
 
@@ -29,7 +29,7 @@ static uint64_t read_u16(struct fields f)
     return number;
 }
 
-void service_check_name(struct task *t, const char *what, const char *text)
+void service_spec_check_name(struct task *t, const char *what, const char *text)
 {
     if (strlen(text) > SERVICE_NAME_MAX || !text_is_line(text)) {
         task_fail(t, 400, "%s must have at most %d bytes, and no control characters", what,
@@ -37,7 +37,7 @@ void service_check_name(struct task *t, const char *what, const char *text)
     }
 }
 
-bool service_switch(struct task *t, const char *name)
+bool service_spec_switch(struct task *t, const char *name)
 {
     const char *value = task_parameter(t, name);
 
@@ -53,7 +53,7 @@ bool service_switch(struct task *t, const char *name)
     return false;
 }
 
-static void read_tags(struct service *s, struct fields f)
+static void read_tags(struct service_spec *s, struct fields f)
 {
     struct fields *tags;
 
@@ -64,7 +64,7 @@ static void read_tags(struct service *s, struct fields f)
     }
 }
 
-static void read_meta(struct service *s, struct fields f)
+static void read_meta(struct service_spec *s, struct fields f)
 {
     struct fields *members;
 
@@ -76,7 +76,7 @@ static void read_meta(struct service *s, struct fields f)
     }
 }
 
-static void read_addresses(struct service *s, struct fields f)
+static void read_addresses(struct service_spec *s, struct fields f)
 {
     struct fields *members;
 
@@ -90,7 +90,7 @@ static void read_addresses(struct service *s, struct fields f)
     }
 }
 
-static void read_weights(struct service *s, struct fields f)
+static void read_weights(struct service_spec *s, struct fields f)
 {
     if (fields_is_empty(f)) {
         s->passing_weight = 1;
@@ -105,7 +105,7 @@ static void read_weights(struct service *s, struct fields f)
     }
 }
 
-bool service_allow(struct fields f)
+bool service_spec_allow(struct fields f)
 {
     struct fields connect = fields_get(f, "Connect");
 
@@ -118,24 +118,24 @@ bool service_allow(struct fields f)
                            "tagged_addresses EnableTagOverride enable_tag_override");
 }
 
-bool service_parse(struct fields f, struct service *ret_service)
+bool service_spec_parse(struct fields f, struct service_spec *ret_service)
 {
     struct task *t = f.task;
-    struct service s = {0};
+    struct service_spec s = {0};
 
     s.name = fields_string(fields_get(f, "Name"));
     s.id = fields_string(fields_get(f, "ID"));
     if (s.id[0] == '\0') {
         s.id = s.name;
     }
-    service_check_name(t, "Name", s.name);
-    service_check_name(t, "ID", s.id);
+    service_spec_check_name(t, "Name", s.name);
+    service_spec_check_name(t, "ID", s.id);
     s.address = fields_string(fields_get(f, "Address"));
     s.port = read_u16(fields_get(f, "Port"));
-    s.tag_override = fields_bool(service_field(f, "EnableTagOverride", "enable_tag_override"));
+    s.tag_override = fields_bool(service_spec_field(f, "EnableTagOverride", "enable_tag_override"));
     read_tags(&s, fields_get(f, "Tags"));
     read_meta(&s, fields_get(f, "Meta"));
-    read_addresses(&s, service_field(f, "TaggedAddresses", "tagged_addresses"));
+    read_addresses(&s, service_spec_field(f, "TaggedAddresses", "tagged_addresses"));
     read_weights(&s, fields_get(f, "Weights"));
     if (t->failed) {
         return false;
@@ -153,7 +153,7 @@ bool service_parse(struct fields f, struct service *ret_service)
     return true;
 }
 
-void service_put_tags(struct task *t, const char *before, const struct service *s)
+void service_spec_put_tags(struct task *t, const char *before, const struct service_spec *s)
 {
     text_put_string(&t->out, before);
     text_put_string(&t->out, "[");
@@ -164,14 +164,14 @@ void service_put_tags(struct task *t, const char *before, const struct service *
     text_put_string(&t->out, "]");
 }
 
-void service_put_members(struct task *t, const char *prefix, const struct service *s)
+void service_spec_put_members(struct task *t, const char *prefix, const struct service_spec *s)
 {
     const struct task_block *mark = t->blocks;
 
     task_put_string(t, task_format(t, ",\"%sID\":", prefix), s->id);
     task_put_string(t, task_format(t, ",\"%sAddress\":", prefix), s->address);
     task_put_number(t, task_format(t, ",\"%sPort\":", prefix), s->port);
-    service_put_tags(t, task_format(t, ",\"%sTags\":", prefix), s);
+    service_spec_put_tags(t, task_format(t, ",\"%sTags\":", prefix), s);
     text_put_string(&t->out, task_format(t, ",\"%sMeta\":{", prefix));
     for (size_t i = 0; i < s->meta_count; i++) {
         task_put_comma(t);
@@ -193,16 +193,16 @@ void service_put_members(struct task *t, const char *prefix, const struct servic
     task_rewind(t, mark);
 }
 
-void service_put_definition(struct task *t, const struct service *s)
+void service_spec_put_definition(struct task *t, const struct service_spec *s)
 {
     task_put_string(t, "{\"Name\":", s->name);
-    service_put_members(t, "", s);
+    service_spec_put_members(t, "", s);
     text_put_string(&t->out, "}");
 }
 
-void service_put(struct task *t, const struct service *s)
+void service_spec_put(struct task *t, const struct service_spec *s)
 {
     task_put_string(t, "{\"Service\":", s->name);
-    service_put_members(t, "", s);
+    service_spec_put_members(t, "", s);
     text_put_string(&t->out, ",\"Datacenter\":\"" TASK_DATACENTER "\"}");
 }
