@@ -3,8 +3,8 @@
  *
  * libraft sends the commit index only with entries and heartbeats. Until then, a follower cannot
  * serve the streams, long polls and reads that wait for the change. So the leader sends it
- * immediately, unless the next entry is about to carry it. It expects that if the last entry closely
- * followed the commit before it.
+ * immediately, unless the next entry is about to carry it. It expects that if the last entry
+ * closely followed the commit before it.
  */
 #include "core/core.h"
 #include "core/core_internal.h"
