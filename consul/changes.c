@@ -297,7 +297,8 @@ static bool add_waiter(struct changes *c, struct changes_waiter *w)
     (void)pthread_mutex_lock(&c->lock);
     if (c->waiters_count == c->waiters_max) {
         (void)pthread_mutex_unlock(&c->lock);
-        return task_fail(w->task, 429, "the gateway takes up to %u blocked reads", c->waiters_max);
+        (void)task_fail(w->task, 429, "the gateway takes up to %u blocked reads", c->waiters_max);
+        return false;
     }
     if (!c->watching) {
         request_watch(c, w);
