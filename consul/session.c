@@ -11,6 +11,7 @@
 #include "consul/cache.h"
 #include "consul/duration.h"
 #include "consul/plan.h"
+#include "consul/records.h"
 #include "consul/store.h"
 #include "consul/task.h"
 
@@ -299,8 +300,14 @@ bool session_list(struct task *t, const char *prefix, struct session_list *ret_l
 {
     struct callsign_list names = {.env_id = t->store->env_id, .prefix = session_name(t, prefix)};
     struct session_listing listing = {.task = t};
+    const struct records_query query = {RECORDS_NAMES, &names.prefix, 1, false};
+    struct records_list before;
     struct callsign_answer answer;
 
+    /* A blocking read must also notice the changes between the pages of the list. */
+    if (!records_read(t, &query, &before)) {
+        return false;
+    }
     names.timeout_ms = store_enter(t);
     if (names.timeout_ms == 0) {
         return false;
@@ -310,6 +317,6 @@ bool session_list(struct task *t, const char *prefix, struct session_list *ret_l
         return false;
     }
     *ret_list = listing.list;
-    ret_list->revision = answer.revision;
+    ret_list->revision = before.first_revision;
     return true;
 }
