@@ -51,8 +51,9 @@ declare -A own_files=(
     [upgrade-0.2.0]=$level_files
     [upgrade-0.3.0]=$level_files
     [upgrade-0.4.0]=$level_files
-    [clients-more]="tests/conformance/test_faults.py tests/conformance/*layouts.py
-        tests/erlang/test_rounds.py"
+    [clients-more]="tests/conformance/test_faults.py"
+    [layouts-more]="tests/conformance/*layouts.py"
+    [erlang-more]="tests/erlang/test_rounds.py"
     [lunatic-more]="tests/lunatic/test_chat_rounds.py"
     [generators]="http/openapi.json tests/generators/*"
     [consul]="consul/* tests/consul/* tools/get-consul"
