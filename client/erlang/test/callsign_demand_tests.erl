@@ -3,12 +3,15 @@
 
 -include_lib("eunit/include/eunit.hrl").
 
--export([init/1]).
+-export([init/1, start_or_ignore/1]).
 -import(callsign_fixture, [command/1, concurrently/2, eventually/1, set_timeout/1]).
 
 demand_test_() ->
     callsign_fixture:tests(#{}, [
         fun all_callers_get_one_process/0,
+        fun the_holder_is_returned_after_ignore/0,
+        fun a_holder_on_another_node_wins_against_a_queued_start/0,
+        fun all_callers_get_the_ignore_of_init/0,
         fun a_burst_under_a_supervisor_succeeds/0,
         fun a_burst_of_plain_starts_succeeds/0,
         fun it_works_again_after_an_outage/0,
@@ -18,6 +21,7 @@ demand_test_() ->
 local_mode_test_() ->
     callsign_fixture:tests(#{mode => local}, [
         fun all_callers_get_one_process/0,
+        fun the_holder_is_returned_after_ignore/0,
         fun failures_reach_the_caller/0,
         fun the_local_mode_does_not_use_the_cluster/0
     ]).
@@ -32,6 +36,44 @@ all_callers_get_one_process() ->
     ?assertEqual([b], callsign:local_names()),
     [{ok, Second}] = lists:usort(concurrently(Start, 50)),
     ?assertMatch({a, Second, _, _}, lists:keyfind(a, 1, supervisor:which_children(Top))).
+
+the_holder_is_returned_after_ignore() ->
+    {ok, Top} = supervisor:start_link(?MODULE, simple),
+    Callers = queue_starts(fun(_) -> callsign:whereis_or_start(a, Top, [a]) end, 20),
+    Results = run_starts(Callers),
+    ?assertEqual([{ok, callsign:whereis_name(a)}], Results).
+
+a_holder_on_another_node_wins_against_a_queued_start() ->
+    Here = callsign_fixture:peer(#{}),
+    There = callsign_fixture:on(callsign_fixture:peer(#{}), fun erlang:node/0),
+    callsign_fixture:on(Here, fun() ->
+        process_flag(trap_exit, true),
+        {ok, Top} = supervisor:start_link(?MODULE, simple),
+        Callers = queue_starts(fun(_) -> callsign:whereis_or_start(a, Top, [a]) end, 3),
+        ok = sys:suspend(callsign_mirror),
+        Holder = erpc:call(There, callsign_fixture, holder, [a]),
+        ?assertEqual([{ok, Holder}], run_starts(Callers)),
+        ?assertEqual([], supervisor:which_children(Top))
+    end).
+
+all_callers_get_the_ignore_of_init() ->
+    Top = supervisor([]),
+    Spec = #{start => {gen_server, start_link, [{via, callsign, a}, ?MODULE, ignore, []]}},
+    Callers = queue_starts(fun(_) -> callsign:whereis_or_start(a, Top, Spec) end, 20),
+    ?assertEqual([ignore], run_starts(Callers)).
+
+%% Returns when all callers have found their names free. No child starts before run_starts/1.
+queue_starts(Start, Count) ->
+    ok = sys:suspend(callsign_demand),
+    Callers = [spawn_link(fun() -> exit(Start(N)) end) || N <- lists:seq(1, Count)],
+    Queued = {message_queue_len, Count},
+    eventually(fun() -> process_info(whereis(callsign_demand), message_queue_len) =:= Queued end),
+    Callers.
+
+%% Returns the distinct results and exit reasons.
+run_starts(Callers) ->
+    ok = sys:resume(callsign_demand),
+    lists:usort(lists:map(fun callsign_fixture:exit_reason/1, lists:reverse(Callers))).
 
 a_burst_under_a_supervisor_succeeds() ->
     {ok, Top} = supervisor:start_link(?MODULE, simple),
@@ -52,15 +94,10 @@ it_works_again_after_an_outage() ->
     Top = supervisor([]),
     Start = fun(Name) -> callsign:whereis_or_start(Name, Top, spec(Name)) end,
     {ok, First} = Start(a),
-    ok = sys:suspend(callsign_demand),
-    Callers = [spawn_link(fun() -> Start(N) end) || N <- lists:seq(1, 200)],
-    Queued = {message_queue_len, length(Callers)},
-    eventually(fun() -> process_info(whereis(callsign_demand), message_queue_len) =:= Queued end),
+    Callers = queue_starts(Start, 200),
     command("sandbox pause 1"),
     set_timeout(300),
-    ok = sys:resume(callsign_demand),
-    Reasons = lists:map(fun callsign_fixture:exit_reason/1, lists:reverse(Callers)),
-    ?assertMatch([{callsign, {unavailable, _}}], lists:usort(Reasons)),
+    ?assertMatch([{callsign, {unavailable, _}}], run_starts(Callers)),
     eventually(fun() -> not is_process_alive(First) end),
     command("sandbox heal"),
     set_timeout(30000),
@@ -97,6 +134,14 @@ supervisor(Children) ->
     {ok, Top} = supervisor:start_link(callsign_fixture, {supervisor, 0, Children}),
     Top.
 
+start_or_ignore(Name) ->
+    case callsign_fixture:start_link(Name) of
+        {error, {already_started, _}} -> ignore;
+        Result -> Result
+    end.
+
+init(ignore) ->
+    ignore;
 init(simple) ->
-    Child = #{id => child, start => {callsign_fixture, start_link, []}, restart => temporary},
+    Child = #{id => child, start => {?MODULE, start_or_ignore, []}, restart => temporary},
     {ok, {#{strategy => simple_one_for_one}, [Child]}}.

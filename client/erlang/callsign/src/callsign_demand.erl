@@ -157,11 +157,21 @@ module_of(_Supervisor, Module) ->
 
 start_child(Module, Supervisor, #start{child = Child} = Start) ->
     case Module:start_child(Supervisor, Child) of
-        {ok, undefined} -> ignore;
+        {ok, undefined} -> check_ignored(Start);
         {ok, Pid} -> check_registered(Pid, Module, Supervisor, Start);
         {ok, Pid, _Info} -> check_registered(Pid, Module, Supervisor, Start);
-        ignore -> ignore;
+        ignore -> check_ignored(Start);
         {error, Reason} -> {error, unwrap(Reason)}
+    end.
+
+%% Many children turn `already_started' into `ignore'. The next start waits for this lookup, which
+%% could otherwise find a process whose init/1 is about to return `ignore' too.
+check_ignored(#start{name = Name}) ->
+    try callsign_names:find(Name) of
+        undefined -> ignore;
+        Pid -> {error, {already_started, Pid}}
+    catch
+        exit:{callsign, _} = Failure -> {error, Failure}
     end.
 
 %% Each call would start another copy of a child without the name.
