@@ -12,6 +12,7 @@ demand_test_() ->
         fun the_holder_is_returned_after_ignore/0,
         fun a_holder_on_another_node_wins_against_a_queued_start/0,
         fun all_callers_get_the_ignore_of_init/0,
+        fun a_queued_start_needs_no_lookup/0,
         fun a_burst_under_a_supervisor_succeeds/0,
         fun a_burst_of_plain_starts_succeeds/0,
         fun it_works_again_after_an_outage/0,
@@ -61,6 +62,12 @@ all_callers_get_the_ignore_of_init() ->
     Spec = #{start => {gen_server, start_link, [{via, callsign, a}, ?MODULE, ignore, []]}},
     Callers = queue_starts(fun(_) -> callsign:whereis_or_start(a, Top, Spec) end, 20),
     ?assertEqual([ignore], run_starts(Callers)).
+
+a_queued_start_needs_no_lookup() ->
+    Top = supervisor([]),
+    Callers = queue_starts(fun(_) -> callsign:whereis_or_start(a, Top, spec(a)) end, 1),
+    ok = sys:suspend(callsign_lookup),
+    ?assertMatch([{ok, _}], run_starts(Callers)).
 
 %% Returns when all callers have found their names free. No child starts before run_starts/1.
 queue_starts(Start, Count) ->

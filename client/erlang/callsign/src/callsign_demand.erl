@@ -81,6 +81,7 @@ temporary(Name, Module) when is_atom(Module) ->
 
 -spec init([]) -> {ok, state()}.
 init([]) ->
+    ok = callsign_names:init(),
     {ok, #{}}.
 
 -spec handle_call({pid(), callsign:name(), child()}, gen_server:from(), state()) ->
@@ -155,8 +156,10 @@ module_of(Supervisor, unknown) ->
 module_of(_Supervisor, Module) ->
     Module.
 
-start_child(Module, Supervisor, #start{child = Child} = Start) ->
-    case Module:start_child(Supervisor, Child) of
+%% The caller has found the name free. OTP's own lookup would block the supervisor for a round trip.
+start_child(Module, Supervisor, #start{name = Name, child = Child} = Start) ->
+    StartChild = fun() -> Module:start_child(Supervisor, Child) end,
+    case callsign_names:presume_free(Name, Supervisor, StartChild) of
         {ok, undefined} -> check_ignored(Start);
         {ok, Pid} -> check_registered(Pid, Module, Supervisor, Start);
         {ok, Pid, _Info} -> check_registered(Pid, Module, Supervisor, Start);

@@ -7,6 +7,7 @@
 -module(callsign_names).
 
 -export([find/1, register/2, unregister/1, await_holder/1]).
+-export([init/0, presume_free/3]).
 
 %% The pause between two looks at a name doubles.
 -define(PAUSE_MS_MIN, 20).
@@ -19,6 +20,30 @@
 %% A name is `passing' while it is reserved, or its process is known to be dead.
 -type holder() :: free | passing | pid() | {foreign, NodeId :: integer(), callsign_liveness:run()}.
 
+%% The caller owns the table of presume_free/3, whose rows are {Supervisor, Name}.
+-spec init() -> ok.
+init() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public]),
+    ok.
+
+%% While `Fun' runs, the supervisor starts a child with this name without asking the cluster first.
+%% If the name is taken after all, register/2 finds the holder.
+-spec presume_free(callsign:name(), pid(), fun(() -> Result)) -> Result.
+presume_free(Name, Supervisor, Fun) ->
+    ets:insert(?MODULE, {Supervisor, Name}),
+    try
+        Fun()
+    after
+        ets:delete(?MODULE, Supervisor)
+    end.
+
+is_presumed_free(Name) ->
+    try
+        ets:lookup(?MODULE, self()) =:= [{self(), Name}]
+    catch
+        error:badarg -> false
+    end.
+
 -spec find(callsign:name()) -> pid() | undefined.
 find(Name) ->
     case get(?WINNER) of
@@ -28,7 +53,7 @@ find(Name) ->
 
 find(Name, miss) ->
     case is_called_by_gen(start) of
-        true -> for_start(locate(Name));
+        true -> for_start(locate_for_start(Name));
         false -> for_lookup(Name, locate(Name))
     end;
 find(_Name, Local) when Local =:= undefined; node(Local) =:= node() ->
@@ -173,6 +198,18 @@ unregister_at(Node, Name) ->
         error:{erpc, Cause} ->
             Text = ["the release is not confirmed, and may still happen: ", atom_to_list(Cause)],
             fail({unavailable, list_to_binary(Text)})
+    end.
+
+locate_for_start(Name) ->
+    case is_presumed_free(Name) of
+        true -> mirrored_holder(Name);
+        false -> locate(Name)
+    end.
+
+mirrored_holder(Name) ->
+    case callsign_mirror:find(Name, callsign_codec:key(Name)) of
+        miss -> free;
+        Pid -> Pid
     end.
 
 %% From the mirror if possible.
