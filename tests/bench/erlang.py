@@ -21,6 +21,8 @@ JOBS = {
     "start_one": "`gen_server` starts, one process",
     "start_all": "`gen_server` starts, 16 processes on each node",
 }
+# Simultaneous starts, and the supervisors that share them.
+BURSTS = ((2000, 1), (2000, 64), (30000, 64))
 # The nodes share the CPUs, so idle schedulers must not spin.
 FLAGS = ("+S 1 +SDcpu 1 +sbwt none +sbwtdcpu none +sbwtdio none "
          "-start_epmd false -epmd_module callsign_test_epmd "
@@ -39,27 +41,48 @@ def erl(*arguments, **variables):
     return done.stdout
 
 
-def measure(nodes, options, folder):
-    """Returns the runs by job and registry."""
-    ports = [systems.clusters.free_port() for _ in range(nodes)]
+def run_module(folder, module, *arguments):
+    """Runs the module against a new cluster, and returns the fields of each of its results."""
     with systems.Callsign(folder) as system:
         leader = system.leader()
         members = [leader, *(member for member in system.members if member is not leader)]
         output = erl("-pa", folder / "erlang" / "ebin", folder / "erlang" / "test",
-                     "-run", "callsign_bench", "main",
-                     options.runs, round(1000 * options.seconds), NAMES, *ports,
+                     "-run", module, "main", *arguments,
                      CALLSIGN_ENDPOINTS=",".join(member.url for member in members))
-    runs = {job: {registry: [] for registry in REGISTRIES} for job in JOBS}
+    results = []
     for line in output.splitlines():
-        if not line.startswith("result "):
+        if line.startswith("result "):
+            results.append(line.split()[1:])
+        else:
             print(line, file=sys.stderr)
-            continue
-        _, job, registry, count, wall_us, cpu_us = line.split()
+    return results
+
+
+def measure(nodes, options, folder):
+    """Returns the runs by job and registry."""
+    ports = [systems.clusters.free_port() for _ in range(nodes)]
+    results = run_module(folder, "callsign_bench",
+                         options.runs, round(1000 * options.seconds), NAMES, *ports)
+    runs = {job: {registry: [] for registry in REGISTRIES} for job in JOBS}
+    for job, registry, count, wall_us, cpu_us in results:
         result = {"rate": 1e6 * int(count) / int(wall_us)}
         if job in LOOKUPS:
             result["cpu_ns"] = 1e3 * int(cpu_us) / int(count)
         runs[job][registry].append(result)
     return runs
+
+
+def measure_burst(starts, supervisors, folder):
+    [(wall_us, cpu_us)] = run_module(folder, "callsign_burst", starts, supervisors)
+    return {"starts": starts, "supervisors": supervisors,
+            "seconds": int(wall_us) / 1e6, "cpu_seconds": int(cpu_us) / 1e6}
+
+
+def burst_table(bursts):
+    titles = ["simultaneous starts on demand", "supervisors", "seconds", "CPU seconds of the node"]
+    rows = [[f"{burst['starts']:,}", burst["supervisors"],
+             f"{burst['seconds']:.1f}", f"{burst['cpu_seconds']:.1f}"] for burst in bursts]
+    return report.table(titles, rows)
 
 
 def table(title, jobs, quantity, data):
@@ -78,12 +101,16 @@ def table(title, jobs, quantity, data):
 def run(options, folder):
     """The mode `erlang` of ./bench."""
     subprocess.run([systems.TOP / "client" / "erlang" / "compile", folder,
-                    "callsign_bench", "callsign_test_epmd"], check=True)
+                    "callsign_bench", "callsign_burst", "callsign_fixture", "callsign_test_epmd"],
+                   check=True)
     release = erl("-eval", "io:put_chars(erlang:system_info(otp_release)), halt().")
     sizes = NODES[:1] if options.quick else NODES
     data = {nodes: measure(nodes, options, folder) for nodes in sizes}
+    layouts = BURSTS[:-1] if options.quick else BURSTS
+    bursts = [measure_burst(starts, supervisors, folder) for starts, supervisors in layouts]
     page = report.Report(options.results, "erlang", "Erlang")
     page.say(table("per second", JOBS, "rate", data))
     page.say(table("CPU ns for each", LOOKUPS, "cpu_ns", data))
     page.say(f"Medians of {options.runs} runs of {options.seconds} s, on OTP {release}.")
-    page.end(data)
+    page.say(burst_table(bursts))
+    page.end({**data, "bursts": bursts})

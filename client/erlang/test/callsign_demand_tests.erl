@@ -14,6 +14,7 @@ demand_test_() ->
         fun all_callers_get_the_ignore_of_init/0,
         fun a_queued_start_needs_no_lookup/0,
         fun a_burst_under_a_supervisor_succeeds/0,
+        fun a_burst_under_many_supervisors_succeeds/0,
         fun a_burst_of_plain_starts_succeeds/0,
         fun it_works_again_after_an_outage/0,
         fun failures_reach_the_caller/0
@@ -85,6 +86,10 @@ run_starts(Callers) ->
 a_burst_under_a_supervisor_succeeds() ->
     {ok, Top} = supervisor:start_link(?MODULE, simple),
     burst(fun(N) -> callsign:whereis_or_start(N, Top, [N]) end).
+
+a_burst_under_many_supervisors_succeeds() ->
+    {ok, _} = callsign_burst:start_link(64),
+    burst(fun(N) -> callsign_burst:whereis_or_start(N, 64) end).
 
 a_burst_of_plain_starts_succeeds() ->
     burst(fun(N) -> {ok, callsign_fixture:holder(N)} end).
