@@ -27,6 +27,8 @@
 -record(tickets, {
     env_id :: non_neg_integer(),
     known = #{} :: #{ref() => standing()},
+    %% How many of these wait.
+    waiters = 0 :: non_neg_integer(),
     %% With the grant that the acquire replaces, if any.
     acquires = gb_trees:empty() :: gb_trees:tree(ref(), {ticket(), Try :: boolean(), [standing()]}),
     releases = [] :: [standing()],
@@ -57,8 +59,8 @@ has_releases(#tickets{releases = Releases}) ->
     Releases =/= [].
 
 -spec has_waiters(tickets()) -> boolean().
-has_waiters(#tickets{known = Known}) ->
-    lists:keymember(waiting, 2, maps:values(Known)).
+has_waiters(#tickets{waiters = Waiters}) ->
+    Waiters > 0.
 
 %% Whether another client has tickets under this lease.
 -spec is_shared(tickets()) -> boolean().
@@ -67,8 +69,7 @@ is_shared(#tickets{foreign = Foreign}) ->
 
 -spec acquire(ref(), ticket(), mode(), tickets()) -> tickets().
 acquire(Ref, Ticket, {replace, Old}, #tickets{known = Known} = T) when is_map_key(Old, Known) ->
-    {Replaced, Others} = maps:take(Old, Known),
-    enqueue(Ref, {Ticket, true, [Replaced]}, T#tickets{known = Others});
+    enqueue(Ref, {Ticket, true, [map_get(Old, Known)]}, forget(Old, T));
 acquire(Ref, Ticket, Mode, T) ->
     enqueue(Ref, {Ticket, Mode =/= queue, []}, T).
 
@@ -78,11 +79,21 @@ enqueue(Ref, Acquire, #tickets{acquires = Acquires} = T) ->
 %% If a cancelled acquire was already carried out, the next audit finds and releases its ticket.
 -spec release(ref(), tickets()) -> tickets().
 release(Ref, #tickets{known = Known, acquires = Acquires, releases = Releases} = T) ->
-    case {maps:take(Ref, Known), gb_trees:take_any(Ref, Acquires)} of
-        {{Standing, Others}, _} -> T#tickets{known = Others, releases = [Standing | Releases]};
+    case {maps:find(Ref, Known), gb_trees:take_any(Ref, Acquires)} of
+        {{ok, Standing}, _} -> forget(Ref, T#tickets{releases = [Standing | Releases]});
         {_, {{_, _, Old}, Others}} -> T#tickets{acquires = Others, releases = Old ++ Releases};
         {error, error} -> T
     end.
+
+remember(Ref, Standing, #tickets{known = Known, waiters = Waiters} = T) ->
+    T#tickets{known = Known#{Ref => Standing}, waiters = Waiters + count_waiters([Standing])}.
+
+forget(Ref, #tickets{known = Known, waiters = Waiters} = T) ->
+    {Standing, Others} = maps:take(Ref, Known),
+    T#tickets{known = Others, waiters = Waiters - count_waiters([Standing])}.
+
+count_waiters(Standings) ->
+    length([Ticket || {Ticket, waiting} <- Standings]).
 
 %% The items of the next request. They stay queued until settle/2.
 -spec batch(tickets()) -> #{release := [map()], acquire := [map()]}.
@@ -124,14 +135,14 @@ settle(#{<<"release">> := Released, <<"acquire">> := Results}, T0) ->
     {Events, T2} = lists:mapfoldl(fun settle_first/2, T1, Results),
     {lists:append(Events), T2}.
 
-settle_first(Result, #tickets{known = Known, releases = Releases} = T0) ->
+settle_first(Result, #tickets{releases = Releases} = T0) ->
     {Ref, {Ticket, Try, Old}, Acquires} = gb_trees:take_smallest(T0#tickets.acquires),
     T = T0#tickets{acquires = Acquires, made = callsign_recent:put(Ticket, true, T0#tickets.made)},
     case Result of
         #{<<"state">> := <<"held">>, <<"token">> := Token} ->
-            {[{Ref, {granted, Token}}], T#tickets{known = Known#{Ref => {Ticket, Token}}}};
+            {[{Ref, {granted, Token}}], remember(Ref, {Ticket, Token}, T)};
         #{<<"state">> := <<"waiting">>} when not Try ->
-            {[], T#tickets{known = Known#{Ref => {Ticket, waiting}}}};
+            {[], remember(Ref, {Ticket, waiting}, T)};
         #{<<"state">> := <<"refused">>, <<"code">> := Code} ->
             {[{Ref, refusal(Code)}], T#tickets{releases = Old ++ Releases}};
         #{} ->
@@ -197,7 +208,8 @@ correct(Listed, #tickets{known = Known0, acquires = Acquires} = T) ->
     Unwanted = maps:to_list(maps:without([element(1, Tuple) || Tuple <- Wanted], Listed)),
     {Own, Foreign} = partition_own(Unwanted, maps:from_list(Ended), T),
     Releases = lists:usort([{Ticket, Token} || {Ticket, {_State, Token}} <- Own] ++ Ended),
-    {Events, T#tickets{known = Known, releases = Releases, foreign = Foreign}}.
+    Waiters = count_waiters(maps:values(Known)),
+    {Events, T#tickets{known = Known, waiters = Waiters, releases = Releases, foreign = Foreign}}.
 
 partition_own(Listed, Ended, #tickets{made = Made, unanswered = Unanswered}) ->
     IsOwn = fun({Ticket, _}) ->
