@@ -98,6 +98,9 @@ void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64
 void registry_locks_walk_name(const struct registry *r, const struct entry *name,
                               registry_locks_visit_cb visit, void *data);
 
+/* Returns the number of the node's live session, or 0 if it has none. */
+uint64_t registry_locks_session_number(const struct registry *r, uint64_t node_id);
+
 /* Visits the sessions that the leader has to end (locks.h). It may change only their clocks. */
 typedef void (*registry_locks_session_cb)(void *data, struct lock_session *s);
 void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb visit, void *data);

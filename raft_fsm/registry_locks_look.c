@@ -151,6 +151,13 @@ void registry_locks_walk_name(const struct registry *r, const struct entry *name
     }
 }
 
+uint64_t registry_locks_session_number(const struct registry *r, uint64_t node_id)
+{
+    const struct lock_session *s = locks_find_live(r->locks, node_id);
+
+    return s != NULL ? s->terms.number : 0;
+}
+
 static void walk_sessions(struct list *sessions, registry_locks_session_cb visit, void *data)
 {
     for (struct list *at = sessions->next; at != sessions; at = at->next) {

@@ -5,7 +5,8 @@
  * it cannot know: that time has passed, and whether the client of a node is connected.
  *
  * Invariants
- *   1. In each term, the leader lets a lingering session last its whole ttl before it ends it.
+ *   1. In each term, the leader lets a lingering session last its whole ttl before it ends it. If
+ *      it has ended the lease early in this term, that counts from the last heartbeat (leases.c).
  *   2. A request waits only after the read gate, and as long as this replica is up to date.
  *   3. A request that waits causes no log entry while its client stays connected.
  *

@@ -31,8 +31,8 @@
  *   5. DELETE /api/nodes. This does end the lease, because a client asked for it.
  *   6. A lunatic node that started with the same address (leases_note_rival). Two processes of one
  *      machine cannot have one address, so the old node has usually ended. If it runs, on another
- *      machine, its next heartbeat proves that in time. Its locks wait for the whole ttl in any
- *      case (COMMAND_EARLY).
+ *      machine, its next heartbeat proves that in time. Its locks linger (COMMAND_EARLY), at least
+ *      until the lease would have expired (`limit_lingering`).
  *
  * A PUT grants a lease with a new revision. Commands that end the lease only at revision e then
  * fail.
@@ -61,8 +61,10 @@
 #include "consensus/consensus.h"
 #include "consensus/proposal.h"
 #include "core/readgate.h"
+#include "locks.h"
 #include "nodes.h"
 #include "registry.h"
+#include "registry_locks.h"
 #include "registry_nodes.h"
 
 enum {
@@ -76,6 +78,10 @@ struct lease_end {
     struct command command;
     struct list link;
     struct leases *leases;
+    /* Only with COMMAND_EARLY: */
+    uint64_t session;         /* the number of the lease's session of locks, or 0 */
+    uint32_t ttl_ms;          /* of the lease */
+    struct lock_clock expiry; /* when the lease would have expired */
 };
 
 static uint64_t now(const struct leases *l)
@@ -196,6 +202,19 @@ void leases_confirmed(struct leases *l)
 
 /* --- Ends ------------------------------------------------------------ */
 
+/* Lets the locks of a lease that has ended early pass on when its expiry would have freed them. No
+ * heartbeat has been answered since the end was proposed. If the lease was once longer, or the term
+ * changes, the session lingers for its whole ttl. */
+static void limit_lingering(void *data, struct lock_session *s)
+{
+    const struct lease_end *e = data;
+    const bool lingers = s->terms.state == LOCK_SESSION_LINGERS;
+
+    if (s->terms.number == e->session && lingers && s->terms.ttl_ms == e->ttl_ms) {
+        s->clock = e->expiry;
+    }
+}
+
 static void on_ended(struct proposal *p, enum err err, const struct verdict *v)
 {
     struct lease_end *e = (struct lease_end *)(void *)p;
@@ -205,6 +224,9 @@ static void on_ended(struct proposal *p, enum err err, const struct verdict *v)
 
     if (err == ERR_OK && v->err == ERR_OK) {
         l->stats.expired++;
+        if (e->session != 0) {
+            registry_locks_walk_closing(registry(l), limit_lingering, e);
+        }
     }
     /* If the outcome is unknown, heartbeats for this lease are not answered until the term
      * changes. */
@@ -219,12 +241,16 @@ static void on_ended(struct proposal *p, enum err err, const struct verdict *v)
 
 static void propose_end(struct leases *l, const struct node_info *lease, struct node_clock *clock)
 {
+    const uint64_t expiry_ms = clock->granted_ms + lease->ttl_ms;
     struct lease_end *e = mem_zalloc(1, sizeof *e);
 
     e->command.op = COMMAND_NODE_DOWN;
     e->command.flags = COMMAND_IF_REVISION;
-    if (now(l) < clock->granted_ms + lease->ttl_ms && registry_has(registry(l), FEATURE_LOCKS)) {
+    if (now(l) < expiry_ms && registry_has(registry(l), FEATURE_LOCKS)) {
         e->command.flags |= COMMAND_EARLY;
+        e->session = registry_locks_session_number(registry(l), lease->node_id);
+        e->ttl_ms = lease->ttl_ms;
+        e->expiry = (struct lock_clock){.term = l->term, .due_ms = expiry_ms};
     }
     e->command.node_id = lease->node_id;
     e->command.if_revision = lease->revision;

@@ -89,6 +89,25 @@ def test_the_child_of_a_standby_stands_for_the_holder(new_puppet):
     assert standby("ask first-child") == "0"
 
 
+def test_a_restart_does_not_delay_the_takeover(cluster, new_puppet):
+    """The restart ends the old lease after 6 s. If the lock waited for a whole lease from then on,
+    it would move only after the lease of the witness has expired."""
+    lease_ms = 12000
+    settings = {**LOCKS, "CALLSIGN_LEASE_MS": str(lease_ms)}
+    owner, standby = new_puppet(**settings), new_puppet(**settings)
+    for node in owner, standby:
+        place(node("supervise job"))
+    (holder,) = lock_holders(cluster)
+    owner.kill()
+    assert cluster[1].ask("PUT", "/api/nodes/999", {"ttl_ms": lease_ms + 5000}).status == 200
+    new_puppet(owner.port, **settings)
+    clusters.eventually("the lock moves", lambda: set(lock_holders(cluster)) - {holder},
+                        clusters.LONG_WAIT_S)
+    entry = {"name": "witness", "node_id": 999, "process_id": 1}
+    assert cluster[1].ask("POST", "/api/registry", entry).status == 201
+    assert standby("ask job") == "0"
+
+
 def test_restarts_and_the_end_of_a_standby_leave_the_holder_alone(new_puppet):
     owner, standby = new_puppet(), new_puppet(**STANDBY)
     holder = place(owner("start job"))

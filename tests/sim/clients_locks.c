@@ -75,11 +75,14 @@ static void add_release(struct client_call *c, struct holder *t, bool with_token
 static struct holder *add_attempt(struct client_call *c, uint64_t node_id, size_t name)
 {
     struct world *w = c->node->world;
-    const struct holder made = {.name = name,
-                                .owner = {node_id, ++w->clients.last_process, 0},
-                                .incarnation = c->request.command.incarnation,
-                                .time = clients_locks_session(w, node_id)->time};
+    const struct client_session *session = clients_locks_session(w, node_id);
+    struct holder made = {.name = name,
+                          .owner = {node_id, ++w->clients.last_process, 0},
+                          .incarnation = c->request.command.incarnation};
 
+    if (session != NULL) { /* lunatic nodes have none */
+        made.time = session->time;
+    }
     return holders_add(w, &made);
 }
 

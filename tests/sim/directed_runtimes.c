@@ -12,9 +12,14 @@
 #include "clients_nodes.h"
 #include "command.h"
 #include "directed.h"
+#include "model.h"
 #include "roster.h"
 
 enum { TTL_MS = 20000, POLL_MS = 5000, AFTER_MS = 500, ELECTION_MS = 3000 };
+
+enum { STANDBY = 1, RESTART_MS = 2000 };
+
+static const struct command name = {.env_id = 1, .name = "a", .name_len = 1};
 
 static struct world world;
 static struct world *const w = &world;
@@ -46,21 +51,29 @@ static bool is_up(const struct node *n, uint64_t id)
     return found != NULL && found->up;
 }
 
+static void take_lease(uint64_t id, const char *address, uint32_t ttl_ms)
+{
+    const struct command up = {
+        .op = COMMAND_NODE_UP,
+        .node_id = id,
+        .node = {.ttl_ms = ttl_ms, .address = address, .address_len = strlen(address)}};
+
+    assert_int_equal(ask(&up), ERR_OK);
+}
+
 static uint64_t start(const char *address)
 {
     const struct command join = {.op = COMMAND_RUNTIME_JOIN};
-    struct command up = {
-        .op = COMMAND_NODE_UP,
-        .node = {.ttl_ms = TTL_MS, .address = address, .address_len = strlen(address)}};
+    uint64_t id;
 
     assert_int_equal(ask(&join), ERR_OK);
-    up.node_id = w->history.revision;
-    assert_int_equal(ask(&up), ERR_OK);
+    id = w->history.revision;
+    take_lease(id, address, TTL_MS);
     world_pass(w, MS(AFTER_MS));
     for (unsigned i = 0; i < w->options.replicas; i++) {
-        assert_true(!w->nodes[i].up || is_up(&w->nodes[i], up.node_id));
+        assert_true(!w->nodes[i].up || is_up(&w->nodes[i], id));
     }
-    return up.node_id;
+    return id;
 }
 
 static void begin(void)
@@ -143,12 +156,96 @@ static void a_new_leader_ends_no_node_early(void **state)
     end();
 }
 
+static void acquire(uint64_t id)
+{
+    struct client_call *c = clients_call(world_leader(w), ELECTION_MS);
+    bool done = false;
+    enum err err = ERR_OK;
+
+    clients_locks_fill_acquire(c, id, name.name);
+    c->ret_done = &done;
+    c->ret_err = &err;
+    clients_submit(c);
+    assert_true(world_run(w, SECONDS(10), directed_is_done, &done));
+    assert_int_equal(err, ERR_OK);
+}
+
+static bool standby_holds(struct world *of, void *data)
+{
+    (void)data;
+    return model_now(&of->history, model_name(&of->history, &name)).owner.node_id == STANDBY;
+}
+
+/* A holder whose lease once had first_ttl_ms is restarted, and its lease ends early. Returns the
+ * time of its last heartbeat. */
+static uint64_t restart_holder(uint32_t first_ttl_ms)
+{
+    const char *address = "10.0.0.1:1025";
+    const uint64_t old = start(address);
+    uint64_t beat_us;
+
+    take_lease(STANDBY, "10.0.0.2:1025", 10 * TTL_MS);
+    take_lease(old, address, first_ttl_ms);
+    acquire(old);
+    acquire(STANDBY);
+    take_lease(old, address, TTL_MS);
+    world_pass(w, MS(POLL_MS));
+    beat_us = w->now_us;
+    assert_int_equal(beat(&w->nodes[0], old), ERR_OK);
+    world_pass(w, MS(RESTART_MS));
+    start(address);
+    world_pass(w, MS(LEASES_RIVAL_MS));
+    assert_false(is_up(&w->nodes[0], old));
+    return beat_us;
+}
+
+static void a_restart_does_not_move_the_handover_of_a_lock(void **state)
+{
+    uint64_t beat_us;
+
+    (void)state;
+    begin();
+    beat_us = restart_holder(TTL_MS);
+    assert_true(world_run(w, MS(2 * TTL_MS), standby_holds, NULL));
+    assert_in_range(w->now_us - beat_us, MS(TTL_MS), MS(TTL_MS + AFTER_MS));
+    end();
+}
+
+static void a_lock_outlasts_a_restart_by_its_longest_ttl(void **state)
+{
+    uint64_t beat_us;
+
+    (void)state;
+    begin();
+    beat_us = restart_holder(2 * TTL_MS);
+    assert_true(world_run(w, MS(3 * TTL_MS), standby_holds, NULL));
+    assert_in_range(w->now_us - beat_us, MS(2 * TTL_MS), MS(3 * TTL_MS));
+    end();
+}
+
+static void a_new_leader_gives_a_restarted_holder_the_whole_ttl(void **state)
+{
+    uint64_t crash_us;
+
+    (void)state;
+    begin();
+    restart_holder(TTL_MS);
+    crash_us = w->now_us;
+    node_crash(world_leader(w));
+    assert_true(world_run(w, MS(2 * TTL_MS), standby_holds, NULL));
+    assert_in_range(w->now_us - crash_us, MS(TTL_MS), MS(TTL_MS + ELECTION_MS));
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_replaced_node_ends_after_a_missed_poll),
         cmocka_unit_test(nodes_that_both_poll_stay),
         cmocka_unit_test(a_new_leader_ends_no_node_early),
+        cmocka_unit_test(a_restart_does_not_move_the_handover_of_a_lock),
+        cmocka_unit_test(a_lock_outlasts_a_restart_by_its_longest_ttl),
+        cmocka_unit_test(a_new_leader_gives_a_restarted_holder_the_whole_ttl),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -370,11 +370,13 @@ static void end_locks(struct history *h, const struct command *c, const struct m
     const bool expires = (c->flags & COMMAND_IF_REVISION) != 0;
     const bool is_early = c->op == COMMAND_NODE_UP || (c->flags & COMMAND_EARLY) != 0;
     const bool lingers = is_early || (expires && was->longest_ms > was->ttl_ms);
+    const bool has_rival = (c->flags & COMMAND_EARLY) != 0;
+    const uint64_t since_us = has_rival ? was->renewed_us : h->world->now_us;
 
     if (!expires && !is_early) {
         holders_deleted(h->world, c->node_id, was->began_us);
     }
-    model_locks_end_node(h, c->node_id, was->up && lingers ? was->longest_ms : 0);
+    model_locks_end_node(h, c->node_id, was->up && lingers ? was->longest_ms : 0, since_us);
 }
 
 /* Applies a change of a node to up or down. If it goes down, its names and claims are removed. */
@@ -495,7 +497,8 @@ static void replace_all(struct history *h)
             (void)model_claims_end_node(&h->claims, id);
         }
         if (!model_nodes_continues(&h->nodes, id, &r->leases[id])) {
-            model_locks_end_node(h, id, h->nodes.rows[id].up ? h->nodes.rows[id].longest_ms : 0);
+            model_locks_end_node(h, id, h->nodes.rows[id].up ? h->nodes.rows[id].longest_ms : 0,
+                                 h->world->now_us);
         }
     }
     model_nodes_restore(&h->nodes, r->leases, r->revision);

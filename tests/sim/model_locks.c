@@ -120,7 +120,8 @@ static void start_timer(struct history *h, struct model_lock *t, uint32_t ttl_ms
     t->ttl_ms = ttl_ms;
 }
 
-void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_ms)
+void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_ms,
+                          uint64_t since_us)
 {
     struct model_locks *k = &h->locks;
     bool lingers = false;
@@ -140,6 +141,7 @@ void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_m
         }
         if (lingers) {
             start_timer(h, t, linger_ms);
+            t->since_us = since_us;
             t->lease = k->leases_ended;
         } else {
             drop(h, t);

@@ -53,8 +53,9 @@ bool model_locks_wanted(struct history *h, const struct command *c);
 /* Applies a command about locks. */
 struct verdict model_locks_apply(struct history *h, const struct command *c);
 
-/* Ends the tickets of a node with its lease. linger_ms: for how long its holders may still work. */
-void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_ms);
+/* Ends the tickets of a node with its lease. Its holders may work for linger_ms after since_us. */
+void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_ms,
+                          uint64_t since_us);
 
 /* Ends the expiring tickets of a node that `c` deletes. False: there were none. */
 bool model_locks_end_formers(struct history *h, const struct command *c);

@@ -319,6 +319,9 @@ static void promise(struct model_nodes *m, uint64_t id, uint64_t since_us, uint6
     struct model_node *n = node(m, id);
     uint64_t until_us = model_nodes_until_us(m->world, since_us, ttl_ms);
 
+    if (since_us > n->renewed_us) {
+        n->renewed_us = since_us;
+    }
     if (since_us <= n->rival_us && until_us > n->rival_us + MS(LEASES_RIVAL_MS) - GRAIN_US) {
         until_us = n->rival_us + MS(LEASES_RIVAL_MS) - GRAIN_US;
     }

@@ -58,6 +58,7 @@ struct model_node {
     uint64_t expired_us;  /* when a leader last ended a lease of it */
     uint64_t expired;     /* revision of that change */
     uint64_t promised_us; /* a client relies on its names until then */
+    uint64_t renewed_us;  /* when a client last asked for a ttl that it was promised */
     uint64_t address;     /* hash of its address; 0: none */
     uint64_t rival_us;    /* when another lunatic node last started with this address */
     uint64_t id;          /* of a lunatic node; 0: it is none */
