@@ -3,13 +3,18 @@
 import concurrent.futures
 import contextlib
 import signal
+import socket
+import subprocess
 import threading
 
 import pytest
 
+import api
 import cluster as clusters
 
 SHORT_LEASE = {"CALLSIGN_LEASE_MS": "3000"}
+LOG_OF_LUNATIC = {"RUST_LOG": "warn,lunatic::mode=info"}
+LUNATIC_STOPS = "Shutting down node"  # logged by its own handler of SIGINT
 PREFIX = "puppet::Sum/lunatic::serializer::Bincode/ProcessRef/"
 
 
@@ -278,11 +283,36 @@ def test_processes_outlive_an_outage(cluster, new_puppet):
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_a_signal_ends_the_names_immediately(cluster, new_puppet, number):
-    node = new_puppet()
+    node = new_puppet(**LOG_OF_LUNATIC)
     place(node("supervise job"))
     node.process.send_signal(number)
     assert node.process.wait(clusters.WAIT_S) == 0
     assert names(cluster) == set()
+    assert LUNATIC_STOPS not in node.log  # it would release the names while processes still run
+
+
+@pytest.fixture
+def control_of_lunatic(runtime):
+    """The URL of lunatic's own control server."""
+    port = clusters.free_port()
+
+    def listens():
+        with socket.socket() as probe:
+            return probe.connect_ex((api.HOST, port)) == 0
+
+    with subprocess.Popen([runtime, "control", "--bind-socket", f"{api.HOST}:{port}"]) as server:
+        try:
+            clusters.eventually("the control server listens", listens)
+            yield f"http://{api.HOST}:{port}/"
+        finally:
+            server.kill()
+
+
+def test_without_callsign_lunatic_handles_the_signal(control_of_lunatic, new_node):
+    node = new_node("hold", control_of_lunatic, LOG_OF_LUNATIC)
+    assert node.id
+    assert node.interrupt() == 0
+    assert LUNATIC_STOPS in node.log
 
 
 def test_a_node_exits_when_main_fails(cluster, proxy, new_puppet, new_node):
