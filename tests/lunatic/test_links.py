@@ -9,7 +9,8 @@ import api
 import cluster as clusters
 from test_applications import PREFIX, SHORT_LEASE, outage, place, process, wait_until_free
 
-# What each waiting command returns when it is told that its process has failed.
+# What each waiting command returns when it is told that its process has failed. Unless the
+# node of that process is lost, "call" first waits for the length of its own node's lease.
 TOLD = {"link": "died", "trap": "done", "watch": "done", "call": "died"}
 
 
@@ -30,7 +31,7 @@ def results(waits):
 
 
 def test_a_crash_reaches_the_other_end_of_a_link(new_puppet):
-    far, near = new_puppet(), new_puppet()
+    far, near = new_puppet(), new_puppet(**SHORT_LEASE)
     for end in "crash", "kill", "link-and-crash":
         victim = place(far(f"start {end}"))
         waits = begin_waits(near, end)
@@ -104,8 +105,10 @@ def test_a_pause_within_the_lease_ends_nothing(new_puppet):
     time.sleep(13)  # lunatic's own connections break after 10 s
     far.resume()
     later_waits = begin_waits(near, "sum")
+    for call in waits.pop("call"), later_waits.pop("call"):
+        assert not call.done()
     near("crash sum")
-    assert results(waits) == results(later_waits) == TOLD
+    assert results(waits) == results(later_waits) == {verb: TOLD[verb] for verb in waits}
     assert "which ends" not in far.log + near.log
 
 
@@ -141,7 +144,7 @@ def test_a_node_that_has_lost_only_callsign_has_left(cluster, new_puppet, new_no
 
 
 def test_ties_outlast_an_outage_and_work_during_it(cluster, new_puppet):
-    far, near = new_puppet(**SHORT_LEASE), new_puppet()
+    far, near = new_puppet(**SHORT_LEASE), new_puppet(**SHORT_LEASE)
     victim = place(far("start sum"))
     waits = begin_waits(near, "sum")
     with outage(cluster):
@@ -153,7 +156,7 @@ def test_ties_outlast_an_outage_and_work_during_it(cluster, new_puppet):
 
 def test_a_node_that_has_joined_after_a_restore(cluster, new_puppet):
     """Its id is too high to be a part of its process ids."""
-    near = new_puppet()
+    near = new_puppet(**SHORT_LEASE)
     backup = cluster[1].ask("GET", "/api/snapshot").body
     assert cluster[1].ask("PUT", "/api/snapshot?replace=true", backup).status == 200
     far = new_puppet()

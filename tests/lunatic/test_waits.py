@@ -34,7 +34,7 @@ def test_starts_end_when_a_lost_node_kills_their_children(new_puppet):
 
 
 def test_waits_within_a_node_end_with_the_process(new_puppet):
-    node = new_puppet()
+    node = new_puppet(**SHORT_LEASE)
     place(node("start sum"))
     waits = begin_waits(node, "sum")
     starts = begin_starts(node, "sum", FAILED)
@@ -46,6 +46,30 @@ def test_waits_within_a_node_end_with_the_process(new_puppet):
         assert node(f"kill-and-{verb} {verb}") == result
     # After a normal end, another process may still reply for the child.
     assert node("session imitated absent") == "42"
+
+
+def test_a_response_that_was_passed_on_arrives_within_a_node(new_puppet):
+    node = new_puppet()
+    callee = place(node("start sum"))
+    assert node("ask-successor sum") == "42"
+    assert node(f"id-runs {process(callee)}") == "false"
+
+
+def test_a_response_that_was_passed_on_arrives_from_another_node(new_puppet):
+    far, near = new_puppet(), new_puppet(CALLSIGN_STANDBY="job*")
+    place(far("start sum"))
+    assert near("ask-successor sum") == "42"
+    place(far("start job"))
+    place(near("supervise-as-parent job"))
+    assert near("ask-successor first-child") == "42"  # through the standby
+
+
+def test_a_request_that_no_process_has_received_does_not_wait(new_puppet):
+    far, near = new_puppet(), new_puppet(CALLSIGN_LEASE_MS="600000")
+    for node in far, near:
+        place(node(f"start sum-{node.id}"))
+        assert near(f"kill-and-call sum-{node.id}") == "died"
+        near.wait_for(rf".*ERROR.*process \d+ of node {node.id} has ended")
 
 
 def test_a_supervisor_survives_children_that_die_together(new_puppet):

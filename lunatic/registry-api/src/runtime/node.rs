@@ -113,12 +113,13 @@ pub fn main_has_failed() {
 /// How long another node may be silent before its connection and its messages count as lost. That
 /// outlasts a pause within the lease, and the time for which a node compiles a module.
 pub fn silence_max() -> Duration {
-    static LIMIT: OnceLock<Duration> = OnceLock::new();
+    (lease_length() + LEASE_SLACK).max(Duration::from_secs(60))
+}
 
-    *LIMIT.get_or_init(|| {
-        let lease = lease().ok().flatten().unwrap_or(LEASE_DEFAULT);
-        (lease + LEASE_SLACK).max(Duration::from_secs(60))
-    })
+pub(crate) fn lease_length() -> Duration {
+    static LENGTH: OnceLock<Duration> = OnceLock::new();
+
+    *LENGTH.get_or_init(|| lease().ok().flatten().unwrap_or(LEASE_DEFAULT))
 }
 
 /// The control server. Call `Node::of` or `node_id` first.

@@ -20,11 +20,11 @@ use tokio::{
 use wasmtime::{Caller, Linker};
 
 use super::{
-    ends::{ended, End},
+    ends::{ended, runs, End},
     families::Family,
     functions::{is_lunatic_rs, reply, Reply, State},
     handshake::Serializer,
-    node::{node_id, silence_max, Node},
+    node::{lease_length, node_id, silence_max, Node},
     peers::{self, Response},
     starts::Start,
     ties::{self, Key, Notice, Role},
@@ -110,6 +110,7 @@ fn request<T: State<E>, E: Environment + 'static>(
     timeout_ms: u64,
 ) -> Reply<'_, u32> {
     reply("lunatic::distributed::send_receive_skip_search", async move {
+        let grace = grace_for(&mut caller);
         let state = caller.data_mut();
         let sending = Delivery::take(state, node, process)?.send();
         let (environment, this) = (state.environment(), state.id());
@@ -126,7 +127,7 @@ fn request<T: State<E>, E: Environment + 'static>(
             if now() - sent > silence_max() {
                 return NO_NODE; // this node was frozen, and a new tie would not show a lost reply
             }
-            callee_end(environment, this, callee).await
+            callee_end(environment, this, callee, grace).await
         };
         let failure = async {
             tokio::select! {
@@ -147,6 +148,7 @@ fn request_nearby<T: State<E>, E: Environment + 'static>(
 ) -> Reply<'_, u32> {
     reply("lunatic::message::send_receive_skip_search", async move {
         let ends_with_callee = timeout_ms == NO_TIMEOUT && is_lunatic_rs(&mut caller);
+        let grace = grace_for(&mut caller);
         let state = caller.data_mut();
         let (environment, node, this) = (state.environment(), node_id(state), state.id());
         let message = state.message_scratch_area().take().context("there is no message")?;
@@ -156,6 +158,7 @@ fn request_nearby<T: State<E>, E: Environment + 'static>(
         let stops_child = family.is_some_and(|family| family.dismiss(process));
         let first_holder = holder_for(environment.id(), process);
         let mailbox = state.mailbox().clone();
+        let may_be_passed_on = stopped.is_none() && runs(&environment, process);
         environment.send(process, Signal::Message(message));
         let failure = async {
             sleep(SLOW_REQUEST).await;
@@ -163,11 +166,11 @@ fn request_nearby<T: State<E>, E: Environment + 'static>(
             tokio::select! {
                 biased;
                 holder = forwarded, if !stops_child => {
-                    return Ok((holder, callee_end(environment.clone(), this, holder).await));
+                    return Ok((holder, callee_end(environment.clone(), this, holder, grace).await));
                 }
                 () = ended(&environment, process), if ends_with_callee => {}
             }
-            sleep(LAST_REPLY).await;
+            sleep(if may_be_passed_on { grace } else { LAST_REPLY }).await;
             let Some(stopped) = stopped else { return Ok((Holder { node, process }, NO_PROCESS)) };
             // The shutdown of a process that has ended succeeds.
             mailbox.push(Message::Data(stopped));
@@ -175,6 +178,15 @@ fn request_nearby<T: State<E>, E: Environment + 'static>(
         };
         await_reply(&mut caller, tag, timeout_ms, failure).await
     })
+}
+
+/// How long a request outlasts a callee that has received it, and may have left the reply to another
+/// process. A caller with lunatic-rs dies afterwards. Any other gets a result, and can wait itself.
+fn grace_for<T>(caller: &mut Caller<T>) -> Duration {
+    if is_lunatic_rs(caller) {
+        return lease_length();
+    }
+    LAST_REPLY
 }
 
 fn holder_for(env: u64, process: u64) -> Option<Holder> {
@@ -250,14 +262,19 @@ pub(crate) fn observe_callee(
     }
 }
 
-/// Returns `NO_PROCESS` or `NO_NODE` when the callee cannot reply any more.
-async fn callee_end(environment: Arc<dyn Environment>, caller: u64, callee: Holder) -> u32 {
-    let end = observe_callee(environment, caller, callee).await;
-    sleep(LAST_REPLY).await;
-    match end {
-        End::Disconnected => NO_NODE,
-        _ => NO_PROCESS,
-    }
+/// Returns `NO_NODE` when the callee's node is lost, or `NO_PROCESS` `grace` after the callee's end.
+async fn callee_end(
+    environment: Arc<dyn Environment>,
+    caller: u64,
+    callee: Holder,
+    grace: Duration,
+) -> u32 {
+    let (code, delay) = match observe_callee(environment, caller, callee).await {
+        End::Disconnected => (NO_NODE, LAST_REPLY),
+        End::Normal | End::Failure | End::Absent => (NO_PROCESS, grace),
+    };
+    sleep(delay).await;
+    code
 }
 
 impl Drop for Waiting {

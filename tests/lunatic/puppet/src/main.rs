@@ -1,6 +1,7 @@
 //! A guest that tests control. It listens on `$ADDRESS`. Each connection sends "VERB ARGUMENT",
 //! which a new process does with lunatic-rs. No answer means that this process has died.
 
+mod deferred;
 mod serializers;
 mod starts;
 mod ties;
@@ -36,7 +37,8 @@ impl AbstractProcess for Sum {
     type Arg = bool;
     type State = u64;
     type Serializer = Bincode;
-    type Handlers = (Request<()>, Message<u64>, Request<String>, DeferredRequest<()>);
+    type Handlers =
+        (Request<()>, Message<u64>, Request<String>, DeferredRequest<()>, DeferredRequest<u64>);
     type StartupError = ();
 
     fn init(_: Config<Self>, succeeds: bool) -> Result<u64, ()> {
@@ -208,6 +210,7 @@ fn run(verb: &str, name: &str, mailbox: Mailbox<()>) -> String {
         "ask" => return ask(find(), PATIENTLY),
         "ask-briefly" => return ask(find(), BRIEFLY),
         "ask-without-timeout" => return find().request(()).to_string(),
+        "ask-successor" => return find().deferred_request(42u64).to_string(),
         "ask-many" => {
             let sum = find();
             return count(10_000, || ask(sum, PATIENTLY) == "0");

@@ -84,6 +84,12 @@ pub fn run(verb: &str, sum: ProcessRef<Sum>, mailbox: Mailbox<()>) -> Option<Str
             sum.kill();
             sum.shutdown();
         }
+        "kill-and-call" => {
+            monitors.monitor(process);
+            sum.kill();
+            monitors.receive();
+            sum.request(());
+        }
         "link-after-pause" => {
             let began = Instant::now();
             println!("{verb} waits");
