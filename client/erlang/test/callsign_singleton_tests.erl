@@ -24,6 +24,9 @@ singleton_test_() ->
         fun shutdown_ends_an_init_that_does_not_trap_exits/0,
         fun a_child_that_ends_immediately_counts/0,
         fun a_child_that_awaits_its_name_is_killed_in_an_outage/0,
+        fun unregistering_kills_the_tree_and_is_no_crash/0,
+        fun a_child_that_unregisters_keeps_the_name_until_it_exits/0,
+        fun a_failed_init_of_a_registered_child_counts/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -186,10 +189,43 @@ a_child_that_ends_immediately_counts() ->
     {ok, Pid} = callsign_singleton:start_link(a, #{start => {erlang, apply, [Start, []]}}),
     ?assertEqual(on_purpose, exit_reason(Pid)).
 
+unregistering_kills_the_tree_and_is_no_crash() ->
+    top(tree([worker(ready)])),
+    {First, Token} = next(began),
+    Root = callsign:whereis_name(a),
+    ok = callsign:unregister_name(a),
+    ?assertNot(is_process_alive(First)),
+    ?assertEqual(removed, callsign:why_killed(Root)),
+    ?assertMatch({_, Higher} when Higher > Token, next(began)).
+
+a_child_that_unregisters_keeps_the_name_until_it_exits() ->
+    callsign_fixture:restart(#{restart_ms => 600000}),
+    top((runner())#{restart => transient}),
+    Child = whereis(runner),
+    ok = run(fun() -> callsign:unregister_name(a) end),
+    ?assertEqual(Child, callsign:whereis_name(a)),
+    ok = gen_server:stop(Child),
+    await_tickets(0).
+
+a_failed_init_of_a_registered_child_counts() ->
+    Start = {gen_server, start_link, [{via, callsign, a}, callsign_fixture, failure, []]},
+    {ok, Pid} = callsign_singleton:start_link(a, #{start => Start}),
+    ?assertEqual(on_purpose, exit_reason(Pid)).
+
 %% It has a local name, is linked to the test, and never finishes terminate/2.
 worker(Mode) ->
     #{id => a, start => {gen_server, start_link, [{local, ?MODULE}, ?MODULE, {self(), Mode}, []]}}.
 
+%% It has a local name, and calls the funs of run/1.
+runner() ->
+    Start = {gen_server, start_link, [{local, runner}, ?MODULE, runner, []]},
+    #{id => a, start => Start, modules => [?MODULE]}.
+
+run(Fun) ->
+    gen_server:call(runner, {run, Fun}, 30000).
+
+init(runner) ->
+    {ok, runner};
 init({Test, Mode}) ->
     process_flag(trap_exit, Mode =/= interruptible),
     link(Test),
@@ -205,10 +241,14 @@ init({Test, Mode}) ->
 
 handle_call(token, _From, State) ->
     {reply, callsign:token(a), State};
+handle_call({run, Fun}, _From, State) ->
+    {reply, Fun(), State};
 handle_call({link, Pid}, _From, State) ->
     link(Pid),
     {reply, ok, State}.
 
+terminate(_Reason, runner) ->
+    ok;
 terminate(_Reason, _State) ->
     timer:sleep(infinity).
 

@@ -35,7 +35,8 @@ register_name(Name, Pid) when is_pid(Pid), node(Pid) =:= node() ->
 register_name(Name, Pid) ->
     error(badarg, [Name, Pid]).
 
-%% @doc Frees the name. Its process continues to run.
+%% @doc Frees the name. Its process continues to run, unless it is a singleton, which is killed.
+%% A singleton that calls this itself keeps the name until its child exits.
 -spec unregister_name(name()) -> ok.
 unregister_name(Name) ->
     callsign_names:unregister(Name).

@@ -33,6 +33,8 @@
     pid :: pid(),
     monitor :: reference() | undefined,
     from :: gen_server:from() | undefined,
+    %% Whether the name becomes vacant when its process exits.
+    awaits_restart = true :: boolean(),
     token :: callsign:token() | undefined
 }).
 
@@ -79,12 +81,12 @@ adopt(Term, Pid, Deadline) ->
 %% Gives a reservation up.
 -spec cancel(callsign:name()) -> ok | {error, callsign:reason()}.
 cancel(Term) ->
-    call({release, callsign_codec:key(Term), reserved}).
+    call({cancel, callsign_codec:key(Term)}).
 
-%% Returns when the cluster has released the name.
+%% Returns when the cluster has released the name, unless a singleton unregisters itself.
 -spec unregister(callsign:name()) -> ok | {error, callsign:reason()}.
 unregister(Term) ->
-    case call({release, callsign_codec:key(Term), held}) of
+    case call({unregister, callsign_codec:key(Term), callsign_tree:starter_above(Term)}) of
         ok -> callsign_lease:await_releases();
         {error, Reason} -> {error, Reason}
     end.
@@ -149,9 +151,14 @@ handle_call({ask, #name{key = Key, pid = Pid} = Asked, Deadline}, From, State) -
                 false -> {reply, {ok, taken}, State}
             end
     end;
-handle_call({release, Key, Stage}, _From, State) ->
+handle_call({cancel, Key}, _From, State) ->
     case find(Key, State) of
-        {Ref, #name{stage = Stage}} -> {reply, ok, release(Ref, State)};
+        {Ref, #name{stage = reserved}} -> {reply, ok, release(Ref, State)};
+        _ -> {reply, ok, State}
+    end;
+handle_call({unregister, Key, Starter}, _From, State) ->
+    case find(Key, State) of
+        {Ref, #name{stage = held} = Name} -> {reply, ok, on_unregister(Ref, Name, Starter, State)};
         _ -> {reply, ok, State}
     end;
 handle_call({token, Key, Starter}, {Pid, _}, State) ->
@@ -197,6 +204,8 @@ handle_info(hand_out, State) ->
     {noreply, hand_out_granted(State)};
 handle_info({{down, Ref}, _, process, _, _}, #state{names = Names} = State) ->
     case Names of
+        #{Ref := #name{awaits_restart = false}} ->
+            {noreply, release(Ref, State)};
         #{Ref := #name{from = undefined} = Name} ->
             send_at(callsign_clock:now() + callsign_config:get(restart_ms), {unused, Ref}),
             {noreply, store(Ref, Name#name{stage = vacant}, State)};
@@ -215,6 +224,17 @@ handle_info({late, Ref}, #state{names = Names} = State) ->
     end;
 handle_info(_Other, State) ->
     {noreply, State}.
+
+%% A singleton never runs without its name. One that unregisters itself is not killed: OTP does that
+%% after a failed init, whose result must reach the supervisor.
+on_unregister(Ref, #name{term = Term} = Name, StarterOfCaller, State) ->
+    Starter = callsign_tree:starter(Term),
+    IsSingleton = is_pid(Starter) andalso is_process_alive(Starter),
+    if
+        not IsSingleton -> release(Ref, State);
+        Starter =:= StarterOfCaller -> store(Ref, Name#name{awaits_restart = false}, State);
+        true -> lose([{Ref, removed}], State)
+    end.
 
 note_progress(Events, State) ->
     case lists:any(fun is_decision/1, Events) of
