@@ -88,8 +88,9 @@ hold(Name, Attempt) ->
 save(Name) ->
     receive
         {save, Text} ->
-            case catch callsign:checkpoint(Name, Text) of
-                ok -> print("saved ~ts", [Name]);
+            %% Unlike checkpoint/2 in a singleton, this call gives up after the timeout.
+            case catch callsign:set_value(Name, Text, #{if_held => Name}) of
+                {ok, _} -> print("saved ~ts", [Name]);
                 Failure -> print("unsaved ~ts ~0p", [Name, Failure])
             end
     end,

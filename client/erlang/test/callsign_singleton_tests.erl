@@ -27,6 +27,11 @@ singleton_test_() ->
         fun unregistering_kills_the_tree_and_is_no_crash/0,
         fun a_child_that_unregisters_keeps_the_name_until_it_exits/0,
         fun a_failed_init_of_a_registered_child_counts/0,
+        fun each_process_of_the_tree_writes_checkpoints/0,
+        fun checkpoints_succeed_while_the_child_takes_the_name_over/0,
+        fun a_checkpoint_outlasts_an_outage/0,
+        fun a_checkpoint_after_a_loss_waits_for_the_kill/0,
+        fun an_exit_because_of_an_outage_is_no_crash/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -212,6 +217,61 @@ a_failed_init_of_a_registered_child_counts() ->
     {ok, Pid} = callsign_singleton:start_link(a, #{start => Start}),
     ?assertEqual(on_purpose, exit_reason(Pid)).
 
+each_process_of_the_tree_writes_checkpoints() ->
+    lists:foreach(
+        fun({Child, Data}) ->
+            Top = top(Child),
+            ok = run(fun() -> callsign:checkpoint(a, Data) end),
+            ?assertMatch({ok, Data, _}, callsign:get_value(a)),
+            ok = gen_server:stop(Top)
+        end,
+        [{runner(), <<"child">>}, {tree([tree([runner()])]), <<"leaf">>}]
+    ).
+
+checkpoints_succeed_while_the_child_takes_the_name_over() ->
+    Test = self(),
+    Work = fun() ->
+        [ok = callsign:checkpoint(a, <<N>>) || N <- lists:seq(1, 20)],
+        Test ! {stored, callsign:get_value(a)},
+        timer:sleep(infinity)
+    end,
+    top(#{id => a, start => {erlang, apply, [fun() -> {ok, spawn_link(Work)} end, []]}}),
+    ?assertMatch({ok, <<20>>, _}, next(stored)).
+
+a_checkpoint_outlasts_an_outage() ->
+    top(tree([runner()])),
+    command("sandbox pause 1"),
+    callsign_fixture:set_timeout(200),
+    Request = begin_failing_checkpoint(),
+    callsign_fixture:set_timeout(30000),
+    command("sandbox heal"),
+    ?assertEqual({reply, ok}, gen_server:receive_response(Request, 30000)),
+    ?assertMatch({ok, <<"late">>, _}, callsign:get_value(a)).
+
+a_checkpoint_after_a_loss_waits_for_the_kill() ->
+    top(tree([runner()])),
+    First = callsign:whereis_name(a),
+    ok = sys:suspend(callsign_lease),
+    command("remove $E :a"),
+    Request = begin_failing_checkpoint(),
+    ok = sys:resume(callsign_lease),
+    {error, {Reason, _}} = gen_server:receive_response(Request, 30000),
+    %% The supervisor of the tree may react to the end of its parent before it is killed itself.
+    ?assert(lists:member(Reason, [killed, shutdown])),
+    await_other(First),
+    ?assertEqual(not_found, callsign:get_value(a)).
+
+an_exit_because_of_an_outage_is_no_crash() ->
+    Top = top(runner()),
+    First = whereis(runner),
+    command("sandbox pause 1"),
+    callsign_fixture:set_timeout(200),
+    ?assertExit({{callsign, _}, _}, run(fun() -> callsign:set_value(b, "", #{if_held => a}) end)),
+    callsign_fixture:set_timeout(30000),
+    command("sandbox heal"),
+    await_other(First),
+    ok = gen_server:stop(Top).
+
 %% It has a local name, is linked to the test, and never finishes terminate/2.
 worker(Mode) ->
     #{id => a, start => {gen_server, start_link, [{local, ?MODULE}, ?MODULE, {self(), Mode}, []]}}.
@@ -223,6 +283,15 @@ runner() ->
 
 run(Fun) ->
     gen_server:call(runner, {run, Fun}, 30000).
+
+%% Returns when the first attempt has failed.
+begin_failing_checkpoint() ->
+    1 = erlang:trace(whereis(runner), true, ['receive']),
+    Request = gen_server:send_request(runner, {run, fun() -> callsign:checkpoint(a, "late") end}),
+    receive
+        {trace, _, 'receive', {_Tag, {error, _}}} -> Request
+    after 30000 -> error(no_failure)
+    end.
 
 init(runner) ->
     {ok, runner};

@@ -10,6 +10,7 @@ cluster_test_() ->
         fun conditions_decide/0,
         fun only_the_holder_writes_a_checkpoint/0,
         fun the_cluster_refuses_a_holder_that_does_not_know_of_its_loss/0,
+        fun time_behind_other_writes_does_not_count/0,
         fun a_write_without_response_is_applied_once_or_unknown/0
     ]).
 
@@ -52,6 +53,16 @@ the_cluster_refuses_a_holder_that_does_not_know_of_its_loss() ->
     sys:resume(callsign_lease),
     ?assertEqual({callsign, not_holder}, Reason),
     ?assertEqual(not_found, callsign:get_value(<<"job">>)).
+
+%% Each of the 16 workers needs about twice the timeout for its share.
+time_behind_other_writes_does_not_count() ->
+    command("sandbox latency 1 100"),
+    set_timeout(3000),
+    Work = fun(N) ->
+        yes = callsign:register_name(N, self()),
+        catch callsign:checkpoint(N, <<"state">>)
+    end,
+    ?assertEqual([ok], lists:usort(callsign_fixture:concurrently(Work, 480))).
 
 a_write_without_response_is_applied_once_or_unknown() ->
     callsign_fixture:holder(writer),

@@ -80,9 +80,10 @@ token(Name) ->
 
 %% @doc Stores the state of a holder, with its name as the key. The cluster does so only while the
 %% caller still has the name. The next holder reads the state with get_value/1.
+%% In a singleton, the call waits through an outage, until it succeeds or the tree is killed.
 -spec checkpoint(name(), iodata()) -> ok.
 checkpoint(Name, Data) ->
-    {ok, _Revision} = set_value(Name, Data, #{if_held => Name}),
+    {ok, _Revision} = value(callsign_values:checkpoint(Name, iolist_to_binary(Data))),
     ok.
 
 %% @doc A linearizable read. Keys are encoded like names, but are separate from them.

@@ -14,7 +14,7 @@
 -behaviour(gen_server).
 
 -export([start_link/0, register/3, unregister/1, token/1, reserve/1, cancel/1, holder/1]).
--export([adopt/3, why_killed/1, update/1, proven/2, failing/1, hold_off/0]).
+-export([adopt/3, guard/1, why_killed/1, update/1, proven/2, failing/1, hold_off/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(NO_CAUSE, {unavailable, <<"no replica has granted the name in time">>}).
@@ -35,7 +35,9 @@
     from :: gen_server:from() | undefined,
     %% Whether the name becomes vacant when its process exits.
     awaits_restart = true :: boolean(),
-    token :: callsign:token() | undefined
+    %% The results of token/1 and guard/1. They differ after adopt/3.
+    token :: callsign:token() | undefined,
+    guard = passing :: callsign:token() | passing
 }).
 
 -record(state, {
@@ -93,7 +95,23 @@ unregister(Term) ->
 
 -spec token(callsign:name()) -> result(callsign:token()).
 token(Term) ->
-    call({token, callsign_codec:key(Term), callsign_tree:starter_above(Term)}).
+    case own(Term) of
+        {ok, #name{token = undefined}} -> {error, not_holder};
+        {ok, #name{token = Token}} -> {ok, Token};
+        {error, Reason} -> {error, Reason}
+    end.
+
+%% The token that the lock has in the cluster. It is `passing' while the child of a singleton takes
+%% the reservation over.
+-spec guard(callsign:name()) -> result(callsign:token() | passing).
+guard(Term) ->
+    case own(Term) of
+        {ok, #name{guard = Guard}} -> {ok, Guard};
+        {error, Reason} -> {error, Reason}
+    end.
+
+own(Term) ->
+    call({own, callsign_codec:key(Term), callsign_tree:starter_above(Term)}).
 
 %% The process for which this node has the lock, even if it has just exited.
 -spec holder(callsign:name()) -> result(pid() | none).
@@ -161,12 +179,12 @@ handle_call({unregister, Key, Starter}, _From, State) ->
         {Ref, #name{stage = held} = Name} -> {reply, ok, on_unregister(Ref, Name, Starter, State)};
         _ -> {reply, ok, State}
     end;
-handle_call({token, Key, Starter}, {Pid, _}, State) ->
+handle_call({own, Key, Starter}, {Pid, _}, State) ->
     HasTime = callsign_clock:left(State#state.stop_at) > 0,
     case find(Key, State) of
         {_, #name{stage = held, pid = Pid}} when not HasTime -> {noreply, expire(State)};
-        {_, #name{stage = held, pid = Pid, token = Token}} -> {reply, {ok, Token}, State};
-        {_, Name} when is_pid(Starter), HasTime -> {reply, token_of_tree(Starter, Name), State};
+        {_, #name{stage = held, pid = Pid} = Name} -> {reply, {ok, Name}, State};
+        {_, Name} when is_pid(Starter), HasTime -> {reply, name_of_tree(Starter, Name), State};
         _ when is_pid(Starter) -> {reply, {error, not_holder}, expire(State)};
         _ -> {reply, {error, not_holder}, State}
     end;
@@ -263,9 +281,9 @@ extended_deadline(granted, #state{begin_from = Time}) -> Time + callsign_config:
 hand_out_granted(State) ->
     lists:foldl(fun hand_out/2, State, refs_in([granted], State)).
 
-token_of_tree(Starter, #name{term = Term, token = Token}) ->
+name_of_tree(Starter, #name{term = Term} = Name) ->
     case callsign_tree:starter(Term) of
-        Starter when is_integer(Token) -> {ok, Token};
+        Starter -> {ok, Name};
         _ -> {error, not_holder}
     end.
 
@@ -292,8 +310,8 @@ on_event({Ref, taken}, State) ->
 on_event({Ref, {error, Reason}}, State) ->
     drop(Ref, {error, Reason}, State).
 
-grant(Token, #name{token = undefined} = Name) -> Name#name{stage = granted, token = Token};
-grant(_Token, Adopted) -> Adopted#name{stage = granted}.
+grant(Token, #name{token = undefined} = Name) -> grant(Token, Name#name{token = Token});
+grant(Token, Name) -> Name#name{stage = granted, guard = Token}.
 
 hand_out(Ref, #state{names = Names, begin_from = From, begin_until = Until} = State) ->
     #{Ref := #name{goal = Goal} = Name} = Names,

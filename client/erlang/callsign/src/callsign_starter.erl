@@ -118,6 +118,9 @@ supervise(Owner, Child, Spec) ->
             supervise(Owner, Child, Spec)
     end.
 
+%% An outage is no crash, as during the start.
+on_exit(_Child, {callsign, {Kind, _Cause}}) when Kind =:= unavailable; Kind =:= unknown ->
+    retry;
 %% The child may have lost another name than that of the singleton.
 on_exit(Child, Reason) ->
     case callsign_holders:why_killed(Child) of

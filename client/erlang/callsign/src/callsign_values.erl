@@ -7,11 +7,12 @@
 -module(callsign_values).
 -behaviour(gen_server).
 
--export([child_specs/0, read/1, change/3]).
+-export([child_specs/0, read/1, change/3, checkpoint/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(WORKERS, 16).
 -define(SIZE_MAX, 32768).
+-define(RETRY_MS, 50).
 %% A worker closes a connection that was not used for this time.
 -define(IDLE_MS, 5000).
 %% Half of the time for which the cluster remembers an idempotency key.
@@ -23,11 +24,30 @@
     key :: callsign_codec:key(),
     action :: read | remove | {set, binary()},
     condition = any :: any | absent | callsign:revision(),
-    guard = none :: {callsign_codec:key(), callsign:token()} | none
+    guard = none :: {callsign_codec:key(), callsign:token()} | none,
+    idempotency_key = none :: binary() | none
+}).
+
+%% A guarded change from the tree of a singleton.
+-record(write, {
+    job :: #job{},
+    name :: callsign:name(),
+    on_outage :: wait | fail,
+    %% The last token that the cluster has refused.
+    refused = none :: callsign:token() | none,
+    %% The result for a caller that outlives the name, because it is not linked to the tree.
+    failure = not_holder :: callsign:reason()
+}).
+
+-record(worker, {
+    client :: callsign_request:client(),
+    sequence = 1 :: pos_integer(),
+    %% When the cluster last decided a job.
+    decided_at :: callsign_clock:time()
 }).
 
 -type stored() :: #{callsign_codec:key() => {binary(), callsign:revision()}}.
--type state() :: {cluster, callsign_request:client(), Sequence :: pos_integer()} | {local, stored()}.
+-type state() :: #worker{} | {local, stored()}.
 -type result() :: {ok, term()} | {error, callsign:reason()}.
 
 -spec child_specs() -> [supervisor:child_spec()].
@@ -51,14 +71,21 @@ read(Key) ->
     call(#job{key = callsign_codec:key(Key), action = read}).
 
 -spec change(callsign:key(), remove | {set, binary()}, callsign:conditions()) -> result().
-change(_Key, {set, Bytes}, _Conditions) when byte_size(Bytes) > ?SIZE_MAX ->
-    {error, {refused, <<"body_too_large">>, <<"a value has up to 32768 bytes">>}};
 change(Key, Action, Conditions) ->
+    change(Key, Action, Conditions, fail).
+
+-spec checkpoint(callsign:name(), binary()) -> result().
+checkpoint(Name, Bytes) ->
+    change(Name, {set, Bytes}, #{if_held => Name}, wait).
+
+change(_Key, {set, Bytes}, _Conditions, _OnOutage) when byte_size(Bytes) > ?SIZE_MAX ->
+    {error, {refused, <<"body_too_large">>, <<"a value has up to 32768 bytes">>}};
+change(Key, Action, Conditions, OnOutage) ->
     Condition = condition(Action, maps:to_list(maps:remove(if_held, Conditions))),
     Job = #job{key = callsign_codec:key(Key), action = Action, condition = Condition},
     case Conditions of
-        #{if_held := Name} -> call_guarded(Job, Name);
-        #{} -> call(Job)
+        #{if_held := Name} -> call_guarded(Job, Name, OnOutage);
+        #{} -> call(identify(Job))
     end.
 
 %% A condition that is misspelt or does not apply is never ignored.
@@ -67,17 +94,58 @@ condition({set, _}, [{if_absent, true}]) -> absent;
 condition(_Action, [{if_revision, Revision}]) when is_integer(Revision) -> Revision;
 condition(_Action, _Others) -> error(badarg).
 
-call_guarded(Job, Name) ->
-    case callsign_holders:token(Name) of
-        {ok, Token} -> call(Job#job{guard = {callsign_codec:key(Name), Token}});
+call_guarded(Job, Name, OnOutage) ->
+    case callsign_tree:starter_above(Name) of
+        none -> call_as_holder(Job, Name);
+        _Starter -> call_in_tree(#write{job = Job, name = Name, on_outage = OnOutage})
+    end.
+
+call_as_holder(Job, Name) ->
+    case callsign_holders:guard(Name) of
+        {ok, Token} -> call(guard(Job, Name, Token));
         {error, Reason} -> {error, Reason}
     end.
 
+%% An error would crash the caller, and count for a supervisor inside or above the tree. So it waits
+%% after a refused token: either the child has taken the lock over, or the tree will be killed.
+call_in_tree(#write{job = Job, name = Name, refused = Refused} = Write) ->
+    case callsign_holders:guard(Name) of
+        {ok, Token} when Token =:= passing; Token =:= Refused ->
+            retry(Write);
+        {ok, Token} ->
+            Guarded = guard(Job, Name, Token),
+            on_result(call(Guarded), Write#write{job = Guarded});
+        {error, _} ->
+            {error, Write#write.failure}
+    end.
+
+on_result({error, not_holder}, #write{job = #job{guard = {_, Token}}} = Write) ->
+    call_in_tree(Write#write{refused = Token});
+on_result({error, {unavailable, _}}, #write{on_outage = wait} = Write) ->
+    retry(Write);
+on_result({error, {unknown, _} = Reason}, #write{on_outage = wait} = Write) ->
+    retry(Write#write{failure = Reason});
+%% The refusal of a retry says nothing about the earlier attempt.
+on_result({error, _}, #write{failure = {unknown, _} = Reason}) ->
+    {error, Reason};
+on_result(Result, _Write) ->
+    Result.
+
+retry(Write) ->
+    timer:sleep(callsign_clock:jitter(?RETRY_MS)),
+    call_in_tree(Write).
+
+%% A retry with the same token keeps its idempotency key.
+guard(#job{guard = {_, Token}} = Job, _Name, Token) -> Job;
+guard(Job, Name, Token) -> identify(Job#job{guard = {callsign_codec:key(Name), Token}}).
+
+identify(Job) ->
+    Job#job{idempotency_key = binary:encode_hex(crypto:strong_rand_bytes(16))}.
+
 call(#job{action = Action} = Job) ->
     Worker = worker(1 + erlang:phash2(queue(Job), worker_count())),
-    Deadline = callsign_clock:now() + min(callsign_config:get(timeout_ms), ?REPEAT_MS_MAX),
     try
-        gen_server:call(Worker, {Job, Deadline}, infinity)
+        gen_server:call(Worker, {Job, callsign_clock:now()}, infinity)
     catch
         exit:{Reason, _} when Reason =:= noproc; Action =:= read -> {error, not_started};
         exit:_ -> {error, {unknown, <<"the application has stopped">>}}
@@ -89,21 +157,33 @@ queue(#job{guard = {Name, _Token}}) -> Name.
 -spec init([]) -> {ok, state()}.
 init([]) ->
     case callsign_config:get(mode) of
-        cluster -> {ok, {cluster, callsign_request:new(), 1}};
-        local -> {ok, {local, #{}}}
+        cluster ->
+            {ok, #worker{client = callsign_request:new(), decided_at = callsign_clock:now()}};
+        local ->
+            {ok, {local, #{}}}
     end.
 
 -spec handle_call({#job{}, callsign_clock:time()}, gen_server:from(), state()) ->
     {reply, result(), state(), timeout()}.
-handle_call({#job{key = Key} = Job, _Deadline}, _From, {local, Stored0}) ->
+handle_call({#job{key = Key} = Job, _CalledAt}, _From, {local, Stored0}) ->
     {Result, Stored} = apply_locally(Job, maps:get(Key, Stored0, {<<>>, absent}), Stored0),
     {reply, {ok, Result}, {local, Stored}, infinity};
-handle_call({#job{guard = none} = Job, Deadline}, _From, {cluster, Client0, Sequence}) ->
+handle_call({Job, CalledAt}, _From, #worker{decided_at = DecidedAt} = Worker0) ->
+    %% A queue that advances is no outage.
+    Deadline = max(CalledAt, DecidedAt) + min(callsign_config:get(timeout_ms), ?REPEAT_MS_MAX),
+    {Result, Worker} = send(Job, Deadline, Worker0),
+    Outcome = outcome(Job#job.action, Result),
+    {reply, Outcome, note_progress(Outcome, Worker), ?IDLE_MS}.
+
+note_progress({error, Reason}, Worker) when Reason =/= not_holder -> Worker;
+note_progress(_Decided, Worker) -> Worker#worker{decided_at = callsign_clock:now()}.
+
+send(#job{guard = none} = Job, Deadline, #worker{client = Client0} = Worker) ->
     {Result, Client} = callsign_request:send(Client0, request(Job), Deadline),
-    {reply, outcome(Job#job.action, Result), {cluster, Client, Sequence}, ?IDLE_MS};
-handle_call({Job, Deadline}, _From, {cluster, Client0, Sequence0}) ->
-    {Result, Client, Sequence} = send_ordered(Client0, request(Job), Sequence0, Deadline),
-    {reply, outcome(Job#job.action, Result), {cluster, Client, Sequence}, ?IDLE_MS}.
+    {Result, Worker#worker{client = Client}};
+send(Job, Deadline, #worker{client = Client0, sequence = Least} = Worker) ->
+    {Result, Client, Sequence} = send_ordered(Client0, request(Job), Least, Deadline),
+    {Result, Worker#worker{client = Client, sequence = Sequence}}.
 
 %% Sends the request again while another one overtakes it. Also returns the least next number.
 send_ordered(Client0, #{headers := Lines} = Request, Least, Deadline) ->
@@ -131,8 +211,8 @@ handle_cast(_Message, State) ->
     {noreply, State}.
 
 -spec handle_info(term(), state()) -> {noreply, state()}.
-handle_info(_Timeout, {cluster, Client, Sequence}) ->
-    {noreply, {cluster, callsign_request:disconnect(Client), Sequence}};
+handle_info(_Timeout, #worker{client = Client} = Worker) ->
+    {noreply, Worker#worker{client = callsign_request:disconnect(Client)}};
 handle_info(_Message, State) ->
     {noreply, State}.
 
@@ -143,7 +223,7 @@ request(#job{action = Action, condition = Condition} = Job) ->
         target => target(Job),
         expect => <<"key">>,
         headers => header(Condition),
-        idempotency_key => binary:encode_hex(crypto:strong_rand_bytes(16))
+        idempotency_key => Job#job.idempotency_key
     },
     case Action of
         remove -> Write#{method => "DELETE"};
