@@ -61,8 +61,9 @@ demand(Pool) ->
 monitor_tree(Supervisor) ->
     lists:foreach(fun monitor_child/1, supervisor:which_children(Supervisor)).
 
-monitor_child({_Id, Pid, supervisor, _}) -> monitor_tree(Pid);
-monitor_child({Id, Pid, worker, _}) -> monitor(process, Pid, [{tag, {down, Id}}]).
+%% The children of a singleton end with its name.
+monitor_child({_Id, Pid, supervisor, [supervisor]}) -> monitor_tree(Pid);
+monitor_child({Id, Pid, _Type, _Modules}) -> monitor(process, Pid, [{tag, {down, Id}}]).
 
 serve() ->
     case io:get_line("") of

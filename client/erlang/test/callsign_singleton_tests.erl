@@ -32,6 +32,7 @@ singleton_test_() ->
         fun a_checkpoint_outlasts_an_outage/0,
         fun a_checkpoint_after_a_loss_waits_for_the_kill/0,
         fun an_exit_because_of_an_outage_is_no_crash/0,
+        fun its_child_is_found_through_the_supervisors/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -271,6 +272,21 @@ an_exit_because_of_an_outage_is_no_crash() ->
     command("sandbox heal"),
     await_other(First),
     ok = gen_server:stop(Top).
+
+its_child_is_found_through_the_supervisors() ->
+    #{start := Start} = runner(),
+    Top = top({a, Start, permanent, 5000, worker, [?MODULE]}),
+    First = whereis(runner),
+    [{a, Singleton, supervisor, _}] = supervisor:which_children(Top),
+    ?assertEqual([{a, First, worker, [?MODULE]}], supervisor:which_children(Singleton)),
+    ?assertEqual({error, running}, supervisor:restart_child(Singleton, a)),
+    ok = supervisor:terminate_child(Singleton, a),
+    ?assertNot(is_process_alive(First)),
+    Counts = [{specs, 1}, {active, 0}, {supervisors, 0}, {workers, 1}],
+    ?assertEqual(Counts, supervisor:count_children(Singleton)),
+    {ok, _} = supervisor:restart_child(Singleton, a),
+    Children = [{a, await_other(First), worker, [?MODULE]}],
+    eventually(fun() -> supervisor:which_children(Singleton) =:= Children end).
 
 %% It has a local name, is linked to the test, and never finishes terminate/2.
 worker(Mode) ->

@@ -124,10 +124,12 @@ singleton(Name, #{id := Id, start := {_, _, _}} = Child) ->
     Inherited#{
         id => Id,
         start => {callsign_singleton, start_link, [Name, Child]},
+        type => supervisor,
         shutdown => infinity
     };
-singleton(Name, {Id, Start, Restart, Shutdown, _Type, _Modules}) ->
-    singleton(Name, #{id => Id, start => Start, restart => Restart, shutdown => Shutdown}).
+singleton(Name, {Id, Start, Restart, Shutdown, Type, Modules}) ->
+    Child = #{id => Id, start => Start, restart => Restart, shutdown => Shutdown},
+    singleton(Name, Child#{type => Type, modules => Modules}).
 
 %% @doc The same for a list of children in Elixir: `{:callsign, {name, child}}'.
 -spec child_spec({name(), child()}) -> supervisor:child_spec().

@@ -3,6 +3,9 @@
 %% the name and runs the child. This process exits when the child does, so the supervisor's restart
 %% rules apply to crashes. If the child only loses its name, a new starter waits again.
 %%
+%% It responds to the calls with which release_handler finds, stops and restarts the children of a
+%% supervisor.
+%%
 %% The persistent term of this module is the time until which starts are hurried.
 -module(callsign_singleton).
 -behaviour(gen_server).
@@ -21,7 +24,8 @@
 -record(state, {
     name :: callsign:name(),
     spec :: map(),
-    starter = none :: pid() | none,
+    starter = none :: pid() | none | terminated,
+    child = undefined :: pid() | undefined,
     %% The start lasts as long as this process, which looks for a holder on another node.
     scout :: pid()
 }).
@@ -66,9 +70,29 @@ init({Supervisor, Name, Spec}) ->
             {ok, queue(#state{name = Name, spec = Spec, scout = Scout})}
     end.
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, call_by_name}, #state{}}.
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
+handle_call(which_children, _From, State) ->
+    {reply, [describe_child(State)], State};
+handle_call(count_children, _From, State) ->
+    {_Id, Child, Type, _Modules} = describe_child(State),
+    Types = [{supervisors, count(Type =:= supervisor)}, {workers, count(Type =:= worker)}],
+    {reply, [{specs, 1}, {active, count(is_pid(Child))} | Types], State};
+handle_call({terminate_child, Id}, _From, #state{spec = #{id := Id}} = State) ->
+    terminate(shutdown, State),
+    {reply, ok, State#state{starter = terminated, child = undefined}};
+handle_call({restart_child, Id}, _From, #state{spec = #{id := Id}} = State) ->
+    case State#state.starter of
+        terminated -> {reply, {ok, undefined}, queue(State)};
+        _ -> {reply, {error, running}, State}
+    end;
 handle_call(_Request, _From, State) ->
     {reply, {error, call_by_name}, State}.
+
+describe_child(#state{spec = #{id := Id, start := {Module, _, _}} = Spec, child = Child}) ->
+    {Id, Child, maps:get(type, Spec, worker), maps:get(modules, Spec, [Module])}.
+
+count(true) -> 1;
+count(false) -> 0.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
 handle_cast(_Message, State) ->
@@ -77,20 +101,20 @@ handle_cast(_Message, State) ->
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
 handle_info(retry, #state{starter = none} = State) ->
     {noreply, queue(State)};
-handle_info({started, Starter}, #state{starter = Starter} = State) ->
+handle_info({started, Starter, Child}, #state{starter = Starter} = State) ->
     end_start(State),
-    {noreply, State};
+    {noreply, State#state{child = Child}};
 handle_info({'EXIT', Starter, Reason}, #state{starter = Starter} = State) ->
-    on_exit(Reason, State#state{starter = none});
+    on_exit(Reason, State#state{starter = none, child = undefined});
 handle_info(_Other, State) ->
     {noreply, State}.
 
 -spec terminate(term(), #state{}) -> ok.
 terminate(_Reason, #state{starter = Starter, spec = Spec} = State) ->
     end_start(State),
-    case Starter of
-        none -> ok;
-        _ -> callsign_starter:stop(Starter, Spec)
+    case is_pid(Starter) of
+        true -> callsign_starter:stop(Starter, Spec);
+        false -> ok
     end.
 
 queue(#state{name = Name, spec = Spec} = State) ->

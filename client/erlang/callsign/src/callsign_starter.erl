@@ -12,7 +12,7 @@
 %% `unavailable' means that the node could not queue for the name, or has lost its place.
 -type outcome() :: retry | unavailable | ignore | {exited, Reason :: term()}.
 
-%% The caller gets {started, Starter} when the child runs and has the name.
+%% The caller gets {started, Starter, Child} when the child runs and has the name.
 -spec start_link(callsign:name(), map()) -> pid().
 start_link(Name, Spec) ->
     proc_lib:spawn_link(?MODULE, init, [self(), Name, Spec]).
@@ -59,7 +59,7 @@ on_start({ok, Child}, Owner, Name, Spec) when node(Child) =:= node() ->
     link(Child),
     case give_name(Name, Child) of
         ok ->
-            Owner ! {started, self()},
+            Owner ! {started, self(), Child},
             supervise(Owner, Child, Spec);
         Outcome ->
             stop_child(Child, Spec),
