@@ -33,6 +33,8 @@ singleton_test_() ->
         fun a_checkpoint_after_a_loss_waits_for_the_kill/0,
         fun an_exit_because_of_an_outage_is_no_crash/0,
         fun its_child_is_found_through_the_supervisors/0,
+        fun its_start_does_not_wait_for_an_unreachable_node_that_lives/0,
+        fun its_start_outlasts_the_lease_of_a_dead_node/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -287,6 +289,28 @@ its_child_is_found_through_the_supervisors() ->
     {ok, _} = supervisor:restart_child(Singleton, a),
     Children = [{a, await_other(First), worker, [?MODULE]}],
     eventually(fun() -> supervisor:which_children(Singleton) =:= Children end).
+
+%% The limit of the start is beyond that of the test.
+its_start_does_not_wait_for_an_unreachable_node_that_lives() ->
+    [Holder, Other] = [peer(#{ttl_ms => 10000}), peer(#{timeout_ms => 600000})],
+    on(Holder, fun() -> unlink(top(runner())) end),
+    Start = fun() ->
+        erlang:set_cookie(list_to_atom(lists:concat([erlang:get_cookie(), other]))),
+        unlink(top(runner())),
+        {nodes(), whereis(runner)}
+    end,
+    ?assertEqual({[], undefined}, on(Other, Start)).
+
+its_start_outlasts_the_lease_of_a_dead_node() ->
+    [Former, Next] = [peer(#{ttl_ms => 4000}), peer(#{})],
+    on(Former, fun() -> unlink(top(runner())) end),
+    peer:cast(Former, erlang, halt, []),
+    ?assertNotEqual(still_running, exit_reason(Former)),
+    Start = fun() ->
+        unlink(top(runner())),
+        is_pid(whereis(runner))
+    end,
+    ?assert(on(Next, Start)).
 
 %% It has a local name, is linked to the test, and never finishes terminate/2.
 worker(Mode) ->

@@ -142,9 +142,12 @@ give_up() ->
 
 scout(Name) ->
     case callsign_clock:left(persistent_term:get(?MODULE, callsign_clock:now())) of
-        0 -> scout(Name, min(?REACH_MS, callsign_config:get(timeout_ms)), patient);
+        0 -> scout(Name, reach_ms(), patient);
         _ -> scout(Name, ?BRIEF_MS, hurried)
     end.
+
+reach_ms() ->
+    min(?REACH_MS, callsign_config:get(timeout_ms)).
 
 %% Unlike a lookup by name, this request has its own limit.
 scout(Name, ReachMs, Pace) ->
@@ -154,25 +157,73 @@ scout(Name, ReachMs, Pace) ->
     end.
 
 await_remote(Name, Pace) ->
-    case examine_remote(Name) of
+    case examine_remote(Name, Pace) of
         alive ->
             ok;
         outage ->
             give_up();
         unreachable when Pace =:= hurried ->
             give_up();
+        unreachable ->
+            case await_lease(callsign_codec:key(Name)) of
+                passed -> await_remote(Name, Pace);
+                _RenewedOrOutage -> give_up()
+            end;
         _NotYet ->
             timer:sleep(?RETRY_MS),
             await_remote(Name, Pace)
     end.
 
 %% A holder that this node can never call counts as alive.
-examine_remote(Name) ->
+examine_remote(Name, Pace) ->
     try callsign_names:find(Name) of
         Local when Local =:= undefined; node(Local) =:= node() -> none;
         _Remote when node() =:= nonode@nohost -> alive;
-        Remote -> callsign_liveness:probe(Remote)
+        Remote -> probe(Remote, Pace)
     catch
         exit:{callsign, {foreign_holder, _}} -> alive;
         exit:{callsign, _} -> outage
     end.
+
+%% Behind a firewall, each attempt to connect takes the whole time of a probe.
+probe(Remote, Pace) ->
+    case Pace =:= patient orelse lists:member(node(Remote), nodes(connected)) of
+        true -> callsign_liveness:probe(Remote);
+        false -> unreachable
+    end.
+
+%% Only the lease tells whether an unreachable holder is dead, and will pass the name on.
+await_lease(Key) ->
+    {Outcome, Client} = await_lease(Key, first, callsign_request:new()),
+    _ = callsign_request:disconnect(Client),
+    Outcome.
+
+await_lease(Key, Before, Client0) ->
+    timer:sleep(?RETRY_MS),
+    {Lease, Client} = read_lease(Key, Client0),
+    case {Before, Lease} of
+        {_, outage} -> {outage, Client};
+        {first, {_NodeId, _LeftMs}} -> await_lease(Key, Lease, Client);
+        {{NodeId, OldMs}, {NodeId, LeftMs}} when LeftMs > OldMs -> {renewed, Client};
+        {{NodeId, _}, {NodeId, _}} -> await_lease(Key, Lease, Client);
+        _ -> {passed, Client}
+    end.
+
+%% An entry does not have the time that is left of its lease.
+read_lease(Key, Client0) ->
+    Deadline = callsign_clock:now() + reach_ms(),
+    case callsign_lookup:entry(Key, Deadline) of
+        {ok, #{<<"node_id">> := NodeId}} ->
+            Get = #{target => ["/api/nodes/", integer_to_binary(NodeId)], expect => <<"ttl_ms">>},
+            {Result, Client} = callsign_request:send(Client0, Get, Deadline),
+            {to_lease(NodeId, Result), Client};
+        {ok, none} ->
+            {ended, Client0};
+        {error, _} ->
+            {outage, Client0}
+    end.
+
+to_lease(NodeId, {ok, #{body := #{<<"lease_left_ms">> := Ms}}}) when is_integer(Ms) -> {NodeId, Ms};
+to_lease(_NodeId, {ok, _Down}) -> ended;
+to_lease(_NodeId, {error, {refused, <<"node_not_found">>, _}}) -> ended;
+to_lease(_NodeId, {error, _}) -> outage.
