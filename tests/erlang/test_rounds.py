@@ -1,7 +1,7 @@
-"""Four named workers on three nodes, in seeded rounds of one or two faults.
+"""Five named workers on three nodes, in seeded rounds of one or two faults.
 
 callsign_round_node says how each is started. The faults aim at one of them, and all are judged.
-No supervisor may end: its node would exit.
+No supervisor may end: its node would exit. The singletons write checkpoints, which never go back.
 
 CALLSIGN_ERLANG_ROUNDS is the number of rounds (5). The number of a round selects its first fault.
 Together with CALLSIGN_SEED, it seeds the second fault, the targets and the durations.
@@ -16,6 +16,7 @@ import time
 
 import pytest
 
+import checkpoints
 import erlang_nodes
 import overlaps
 from cluster import LONG_WAIT_S, eventually
@@ -24,7 +25,7 @@ from sandboxes import Sandbox
 TTL_S = 2
 ROUNDS = range(int(os.environ.get("CALLSIGN_ERLANG_ROUNDS", "5")))
 ROUNDS_PER_TEST = 6
-SINGLETONS = ["worker", "tree"]
+SINGLETONS = ["worker", "plain", "tree"]
 NAMES = [*SINGLETONS, "demanded", "linked"]
 KINDS = [
     ["expire", "lose_quorum", "lose_response", "kill_replica", "pause_replica", "isolate_replica"],
@@ -69,6 +70,8 @@ class Round:
         self.running = list(self.nodes)
         for name in NAMES:
             self.await_holder(name)
+        for name in SINGLETONS:
+            self.judge_checkpoints(name)
         for node in self.nodes:
             assert node.ask("crashes") == [], node.name
 
@@ -110,6 +113,15 @@ class Round:
 
     def steps(self, name: str) -> list[overlaps.Step]:
         return overlaps.read_steps(self.folder, name)
+
+    def judge_checkpoints(self, name: str) -> None:
+        def highest():
+            return max(access.value for access in checkpoints.read_accesses(self.folder, name))
+
+        before = highest()
+        self.wait(f"{name} writes checkpoints", lambda: highest() > before)
+        back = checkpoints.violations(checkpoints.read_accesses(self.folder, name))
+        assert not back, f"round {self.number}: the checkpoint of {name} goes back in {back[0]}"
 
     def workers(self, name: str) -> list[erlang_nodes.Node]:
         return [node for node in self.running for found in node.ask("workers") if found == name]
@@ -234,3 +246,16 @@ def test_judge_allows_only_the_stated_overlap(kind, times_s, expected_s):
     steps = [overlaps.Step(time_s, 1, kind, "former") for time_s in times_s]
     steps.append(overlaps.Step(10, 2, "unchecked", "successor"))
     assert [step.time_s for step in overlaps.violations(sorted(steps), 5)] == expected_s
+
+
+@pytest.mark.parametrize(("kind", "value", "began_ns", "goes_back"), [
+    pytest.param("read", 7, 21, False, id="the last count"),
+    pytest.param("read", 6, 19, False, id="an older count during the write"),
+    pytest.param("read", 6, 21, True, id="an older count after the write"),
+    pytest.param("stored", 8, 21, False, id="the next count"),
+    pytest.param("stored", 7, 21, True, id="a count that is stored twice"),
+])
+def test_judge_finds_a_checkpoint_that_goes_back(kind, value, began_ns, goes_back):
+    access = checkpoints.Access(kind, value, began_ns, 30)
+    found = checkpoints.violations([access, checkpoints.Access("stored", 7, 10, 20)])
+    assert found == ([access] if goes_back else [])

@@ -1,6 +1,7 @@
 %% A node of tests/erlang/test_rounds.py. It takes commands from standard input, which also works
 %% during a netsplit, and runs a callsign_round_worker in each of these ways:
 %%   worker    a singleton that registers itself
+%%   plain     a singleton that does not
 %%   tree      below a supervisor that is a singleton; neither registers itself
 %%   linked    an ordinary child, for which the other nodes link to the pid in already_started
 %%   demanded  a process that all nodes keep asking for
@@ -25,7 +26,8 @@ main() ->
 
 init(singletons) ->
     Tree = #{id => tree, start => {supervisor, start_link, [?MODULE, tree]}, type => supervisor},
-    {ok, {#{}, [callsign:singleton(worker, spec(worker)), callsign:singleton(tree, Tree)]}};
+    Specs = [spec(worker), spec(plain), Tree],
+    {ok, {#{intensity => 0}, [callsign:singleton(Id, Spec) || #{id := Id} = Spec <- Specs]}};
 init(tree) ->
     {ok, {#{intensity => 0}, [spec(tree)]}};
 %% As with the defaults, the period is half a lease. It may include the faults of two rounds.

@@ -1,5 +1,8 @@
 %% The worker of tests/erlang/test_rounds.py. It appends a line for each step of its work to the
 %% file NODE.NAME.steps: checked|unchecked TOKEN NANOSECONDS PROCESS. It never stops by itself.
+%%
+%% A singleton also counts in its checkpoint: once itself, and then in a linked process, so that
+%% writes cause no gaps in the steps. NODE.NAME.checkpoints has: read|stored COUNT BEGAN ENDED.
 -module(callsign_round_worker).
 -behaviour(gen_server).
 
@@ -7,9 +10,11 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(STEP_MS, 20).
+-define(CHECKPOINT_MS, 100).
 -define(LAST_STEPS, 15).
 
 start_link(tree) -> gen_server:start_link({local, tree}, ?MODULE, tree, []);
+start_link(plain) -> gen_server:start_link(?MODULE, plain, []);
 start_link(Name) -> gen_server:start_link({via, callsign, Name}, ?MODULE, Name, []).
 
 %% callsign:token/1 also kills a holder whose time is over. So only a worker that does not call it
@@ -21,6 +26,7 @@ init(Name) ->
     put(name, Name),
     process_flag(trap_exit, true),
     {ok, File} = file:open(lists:concat([node(), ".", Name, ".steps"]), [append, raw]),
+    put(counter, start_counter(Name)),
     %% A freeze shows only as a gap after a step.
     Time = os_time(),
     Token = callsign:token(Name),
@@ -45,9 +51,12 @@ handle_info(checked, {File, _Token} = State) ->
     end,
     erlang:send_after(?STEP_MS div 2, self(), unchecked),
     {noreply, State};
-%% From the supervisor of another node, which has linked to this process.
-handle_info({'EXIT', _Pid, _Reason}, State) ->
-    {noreply, State}.
+%% The supervisor of another node may have linked to this process too.
+handle_info({'EXIT', Pid, Reason}, State) ->
+    case get(counter) of
+        Pid -> {stop, {counter_failed, Reason}, State};
+        _ -> {noreply, State}
+    end.
 
 %% These steps overlap with the successor's if only the supervisor of the tree is killed.
 terminate(_Reason, {File, Token}) ->
@@ -64,6 +73,37 @@ checked_step(File) ->
     catch
         exit:{callsign, not_holder} -> ok
     end.
+
+start_counter(Name) when Name =:= linked; Name =:= demanded ->
+    none;
+start_counter(Name) ->
+    increment(Name),
+    spawn_link(fun() -> count(Name) end).
+
+count(Name) ->
+    increment(Name),
+    timer:sleep(?CHECKPOINT_MS),
+    count(Name).
+
+increment(Name) ->
+    Count = read_count(Name) + 1,
+    Began = os_time(),
+    ok = callsign:checkpoint(Name, integer_to_binary(Count)),
+    log_count(Name, stored, Count, Began).
+
+read_count(Name) ->
+    Began = os_time(),
+    try callsign:get_value(Name) of
+        {ok, Text, _Revision} -> log_count(Name, read, binary_to_integer(Text), Began);
+        not_found -> log_count(Name, read, 0, Began)
+    catch
+        exit:{callsign, {unavailable, _}} -> read_count(Name)
+    end.
+
+log_count(Name, Kind, Count, Began) ->
+    Line = iolist_to_binary(io_lib:format("~s ~b ~b ~b~n", [Kind, Count, Began, os_time()])),
+    ok = file:write_file(lists:concat([node(), ".", Name, ".checkpoints"]), Line, [append, raw]),
+    Count.
 
 log(File, Kind, Token, Time) ->
     Line = io_lib:format("~s ~b ~b ~s~w~n", [Kind, Token, Time, os:getpid(), self()]),
