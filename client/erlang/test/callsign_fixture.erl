@@ -103,7 +103,9 @@ start_distribution() ->
     eventually(fun() ->
         Name = lists:concat([n, 10000 + rand:uniform(4000), "@127.0.0.1"]),
         element(1, net_kernel:start([list_to_atom(Name), longnames])) =:= ok
-    end).
+    end),
+    %% The lease publishes that name before it responds.
+    callsign_lease:await_releases().
 
 on(Peer, Fun) ->
     peer:call(Peer, erlang, apply, [Fun, []], 2 * ?WAIT_MS).
