@@ -112,7 +112,10 @@ class Managed(clusters.Cluster):
         self.ca_file = profiles / profile["default"]["ca"]
         self.access.token = (profiles / profile["default"]["token-file"]).read_text().strip()
         self.load_ca()
-        return self.start().wait_ready()
+        self.start().wait_ready()
+        clusters.eventually("the CA is in the log",
+                            lambda: self[1].ask("GET", "/api/tokens").status != 503)
+        return self
 
     def load_ca(self):
         """New connections of the tests trust what the file of the profile has now."""
