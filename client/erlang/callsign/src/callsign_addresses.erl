@@ -92,7 +92,13 @@ common(Addresses, Others) ->
     [Address || Address <- Addresses, lists:member(Address, Others)].
 
 known(Endpoint) ->
-    [Address || {_, Addresses} <- ets:lookup(?MODULE, Endpoint), Address <- Addresses].
+    try ets:lookup(?MODULE, Endpoint) of
+        [{_, Addresses}] -> Addresses;
+        [] -> []
+    catch
+        %% Without the application, each connection has its own lookup.
+        error:badarg -> []
+    end.
 
 update(Endpoint, Change) ->
     try
