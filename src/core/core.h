@@ -104,7 +104,8 @@ struct core_commits {
     uint64_t seen_index;
     uint64_t committed_ms; /* time of the first commit after the last message to the followers */
     bool is_unsent;        /* no message has carried `seen_index` yet */
-    bool expects_entry;    /* writes follow each other closely */
+    unsigned patience_ms;  /* how long it waits for the next entry */
+    uint64_t crowd_until_ms;
 };
 
 /* The confirmations that this replica is up to date (core_confirm.c). */

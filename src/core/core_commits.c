@@ -3,15 +3,20 @@
  *
  * libraft sends the commit index only with entries and heartbeats. Until then, a follower cannot
  * serve the streams, long polls and reads that wait for the change. So the leader sends it
- * immediately, unless the next entry is about to carry it. It expects that if the last entry
- * closely followed the commit before it.
+ * immediately, unless the next entry is about to carry it. It expects that while clients write
+ * concurrently, or if the last entry closely followed the commit before it.
  */
 #include "core/core.h"
 #include "core/core_internal.h"
 
-/* How long a commit waits for the next entry. The clock counts whole milliseconds, so the real time
- * is 1 to 2 ms. */
-enum { NEXT_ENTRY_MS = 2 };
+/* How long a commit waits for the next entry. The clock counts whole milliseconds, so the real
+ * times are up to 1 ms shorter. */
+enum {
+    SERIES_PATIENCE_MS = 2,
+    CROWD_PATIENCE_MS = 8, /* busy clients need longer for their next requests */
+};
+/* This many writes in flight show a crowd of writers, which is then assumed for a while. */
+enum { CROWD_COMMANDS = 8, CROWD_LASTS_MS = 20 };
 
 void core_commits_push(struct core *c)
 {
@@ -44,15 +49,27 @@ void core_commits_observe(struct core *c)
     }
 }
 
-static bool is_commit_recent(const struct core *c)
+static uint64_t commit_age_ms(const struct core *c)
 {
-    return c->env.now_ms(c->env.data) - c->commits.committed_ms < NEXT_ENTRY_MS;
+    return c->env.now_ms(c->env.data) - c->commits.committed_ms;
 }
 
 void core_commits_note_entry(struct core *c)
 {
-    c->commits.is_unsent = false;
-    c->commits.expects_entry = is_commit_recent(c);
+    struct core_commits *k = &c->commits;
+    const uint64_t now_ms = c->env.now_ms(c->env.data);
+
+    k->is_unsent = false;
+    if (c->consensus.window.commands >= CROWD_COMMANDS) {
+        k->crowd_until_ms = now_ms + CROWD_LASTS_MS;
+    }
+    if (now_ms < k->crowd_until_ms) {
+        k->patience_ms = CROWD_PATIENCE_MS;
+    } else if (commit_age_ms(c) < SERIES_PATIENCE_MS) {
+        k->patience_ms = SERIES_PATIENCE_MS;
+    } else {
+        k->patience_ms = 0;
+    }
 }
 
 bool core_commits_turn(struct core *c)
@@ -60,7 +77,7 @@ bool core_commits_turn(struct core *c)
     if (!c->commits.is_unsent) {
         return false;
     }
-    if (c->commits.expects_entry && is_commit_recent(c)) {
+    if (commit_age_ms(c) < c->commits.patience_ms) {
         return true;
     }
     core_commits_push(c);

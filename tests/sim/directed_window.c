@@ -276,6 +276,29 @@ static void a_series_of_writes_needs_no_messages_for_commits(void **state)
     assert_all_have_applied(leader);
 }
 
+static void a_crowd_of_writers_needs_no_messages_for_commits(void **state)
+{
+    enum { ROUNDS = 100, WRITERS = 32 };
+    struct node *leader = begin(200);
+    const struct simnet_line *line = simnet_line(w, leader->index, (leader->index + 1) % 3);
+    const uint64_t first_index = consensus_last_index(consensus_of(leader));
+    const unsigned sent_before = line->sent;
+    uint64_t entries;
+
+    (void)state;
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        for (unsigned i = 1; i < WRITERS; i++) {
+            clients_put(leader, "name", TIMEOUT_MS, NULL, NULL);
+        }
+        write_once(leader);
+        world_pass(w, MS(4));
+    }
+    entries = consensus_last_index(consensus_of(leader)) - first_index;
+    assert_in_range(line->sent - sent_before, entries, entries + ROUNDS / 3);
+    world_pass(w, MS(6));
+    assert_all_have_applied(leader);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -288,6 +311,7 @@ int main(void)
         cmocka_unit_test_teardown(the_slowest_follower_serves_a_read_once_it_has_the_entry, end),
         cmocka_unit_test_teardown(followers_apply_a_single_write_immediately, end),
         cmocka_unit_test_teardown(a_series_of_writes_needs_no_messages_for_commits, end),
+        cmocka_unit_test_teardown(a_crowd_of_writers_needs_no_messages_for_commits, end),
     };
 
     return cmocka_run_group_tests_name("window, directed", tests, NULL, NULL);
