@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "base/hex.h"
+#include "base/thread.h"
 #include "consul/cache.h"
 #include "consul/duration.h"
 #include "consul/plan.h"
@@ -24,6 +25,13 @@ enum {
     KEPT_LEASE_MS = 20000, /* without a TTL, a session outlives its gateway by this time */
     DELAY_NONE_MS = 100,   /* clients that cannot send 0 ask for a tiny delay */
     PROMPT_MS = 400,       /* a failure within this time is a refusal, not an outage */
+};
+
+/* The request for the lease that carries the lock delay. */
+struct session_holder {
+    struct task task;
+    uint64_t node_id;
+    uint64_t lease_ms;
 };
 
 struct session_listing {
@@ -183,6 +191,39 @@ static void abandon_nodes(const struct task *t, struct session_nodes nodes)
     task_fini(&cleanup);
 }
 
+static void *take_holder_lease(void *data)
+{
+    struct session_holder *holder = data;
+
+    (void)take_lease(&holder->task, holder->node_id, holder->lease_ms, spare_only);
+    return NULL;
+}
+
+/* Takes both leases concurrently, because many clients create a session for each lock. */
+static bool take_leases(struct task *t, const struct session *s, struct session_nodes nodes)
+{
+    struct session_holder holder = {.node_id = nodes.holder,
+                                    .lease_ms = lease_ms_of(s) + delay_ms_of(s)};
+    pthread_t thread;
+
+    if (nodes.holder == nodes.own) {
+        return take_described_lease(t, s, nodes.own);
+    }
+    task_init(&holder.task, t->store);
+    holder.task.deadline_ms = t->deadline_ms;
+    if (thread_create(&thread, NULL, take_holder_lease, &holder) == 0) {
+        (void)take_described_lease(t, s, nodes.own);
+        (void)pthread_join(thread, NULL);
+    } else {
+        (void)task_fail(t, 500, "the gateway has too many threads");
+    }
+    if (holder.task.failed) {
+        (void)task_fail_as(t, &holder.task);
+    }
+    task_fini(&holder.task);
+    return !t->failed;
+}
+
 bool session_create(struct task *t, struct session *s)
 {
     const uint64_t begun_ms = clock_now_ms();
@@ -197,12 +238,8 @@ bool session_create(struct task *t, struct session *s)
     (void)snprintf(s->node, sizeof(s->node), "%s", t->store->node_name);
     choose_id(s);
     nodes = session_nodes(s->id);
-    if (nodes.holder != nodes.own &&
-        !take_lease(t, nodes.holder, lease_ms_of(s) + delay_ms_of(s), spare_only)) {
-        return false;
-    }
     session_plan_names(&plan, CALLSIGN_OP_PUT, s->id);
-    if (!take_described_lease(t, s, nodes.own) || plan_send(&plan) != PLAN_APPLIED) {
+    if (!take_leases(t, s, nodes) || plan_send(&plan) != PLAN_APPLIED) {
         if (clock_now_ms() - begun_ms < PROMPT_MS) {
             abandon_nodes(t, nodes);
         }

@@ -6,7 +6,7 @@
  * longer by the delay. The ID consists of the two node ids.
  *
  * Invariants
- *   1. The second lease is taken and renewed first, so it outlasts what a client was promised.
+ *   1. The second lease is longer and renewed first, so it outlasts what a client was promised.
  *   2. A node is renewed or revoked only if it has had the name. So an ID that a client makes up
  *      cannot reach the node of another program.
  *   3. The description of a session never changes, so it may be cached.
