@@ -99,7 +99,7 @@ def arguments():
     parser.add_argument("--loads", help="of crowd, with commas between; all by default")
     parser.add_argument("--other", type=pathlib.Path, help="of compare: the other callsignd")
     parser.add_argument("--consul", type=pathlib.Path, default=systems.TOOLS / "consul",
-                        help="of consul: another Consul than the one that ./bench installs")
+                        help="of consul: another Consul than the one that ./bench builds")
     jobs.add_options(parser, consul_jobs.ROWS, consul_jobs.SYSTEMS)
     fleet.add_options(parser)
     parser.add_argument("--let-idle", action="store_true",
