@@ -266,14 +266,17 @@ def test_the_command_writes_only_while_run_holds_the_lock(shared):
     assert run("value", "get", "run/count").returncode == NOT_FOUND
 
 
-def test_the_command_has_values_in_batches_and_watches(shared):
+def test_the_command_has_values_in_batches_and_watches(new_cluster):
+    """In a shared cluster, the watch could begin with the view and the events of another test."""
+    cluster = new_cluster().start().wait_ready()
+    wait_switched(cluster)
     lines = "put mixed/a 9 1\nvalue set mixed/a 'two words' --if-absent\nvalue get mixed/b\n"
-    done = clusters.run(clusters.COMMAND, "batch", "--json", "--endpoint", url(shared[1]),
+    done = clusters.run(clusters.COMMAND, "batch", "--json", "--endpoint", url(cluster[1]),
                         input=lines)
     put, stored, missing = map(json.loads, done.stdout.splitlines())
     assert stored == {"outcome": "done", "created": True, "revision": put["entry"]["revision"]}
     assert missing == {"outcome": "not_found"}
-    with watching(shared[2], "--values", "--prefix", "mixed/") as events:
+    with watching(cluster[2], "--values", "--prefix", "mixed/") as events:
         assert next(events)["event"] == "put"
         assert base64.b64decode(next(events)["value"]) == b"two words"
 
