@@ -48,6 +48,7 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.fixture
 def namespace(tmp_path: Path) -> Iterator[Namespace]:
     created = Namespace(Path(os.environ[PLANE]), f"test-{secrets.token_hex(3)}", tmp_path)
+    created.set_dns_cache(enabled=False)
     yield created
     created.print_logs()
     created.clear()

@@ -85,6 +85,14 @@ class Namespace:
         self.run("install", "-D", "-t", str(directory), str(COMMAND), str(DAEMON),
                  "deploy/container/hold-on-failure")
 
+    def set_dns_cache(self, *, enabled: bool) -> None:
+        marker = self.plane / "uncached" / self.name
+        marker.parent.mkdir(exist_ok=True)
+        if enabled:
+            marker.unlink(missing_ok=True)
+        else:
+            marker.touch()
+
     def pin_address(self, host: str, address: str) -> None:
         """Makes DNS return this address forever."""
         (self.plane / "pinned").mkdir(exist_ok=True)

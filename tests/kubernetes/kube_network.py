@@ -76,7 +76,8 @@ def ready_endpoints(objects: Objects, service: Object) -> Iterator[tuple[Object,
 class NameServer:
     """Keeps each response for DNS_CACHE_S, also a negative one.
 
-    The file pinned/NAME has an address that replaces the current ones of that name.
+    The file pinned/NAME has an address that replaces the current ones of that name. The file
+    uncached/NAMESPACE turns the cache off for the names in that namespace.
     """
 
     def __init__(self, objects: Objects) -> None:
@@ -108,7 +109,8 @@ class NameServer:
             at += 1 + length
         name = ".".join(labels)
         expires, addresses = self.cache.get(name, (0, []))
-        if time.monotonic() >= expires:
+        namespace = name.removesuffix(f".{DOMAIN}").rpartition(".")[2]
+        if time.monotonic() >= expires or Path("uncached", namespace).is_file():
             addresses = self.look_up(name)
             self.cache[name] = (time.monotonic() + DNS_CACHE_S, addresses)
         flags = 0x8580 if addresses else 0x8583  # no error, or no such name

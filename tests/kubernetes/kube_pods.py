@@ -200,13 +200,22 @@ class Container:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self.pid, number)
 
+    def grace_s(self) -> int:
+        """The grace period of a failed probe replaces that of the pod, unless that is deleted."""
+        grace = self.pod.grace_s()
+        if self.pod.deletion_grace_s() is None:
+            for probe in self.probes:
+                if probe.failed:
+                    grace = probe.spec.get("terminationGracePeriodSeconds", grace)
+        return grace
+
     def stop(self, began: float) -> None:
         hook = self.spec.get("lifecycle", {}).get("preStop")
-        if self.is_running() and self.pod.grace_s() > 0:
+        if self.is_running() and self.grace_s() > 0:
             if hook:
-                self.run_handler(hook, self.pod.grace_s())
+                self.run_handler(hook, self.grace_s())
             self.send_signal(signal.SIGTERM)
-        while self.is_running() and time.monotonic() < began + self.pod.grace_s():
+        while self.is_running() and time.monotonic() < began + self.grace_s():
             time.sleep(TICK_S)
         self.send_signal(signal.SIGKILL)
         if self.process:
