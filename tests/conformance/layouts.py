@@ -1,7 +1,7 @@
 """Holders in all clients and layouts meet one fault: layouts.py DIRECTORY FAULT SEED
 
 Prints those that have lost their lock, and then exits with 1. test_layouts.py runs it in the
-namespaces that network.py needs. Replicas and clients have their default settings.
+namespaces that layout_network.py needs. Replicas and clients have their default settings.
 """
 
 import itertools
@@ -11,7 +11,7 @@ import sys
 import time
 
 import drivers
-import network as networks
+import layout_network as networks
 
 import api
 import sandboxes

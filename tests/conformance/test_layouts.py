@@ -7,7 +7,7 @@ import os
 import sys
 
 import layouts
-import network as networks
+import layout_network as networks
 import pytest
 
 import cluster as clusters
