@@ -145,26 +145,35 @@ static void put_hosts(const struct config *c, struct buf *out)
     buf_put(out, c->http_names, strlen(c->http_names) + 1);
 }
 
+bool keystore_issue(const struct config *c, const struct ca *ca, int64_t now_s, struct buf *out)
+{
+    struct ca_replica replica = {.id = c->id, .now_s = now_s, .valid_s = c->certificate_lifetime_s};
+    struct buf hosts;
+    bool is_issued;
+
+    buf_init(&hosts, PEM_BYTES_MAX);
+    put_hosts(c, &hosts);
+    replica.hosts = (const char *)hosts.data;
+    is_issued = ca_issue(ca, &replica, out);
+    buf_fini(&hosts);
+    return is_issued;
+}
+
 /* Writes the trusted CAs first: a certificate must not be presented before its CA is trusted. */
 enum err keystore_install(const struct config *c, const struct ca *ca, int64_t now_s, char *why)
 {
-    struct ca_replica replica = {.id = c->id, .now_s = now_s, .valid_s = c->certificate_lifetime_s};
-    struct buf hosts, trusted, identity;
+    struct buf trusted, identity;
     enum err err = ERR_STORAGE;
 
-    buf_init(&hosts, PEM_BYTES_MAX);
     buf_init(&trusted, PEM_BYTES_MAX);
     buf_init(&identity, PEM_BYTES_MAX);
-    put_hosts(c, &hosts);
-    replica.hosts = (const char *)hosts.data;
     ca_put_trusted(ca, &trusted);
-    if (!ca_issue(ca, &replica, &identity)) {
-        (void)snprintf(why, KEYSTORE_WHY_MAX, "the CA cannot sign a certificate for %.1000s",
-                       replica.hosts);
+    if (!keystore_issue(c, ca, now_s, &identity)) {
+        (void)snprintf(why, KEYSTORE_WHY_MAX, "the CA cannot sign a certificate for %.300s %.800s",
+                       config_http_address(c), c->http_names);
     } else if (write_file(c->data_dir, KEYSTORE_TRUSTED, &trusted, why) == ERR_OK) {
         err = write_file(c->data_dir, KEYSTORE_IDENTITY, &identity, why);
     }
-    buf_fini(&hosts);
     buf_fini(&trusted);
     buf_fini(&identity);
     return err;

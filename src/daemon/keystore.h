@@ -14,11 +14,13 @@
 #ifndef CALLSIGN_KEYSTORE_H
 #define CALLSIGN_KEYSTORE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "base/err.h"
 
+struct buf;
 struct ca;
 struct config;
 struct vault;
@@ -39,7 +41,9 @@ enum err keystore_read(const char *dir, struct vault *ret_vault, char *why);
 enum err keystore_parse(const void *bytes, size_t n, struct vault *ret_vault);
 enum err keystore_write(const char *dir, const struct vault *vault, char *why);
 
-/* Writes the CAs to trust, and a new key and certificate for the addresses and names of `c`. */
+/* Appends a new key and certificate for the addresses and names of `c`, as ca_issue() does. */
+bool keystore_issue(const struct config *c, const struct ca *ca, int64_t now_s, struct buf *out);
+/* Writes the CAs to trust, and the result of keystore_issue(). */
 enum err keystore_install(const struct config *c, const struct ca *ca, int64_t now_s, char *why);
 
 #endif

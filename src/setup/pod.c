@@ -5,7 +5,7 @@
  *   a later cluster responds                             join it           join_cluster
  *   its cluster is retired, and it is the survivor       recover           recover_cluster
  *   its own cluster responds, and is not retired         join it again     join_cluster
- *   it has a permission, and no pod shows data           bootstrap         follow_others
+ *   it has a permission, and all pods are empty          bootstrap         follow_others
  *   otherwise                                            wait, and say why
  *
  * A cluster is retired if the operator has ordered its recovery. pod_watch.c dismisses a replica.
@@ -46,6 +46,10 @@ static bool join_cluster(struct pod *p, const struct pod_view *view)
         return pod_volume_join(p, view);
     }
     if (p->id > p->shared.replicas) {
+        /* This explains a removal, so the pod may add itself when the set grows again. */
+        if (s->instance[0] != '\0') {
+            (void)pod_volume_write(p, p->data_dir, POD_INSTANCE, "");
+        }
         return setup_fail(&p->setup, "this pod is not among the %" PRIu64 " replicas of the set",
                           p->shared.replicas);
     }
@@ -80,18 +84,36 @@ static bool recover_cluster(struct pod *p, const struct pod_survey *survey)
     return pod_volume_recover(p);
 }
 
+static bool explain_wait(struct pod *p, const struct pod_survey *survey)
+{
+    char reason[SETUP_WHY_MAX];
+
+    if (p->state.has_data || survey->best.id != 0) {
+        return setup_fail(&p->setup, "no pod of the present cluster responds");
+    }
+    if (!survey->is_empty) {
+        memcpy(reason, p->setup.why, sizeof reason);
+        return setup_fail(&p->setup, "this pod is empty, but another one may have data: %s",
+                          reason);
+    }
+    return setup_fail(&p->setup,
+                      "all pods are empty, and pod 0 bootstraps only with a permission: if a "
+                      "cluster has existed, restore a backup or start over");
+}
+
 /* The step of a pod that cannot simply run with its data. */
 static bool follow_others(struct pod *p)
 {
     struct pod_survey survey;
     const struct pod_view *best = &survey.best;
 
+    pod_report_serve(p); /* the survey may take longer than the others wait */
     pod_survey_take(p, false, &survey);
-    if (best->id != 0) {
+    if (survey.has_data) {
         pod_volume_refuse_permission(p, "another pod has data");
-    } else if (survey.has_unknown) {
+    } else if (survey.has_stranger) {
         pod_volume_refuse_permission(p, p->setup.why);
-    } else if (!p->state.has_data && pod_volume_has_permission(p)) {
+    } else if (survey.is_empty && !p->state.has_data && pod_volume_has_permission(p)) {
         return pod_volume_bootstrap(p);
     }
     if (best->id != 0 && strcmp(best->cluster, p->state.cluster) >= 0 &&
@@ -104,12 +126,7 @@ static bool follow_others(struct pod *p)
     if (survey.has_unknown) {
         return false;
     }
-    if (p->state.has_data || best->id != 0) {
-        return setup_fail(&p->setup, "no pod of the present cluster responds");
-    }
-    return setup_fail(&p->setup,
-                      "this pod has no data, no pod with data responds, and pod 0 bootstraps only "
-                      "with a permission: if all volumes are lost, restore a backup or start over");
+    return explain_wait(p, &survey);
 }
 
 /* Returns true if the data directory is ready to run. */
@@ -119,6 +136,7 @@ static bool take_step(struct pod *p)
     bool has_shared;
 
     if (!pod_volume_load(p)) {
+        (void)pod_secret_load(p); /* for the report */
         pod_volume_refuse_permission(p, p->setup.why);
         return false;
     }
@@ -127,8 +145,8 @@ static bool take_step(struct pod *p)
         pod_volume_refuse_permission(p, "this pod has data");
         if (has_shared && strcmp(s->name, p->shared.name) != 0) {
             return setup_fail(&p->setup,
-                              "the volume belongs to %s, but the secret to %s: bring back the "
-                              "earlier secret, or replace the volume",
+                              "the volume belongs to %s, but the secret to %s: keep the volume, "
+                              "and bring back the earlier secret, or delete the present one",
                               s->name, p->shared.name);
         }
         if (!s->is_dismissed && !pod_secret_retires(p, s->cluster)) {
@@ -141,12 +159,24 @@ static bool take_step(struct pod *p)
     return follow_others(p);
 }
 
+static bool try_to_start(struct pod *p)
+{
+    if (take_step(p)) {
+        pod_report_stop(p); /* the watch forks, and the replica needs the port */
+        if (pod_watch_start(p)) {
+            return true;
+        }
+    }
+    pod_report_serve(p);
+    return false;
+}
+
 static void wait_until_runnable(struct pod *p)
 {
     char logged[SETUP_WHY_MAX] = "";
     uint64_t logged_ms = 0;
 
-    while (!take_step(p) || !pod_watch_start(p)) {
+    while (!try_to_start(p)) {
         const bool is_due = log_due(&logged_ms, clock_now_ms(), POD_COMPLAIN_MS);
 
         if (is_due || strcmp(logged, p->setup.why) != 0) {

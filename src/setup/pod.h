@@ -4,12 +4,14 @@
  *
  * Invariants
  *   1. Only pod 0 bootstraps, and only with a permission on its own volume, which it uses up.
+ *      Each other pod must have said that it is empty.
  *   2. Each bootstrap and each recovery raises the revision, and makes a cluster id that is greater
  *      than the earlier ones. A pod never moves to a cluster with a lower id.
  *   3. A data directory appears complete, by one rename. It is never deleted, only set aside.
  *   4. An instance that was removed from a cluster does not add itself to that cluster again.
  *
- * Threads: one, which blocks. A child process watches the set while the replica runs.
+ * Threads: one, which blocks, and those of http/server/notice.h while the pod waits. A child
+ * process watches the set while the replica runs.
  */
 #ifndef CALLSIGN_SETUP_POD_H
 #define CALLSIGN_SETUP_POD_H

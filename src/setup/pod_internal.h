@@ -16,21 +16,33 @@
 #define POD_DISMISSED  "pod-dismissed"
 #define POD_MANUAL     "docs/operations/kubernetes.md"
 
-enum { POD_ID_MAX = 2 * DATADIR_CLUSTER_ID_BYTES + 1, POD_LINE_MAX = 256, POD_COMPLAIN_MS = 30000 };
+/* What a waiting pod reports, after its address. */
+#define POD_REPORT_EMPTY      "empty"
+#define POD_REPORT_DATA       "data of cluster " /* and its id */
+#define POD_REPORT_UNREADABLE "unreadable data"
 
-/* The content of the shared directory, which may be out of date. */
+enum {
+    POD_ID_MAX = 2 * DATADIR_CLUSTER_ID_BYTES + 1,
+    POD_LINE_MAX = 256,
+    POD_REPORT_MAX = ADDRESS_TEXT_MAX + POD_LINE_MAX,
+    POD_COMPLAIN_MS = 30000,
+};
+
+/* The content of the shared directory, which may be out of date. If it lacks the credentials, these
+ * are those of the volume. */
 struct pod_shared {
     struct vault vault; /* only the credentials */
     struct ca ca;
-    char name[CERTIFY_CLUSTER_MAX]; /* of the cluster; "" if the vault cannot be read */
+    char name[CERTIFY_CLUSTER_MAX]; /* of the cluster; "" without a CA */
     char token[POD_LINE_MAX];
     uint64_t replicas;
     char retired[POD_ID_MAX]; /* the id of the cluster to recover, or "" */
     uint64_t survivor;        /* the id of the replica that recovers it */
 };
 
-/* What the data directory says. All zero if there is none. */
+/* What the data directory says. */
 struct pod_state {
+    bool is_known; /* it was read, or there is none; then the other fields are zero */
     char name[CERTIFY_CLUSTER_MAX];
     uint64_t ca_step;
     char origin[POD_ID_MAX];     /* the cluster id with which the directory was made */
@@ -53,7 +65,18 @@ struct pod_survey {
     /* The view of the latest cluster, preferably from its leader. All zero if no replica with data
      * has responded. */
     struct pod_view best;
-    bool has_unknown; /* a server accepted the connection, but gave no view */
+    bool has_unknown;  /* a server accepted the connection, but gave no view */
+    bool has_data;     /* a pod has data, whether its replica runs or not */
+    bool has_stranger; /* a server has another CA, or refuses the token */
+    bool is_empty;     /* each pod has said that it has no data */
+};
+
+/* Everything on which the responses of a waiting pod depend. */
+struct pod_report {
+    char text[POD_REPORT_MAX];
+    char token[POD_LINE_MAX];
+    char ca[CA_PEM_MAX];
+    int64_t period; /* changes twice in the lifetime of a certificate */
 };
 
 struct pod {
@@ -65,7 +88,9 @@ struct pod {
     char data_dir[PATH_MAX];
     struct pod_shared shared;
     struct pod_state state;
-    struct setup setup; /* for requests, and the reason of a failure */
+    struct pod_report report;
+    struct notice *notice; /* serves the report, or is NULL */
+    struct setup setup;    /* for requests, and the reason of a failure */
 };
 
 /* pod_options.c */
@@ -99,15 +124,25 @@ bool pod_volume_recover(struct pod *p);
 
 /* pod_secret.c */
 
-/* Reads `shared`. After a failure, only pod_secret_retires() may use it. */
+/* Reads `shared`, and keeps a copy of its token on the volume. `state` must be loaded. It is no
+ * failure if there are no credentials at all. After a failure, `shared` is incomplete. */
 bool pod_secret_load(struct pod *p);
+bool pod_secret_has_ca(const struct pod *p);
+/* Puts new credentials into `shared`, and their admin token on the volume. */
+bool pod_secret_create(struct pod *p);
 /* Whether the operator has ordered the recovery of this cluster. */
 bool pod_secret_retires(const struct pod *p, const char *cluster);
+
+/* pod_report.c */
+
+/* Responds on the HTTP port with the present `state`. Changes `setup.why` only if it cannot. */
+void pod_report_serve(struct pod *p);
+void pod_report_stop(struct pod *p);
 
 /* pod_survey.c */
 
 /* Asks each pod once; this one only if its replica `is_running`. Leaves the reason in `setup.why`
- * if it sets `has_unknown`. */
+ * unless it sets `is_empty`. */
 void pod_survey_take(struct pod *p, bool is_running, struct pod_survey *ret);
 bool pod_survey_lists(const struct pod_view *view, uint64_t id);
 /* Asks the replica of that view to add this one. After a failure, it may still have been added. */

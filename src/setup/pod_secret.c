@@ -5,7 +5,6 @@
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "base/check.h"
 #include "base/hex.h"
@@ -16,49 +15,51 @@
 #include "setup/pod.h"
 #include "setup/pod_internal.h"
 
-enum { NAME_BYTES = 6 }; /* random bytes in the name of a cluster */
+#define ADMIN_TOKEN "admin.token"
 
 /* --- Making -------------------------------------------------------------------------- */
 
-/* Adds a token that is named after its role, and writes it to ROLE.token. */
-static bool make_role_token(struct pod *p, enum role role)
+static void renew_seed(struct setup *s)
 {
-    struct token token = {.role = role, .created_s = (uint64_t)time(NULL)};
+    const ssize_t got = getrandom(s->seed, sizeof s->seed, 0);
+
+    CHECK(got == sizeof s->seed);
+}
+
+/* Adds a token that is named after its role, and writes it to ROLE.token in `dir`. */
+static bool make_role_token(struct pod *p, enum role role, const char *dir)
+{
+    struct token token = {.role = role};
     char file[TOKEN_NAME_MAX + sizeof ".token"];
-    uint8_t secret[TOKEN_SECRET_BYTES];
-    const ssize_t got = getrandom(secret, sizeof secret, 0);
     struct buf text;
     bool is_done;
 
-    CHECK(got == sizeof secret);
     (void)snprintf(token.name, sizeof token.name, "%s", token_role(&token));
     (void)snprintf(file, sizeof file, "%s.token", token.name);
-    buf_init(&text, VAULT_VALUE_MAX);
-    token_put_text(secret, &text);
-    token_hash((const char *)text.data, text.len, token.digest);
+    renew_seed(&p->setup);
+    buf_init(&text, TOKEN_LINE_MAX);
+    is_done = setup_add_token(&p->setup, &token, &p->shared.vault, &text);
     buf_put_char(&text, '\0');
-    is_done = pod_volume_write(p, p->shared_dir, file, (const char *)text.data);
-    setup_add_record(&p->shared.vault, token_vault_change(&token, &text));
+    if (is_done) {
+        is_done = pod_volume_write(p, dir, file, (const char *)text.data);
+    }
     buf_fini(&text);
     return is_done;
 }
 
-static bool make_ca(struct pod *p)
+static void make_ca(struct pod *p)
 {
-    struct pod_shared *s = &p->shared;
-    char digits[2 * NAME_BYTES + 1];
-    uint8_t number[NAME_BYTES];
-    const ssize_t got = getrandom(number, sizeof number, 0);
-    struct buf value;
+    renew_seed(&p->setup);
+    setup_add_ca(&p->setup, &p->shared.vault);
+    p->shared.ca = p->setup.welcome.ca;
+    ca_fini(&p->setup.welcome.ca);
+    memcpy(p->shared.name, p->setup.cluster, sizeof p->shared.name);
+}
 
-    CHECK(got == sizeof number);
-    hex_format(number, sizeof number, digits);
-    (void)snprintf(s->name, sizeof s->name, SETUP_CLUSTER_PREFIX "%s", digits);
-    ca_init(&s->ca, s->name);
-    buf_init(&value, VAULT_VALUE_MAX);
-    setup_add_record(&s->vault, ca_change(&s->ca, &value));
-    buf_fini(&value);
-    return pod_volume_write(p, p->shared_dir, KEYSTORE_TRUSTED, s->ca.signer.certificate);
+bool pod_secret_create(struct pod *p)
+{
+    make_ca(p);
+    return make_role_token(p, ROLE_ADMIN, p->given.data_dir);
 }
 
 /* The vault is written last, so a directory that has it is complete. */
@@ -76,11 +77,12 @@ static bool make_credentials(struct pod *p)
         return true;
     }
     for (size_t i = 0; i < sizeof roles / sizeof roles[0]; i++) {
-        if (!make_role_token(p, roles[i])) {
+        if (!make_role_token(p, roles[i], p->shared_dir)) {
             return false;
         }
     }
-    if (!make_ca(p)) {
+    make_ca(p);
+    if (!pod_volume_write(p, p->shared_dir, KEYSTORE_TRUSTED, p->shared.ca.signer.certificate)) {
         return false;
     }
     return keystore_write(p->shared_dir, &p->shared.vault, p->setup.why) == ERR_OK;
@@ -147,32 +149,71 @@ static bool load_orders(struct pod *p)
     return true;
 }
 
-bool pod_secret_load(struct pod *p)
+/* It is no failure if `dir` has no vault. */
+static bool load_vault(struct pod *p, const char *dir)
 {
     struct pod_shared *s = &p->shared;
     struct vault all = {.version = 0};
 
-    vault_fini(&s->vault);
-    memset(s, 0, sizeof *s);
-    if (!load_orders(p)) {
+    if (keystore_read(dir, &all, p->setup.why) != ERR_OK) {
         return false;
     }
-    if (keystore_read(p->shared_dir, &all, p->setup.why) != ERR_OK) {
-        return false;
+    if (all.version == 0) {
+        return true;
     }
     vault_copy_credentials(&s->vault, &all);
     vault_fini(&all);
     if (!ca_find(&s->vault, &s->ca) || !ca_get_cluster(&s->ca, s->name) ||
         !ca_get_pin(&s->ca, p->setup.invitation.pin)) {
-        return setup_fail(&p->setup, "%s must have a vault with a CA", p->shared_dir);
-    }
-    if (!pod_volume_read(p, p->shared_dir, "admin.token", s->token, sizeof s->token)) {
-        return false;
-    }
-    if (s->token[0] == '\0') {
-        return setup_fail(&p->setup, "%s must have admin.token", p->shared_dir);
+        return setup_fail(&p->setup, "%s must have a vault with a CA", dir);
     }
     return true;
+}
+
+static bool load_token(struct pod *p)
+{
+    struct pod_shared *s = &p->shared;
+    const bool is_own = !p->state.has_data || strcmp(p->state.name, s->name) == 0;
+    char copy[POD_LINE_MAX] = "";
+
+    if (!pod_volume_read(p, p->shared_dir, ADMIN_TOKEN, s->token, sizeof s->token)) {
+        return false;
+    }
+    (void)pod_volume_read(p, p->given.data_dir, ADMIN_TOKEN, copy, sizeof copy);
+    if (s->token[0] == '\0') {
+        memcpy(s->token, copy, sizeof copy);
+    } else if (p->state.is_known && is_own && strcmp(s->token, copy) != 0) {
+        /* A full disk must not stop the pod, and the next call tries again. */
+        (void)pod_volume_write(p, p->given.data_dir, ADMIN_TOKEN, s->token);
+    }
+    if (s->token[0] == '\0') {
+        return setup_fail(&p->setup, "%s must have " ADMIN_TOKEN, p->shared_dir);
+    }
+    return true;
+}
+
+bool pod_secret_load(struct pod *p)
+{
+    vault_fini(&p->shared.vault);
+    memset(&p->shared, 0, sizeof p->shared);
+    if (!load_orders(p)) {
+        return false;
+    }
+    if (!load_vault(p, p->shared_dir)) {
+        return false;
+    }
+    if (!pod_secret_has_ca(p) && !load_vault(p, p->data_dir)) {
+        return false;
+    }
+    if (!pod_secret_has_ca(p)) {
+        return true;
+    }
+    return load_token(p);
+}
+
+bool pod_secret_has_ca(const struct pod *p)
+{
+    return p->shared.name[0] != '\0';
 }
 
 bool pod_secret_retires(const struct pod *p, const char *cluster)

@@ -3,11 +3,20 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/hex.h"
 #include "http/json.h"
+#include "http/server/notice.h"
 #include "setup/pod_internal.h"
 
-enum pod_reply { POD_SILENT, POD_UNUSABLE, POD_REPLIED };
+enum pod_reply {
+    POD_SILENT,   /* there is no connection */
+    POD_UNUSABLE, /* for example, a proxy has closed it */
+    POD_STRANGER, /* the server has another CA, or refuses the token */
+    POD_WAITS_EMPTY,
+    POD_WAITS_WITH_DATA,
+    POD_REPLIED, /* status 200 */
+};
 
 struct pod_cluster_body {
     uint64_t id, term;
@@ -18,19 +27,58 @@ struct pod_cluster_body {
     uint32_t member_bits;
 };
 
-static bool has_status_ok(const struct buf *response)
+static bool has_status(const struct buf *response, const char *status)
 {
     const size_t at = strlen("HTTP/1.x ");
 
-    return response->len > at + 3 && memcmp(response->data + at, "200", 3) == 0;
+    return response->len > at + 3 && memcmp(response->data + at, status, 3) == 0;
 }
 
-/* Sends a request to replica `id`; `route` has the method and the path. POD_REPLIED stands for
- * status 200. */
+/* Gives "" unless the response has the report of the waiting pod at `address`. */
+static void read_report(const struct buf *response, const char *address, char ret[POD_LINE_MAX])
+{
+    char start[POD_REPORT_MAX];
+    const int len = snprintf(start, sizeof start, "\r\n" NOTICE_HEADER ": %s ", address);
+    const uint8_t *at = memmem(response->data, response->len, start, (size_t)len);
+    const uint8_t *end;
+
+    ret[0] = '\0';
+    if (at == NULL) {
+        return;
+    }
+    at += len;
+    end = memchr(at, '\r', response->len - (size_t)(at - response->data));
+    if (end != NULL) {
+        (void)snprintf(ret, POD_LINE_MAX, "%.*s", (int)(end - at), (const char *)at);
+    }
+}
+
+static enum pod_reply read_refusal(struct pod *p, const char *address, const char *route,
+                                   const struct buf *response)
+{
+    char report[POD_LINE_MAX], why[SETUP_WHY_MAX] = "";
+
+    read_report(response, address, report);
+    if (report[0] != '\0') {
+        (void)setup_fail(&p->setup, "%s waits, and reports: %s", address, report);
+        return strcmp(report, POD_REPORT_EMPTY) == 0 ? POD_WAITS_EMPTY : POD_WAITS_WITH_DATA;
+    }
+    if (pod_secret_has_ca(p)) {
+        (void)setup_read_response((const char *)response->data, response->len, &p->setup.welcome,
+                                  why);
+        (void)setup_fail(&p->setup, "%s at %s: %s", route, address, why);
+    } else {
+        (void)setup_fail(&p->setup, "%s has credentials that are not in %s yet", address,
+                         p->shared_dir);
+    }
+    return has_status(response, "401") ? POD_STRANGER : POD_UNUSABLE;
+}
+
+/* Sends a request to replica `id`; `route` has the method and the path. */
 static enum pod_reply ask_pod(struct pod *p, uint64_t id, const char *route, const char *body,
                               struct buf *response)
 {
-    char address[ADDRESS_TEXT_MAX], why[SETUP_WHY_MAX] = "";
+    char address[ADDRESS_TEXT_MAX];
     enum setup_outcome outcome;
     struct buf request;
 
@@ -41,7 +89,12 @@ static enum pod_reply ask_pod(struct pod *p, uint64_t id, const char *route, con
                "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
                route, address, p->shared.token, strlen(body), body);
     buf_reset(response);
-    outcome = setup_request(&p->setup, address, &request, response);
+    if (pod_secret_has_ca(p)) {
+        outcome = setup_request(&p->setup, address, &request, response);
+    } else {
+        CHECK(p->shared.token[0] == '\0');
+        outcome = setup_request_anyone(&p->setup, address, &request, response);
+    }
     buf_fini(&request);
     if (outcome < SETUP_NO_TLS) {
         return POD_SILENT;
@@ -49,15 +102,13 @@ static enum pod_reply ask_pod(struct pod *p, uint64_t id, const char *route, con
     if (outcome == SETUP_OTHER_CA) {
         (void)setup_fail(&p->setup, "%s has another CA than %s/vault, which may be out of date",
                          address, p->shared_dir);
+        return POD_STRANGER;
     }
     if (outcome != SETUP_RESPONDED) {
         return POD_UNUSABLE;
     }
-    if (!has_status_ok(response)) {
-        (void)setup_read_response((const char *)response->data, response->len, &p->setup.welcome,
-                                  why);
-        (void)setup_fail(&p->setup, "%s at %s: %s", route, address, why);
-        return POD_UNUSABLE;
+    if (!has_status(response, "200") || !pod_secret_has_ca(p)) {
+        return read_refusal(p, address, route, response);
     }
     return POD_REPLIED;
 }
@@ -140,30 +191,57 @@ static bool is_better_view(const struct pod_view *view, const struct pod_view *b
     return order > 0 || (order == 0 && view->leads);
 }
 
+/* Returns true if the pod says that it is empty. */
+static bool survey_pod(struct pod *p, uint64_t id, struct pod_survey *survey)
+{
+    struct pod_view view = {.id = 0};
+
+    switch (ask_for_view(p, id, &view)) {
+    case POD_SILENT:
+        return false;
+    case POD_STRANGER:
+        survey->has_stranger = true;
+        survey->has_unknown = true;
+        return false;
+    case POD_UNUSABLE:
+        survey->has_unknown = true;
+        return false;
+    case POD_WAITS_EMPTY:
+        return true;
+    case POD_WAITS_WITH_DATA:
+        survey->has_data = true;
+        return false;
+    case POD_REPLIED:
+        break;
+    }
+    if (view.cluster[0] == '\0') {
+        return true;
+    }
+    survey->has_data = true;
+    if (is_better_view(&view, &survey->best)) {
+        survey->best = view;
+    }
+    return setup_fail(&p->setup, "pod %" PRIu64 " has " POD_REPORT_DATA "%s", id - 1, view.cluster);
+}
+
 void pod_survey_take(struct pod *p, bool is_running, struct pod_survey *ret)
 {
     char why[SETUP_WHY_MAX] = "";
 
-    memset(ret, 0, sizeof *ret);
+    *ret = (struct pod_survey){.is_empty = true};
     for (uint64_t id = 1; id <= CONFIG_MEMBERS_MAX; id++) {
         const bool exists = id <= p->shared.replicas || pod_survey_lists(&ret->best, id);
-        struct pod_view view = {.id = 0};
+        const bool keeps_reason = ret->has_unknown;
 
         if (!exists || (id == p->id && !is_running)) {
             continue;
         }
-        switch (ask_for_view(p, id, &view)) {
-        case POD_SILENT:
-            break;
-        case POD_UNUSABLE:
-            ret->has_unknown = true;
+        if (survey_pod(p, id, ret)) {
+            continue;
+        }
+        ret->is_empty = false;
+        if (!keeps_reason) {
             memcpy(why, p->setup.why, sizeof why);
-            break;
-        case POD_REPLIED:
-            if (is_better_view(&view, &ret->best)) {
-                ret->best = view;
-            }
-            break;
         }
     }
     memcpy(p->setup.why, why, sizeof why);

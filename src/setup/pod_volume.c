@@ -2,6 +2,7 @@
  * The volume of a pod:
  *
  *     bootstrap   the permission to bootstrap
+ *     admin.token a copy of the shared one
  *     data/       the data directory. Its files pod-* have the fields of struct pod_state
  *     data.new/   the next one, while it is being made
  *     aside-N/    earlier ones
@@ -148,7 +149,8 @@ static bool load_ca(struct pod *p)
     ca_fini(&ca);
     vault_fini(&vault);
     if (!is_found) {
-        return setup_fail(&p->setup, "%s has no CA: replace the volume", p->data_dir);
+        return setup_fail(&p->setup, "%s has no CA: copy the file vault from another pod",
+                          p->data_dir);
     }
     return true;
 }
@@ -175,6 +177,7 @@ bool pod_volume_load(struct pod *p)
 
     memset(s, 0, sizeof *s);
     if (is_absent(p->volume_fd, DATA)) {
+        s->is_known = true;
         return true;
     }
     if (!load_id(p, ORIGIN, s->origin, identity.cluster_id)) {
@@ -191,7 +194,8 @@ bool pod_volume_load(struct pod *p)
     }
     s->is_dismissed = !is_absent(p->volume_fd, DATA "/" POD_DISMISSED);
     s->has_data = s->join[0] == '\0' || !datadir_awaits_cluster(p->data_dir, &identity);
-    return load_ca(p);
+    s->is_known = load_ca(p);
+    return s->is_known;
 }
 
 /* --- Making a data directory --------------------------------------------------------- */
@@ -286,21 +290,40 @@ static bool make_only_member(struct pod *p, const struct pod_state *s, const cha
     return true;
 }
 
-/* The permission has a purpose, and optionally a revision that an earlier cluster has used. */
+/* A request stands while the shared file with the name of its purpose has its id. */
+static bool check_request(struct pod *p, const char *purpose, const char *id)
+{
+    char ordered[POD_LINE_MAX];
+
+    if (!pod_volume_read(p, p->shared_dir, purpose, ordered, sizeof ordered)) {
+        return false;
+    }
+    if (strcmp(ordered, id) != 0) {
+        return setup_fail(&p->setup, "the permission is for the request %s, which is not in %s/%s",
+                          id, p->shared_dir, purpose);
+    }
+    return true;
+}
+
+/* The permission is PURPOSE [REVISION [REQUEST]]. An earlier cluster has used the revision. */
 static bool read_permission(struct pod *p, char ret_purpose[POD_LINE_MAX], uint64_t *ret_revision)
 {
     uint64_t revision = UINT64_MAX;
-    char *blank;
+    char *rest = ret_purpose;
+    const char *digits;
 
     if (!pod_volume_read(p, p->given.data_dir, POD_PERMISSION, ret_purpose, POD_LINE_MAX)) {
         return false;
     }
-    blank = strchr(ret_purpose, ' ');
-    if (blank == NULL) {
+    (void)strsep(&rest, " ");
+    digits = strsep(&rest, " ");
+    if (digits == NULL) {
         return true;
     }
-    *blank = '\0';
-    (void)decimal_parse(blank + 1, strlen(blank + 1), &revision);
+    if (rest != NULL && !check_request(p, ret_purpose, rest)) {
+        return false;
+    }
+    (void)decimal_parse(digits, strlen(digits), &revision);
     if (revision > RESTORE_FLOOR_ABOVE_MAX) {
         return setup_fail(&p->setup, "the revision in the permission must be 0 to %" PRIu64,
                           RESTORE_FLOOR_ABOVE_MAX);
@@ -311,9 +334,6 @@ static bool read_permission(struct pod *p, char ret_purpose[POD_LINE_MAX], uint6
 
 bool pod_volume_bootstrap(struct pod *p)
 {
-    static const uint8_t present = 1;
-    const struct vault_record restore_due = {
-        .kind = VAULT_RESTORE_DUE, .value = &present, .value_len = sizeof present};
     char purpose[POD_LINE_MAX], dir[PATH_MAX];
     struct pod_state next = {.has_data = false};
     struct replica_recovery how = {.cluster_id = next.origin, .bootstraps = true};
@@ -322,9 +342,12 @@ bool pod_volume_bootstrap(struct pod *p)
         return false;
     }
     if (strcmp(purpose, "restore") == 0) {
-        setup_add_record(&p->shared.vault, restore_due);
+        setup_add_restore_due(&p->shared.vault);
     } else if (strcmp(purpose, "new") != 0) {
         return setup_fail(&p->setup, "the permission to bootstrap must say new or restore");
+    }
+    if (!pod_secret_has_ca(p) && !pod_secret_create(p)) {
+        return false;
     }
     memcpy(next.name, p->shared.name, sizeof next.name);
     make_later_id(p->state.cluster, next.origin);
@@ -338,7 +361,7 @@ bool pod_volume_bootstrap(struct pod *p)
         return false;
     }
     /* After a crash at this point, the next start finds data, and removes the permission. */
-    if (!remove_durably(p->volume_fd, POD_PERMISSION)) {
+    if (!remove_durably(p->volume_fd, POD_PERMISSION) && errno != ENOENT) {
         return fail_on_volume(p, "remove", POD_PERMISSION);
     }
     log_event(LOG_INFO, "pod_bootstrapped", "cluster_id=%s purpose=%s", next.origin, purpose);

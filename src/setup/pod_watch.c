@@ -45,6 +45,18 @@ static void log_trouble(struct pod_watch *w)
     }
 }
 
+static const char *advise(const struct pod *p, const struct pod_view *view)
+{
+    const bool has_more_members = view->members >> (p->shared.replicas + 1) != 0;
+
+    if (has_more_members) {
+        return "the cluster has more members than the set has pods: raise replicas until there is "
+               "a leader; see " POD_MANUAL;
+    }
+    return "if most volumes are lost for good, recover this cluster id from a pod with data; if "
+           "all are, restore a backup or start over: see " POD_MANUAL;
+}
+
 static void log_no_leader(struct pod_watch *w, const struct pod_survey *survey)
 {
     const uint64_t now_ms = clock_now_ms();
@@ -59,8 +71,7 @@ static void log_no_leader(struct pod_watch *w, const struct pod_survey *survey)
     } else if (sees_pods && log_due(&w->logged_ms, now_ms, POD_COMPLAIN_MS)) {
         log_event(LOG_WARN, "pod_no_leader", "cluster_id=%s has_data=%d action=%s",
                   w->pod->state.cluster, w->pod->state.has_data,
-                  LOG_Q("if most volumes are lost for good, recover this cluster id from a pod "
-                        "with data; if all are, restore a backup or start over: see " POD_MANUAL));
+                  LOG_Q(advise(w->pod, &survey->best)));
     }
 }
 
@@ -70,7 +81,12 @@ static const char *check_others(struct pod_watch *w)
     struct pod_survey survey;
     int order;
 
-    pod_survey_take(p, w->is_running, &survey);
+    pod_survey_take(p, w->is_running && p->state.has_data, &survey);
+    if (survey.has_data) {
+        pod_volume_refuse_permission(p, "another pod has data");
+    } else if (survey.is_empty && !p->state.has_data) {
+        return "all pods are empty";
+    }
     order = strcmp(survey.best.cluster, p->state.cluster);
     if (order > 0) {
         return dismiss(p, "a later cluster has replaced that of this replica");
@@ -103,8 +119,6 @@ static const char *check_set(struct pod_watch *w)
     }
     if (p->state.has_data) {
         pod_volume_refuse_permission(p, "this pod has data");
-    } else if (pod_volume_has_permission(p)) {
-        return "this pod has no data, and a permission to bootstrap";
     } else if (p->shared.ca.step > p->state.ca_step) {
         return "the CA has changed before this replica got its data";
     }

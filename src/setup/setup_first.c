@@ -4,7 +4,6 @@
  */
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/file.h"
 #include "base/hex.h"
@@ -13,40 +12,18 @@
 #include "setup/setup_backup.h"
 #include "setup/setup_internal.h"
 
-enum {
-    NAME_BYTES = 6,   /* random bytes in the name of a cluster */
-    SUFFIX_BYTES = 2, /* random bytes that make the name of a token or profile unique */
-};
-
-static void derive_digits(const struct setup *s, size_t bytes, char *ret_digits)
-{
-    uint8_t secret[SETUP_SEED_BYTES];
-
-    setup_derive(s, "name", secret);
-    hex_format(secret, bytes, ret_digits);
-}
+enum { SUFFIX_BYTES = 2 }; /* random bytes that make the name of a token or profile unique */
 
 /* Adds an admin token to the vault, and appends its secret to `text` as one line. */
 static bool add_admin(struct setup *s, const char *name, struct vault *vault, struct buf *text)
 {
-    struct token admin = {.role = ROLE_ADMIN, .created_s = (uint64_t)time(NULL)};
-    uint8_t secret[SETUP_SEED_BYTES];
-    struct vault_record change;
-    struct buf value;
-    enum err err;
+    struct token admin = {.role = ROLE_ADMIN};
 
     (void)snprintf(admin.name, sizeof admin.name, "%s", name);
-    setup_derive(s, "token", secret);
-    token_put_text(secret, text);
-    token_hash((const char *)text->data, text->len, admin.digest);
-    buf_put_char(text, '\n');
-    buf_init(&value, VAULT_VALUE_MAX);
-    change = token_vault_change(&admin, &value);
-    err = vault_set(vault, &change);
-    buf_fini(&value);
-    if (err != ERR_OK) {
-        return setup_fail(s, "cannot add an admin token: %s", err_text(err));
+    if (!setup_add_token(s, &admin, vault, text)) {
+        return false;
     }
+    buf_put_char(text, '\n');
     return true;
 }
 
@@ -62,18 +39,10 @@ static bool write_keys(struct setup *s, const struct vault *vault)
 
 static bool begin_cluster(struct setup *s, struct vault *vault, struct buf *token)
 {
-    char digits[2 * NAME_BYTES + 1];
-    struct buf value;
-
-    derive_digits(s, NAME_BYTES, digits);
-    (void)snprintf(s->cluster, sizeof s->cluster, SETUP_CLUSTER_PREFIX "%s", digits);
-    ca_init(&s->welcome.ca, s->cluster);
     if (!add_admin(s, "admin", vault, token)) {
         return false;
     }
-    buf_init(&value, VAULT_VALUE_MAX);
-    setup_add_record(vault, ca_change(&s->welcome.ca, &value));
-    buf_fini(&value);
+    setup_add_ca(s, vault);
     if (!write_keys(s, vault)) {
         return false;
     }
@@ -130,20 +99,19 @@ static bool write_further_profile(struct setup *s, const struct buf *token, cons
 /* If the backup was saved during a CA rotation, the rotation resumes at the same step. */
 static bool continue_cluster(struct setup *s, struct vault *vault, struct buf *token)
 {
-    static const uint8_t present = 1;
+    uint8_t number[SETUP_SEED_BYTES];
     char suffix[2 * SUFFIX_BYTES + 1], name[TOKEN_NAME_MAX + 1];
 
     if (!setup_backup_read(s, vault)) {
         return false;
     }
-    derive_digits(s, SUFFIX_BYTES, suffix);
+    setup_derive(s, "name", number);
+    hex_format(number, SUFFIX_BYTES, suffix);
     (void)snprintf(name, sizeof name, "admin-%s", suffix);
     if (!add_admin(s, name, vault, token)) {
         return false;
     }
-    setup_add_record(vault, (struct vault_record){.kind = VAULT_RESTORE_DUE,
-                                                  .value = &present,
-                                                  .value_len = sizeof present});
+    setup_add_restore_due(vault);
     if (!write_keys(s, vault)) {
         return false;
     }

@@ -201,6 +201,14 @@ enum setup_outcome setup_request(struct setup *s, const char *address, const str
     return ask_server(s, &server, request, response);
 }
 
+enum setup_outcome setup_request_anyone(struct setup *s, const char *address,
+                                        const struct buf *request, struct buf *response)
+{
+    const struct setup_server server = {address, NULL};
+
+    return ask_server(s, &server, request, response);
+}
+
 enum setup_outcome setup_probe(struct setup *s, const char *address, const uint8_t *pin)
 {
     static const char header[] = "\r\nCallsign-Served-By:";

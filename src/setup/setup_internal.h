@@ -16,6 +16,8 @@
 #include "daemon/config.h"
 #include "trust/invitation.h"
 
+struct token;
+
 /* Begins the name of each cluster that `init` has made. */
 #define SETUP_CLUSTER_PREFIX "callsign-"
 
@@ -85,6 +87,15 @@ bool setup_fail(struct setup *s, const char *format, ...) __attribute__((format(
 void setup_derive(const struct setup *s, const char *purpose, uint8_t ret[SETUP_SEED_BYTES]);
 /* Applies a change that cannot fail. */
 void setup_add_record(struct vault *v, struct vault_record change);
+
+/* setup_credentials.c */
+
+/* Makes `cluster` from the seed, and a new `welcome.ca`, which it adds to the vault. */
+void setup_add_ca(struct setup *s, struct vault *vault);
+/* Makes the secret of `token` from the seed, writes it to the empty `text`, and adds the token. */
+bool setup_add_token(struct setup *s, struct token *token, struct vault *vault, struct buf *text);
+/* Makes the cluster refuse clients until a backup is restored. */
+void setup_add_restore_due(struct vault *vault);
 
 /* setup_first.c */
 
@@ -163,6 +174,9 @@ enum setup_outcome {
  * until the server closes the connection. Sets `why` unless the result is SETUP_RESPONDED. */
 enum setup_outcome setup_request(struct setup *s, const char *address, const struct buf *request,
                                  struct buf *response);
+/* Like setup_request(), but accepts any certificate. The request must have no secret. */
+enum setup_outcome setup_request_anyone(struct setup *s, const char *address,
+                                        const struct buf *request, struct buf *response);
 /* Like setup_request(), but sends no secret. SETUP_RESPONDED: the server is a replica and,
  * unless `pin` is NULL, has a certificate of that CA. */
 enum setup_outcome setup_probe(struct setup *s, const char *address, const uint8_t *pin);

@@ -4,6 +4,7 @@ import http.client
 import json
 import pathlib
 import shutil
+import socket
 import ssl
 import uuid
 from collections.abc import Callable, Iterator
@@ -283,6 +284,100 @@ def test_only_an_empty_volume_takes_a_permission_or_another_secret(pods: Pods) -
     pods.wait_log(0, "bring back the earlier secret")
     assert "cannot lock" in clusters.run(*pods[0].command()).stderr
     assert pods[0].terminate() == 0
+
+
+def report_of(pod: Pod, token: str) -> str | None:
+    context = ssl.create_default_context(cafile=pod.shared / "ca.crt")
+    connection = http.client.HTTPSConnection(pod.host, pod.http_port, context=context,
+                                             timeout=clusters.WAIT_S)
+    connection.request("GET", "/livez", headers={"Authorization": f"Bearer {token}"})
+    with connection.getresponse() as response:
+        assert response.status == 200
+        return response.getheader("Callsign-Pod")
+
+
+def test_a_waiting_pod_tells_only_the_others_what_it_has(pods: Pods) -> None:
+    cluster_id = pods.install(1)
+    pods.delete(0)
+    pods.share("recover", f"1 {cluster_id}")
+    pods.create(0, 1)
+    token = (pods.shared / "admin.token").read_text().strip()
+    for number, content in enumerate((f"data of cluster {cluster_id}", "empty")):
+        pod = pods[number]
+        pods.wait_log(number, "event=pod_waits")
+        with socket.create_connection((pod.host, pod.http_port)) as stray:
+            stray.sendall(bytes(range(256)))
+        assert report_of(pod, token) == f"{pod.host}:{pod.http_port} {content}"
+        assert report_of(pod, "wrong") is None
+        assert report_of(pod, "") is None
+        for target in ("/readyz", "/api/registry/printer"):
+            status, problem = pod.request("GET", target)
+            assert (status, problem["code"]) == (503, "not_caught_up")
+
+
+def test_silence_is_not_empty_and_does_not_use_up_the_permission(pods: Pods) -> None:
+    pods.share("replicas", 3)
+    pods.permit("new")
+    pods.create(0, 1)
+    pods.wait_log(0, f"may have data: cannot connect to {pods[2].host}")
+    # The proxy of a service mesh accepts a connection, and closes it if its pod does not listen.
+    with socket.create_server((pods[2].host, pods[2].http_port)) as proxy:
+        proxy.settimeout(clusters.WAIT_S)
+        while f"handshake with {pods[2].host}" not in pods[0].log:
+            proxy.accept()[0].close()
+    assert "event=pod_bootstrapped" not in pods[0].log
+    pods.create(2)
+    pods.wait_voters(3)
+
+
+def test_the_data_of_a_waiting_pod_prevents_a_bootstrap(pods: Pods) -> None:
+    pods.install(3)
+    pods.delete(0, 1, 2)
+    (pods[2].data_dir / "data/pod-origin").write_text("damaged")
+    pods.create(2)
+    pods.lose(0, 1)
+    pods.permit("new")
+    pods.wait_log(0, "reports: unreadable data")
+    pods.wait_log(0, "event=pod_permission_refused")
+    assert not (pods[0].data_dir / "data").exists()
+
+
+def test_a_permission_needs_its_request(pods: Pods) -> None:
+    pods.share("replicas", 1)
+    pods.share("new", "other")
+    pods.permit("new 0 first")
+    pods.create(0)
+    pods.wait_log(0, "the permission is for the request first")
+    pods.share("new", "first")
+    pods.wait_voters(1)
+
+
+def test_the_credentials_come_from_the_volumes(pods: Pods) -> None:
+    def publish_from(pod: Pod) -> None:
+        for path in ("admin.token", "data/ca.crt", "data/vault"):
+            source = pod.data_dir / path
+            replace(pods.shared / source.name, source.read_bytes())
+
+    for path in pods.shared.iterdir():
+        path.unlink()
+    pods.share("replicas", 3)
+    pods.permit("new")
+    pods.create(0, 1, 2)
+    pods.wait_log(0, "event=started")
+    publish_from(pods[0])
+    cluster_id = pods.wait_voters(3)
+    revision = pods.put("kept")
+
+    pods.delete(0, 1, 2)
+    for name in ("admin.token", "vault"):
+        (pods.shared / name).unlink()
+    pods.create(1, 2)
+    pods.lose(0)
+    pods.permit("new")
+    pods.wait_log(0, "event=pod_permission_refused")
+    publish_from(pods[2])
+    assert pods.wait_voters(3) == cluster_id
+    assert pods.revision_of("kept") == revision
 
 
 def test_wrong_options_are_refused(pods: Pods) -> None:
