@@ -311,6 +311,7 @@ enum callsign_result command_snapshot_save(struct command_state *r)
 /* --- restore --------------------------------------------------------------------------- */
 
 struct backup_source {
+    const struct restore_terms *how;
     int fd;
     int failure; /* the errno of a failed read, or 0 */
     struct progress *progress;
@@ -322,6 +323,9 @@ static size_t on_source(void *data, char *bytes, size_t n)
     ssize_t got;
 
     if (bytes == NULL) {
+        if (in->how->may_send != NULL && !in->how->may_send(in->how->data)) {
+            return SIZE_MAX;
+        }
         if (lseek(in->fd, 0, SEEK_SET) != 0) {
             return SIZE_MAX;
         }
@@ -338,8 +342,9 @@ static size_t on_source(void *data, char *bytes, size_t n)
     return (size_t)got;
 }
 
-/* Like callsign_restore(), but with --above. The ABI allows no new field in its struct. */
-static void restore_above(struct command_state *r, const struct callsign_restore *request)
+/* Like callsign_restore(), but with --above and a key. The ABI fixes its struct. */
+static void restore_above(struct command_state *r, const struct callsign_restore *request,
+                          const char *key)
 {
     struct call call;
 
@@ -352,6 +357,7 @@ static void restore_above(struct command_state *r, const struct callsign_restore
     if (request->replace) {
         text_put_string(call.target, "&replace=true");
     }
+    call.request.http.key = key;
     call.request.http.source = request->source;
     call.request.http.source_bytes = request->bytes;
     call.request.http.data = request->data;
@@ -375,22 +381,22 @@ static void compare_with_clock(const struct command_state *r)
     }
 }
 
-static enum callsign_result send_file(struct command_state *r, int fd,
-                                      const struct backup_file *file)
+static enum callsign_result send_file(struct command_state *r, const struct restore_terms *how,
+                                      int fd, const struct backup_file *file)
 {
-    struct backup_source in = {.fd = fd, .progress = &r->progress};
+    struct backup_source in = {.how = how, .fd = fd, .progress = &r->progress};
     const struct callsign_restore request = {
-        .source = on_source, .data = &in, .bytes = file->bytes, .replace = r->o->replace};
+        .source = on_source, .data = &in, .bytes = file->bytes, .replace = how->replace};
 
     progress_begin(&r->progress, "bytes sent", r->form != PRINT_JSON);
-    if (r->o->above != 0) {
-        restore_above(r, &request);
+    if (r->o->above != 0 || how->key != NULL) {
+        restore_above(r, &request, how->key);
     } else {
         (void)callsign_restore(r->c, &request, &r->answer);
     }
     progress_end(&r->progress);
     if (in.failure != 0) {
-        return command_fail_here(r, r->o->name, strerror(in.failure));
+        return command_fail_here(r, how->path, strerror(in.failure));
     }
     if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
@@ -435,23 +441,30 @@ static int open_newest(const char *path)
 }
 
 /* A damaged backup is not sent. */
-enum callsign_result command_snapshot_restore(struct command_state *r)
+enum callsign_result command_restore_file(struct command_state *r, const struct restore_terms *how)
 {
     struct backup_file file;
     enum callsign_result result;
     char why[WHY_MAX];
-    int fd = open_newest(r->o->name);
+    int fd = open_newest(how->path);
 
     if (fd < 0) {
-        return command_fail_here(r, r->o->name, strerror(errno));
+        return command_fail_here(r, how->path, strerror(errno));
     }
     if (backup_file_read(fd, &file, why, sizeof(why))) {
-        result = send_file(r, fd, &file);
+        result = send_file(r, how, fd, &file);
     } else {
-        result = command_fail_here(r, r->o->name, why);
+        result = command_fail_here(r, how->path, why);
     }
     (void)close(fd);
     return result;
+}
+
+enum callsign_result command_snapshot_restore(struct command_state *r)
+{
+    const struct restore_terms how = {.path = r->o->name, .replace = r->o->replace};
+
+    return command_restore_file(r, &how);
 }
 
 /* --- inspect ----------------------------------------------------------------------------- */

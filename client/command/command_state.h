@@ -132,6 +132,17 @@ enum callsign_result command_snapshot_save(struct command_state *r);
 enum callsign_result command_snapshot_restore(struct command_state *r);
 enum callsign_result command_snapshot_inspect(struct command_state *r);
 
+struct restore_terms {
+    const char *path; /* a backup, or a directory with some */
+    bool replace;
+    const char *key;              /* the idempotency key; NULL: a new one */
+    bool (*may_send)(void *data); /* asked before each attempt; may be NULL */
+    void *data;
+};
+
+/* Restores a backup, and prints the result. */
+enum callsign_result command_restore_file(struct command_state *r, const struct restore_terms *how);
+
 enum callsign_result command_kubernetes_prepare(struct command_state *r);
 enum callsign_result command_kubernetes_publish(struct command_state *r);
 enum callsign_result command_kubernetes_shrink(struct command_state *r);

@@ -174,6 +174,7 @@ struct options {
     bool with_values;
     bool keys_only;
     bool replace;
+    bool with_config_map;
     bool without_authority;
     bool with_credentials;
     uint64_t above;     /* the revision given with --above, or 0 */

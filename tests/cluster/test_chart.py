@@ -48,7 +48,7 @@ def test_the_chart_has_the_current_alerts() -> None:
 
 
 def test_templates_are_deterministic_and_have_no_secret() -> None:
-    varying = r"{{[^}]*\b(rand[A-Z]\w*|gen[A-Z]\w*|uuidv4|now|lookup|Revision)\b"
+    varying = r"{{[^}]*\b(rand[A-Z]\w*|gen[A-Z]\w*|uuidv4|now|lookup|Revision|Is[IU]\w+)\b"
     for template in (CHART / "templates").iterdir():
         assert not re.search(varying, template.read_text()), template
         assert "kind: Secret" not in template.read_text(), template
@@ -62,6 +62,7 @@ def test_templates_are_deterministic_and_have_no_secret() -> None:
     ("shrink callsign 3", "must run in a pod"),
     ("shrink callsign 0", "positive integer"),
     ("restore callsign backups a", "must run in a pod"),
+    (f"restore callsign backups {'a' * 64}", "1 to 63 bytes"),
 ])
 def test_commands_say_what_they_need(line: str, reason: str) -> None:
     done = callsign("kubernetes", *line.split())

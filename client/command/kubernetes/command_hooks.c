@@ -1,40 +1,16 @@
-/* The commands that the hooks of the Helm chart run. Each of them can be repeated. */
-#include <inttypes.h>
-#include <poll.h>
+/* The commands that only the chart of release 0.5.0 runs. Each of them can be repeated. */
 #include <stdio.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "base/decimal.h"
 #include "client/c/call.h"
-#include "client/command/command_state.h"
+#include "client/command/kubernetes/kube_cluster.h"
 #include "client/command/kubernetes/kube_seed.h"
-
-enum { RETRY_MS = 1000, CODE_BYTES_MAX = 32 };
 
 static enum callsign_result refuse_argument(struct command_state *r, const char *why)
 {
     (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request", why);
     return command_fail(r);
-}
-
-/* Runs `step` with the Secret of the replicas. */
-static enum callsign_result
-run_with_seed(struct command_state *r, bool (*step)(struct command_state *, struct kube_secret *))
-{
-    struct kube_secret seed;
-    bool is_done;
-
-    kube_secret_init(&seed, r->o->name, KUBE_SEED_SUFFIX);
-    is_done = kube_secret_load(&seed, &r->answer);
-    if (is_done) {
-        is_done = step(r, &seed);
-    }
-    kube_secret_fini(&seed);
-    if (!is_done) {
-        return command_fail(r);
-    }
-    return CALLSIGN_DONE;
 }
 
 /* A missing StatefulSet has no pods. The whole object is nested too deeply for json_doc.h. */
@@ -135,6 +111,9 @@ static bool prepare_seed(struct command_state *r, struct kube_secret *seed)
     static const char *const kinds[] = {"new", "restore"};
     const char *permission = NULL;
 
+    if (!kube_secret_load(seed, &r->answer)) {
+        return false;
+    }
     if (!kube_secret_has(seed, KUBE_SEED_VAULT)) {
         if (!check_first_install(r)) {
             return false;
@@ -156,6 +135,7 @@ static bool prepare_seed(struct command_state *r, struct kube_secret *seed)
         return true;
     }
     kube_secret_set_string(seed, KUBE_SEED_PERMISSION, permission);
+    kube_secret_remove(seed, KUBE_SEED_VOLUME);
     if (!kube_secret_save(seed, &r->answer)) {
         return false;
     }
@@ -167,12 +147,20 @@ enum callsign_result command_kubernetes_prepare(struct command_state *r)
 {
     const bool has_new = find_request(r->o, "new") != NULL;
     const bool has_restore = find_request(r->o, "restore") != NULL;
+    struct kube_secret seed;
+    bool is_done;
 
     if (r->o->names_count != 2 + (int)has_new + (int)has_restore) {
         return refuse_argument(r,
                                "a request must be new=ID or restore=ID, and each may occur once");
     }
-    return run_with_seed(r, prepare_seed);
+    kube_secret_init(&seed, r->o->name, KUBE_SEED_SUFFIX);
+    is_done = prepare_seed(r, &seed);
+    kube_secret_fini(&seed);
+    if (!is_done) {
+        return command_fail(r);
+    }
+    return CALLSIGN_DONE;
 }
 
 /* --- shrink ---------------------------------------------------------------------------------- */
@@ -190,120 +178,9 @@ enum callsign_result command_kubernetes_shrink(struct command_state *r)
         return command_fail(r);
     }
     for (uint64_t id = pods; id > wanted; id--) {
-        const enum callsign_result result = callsign_member_remove(r->c, id, &r->answer);
-
-        if (result != CALLSIGN_DONE && strcmp(r->answer.code, "member_not_found") != 0) {
+        if (!kube_cluster_remove(r, id)) {
             return command_fail(r);
         }
-        (void)printf("replica %" PRIu64 " is no longer a member\n", id);
     }
     return CALLSIGN_DONE;
-}
-
-/* --- restore --------------------------------------------------------------------------------- */
-
-/* Waits for a majority, and finds out whether the cluster waits for a backup. */
-static bool await_cluster(struct command_state *r, bool *ret_is_due)
-{
-    const uint64_t until_ms = clock_now_ms() + r->o->timeout_ms;
-
-    while (clock_now_ms() < until_ms) {
-        char code[CODE_BYTES_MAX] = "";
-        struct command_body body;
-        bool is_ready = false;
-
-        if (command_fetch(r, "/api/cluster", &body)) {
-            (void)json_doc_bool(&body.doc, 0, "ready", &is_ready);
-            (void)json_doc_string(&body.doc, 0, "code", code, sizeof(code));
-        }
-        command_free_body(&body);
-        if (is_ready) {
-            *ret_is_due = strcmp(code, "restore_due") == 0;
-            return true;
-        }
-        if (r->answer.result != CALLSIGN_DONE && r->answer.result != CALLSIGN_UNAVAILABLE) {
-            return false;
-        }
-        (void)poll(NULL, 0, RETRY_MS);
-    }
-    (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "timeout", "no replica has become ready");
-    return false;
-}
-
-static bool note_restore(struct command_state *r, struct kube_secret *seed, const char *action)
-{
-    if (!kube_secret_load(seed, &r->answer)) {
-        return false;
-    }
-    (void)kube_seed_use(seed, action, r->o->names[2]);
-    kube_secret_remove(seed, KUBE_SEED_PERMISSION);
-    return kube_secret_save(seed, &r->answer);
-}
-
-/* Permits another attempt if this one has definitely changed nothing. */
-static void abandon_restore(struct command_state *r, struct kube_secret *seed)
-{
-    struct callsign_answer ignored;
-
-    (void)snprintf(r->answer.message, sizeof(r->answer.message),
-                   "the restore %s has no confirmation", r->o->names[2]);
-    if (r->answer.result != CALLSIGN_UNKNOWN && kube_secret_load(seed, &ignored)) {
-        kube_seed_forget(seed, "restore-begun", r->o->names[2]);
-        (void)kube_secret_save(seed, &ignored);
-    }
-}
-
-static bool send_backup(struct command_state *r, bool replace)
-{
-    const struct options *given = r->o;
-    struct options restore = *given;
-    enum callsign_result result;
-
-    restore.name = given->names[1];
-    restore.replace = replace;
-    r->o = &restore;
-    result = command_snapshot_restore(r);
-    r->o = given;
-    return result == CALLSIGN_DONE;
-}
-
-/* A request replaces the names of a working cluster at most once, because a later attempt would
- * discard the writes since then. A cluster that waits for a backup has no writes to lose. */
-static bool restore_once(struct command_state *r, struct kube_secret *seed)
-{
-    const char *id = r->o->names[2];
-    bool is_first, is_due;
-
-    if (!kube_seed_use(seed, "restore-done", id)) {
-        (void)printf("the restore %s was done earlier\n", id);
-        return true;
-    }
-    is_first = kube_seed_use(seed, "restore-begun", id);
-    if (!await_cluster(r, &is_due)) {
-        return false;
-    }
-    if (!is_first && !is_due) {
-        (void)call_finish(&r->answer, CALLSIGN_UNKNOWN, "outcome_unknown",
-                          "an earlier attempt may have restored the backup; clear restore.id, or "
-                          "change it to restore again");
-        return false;
-    }
-    if (!note_restore(r, seed, "restore-begun")) {
-        return false;
-    }
-    if (!send_backup(r, !is_due)) {
-        abandon_restore(r, seed);
-        return false;
-    }
-    /* The leader changes the Secret after a restore too, which may cause a conflict. */
-    while (!note_restore(r, seed, "restore-done")) {
-        command_warn("the backup is restored, but that is not noted yet", r->answer.message);
-        (void)poll(NULL, 0, RETRY_MS);
-    }
-    return true;
-}
-
-enum callsign_result command_kubernetes_restore(struct command_state *r)
-{
-    return run_with_seed(r, restore_once);
 }

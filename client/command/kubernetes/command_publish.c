@@ -1,11 +1,11 @@
 /*
- * callsign kubernetes publish: runs beside each replica, and on the leader keeps the Secrets of the
- * Helm chart current. It trusts the ca.crt of its replica, so it cannot miss a rotation.
- * In pod 0, it also passes on the permission to bootstrap.
+ * callsign kubernetes publish: runs beside each replica, and makes the Secrets, the volume and the
+ * members agree with each other and with the ConfigMap. Each round begins from what it finds, so
+ * the process can be killed at any point. It trusts the ca.crt of its replica, and therefore cannot
+ * miss a rotation.
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
 #include <stdio.h>
@@ -14,263 +14,197 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/decimal.h"
 #include "base/file.h"
 #include "client/c/call.h"
-#include "client/c/token_file.h"
-#include "client/command/command_state.h"
-#include "client/command/kubernetes/kube_seed.h"
+#include "client/command/kubernetes/publish.h"
 
-#define DATA_DIR "data/" /* in the volume */
+/* A kubelet changes this directory when the ConfigMap or the Secret has changed. */
+#define SHARED_DIR "/etc/callsignd/shared"
 
 enum {
-    LOOK_MS = 1000,     /* between two looks at the replica */
-    REFRESH_MS = 20000, /* between two looks at the Secrets, while the vault does not change */
-    REVISION_STEP = 100000000, /* how far the revision in the Secret may lag */
-    PEM_BYTES_MAX = 8192,
+    LOOK_MS = 1000,     /* between two looks at the pod */
+    REFRESH_MS = 20000, /* between two rounds, while nothing changes in the pod */
+    REPLICA_TIMEOUT_MS = 5000,
+    PIECE_BYTES = 4096,
 };
 
-/* The Secret for one kind of client. */
-struct publish_client {
-    const struct kube_seed_client *kind;
-    char token[TOKEN_FILE_MAX]; /* created but not stored yet, so that a retry makes no other one */
+/* What can be seen without the API server. A change begins a round. */
+struct publish_look {
+    struct kube_cluster cluster;
+    uint64_t vault_ns, shared_ns; /* when these were last written */
 };
 
-struct publisher {
-    struct command_state *r;
-    const char *volume;
-    bool is_connected; /* r->c trusts the CAs of the replica */
-    const char *endpoints;
-    struct publish_client clients[KUBE_SEED_CLIENTS_N];
-    struct timespec published; /* when the vault that was published last had been written */
-    uint64_t revision, published_revision;
+struct publish_loop {
+    bool is_connected;        /* r->c has the credentials of the volume */
+    struct publish_look look; /* before the last complete round */
     uint64_t refresh_at_ms;
-    char pem[PEM_BYTES_MAX];
-    char warned[CALLSIGN_MESSAGE_MAX];
 };
 
-/* The read is linearizable, so it fails on a former leader. */
-static bool fetch_certificates(struct publisher *p)
-{
-    struct command_body body;
+/* --- Files of the volume --------------------------------------------------------------------- */
 
-    if (command_fetch(p->r, "/api/cluster/ca", &body) &&
-        !json_doc_string(&body.doc, 0, "certificates", p->pem, sizeof(p->pem))) {
-        command_refuse_body(p->r);
-    }
-    command_free_body(&body);
-    return p->r->answer.result == CALLSIGN_DONE;
+static bool fail_on_file(struct publisher *p, const char *name, int failure)
+{
+    char message[CALLSIGN_MESSAGE_MAX];
+
+    (void)snprintf(message, sizeof(message), "%s/%s: %s", p->volume, name, strerror(failure));
+    (void)call_finish(&p->r->answer, CALLSIGN_FAILED, "file", message);
+    return false;
 }
 
-/* Reads the Secret before the cluster, so that a delayed update cannot replace a newer one. */
-static bool begin_update(struct publisher *p, struct kube_secret *secret)
+bool publish_read(struct publisher *p, const char *name)
 {
-    if (!kube_secret_load(secret, &p->r->answer)) {
-        return false;
-    }
-    if (!fetch_certificates(p)) {
-        return false;
-    }
-    kube_secret_set_string(secret, KUBE_SEED_CA, p->pem);
-    return true;
-}
+    const int fd = openat(p->volume_fd, name, O_RDONLY | O_CLOEXEC);
+    int failure = errno;
+    char piece[PIECE_BYTES];
+    ssize_t got;
 
-static bool update_seed(struct publisher *p, struct kube_secret *seed)
-{
-    char token[TOKEN_FILE_MAX];
-
-    if (!begin_update(p, seed)) {
-        return false;
-    }
-    if (!kube_seed_copy(seed, KUBE_SEED_VAULT, p->volume, DATA_DIR KUBE_SEED_VAULT,
-                        &p->r->answer)) {
-        return false;
-    }
-    /* If the Secret was deleted, this pod still has its files. */
-    if (!kube_secret_has(seed, KUBE_SEED_ADMIN) &&
-        token_file_read(p->r->o->token_file, token) == NULL) {
-        kube_secret_set_string(seed, KUBE_SEED_ADMIN, token);
-    }
-    if (p->revision > kube_secret_number(seed, KUBE_SEED_REVISION) + REVISION_STEP) {
-        char revision[DECIMAL_MAX];
-
-        decimal_format(p->revision, revision);
-        kube_secret_set_string(seed, KUBE_SEED_REVISION, revision);
-    }
-    kube_secret_remove(seed, KUBE_SEED_PERMISSION);
-    return kube_secret_save(seed, &p->r->answer);
-}
-
-static bool create_token(struct command_state *r, struct publish_client *client)
-{
-    char request[KUBE_API_NAME_MAX];
-    struct command_body body;
-
-    if (client->token[0] != '\0') {
+    text_clear(&p->file);
+    if (fd < 0 && failure == ENOENT) {
         return true;
     }
-    (void)snprintf(request, sizeof(request), "{\"name\":\"%s\",\"role\":\"%s\"}",
-                   client->kind->role, client->kind->role);
-    if (command_change(r, "POST", "/api/tokens", request, &body) &&
-        !json_doc_string(&body.doc, 0, "token", client->token, sizeof(client->token))) {
-        command_refuse_body(r);
-    }
-    command_free_body(&body);
-    return r->answer.result == CALLSIGN_DONE;
-}
-
-static bool update_client(struct publisher *p, struct publish_client *client,
-                          struct kube_secret *secret)
-{
-    if (!begin_update(p, secret)) {
-        return false;
-    }
-    if (!kube_secret_has(secret, "token")) {
-        if (!create_token(p->r, client)) {
-            return false;
-        }
-        kube_secret_set_string(secret, "token", client->token);
-    }
-    kube_secret_set_string(secret, "endpoints", p->endpoints);
-    if (!kube_secret_save(secret, &p->r->answer)) {
-        return false;
-    }
-    client->token[0] = '\0';
-    return true;
-}
-
-static bool update_secrets(struct publisher *p)
-{
-    struct kube_secret secret;
-    bool is_done;
-
-    kube_secret_init(&secret, p->r->o->name, KUBE_SEED_SUFFIX);
-    is_done = update_seed(p, &secret);
-    kube_secret_fini(&secret);
-    for (size_t i = 0; is_done && i < KUBE_SEED_CLIENTS_N; i++) {
-        kube_secret_init(&secret, p->r->o->name, p->clients[i].kind->suffix);
-        is_done = update_client(p, &p->clients[i], &secret);
-        kube_secret_fini(&secret);
-    }
-    return is_done;
-}
-
-static bool publish_if_due(struct publisher *p)
-{
-    const bool has_jumped = p->revision > p->published_revision + REVISION_STEP;
-    struct stat vault = {.st_size = 0};
-    char path[PATH_MAX];
-    bool is_unchanged;
-
-    (void)snprintf(path, sizeof(path), "%s/" DATA_DIR KUBE_SEED_VAULT, p->volume);
-    (void)stat(path, &vault);
-    is_unchanged = vault.st_mtim.tv_sec == p->published.tv_sec &&
-                   vault.st_mtim.tv_nsec == p->published.tv_nsec;
-    if (is_unchanged && !has_jumped && clock_now_ms() < p->refresh_at_ms) {
-        return true;
-    }
-    if (!update_secrets(p)) {
-        return false;
-    }
-    p->published_revision = p->revision;
-    p->published = vault.st_mtim;
-    p->refresh_at_ms = clock_now_ms() + REFRESH_MS;
-    return true;
-}
-
-/* Removes the permission from the Secret first, so that it can be lost, but never used twice. */
-static bool move_permission(struct publisher *p, struct kube_secret *seed, int volume_fd)
-{
-    const char *kind = "restore";
-    char line[sizeof("restore ") + DECIMAL_MAX];
-
-    if (!kube_secret_load(seed, &p->r->answer)) {
-        return false;
-    }
-    if (!kube_secret_has(seed, KUBE_SEED_PERMISSION)) {
-        return true;
-    }
-    if (kube_secret_equals(seed, KUBE_SEED_PERMISSION, "new", strlen("new"))) {
-        kind = "new";
-    }
-    kube_secret_remove(seed, KUBE_SEED_PERMISSION);
-    if (!kube_secret_save(seed, &p->r->answer)) {
-        return false;
-    }
-    (void)snprintf(line, sizeof(line), "%s %" PRIu64, kind,
-                   kube_secret_number(seed, KUBE_SEED_REVISION));
-    while (!file_replace(volume_fd, KUBE_SEED_PERMISSION, line, strlen(line), 0600)) {
-        command_warn("cannot write the permission to bootstrap", strerror(errno));
-        (void)poll(NULL, 0, LOOK_MS);
-    }
-    return true;
-}
-
-static bool pass_permission(struct publisher *p)
-{
-    const int fd = open(p->volume, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    struct kube_secret seed;
-    bool is_done;
-
     if (fd < 0) {
-        (void)call_finish(&p->r->answer, CALLSIGN_FAILED, "file", "cannot open the volume");
+        return fail_on_file(p, name, failure);
+    }
+    while ((got = read(fd, piece, sizeof(piece))) > 0) {
+        text_put(&p->file, piece, (size_t)got);
+    }
+    failure = got < 0 ? errno : EFBIG;
+    (void)close(fd);
+    if (got < 0 || p->file.failed) {
+        return fail_on_file(p, name, failure);
+    }
+    return true;
+}
+
+bool publish_write(struct publisher *p, const char *name, const char *content)
+{
+    if (!publish_read(p, name)) {
         return false;
     }
-    kube_secret_init(&seed, p->r->o->name, KUBE_SEED_SUFFIX);
-    is_done = move_permission(p, &seed, fd);
-    kube_secret_fini(&seed);
-    (void)close(fd);
-    return is_done;
+    if (strcmp(text_string(&p->file), content) == 0) {
+        return true;
+    }
+    if (content[0] == '\0' && unlinkat(p->volume_fd, name, 0) != 0) {
+        return fail_on_file(p, name, errno);
+    }
+    if (content[0] != '\0' && !file_replace(p->volume_fd, name, content, strlen(content), 0600)) {
+        return fail_on_file(p, name, errno);
+    }
+    return true;
 }
 
-static bool is_first_pod(void)
-{
-    char host[HOST_NAME_MAX + 1] = "";
-    const char *dash;
+/* --- A round --------------------------------------------------------------------------------- */
 
-    (void)gethostname(host, sizeof(host) - 1);
-    dash = strrchr(host, '-');
-    return dash != NULL && strcmp(dash, "-0") == 0;
+/* The Secret has each decision before the volume, and before anything follows from it. */
+static bool decide(struct publisher *p)
+{
+    struct kube_release *k = &p->release;
+    char permission[PUBLISH_PERMISSION_MAX];
+
+    if (!kube_release_load(k, &p->r->answer)) {
+        return false;
+    }
+    if (!publish_read(p, KUBE_SEED_NOTES)) {
+        return false;
+    }
+    kube_release_merge(k, text_string(&p->file));
+    if (!publish_seed(p)) {
+        return false;
+    }
+    publish_review(p);
+    if (!publish_choose_permission(p, permission)) {
+        return false;
+    }
+    if (!kube_release_save(k, &p->r->answer)) {
+        return false;
+    }
+    if (!publish_write(p, KUBE_SEED_NOTES, text_string(&k->notes))) {
+        return false;
+    }
+    return publish_write(p, KUBE_SEED_PERMISSION, permission);
 }
 
-/* The replica writes its ca.crt when it starts, and a handle cannot be made before that. */
-static bool read_replica(struct publisher *p, struct callsign_cluster *ret_cluster)
+static bool run_round(struct publisher *p)
 {
-    struct command_state *r = p->r;
-
-    if (!p->is_connected) {
-        struct callsign_config config = *r->config;
-        char ca_file[PATH_MAX];
-
-        (void)snprintf(ca_file, sizeof(ca_file), "%s/" DATA_DIR KUBE_SEED_CA, p->volume);
-        config.ca_file = ca_file;
-        if (callsign_new(&config, r->answer.message, &r->c) != CALLSIGN_DONE) {
-            return false;
-        }
-        p->is_connected = true;
+    if (!decide(p)) {
+        return false;
     }
-    return callsign_status(r->c, ret_cluster, &r->answer) == CALLSIGN_DONE;
+    if (!publish_labels(p, &p->release.seed)) {
+        return false;
+    }
+    if (p->cluster.leads && !publish_clients(p)) {
+        return false;
+    }
+    if (!p->cluster.is_ready) {
+        return true;
+    }
+    return publish_carry_out(p);
 }
 
-static bool publish_once(struct publisher *p)
+/* --- The loop -------------------------------------------------------------------------------- */
+
+/* Fails until the replica has written its ca.crt. */
+static bool connect_to_replica(struct publisher *p)
 {
-    static struct callsign_cluster cluster;
+    struct callsign_config config = *p->r->config;
+    char ca_file[PATH_MAX], token_file[PATH_MAX];
 
-    if (!read_replica(p, &cluster)) {
-        const bool is_refused = strcmp(p->r->answer.code, "unauthorized") == 0;
+    (void)snprintf(ca_file, sizeof(ca_file), "%s/" PUBLISH_DATA KUBE_SEED_CA, p->volume);
+    (void)snprintf(token_file, sizeof(token_file), "%s/" KUBE_SEED_ADMIN, p->volume);
+    config.ca_file = ca_file;
+    config.timeout_ms = REPLICA_TIMEOUT_MS;
+    if (config.token_file == NULL) {
+        config.token_file = token_file;
+    }
+    return callsign_new(&config, NULL, &p->r->c) == CALLSIGN_DONE;
+}
 
-        if (is_refused || !is_first_pod()) {
-            return false;
-        }
-        return pass_permission(p);
+/* Returns 0 if there is no such file. */
+static uint64_t written_ns(int dir_fd, const char *path)
+{
+    struct stat status;
+
+    if (fstatat(dir_fd, path, &status, 0) != 0) {
+        return 0;
     }
-    if (cluster.ready && cluster.leader_id == cluster.replica_id) {
-        p->revision = cluster.revision;
-        return publish_if_due(p);
+    return (uint64_t)status.st_mtim.tv_sec * 1000000000 + (uint64_t)status.st_mtim.tv_nsec;
+}
+
+static bool has_changed(const struct publish_look *before, const struct publish_look *now)
+{
+    const struct kube_cluster *a = &before->cluster, *b = &now->cluster;
+
+    if (before->vault_ns != now->vault_ns || before->shared_ns != now->shared_ns) {
+        return true;
     }
-    if (!cluster.ready && is_first_pod()) {
-        return pass_permission(p);
+    if (strcmp(a->id, b->id) != 0 || b->revision > a->revision + PUBLISH_REVISION_STEP) {
+        return true;
     }
+    return a->is_ready != b->is_ready || a->leads != b->leads || a->connected != b->connected;
+}
+
+static bool look_and_act(struct publisher *p, struct publish_loop *loop)
+{
+    struct publish_look look = {.vault_ns = 0};
+
+    if (!loop->is_connected) {
+        loop->is_connected = connect_to_replica(p);
+    }
+    if (loop->is_connected && !kube_cluster_read(p->r, &look.cluster) &&
+        strcmp(p->r->answer.code, "unauthorized") == 0) {
+        return false;
+    }
+    look.vault_ns = written_ns(p->volume_fd, PUBLISH_DATA KUBE_SEED_VAULT);
+    look.shared_ns = written_ns(AT_FDCWD, SHARED_DIR);
+    if (!has_changed(&loop->look, &look) && clock_now_ms() < loop->refresh_at_ms) {
+        return true;
+    }
+    p->cluster = look.cluster;
+    if (!run_round(p)) {
+        return false;
+    }
+    loop->look = look;
+    loop->refresh_at_ms = clock_now_ms() + REFRESH_MS;
     return true;
 }
 
@@ -278,29 +212,35 @@ static bool publish_once(struct publisher *p)
 static _Noreturn void publish_forever(struct publisher *p)
 {
     const char *message = p->r->answer.message;
+    struct publish_loop loop = {.is_connected = false};
+    char warned[CALLSIGN_MESSAGE_MAX] = "";
 
     for (;;) {
-        if (publish_once(p)) {
-            p->warned[0] = '\0';
-        } else if (strcmp(p->warned, message) != 0) {
-            command_warn("this pod cannot update the Secrets now", message);
-            memcpy(p->warned, message, sizeof(p->warned));
+        if (look_and_act(p, &loop)) {
+            warned[0] = '\0';
+        } else if (strcmp(warned, message) != 0) {
+            command_warn("this pod cannot update the Secrets or the members now", message);
+            memcpy(warned, message, sizeof(warned));
         }
+        (void)fflush(stdout);
         (void)poll(NULL, 0, LOOK_MS);
     }
 }
 
 enum callsign_result command_kubernetes_publish(struct command_state *r)
 {
-    struct publisher p = {.r = r, .volume = r->o->names[1], .endpoints = r->o->names[2]};
+    struct publisher p = {.r = r, .volume = r->o->names[1]};
 
-    if (r->o->token_file == NULL) {
+    if (r->o->token_file == NULL && !r->o->with_config_map) {
         (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
                           "this command needs an admin token: give it with --token-file FILE");
         return command_fail(r);
     }
-    for (size_t i = 0; i < KUBE_SEED_CLIENTS_N; i++) {
-        p.clients[i].kind = &kube_seed_clients[i];
+    p.volume_fd = open(p.volume, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (p.volume_fd < 0) {
+        return command_fail_here(r, p.volume, strerror(errno));
     }
+    kube_release_init(&p.release, r->o->name, r->o->with_config_map);
+    text_init(&p.file, KUBE_API_BYTES_MAX);
     publish_forever(&p);
 }

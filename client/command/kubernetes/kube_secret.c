@@ -18,6 +18,7 @@ void kube_secret_init(struct kube_secret *s, const char *prefix, const char *suf
 
     (void)snprintf(name, sizeof(name), "%s-%s", prefix, suffix);
     kube_api_init(&s->object, "/api/v1", "secrets", name);
+    s->exists = false;
     text_init(&s->changes, KUBE_API_BYTES_MAX);
 }
 
@@ -27,22 +28,19 @@ void kube_secret_fini(struct kube_secret *s)
     kube_api_fini(&s->object);
 }
 
+bool kube_secret_read(struct kube_secret *s, struct callsign_answer *answer)
+{
+    text_clear(&s->changes);
+    s->exists = kube_api_get(&s->object, answer);
+    return s->exists || answer->result == CALLSIGN_NOT_FOUND;
+}
+
 bool kube_secret_load(struct kube_secret *s, struct callsign_answer *answer)
 {
-    char empty[2 * KUBE_API_NAME_MAX];
-
-    text_clear(&s->changes);
-    if (kube_api_get(&s->object, answer)) {
-        return true;
-    }
-    if (answer->result != CALLSIGN_NOT_FOUND) {
+    if (!kube_secret_read(s, answer)) {
         return false;
     }
-    /* A Role cannot limit a POST to names. If the Secret exists by now, its data stays. */
-    (void)snprintf(empty, sizeof(empty),
-                   "{\"apiVersion\":\"v1\",\"kind\":\"Secret\",\"metadata\":{\"name\":\"%s\"}}",
-                   s->object.name);
-    return kube_api_patch(&s->object, APPLY, empty, answer);
+    return kube_secret_save(s, answer); /* if the Secret exists by now, its data stays */
 }
 
 static unsigned find_value(const struct kube_secret *s, const char *key)
@@ -60,16 +58,31 @@ bool kube_secret_has(const struct kube_secret *s, const char *key)
     return find_value(s, key) != JSON_DOC_NONE;
 }
 
+void kube_secret_get(const struct kube_secret *s, const char *key, struct text_buf *ret_bytes)
+{
+    text_clear(ret_bytes);
+    (void)base64_read(&s->object.doc, find_value(s, key), ret_bytes);
+}
+
+void kube_secret_text(const struct kube_secret *s, const char *key, char *ret, size_t size)
+{
+    struct text_buf text;
+
+    text_init(&text, KUBE_API_BYTES_MAX);
+    kube_secret_get(s, key, &text);
+    if (!text_copy(ret, size, text_string(&text), text.len)) {
+        ret[0] = '\0';
+    }
+    text_fini(&text);
+}
+
 uint64_t kube_secret_number(const struct kube_secret *s, const char *key)
 {
-    struct text_buf digits;
+    char digits[DECIMAL_MAX];
     uint64_t number = 0;
 
-    text_init(&digits, KUBE_API_BYTES_MAX);
-    if (base64_read(&s->object.doc, find_value(s, key), &digits)) {
-        (void)decimal_parse(text_string(&digits), digits.len, &number);
-    }
-    text_fini(&digits);
+    kube_secret_text(s, key, digits, sizeof(digits));
+    (void)decimal_parse(digits, strlen(digits), &number);
     return number;
 }
 
@@ -130,28 +143,38 @@ static bool put_patch(const struct kube_secret *s, struct text_buf *patch)
     const unsigned metadata = json_doc_member(&s->object.doc, 0, "metadata");
     char version[VERSION_BYTES_MAX];
 
-    if (!json_doc_string(&s->object.doc, metadata, "resourceVersion", version, sizeof(version))) {
+    if (!s->exists) {
+        text_put_string(patch,
+                        "{\"apiVersion\":\"v1\",\"kind\":\"Secret\",\"metadata\":{\"name\":");
+        text_put_json(patch, s->object.name);
+    } else if (json_doc_string(&s->object.doc, metadata, "resourceVersion", version,
+                               sizeof(version))) {
+        text_put_string(patch, "{\"metadata\":{\"resourceVersion\":");
+        text_put_json(patch, version);
+    } else {
         return false;
     }
-    text_put_string(patch, "{\"metadata\":{\"resourceVersion\":");
-    text_put_json(patch, version);
-    text_put_string(patch, "},\"data\":{");
-    text_put_string(patch, text_string(&s->changes));
+    if (s->changes.len > 0) {
+        text_put_string(patch, "},\"data\":{");
+        text_put_string(patch, text_string(&s->changes));
+    }
     text_put_string(patch, "}}");
     return !s->changes.failed && !patch->failed;
 }
 
 bool kube_secret_save(struct kube_secret *s, struct callsign_answer *answer)
 {
+    const char *type = s->exists ? MERGE : APPLY; /* a Role cannot limit a POST to names */
     struct text_buf patch;
     bool is_saved = false;
 
-    if (s->changes.len == 0 && !s->changes.failed) {
+    if (s->exists && s->changes.len == 0 && !s->changes.failed) {
         return true;
     }
     text_init(&patch, KUBE_API_BYTES_MAX);
     if (put_patch(s, &patch)) {
-        is_saved = kube_api_patch(&s->object, MERGE, text_string(&patch), answer);
+        is_saved = kube_api_patch(&s->object, type, text_string(&patch), answer);
+        s->exists = s->exists || is_saved;
     } else {
         (void)call_finish(answer, CALLSIGN_FAILED, "kubernetes",
                           "a Secret is too large, or has no version");
@@ -159,4 +182,16 @@ bool kube_secret_save(struct kube_secret *s, struct callsign_answer *answer)
     text_fini(&patch);
     text_clear(&s->changes);
     return is_saved;
+}
+
+bool kube_secret_label(struct kube_secret *s, const char *patch, struct callsign_answer *answer)
+{
+    const struct json_doc *doc = &s->object.doc;
+    const unsigned metadata = json_doc_member(doc, 0, "metadata");
+    const unsigned labels = json_doc_member(doc, metadata, "labels");
+
+    if (json_doc_member(doc, labels, "app.kubernetes.io/instance") != JSON_DOC_NONE) {
+        return true;
+    }
+    return kube_api_patch(&s->object, MERGE, patch, answer);
 }

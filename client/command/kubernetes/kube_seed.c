@@ -48,10 +48,10 @@ bool kube_seed_use(struct kube_secret *seed, const char *action, const char *id)
     return true;
 }
 
-void kube_seed_forget(struct kube_secret *seed, const char *action, const char *id)
+bool kube_seed_is_used(const struct kube_secret *seed, const char *action, const char *id)
 {
     char key[KUBE_API_NAME_MAX];
 
     (void)snprintf(key, sizeof(key), USED_KEY, action, id);
-    kube_secret_remove(seed, key);
+    return kube_secret_has(seed, key);
 }

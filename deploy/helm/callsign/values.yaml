@@ -20,7 +20,8 @@ options:
 httpNames: []
 clusterDomain: cluster.local
 
-# How long a pod that is to stop keeps serving while another voter is missing.
+# How long a pod that is to stop keeps serving while another voter is missing. With more than 3
+# replicas it is at least 60, for scaling down.
 stopWaitSeconds: 86400
 
 # Of each replica.
@@ -71,24 +72,31 @@ podSecurityContext:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+allPods:
+  labels: {}
+  annotations: {}
 
 # For the replicas. "required" needs one node for each of them.
 antiAffinity: preferred
+podLabels: {}
 podAnnotations: {}
 
-# The following requests discard data. Each takes effect once, and can then stay in the values.
+# The following requests discard data. Each takes effect at most once, and ends when it is removed.
+# `clusterId` names the cluster that it replaces.
 
 # After the loss of a majority: the cluster with this id continues with the data of one pod.
 recover:
   clusterId: ""
   survivor: ""  # the number in the name of the pod
 
-# Replaces all names by those of a backup. The id is any word that was not used before.
+# Replaces all names by those of a backup. Give clusterId, id, or both.
 restore:
-  id: ""
+  clusterId: ""  # empty: the cluster that the pods have when they first see the id
+  id: ""  # a word that was not used before; empty: clusterId
   file: ""  # in the volume of the backups; empty: the newest
   above: ""  # as in `callsign snapshot restore --above`
 
-# After the loss of all volumes: begins without names. The id is any word that was not used before.
+# After the loss of all volumes: begins without names. The values are as for a restore.
 startOver:
+  clusterId: ""
   id: ""

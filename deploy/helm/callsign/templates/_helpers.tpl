@@ -76,18 +76,52 @@ resources: {{- toYaml .Values.helperResources | nindent 2 }}
 - {name: CALLSIGN_TOKEN_FILE, value: /etc/callsign/token}
 {{- end }}
 
-{{- define "callsign.adminVolume" -}}
-- name: credentials
-  secret:
-    secretName: {{ include "callsign.name" . }}-replicas
-    defaultMode: 0440
-    items: [{key: ca.crt, path: ca.crt}, {key: admin.token, path: token}]
+{{/* Takes a list of the root and a component. With --reuse-values, newer values are missing. */}}
+{{- define "callsign.podMetadata" -}}
+{{- $values := (first .).Values }}
+{{- $labels := include "callsign.selector" . | fromYaml }}
+{{- $annotations := dict }}
+{{- if eq (last .) "replica" }}
+{{- $labels = merge $labels ($values.podLabels | default dict) }}
+{{- $container := dict "kubectl.kubernetes.io/default-container" "callsignd" }}
+{{- $annotations = merge $annotations ($values.podAnnotations | default dict) $container }}
+{{- end -}}
+labels: {{ merge $labels (($values.allPods).labels | default dict) | toJson }}
+annotations: {{ merge $annotations (($values.allPods).annotations | default dict) | toJson }}
 {{- end }}
 
-{{/* Takes a list of the events and the weight. */}}
-{{- define "callsign.hook" -}}
-annotations:
-  helm.sh/hook: {{ first . }}
-  helm.sh/hook-weight: {{ last . | quote }}
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{/* Takes the value `restore` or `startOver`. Empty if there is no request. */}}
+{{- define "callsign.requestId" -}}
+{{ .id | default .clusterId | default "" }}
+{{- end }}
+
+{{- define "callsign.restoreFile" -}}
+{{ printf "/backups/%s" .Values.restore.file | clean }}
+{{- end }}
+
+{{/* Pods that are to go must serve until their members are removed. */}}
+{{- define "callsign.stopWait" -}}
+{{ max .Values.stopWaitSeconds (ternary 60 0 (gt (int .Values.replicas) 3)) }}
+{{- end }}
+
+{{/* The arguments of `callsignd pod` that are the same for all pods. */}}
+{{- define "callsign.arguments" -}}
+{{- $name := include "callsign.name" . }}
+{{- $service := printf "%s.%s" $name .Release.Namespace -}}
+- --hosts
+- {{ include "callsign.hosts" . | quote }}
+- --shared
+- /etc/callsignd/shared
+- --
+- --data-dir=/var/lib/callsignd
+- --peer=[::]:7101
+- --http=[::]:8101
+- --http-name=localhost,{{ $name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.{{ .Values.clusterDomain }}
+{{- range .Values.httpNames }}
+- {{ printf "--http-name=%s" . | quote }}
+{{- end }}
+- --stop-wait-s={{ include "callsign.stopWait" . }}
+{{- range $option, $value := .Values.options }}
+- {{ printf "--%s=%s" $option (include "callsign.scalar" $value) | quote }}
+{{- end }}
 {{- end }}

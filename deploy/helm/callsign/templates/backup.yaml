@@ -1,16 +1,18 @@
 {{- define "callsign.bindingPod" -}}
-{{ include "callsign.pod" . }}
-automountServiceAccountToken: false
-restartPolicy: Never
-containers:
-  - name: bind
-    {{- include "callsign.helper" . | nindent 4 }}
-    command: [test, -w, /backups]
-    volumeMounts:
-      - {name: backups, mountPath: /backups}
-volumes:
-  - name: backups
-    persistentVolumeClaim: {claimName: {{ include "callsign.backupClaim" . }}}
+metadata: {{- include "callsign.podMetadata" (list . "bind") | nindent 2 }}
+spec:
+  {{- include "callsign.pod" . | nindent 2 }}
+  automountServiceAccountToken: false
+  restartPolicy: Never
+  containers:
+    - name: bind
+      {{- include "callsign.helper" . | nindent 6 }}
+      command: [test, -w, /backups]
+      volumeMounts:
+        - {name: backups, mountPath: /backups}
+  volumes:
+    - name: backups
+      persistentVolumeClaim: {claimName: {{ include "callsign.backupClaim" . }}}
 {{- end }}
 
 {{- if .Values.backup.enabled }}
@@ -28,8 +30,7 @@ spec:
     spec:
       activeDeadlineSeconds: 3600
       template:
-        metadata:
-          labels: {{- include "callsign.selector" (list . "backup") | nindent 12 }}
+        metadata: {{- include "callsign.podMetadata" (list . "backup") | nindent 10 }}
         spec:
           {{- include "callsign.pod" . | nindent 10 }}
           automountServiceAccountToken: false
@@ -73,7 +74,6 @@ metadata:
   name: {{ $name }}-bind-{{ include "callsign.bindingPod" . | sha256sum | trunc 8 }}
   {{- include "callsign.metadata" (list . "backup") | nindent 2 }}
 spec:
-  template:
-    spec: {{- include "callsign.bindingPod" . | nindent 6 }}
+  template: {{- include "callsign.bindingPod" . | nindent 4 }}
 {{- end }}
 {{- end }}

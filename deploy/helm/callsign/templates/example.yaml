@@ -11,8 +11,7 @@ spec:
   selector:
     matchLabels: {{- include "callsign.selector" (list . "example") | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "callsign.selector" (list . "example") | nindent 8 }}
+    metadata: {{- include "callsign.podMetadata" (list . "example") | nindent 6 }}
     spec:
       {{- include "callsign.pod" . | nindent 6 }}
       automountServiceAccountToken: false

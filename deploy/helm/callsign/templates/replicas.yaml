@@ -1,5 +1,4 @@
 {{- $name := include "callsign.name" . }}
-{{- $service := printf "%s.%s" $name .Release.Namespace }}
 {{- $selector := include "callsign.selector" (list . "replica") }}
 {{- $recover := "" }}
 {{- $survivor := toString .Values.recover.survivor }}
@@ -17,6 +16,18 @@ metadata:
 data:
   replicas: {{ .Values.replicas | quote }}
   recover: {{ $recover | quote }}
+  new: {{ include "callsign.requestId" .Values.startOver | quote }}
+  new-cluster: {{ .Values.startOver.clusterId | default "" | quote }}
+  restore: {{ include "callsign.requestId" .Values.restore | quote }}
+  restore-cluster: {{ .Values.restore.clusterId | default "" | quote }}
+  restore-file: {{ include "callsign.restoreFile" . | quote }}
+  restore-above: {{ .Values.restore.above | default "" | quote }}
+  # Argo CD would delete Secrets that have the labels of the release, but are not rendered.
+  secret-patch: |
+    {"metadata": {
+      "labels": {{ include "callsign.selector" (list . "secrets") | fromYaml | toJson }},
+      "annotations": {"argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+                      "argocd.argoproj.io/sync-options": "Prune=false,Delete=false"}}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -40,17 +51,13 @@ spec:
   selector:
     matchLabels: {{- $selector | nindent 6 }}
   template:
-    metadata:
-      labels: {{- $selector | nindent 8 }}
-      annotations:
-        kubectl.kubernetes.io/default-container: callsignd
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    metadata: {{- include "callsign.podMetadata" (list . "replica") | nindent 6 }}
     spec:
       {{- include "callsign.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}-secrets
       # Only the container "secrets" gets the token of the account.
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 30 }}
+      terminationGracePeriodSeconds: {{ add (include "callsign.stopWait" .) 30 }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}
@@ -75,29 +82,8 @@ spec:
       containers:
         - name: callsignd
           {{- include "callsign.container" . | nindent 10 }}
-          command:
-            - callsignd
-            - pod
-            - --name
-            - $(POD_NAME)
-            - --instance
-            - $(POD_UID)
-            - --hosts
-            - {{ include "callsign.hosts" . | quote }}
-            - --shared
-            - /etc/callsignd/shared
-            - --
-            - --data-dir=/var/lib/callsignd
-            - --peer=[::]:7101
-            - --http=[::]:8101
-            - --http-name=localhost,{{ $name }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.{{ .Values.clusterDomain }}
-            {{- range .Values.httpNames }}
-            - {{ printf "--http-name=%s" . | quote }}
-            {{- end }}
-            - --stop-wait-s={{ .Values.stopWaitSeconds }}
-            {{- range $option, $value := .Values.options }}
-            - {{ printf "--%s=%s" $option (include "callsign.scalar" $value) | quote }}
-            {{- end }}
+          command: [callsignd, pod, --name, $(POD_NAME), --instance, $(POD_UID)]
+          args: {{- include "callsign.arguments" . | nindent 12 }}
           env:
             - name: POD_NAME
               valueFrom:
@@ -108,7 +94,7 @@ spec:
             # For `kubectl exec POD -- callsign ...`.
             - {name: CALLSIGN_ENDPOINTS, value: "https://localhost:8101"}
             - {name: CALLSIGN_CA, value: /var/lib/callsignd/data/ca.crt}
-            - {name: CALLSIGN_TOKEN_FILE, value: /etc/callsignd/shared/admin.token}
+            - {name: CALLSIGN_TOKEN_FILE, value: /var/lib/callsignd/admin.token}
           ports:
             - {name: peer, containerPort: 7101}
             - {name: http, containerPort: 8101}
@@ -116,13 +102,15 @@ spec:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 3
-            # A pod does not listen while it waits for a cluster, or for the operator.
-            failureThreshold: 43200
+            # A replica reads all its data before it listens.
+            failureThreshold: 450
+            terminationGracePeriodSeconds: 5
           livenessProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 3
             failureThreshold: 3
+            terminationGracePeriodSeconds: 5
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
@@ -144,7 +132,7 @@ spec:
             - /var/lib/callsignd
             - {{ include "callsign.endpoints" . }}
             - --endpoint=https://localhost:8101
-            - --token-file=/etc/callsignd/shared/admin.token
+            - --with-config-map
           volumeMounts:
             - {name: data, mountPath: /var/lib/callsignd}
             - {name: shared, mountPath: /etc/callsignd/shared, readOnly: true}
@@ -157,7 +145,11 @@ spec:
               - configMap: {name: {{ $name }}}
               - secret:
                   name: {{ $name }}-replicas
-                  items: [{key: vault, path: vault}, {key: admin.token, path: admin.token}]
+                  optional: true
+                  items:
+                    - {key: vault, path: vault}
+                    - {key: admin.token, path: admin.token}
+                    - {key: requests, path: requests}
         - name: account
           projected:
             sources:
