@@ -49,6 +49,7 @@ enum doctor_reach {
     DOCTOR_GUARDED,   /* the token would be sent unencrypted */
     DOCTOR_STRANGER,  /* the server is not the HTTP server of a replica */
     DOCTOR_SCHEME,    /* the server uses https and the URL has http, or the reverse */
+    DOCTOR_WAITING,   /* a pod that has not started its replica yet */
 };
 
 /* The metrics that are used. */
@@ -254,6 +255,10 @@ bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint6
  * the member that lacks most links. Returns one bit for each reported member, in the order of
  * v->cluster. */
 unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v);
+/* Writes the advice and the command if DNS may be why `address` cannot be reached. `why` is the
+ * error of the connection. Otherwise returns false. */
+bool doctor_advise_dns(const struct doctor *d, const char *address, const char *why,
+                       struct doctor_finding *f);
 /* Finds problems of one replica. */
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
 /* Finds problems with the certificates and tokens of one replica. */
@@ -348,8 +353,9 @@ void doctor_add_retry(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
 /* --- Pods (doctor_pod.c) --- */
 
 /* Parts of the advice for pods of the chart. */
-#define DOCTOR_HELM_SET   "helm upgrade RELEASE CHART --reuse-values --set "
-#define DOCTOR_NEW_VOLUME "delete its volume claim and its pod, which then joins again"
+#define DOCTOR_HELM        "helm upgrade RELEASE CHART --reset-then-reuse-values --wait "
+#define DOCTOR_ADMIN_TOKEN "/var/lib/callsignd/admin.token"
+#define DOCTOR_NEW_VOLUME  "delete its volume claim and its pod, which then joins again"
 
 /* Sets `is_in_kubernetes` and `own_pod`. */
 void doctor_find_own_pod(struct doctor *d);

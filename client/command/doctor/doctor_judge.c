@@ -33,6 +33,9 @@ static void judge_silent(struct doctor *d, const struct doctor_look *l, const st
     if (others) {
         doctor_say(f->what, "%s cannot be reached from here", doctor_name(l));
         doctor_say(f->why, "%s; but %s is connected to it", l->why, doctor_name(v->source));
+        if (doctor_advise_dns(d, l->url, l->why, f)) {
+            return;
+        }
         doctor_say(f->advice, "check the firewall, and the option http in its configuration; its "
                               "log has the address");
         doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
@@ -179,7 +182,10 @@ static void judge_restore_due(struct doctor *d, const struct doctor_look *l)
     doctor_say(f->what, "%s refuses all requests about names", doctor_name(l));
     doctor_say(f->why, "%s", l->first.cluster.why);
     if (doctor_is_chart(d, l)) {
-        doctor_say(f->advice, "run " DOCTOR_HELM_SET "restore.id=NEW_WORD; or ");
+        doctor_say(f->advice,
+                   "run " DOCTOR_HELM "--set-string restore.id=NEW_WORD,restore.clusterId=");
+        doctor_add_word(f->advice, l->first.cluster.cluster_id);
+        doctor_add(f->advice, "; or ");
     }
     doctor_add(f->advice, "restore the newest backup, with its name in place of FILE");
     doctor_add_call(d, f->command, "snapshot restore FILE", l->url);
@@ -339,16 +345,17 @@ static void judge_two_clusters(struct doctor *d, const struct doctor_look *a,
         doctor_add(f->why, "; each release of the chart is a cluster");
     } else if (doctor_is_managed(d, a) && doctor_is_managed(d, b)) {
         doctor_add(f->why, "; each callsignd init creates a cluster");
-        doctor_say(f->advice,
-                   "if they should be one cluster, empty the data directory of one host, which "
-                   "removes its names and values, and add it with callsign member invite "
-                   "(docs/operations/members.md, Add a replica); otherwise ");
+        doctor_say(
+            f->advice,
+            "if they should be one cluster, move the data directory of one host aside (it "
+            "may be the only copy of its names), and add the host with callsign member invite "
+            "(docs/operations/members.md, Add a replica); otherwise ");
     } else if (alone) {
         doctor_add(f->why,
                    "; each has one replica, as after a first start without initial-cluster");
         doctor_say(f->advice,
                    "if they should be one cluster, set the same initial-cluster on both, and start "
-                   "them with empty data directories, which removes their names and values "
+                   "them with new data directories; only the old ones have their names and values "
                    "(docs/operations/own-certificates.md); otherwise ");
     }
     doctor_add(f->advice, "give every client the replicas of only one cluster in --endpoint and "

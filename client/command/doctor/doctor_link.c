@@ -179,7 +179,7 @@ static const struct link_cause {
     {"founded apart", "they belong to different clusters",
      "correct the address, or give it the data directory of this cluster", FOREIGN_FILES},
     {"data of another cluster", "its data directory is that of another cluster, or too old",
-     "give it the right data directory, or an empty one", FOREIGN_FILES},
+     "give it the right data directory; or move this one aside, and keep it", FOREIGN_FILES},
     /* Advise_id() writes the advice. */
     {OTHER_ID, "the replica at this address has another id", NULL,
      "the replica at this address has another id"},
@@ -270,12 +270,12 @@ static void advise_link(const struct doctor *d, const struct doctor_view *v,
 {
     if (v->managed && cause->managed_cause != NULL) {
         doctor_say(f->why, "%s", cause->managed_cause);
-        doctor_say(f->advice, "remove the cause, and restart it; or ");
-        if (doctor_is_chart(d, v->source)) {
-            doctor_add(f->advice, DOCTOR_NEW_VOLUME);
+        doctor_say(f->advice, "remove the cause, and restart it; ");
+        if (doctor_is_chart(d, v->source) || !v->led) {
+            doctor_add(f->advice, "keep its data, which may be the only copy");
         } else {
             doctor_add(f->advice,
-                       "replace it with callsign member invite --replace %" PRIu64
+                       "or replace it with callsign member invite --replace %" PRIu64
                        " (docs/operations/members.md, Replace a dead replica)",
                        m->id);
         }
@@ -290,6 +290,40 @@ static void advise_link(const struct doctor *d, const struct doctor_view *v,
     }
     doctor_say(f->advice, "%s; then restart replica %" PRIu64, cause->advice, m->id);
     doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
+}
+
+static bool is_unresolved(const char *why)
+{
+    /* The words of this client, of src/peer, and of gai_strerror() in glibc and musl. */
+    static const char *const parts[] = {"not resolve",           "no name server",
+                                        "service not known",     "name resolution",
+                                        "No address associated", "no usable address"};
+
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+        if (strstr(why, parts[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool doctor_advise_dns(const struct doctor *d, const char *address, const char *why,
+                       struct doctor_finding *f)
+{
+    if (doctor_is_pod(d, address)) {
+        /* The cache may also have the previous address of the pod, so any error is possible. */
+        doctor_say(f->advice,
+                   "the cache of DNS can hide a new pod, usually for 30 seconds. If this lasts "
+                   "longer, check %s. Run doctor again, inside of Kubernetes",
+                   is_unresolved(why) ? "DNS and the headless Service" : "the network policies");
+    } else if (is_unresolved(why)) {
+        doctor_say(f->advice, "add %s to DNS, or correct that name; then run doctor again",
+                   doctor_host(address));
+    } else {
+        return false;
+    }
+    doctor_add_retry(d, f->command, &d->access);
+    return true;
 }
 
 /* Gives general advice, for a reason that is not in `causes`. */
@@ -338,6 +372,8 @@ static bool judge_link(struct doctor *d, const struct doctor_view *v,
     }
     if (i < CAUSES_N) {
         advise_link(d, v, m, &causes[i], f);
+    } else if (doctor_advise_dns(d, m->peer_address, why, f)) {
+        doctor_say(f->why, "the address %s does not lead to it", m->peer_address);
     } else {
         advise_address(d, v, m, f);
     }

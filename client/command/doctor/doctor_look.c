@@ -306,6 +306,7 @@ static void ask_state(const struct asking *a, struct doctor_state *s)
     }
 }
 
+/* A waiting pod responds to /readyz with an error, and a replica with its readiness. */
 static void ask_readiness(const struct asking *a)
 {
     const struct json_doc *doc = &channel_answer(a->channel)->doc;
@@ -314,6 +315,9 @@ static void ask_readiness(const struct asking *a)
     (void)ask(a, "/readyz", NULL, &attempt);
     a->look->ready_known = json_doc_bool(doc, 0, "ready", &a->look->ready);
     (void)json_doc_string(doc, 0, "why", a->look->ready_why, sizeof(a->look->ready_why));
+    if (!a->look->ready_known && strcmp(channel_answer(a->channel)->code, "not_caught_up") == 0) {
+        a->look->reach = DOCTOR_WAITING;
+    }
 }
 
 /* The count is unavailable from older versions, and with a token bound to an environment. */
@@ -389,12 +393,14 @@ bool doctor_look(struct doctor *d, const char *url, const struct channel_config 
     free(normal);
     channel_keep_certificate(a.channel);
     ask_liveness(&a, config);
+    if (channel_answer(a.channel)->status == 200) {
+        ask_readiness(&a);
+    }
     if (l->reach == DOCTOR_ANSWERS) {
         doc = &channel_answer(a.channel)->doc;
         if (got(&a, "/version")) {
             (void)json_doc_string(doc, 0, "version", l->version, sizeof(l->version));
         }
-        ask_readiness(&a);
         ask_state(&a, &l->first);
         ask_unleased(&a);
         ask_ca(&a);

@@ -31,7 +31,8 @@ static void advise_recovery(const struct doctor *d, const struct doctor_view *v,
     if (survivor != 0) {
         decimal_format(survivor - 1, ordinal);
     }
-    doctor_add(f->advice, DOCTOR_HELM_SET "recover.survivor=%s,recover.clusterId=", ordinal);
+    doctor_add(f->advice,
+               DOCTOR_HELM "--set-string recover.survivor=%s,recover.clusterId=", ordinal);
     doctor_add_word(f->advice, v->cluster->cluster_id);
     doctor_add(f->advice, " (docs/operations/kubernetes.md)");
 }
@@ -261,6 +262,16 @@ static void judge_leaderless(struct doctor *d, const struct doctor_view *v)
     }
 }
 
+static bool has_waiting_pod(const struct doctor *d)
+{
+    for (unsigned i = 0; i < d->looks_count; i++) {
+        if (d->looks[i].reach == DOCTOR_WAITING) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void judge_few_left(struct doctor *d, const struct doctor_view *v)
 {
     const char *id = v->many ? "ID" : v->missing;
@@ -271,6 +282,12 @@ static void judge_few_left(struct doctor *d, const struct doctor_view *v)
         "the cluster does not survive another failure: %u of %u voters answer, %u are needed",
         v->answering, v->voters, v->needed);
     say_missing(f->why, v);
+    if (has_waiting_pod(d)) {
+        /* Its volume may be the only copy of another cluster. */
+        doctor_say(f->advice, "look for the reason in the logs");
+        doctor_add_jobs(d, v, DOCTOR_LOG, false, f->command);
+        return;
+    }
     doctor_say(f->advice, "start %s %s. If it is lost permanently, replace it: ", missing_noun(v),
                v->missing);
     if (doctor_is_pod(d, v->source->url)) {
@@ -304,8 +321,10 @@ static void judge_count(struct doctor *d, const struct doctor_view *v)
         doctor_say(f->why, "the majority of %u is %u", v->voters, v->needed);
     }
     if (doctor_is_chart(d, v->source)) {
-        doctor_say(f->advice, "run " DOCTOR_HELM_SET "replicas=%u; the present ones are shown by",
-                   v->voters == 1 ? 3 : v->voters + 1);
+        doctor_say(f->advice,
+                   "the voters follow the value replicas of the chart, so wait for the pods. After "
+                   "kubectl scale, run " DOCTOR_HELM
+                   "--set replicas=NUMBER; the present ones are shown by");
         doctor_add_call(d, f->command, "member list", v->source->url);
         return;
     }
@@ -321,11 +340,41 @@ static void judge_count(struct doctor *d, const struct doctor_view *v)
     doctor_add_call(d, f->command, "member list", v->source->url);
 }
 
+/* Returns a replica that waits for the file of --confirm-bootstrap, or NULL. */
+static const struct doctor_look *find_unconfirmed(const struct doctor *d,
+                                                  const struct doctor_view *v)
+{
+    for (const struct doctor_look *l = d->looks; l < d->looks + d->looks_count; l++) {
+        if (doctor_same_cluster(d, l, v->source) &&
+            strstr(why_of(l), "--confirm-bootstrap") != NULL) {
+            return l;
+        }
+    }
+    return NULL;
+}
+
+/* The command does not confirm the bootstrap, because users paste it without a decision. */
+static void judge_unconfirmed(struct doctor *d, const struct doctor_look *l)
+{
+    struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "bootstrap_unconfirmed");
+
+    doctor_say(f->what, "there is no cluster: it is new, or all its data is lost");
+    doctor_say(f->why, "%s says: %s", doctor_name(l), why_of(l));
+    doctor_say(f->advice,
+               "if a cluster has existed, mount its disks, or first read "
+               "docs/operations/troubleshooting.md, Locks after a loss of data. To start a new "
+               "one, create that file on each replica; its path is shown by");
+    doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
+}
+
 static void judge_no_leader(struct doctor *d, const struct doctor_view *v)
 {
     const struct doctor_look *waits = find_waiting(d, v);
+    const struct doctor_look *unconfirmed = find_unconfirmed(d, v);
 
-    if (waits != NULL) {
+    if (unconfirmed != NULL) {
+        judge_unconfirmed(d, unconfirmed);
+    } else if (waits != NULL) {
         judge_waiting(d, v, waits);
     } else if (v->answering < v->needed) {
         judge_lost_majority(d, v);

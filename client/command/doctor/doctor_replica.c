@@ -164,6 +164,13 @@ static void judge_reach(struct doctor *d, const struct doctor_look *l)
         doctor_say(f->advice, "restart it");
         doctor_add_job(d, f->command, DOCTOR_START, l->url);
         break;
+    case DOCTOR_WAITING:
+        f = doctor_find(d, DOCTOR_WARNING, "pod_waits");
+        doctor_say(f->what, "%s waits, and does not serve yet", doctor_name(l));
+        doctor_say(f->why, "its pod needs the other pods, or a decision of the operator");
+        doctor_say(f->advice, "keep its volume; the event pod_waits in its log says what it needs");
+        doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
+        break;
     case DOCTOR_STRANGER:
         judge_other_server(d, l);
         break;
@@ -222,6 +229,9 @@ static void advise_new_token(const struct doctor *d, const struct doctor_look *l
     doctor_say(f->advice, "give a token with the role read in --token-file. To create one, set "
                           "ADMIN_TOKEN_FILE to the file of an admin token (if there is none: "
                           "docs/operations/security.md, A lost admin token)");
+    if (doctor_is_chart(d, l)) {
+        doctor_add(f->advice, "; each pod has one in " DOCTOR_ADMIN_TOKEN);
+    }
     doctor_say(f->command, "install -m 600 /dev/null doctor.token");
     doctor_add_new_token(d, f->command, l->url);
     doctor_add(f->command, " >doctor.token");

@@ -693,9 +693,69 @@ static void advises_pods_that_lost_their_volumes(void **state)
 {
     (void)state;
     lose_two_volumes(true);
-    expect("majority_lost", DOCTOR_BROKEN, "--set recover.survivor=0,recover.clusterId=c1");
+    expect("majority_lost", DOCTOR_BROKEN,
+           "--wait --set-string recover.survivor=0,recover.clusterId=c1");
     lose_two_volumes(false);
     expect("majority_lost", DOCTOR_BROKEN, "kubectl -n shop exec cs-0 -- callsignd inspect");
+}
+
+/* The leader has no connection to the third pod. */
+static void cut_third_pod(const char *why)
+{
+    struct doctor_state *s = &d.looks[0].first;
+
+    make_pods(true);
+    s->cluster.members[2].connected = false;
+    (void)snprintf(s->links[2], sizeof(s->links[2]), "%s", why);
+    d.looks[0].last = *s;
+}
+
+static void hide_third_replica(enum doctor_reach reach, const char *why)
+{
+    struct doctor_look *l = &d.looks[2];
+
+    l->reach = reach;
+    l->first.known = l->last.known = false;
+    (void)snprintf(l->why, sizeof(l->why), "%s", why);
+}
+
+static void distinguishes_dns_from_the_firewall(void **state)
+{
+    (void)state;
+    cut_third_pod("Name or service not known");
+    expect("link_down", DOCTOR_WARNING, "headless Service");
+    cut_third_pod("connection timed out");
+    expect("link_down", DOCTOR_WARNING, "cache of DNS");
+    make_pods(true);
+    hide_third_replica(DOCTOR_SILENT, "the host name is not resolved: Try again");
+    expect("replica_hidden", DOCTOR_WARNING, "cache of DNS");
+    hide_third_replica(DOCTOR_SILENT, "the host name is not resolved: Try again");
+    expect("replica_hidden", DOCTOR_WARNING, "to DNS");
+    hide_third_replica(DOCTOR_SILENT, "Connection refused");
+    expect("replica_hidden", DOCTOR_WARNING, "firewall");
+}
+
+static void keeps_volumes_that_may_be_the_only_copy(void **state)
+{
+    (void)state;
+    cut_third_pod("data of another cluster");
+    expect("link_down", DOCTOR_WARNING, "keep its data");
+    cut_third_pod("connection refused");
+    hide_third_replica(DOCTOR_WAITING, "");
+    assert_non_null(judge("pod_waits"));
+    assert_null(judge("link_down"));
+    for (unsigned i = 0; i < d.findings_count; i++) {
+        assert_null(strstr(d.findings[i].advice, DOCTOR_NEW_VOLUME));
+    }
+}
+
+static void ties_a_restore_to_the_cluster(void **state)
+{
+    (void)state;
+    make_pods(true);
+    (void)snprintf(d.looks[0].first.trouble, sizeof(d.looks[0].first.trouble), "restore_due");
+    (void)snprintf(d.looks[0].first.cluster.why, sizeof(d.looks[0].first.cluster.why), "it waits");
+    expect("restore_due", DOCTOR_BROKEN, "restore.clusterId=c1");
 }
 
 int main(void)
@@ -722,6 +782,9 @@ int main(void)
         cmocka_unit_test(advises_a_managed_cluster),
         cmocka_unit_test(writes_commands_for_pods),
         cmocka_unit_test(advises_pods_that_lost_their_volumes),
+        cmocka_unit_test(distinguishes_dns_from_the_firewall),
+        cmocka_unit_test(keeps_volumes_that_may_be_the_only_copy),
+        cmocka_unit_test(ties_a_restore_to_the_cluster),
         cmocka_unit_test(reads_a_page_of_metrics),
         cmocka_unit_test(finds_the_address_of_a_member),
     };
