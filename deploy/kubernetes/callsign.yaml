@@ -17,6 +17,12 @@
 #     --from-file=secrets/http.crt --from-file=secrets/http.key \
 #     --from-file=secrets/tokens --from-file=secrets/pods.token
 #   kubectl apply -f "$deploy"/kubernetes/callsign.yaml
+#   for pod in callsign-0 callsign-1 callsign-2; do \
+#     until kubectl exec $pod -- touch /var/lib/callsignd/data/bootstrap; do sleep 2; done; done
+#
+# The last command confirms that the empty pods may start a new cluster. If all volumes are lost,
+# they wait for it again, because holders of locks may still run. So never automate it, and read
+# "Locks after a loss of data" in docs/operations/troubleshooting.md before you repeat it.
 #
 # cert-manager can make the certificates as well: one for each replica whose only
 # name is the URI spiffe://callsign/callsign/replica/ID, with both purposes.
@@ -155,6 +161,8 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            # A variable, because images before 0.6.0 would refuse the flag.
+            - {name: CALLSIGN_CONFIRM_BOOTSTRAP, value: "yes"}
           ports:
             - {name: peer, containerPort: 7101}
             - {name: http, containerPort: 8101}

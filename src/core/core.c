@@ -585,6 +585,7 @@ enum err core_start(struct core *c, const struct core_config *config, char *errm
         .voter = config->voter,
         .vote_floor = config->vote_floor,
         .joining = config->joining,
+        .needs_confirmation = config->needs_confirmation,
         .voters = config->members,
         .voters_count = config->members_count,
     };

@@ -63,6 +63,8 @@ struct core_config {
     bool joining;        /* this replica joins an existing cluster with an empty log */
     bool voter;          /* the data directory permits this replica to vote */
     uint64_t vote_floor; /* this replica may vote only in terms above this one */
+    /* A new cluster waits for probation_confirm(). */
+    bool needs_confirmation;
     struct doubt_config doubt;
     struct consent_note note;
     uint64_t life; /* random number that identifies this process start */

@@ -113,6 +113,7 @@ struct config {
     uint32_t values_max_mib;
     bool require_leases;
     uint32_t modules_max_mib;
+    bool confirm_bootstrap;
     bool accept_data_loss;
     uint32_t stop_wait_s;
     char *audit_log; /* "" if not set */

@@ -331,6 +331,7 @@ static void on_beat(uv_timer_t *handle)
     replica_clocks_beat(r);
     replica_vault_beat(r);
     replica_reload_beat(r);
+    replica_confirm_beat(r);
     replica_duties_beat(r);
     notify_beat(&r->notify, uv_now(&r->loop));
     if (r->state == RUNNING && replica_stop_beat(r)) {

@@ -137,9 +137,10 @@ struct replica {
     /* The peer that claims this replica for another cluster, or 0. While it is set, the replica
      * "holds off": it serves no clients (replica_second.c). */
     uint64_t held_by;
-    uint64_t denied_ms; /* when membership_denied was last logged */
-    bool begins_again;  /* the replica stops and is started again in this process */
-    bool stranger;      /* a peer refuses this replica as a non-member */
+    uint64_t unconfirmed_ms; /* time of the last event bootstrap_unconfirmed */
+    uint64_t denied_ms;      /* when membership_denied was last logged */
+    bool begins_again;       /* the replica stops and is started again in this process */
+    bool stranger;           /* a peer refuses this replica as a non-member */
     struct replica_strangers strangers;
     uint64_t seen_members; /* version of the member list that the links match */
     int exit_code;
@@ -222,6 +223,9 @@ int replica_start_peers(struct replica *r, const struct peers_events *events);
  * running core. */
 int replica_open_links(struct replica *r, const struct peers_events *events,
                        struct peers **ret_peers);
+/* replica_confirm.c: looks for the file that --confirm-bootstrap requires. */
+void replica_confirm_beat(struct replica *r);
+
 /* replica_second.c: listens for other replicas before this one bootstraps a cluster alone. If a
  * peer claims this replica as a member of an existing cluster, *ret_member becomes its id. The
  * caller initializes *ret_member to 0. Returns the exit code; errors are logged. */

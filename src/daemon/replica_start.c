@@ -314,6 +314,12 @@ static int open_datadir(struct replica *r)
                               "the data directory is empty, and --cluster-id names a cluster that "
                               "exists: name its members with --join");
     }
+    if (r->config->confirm_bootstrap && r->config->join.count == 0 &&
+        r->config->members.count == 1) {
+        return replica_refuse(r, "bootstrap", ERR_CONFIG,
+                              "--confirm-bootstrap needs at least two replicas in "
+                              "--initial-cluster");
+    }
     rc = replica_listen_first(r, &member);
     if (rc != REPLICA_EXIT_OK) {
         return rc;
@@ -505,6 +511,7 @@ int replica_start_core(struct replica *r)
     };
     struct core_config config = {
         .consensus = consensus_config(r->config),
+        .needs_confirmation = r->config->confirm_bootstrap,
         .doubt.id = r->config->id,
     };
     uint64_t ids[CONFIG_MEMBERS_MAX];

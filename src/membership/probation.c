@@ -156,6 +156,7 @@ static enum err end_probation(struct probation *p, uint64_t vote_floor)
 void probation_begin(struct probation *p, const struct probation_start *start)
 {
     p->joining = start->joining;
+    p->needs_confirmation = start->needs_confirmation;
     census_init(&p->census, p->id, !start->joining);
     for (unsigned i = 0; i < start->voters_count; i++) {
         census_name(&p->census, start->voters[i]);
@@ -373,6 +374,34 @@ static bool all_pristine(const struct probation *p)
     return !p->joining && consensus_pristine(p->consensus);
 }
 
+static enum err begin_cluster(struct probation *p)
+{
+    consensus_on_founded(p->consensus);
+    return end_probation(p, 0);
+}
+
+bool probation_has_found_data(const struct probation *p)
+{
+    for (unsigned i = 0; i < p->census.count; i++) {
+        if (p->census.rows[i].answered && !p->census.rows[i].pristine) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool probation_awaits_confirmation(const struct probation *p)
+{
+    return p->needs_confirmation && p->state == PROBATION_FORMING && census_complete(&p->census) &&
+           all_pristine(p);
+}
+
+enum err probation_confirm(struct probation *p)
+{
+    CHECK(probation_awaits_confirmation(p));
+    return begin_cluster(p);
+}
+
 static void rejoin(struct probation *p)
 {
     uint64_t best_term, best_index;
@@ -428,10 +457,10 @@ enum err probation_turn(struct probation *p)
         }
         return ERR_OK;
     }
-    if (p->state == PROBATION_FORMING && census_complete(&p->census)) {
+    if (p->state == PROBATION_FORMING && census_complete(&p->census) &&
+        !probation_awaits_confirmation(p)) {
         if (all_pristine(p)) {
-            consensus_on_founded(p->consensus);
-            return end_probation(p, 0);
+            return begin_cluster(p);
         }
         if (census_suffices(&p->census)) {
             rejoin(p);
@@ -496,6 +525,12 @@ enum service_trouble probation_why(const struct probation *p, char *ret_why, uns
     }
     if (p->state == PROBATION_VOTING) {
         return SERVICE_NO_TROUBLE;
+    }
+    if (probation_awaits_confirmation(p)) {
+        snprintf(ret_why, n,
+                 "all replicas are empty; with --confirm-bootstrap, a new cluster needs a file "
+                 "named bootstrap in each data directory");
+        return SERVICE_CLUSTER_UNKNOWN;
     }
     if (census_complete(&p->census)) {
         why_not_enough(p, ret_why, n);

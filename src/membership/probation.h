@@ -9,7 +9,7 @@
  *
  *   FORMING   lets no message pass; asks all other voters what they hold
  *     -> VOTING     all others are pristine too: the cluster is new. Not for a replica that joins,
- *                   because its cluster exists already
+ *                   because its cluster exists already. The operator may have to confirm it
  *     -> REJOINING  all have answered, and enough of them have persistent state to hold everything
  *                   that was committed
  *   REJOINING accepts entries from leaders that cannot be outdated. One of two voters, without
@@ -58,7 +58,8 @@ struct probation {
     unsigned retry_ms;
     uint64_t round;
     uint64_t asked_ms;
-    bool joining; /* this replica joins an existing cluster */
+    bool joining;            /* this replica joins an existing cluster */
+    bool needs_confirmation; /* a new cluster waits for probation_confirm() */
     struct census census;
     struct member_set learned; /* the members that the responses name */
     /* This replica votes before it has caught up, because the others cannot elect a leader
@@ -79,6 +80,7 @@ struct probation_start {
     bool voter; /* this replica votes, in terms above vote_floor */
     uint64_t vote_floor;
     bool joining;
+    bool needs_confirmation;
     const uint64_t *voters; /* ids that the operator named; may include this replica */
     unsigned voters_count;
 };
@@ -93,6 +95,13 @@ enum err probation_on_frame(struct probation *p, uint64_t from, const struct fra
 /* Asks the other replicas, and changes the state when their responses allow it. Call it once per
  * loop iteration. Returns only errors of write_voter. */
 enum err probation_turn(struct probation *p);
+
+/* Whether another replica has responded that it is not pristine. */
+bool probation_has_found_data(const struct probation *p);
+/* Whether all voters are pristine, and this replica waits only for probation_confirm(). */
+bool probation_awaits_confirmation(const struct probation *p);
+/* Ends that wait, and the probation. After an error of write_voter, the wait continues. */
+enum err probation_confirm(struct probation *p);
 
 /* In FORMING, when the operator accepts a loss of data (doubt.h): continues as REJOINING, with the
  * gate `accepted`. */

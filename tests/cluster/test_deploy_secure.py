@@ -208,10 +208,15 @@ def pods(three, folder):
                 if item["path"].startswith(own + "/") or not own:
                     path = item["path"][len(own) + 1 if own else 0:]
                     copy(files[item["key"]], replica.tree / mount["mountPath"][1:] / path)
-        replica.env = {"POD_NAME": name}
+        replica.env = {v["name"]: v.get("value", name) for v in container["env"]}
         replica.words = container["command"]
     trust(three, folder / "secrets", "pods.token")
-    three.start().wait_ready()
+    three.start()
+    confirm = shlex.split(re.search(r"kubectl exec \S+ -- (.*?);", commands[-1])[1])
+    for replica in three:
+        clusters.eventually("it waits", lambda r=replica: "bootstrap_unconfirmed" in r.log)
+        assert replica.run_inside(confirm).returncode == 0
+    three.wait_ready()
     return three, container, folder / "secrets"
 
 

@@ -316,6 +316,7 @@ static const char *const VALUES[CONFIG_VALUES_N] = {
     [CONFIG_OPTION_require_leases] = "yes",
     [CONFIG_OPTION_modules_max_mib] = "0",
     [CONFIG_OPTION_accept_data_loss] = "yes",
+    [CONFIG_OPTION_confirm_bootstrap] = "yes",
     [CONFIG_OPTION_stop_wait_s] = "600",
     [CONFIG_OPTION_managed] = "yes",
     [CONFIG_OPTION_certificate_lifetime_s] = "60",
