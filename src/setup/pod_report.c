@@ -27,7 +27,7 @@ static void describe_volume(const struct pod *p, char ret_text[POD_REPORT_MAX])
 /* Before the first bootstrap there is no CA, so the pod makes one that nobody trusts. */
 static bool issue_identity(const struct pod *p, struct buf *identity)
 {
-    struct config config = p->given;
+    struct config config = p->given; /* its id matters only on the peer port */
     struct ca ca = p->shared.ca;
     char address[ADDRESS_TEXT_MAX];
     bool is_issued;
@@ -36,7 +36,6 @@ static bool issue_identity(const struct pod *p, struct buf *identity)
         ca_init(&ca, SETUP_CLUSTER_PREFIX "none");
     }
     pod_options_address(p, p->id, p->given.http, address);
-    config.id = p->id;
     config.advertise_http = address;
     is_issued = keystore_issue(&config, &ca, time(NULL), identity);
     buf_put_char(identity, '\0');
