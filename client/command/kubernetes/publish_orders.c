@@ -92,7 +92,11 @@ static bool reserve_order(struct kube_release *k, const struct kube_order *order
 {
     char chosen[KUBE_WORD_MAX];
 
+    if (order->id[0] == '\0') {
+        return false;
+    }
     if (!kube_release_is_open(k, order)) {
+        command_warn("this request has ended, so a bootstrap needs another id", order->id);
         return false;
     }
     kube_release_note(k, order, "volume", volume);
