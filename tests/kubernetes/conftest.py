@@ -16,8 +16,10 @@ import pytest
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
+pytest.register_assert_rewrite("kube_chart")
 
 from cluster import TOP  # noqa: E402
+from kube_chart import Chart  # noqa: E402
 from kube_namespace import Namespace  # noqa: E402
 
 PLANE = "CALLSIGN_KUBERNETES_DIR"  # passes the running Kubernetes to the workers of xdist
@@ -52,3 +54,14 @@ def namespace(tmp_path: Path) -> Iterator[Namespace]:
     yield created
     created.print_logs()
     created.clear()
+
+
+@pytest.fixture
+def helm() -> str:
+    """The program. Tests with kube_chart.each_helm replace it."""
+    return "helm"
+
+
+@pytest.fixture
+def chart(namespace: Namespace, helm: str) -> Chart:
+    return Chart(namespace, helm)

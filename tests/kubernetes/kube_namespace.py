@@ -1,30 +1,33 @@
 """A namespace of Kubernetes, as its administrator uses it."""
 
+import contextlib
 import json
 import os
 import shutil
+import signal
 import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
-from cluster import BUILD, COMMAND, DAEMON, TOP
+from cluster import BUILD, TOP
 from kube_api import Object
 from kube_network import DOMAIN
 
 T = TypeVar("T")
 WAIT_S = 300  # several pods in sequence, each of which may wait for the cache of DNS
+NOT_RUNNING = 125
 LOG_LINES = 60
 NODE_SELECTOR = "scheduler.alpha.kubernetes.io/node-selector"
 
 
-def wait_for(what: str, condition: Callable[[], T]) -> T:
+def wait_for(what: str, condition: Callable[[], T], pause_s: float = 1) -> T:
     """Like cluster.eventually, for conditions that start programs."""
     deadline = time.monotonic() + WAIT_S
     while not (value := condition()):
         assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
-        time.sleep(1)
+        time.sleep(pause_s)
     return value
 
 
@@ -36,6 +39,8 @@ class Namespace:
         self.name = name
         self.home = home
         self.logs = plane / "logs" / name
+        self.latest = plane / "latest" / name
+        self.node = Path("/proc", (plane / "pid").read_text().strip())
         self.held = plane / "held" / name
         self.held.mkdir(parents=True)
         config = plane / f"kubeconfig-{name}"
@@ -52,7 +57,7 @@ class Namespace:
 
     def attempt(self, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         """Runs a command on the node, in the top directory of the sources."""
-        spaces = Path("/proc", (self.plane / "pid").read_text().strip(), "ns")
+        spaces = self.node / "ns"
         return subprocess.run(
             ["nsenter", f"--net={spaces}/net", f"--mount={spaces}/mnt",
              f"--pid={spaces}/pid_for_children", "env", f"--chdir={TOP}", *words],
@@ -75,14 +80,37 @@ class Namespace:
 
     def exec(self, pod: str, *words: str) -> subprocess.CompletedProcess[str]:
         """Does what `kubectl exec` does."""
-        found = self.get("pod", pod)
-        container = found["spec"]["containers"][0]["name"]
-        entry = self.plane / "pods" / found["metadata"]["uid"] / f"{container}.json"
-        return self.attempt(*json.loads(entry.read_text()), *words)
+        try:
+            enter = json.loads((self.latest / pod / "default").read_text())
+        except (FileNotFoundError, json.JSONDecodeError):
+            return subprocess.CompletedProcess(words, NOT_RUNNING, "", f"{pod} has not started")
+        return self.attempt(*enter, *words)
 
-    def load_image(self, image: str) -> None:
+    def send_signal(self, pod: str, number: signal.Signals, container: str = "*") -> None:
+        """Signals the running containers without the delay of starting a program."""
+        for file in (self.latest / pod).glob(f"{container}.pid"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
+                process = os.open(self.node / f"root/proc/{int(file.read_text())}", os.O_RDONLY)
+                try:
+                    signal.pidfd_send_signal(process, number)
+                finally:
+                    os.close(process)
+
+    def kill(self, pod: str) -> None:
+        self.send_signal(pod, signal.SIGKILL)
+        self.kubectl("delete", "pod", pod, "--force", "--wait=false", "--ignore-not-found")
+
+    def volume(self, claim: str) -> Path:
+        def read_uid() -> str | None:
+            metadata = self.get("pvc", claim).get("metadata", {})
+            return None if "deletionTimestamp" in metadata else metadata.get("uid")
+
+        uid = wait_for(f"the claim {claim} exists", read_uid)
+        return self.plane / "volumes" / f"pvc-{uid}"
+
+    def load_image(self, image: str, build: Path = BUILD) -> None:
         directory = self.plane / "images" / image
-        self.run("install", "-D", "-t", str(directory), str(COMMAND), str(DAEMON),
+        self.run("install", "-D", "-t", str(directory), f"{build}/callsign", f"{build}/callsignd",
                  "deploy/container/hold-on-failure")
 
     def set_dns_cache(self, *, enabled: bool) -> None:

@@ -8,6 +8,9 @@ Restarts and updates of Secrets come sooner than with a kubelet. These files are
     held/NAMESPACE/POD        the pod does not start while this file exists
     logs/NAMESPACE/POD.log    the output of all pods of that name, and what was done to them
     pods/UID/CONTAINER.json   the words that run a command in the container
+    pods/UID/CONTAINER.pid    the id of its first process
+    pods/UID/default          a link to the words for the first container
+    latest/NAMESPACE/POD      a link to pods/UID
 """
 
 import contextlib
@@ -30,6 +33,7 @@ from kube_api import Missing, Object, Objects
 from kube_volumes import Sources, expand
 
 TICK_S = 0.1
+VOLUME_UPDATE_S = 1
 RESTART_DELAY_MAX_S = 10
 # As in deploy/container/Dockerfile.
 IMAGE_USER = 65532
@@ -155,6 +159,7 @@ class Container:
         self.enter = ["nsenter", f"--target={self.pid}", "--net", "--mount", "--uts", "--pid",
                       *confinement]
         (self.pod.directory / f"{self.spec['name']}.json").write_text(json.dumps(self.enter))
+        (self.pod.directory / f"{self.spec['name']}.pid").write_text(str(self.pid))
         self.probes = [Probe(self, f"{kind}Probe") for kind in ("startup", "liveness", "readiness")]
         self.state = {"running": {"startedAt": timestamp()}}
         self.starts += 1
@@ -278,8 +283,17 @@ class Pod:
         self.init = [Container(self, spec, "Never" if policy == "Never" else "OnFailure")
                      for spec in self.spec.get("initContainers", [])]
         self.is_mounted = False
+        self.update_at = 0.0
         self.reported: Object = {}
         self.last_note = ""
+        self.create_links()
+
+    def create_links(self) -> None:
+        (self.directory / "default").symlink_to(f"{self.main[0].spec['name']}.json")
+        latest = Path("latest", self.namespace, self.name)
+        latest.parent.mkdir(parents=True, exist_ok=True)
+        latest.unlink(missing_ok=True)
+        latest.symlink_to(self.directory)
 
     def note(self, text: str) -> None:
         if text != self.last_note:
@@ -328,7 +342,7 @@ class Pod:
         kube_api.request("PATCH", f"{self.path}/status", {
             "metadata": {"uid": self.uid}, "status": status | {"conditions": conditions}})
 
-    def poll(self) -> None:
+    def update_volumes(self) -> None:
         if not self.is_mounted and Path("held", self.namespace, self.name).exists():
             raise Missing("the test holds this pod back")
         try:
@@ -337,6 +351,11 @@ class Pod:
             if not self.is_mounted:
                 raise
         self.is_mounted = True
+        self.update_at = time.monotonic() + VOLUME_UPDATE_S
+
+    def poll(self) -> None:
+        if time.monotonic() >= self.update_at:
+            self.update_volumes()
         unfinished = [container for container in self.init if container.result != 0]
         for container in unfinished[:1] or self.main:
             container.poll()

@@ -1,11 +1,13 @@
 """Installing the chart, and ordinary changes, during which the holder of a lock keeps it."""
 
-from kube_chart import Chart, Holders
-from kube_namespace import Namespace, wait_for
+import signal
+
+from kube_chart import REPLICAS, Holders
+from kube_namespace import wait_for
 
 
-def test_install_and_scale_to_five_and_back(namespace: Namespace) -> None:
-    chart = Chart(namespace, "example.enabled=true")
+def test_the_voters_follow_the_value_replicas(chart, namespace):
+    chart.install("example.enabled=true")
     chart.client("get", "example", "--wait=50")
     refused = chart.try_client("token", "list", "--json", "--timeout=60")
     assert "forbidden" in refused.stdout
@@ -15,23 +17,37 @@ def test_install_and_scale_to_five_and_back(namespace: Namespace) -> None:
 
     holders = Holders(chart)
     # The last step finds the volumes of removed members.
-    for replicas in (5, 3, 5):
+    for replicas in (7, 3, 5):
         chart.upgrade(f"replicas={replicas}")
-        chart.wait_healthy(replicas)
+        chart.wait_healthy()
         holders.assert_lock_was_kept()
+
+    # The StatefulSet no longer shows that there are members to remove.
+    namespace.kubectl("scale", "statefulset/callsign", "--replicas=3")
+    chart.upgrade("replicas=3")
+    chart.wait_healthy()
+
+    start = len(namespace.log("callsign-3"))
+    namespace.kubectl("scale", "statefulset/callsign", "--replicas=4")
+    wait_for("the extra pod says why it does not join",
+             lambda: "not among the 3 replicas" in namespace.log("callsign-3")[start:])
+    assert len(chart.status()["members"]) == 3
+    holders.assert_lock_was_kept()
     chart.assert_name_is_registered()
     for key in ("ca.crt", "token"):
         assert chart.secret("client")[key] == credentials[key]
 
 
-def test_an_upgrade_waits_for_a_missing_voter(namespace: Namespace) -> None:
-    chart = Chart(namespace)
+def test_an_upgrade_waits_for_a_missing_voter(chart, namespace):
+    namespace.set_dns_cache(enabled=True)
+    chart.install()
+    assert "firewall" not in namespace.exec("callsign-0", "callsign", "doctor").stdout
     holders = Holders(chart)
-    chart.wait_healthy()
 
     chart.crash(0)
     start = len(namespace.log("callsign-2"))
-    chart.begin_upgrade_of_image()
+    chart.use_image("next")
+    chart.helm("upgrade")
     wait_for("pod 2 delays its stop", lambda: "stop_waits" in namespace.log("callsign-2")[start:])
     # This needs a quorum for longer than an ordinary stop takes.
     chart.client("run", "witness", "--", "sleep", "15")
@@ -50,10 +66,9 @@ def test_an_upgrade_waits_for_a_missing_voter(namespace: Namespace) -> None:
     holders.assert_lock_was_kept()
 
 
-def test_lost_volumes_heal_also_after_a_rotation_of_the_ca(namespace: Namespace) -> None:
-    chart = Chart(namespace)
+def test_lost_volumes_heal_also_after_a_rotation_of_the_ca(chart, namespace):
+    chart.install()
     holders = Holders(chart)
-    chart.wait_healthy()
     chart.lose_volumes(1)
     chart.wait_healthy()
 
@@ -69,3 +84,28 @@ def test_lost_volumes_heal_also_after_a_rotation_of_the_ca(namespace: Namespace)
         chart.wait_healthy()
     holders.assert_lock_was_kept()
     chart.assert_name_is_registered()
+
+
+def test_a_hung_replica_restarts_and_deleting_repairs_pods_that_all_crash(chart, namespace):
+    chart.install()
+    holders = Holders(chart)
+    probe = namespace.get("pod", "callsign-1")["spec"]["containers"][0]["livenessProbe"]
+    detection_s = probe["periodSeconds"] * probe["failureThreshold"] + probe["timeoutSeconds"]
+    assert detection_s + probe["terminationGracePeriodSeconds"] <= 60
+    namespace.send_signal("callsign-1", signal.SIGSTOP, "callsignd")
+    wait_for("the replica is killed", lambda: "SIGKILL to callsignd" in namespace.log("callsign-1"))
+    chart.wait_healthy()
+    holders.assert_lock_was_kept()
+
+    daemon = namespace.plane / "images" / chart.image / "callsignd"
+    daemon.unlink()
+    daemon.symlink_to("/usr/bin/false")
+    for ordinal in range(3):
+        namespace.send_signal(f"callsign-{ordinal}", signal.SIGKILL, "callsignd")
+    chart.assert_unavailable()
+    chart.use_image("repaired")
+    chart.helm("upgrade")
+    namespace.kubectl("delete", "pods", REPLICAS, "--wait=false")
+    chart.wait_healthy()
+    chart.assert_name_is_registered()
+    chart.assert_fencing_token_rises()

@@ -1,85 +1,97 @@
-"""The chart after a loss of data: no second cluster arises, and fencing tokens only rise."""
+"""The chart after a loss of data: a request takes effect once or never, and fencing tokens rise."""
 
-import json
+from kube_chart import each_helm, pod_name
+from kube_namespace import wait_for
 
-from kube_chart import Chart, pod_name
-from kube_namespace import WAIT_S, Namespace, wait_for
-
-NOT_FOUND = 1
-UNAVAILABLE = 4
+OTHER_CLUSTER = "0123456789abcdef" * 2
 
 
-def assert_unavailable(chart: Chart) -> None:
-    done = chart.try_client("get", "printer", "--timeout=10")
-    assert done.returncode == UNAVAILABLE, done.stdout + done.stderr
-
-
-def lose_all_volumes(chart: Chart) -> None:
-    """Also checks that the pods wait, and say how to continue."""
+def lose_all_volumes(chart):
+    """Also checks that the pods say how to continue."""
     log = chart.namespace.log
     starts = {pod: len(log(pod)) for pod in map(pod_name, range(3))}
     chart.lose_volumes(0, 1, 2)
     wait_for("each pod says how to restore",
-             lambda: all("restore" in log(pod)[start:] for pod, start in starts.items()))
-    # An upgrade with the same values gives no permission to bootstrap.
-    chart.helm("upgrade", "--reuse-values")
-    assert_unavailable(chart)
-    assert "bootstrap" not in chart.secret("replicas")
+             lambda: all("restore a backup" in log(pod)[start:] for pod, start in starts.items()))
 
 
-def test_recovery_from_a_lost_majority_takes_effect_once(namespace: Namespace) -> None:
-    chart = Chart(namespace)
-    chart.wait_healthy()
-    cluster_id = json.loads(chart.admin("status", "--json"))["cluster_id"]
+def request_restore_that_fails(chart, *values):
+    """Helm gives up, but leaves its Job running."""
+    def has_job_started():
+        assert chart.try_helm("upgrade", *values, timeout_s=15).returncode != 0
+        return set(chart.namespace.logs.glob("callsign-restore-*")) - earlier
+
+    earlier = set(chart.namespace.logs.glob("callsign-restore-*"))
+    wait_for("Helm gets as far as the restore", has_job_started)
+
+
+@each_helm
+def test_a_used_or_withdrawn_restore_never_replaces_newer_names(chart, namespace):
+    chart.install("backup.enabled=true")
+    chart.back_up()
+    chart.client("put", "scanner", "7", "43")
+    chart.upgrade("restore.id=first")
+    chart.assert_not_found("scanner")
+    chart.assert_fencing_token_rises()
+
+    chart.client("put", "scanner", "7", "44")
+    namespace.kubectl("delete", "secret", "callsign-replicas", "--wait=false")
+    wait_for("the Secret returns", lambda: "vault" in chart.secret("replicas"))
+    chart.upgrade("backup.keep=20")
+    chart.client("get", "scanner")
+
     # The survivor misses the latest grant.
+    cluster_id = chart.cluster_id()
     chart.crash(1)
-    before = chart.next_fencing_token()
+    chart.assert_fencing_token_rises()
     chart.lose_volumes(0, 2)
     chart.resume(1)
-    assert_unavailable(chart)
-
-    chart.upgrade(f"recover.clusterId={cluster_id}", "recover.survivor=1")
+    request_restore_that_fails(chart, "restore.id=second")
+    chart.upgrade("restore.id=", f"recover.clusterId={cluster_id}", "recover.survivor=1")
     chart.wait_healthy()
-    chart.assert_name_is_registered()
-    after = chart.next_fencing_token()
-    assert after > before
+    chart.wait_restore_ended()
+    chart.client("get", "scanner")
+    chart.assert_fencing_token_rises()
 
     # A second recovery would lose this write.
     chart.crash(1)
-    chart.client("put", "scanner", "7", "43")
+    chart.client("put", "plotter", "7", "45")
     chart.resume(1)
     chart.wait_healthy()
-    chart.client("get", "scanner")
-    assert chart.next_fencing_token() > after
+    chart.client("get", "plotter")
 
 
-def test_a_restore_after_the_loss_of_all_volumes_takes_effect_once(namespace: Namespace) -> None:
-    chart = Chart(namespace, "backup.enabled=true")
-    namespace.kubectl("create", "job", "now", "--from=cronjob/callsign-backup")
-    namespace.kubectl("wait", "job/now", "--for=condition=complete", f"--timeout={WAIT_S}s")
-    before = chart.next_fencing_token()
+@each_helm
+def test_starting_over_after_a_failed_restore_takes_effect_once(chart):
+    chart.install("backup.enabled=true")
     lose_all_volumes(chart)
+    request_restore_that_fails(chart, "restore.id=first")  # there is no backup
+    wait_for("the cluster waits for a backup", lambda: chart.status().get("code") == "restore_due")
 
-    chart.upgrade("restore.id=first")
+    chart.upgrade("restore.id=", "startOver.id=first")
     chart.wait_healthy()
-    chart.assert_name_is_registered()
-    assert chart.next_fencing_token() > before
+    chart.assert_not_found("printer")
+    chart.assert_fencing_token_rises()
 
-    # A second restore would lose this write.
+    lose_all_volumes(chart)
+    chart.helm("upgrade")
+    chart.assert_unavailable()
+
+
+def test_a_request_affects_only_the_cluster_that_it_names(chart):
+    chart.install("backup.enabled=true")
+    chart.back_up()
     chart.client("put", "scanner", "7", "43")
-    chart.upgrade()
+    chart.apply(f"restore.clusterId={OTHER_CLUSTER}")
+    chart.wait_restore_ended()
     chart.client("get", "scanner")
 
-
-def test_starting_over_takes_effect_once(namespace: Namespace) -> None:
-    chart = Chart(namespace)
-    before = chart.next_fencing_token()
+    cluster_id = chart.cluster_id()
     lose_all_volumes(chart)
+    chart.apply("restore.clusterId=", f"startOver.clusterId={OTHER_CLUSTER}")
+    chart.assert_unavailable()
 
-    chart.upgrade("startOver.id=first")
+    chart.apply(f"startOver.clusterId={cluster_id}")
     chart.wait_healthy()
-    assert chart.try_client("get", "printer", "--timeout=60").returncode == NOT_FOUND
-    assert chart.next_fencing_token() > before
-
-    wait_for("the permission ends", lambda: "bootstrap" not in chart.secret("replicas"))
-    lose_all_volumes(chart)
+    chart.assert_not_found("printer")
+    chart.assert_fencing_token_rises()

@@ -1,46 +1,62 @@
-"""The state that the chart keeps in its Secrets."""
+"""The volumes have the state of the chart, and its Secrets are made from them."""
 
-import json
-
-from kube_chart import CHART, Chart
-from kube_namespace import WAIT_S, Namespace, wait_for
-
-NOT_FOUND = 1
+from kube_chart import SECRETS
+from kube_namespace import wait_for
 
 
-def test_secrets_return_and_outlast_a_restore_and_a_second_install(namespace: Namespace) -> None:
-    def read(name: str, key: str) -> str:
-        return namespace.get("secret", f"callsign-{name}").get("data", {}).get(key, "")
+def test_secrets_return_from_running_pods_and_from_a_single_volume(chart, namespace):
+    def wait_secrets():
+        wait_for("the Secrets return", lambda: all("ca.crt" in chart.secret(n) for n in SECRETS))
+        chart.wait_credentials()
+        assert chart.secret("replicas")["admin.token"].strip() == admin
+        assert chart.secret("client")["ca.crt"] == client["ca.crt"]
+        chart.assert_name_is_registered()
+        chart.assert_fencing_token_rises()
 
-    chart = Chart(namespace, "backup.enabled=true")
+    chart.install()
     admin = chart.secret("replicas")["admin.token"].strip()
     client = chart.secret("client")
-    old_token = read("backup", "token")
-    namespace.kubectl("delete", "secret", "callsign-replicas", "callsign-backup")
-    assert wait_for("the Secrets return", lambda: read("backup", "token")) != old_token
-    wait_for("the vault returns", lambda: read("replicas", "vault"))
-    assert chart.secret("replicas")["admin.token"] == admin
+    cluster_id = chart.cluster_id()
+    chart.delete_secrets()
+    wait_secrets()
+    assert chart.secret("client")["token"] != client["token"]
+
+    chart.delete_claims(0, 1)
+    chart.crash(0, 1, 2)
+    chart.delete_secrets()
+    # The silence of the only pod with data must not count as empty.
+    bootstraps = namespace.log("callsign-0").count("pod_bootstrapped")
+    chart.resume(0, 1)
+    chart.assert_unavailable()
+    chart.resume(2)
+    wait_for("the vault returns", lambda: "vault" in chart.secret("replicas"))
+    assert chart.secret("replicas")["cluster"].decode() == cluster_id
 
     # Other tools annotate Secrets, which makes their JSON deeper.
     namespace.kubectl("annotate", "secret", "callsign-replicas", "example.org/owner=team")
+    chart.upgrade(f"recover.clusterId={cluster_id}", "recover.survivor=2")
+    chart.wait_healthy()
+    wait_secrets()
+    assert namespace.log("callsign-0").count("pod_bootstrapped") == bootstraps
 
-    # A restore into the working cluster leaves no permission to bootstrap.
-    namespace.kubectl("create", "job", "now", "--from=cronjob/callsign-backup")
-    namespace.kubectl("wait", "job/now", "--for=condition=complete", f"--timeout={WAIT_S}s")
+
+def test_a_restore_needs_only_the_backup_and_a_later_install_does_not_repeat_it(chart):
+    chart.install("backup.enabled=true")
+    chart.back_up()
+    chart.assert_fencing_token_rises()
+    chart.uninstall()
+    chart.delete_claims(0, 1, 2)
+    chart.delete_secrets()
+
+    chart.helm("install --wait", "restore.id=first", "backup.existingClaim=callsign-backup")
+    chart.wait_healthy()
+    chart.wait_credentials()
+    chart.assert_name_is_registered()
+    chart.assert_fencing_token_rises()
+
     chart.client("put", "scanner", "7", "43")
-    chart.upgrade("restore.id=first")
-    assert chart.try_client("get", "scanner", "--timeout=60").returncode == NOT_FOUND
-    assert "bootstrap" not in chart.secret("replicas")
-    revision = json.loads(chart.client("get", "printer", "--json"))["revision"]
-    wait_for("the Secret has the raised revision",
-             lambda: int(chart.secret("replicas")["revision"]) >= revision)
-
-    # A second install repeats neither the bootstrap nor the restore.
-    chart.client("put", "scanner", "7", "44")
-    values = namespace.run("helm", "get", "values", "callsign", "--output=json")
-    namespace.run("helm", "uninstall", "callsign", "--wait")
-    wait_for("the replicas have stopped", lambda: not namespace.kubectl(
-        "get", "pods", "--selector=app.kubernetes.io/component=replica", "--output=name"))
-    namespace.run("helm", "install", "callsign", CHART, "--wait", "--values=-", stdin=values)
+    client = chart.secret("client")
+    chart.uninstall()
+    chart.helm("install --wait")
     chart.client("get", "scanner")
     assert chart.secret("client") == client
