@@ -63,17 +63,21 @@ metadata:
     helm.sh/hook: {{ .events }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  backoffLimit: {{ .retries }}
+  backoffLimit: 3
+  # A wrong option and a request that has ended stay so.
+  podFailurePolicy:
+    rules:
+      - {action: FailJob, onExitCodes: {operator: In, values: [2, 3]}}
   activeDeadlineSeconds: 1800
   ttlSecondsAfterFinished: 86400
   template: {{- $pod | nindent 4 }}
 {{- end }}
 ---
-{{ include "callsign.hook" (dict "root" . "component" "check" "events" "pre-install,pre-upgrade" "retries" 1) }}
+{{ include "callsign.hook" (dict "root" . "component" "check" "events" "pre-install,pre-upgrade") }}
 {{- if include "callsign.requestId" .Values.restore }}
 {{- if not (or .Values.backup.enabled .Values.backup.existingClaim) }}
 {{- fail "a restore needs backup.enabled or backup.existingClaim" }}
 {{- end }}
 ---
-{{ include "callsign.hook" (dict "root" . "component" "restore" "events" "post-install,post-upgrade" "retries" 3) }}
+{{ include "callsign.hook" (dict "root" . "component" "restore" "events" "post-install,post-upgrade") }}
 {{- end }}
