@@ -18,7 +18,7 @@ find_general_stages() { # PATH
     tests/archives/* | tests/generators/* | tests/kubernetes/* | tests/packages/* | tests/systems/*)
         concerned=
         ;;
-    consul/examples/* | tests/consul/* | tools/get-consul) concerned= ;;
+    .github/* | consul/examples/* | tests/consul/* | tools/get-consul) concerned= ;;
     client/go/* | client/python/*) concerned="cluster clients chaos compatibility" ;;
     client/erlang/*) concerned="clients erlang compatibility" ;;
     lunatic/* | tests/bench/* | tests/services/*) concerned="cluster clients" ;;
