@@ -1,28 +1,17 @@
 #!/usr/bin/python3
 """callsign next to what a user would pick instead; ./bench runs this.
 
-    suite.py [--quick] [--runs N] [--seconds S] [--names N,N...] [OPTION...] [MODE...]
+    suite.py [--quick] [--runs N] [--seconds S] [OPTION...] [MODE...]
 
 Modes, up to gap by default:
     jobs          what applications do, through the Go and Python clients: about 15 minutes
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
     consul        the gateway next to Consul, through Consul's Go client; has --rows and --systems
-    compare       CPU time of a plain put, next to that of another callsignd (--other)
-    connections   1 to 1024 of them
-    replicas      1, 3 and 5
-    growth        10 k names and more
-    features      batches, idempotency keys, claims, heartbeats
-    soak          full load and scanning lists for 10 minutes, in which no leader may be elected
-    crowd         a writer and a reader under all loads that another tenant can produce
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
     mirror        lookups from memory, next to Erlang's ETS and a table with a lock
     erlang        lookups and registrations of the Erlang client, next to global, on 3 and 10 nodes
     memory        four million names, written three times, next to the sizing rule
-    scale         ten million names, ten thousand nodes and event streams
-    backup        saving and restoring a million names, and the latency meanwhile
-    node-death    the end of a lease with a million names, and the latency meanwhile
-    watch         memory of idle event streams, and the time until 1,000 have a change
 --quick makes the runs so short that they show only that the benchmark works.
 --publish writes results into their blocks in docs/performance.md and docs/internals/benchmarks.md.
 """
@@ -40,46 +29,31 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
-import compare  # noqa: E402
 import consul_jobs  # noqa: E402
-import crowd  # noqa: E402
 import erlang  # noqa: E402
 import fleet  # noqa: E402
 import gaps  # noqa: E402
 import jobs  # noqa: E402
 import memory  # noqa: E402
 import mirror  # noqa: E402
-import modes  # noqa: E402
 import nodes  # noqa: E402
 import report  # noqa: E402
-import scale  # noqa: E402
-import soak  # noqa: E402
 import systems  # noqa: E402
 
-# Programs in this directory. They print their results, which are not published.
-PROGRAMS = ("backup", "node-death", "watch")
 MODES = {
     "jobs": jobs.run,
     "gap": gaps.run,
-    "compare": compare.run,
     "fleet": fleet.run,
     "consul": consul_jobs.run,
-    "connections": modes.connections,
-    "replicas": modes.replicas,
-    "growth": modes.growth,
-    "features": modes.features,
-    "soak": soak.run,
-    "crowd": crowd.run,
     "lunatic": nodes.run,
     "mirror": mirror.run,
     "erlang": erlang.run,
     "memory": memory.run,
-    "scale": scale.run,
 }
-BY_DEFAULT = list(MODES)[:list(MODES).index("compare")]
+BY_DEFAULT = ("jobs", "gap")
 PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",), "consul": ("consul",)}
 # Runs and their seconds, for the modes that do not have the usual 5 of 4 s.
-LENGTHS = {"jobs": (3, 2), "consul": (3, 1), "compare": (30, 1), "erlang": (3, 0.5)}
+LENGTHS = {"jobs": (3, 2), "consul": (3, 1), "erlang": (3, 0.5)}
 
 
 def duration(text):
@@ -89,15 +63,10 @@ def duration(text):
 def arguments():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("modes", nargs="*", metavar="MODE", choices=[*MODES, *PROGRAMS, []])
+    parser.add_argument("modes", nargs="*", metavar="MODE", choices=[*MODES, []])
     parser.add_argument("--quick", action="store_true")
     parser.add_argument("--runs", type=int)
     parser.add_argument("--seconds", type=duration, help="of a run; jobs and consul take fractions")
-    parser.add_argument("--names", default="10000,100000,1000000",
-                        help="of growth, with commas between")
-    parser.add_argument("--minutes", type=float, default=10, help="of soak")
-    parser.add_argument("--loads", help="of crowd, with commas between; all by default")
-    parser.add_argument("--other", type=pathlib.Path, help="of compare: the other callsignd")
     parser.add_argument("--consul", type=pathlib.Path, default=systems.TOOLS / "consul",
                         help="of consul: another Consul than the one that ./bench builds")
     jobs.add_options(parser, consul_jobs.ROWS, consul_jobs.SYSTEMS)
@@ -108,11 +77,8 @@ def arguments():
     parser.add_argument("--results", type=pathlib.Path, default=systems.BUILD / "results")
     options = parser.parse_args()
     options.modes = options.modes or list(BY_DEFAULT)
-    options.crowd_seconds = options.seconds
     if isinstance(options.seconds, float) and set(options.modes) - {"jobs", "consul"}:
         parser.error("--seconds must be a whole number, except for jobs and consul")
-    if "compare" in options.modes and not (options.other and options.other.is_file()):
-        parser.error("compare needs --other with the path of a callsignd")
     if "jobs" in options.modes and not jobs.chosen_tables(options):
         parser.error("jobs has no such rows for these systems and this language")
     if "consul" in options.modes:
@@ -124,7 +90,6 @@ def arguments():
             parser.error("--publish needs all rows and systems of consul")
     if options.publish and jobs.is_partial(options):
         parser.error("--publish needs all rows, columns and systems of jobs")
-    options.names = [int(n) for n in options.names.split(",")]
     return options
 
 
@@ -164,11 +129,8 @@ def main():
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
-            if mode in PROGRAMS:
-                subprocess.run([systems.TOP / "tests" / "bench" / mode], check=True)
-            else:
-                with awake(mode in (*BY_DEFAULT, "compare", "consul") and not options.let_idle):
-                    MODES[mode](options_of(mode, options), folder)
+            with awake(mode in (*BY_DEFAULT, "consul") and not options.let_idle):
+                MODES[mode](options_of(mode, options), folder)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     print(f"written to {options.results}")

@@ -13,7 +13,6 @@ import socket
 import ssl
 import subprocess
 import sys
-import time
 import urllib.request
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
@@ -221,31 +220,27 @@ class System:
         """Of the largest member."""
         return max(m.rss_mb() for m in self.running())
 
-    def disk_mb(self):
-        """Of the largest member, as the file system counts it."""
-        def used(folder):
-            return sum(p.stat().st_blocks for p in folder.rglob("*") if p.is_file()) / 2048
-        return max(used(m.folder) for m in self.members)
-
 
 class Callsign(System):
     """Our replicas. Three by default, like the other systems."""
 
     name = "callsign"
 
-    def __init__(self, folder, count=3, flags=(), daemon=clusters.DAEMON, **how):
+    def __init__(self, folder, count=3, **how):
         super().__init__(folder, count, **how)
-        self.daemon = daemon
-        self.flags = list(flags)
+        self.flags = []
         if self.certs:
             certs.make(self.certs, "replica", *range(1, count + 1))
             self.flags += certs.http_flags(self.certs)
             tokens = self.folder / "tokens"
-            self.require_tokens(tokens, certs.new_token(daemon, tokens, "bench", "admin"))
+            token = certs.new_token(clusters.DAEMON, tokens, "bench", "admin")
+            self.flags += ["--tokens", tokens]
+            for member in self.members:
+                member.token = token
 
     def launch(self, member):
         everybody = ",".join(f"{m.index + 1}={m.peer}" for m in self.members)
-        member.spawn([self.daemon, "--id", member.index + 1, "--data-dir",
+        member.spawn([clusters.DAEMON, "--id", member.index + 1, "--data-dir",
                       member.folder / "data", "--peer", member.peer, "--http", member.endpoint,
                       "--initial-cluster", everybody, *self.flags,
                       *(certs.peer_flags(self.certs, member.index + 1) if self.certs else [])])
@@ -255,23 +250,6 @@ class Callsign(System):
         """Path and body of a POST."""
         return "/api/registry", json.dumps(
             {"name": f"gap/{number % 100}", "node_id": 1, "process_id": number})
-
-    def fill(self, keys):
-        """Registers the names that the load generators use."""
-        leader = self.leader()
-        for first in range(0, keys, 128):
-            ops = [{"op": "put", "name": f"bench/{n}", "node_id": 1, "process_id": 0}
-                   for n in range(first, min(first + 128, keys))]
-            body = json.dumps({"ops": ops}).encode()
-            eventually("the names are registered",
-                       lambda body=body: get_json(self.request(leader, "/api/batch"), body))
-
-    def require_tokens(self, path: pathlib.Path, token: str) -> None:
-        """To be called before the start: requests then need a token of this file, and the load
-        generators use `token`."""
-        self.flags += ["--tokens", path]
-        for member in self.members:
-            member.token = token
 
     @staticmethod
     def request(member: Member, path: str) -> urllib.request.Request:
@@ -384,15 +362,3 @@ class ZooKeeper(System):
 
     def is_ready(self, member):
         return "Mode: " in self.ask(member, b"srvr")
-
-
-def ready_after_restart_s(system, member):
-    """Kills a member, starts it, and waits until it says that it serves."""
-    member.kill()
-    began = time.monotonic()
-    system.launch(member)
-    while not system.is_ready(member):
-        if not member.running:
-            raise RuntimeError(f"{system.name}: did not start again: {member.folder}/log")
-        time.sleep(0.002)
-    return time.monotonic() - began
