@@ -126,6 +126,8 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     print(f"{machine(set(options.modes), options)}, load average {os.getloadavg()[0]:.1f}\n",
           flush=True)
+    # Publishing changes the tree, so its commit is noted first.
+    machines = {mode: machine({mode}, options) for mode in options.modes}
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
@@ -136,7 +138,7 @@ def main():
     print(f"written to {options.results}")
     if options.publish:
         for name in options.modes:
-            report.publish(options.results, name, machine({name}, options), systems.TOP / "docs")
+            report.publish(options.results, name, machines[name], systems.TOP / "docs")
 
 
 if __name__ == "__main__":

@@ -71,9 +71,16 @@ def version_of(program):
     return last_word(program, "--version").removeprefix("v")
 
 
+def commit() -> str:
+    """Of the source tree, with "-dirty" if it has changes. An unpacked archive has none."""
+    if not (TOP / ".git").exists():
+        return "unknown"
+    return last_word("git", "-C", TOP, "describe", "--always", "--dirty", "--exclude=*")
+
+
 def versions(peers, consul):
     """Of the systems, in one line. `consul` is the path of that program."""
-    found = [f"callsign {version_of(BUILD / 'callsignd')}"]
+    found = [f"callsign {version_of(BUILD / 'callsignd')} (commit {commit()})"]
     if "etcd" in peers:
         found.append(f"etcd {version_of(TOOLS / 'etcd')}")
     if "consul" in peers:
