@@ -17,9 +17,9 @@ def figure(value):
     return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
 
 
-def spread(values, only_median=False):
+def spread(values):
     """median (min to max)."""
-    if only_median or len(values) == 1:
+    if len(values) == 1:
         return figure(median(values))
     return f"{figure(median(values))} ({figure(min(values))} to {figure(max(values))})"
 

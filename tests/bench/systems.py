@@ -37,10 +37,10 @@ OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}),
                                      urllib.request.HTTPSHandler(context=UNVERIFIED))
 
 
-def get_json(url, data=None, timeout=2):
+def get_json(url):
     """What a URL answers, or {} while it does not."""
     try:
-        with OPENER.open(url, data=data, timeout=timeout) as answer:
+        with OPENER.open(url, timeout=2) as answer:
             return json.load(answer)
     except (OSError, ValueError):
         return {}
