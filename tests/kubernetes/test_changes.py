@@ -41,7 +41,9 @@ def test_the_voters_follow_the_value_replicas(chart, namespace):
 def test_an_upgrade_waits_for_a_missing_voter(chart, namespace):
     namespace.set_dns_cache(enabled=True)
     chart.install()
-    assert "firewall" not in namespace.exec("callsign-0", "callsign", "doctor").stdout
+    doctor = namespace.exec("callsign-0", "callsign", "doctor")
+    assert doctor.stdout, doctor.stderr
+    assert "firewall" not in doctor.stdout
     holders = Holders(chart)
 
     chart.crash(0)
