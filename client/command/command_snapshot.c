@@ -428,7 +428,9 @@ static int open_newest(const char *path)
     const int count = scandir(path, &found, is_complete_backup, alphasort);
     char newest[PATH_MAX + NAME_MAX + 1];
 
-    if (count > 0) {
+    if (count == 0) {
+        command_warn("the directory has no backup of `snapshot save --keep`", path);
+    } else if (count > 0) {
         (void)snprintf(newest, sizeof(newest), "%s/%s", path, found[count - 1]->d_name);
         command_warn("the newest backup", newest);
         path = newest;
