@@ -2,7 +2,7 @@
 
 import signal
 
-from kube_chart import REPLICAS, Holders
+from kube_chart import REPLICAS, Holders, each_helm
 from kube_namespace import wait_for
 
 
@@ -88,6 +88,7 @@ def test_lost_volumes_heal_also_after_a_rotation_of_the_ca(chart, namespace):
     chart.assert_name_is_registered()
 
 
+@each_helm
 def test_a_hung_replica_restarts_and_deleting_repairs_pods_that_all_crash(chart, namespace):
     chart.install()
     holders = Holders(chart)

@@ -35,6 +35,10 @@ def test_a_used_or_withdrawn_restore_never_replaces_newer_names(chart, namespace
     chart.assert_fencing_token_rises()
 
     chart.client("put", "scanner", "7", "44")
+    # Without this record, the upgrade would fail and ask.
+    copies = [namespace.volume(f"data-{pod_name(ordinal)}") / "requests" for ordinal in range(3)]
+    wait_for("each volume has the record of the restore",
+             lambda: all(copy.exists() and "restored" in copy.read_text() for copy in copies))
     namespace.kubectl("delete", "secret", "callsign-replicas", "--wait=false")
     wait_for("the Secret returns", lambda: "vault" in chart.secret("replicas"))
     chart.upgrade("backup.keep=20")
