@@ -204,9 +204,9 @@ spec:
                     sleep 3
           resources:
             requests: {cpu: 250m, memory: 256Mi}
-            # Enough for the names that --names-max-mib permits, also during a restore: see
-            # "Memory" in docs/operations/setup.md. Values need more.
-            limits: {memory: 4Gi}
+            # Enough for the quotas of names and values, also during a restore: see "Memory" in
+            # docs/operations/setup.md.
+            limits: {memory: 6Gi}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
