@@ -89,7 +89,7 @@ recover:
   clusterId: ""
   survivor: ""  # the number in the name of the pod
 
-# Replaces all names by those of a backup. Give clusterId, id, or both.
+# Replaces all names and values by those of a backup. Give clusterId, id, or both.
 restore:
   clusterId: ""  # empty: the cluster that the pods have when they first see the id
   id: ""  # a word that was not used before; empty: clusterId
