@@ -161,16 +161,13 @@ bool fields_bool(struct fields f)
 
 const char *fields_bytes(struct fields f, size_t *ret_size)
 {
-    /* Encoders for Java and .NET escape "=" and "+", so base64_read() gets the decoded string. */
+    /* Encoders for Java and .NET escape "=" and "+", which base64_read() would refuse. */
     const char *text = fields_string(f);
-    struct json_doc_node nodes[] = {
-        [1] = {.type = JSON_TYPE_STRING, .text = {.raw = text, .raw_len = strlen(text)}}};
-    const struct json_doc doc = {.count = 2, .nodes = nodes};
     struct text_buf decoded;
     const char *bytes;
 
     text_init(&decoded, strlen(text));
-    if (!base64_read(&doc, 1, &decoded)) {
+    if (!base64_decode(text, strlen(text), &decoded)) {
         (void)refuse_field(f, "base64");
         text_clear(&decoded);
     }

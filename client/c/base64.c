@@ -50,22 +50,24 @@ static bool read_group(const char *group, bool is_last, struct text_buf *out)
     return true;
 }
 
-bool base64_read(const struct json_doc *doc, unsigned node, struct text_buf *ret_bytes)
+bool base64_decode(const char *text, size_t len, struct text_buf *out)
 {
-    size_t len;
-
-    text_clear(ret_bytes);
-    if (node == JSON_DOC_NONE || doc->nodes[node].type != JSON_TYPE_STRING) {
-        return false;
-    }
-    len = doc->nodes[node].text.raw_len;
     if (len % 4 != 0) {
         return false;
     }
     for (size_t at = 0; at < len; at += 4) {
-        if (!read_group(doc->nodes[node].text.raw + at, at + 4 == len, ret_bytes)) {
+        if (!read_group(text + at, at + 4 == len, out)) {
             return false;
         }
     }
-    return !ret_bytes->failed;
+    return !out->failed;
+}
+
+bool base64_read(const struct json_doc *doc, unsigned node, struct text_buf *ret_bytes)
+{
+    text_clear(ret_bytes);
+    if (node == JSON_DOC_NONE || doc->nodes[node].type != JSON_TYPE_STRING) {
+        return false;
+    }
+    return base64_decode(doc->nodes[node].text.raw, doc->nodes[node].text.raw_len, ret_bytes);
 }
