@@ -44,9 +44,7 @@ static bool ensure_session(struct service_publisher *p, struct task *t)
     struct session renewed;
 
     if (p->session.id[0] != '\0') {
-        t->vital = true;
         state = session_renew(t, p->session.id, &renewed);
-        t->vital = false;
     }
     if (state != SESSION_ENDED) {
         return state == SESSION_LIVE;
@@ -265,10 +263,7 @@ struct service_publisher *service_publisher_start(struct store *store, void *dat
     *p = (struct service_publisher){.store = store, .get_wanted = get_wanted, .data = data};
     pthread_mutex_init(&p->mutex, NULL);
     thread_cond_init(&p->changed);
-    if (thread_create(&p->thread, NULL, run_publisher, p) != 0) {
-        free_publisher(p);
-        return NULL;
-    }
+    thread_start(&p->thread, run_publisher, p);
     return p;
 }
 

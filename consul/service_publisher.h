@@ -20,7 +20,7 @@ struct store;
 /* Returns the keys and bytes to publish, in the memory of the task. */
 typedef struct pair_list (*service_publisher_cb)(struct task *t, void *data);
 
-/* NULL: no memory or no thread. */
+/* NULL: no memory. */
 struct service_publisher *service_publisher_start(struct store *store, void *data,
                                                   service_publisher_cb get_wanted);
 

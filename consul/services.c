@@ -369,13 +369,10 @@ struct services *services_start(struct task *t, const struct consul_config *conf
     }
     s->publisher = service_publisher_start(t->store, s, get_entries);
     if (s->publisher == NULL) {
-        task_fail(t, 500, "cannot start the thread that publishes services");
+        task_fail(t, 500, "no memory for services");
         goto free_all;
     }
-    if (thread_create(&s->timer, NULL, run_timer, s) != 0) {
-        task_fail(t, 500, "cannot start the thread that runs checks");
-        goto free_all;
-    }
+    thread_start(&s->timer, run_timer, s);
     return s;
 
 free_all:
