@@ -34,6 +34,7 @@
 
 #include "base/err.h"
 #include "base/histogram.h"
+#include "base/link_fault.h"
 #include "base/list.h"
 #include "command.h"
 #include "consensus/proposal.h"
@@ -279,7 +280,7 @@ struct service_locks {
 
 enum service_health { SERVICE_OK, SERVICE_DEGRADED, SERVICE_NO_QUORUM };
 
-/* The kind of a problem, for programs; http/health_code.h has the stable names. */
+/* The kind of a problem, for programs; http/api/api_cluster.c has the stable names. */
 enum service_trouble {
     SERVICE_NO_TROUBLE,
     SERVICE_STOPPING,
@@ -307,12 +308,22 @@ struct service_member {
     char http_address[SERVICE_ADDRESS_MAX]; /* "" if there was never contact with the member */
     bool connected;                         /* there are links in both directions */
     char why[SERVICE_TROUBLE_MAX];          /* why the member is unreachable, or "" */
+    enum link_fault fault;                  /* the kind of `why` */
     bool lag_known;                         /* whether `lag` is set; only the leader knows it */
     uint64_t lag;                           /* log entries behind the leader */
     uint64_t last_contact_ms; /* time since the member's last message; UINT64_MAX: never */
     unsigned level; /* feature level that the member supports, or 0 if it is not known yet */
     bool clock_known;
     int64_t clock_offset_ms; /* by how much its wall clock is ahead of this replica's */
+};
+
+/* The facts in the description of a problem. Each is valid only with the problem that it names. */
+struct service_details {
+    bool is_unconfirmed; /* CLUSTER_UNKNOWN: the operator has to confirm the bootstrap */
+    uint64_t recover_on; /* DATA_LOST: the replica with the most data, or 0 */
+    /* NOT_A_MEMBER: the addresses with which to add this replica. */
+    char peer_address[SERVICE_ADDRESS_MAX];
+    char http_address[SERVICE_ADDRESS_MAX];
 };
 
 struct service_cluster {
@@ -333,6 +344,7 @@ struct service_cluster {
     enum service_health health;
     enum service_trouble trouble;
     char why[SERVICE_WHY_MAX]; /* `trouble` in words; "" if there is none */
+    struct service_details details;
     unsigned members_count;
     struct service_member members[SERVICE_MEMBERS_MAX];
 };

@@ -46,6 +46,9 @@ void api_locks_put_state(struct buf *out, enum lock_state state, uint64_t token)
  * object. */
 void api_cluster_put_trouble(struct buf *out, enum service_trouble trouble, const char *why);
 
+/* Appends the member "details", if the problem of `c` has any. */
+void api_cluster_put_details(struct buf *out, const struct service_cluster *c);
+
 /* Reads the body that describes a new member. Returns false if the request was refused. */
 bool api_members_read(struct exchange *x, struct service_members *ret_member);
 

@@ -86,6 +86,9 @@ static void put_member(struct buf *out, const struct service_cluster *c,
         buf_printf(out, ",\"clock_offset_ms\":%" PRId64, m->clock_offset_ms);
     }
     put_string(out, "why", m->why);
+    if (m->fault != LINK_FAULT_NONE) {
+        put_string(out, "code", link_fault_code(m->fault));
+    }
     buf_put_char(out, '}');
 }
 
@@ -93,6 +96,24 @@ void api_cluster_put_trouble(struct buf *out, enum service_trouble trouble, cons
 {
     put_string(out, "why", why);
     put_string(out, "code", troubles[trouble]);
+}
+
+void api_cluster_put_details(struct buf *out, const struct service_cluster *c)
+{
+    const struct service_details *d = &c->details;
+
+    if (c->trouble == SERVICE_NOT_A_MEMBER) {
+        buf_put_string(out, ",\"details\":{\"peer_address\":");
+        json_put_string(out, d->peer_address);
+        put_string(out, "http_address", d->http_address);
+        buf_put_char(out, '}');
+    } else if (c->trouble == SERVICE_CLUSTER_UNKNOWN) {
+        buf_put_string(out, ",\"details\":{\"unconfirmed\":");
+        json_put_bool(out, d->is_unconfirmed);
+        buf_put_char(out, '}');
+    } else if (c->trouble == SERVICE_DATA_LOST) {
+        buf_printf(out, ",\"details\":{\"recover_on\":%" PRIu64 "}", d->recover_on);
+    }
 }
 
 void api_cluster_get(struct exchange *x)
@@ -133,6 +154,7 @@ void api_cluster_get_answer(struct exchange *x)
     put_bool(out, "ready", c->ready);
     put_string(out, "health", healths[c->health]);
     api_cluster_put_trouble(out, c->trouble, c->why);
+    api_cluster_put_details(out, c);
     put_key(out, "members");
     buf_put_char(out, '[');
     for (unsigned i = 0; i < c->members_count; i++) {

@@ -49,14 +49,18 @@ void api_health_livez(struct exchange *x)
     exchange_reply(x, MHD_HTTP_OK, TEXT_CONTENT_TYPE);
 }
 
+/* `detailed` is the status from which `trouble` comes, or NULL. */
 static void reply_ready(struct exchange *x, bool ready, enum service_trouble trouble,
-                        const char *why)
+                        const char *why, const struct service_cluster *detailed)
 {
     buf_put_string(&x->out, "{\"ready\":");
     json_put_bool(&x->out, ready);
     buf_put_string(&x->out, ",\"id\":");
     buf_put_string(&x->out, x->host->served_by);
     api_cluster_put_trouble(&x->out, trouble, why);
+    if (detailed != NULL) {
+        api_cluster_put_details(&x->out, detailed);
+    }
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, "application/json");
 }
@@ -64,7 +68,7 @@ static void reply_ready(struct exchange *x, bool ready, enum service_trouble tro
 void api_health_readyz(struct exchange *x)
 {
     if (x->host->draining || service_draining(x->host->service)) {
-        reply_ready(x, false, SERVICE_STOPPING, "this replica is stopping");
+        reply_ready(x, false, SERVICE_STOPPING, "this replica is stopping", NULL);
         return;
     }
     exchange_ask(x, SERVICE_CLUSTER);
@@ -78,11 +82,11 @@ void api_health_readyz_answer(struct exchange *x)
         return;
     }
     if (c->ready || c->trouble != SERVICE_NO_TROUBLE) {
-        reply_ready(x, c->ready, c->trouble, c->why);
+        reply_ready(x, c->ready, c->trouble, c->why, c);
     } else if (c->leader_id == 0) {
-        reply_ready(x, false, SERVICE_NO_LEADER, "no leader is known");
+        reply_ready(x, false, SERVICE_NO_LEADER, "no leader is known", NULL);
     } else {
-        reply_ready(x, false, SERVICE_CATCHING_UP, "this replica is catching up");
+        reply_ready(x, false, SERVICE_CATCHING_UP, "this replica is catching up", NULL);
     }
 }
 

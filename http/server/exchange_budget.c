@@ -160,6 +160,7 @@ static size_t locks_bytes(void)
 static size_t cluster_bytes(void)
 {
     return sizeof(struct service_cluster) + escaped(SERVICE_WHY_MAX) + FRAME_BYTES +
+           escaped(sizeof(struct service_details)) +
            SERVICE_MEMBERS_MAX * (MEMBER_BYTES + escaped(2 * (size_t)SERVICE_ADDRESS_MAX));
 }
 

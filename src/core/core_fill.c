@@ -81,6 +81,15 @@ static void fill_restore_due(const struct registry *registry, struct service_clu
              "the cluster was started from a backup, and serves no names until one is restored");
 }
 
+static void fill_probation(const struct probation *p, struct service_cluster *ret_cluster)
+{
+    ret_cluster->trouble = probation_why(p, ret_cluster->why, sizeof ret_cluster->why);
+    ret_cluster->details.is_unconfirmed = probation_awaits_confirmation(p);
+    if (ret_cluster->trouble == SERVICE_DATA_LOST) {
+        ret_cluster->details.recover_on = census_get_best_id(&p->census);
+    }
+}
+
 static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
 {
     const struct consensus *k = &c->consensus;
@@ -106,8 +115,7 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
     ret_cluster->ready = core_ready(c);
     ret_cluster->trouble = doubt_why(&c->doubt, ret_cluster->why, sizeof ret_cluster->why);
     if (ret_cluster->trouble == SERVICE_NO_TROUBLE) {
-        ret_cluster->trouble =
-            probation_why(&c->probation, ret_cluster->why, sizeof ret_cluster->why);
+        fill_probation(&c->probation, ret_cluster);
     }
     if (c->short_of_space && ret_cluster->trouble == SERVICE_NO_TROUBLE) {
         ret_cluster->trouble = SERVICE_SHORT_OF_SPACE;

@@ -41,6 +41,7 @@ static void fill_member(struct replica *r, struct service_member *m)
         m->last_contact_ms = uv_now(&r->loop) - heard_ms;
     }
     (void)snprintf(m->why, sizeof m->why, "%s", peers_trouble(r->peers, m->id));
+    m->fault = peers_fault(r->peers, m->id);
 }
 
 /* A member that listens on all interfaces is reached at the host of its peer address. */
@@ -82,6 +83,9 @@ static void explain_no_leader(const struct replica *r, struct service_cluster *k
         const struct config_member *own = config_find_member(&r->config->members, r->config->id);
 
         k->trouble = SERVICE_NOT_A_MEMBER;
+        snprintf(k->details.peer_address, sizeof k->details.peer_address, "%s", own->address);
+        snprintf(k->details.http_address, sizeof k->details.http_address, "%s",
+                 config_http_address(r->config));
         snprintf(k->why, sizeof k->why,
                  "the cluster does not count this replica as a member: callsign member add %" PRIu64
                  " %s %s",

@@ -17,14 +17,13 @@ const char *greeting_judge(const struct greeting *own, unsigned cluster_level,
 {
     if (own->founded && theirs->founded &&
         memcmp(own->identity, theirs->identity, sizeof own->identity) != 0) {
-        return "they belong to different clusters, which were founded apart";
+        return GREETING_OTHER_IDENTITY;
     }
     if (theirs->level < cluster_level) {
-        return "a program that is too old for this cluster: start a newer one";
+        return GREETING_TOO_OLD;
     }
     if (cluster_level >= feature_level(FEATURE_SEALED) && theirs->has_data && !theirs->founded) {
-        return "data of another cluster, or too old: keep it, and join with another, empty "
-               "--data-dir";
+        return GREETING_FOREIGN_DATA;
     }
     return NULL;
 }

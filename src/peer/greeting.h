@@ -42,4 +42,10 @@ bool greeting_same(const struct greeting *a, const struct greeting *b);
 const char *greeting_judge(const struct greeting *own, unsigned cluster_level,
                            const struct greeting *theirs);
 
+/* The results of greeting_judge(). They are constants of the protocol; see peer_hello.h. */
+#define GREETING_OTHER_IDENTITY "they belong to different clusters, which were founded apart"
+#define GREETING_TOO_OLD        "a program that is too old for this cluster: start a newer one"
+#define GREETING_FOREIGN_DATA                                                                      \
+    "data of another cluster, or too old: keep it, and join with another, empty --data-dir"
+
 #endif

@@ -423,6 +423,13 @@ const char *peers_trouble(const struct peers *p, uint64_t id)
     return q == NULL ? "" : q->trouble;
 }
 
+enum link_fault peers_fault(const struct peers *p, uint64_t id)
+{
+    const struct peer *q = peer_find(p, id);
+
+    return q == NULL ? LINK_FAULT_NONE : q->fault;
+}
+
 static bool format_address(const struct sockaddr_storage *from, char *ret_address)
 {
     const struct sockaddr *any = (const struct sockaddr *)(const void *)from;

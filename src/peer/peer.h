@@ -47,6 +47,7 @@
 #include <uv.h>
 
 #include "base/err.h"
+#include "base/link_fault.h"
 #include "peer/frame.h"
 #include "peer/greeting.h"
 
@@ -160,6 +161,8 @@ const char *peers_address(const struct peers *p, uint64_t id);
 /* Returns why the last attempt to connect to `id` failed, in the words of the log. Returns "" if
  * the attempt succeeded or none was made yet. */
 const char *peers_trouble(const struct peers *p, uint64_t id);
+/* Returns the kind of that failure. */
+enum link_fault peers_fault(const struct peers *p, uint64_t id);
 
 /* Writes the IP address and port of `id` to `ret_address`, which has PEER_ADDRESS_MAX bytes. They
  * come from the connection that this replica opened to `id` or, for this replica's own id, from a

@@ -152,3 +152,30 @@ enum err hello_get_refused(const struct frame *f, struct hello_refusal *ret_refu
     *ret_refusal = r;
     return ERR_OK;
 }
+
+enum link_fault hello_fault_of(const char *reason)
+{
+    static const struct {
+        const char *reason;
+        enum link_fault fault;
+    } refusals[] = {
+        {HELLO_MISSING, LINK_FAULT_TLS_MISMATCH},
+        {HELLO_CERTIFICATE_ID, LINK_FAULT_CERTIFICATE_ID},
+        {HELLO_NO_VERSION, LINK_FAULT_OTHER},
+        {HELLO_OTHER_CLUSTER_ID, LINK_FAULT_OTHER_CLUSTER_ID},
+        {HELLO_OTHER_ID, LINK_FAULT_OTHER_ID},
+        {HELLO_SAME_ID, LINK_FAULT_SAME_ID},
+        {HELLO_NOT_A_MEMBER, LINK_FAULT_NOT_A_MEMBER},
+        {HELLO_ID_IN_USE, LINK_FAULT_ID_IN_USE},
+        {GREETING_OTHER_IDENTITY, LINK_FAULT_OTHER_IDENTITY},
+        {GREETING_TOO_OLD, LINK_FAULT_TOO_OLD},
+        {GREETING_FOREIGN_DATA, LINK_FAULT_FOREIGN_DATA},
+    };
+
+    for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
+        if (strcmp(reason, refusals[i].reason) == 0) {
+            return refusals[i].fault;
+        }
+    }
+    return LINK_FAULT_NONE;
+}

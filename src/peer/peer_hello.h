@@ -24,6 +24,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "base/link_fault.h"
 #include "peer/frame.h"
 #include "peer/greeting.h"
 #include "peer/peer.h"
@@ -42,6 +43,17 @@ struct hello {
     char peer_address[PEER_ADDRESS_MAX]; /* "" if unknown */
 };
 
+/* The reasons in REFUSED. The frame has no number for them, and released replicas accept no further
+ * field, so these strings are constants of the protocol. Do not reword them. */
+#define HELLO_MISSING          "the first frame is no HELLO"
+#define HELLO_CERTIFICATE_ID   "your certificate is another replica's"
+#define HELLO_NO_VERSION       "no common protocol version"
+#define HELLO_OTHER_CLUSTER_ID "another cluster"
+#define HELLO_OTHER_ID         "this replica has another id than you dialled"
+#define HELLO_SAME_ID          "you claim the id of this replica"
+#define HELLO_NOT_A_MEMBER     "you are not a member of this cluster"
+#define HELLO_ID_IN_USE        "another process with your id is connected"
+
 struct hello_refusal {
     char reason[HELLO_REASON_MAX];
     uint64_t not_member_at;
@@ -58,5 +70,8 @@ enum err hello_get(const struct frame *f, struct hello *ret_hello);
 enum err hello_get_identity(const struct frame *f, struct greeting *ret_greeting);
 enum err hello_get_welcome(const struct frame *f, char ret_http_address[PEER_ADDRESS_MAX]);
 enum err hello_get_refused(const struct frame *f, struct hello_refusal *ret_refusal);
+
+/* Returns LINK_FAULT_NONE unless `reason` is one of the constants above, or in greeting.h. */
+enum link_fault hello_fault_of(const char *reason);
 
 #endif

@@ -50,8 +50,8 @@ struct introduction {
     bool complete;
 };
 
-static const char NOT_A_MEMBER[] = "you are not a member of this cluster";
-static const char ID_IN_USE[] = "another process with your id is connected";
+static const char NOT_A_MEMBER[] = HELLO_NOT_A_MEMBER;
+static const char ID_IN_USE[] = HELLO_ID_IN_USE;
 
 /* Sends REFUSED and closes the link. `h` is NULL if the other side has not identified itself. */
 static void refuse_link(struct peers *p, struct peer_link *l, const struct hello *h,
@@ -87,19 +87,19 @@ static const char *fault_of(const struct peer_link *l, const struct hello *h, co
     const struct peers *p = l->data;
 
     if (l->tls != NULL && peertls_peer_id(l->tls) != h->from) {
-        return "your certificate is another replica's";
+        return HELLO_CERTIFICATE_ID;
     }
     if (h->version_min > HELLO_VERSION || h->version_max < HELLO_VERSION) {
-        return "no common protocol version";
+        return HELLO_NO_VERSION;
     }
     if (memcmp(h->cluster_id, p->cluster_id, sizeof h->cluster_id) != 0) {
-        return "another cluster";
+        return HELLO_OTHER_CLUSTER_ID;
     }
     if (h->to != p->id) {
-        return "this replica has another id than you dialled";
+        return HELLO_OTHER_ID;
     }
     if (h->from == p->id) {
-        return "you claim the id of this replica";
+        return HELLO_SAME_ID;
     }
     if (q == NULL) {
         return NOT_A_MEMBER;
@@ -251,7 +251,7 @@ static void on_hello(struct peer_link *l, const struct frame *f)
     const char *fault;
 
     if (f->type != FRAME_HELLO || hello_get(f, &i.hello) != ERR_OK) {
-        refuse_link(p, l, NULL, "the first frame is no HELLO");
+        refuse_link(p, l, NULL, HELLO_MISSING);
         return;
     }
     fault = fault_of(l, &i.hello, peer_find(p, i.hello.from));

@@ -46,6 +46,7 @@ struct peer {
     unsigned redial_ms;
     struct peer_link *out, *in;
     char trouble[PEER_TROUBLE_MAX]; /* why the last attempt to connect failed; "" after success */
+    enum link_fault fault;          /* the kind of `trouble` */
     struct greeting greeting;       /* the newest greeting from a link that is up */
     uint64_t in_life;               /* random number of the process that opened `in` */
     uv_connect_t connect;

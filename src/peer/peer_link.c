@@ -75,14 +75,20 @@ static void on_closed(uv_handle_t *handle)
     free(l);
 }
 
-void peer_link_close(struct peer_link *l, const char *why)
+static void close_with_fault(struct peer_link *l, enum link_fault fault, const char *why)
 {
     if (l == NULL || l->closing) {
         return;
     }
     l->closing = true;
     l->why = why;
+    l->fault = fault;
     uv_close((uv_handle_t *)&l->tcp, on_closed);
+}
+
+void peer_link_close(struct peer_link *l, const char *why)
+{
+    close_with_fault(l, LINK_FAULT_OTHER, why);
 }
 
 /* --- Writing ------------------------------------------------------------------ */
@@ -176,7 +182,7 @@ static void seal(struct peer_link *l)
         n = bytes_to_write(l);
         n = MIN(n, PIECE_BYTES);
         if (n > 0 && peertls_write(l->tls, l->written.data + l->written_from, n) != ERR_OK) {
-            peer_link_close(l, peertls_why(l->tls));
+            close_with_fault(l, peertls_fault(l->tls), peertls_why(l->tls));
         }
         l->written_from += n;
     }
@@ -392,7 +398,7 @@ static void shake_hands(struct peer_link *l)
 
     push(l);
     if (e == ERR_MALFORMED) {
-        peer_link_close(l, peertls_why(l->tls));
+        close_with_fault(l, peertls_fault(l->tls), peertls_why(l->tls));
     }
 }
 
@@ -414,7 +420,7 @@ static void open_sealed(struct peer_link *l)
         }
     }
     if (e == ERR_MALFORMED) {
-        peer_link_close(l, peertls_why(l->tls));
+        close_with_fault(l, peertls_fault(l->tls), peertls_why(l->tls));
     } else if (peertls_out(l->tls)->len > 0) {
         push(l); /* TLS has its own message to send, for example a change of keys */
     }
@@ -429,7 +435,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
         return;
     }
     if (n == UV_EOF) {
-        peer_link_close(l, "closed by the other side");
+        close_with_fault(l, LINK_FAULT_CLOSED, "closed by the other side");
         return;
     }
     if (n < 0) {

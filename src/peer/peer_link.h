@@ -32,6 +32,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/link_fault.h"
 #include "base/list.h"
 #include "peer/frame.h"
 
@@ -60,7 +61,8 @@ struct peer_link {
     unsigned phase;    /* for use by the owner */
     uint64_t since_ms; /* for use by the owner */
     bool begun, closing, writing, was_full;
-    const char *why; /* why the link was closed; a static string */
+    const char *why;       /* why the link was closed; a static string */
+    enum link_fault fault; /* the kind of `why` */
     struct peer_link_limits limits;
     struct buf out;      /* collected frames that are not being written yet */
     struct buf written;  /* frames that are being written */

@@ -163,8 +163,10 @@ static void use_other_address(struct peer *q)
     q->elsewhere = !q->elsewhere && q->told[0] != '\0' && strcmp(q->told, q->address) != 0;
 }
 
-static void complain(struct peer *q, const char *what, const char *why, uint64_t *complained_ms)
+static void complain(struct peer *q, const char *what, enum link_fault fault, const char *why,
+                     uint64_t *complained_ms)
 {
+    q->fault = fault;
     snprintf(q->trouble, sizeof q->trouble, "%s", why);
     if (peer_may_complain(q->peers, complained_ms)) {
         log_event(LOG_WARN, what, "peer=%" PRIu64 " address=%s why=%s", q->id,
@@ -182,7 +184,8 @@ static void on_refused(struct peer_link *l, struct peer *q, const struct frame *
     peer_link_close(l, "refused");
     if (hello_get_refused(f, &refusal) == ERR_OK) {
         l->phase = PEER_REFUSED;
-        complain(q, "peer_refused_us", refusal.reason, &q->refused_ms);
+        complain(q, "peer_refused_us", hello_fault_of(refusal.reason), refusal.reason,
+                 &q->refused_ms);
         if (refusal.not_member_at != 0 && p->events.on_stranger != NULL &&
             peer_identity_judge(p, theirs) == NULL) {
             p->events.on_stranger(p->events.data, q->id, refusal.not_member_at);
@@ -220,7 +223,7 @@ static void on_welcome(struct peer_link *l, struct peer *q, const struct frame *
     if (fault != NULL) {
         q->redial_ms = PEER_REDIAL_REFUSED_MS;
         l->phase = PEER_REFUSED;
-        complain(q, "peer_refused", fault, &q->refused_ms);
+        complain(q, "peer_refused", hello_fault_of(fault), fault, &q->refused_ms);
         peer_link_close(l, fault);
         return;
     }
@@ -233,6 +236,7 @@ static void on_welcome(struct peer_link *l, struct peer *q, const struct frame *
         q->elsewhere = false; /* the hint stands for the configured name */
     }
     q->trouble[0] = '\0';
+    q->fault = LINK_FAULT_NONE;
     q->complained_ms = q->refused_ms = 0;
     log_event(LOG_INFO, "peer_connected", "peer=%" PRIu64 " address=%s", q->id,
               LOG_Q(peer_out_address(q)));
@@ -290,7 +294,7 @@ static void on_out_closed(struct peer_link *l)
             p->events.on_link(p->events.data, q->id, false);
         }
     } else if (!p->stopping && l->phase != PEER_REFUSED && !q->at_hint) {
-        complain(q, "peer_unreachable", l->why, &q->complained_ms);
+        complain(q, "peer_unreachable", l->fault, l->why, &q->complained_ms);
     }
     if (!was_up && !q->at_hint) {
         if (q->resolvers[q->elsewhere] != NULL) {
@@ -398,8 +402,8 @@ void peer_out_resolve(struct peer *q)
         return;
     }
     resolver_get_why(r, why);
-    complain(q, "peer_unresolved", answered ? why : "no name server has answered yet",
-             &q->complained_ms);
+    complain(q, "peer_unresolved", LINK_FAULT_UNRESOLVED,
+             answered ? why : "no name server has answered yet", &q->complained_ms);
     memset(&q->to, 0, sizeof q->to); /* this attempt dialled no address */
     use_other_address(q);
     redial_later(q);

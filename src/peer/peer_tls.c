@@ -85,6 +85,9 @@ static uint64_t named_by(const struct peertls *t, gnutls_x509_crt_t cert)
     return id;
 }
 
+const char peertls_wrong_dates[] =
+    "the certificate is not valid at this time: check its dates, and the clocks";
+
 /* The first fault in `status`. The signer comes first, because the other faults do not matter if it
  * is unknown. Another CA of the same name gives SIGNATURE_FAILURE. */
 static const char *fault_in(unsigned status)
@@ -99,8 +102,7 @@ static const char *fault_in(unsigned status)
          "the certificate is signed by an issuer that may not sign it"},
         {GNUTLS_CERT_INSECURE_ALGORITHM,
          "the certificate or a CA has a weak signature or key, such as SHA-1"},
-        {GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED,
-         "the certificate is not valid at this time: check its dates, and the clocks"},
+        {GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED, peertls_wrong_dates},
         {GNUTLS_CERT_PURPOSE_MISMATCH, "the certificate is not valid for this purpose"},
     };
 

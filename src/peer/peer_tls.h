@@ -29,6 +29,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/link_fault.h"
 
 struct peertls;         /* certificate and key of this replica, and the trusted CAs */
 struct peertls_session; /* the TLS session of one link */
@@ -91,6 +92,8 @@ struct buf *peertls_out(struct peertls_session *s);
 
 /* Returns why the session failed, as a static string. */
 const char *peertls_why(const struct peertls_session *s);
+/* Returns the kind of that failure. */
+enum link_fault peertls_fault(const struct peertls_session *s);
 
 /* Whether `t` would accept the other side's certificate now. */
 bool peertls_trusts(const struct peertls *t, const struct peertls_session *s);

@@ -27,4 +27,7 @@ struct peertls {
 uint64_t peertls_verify(const struct peertls *t, const gnutls_datum_t *raw, unsigned count,
                         const char *purpose, const char **ret_why);
 
+/* *ret_why points here if the certificate has expired or is not valid yet. */
+extern const char peertls_wrong_dates[];
+
 #endif

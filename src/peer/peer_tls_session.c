@@ -26,7 +26,8 @@ struct peertls_session {
     uint64_t peer_id;
     bool up;
     const char *why;
-    const uint8_t *in; /* received bytes that were not consumed yet */
+    enum link_fault fault; /* valid if `why` is set */
+    const uint8_t *in;     /* received bytes that were not consumed yet */
     size_t in_len;
     struct buf out;
 };
@@ -90,11 +91,15 @@ static int on_certificate(gnutls_session_t session)
     struct peertls_session *s = gnutls_session_get_ptr(session);
 
     s->peer_id = judge_other_side(s->tls, s, &s->why);
-    if (s->peer_id != 0 && s->dialled != 0 && s->peer_id != s->dialled) {
-        s->why = "the certificate is another replica's";
-        s->peer_id = 0;
-    }
     if (s->peer_id == 0) {
+        s->fault = s->why == peertls_wrong_dates ? LINK_FAULT_CERTIFICATE_DATES
+                                                 : LINK_FAULT_CERTIFICATE_REFUSED;
+        return -1;
+    }
+    if (s->dialled != 0 && s->peer_id != s->dialled) {
+        s->why = "the certificate is another replica's";
+        s->fault = LINK_FAULT_CERTIFICATE_ID;
+        s->peer_id = 0;
         return -1;
     }
     s->why = NULL;
@@ -146,6 +151,38 @@ void peertls_feed(struct peertls_session *s, const void *bytes, size_t n)
     s->in_len = n;
 }
 
+static enum link_fault fault_of_alert(int alert)
+{
+    switch (alert) {
+    case GNUTLS_A_BAD_CERTIFICATE:
+    case GNUTLS_A_UNSUPPORTED_CERTIFICATE:
+    case GNUTLS_A_CERTIFICATE_REVOKED:
+    case GNUTLS_A_CERTIFICATE_EXPIRED:
+    case GNUTLS_A_CERTIFICATE_UNKNOWN:
+    case GNUTLS_A_CERTIFICATE_REQUIRED:
+    case GNUTLS_A_UNKNOWN_CA:
+        return LINK_FAULT_CERTIFICATE_REFUSED;
+    default:
+        return LINK_FAULT_OTHER;
+    }
+}
+
+static enum link_fault fault_of_error(const struct peertls_session *s, int rv)
+{
+    switch (rv) {
+    case GNUTLS_E_FATAL_ALERT_RECEIVED:
+        return fault_of_alert((int)gnutls_alert_get(s->session));
+    case GNUTLS_E_UNEXPECTED_PACKET:
+    case GNUTLS_E_UNEXPECTED_PACKET_LENGTH:
+        return LINK_FAULT_TLS_MISMATCH;
+    case GNUTLS_E_CERTIFICATE_ERROR:
+    case GNUTLS_E_NO_CERTIFICATE_FOUND:
+        return LINK_FAULT_CERTIFICATE_REFUSED;
+    default:
+        return LINK_FAULT_OTHER;
+    }
+}
+
 /* Ends the session. If a reason was already recorded, it is kept. */
 static enum err end(struct peertls_session *s, int rv)
 {
@@ -154,6 +191,7 @@ static enum err end(struct peertls_session *s, int rv)
     if (s->why != NULL) {
         return ERR_MALFORMED;
     }
+    s->fault = fault_of_error(s, rv);
     if (rv == GNUTLS_E_FATAL_ALERT_RECEIVED) {
         s->why = gnutls_alert_get_name(gnutls_alert_get(s->session));
     }
@@ -213,6 +251,7 @@ enum err peertls_read(struct peertls_session *s, void *to, size_t n, size_t *ret
     }
     if (rv == 0) {
         s->why = "closed by the other side";
+        s->fault = LINK_FAULT_CLOSED;
     }
     if (rv <= 0) {
         return end(s, (int)rv);
@@ -253,6 +292,11 @@ struct buf *peertls_out(struct peertls_session *s)
 const char *peertls_why(const struct peertls_session *s)
 {
     return s->why != NULL ? s->why : "";
+}
+
+enum link_fault peertls_fault(const struct peertls_session *s)
+{
+    return s->why != NULL ? s->fault : LINK_FAULT_OTHER;
 }
 
 bool peertls_trusts(const struct peertls *t, const struct peertls_session *s)

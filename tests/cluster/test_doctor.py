@@ -71,6 +71,7 @@ def test_two_of_three_have_lost_their_data(cluster: clusters.Cluster) -> None:
     cluster.start()
     clusters.eventually("both say it", lambda: all(
         replica.state().get("code") == "data_lost" for replica in emptied))
+    assert emptied[0].state()["details"] == {"recover_on": survivor.id}
     status, found, _ = ask(survivor)
     assert status == BROKEN and "no_leader" not in found
     assert f"replica {survivor.id}: callsignd recover" in found["majority_lost"]["advice"]
@@ -240,6 +241,7 @@ def test_a_replica_that_was_started_and_never_added(folder):
         new = cluster.another(4, [cluster[1], cluster[2]])
         new.start()
         clusters.eventually("it knows why", lambda: "as a member" in new.state().get("why", ""))
+        assert new.state()["details"]["peer_address"] == new.peer_address
         status, found, _ = ask(new)
         assert status == BROKEN and set(found) == {"no_leader"}
         assert found["no_leader"]["command"].startswith("callsign member add 4 ")

@@ -444,7 +444,7 @@ def test_first_start_seen_from_one_replica(desk):
     d.launch(3, "--cluster-name", "other", members=d.members(1, 2, 3))
     d.start(1, 2)
     eventually("it was refused", lambda: any(
-        "another cluster" in m["why"] for m in d.state(1)["members"]))
+        m.get("code") == "other_cluster_id" for m in d.state(1)["members"]))
     shown = d.paste(d.expect(BROKEN, "link_down", f"replica 3 at {d.peer(3)} runs", "cluster-name",
                              endpoints=[1]), status=1)
     assert "use another data directory" in shown

@@ -396,6 +396,7 @@ static bool open_connection(struct channel *ch, struct roundtrip *x, const char 
         return true;
     }
     ch->answer.stalled = x->connection->stalled;
+    ch->answer.unresolved = x->connection->unresolved;
     ch->answer.untrusted = x->connection->untrusted;
     ch->answer.guarded = x->connection->guarded;
     x->why = x->connection->error;

@@ -647,6 +647,7 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
             connection_close(c);
         }
     }
+    c->unresolved = code == CURLE_COULDNT_RESOLVE_HOST;
     c->stalled = code == CURLE_OPERATION_TIMEDOUT && c->accepted;
     return code == CURLE_OK;
 }

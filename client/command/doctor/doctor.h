@@ -26,6 +26,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/link_fault.h"
 #include "client/c/call.h"
 #include "client/c/net/channel.h"
 #include "client/callsign.h"
@@ -95,16 +96,29 @@ struct doctor_ca {
     struct doctor_ids former;    /* removed members that have a key which the cluster trusts */
 };
 
+/* The problem that a replica reports. Details that it does not report are zero. */
+struct doctor_trouble {
+    char code[CALLSIGN_CODE_MAX]; /* "" if there is no problem */
+    bool is_unconfirmed;          /* it waits for the file of --confirm-bootstrap */
+    uint64_t recover_on;          /* the replica with the most data, if too many others have none */
+    /* The addresses with which to add it, if it is not a member. */
+    char peer_address[CALLSIGN_ADDRESS_MAX], http_address[CALLSIGN_ADDRESS_MAX];
+};
+
+/* Why a replica has no connection to a member. */
+struct doctor_link {
+    enum link_fault fault;
+    char why[CALLSIGN_ADDRESS_MAX]; /* "" if no reason is known */
+};
+
 /* The part of a replica's state that changes over time. It is read twice. */
 struct doctor_state {
     bool known; /* `cluster`, `levels` and `digest` are set */
     struct callsign_cluster cluster;
     struct call_levels levels;
     char digest[32];
-    char trouble[CALLSIGN_CODE_MAX]; /* the code of the replica's problem, or "" */
-    /* For each member, in the order of `cluster`: why this replica has no connection to it, or ""
-     * if no reason is known. */
-    char links[CALLSIGN_MEMBERS_MAX][CALLSIGN_ADDRESS_MAX];
+    struct doctor_trouble trouble;
+    struct doctor_link links[CALLSIGN_MEMBERS_MAX]; /* in the order of `cluster` */
     /* The clock of each member minus that of this replica, in the order of `cluster`. */
     struct doctor_offset clocks[CALLSIGN_MEMBERS_MAX];
     bool counted; /* `metrics` is set */
@@ -117,11 +131,13 @@ struct doctor_look {
     uint64_t id; /* the id of the replica at this URL, or 0 if it is not known */
     enum doctor_reach reach;
     char why[DOCTOR_WHY_MAX]; /* the reason, if `reach` is not DOCTOR_ANSWERS */
+    bool is_unresolved;       /* the reason is that the host name has no address */
     char version[32];
     /* The error code if the replica refused to report its state, or "". */
     char refused[CALLSIGN_CODE_MAX];
     bool ready_known, ready; /* from /readyz, which needs no token */
     char ready_why[256];
+    struct doctor_trouble ready_trouble;
     bool open; /* the state can be read without a token */
     /* The earliest expiry in the certificate chain, in seconds since 1970, or 0 without one. */
     int64_t certificate_end;
@@ -255,9 +271,9 @@ bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint6
  * the member that lacks most links. Returns one bit for each reported member, in the order of
  * v->cluster. */
 unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v);
-/* Writes the advice and the command if DNS may be why `address` cannot be reached. `why` is the
- * error of the connection. Otherwise returns false. */
-bool doctor_advise_dns(const struct doctor *d, const char *address, const char *why,
+/* Writes the advice and the command if DNS may be why `address` cannot be reached.
+ * Otherwise returns false. */
+bool doctor_advise_dns(const struct doctor *d, const char *address, bool is_unresolved,
                        struct doctor_finding *f);
 /* Finds problems of one replica. */
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
@@ -374,5 +390,10 @@ bool doctor_add_pod_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], e
 const char *doctor_name(const struct doctor_look *l);
 /* Returns the host of a URL. The string stays valid for three more calls. */
 const char *doctor_host(const char *url);
+
+/* Reads the problem in a response of /api/cluster or /readyz (doctor_codes.c). */
+void doctor_read_trouble(const struct json_doc *doc, struct doctor_trouble *ret_trouble);
+/* Reads the failure of the link to `member`, an element of "members". */
+void doctor_read_link(const struct json_doc *doc, unsigned member, struct doctor_link *ret_link);
 
 #endif

@@ -33,7 +33,7 @@ static void judge_silent(struct doctor *d, const struct doctor_look *l, const st
     if (others) {
         doctor_say(f->what, "%s cannot be reached from here", doctor_name(l));
         doctor_say(f->why, "%s; but %s is connected to it", l->why, doctor_name(v->source));
-        if (doctor_advise_dns(d, l->url, l->why, f)) {
+        if (doctor_advise_dns(d, l->url, l->is_unresolved, f)) {
             return;
         }
         doctor_say(f->advice, "check the firewall, and the option http in its configuration; its "
@@ -203,14 +203,14 @@ static void judge_readiness(struct doctor *d, const struct doctor_view *v,
         doctor_judge_outsider(d, l, true);
         return;
     }
-    if (strcmp(l->first.trouble, "restore_due") == 0) {
+    if (strcmp(l->first.trouble.code, "restore_due") == 0) {
         judge_restore_due(d, l);
         return;
     }
     if (c->ready || !v->led || (l->first.counted && l->first.metrics[DOCTOR_STORAGE_SPACE] > 0)) {
         return;
     }
-    if (strcmp(l->first.trouble, "stale") == 0) {
+    if (strcmp(l->first.trouble.code, "stale") == 0) {
         judge_stale(d, l);
         return;
     }

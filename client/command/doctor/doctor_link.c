@@ -158,87 +158,92 @@ bool doctor_has_stray(const struct doctor *d, const struct doctor_look *l, uint6
 
 /* --- Replicas that refuse each other --------------------------------------------------------- */
 
-#define OTHER_ID      "another id"
 #define FOREIGN_FILES "its configuration or data directory is not of this cluster, or too old"
 #define COPIED_FILES  "two replicas have the same id, as after a copy of a disk"
 #define DISTRUST                                                                                   \
     "one of them refuses the certificate of the other: a clock is wrong, or its data directory "   \
     "has another CA"
 
-/* Fragments of the errors that src/peer and GnuTLS report when the other replica is running. */
+/* The faults that show that the other replica is running. For all others, `cause` is NULL. */
 static const struct link_cause {
-    const char *part, *cause, *advice;
+    const char *cause, *advice;
     /* In a managed cluster, this replaces `cause`, and the advice is to replace the replica. If it
      * is NULL, `cause` and `advice` apply to managed clusters too. */
     const char *managed_cause;
-} causes[] = {
-    {"another cluster",
-     "they have different values of cluster-name or cluster-id, or other ids in "
-     "initial-cluster",
-     "make these options equal", FOREIGN_FILES},
-    {"founded apart", "they belong to different clusters",
-     "correct the address, or give it the data directory of this cluster", FOREIGN_FILES},
-    {"data of another cluster", "its data directory is that of another cluster, or too old",
-     "give it the right data directory; or move this one aside, and keep it", FOREIGN_FILES},
+} causes[LINK_FAULTS] = {
+    [LINK_FAULT_OTHER_CLUSTER_ID] =
+        {"they have different values of cluster-name or cluster-id, or other ids in "
+         "initial-cluster",
+         "make these options equal", FOREIGN_FILES},
+    [LINK_FAULT_OTHER_IDENTITY] =
+        {"they belong to different clusters",
+         "correct the address, or give it the data directory of this cluster", FOREIGN_FILES},
+    [LINK_FAULT_FOREIGN_DATA] =
+        {"its data directory is that of another cluster, or too old",
+         "give it the right data directory; or move this one aside, and keep it", FOREIGN_FILES},
     /* Advise_id() writes the advice. */
-    {OTHER_ID, "the replica at this address has another id", NULL,
-     "the replica at this address has another id"},
-    {"claim the id", "both have the same id", "give each replica an id of its own", COPIED_FILES},
-    {"with your id", "another process with the same id is connected",
-     "stop one of the two, and give each replica an id of its own", COPIED_FILES},
-    {"another replica's", "a certificate for the links is that of another replica",
-     "set peer-cert and peer-key to the files of its own id",
-     "the replica at this address has another id"},
-    {"not a member", "it is not a member of this cluster", "add it with callsign member add",
-     "it is not a member of this cluster"},
-    {"too old", "its program is too old for this cluster", "install the version of the others",
-     NULL},
-    {"at this time", "a clock is wrong, or a certificate for the links has expired",
-     "check the clocks of both machines, and the expiry of their certificates", NULL},
-    {"is no HELLO", "only one of them uses TLS for the links",
-     "set peer-cert, peer-key and peer-ca on all replicas, or on none", FOREIGN_FILES},
-    {"TLS packet", "only one of them uses TLS for the links",
-     "set peer-cert, peer-key and peer-ca on all replicas, or on none", FOREIGN_FILES},
-    {"closed by the other side",
-     "only one of them uses TLS for the links, or does not trust the "
-     "certificate of the other one",
-     "use peer-cert, peer-key and peer-ca of the same CA on all replicas", DISTRUST},
-    {"ertificate", "they do not trust each other's certificates for the links",
-     "use peer-cert, peer-key and peer-ca of the same CA on all replicas", DISTRUST},
+    [LINK_FAULT_OTHER_ID] = {"the replica at this address has another id", NULL,
+                             "the replica at this address has another id"},
+    [LINK_FAULT_SAME_ID] = {"both have the same id", "give each replica an id of its own",
+                            COPIED_FILES},
+    [LINK_FAULT_ID_IN_USE] = {"another process with the same id is connected",
+                              "stop one of the two, and give each replica an id of its own",
+                              COPIED_FILES},
+    [LINK_FAULT_CERTIFICATE_ID] = {"a certificate for the links is that of another replica",
+                                   "set peer-cert and peer-key to the files of its own id",
+                                   "the replica at this address has another id"},
+    [LINK_FAULT_NOT_A_MEMBER] = {"it is not a member of this cluster",
+                                 "add it with callsign member add",
+                                 "it is not a member of this cluster"},
+    [LINK_FAULT_TOO_OLD] = {"its program is too old for this cluster",
+                            "install the version of the others", NULL},
+    [LINK_FAULT_CERTIFICATE_DATES] =
+        {"a clock is wrong, or a certificate for the links has expired",
+         "check the clocks of both machines, and the expiry of their certificates", NULL},
+    [LINK_FAULT_TLS_MISMATCH] = {"only one of them uses TLS for the links",
+                                 "set peer-cert, peer-key and peer-ca on all replicas, or on none",
+                                 FOREIGN_FILES},
+    [LINK_FAULT_CLOSED] = {"only one of them uses TLS for the links, or does not trust the "
+                           "certificate of the other one",
+                           "use peer-cert, peer-key and peer-ca of the same CA on all replicas",
+                           DISTRUST},
+    [LINK_FAULT_CERTIFICATE_REFUSED] =
+        {"they do not trust each other's certificates for the links",
+         "use peer-cert, peer-key and peer-ca of the same CA on all replicas", DISTRUST},
 };
 
 enum {
-    CAUSES_N = sizeof(causes) / sizeof(causes[0]),
     OTHER_ID_WEIGHT = 1000, /* greater than any possible number of connections */
 };
 
-static bool lacks_in(const struct doctor_state *s, uint64_t id, const char **ret_why)
+static bool lacks_in(const struct doctor_state *s, uint64_t id, struct doctor_link *ret_link)
 {
     const struct callsign_member *m = doctor_member(&s->cluster, id);
 
     if (m == NULL || m->connected || s->cluster.replica_id == id) {
         return false;
     }
-    *ret_why = s->links[m - s->cluster.members];
+    *ret_link = s->links[m - s->cluster.members];
     return true;
 }
 
-/* Whether `l` has no connection to member `id`. `ret_why` gets the reason that `l` reports. */
-static bool lacks(const struct doctor_look *l, uint64_t id, const char **ret_why)
+/* Whether `l` has no connection to member `id`. `ret_link` gets the reason that `l` reports. */
+static bool lacks(const struct doctor_look *l, uint64_t id, struct doctor_link *ret_link)
 {
-    return lacks_in(&l->first, id, ret_why) && (!l->last.known || lacks_in(&l->last, id, ret_why));
+    return lacks_in(&l->first, id, ret_link) &&
+           (!l->last.known || lacks_in(&l->last, id, ret_link));
 }
 
 /* Returns a replica that has no connection to member `id`, or NULL. If the cluster has a leader,
  * only v->source is considered. */
 static const struct doctor_look *find_source(const struct doctor *d, const struct doctor_view *v,
-                                             uint64_t id, const char **ret_why)
+                                             uint64_t id, struct doctor_link *ret_link)
 {
     for (unsigned i = 0; i < d->looks_count; i++) {
         const struct doctor_look *l = &d->looks[i];
 
         if ((!v->led || l == v->source) && doctor_same_cluster(d, l, v->source) &&
-            lacks(l, id, ret_why)) {
+            lacks(l, id, ret_link)) {
             return l;
         }
     }
@@ -292,22 +297,7 @@ static void advise_link(const struct doctor *d, const struct doctor_view *v,
     doctor_add_job(d, f->command, DOCTOR_START, doctor_place(d, v, m));
 }
 
-static bool is_unresolved(const char *why)
-{
-    /* The words of this client, of src/peer, and of gai_strerror() in glibc and musl. */
-    static const char *const parts[] = {"not resolve",           "no name server",
-                                        "service not known",     "name resolution",
-                                        "No address associated", "no usable address"};
-
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
-        if (strstr(why, parts[i]) != NULL) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool doctor_advise_dns(const struct doctor *d, const char *address, const char *why,
+bool doctor_advise_dns(const struct doctor *d, const char *address, bool is_unresolved,
                        struct doctor_finding *f)
 {
     if (doctor_is_pod(d, address)) {
@@ -315,8 +305,8 @@ bool doctor_advise_dns(const struct doctor *d, const char *address, const char *
         doctor_say(f->advice,
                    "the cache of DNS can hide a new pod, usually for 30 seconds. If this lasts "
                    "longer, check %s. Run doctor again, inside of Kubernetes",
-                   is_unresolved(why) ? "DNS and the headless Service" : "the network policies");
-    } else if (is_unresolved(why)) {
+                   is_unresolved ? "DNS and the headless Service" : "the network policies");
+    } else if (is_unresolved) {
         doctor_say(f->advice, "add %s to DNS, or correct that name; then run doctor again",
                    doctor_host(address));
     } else {
@@ -345,19 +335,16 @@ static bool judge_link(struct doctor *d, const struct doctor_view *v,
                        const struct callsign_member *m)
 {
     const struct doctor_look *look = doctor_look_of(d, v, m->id);
-    const char *why = "";
-    const struct doctor_look *from = find_source(d, v, m->id, &why);
+    struct doctor_link link = {.fault = LINK_FAULT_NONE};
+    const struct doctor_look *from = find_source(d, v, m->id, &link);
     struct doctor_finding *f;
-    unsigned i = 0;
+    const struct link_cause *cause = &causes[link.fault];
     bool runs;
 
-    while (i < CAUSES_N && strstr(why, causes[i].part) == NULL) {
-        i++;
-    }
     if (look != NULL) {
         runs = look->reach == DOCTOR_ANSWERS;
     } else {
-        runs = i < CAUSES_N;
+        runs = cause->cause != NULL;
     }
     if (from == NULL || !runs) {
         return false;
@@ -370,15 +357,15 @@ static bool judge_link(struct doctor *d, const struct doctor_view *v,
         doctor_say(f->what, "replica %" PRIu64 " at %s runs, but %s has no connection to it", m->id,
                    m->peer_address, doctor_name(from));
     }
-    if (i < CAUSES_N) {
-        advise_link(d, v, m, &causes[i], f);
-    } else if (doctor_advise_dns(d, m->peer_address, why, f)) {
+    if (cause->cause != NULL) {
+        advise_link(d, v, m, cause, f);
+    } else if (doctor_advise_dns(d, m->peer_address, link.fault == LINK_FAULT_UNRESOLVED, f)) {
         doctor_say(f->why, "the address %s does not lead to it", m->peer_address);
     } else {
         advise_address(d, v, m, f);
     }
-    if (why[0] != '\0') {
-        doctor_add(f->why, " (%s)", why);
+    if (link.why[0] != '\0') {
+        doctor_add(f->why, " (%s)", link.why);
     }
     return true;
 }
@@ -388,7 +375,7 @@ static bool judge_link(struct doctor *d, const struct doctor_view *v,
  * displaces the member whose id it uses, and so causes the other failures. */
 static unsigned count_missing(const struct doctor *d, const struct doctor_view *v, uint64_t id)
 {
-    const char *why;
+    struct doctor_link link;
     unsigned missing = 0;
 
     for (unsigned i = 0; i < d->looks_count; i++) {
@@ -398,8 +385,8 @@ static unsigned count_missing(const struct doctor *d, const struct doctor_view *
              k++) {
             uint64_t other = v->cluster->members[k].id;
 
-            if ((l->id == id || other == id) && lacks(l, other, &why)) {
-                missing += other == id && strstr(why, OTHER_ID) != NULL ? OTHER_ID_WEIGHT : 1;
+            if ((l->id == id || other == id) && lacks(l, other, &link)) {
+                missing += other == id && link.fault == LINK_FAULT_OTHER_ID ? OTHER_ID_WEIGHT : 1;
             }
         }
     }

@@ -214,6 +214,7 @@ static void ask_liveness(const struct asking *a, const struct channel_config *co
         l->certificate_end = authority_end;
     }
     if (status == 0) {
+        l->is_unresolved = answer->unresolved;
         l->reach = explain_silence(a, config, attempt, clock_now_ms() < until_ms);
     } else if (answer->served_by == 0) {
         l->reach = DOCTOR_STRANGER;
@@ -230,25 +231,6 @@ static void ask_liveness(const struct asking *a, const struct channel_config *co
                            (int)strcspn(text_string(&answer->body), "\n"),
                            text_string(&answer->body));
         }
-    }
-}
-
-/* Version 0.1 sends no `code`, only a text. */
-static const char *trouble_in_words(const char *why)
-{
-    if (strstr(why, "lost their data") != NULL || strstr(why, "accept-data-loss") != NULL) {
-        return "data_lost";
-    }
-    if (strstr(why, "waiting once") != NULL) {
-        return "waits_for_replicas";
-    }
-    return "";
-}
-
-static void read_trouble(const struct json_doc *doc, struct doctor_state *s)
-{
-    if (!json_doc_string(doc, 0, "code", s->trouble, sizeof(s->trouble))) {
-        (void)snprintf(s->trouble, sizeof(s->trouble), "%s", trouble_in_words(s->cluster.why));
     }
 }
 
@@ -280,7 +262,7 @@ static void read_links(const struct json_doc *doc, struct doctor_state *s)
 
     for (unsigned i = json_doc_first(doc, members); i != JSON_DOC_NONE;
          i = json_doc_after(doc, members, i)) {
-        (void)json_doc_string(doc, i, "why", s->links[n], sizeof(s->links[n]));
+        doctor_read_link(doc, i, &s->links[n]);
         s->clocks[n] = read_offset(doc, i);
         n++;
     }
@@ -294,7 +276,7 @@ static void ask_state(const struct asking *a, struct doctor_state *s)
     if (s->known) {
         call_parse_levels(&answer->doc, &s->levels);
         (void)json_doc_string(&answer->doc, 0, "digest", s->digest, sizeof(s->digest));
-        read_trouble(&answer->doc, s);
+        doctor_read_trouble(&answer->doc, &s->trouble);
         read_links(&answer->doc, s);
     } else if (answer->status != 0) {
         (void)snprintf(a->look->refused, sizeof(a->look->refused), "%s",
@@ -315,6 +297,7 @@ static void ask_readiness(const struct asking *a)
     (void)ask(a, "/readyz", NULL, &attempt);
     a->look->ready_known = json_doc_bool(doc, 0, "ready", &a->look->ready);
     (void)json_doc_string(doc, 0, "why", a->look->ready_why, sizeof(a->look->ready_why));
+    doctor_read_trouble(doc, &a->look->ready_trouble);
     if (!a->look->ready_known && strcmp(channel_answer(a->channel)->code, "not_caught_up") == 0) {
         a->look->reach = DOCTOR_WAITING;
     }

@@ -75,6 +75,11 @@ static const char *why_of(const struct doctor_look *l)
     return l->first.known ? l->first.cluster.why : l->ready_why;
 }
 
+static const struct doctor_trouble *trouble_of(const struct doctor_look *l)
+{
+    return l->first.known ? &l->first.trouble : &l->ready_trouble;
+}
+
 /* The URL of a replica that has a leader, or NULL. */
 static const char *find_led(const struct doctor *d)
 {
@@ -92,14 +97,12 @@ static void advise_membership(const struct doctor *d, const struct doctor_look *
                               struct doctor_finding *f)
 {
     char words[DOCTOR_TEXT_MAX];
-    char peer[CALLSIGN_ADDRESS_MAX] = "PEER_ADDRESS", http[CALLSIGN_ADDRESS_MAX] = "HTTP_ADDRESS";
     char peer_place[DOCTOR_URL_MAX], http_place[DOCTOR_URL_MAX];
-    const char *add = strstr(why_of(l), "member add ");
+    const struct doctor_trouble *t = trouble_of(l);
+    const char *peer = t->peer_address[0] != '\0' ? t->peer_address : "PEER_ADDRESS";
+    const char *http = t->http_address[0] != '\0' ? t->http_address : "HTTP_ADDRESS";
     const char *cluster = find_led(d);
 
-    if (add != NULL) {
-        (void)sscanf(add, "member add %*u %255s %255s", peer, http);
-    }
     find_place(peer, l->url, peer_place);
     find_place(http, l->url, http_place);
     if (doctor_is_managed(d, l)) {
@@ -133,7 +136,7 @@ void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool l
     }
     doctor_say(f->what, "%s belongs to no cluster yet", doctor_name(l));
     doctor_say(f->why, "%s", why);
-    if (strstr(why, "member add ") != NULL) {
+    if (strcmp(trouble_of(l)->code, "not_a_member") == 0) {
         advise_membership(d, l, f);
         return;
     }
@@ -144,7 +147,7 @@ void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool l
 
 bool doctor_judge_mute_outsider(struct doctor *d, const struct doctor_look *l)
 {
-    if (strstr(l->ready_why, "member add ") == NULL) {
+    if (strcmp(l->ready_trouble.code, "not_a_member") != 0) {
         return false;
     }
     doctor_judge_outsider(d, l, find_led(d) != NULL);
@@ -158,7 +161,7 @@ static const struct doctor_look *find_waiting(const struct doctor *d, const stru
         const struct doctor_look *l = &d->looks[i];
 
         if (doctor_same_cluster(d, l, v->source) &&
-            strcmp(l->first.trouble, "waits_for_replicas") == 0) {
+            strcmp(l->first.trouble.code, "waits_for_replicas") == 0) {
             return l;
         }
     }
@@ -184,20 +187,6 @@ static void judge_waiting(struct doctor *d, const struct doctor_view *v,
     }
 }
 
-/* Returns the replica with the most data, if `l` has found that too many others have none, or 0. */
-static uint64_t named_survivor(const struct doctor_look *l)
-{
-    static const char words[] = "callsignd recover on replica ";
-    const char *at = strstr(why_of(l), words);
-    uint64_t id = 0;
-
-    if (at != NULL) {
-        at += strlen(words);
-        (void)decimal_parse(at, strcspn(at, " "), &id);
-    }
-    return id;
-}
-
 /* Only the replicas that lost data report the loss; a survivor just sees elections fail. An empty
  * replica may not know the token, so /readyz counts too. */
 static const struct doctor_look *find_loss(const struct doctor *d, const struct doctor_view *v)
@@ -208,10 +197,10 @@ static const struct doctor_look *find_loss(const struct doctor *d, const struct 
         if (l->first.known && !doctor_same_cluster(d, l, v->source)) {
             continue;
         }
-        if (named_survivor(l) != 0) {
+        if (trouble_of(l)->recover_on != 0) {
             return l;
         }
-        if (strcmp(l->first.trouble, "data_lost") == 0) {
+        if (strcmp(l->first.trouble.code, "data_lost") == 0) {
             in_doubt = l;
         }
     }
@@ -221,7 +210,7 @@ static const struct doctor_look *find_loss(const struct doctor *d, const struct 
 static void judge_lost_volumes(struct doctor *d, const struct doctor_view *v,
                                const struct doctor_look *l)
 {
-    const uint64_t survivor = named_survivor(l);
+    const uint64_t survivor = trouble_of(l)->recover_on;
     const struct callsign_member *m = doctor_member(v->cluster, survivor);
     struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "majority_lost");
 
@@ -345,8 +334,7 @@ static const struct doctor_look *find_unconfirmed(const struct doctor *d,
                                                   const struct doctor_view *v)
 {
     for (const struct doctor_look *l = d->looks; l < d->looks + d->looks_count; l++) {
-        if (doctor_same_cluster(d, l, v->source) &&
-            strstr(why_of(l), "--confirm-bootstrap") != NULL) {
+        if (doctor_same_cluster(d, l, v->source) && trouble_of(l)->is_unconfirmed) {
             return l;
         }
     }
@@ -387,7 +375,7 @@ void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool lin
 {
     const struct doctor_look *loss = find_loss(d, v);
 
-    if (!v->led && loss != NULL && named_survivor(loss) != 0) {
+    if (!v->led && loss != NULL && trouble_of(loss)->recover_on != 0) {
         judge_lost_volumes(d, v, loss);
         return;
     }

@@ -76,6 +76,74 @@ static void expect(const char *code, enum doctor_severity severity, const char *
     make_healthy();
 }
 
+static struct doctor_link read_link(const char *json)
+{
+    struct json_doc doc = {0};
+    struct doctor_link link;
+
+    assert_true(json_doc_read(&doc, json, strlen(json)));
+    doctor_read_link(&doc, 0, &link);
+    json_doc_fini(&doc);
+    return link;
+}
+
+/* A link as release 0.5.0 reports it. */
+static struct doctor_link old_link(const char *why)
+{
+    char json[256];
+
+    (void)snprintf(json, sizeof(json), "{\"why\":\"%s\"}", why);
+    return read_link(json);
+}
+
+static struct doctor_trouble read_trouble(const char *why, const char *more)
+{
+    struct json_doc doc = {0};
+    struct doctor_trouble trouble;
+    char json[256];
+
+    (void)snprintf(json, sizeof(json), "{\"why\":\"%s\"%s}", why, more);
+    assert_true(json_doc_read(&doc, json, strlen(json)));
+    doctor_read_trouble(&doc, &trouble);
+    json_doc_fini(&doc);
+    return trouble;
+}
+
+static void prefers_codes_to_messages(void **state)
+{
+    struct doctor_trouble t;
+
+    (void)state;
+    assert_int_equal(read_link("{\"why\":\"too old\",\"code\":\"same_id\"}").fault,
+                     LINK_FAULT_SAME_ID);
+    assert_int_equal(read_link("{\"why\":\"too old\",\"code\":\"future\"}").fault,
+                     LINK_FAULT_OTHER);
+    t = read_trouble("callsignd recover on replica 2",
+                     ",\"code\":\"data_lost\",\"details\":{\"recover_on\":3}");
+    assert_int_equal(t.recover_on, 3);
+    t = read_trouble("--confirm-bootstrap",
+                     ",\"code\":\"cluster_unknown\",\"details\":{\"unconfirmed\":false}");
+    assert_false(t.is_unconfirmed);
+    t = read_trouble("member add 4 a:1 a:2",
+                     ",\"code\":\"not_a_member\",\"details\":{\"peer_address\":\"b:1\"}");
+    assert_string_equal(t.peer_address, "b:1");
+}
+
+static void reads_messages_of_older_replicas(void **state)
+{
+    struct doctor_trouble t;
+
+    (void)state;
+    assert_int_equal(old_link("another cluster").fault, LINK_FAULT_OTHER_CLUSTER_ID);
+    assert_int_equal(old_link("data of another cluster, or too old").fault,
+                     LINK_FAULT_FOREIGN_DATA);
+    t = read_trouble("callsignd recover on replica 2 continues", ",\"code\":\"data_lost\"");
+    assert_int_equal(t.recover_on, 2);
+    t = read_trouble("callsign member add 4 a:1 a:2", "");
+    assert_string_equal(t.code, "not_a_member");
+    assert_string_equal(t.http_address, "a:2");
+}
+
 static void the_healthy_have_nothing(void **state)
 {
     (void)state;
@@ -172,7 +240,8 @@ static void finds_who_is_cut_off(void **state)
         d.looks[i].first.cluster.leader_id = 0;
         (void)snprintf(d.looks[i].first.cluster.why, sizeof(d.looks[i].first.cluster.why),
                        "what was committed cannot be told");
-        (void)snprintf(d.looks[i].first.trouble, sizeof(d.looks[i].first.trouble), "data_lost");
+        (void)snprintf(d.looks[i].first.trouble.code, sizeof(d.looks[i].first.trouble.code),
+                       "data_lost");
     }
     expect("cluster_in_doubt", DOCTOR_BROKEN, "--accept-data-loss");
     d.looks[1].first.cluster.ready = false;
@@ -474,11 +543,9 @@ static void names_the_replica_with_the_id_of_another(void **state)
         s->cluster.commit_index = 1;
         s->cluster.members[1].connected = false;
         (void)snprintf(s->cluster.members[1].peer_address, CALLSIGN_ADDRESS_MAX, "10.0.0.2:7101");
-        (void)snprintf(s->links[1], CALLSIGN_ADDRESS_MAX,
-                       "this replica has another id than you dialled");
+        s->links[1] = old_link("this replica has another id than you dialled");
         s->cluster.members[2].connected = i == 2;
-        (void)snprintf(s->links[2], CALLSIGN_ADDRESS_MAX,
-                       "another process with your id is connected");
+        s->links[2] = old_link("another process with your id is connected");
     }
     d.looks[1].id = d.looks[1].first.cluster.replica_id = 1;
     for (unsigned i = 0; i < 3; i++) {
@@ -491,8 +558,7 @@ static void names_the_replica_with_the_id_of_another(void **state)
     /* And also on that of replica 3. */
     d.looks[2].id = d.looks[2].first.cluster.replica_id = 1;
     for (unsigned i = 0; i < 3; i++) {
-        (void)snprintf(d.looks[i].first.links[2], CALLSIGN_ADDRESS_MAX, "%s",
-                       d.looks[i].first.links[1]);
+        d.looks[i].first.links[2] = d.looks[i].first.links[1];
         d.looks[i].first.cluster.members[2].connected = false;
         d.looks[i].last = d.looks[i].first;
     }
@@ -604,7 +670,7 @@ static void advises_a_managed_cluster(void **state)
 
         d.looks[1].managed = true;
         leader->first.cluster.members[2].connected = false;
-        (void)snprintf(leader->first.links[2], sizeof(leader->first.links[2]), "%s", reasons[i]);
+        leader->first.links[2] = old_link(reasons[i]);
         leader->last = leader->first;
         expect("link_down", DOCTOR_WARNING, "callsign member invite --replace 3 ");
     }
@@ -685,6 +751,7 @@ static void lose_two_volumes(bool is_chart)
         c->leader_id = 0;
         if (i > 0) {
             (void)snprintf(c->why, sizeof(c->why), "callsignd recover on replica 1 continues");
+            d.looks[i].first.trouble = read_trouble(c->why, ",\"code\":\"data_lost\"");
         }
     }
 }
@@ -706,7 +773,7 @@ static void cut_third_pod(const char *why)
 
     make_pods(true);
     s->cluster.members[2].connected = false;
-    (void)snprintf(s->links[2], sizeof(s->links[2]), "%s", why);
+    s->links[2] = old_link(why);
     d.looks[0].last = *s;
 }
 
@@ -728,10 +795,13 @@ static void distinguishes_dns_from_the_firewall(void **state)
     expect("link_down", DOCTOR_WARNING, "cache of DNS");
     make_pods(true);
     hide_third_replica(DOCTOR_SILENT, "the host name is not resolved: Try again");
+    d.looks[2].is_unresolved = true;
     expect("replica_hidden", DOCTOR_WARNING, "cache of DNS");
     hide_third_replica(DOCTOR_SILENT, "the host name is not resolved: Try again");
+    d.looks[2].is_unresolved = true;
     expect("replica_hidden", DOCTOR_WARNING, "to DNS");
     hide_third_replica(DOCTOR_SILENT, "Connection refused");
+    d.looks[2].is_unresolved = false;
     expect("replica_hidden", DOCTOR_WARNING, "firewall");
 }
 
@@ -753,7 +823,8 @@ static void ties_a_restore_to_the_cluster(void **state)
 {
     (void)state;
     make_pods(true);
-    (void)snprintf(d.looks[0].first.trouble, sizeof(d.looks[0].first.trouble), "restore_due");
+    (void)snprintf(d.looks[0].first.trouble.code, sizeof(d.looks[0].first.trouble.code),
+                   "restore_due");
     (void)snprintf(d.looks[0].first.cluster.why, sizeof(d.looks[0].first.cluster.why), "it waits");
     expect("restore_due", DOCTOR_BROKEN, "restore.clusterId=c1");
 }
@@ -785,6 +856,8 @@ int main(void)
         cmocka_unit_test(distinguishes_dns_from_the_firewall),
         cmocka_unit_test(keeps_volumes_that_may_be_the_only_copy),
         cmocka_unit_test(ties_a_restore_to_the_cluster),
+        cmocka_unit_test(prefers_codes_to_messages),
+        cmocka_unit_test(reads_messages_of_older_replicas),
         cmocka_unit_test(reads_a_page_of_metrics),
         cmocka_unit_test(finds_the_address_of_a_member),
     };
