@@ -14,6 +14,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "command.h"
+#include "findings.h"
 #include "table/registry_heap.h"
 #include "table/siphash.h"
 #include "table/slab.h"
@@ -531,5 +532,79 @@ void claims_walk_clocks(struct claims *k, claims_clock_cb visit, void *data)
         next = at->next;
         claims_info(c, &info);
         visit(data, &info, &c->clock);
+    }
+}
+
+/* --- Invariants ---------------------------------------------------------------- */
+
+struct claims_tally {
+    const struct claims *claims;
+    struct findings *findings;
+    struct shares shares;
+    uint64_t count, digest;
+};
+
+/* The stage that follows from the turn of the name and the ticket's place in the queue. */
+static enum claim_stage derive_stage(const struct claims_search *s, const struct claim *c)
+{
+    const bool is_first = s->first == &c->record;
+
+    if (s->turn == NULL) {
+        return is_first ? CLAIM_HOLDS : CLAIM_WAITS;
+    }
+    if (s->turn->node_id == CLAIM_TURN_OPEN) {
+        return CLAIM_OPEN;
+    }
+    if (s->turn->node_id == 0) {
+        return is_first ? CLAIM_OFFERED : CLAIM_WAITS;
+    }
+    return s->turn->node_id == claims_number(c) ? CLAIM_HOLDS : CLAIM_WAITS;
+}
+
+static bool on_verify_claim(void *data, const struct record *r)
+{
+    struct claims_tally *t = data;
+    struct findings *f = t->findings;
+    const struct record_key name = ticket_key_name(r);
+    const struct claims_search s = claims_search(t->claims, &name, 1);
+    const struct claim *c;
+
+    if (claims_is_turn(r)) {
+        findings_expect(f, s.first != NULL, "claims: a name with a turn has a ticket");
+        t->digest += mix_turn(claims_turn_of_record(r));
+        return true;
+    }
+    c = claims_of_record(r);
+    findings_expect(f, claims_find_number(t->claims, claims_number(c)) == c,
+                    "claims: each ticket is found by its number");
+    findings_expect(f, list_linked(&r->link), "claims: each ticket is in the index by node");
+    findings_expect(f, c->stage == derive_stage(&s, c), "claims: each stage follows from the turn");
+    shares_add(&t->shares, r->env_id, 1);
+    t->digest += mix(c);
+    t->count++;
+    return true;
+}
+
+void claims_verify(const struct claims *k, struct findings *f)
+{
+    struct claims_tally t = {.claims = k, .findings = f, .digest = claims_mix_made(k->made)};
+    uint64_t last = 0;
+
+    shares_init(&t.shares, k->shares.hash_key);
+    findings_expect(f, registry_tree_is_valid(&k->tree), "claims: the tree is in order");
+    registry_tree_walk(k->tree.root, NULL, on_verify_claim, &t);
+    findings_expect(f, t.count == k->count && t.digest == k->digest,
+                    "claims: count and digest match the tickets");
+    findings_expect(f, shares_match(&k->shares, &t.shares),
+                    "claims: each environment is charged for its tickets");
+    shares_fini(&t.shares);
+
+    findings_expect(f, findings_count_links(&k->all) == t.count,
+                    "claims: each ticket is in the list");
+    for (const struct list *at = k->all.next; at != &k->all; at = at->next) {
+        const uint64_t number = claims_number(LIST_ENTRY(at, struct claim, link));
+
+        findings_expect(f, last < number && number <= k->made, "claims: the numbers rise");
+        last = number;
     }
 }

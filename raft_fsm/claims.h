@@ -38,6 +38,7 @@
 #include "table/record.h"
 #include "table/registry_tree.h"
 
+struct findings;
 struct registry_heap;
 
 enum {
@@ -192,5 +193,8 @@ void claims_walk_turns(const struct claims_view *v, claims_turn_cb visit, void *
 enum err claims_load(struct claims *k, const struct claim_info *i);
 enum err claims_load_turn(struct claims *k, const struct claim_turn *t);
 enum err claims_load_end(struct claims *k, uint64_t made);
+
+/* Compares all derived data with the tickets, for invariants.h. */
+void claims_verify(const struct claims *k, struct findings *f);
 
 #endif

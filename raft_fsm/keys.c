@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "command_scope.h"
+#include "findings.h"
 #include "table/registry_heap.h"
 #include "table/siphash.h"
 #include "table/slab.h"
@@ -410,4 +411,62 @@ enum err keys_load(struct keys *k, const struct keys_entry *e, uint64_t log_time
     }
     append(k, e, 0);
     return ERR_OK;
+}
+
+/* --- Invariants ---------------------------------------------------------------- */
+
+static bool is_in_bucket(const struct keys *k, const struct key *key)
+{
+    const struct key *found = k->buckets[key->hash % BUCKETS];
+
+    while (found != NULL && found != key) {
+        found = found->chain;
+    }
+    return found != NULL;
+}
+
+static void verify_scope(const struct share *share, struct findings *f)
+{
+    const struct key *last = NULL;
+    uint64_t count = 0;
+
+    for (const struct key *key = share->first; key != NULL; key = key->next) {
+        const bool is_in_order =
+            last == NULL ? key->number == share->oldest : key->number > last->number;
+
+        findings_expect(f, key->scope == share->user && is_in_order,
+                        "keys: a scope lists its own keys in order");
+        last = key;
+        count++;
+    }
+    findings_expect(f, count == share->count && last == share->last,
+                    "keys: a scope lists all its keys");
+}
+
+void keys_verify(const struct keys *k, struct findings *f)
+{
+    const struct key *last = NULL;
+    uint64_t count = 0, digest = 0;
+    struct shares scopes;
+
+    shares_init(&scopes, k->hash_key);
+    for (const struct key *key = k->first; key != NULL; key = key->newer) {
+        const bool is_in_order = last == NULL || last->at_ms <= key->at_ms;
+
+        findings_expect(f, key->older == last && is_in_order, "keys: the list is in order of time");
+        findings_expect(f, is_in_bucket(k, key), "keys: each key is in the hash table");
+        shares_add(&scopes, key->scope, 1);
+        digest += mix(key);
+        count++;
+        last = key;
+    }
+    findings_expect(f, last == k->last, "keys: the list ends with the newest key");
+    findings_expect(f, count == k->count && digest == k->digest,
+                    "keys: count and digest match the keys");
+    findings_expect(f, shares_match(&k->shares, &scopes),
+                    "keys: each scope is charged for its keys");
+    shares_fini(&scopes);
+    for (size_t i = 0; i < k->shares.count; i++) {
+        verify_scope(&k->shares.rows[i], f);
+    }
 }

@@ -29,6 +29,7 @@
 #include "command.h"
 #include "shares.h"
 
+struct findings;
 struct key;
 struct registry_heap;
 struct verdict;
@@ -116,5 +117,8 @@ void keys_walk(const struct keys_view *v, keys_visit_cb visit, void *data);
 /* Adds a key from a snapshot, in the order of keys_walk(). Returns ERR_MALFORMED if there are too
  * many keys, the order is wrong, or the key is not valid. */
 enum err keys_load(struct keys *k, const struct keys_entry *e, uint64_t log_time_ms);
+
+/* Compares all derived data with the keys, for invariants.h. */
+void keys_verify(const struct keys *k, struct findings *f);
 
 #endif

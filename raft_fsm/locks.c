@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "findings.h"
 #include "table/registry_heap.h"
 #include "table/siphash.h"
 #include "table/slab.h"
@@ -692,4 +693,139 @@ void locks_walk_name(const struct registry_node *root, const struct record_key *
     struct name_walk w = {name, visit, data};
 
     registry_tree_walk(root, &first, on_record, &w);
+}
+
+/* --- Invariants ---------------------------------------------------------------- */
+
+struct locks_tally {
+    const struct locks *locks;
+    struct findings *findings;
+    struct shares shares;
+    uint64_t counts[LOCK_STAGES];
+    uint64_t tickets, weight, digest;
+    uint64_t staged; /* tickets that are in by_stage of their index */
+};
+
+static bool is_in_row(const struct lock_row *row, const struct lock *l, lock_precedes_cb precedes)
+{
+    const unsigned at = search_row(row, l, precedes);
+
+    return at < row->count && row->at[at] == l;
+}
+
+static bool on_verify_ticket(void *data, const struct record *r)
+{
+    struct locks_tally *t = data;
+    struct findings *f = t->findings;
+    const struct lock *l = locks_of_record(r);
+    const struct lock_terms terms = locks_terms_of(l);
+    const struct lock_index *x = locks_find_index(t->locks, &terms.name);
+    const struct lock_session *s = locks_find_session(t->locks, terms.node_id, terms.session);
+
+    findings_expect(f, x != NULL && x == l->index, "locks: each ticket has the index of its name");
+    findings_expect(f, s != NULL && s == l->session, "locks: each ticket has its session");
+    if (x == NULL || s == NULL) {
+        return false;
+    }
+    findings_expect(f, is_in_row(&x->by_owner, l, precedes_by_owner),
+                    "locks: each ticket is found by its owner");
+    if (is_in_row(&x->by_stage, l, precedes_by_stage)) {
+        t->staged++;
+    } else {
+        findings_expect(f, l->stage < LOCK_HOLDS && s->terms.state != LOCK_SESSION_LIVE,
+                        "locks: each ticket that counts is found by its stage");
+    }
+    shares_add(&t->shares, r->env_id, weigh(&terms.name));
+    t->weight += weigh(&terms.name);
+    t->digest += mix_ticket(&terms);
+    t->counts[l->stage]++;
+    t->tickets++;
+    return true;
+}
+
+static void verify_indexes(const struct locks_tally *t, struct findings *f)
+{
+    const struct locks *k = t->locks;
+    uint64_t names = 0, owned = 0, staged = 0;
+
+    for (const struct list *at = k->indexes.next; at != &k->indexes; at = at->next) {
+        const struct lock_index *x = LIST_ENTRY(at, struct lock_index, record.link);
+
+        findings_expect(f, x->by_owner.count > 0, "locks: no index is empty");
+        owned += x->by_owner.count;
+        staged += x->by_stage.count;
+        names++;
+    }
+    findings_expect(f, owned == t->tickets && staged == t->staged,
+                    "locks: each ticket of an index is in the tree");
+    findings_expect(f, names == registry_hash_count(&k->indexes_by_name),
+                    "locks: the hash table has one index for each name");
+}
+
+static void verify_session(const struct locks *k, const struct lock_session *s, struct findings *f)
+{
+    uint32_t counts[LOCK_STAGES] = {0};
+    uint64_t count = 0, tokens = 0, version = 0;
+
+    for (const struct list *at = s->tickets.next; at != &s->tickets; at = at->next) {
+        const struct lock *l = LIST_ENTRY(at, struct lock, record.link);
+
+        findings_expect(f, l->session == s, "locks: a session lists only its own tickets");
+        findings_expect(f, version < l->version && l->version <= k->version,
+                        "locks: the versions in a session rise");
+        findings_expect(f, list_linked(&l->passed_link) == (l->stage == LOCK_PASSED),
+                        "locks: exactly the passed tickets are listed as passed");
+        if (l->stage == LOCK_HOLDS) {
+            tokens += l->token;
+        }
+        version = l->version;
+        counts[l->stage]++;
+        count++;
+    }
+    findings_expect(f, count == s->count && memcmp(counts, s->counts, sizeof counts) == 0,
+                    "locks: a session counts its tickets");
+    findings_expect(f, tokens == s->tokens, "locks: a session sums up the tokens that it holds");
+}
+
+static void verify_sessions(struct locks_tally *t, struct findings *f)
+{
+    const struct locks *k = t->locks;
+    uint64_t tickets = 0, closing = 0, missed = 0;
+
+    for (unsigned i = 0; i < k->sessions_count; i++) {
+        const struct lock_session *s = k->sessions[i];
+
+        findings_expect(f, locate(k, s->terms.node_id, locks_rank(&s->terms)) == i,
+                        "locks: sessions are in order, with at most one live for a node");
+        verify_session(k, s, f);
+        if (s->terms.state != LOCK_SESSION_LIVE) {
+            closing++;
+        } else if (s->terms.presence == LOCK_CLIENT_MISSED) {
+            missed++;
+        }
+        tickets += s->count;
+        t->digest += mix_session(&s->terms);
+    }
+    findings_expect(f, tickets == t->tickets, "locks: each ticket is in the list of its session");
+    findings_expect(f, closing == findings_count_links(&k->closing),
+                    "locks: closing sessions are listed");
+    findings_expect(f, missed == findings_count_links(&k->missed),
+                    "locks: missed sessions are listed");
+}
+
+void locks_verify(const struct locks *k, struct findings *f)
+{
+    struct locks_tally t = {.locks = k, .findings = f};
+
+    shares_init(&t.shares, k->shares.hash_key);
+    findings_expect(f, registry_tree_is_valid(&k->tree), "locks: the tree is in order");
+    registry_tree_walk(k->tree.root, NULL, on_verify_ticket, &t);
+    verify_indexes(&t, f);
+    verify_sessions(&t, f);
+    findings_expect(f, memcmp(t.counts, k->counts, sizeof t.counts) == 0 && t.digest == k->digest,
+                    "locks: counts and digest match the table");
+    findings_expect(f, t.weight == k->weight, "locks: the used quota matches the tickets");
+    findings_expect(f, shares_match(&k->shares, &t.shares),
+                    "locks: each environment is charged for its tickets");
+    shares_fini(&t.shares);
 }

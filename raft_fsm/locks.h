@@ -35,6 +35,7 @@
 #include "table/registry_hash.h"
 #include "table/registry_tree.h"
 
+struct findings;
 struct lock_index;
 struct registry_heap;
 
@@ -271,5 +272,8 @@ enum err locks_load_version(struct locks *k, uint64_t version);
 enum err locks_load_session(struct locks *k, const struct lock_session_terms *terms);
 enum err locks_load(struct locks *k, const struct lock_terms *terms);
 enum err locks_load_end(struct locks *k);
+
+/* Compares all derived data with the tickets, for invariants.h. */
+void locks_verify(const struct locks *k, struct findings *f);
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "findings.h"
 #include "table/siphash.h"
 
 enum { CAPACITY_MIN = 16 };
@@ -110,4 +111,20 @@ void modules_code(struct codec x, struct module *item)
     codec_array(x, item->hash, sizeof item->hash);
     item->size = codec_u32(x, item->size);
     item->used = codec_u64(x, item->used);
+}
+
+void modules_verify(const struct modules *m, struct findings *f)
+{
+    uint64_t bytes = 0, digest = 0;
+
+    for (unsigned i = 0; i < m->count; i++) {
+        const struct module *item = &m->at[i];
+
+        findings_expect(f, modules_find(m, modules_id(item->hash)) == item,
+                        "modules: each module is found by its hash");
+        bytes += item->size;
+        digest += mix(item);
+    }
+    findings_expect(f, bytes == m->bytes, "modules: the used quota matches the modules");
+    findings_expect(f, digest == m->digest, "modules: the digest matches the modules");
 }

@@ -18,6 +18,8 @@
 
 #include "base/codec.h"
 
+struct findings;
+
 enum {
     MODULES_MAX = 4096,
     MODULE_HASH_BYTES = 32,
@@ -59,5 +61,8 @@ void modules_remove(struct modules *m, uint64_t id);
 
 /* Writes or reads a module without its id, and without validating the input. */
 void modules_code(struct codec x, struct module *item);
+
+/* Compares all derived data with the modules, for invariants.h. */
+void modules_verify(const struct modules *m, struct findings *f);
 
 #endif

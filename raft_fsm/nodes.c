@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "command_node.h"
+#include "findings.h"
 #include "table/registry_heap.h"
 #include "table/siphash.h"
 #include "table/slab.h"
@@ -525,4 +526,48 @@ bool nodes_view_gone(const struct nodes_view *view, const struct record *r)
     }
     found = bsearch(&key, view->gone_nodes, view->gone_nodes_count, sizeof key, compare_gone_nodes);
     return found != NULL && r->revision <= found->revision;
+}
+
+/* --- Invariants ---------------------------------------------------------------- */
+
+/* Returns the length of the list. */
+static unsigned verify_down(const struct list *down, struct findings *f)
+{
+    uint64_t revision = 0;
+    unsigned count = 0;
+
+    for (const struct list *at = down->next; at != down; at = at->next) {
+        const struct node_lease *lease = LIST_ENTRY(at, struct node, down)->lease;
+        const bool has_ended = lease != NULL && !lease->up;
+
+        findings_expect(f, has_ended, "leases: only ended leases are listed as down");
+        if (has_ended) {
+            findings_expect(f, lease->revision >= revision, "leases: ended leases are in order");
+            revision = lease->revision;
+        }
+        count++;
+    }
+    return count;
+}
+
+void nodes_verify_leases(const struct nodes *n, struct findings *f)
+{
+    uint64_t digest = 0;
+    unsigned up = 0, down = 0;
+
+    for (unsigned i = 0; i < n->leases_count; i++) {
+        const struct node_lease *l = n->leases[i];
+
+        findings_expect(f, i == 0 || n->leases[i - 1]->node_id < l->node_id,
+                        "leases: the array is in order");
+        findings_expect(f, nodes_find_lease(n, l->node_id) == l,
+                        "leases: each lease belongs to its node");
+        digest += mix_lease(l);
+        up += l->up;
+    }
+    down += verify_down(&n->down, f);
+    down += verify_down(&n->down_spare, f);
+    findings_expect(f, up + down == n->leases_count, "leases: each ended lease is listed as down");
+    findings_expect(f, up == n->up_count && digest == n->digest,
+                    "leases: count and digest match the leases");
 }

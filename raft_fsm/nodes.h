@@ -38,6 +38,7 @@
 #include "history.h"
 #include "table/record.h"
 
+struct findings;
 struct registry_heap;
 
 enum {
@@ -211,5 +212,8 @@ void nodes_view_init(const struct nodes *n, struct nodes_view *view, void *memor
 const struct node_lease *nodes_view_find(const struct nodes_view *view, uint64_t id);
 /* As nodes_gone(), at the time when the view was taken. */
 bool nodes_view_gone(const struct nodes_view *view, const struct record *r);
+
+/* Compares all derived data with the leases, for invariants.h. */
+void nodes_verify_leases(const struct nodes *n, struct findings *f);
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "findings.h"
 #include "table/siphash.h"
 
 enum { CAPACITY_MIN = 16 };
@@ -94,4 +95,15 @@ void runtimes_code(struct codec x, struct runtime *item)
     item->id = codec_u64(x, item->id);
     codec_array(x, item->uuid, sizeof item->uuid);
     item->state = codec_u8(x, item->state);
+}
+
+void runtimes_verify(const struct runtimes *n, struct findings *f)
+{
+    uint64_t digest = 0;
+
+    for (unsigned i = 0; i < n->count; i++) {
+        findings_expect(f, i == 0 || n->at[i - 1].id < n->at[i].id, "runtimes: the ids rise");
+        digest += mix(&n->at[i]);
+    }
+    findings_expect(f, digest == n->digest, "runtimes: the digest matches the records");
 }

@@ -20,6 +20,8 @@
 
 #include "base/codec.h"
 
+struct findings;
+
 enum {
     RUNTIMES_MAX = 16384,
     RUNTIME_UUID_BYTES = 16,
@@ -65,5 +67,8 @@ void runtimes_forget(struct runtimes *n, unsigned place);
 
 /* Writes or reads a record, without validating the input. */
 void runtimes_code(struct codec x, struct runtime *item);
+
+/* Compares all derived data with the records, for invariants.h. */
+void runtimes_verify(const struct runtimes *n, struct findings *f);
 
 #endif

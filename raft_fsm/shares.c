@@ -178,3 +178,27 @@ void shares_set(struct shares *s, const struct share *share)
         settle(s, (*at)->at, *share, *at);
     }
 }
+
+void shares_add(struct shares *s, uint64_t user, uint64_t amount)
+{
+    struct share share = shares_of(s, user);
+
+    if (amount != 0) {
+        share.count += amount;
+        shares_set(s, &share);
+    }
+}
+
+bool shares_match(const struct shares *s, const struct shares *tally)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        const struct share *row = &s->rows[i];
+        const bool is_indexed = s->places[i]->at == i && *find(s, row->user) == s->places[i];
+        const bool is_in_order = i == 0 || !is_larger(row, &s->rows[(i - 1) / 2]);
+
+        if (!is_indexed || !is_in_order || row->count != shares_of(tally, row->user).count) {
+            return false;
+        }
+    }
+    return s->count == tally->count;
+}

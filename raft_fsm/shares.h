@@ -13,6 +13,7 @@
 #ifndef CALLSIGN_RAFT_FSM_SHARES_H
 #define CALLSIGN_RAFT_FSM_SHARES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -45,5 +46,11 @@ struct share shares_of(const struct shares *s, uint64_t user);
 
 /* Replaces the share of its user; a count of 0 removes it. */
 void shares_set(struct shares *s, const struct share *share);
+
+/* Adds `amount` to the count of the user, modulo 2^64. */
+void shares_add(struct shares *s, uint64_t user, uint64_t amount);
+
+/* Whether `s` is in order, and has the same users and counts as `tally`. */
+bool shares_match(const struct shares *s, const struct shares *tally);
 
 #endif

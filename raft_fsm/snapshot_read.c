@@ -6,10 +6,12 @@
  */
 #include "snapshot_internal.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/crc32c.h"
 #include "command.h"
+#include "invariants.h"
 #include "registry_control.h"
 #include "registry_internal.h"
 #include "registry_nodes.h"
@@ -279,6 +281,22 @@ enum err snapshot_read_section(struct snapshot_reader *r, struct cursor *in)
     return ERR_OK;
 }
 
+/* A debug build checks the whole state. A snapshot is input, so this is no assertion. */
+static enum err check_invariants(const struct registry *r)
+{
+#ifdef CALLSIGN_DEBUG
+    const char *broken = invariants_find_broken(r);
+
+    if (broken != NULL) {
+        fprintf(stderr, "callsign: a snapshot breaks an invariant: %s\n", broken);
+        return ERR_MALFORMED;
+    }
+#else
+    (void)r;
+#endif
+    return ERR_OK;
+}
+
 static enum err read_all(struct cursor *in, struct registry *r)
 {
     struct snapshot_reader reader = {.registry = r};
@@ -305,6 +323,9 @@ static enum err read_all(struct cursor *in, struct registry *r)
     }
     if (err == ERR_OK && registry_digest(r) != head->digest) {
         err = ERR_MALFORMED;
+    }
+    if (err == ERR_OK) {
+        err = check_invariants(r);
     }
     return err;
 }

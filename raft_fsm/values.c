@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "command_name.h"
+#include "findings.h"
 #include "table/registry_heap.h"
 #include "table/siphash.h"
 #include "table/slab.h"
@@ -82,11 +83,18 @@ static size_t round_size(size_t bytes)
     return (bytes + step - 1) / step * step;
 }
 
+static uint64_t mix_value(const struct record *r)
+{
+    const uint64_t words[] = {r->env_id, r->revision, r->name_len};
+
+    return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], r->name,
+                       r->name_len + stored_of(r)->size);
+}
+
 /* Copies the value, and adds it to the sums. The caller puts the record into the tree. */
 static struct record *store(struct values *t, const struct value *v)
 {
     const size_t bytes = offsetof(struct stored_value, record) + record_bytes(v->key_len + v->size);
-    const uint64_t words[] = {v->env_id, v->revision, v->key_len};
     struct stored_value *s = registry_heap_alloc(t->tree.heap, round_size(bytes));
     struct record *r = &s->record;
 
@@ -97,8 +105,7 @@ static struct record *store(struct values *t, const struct value *v)
     r->name_len = (uint16_t)v->key_len;
     memcpy(r->name, v->key, v->key_len);
     memcpy(r->name + v->key_len, v->bytes, v->size);
-    s->hash = siphash_1_3(digest_key, words, sizeof words / sizeof words[0], r->name,
-                          v->key_len + v->size);
+    s->hash = mix_value(r);
     t->digest += s->hash;
     t->bytes += values_cost(v->key_len, v->size);
     return r;
@@ -190,4 +197,29 @@ enum err values_load(struct values *t, const struct value *v)
     registry_tree_append(&t->tree, store(t, v));
     count_values(t, v->env_id, 1);
     return ERR_OK;
+}
+
+static bool on_tally_value(void *data, const struct record *r)
+{
+    struct values *tally = data;
+
+    count_values(tally, r->env_id, 1);
+    tally->bytes += values_cost(r->name_len, stored_of(r)->size);
+    tally->digest += mix_value(r);
+    return true;
+}
+
+void values_verify(const struct values *t, struct findings *f)
+{
+    struct values tally = {.count = 0};
+
+    shares_init(&tally.environments, t->environments.hash_key);
+    findings_expect(f, registry_tree_is_valid(&t->tree), "values: the tree is in order");
+    registry_tree_walk(t->tree.root, NULL, on_tally_value, &tally);
+    findings_expect(f, tally.count == t->count && tally.digest == t->digest,
+                    "values: count and digest match the values");
+    findings_expect(f, tally.bytes == t->bytes, "values: the used quota matches the values");
+    findings_expect(f, shares_match(&t->environments, &tally.environments),
+                    "values: each environment is charged for its values");
+    shares_fini(&tally.environments);
 }

@@ -20,6 +20,8 @@
 #include "state_types.h"
 #include "table/registry_tree.h"
 
+struct findings;
+
 enum {
     VALUES_BYTES_MAX = 256 << 20, /* the highest quota; snapshots have space for it */
     VALUES_OVERHEAD_BYTES = 128,  /* covers the head of a value and its share of the tree */
@@ -59,5 +61,8 @@ struct value values_of_record(const struct record *r);
 /* Appends a value of a snapshot. Returns ERR_MALFORMED if it is not valid, is out of order, or
  * exceeds VALUES_BYTES_MAX. */
 enum err values_load(struct values *t, const struct value *v);
+
+/* Compares all derived data with the values, for invariants.h. */
+void values_verify(const struct values *t, struct findings *f);
 
 #endif

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "findings.h"
 #include "table/siphash.h"
 
 enum { RECORD_HEAD_BYTES = 20 };
@@ -285,4 +286,15 @@ enum err vault_read(struct cursor *in, struct vault *ret_vault)
     }
     replace(ret_vault, version, bytes, len);
     return ERR_OK;
+}
+
+void vault_verify(const struct vault *vault, struct findings *f)
+{
+    struct vault rebuilt = {.version = 0};
+
+    replace(&rebuilt, vault->version, vault->bytes, vault->len);
+    findings_expect(f, rebuilt.digest == vault->digest, "vault: the digest matches the records");
+    findings_expect(f, rebuilt.is_restore_due == vault->is_restore_due,
+                    "vault: is_restore_due matches the records");
+    vault_fini(&rebuilt);
 }

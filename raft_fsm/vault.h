@@ -24,6 +24,8 @@
 #include "base/codec.h"
 #include "base/err.h"
 
+struct findings;
+
 /* The numbers are part of the format. */
 enum vault_kind {
     VAULT_TOKEN = 1,
@@ -105,5 +107,8 @@ uint64_t vault_get_id(const struct vault_record *record);
  * the bytes are not valid or have version 0. */
 void vault_write(const struct vault *v, struct buf *out);
 enum err vault_read(struct cursor *in, struct vault *ret_vault);
+
+/* Compares all derived data with the records, for invariants.h. */
+void vault_verify(const struct vault *vault, struct findings *f);
 
 #endif

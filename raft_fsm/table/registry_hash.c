@@ -141,6 +141,16 @@ struct record *registry_hash_find(const struct registry_hash *h, uint64_t value,
     return NULL;
 }
 
+uint64_t registry_hash_count(const struct registry_hash *h)
+{
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < REGISTRY_HASH_SHARDS; i++) {
+        count += h->shards[i].used;
+    }
+    return count;
+}
+
 void registry_hash_insert(struct registry_hash *h, uint64_t value, struct record *r)
 {
     struct registry_shard *s = shard_of(h, value);

@@ -47,6 +47,9 @@ void registry_hash_prefetch(const struct registry_hash *h, uint64_t value);
 struct record *registry_hash_find(const struct registry_hash *h, uint64_t value,
                                   const struct record_key *k);
 
+/* The number of records in the table. */
+uint64_t registry_hash_count(const struct registry_hash *h);
+
 /* Adds a record. Its key must not be in the table. */
 void registry_hash_insert(struct registry_hash *h, uint64_t value, struct record *r);
 

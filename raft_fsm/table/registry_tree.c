@@ -584,31 +584,41 @@ void registry_tree_walk(const struct registry_node *root, const struct record_ke
     walk(root, from, visit, data);
 }
 
-static void check_node(const struct registry_node *n, unsigned height, const struct record **last)
+static bool is_valid_node(const struct registry_node *n, unsigned height,
+                          const struct record **last)
 {
-    CHECK(n->height == height && n->count > 0 && n->count <= FANOUT);
+    if (n->height != height || n->count == 0 || n->count > FANOUT) {
+        return false;
+    }
     for (unsigned i = 0; i < n->count; i++) {
         struct record_key k = record_key(n->records[i]);
 
-        CHECK(common_part(n->records[0], n->records[i]) >= n->common);
-        CHECK(n->hints[i] == hint_of(&k, n->common));
+        if (common_part(n->records[0], n->records[i]) < n->common ||
+            n->hints[i] != hint_of(&k, n->common)) {
+            return false;
+        }
         if (height > 0) {
             const struct registry_node *child = n->children[i];
 
-            CHECK(child->count > 0 && child->records[0] == n->records[i]);
-            check_node(child, height - 1, last);
+            if (!is_valid_node(child, height - 1, last) || child->records[0] != n->records[i]) {
+                return false;
+            }
         } else {
-            CHECK(*last == NULL || record_compare(&k, *last) > 0);
+            if (*last != NULL && record_compare(&k, *last) <= 0) {
+                return false;
+            }
             *last = n->records[i];
         }
     }
+    return true;
 }
 
-void registry_tree_check(const struct registry_tree *t)
+bool registry_tree_is_valid(const struct registry_tree *t)
 {
     const struct record *last = NULL;
 
-    if (t->root->height > 0 || t->root->count > 0) {
-        check_node(t->root, t->root->height, &last);
+    if (t->root->height == 0 && t->root->count == 0) {
+        return true;
     }
+    return is_valid_node(t->root, t->root->height, &last);
 }

@@ -6,7 +6,7 @@
  * copied (registry_heap.h says which nodes those are). So a copy of the root pointer is a
  * consistent copy of the whole table.
  *
- * Invariants (registry_tree_check() tests them)
+ * Invariants (registry_tree_is_valid() tests them)
  *   1. All leaves have height 0, and the children of a node are one lower than the node.
  *   2. Keys are in rising order, within a node and from node to node.
  *   3. A slot of an inner node has the first record below it.
@@ -61,7 +61,7 @@ const struct record *registry_tree_last(const struct registry_tree *t);
 void registry_tree_walk(const struct registry_node *root, const struct record_key *from,
                         registry_tree_visit_cb visit, void *data);
 
-/* For tests: aborts if an invariant does not hold. */
-void registry_tree_check(const struct registry_tree *t);
+/* Whether the invariants hold. Reads each record. */
+bool registry_tree_is_valid(const struct registry_tree *t);
 
 #endif

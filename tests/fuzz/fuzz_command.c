@@ -16,6 +16,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "command.h"
+#include "invariants.h"
 #include "registry.h"
 #include "registry_locks.h"
 #include "restore.h"
@@ -119,6 +120,15 @@ static void try_snapshot(struct registry *r)
     buf_fini(&bytes);
 }
 
+static void check_invariants(const struct registry *r)
+{
+    const char *broken = invariants_find_broken(r);
+
+    if (broken != NULL) {
+        check_failed(broken, __FILE__, __LINE__);
+    }
+}
+
 static void try_entry(const uint8_t *data, size_t size)
 {
     struct side a, b;
@@ -141,6 +151,7 @@ static void try_entry(const uint8_t *data, size_t size)
         verdict_clear(&b.verdict);
     }
     CHECK(registry_digest(a.registry) == registry_digest(b.registry));
+    check_invariants(a.registry);
     try_snapshot(a.registry);
     end(&a);
     end(&b);

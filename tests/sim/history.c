@@ -6,10 +6,14 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "invariants.h"
 #include "model.h"
 #include "node.h"
 #include "verdicts.h"
 #include "world.h"
+
+/* A replica checks its whole state once in this many entries, each replica at different ones. */
+enum { ENTRIES_PER_CHECK = 32 };
 
 /* --- Tables -------------------------------------------------------------------- */
 
@@ -259,6 +263,16 @@ static void extend(struct history *h, struct node *n, uint64_t index, struct com
     model_restore_pass(&h->restore, h->keys.now_ms);
 }
 
+static void check_invariants(struct history *h, const struct node *n, uint64_t index)
+{
+    const char *broken = invariants_find_broken(n->core->consensus.fsm.registry);
+
+    if (broken != NULL) {
+        world_fail(h->world, "replica %u breaks an invariant after entry %" PRIu64 ": %s",
+                   n->index + 1, index, broken);
+    }
+}
+
 void history_applied(struct history *h, struct node *n, uint64_t index, const void *bytes,
                      size_t len)
 {
@@ -274,6 +288,9 @@ void history_applied(struct history *h, struct node *n, uint64_t index, const vo
 
     if (h->world->failed) {
         return;
+    }
+    if (index % ENTRIES_PER_CHECK == n->index) {
+        check_invariants(h, n, index);
     }
     for (unsigned i = 0; i < f->result.count; i++) {
         now.hash = verdicts_mix(now.hash, &f->verdicts[i]);

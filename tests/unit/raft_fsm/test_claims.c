@@ -415,6 +415,7 @@ static void agrees_with_a_table(void **state)
     for (unsigned i = 0; i < STEPS && run.made < TICKETS; i++) {
         step(&run);
         if (testrandom_below(&run.random, 100) == 0) {
+            testsnapshot_assert_invariants(run.registry);
             registry_view_free(view);
             view = registry_view_new(run.registry);
         }

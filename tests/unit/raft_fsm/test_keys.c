@@ -316,6 +316,7 @@ static void agrees_with_a_table(void **state)
     for (unsigned i = 0; i < MODEL_STEPS; i++) {
         step(&run);
         if (testrandom_below(&run.random, 50) == 0) {
+            testsnapshot_assert_invariants(run.registry);
             change_view(&run);
         }
         if (testrandom_below(&run.random, 1000) == 0) {

@@ -126,6 +126,7 @@ static void apply_to_both(struct registry *r, struct registry *loaded, const str
     apply_and_encode(r, c, &first);
     apply_and_encode(loaded, c, &second);
     assert_same_bytes(&first, &second);
+    testsnapshot_assert_invariants(loaded);
     assert_int_equal(registry_digest(loaded), registry_digest(r));
     for (uint64_t id = 1; id <= NODES; id++) {
         const struct lock_proof a = registry_locks_proof(r, id);

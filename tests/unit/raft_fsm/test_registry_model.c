@@ -435,6 +435,7 @@ static void step(struct run *run, bool growing)
     if (testrandom_below(&run->random, 2000) == 0) {
         struct picture *p = &run->pictures[testrandom_below(&run->random, VIEWS)];
 
+        testsnapshot_assert_invariants(run->registry);
         drop_picture(p);
         take_picture(run, p);
     }

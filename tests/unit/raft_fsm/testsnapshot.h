@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
+#include "invariants.h"
 #include "registry.h"
 #include "snapshot.h"
 
@@ -29,10 +30,21 @@ static inline void testsnapshot_of_view(const struct registry_view *v, struct bu
     assert_int_equal(snapshot_write(v, testsnapshot_collect, ret_bytes), ERR_OK);
 }
 
+static inline void testsnapshot_assert_invariants(const struct registry *r)
+{
+    const char *broken = invariants_find_broken(r);
+
+    if (broken != NULL) {
+        fail_msg("broken invariant: %s", broken);
+    }
+}
+
+/* Also checks the invariants of `r`. */
 static inline void testsnapshot_of(struct registry *r, struct buf *ret_bytes)
 {
     struct registry_view *v = registry_view_new(r);
 
+    testsnapshot_assert_invariants(r);
     testsnapshot_of_view(v, ret_bytes);
     registry_view_free(v);
 }

@@ -108,7 +108,7 @@ static uint64_t count(const struct registry_node *root)
 
 static void verify(const struct fixture *f)
 {
-    registry_tree_check(&f->tree);
+    assert_true(registry_tree_is_valid(&f->tree));
     assert_int_equal(count(f->tree.root), f->records);
 }
 
