@@ -72,7 +72,11 @@ def test_starting_over_after_a_failed_restore_takes_effect_once(chart):
     request_restore_that_fails(chart, "restore.id=first")  # there is no backup
     wait_for("the cluster waits for a backup", lambda: chart.status().get("code") == "restore_due")
 
-    chart.upgrade("restore.id=", "startOver.id=first")
+    # The restore is still in the values. It must not take the new start for its own success.
+    assert chart.try_helm("upgrade", "startOver.id=first").returncode != 0
+    assert "has ended (started-over)" in chart.namespace.log("callsign-restore-*")
+
+    chart.upgrade("restore.id=")
     chart.wait_healthy()
     chart.assert_not_found("printer")
     chart.assert_fencing_token_rises()

@@ -150,6 +150,10 @@ static bool prepare_attempt(struct restore_job *j)
     if (!is_ordered(j)) {
         return fail_job(j, CALLSIGN_REFUSED, "this request was withdrawn or changed");
     }
+    (void)kube_release_find(k, &j->order, "ended", value);
+    if (strcmp(value, KUBE_RELEASE_EMPTIED) == 0) {
+        return fail_as_ended(j, value);
+    }
     if (!read_cluster(j)) {
         return false;
     }

@@ -25,6 +25,7 @@
 #include "client/command/kubernetes/kube_seed.h"
 
 #define KUBE_RELEASE_NO_CLUSTER "none"
+#define KUBE_RELEASE_EMPTIED    "started-over" /* a reason: the revision rose without the backup */
 
 enum { KUBE_WORD_MAX = 64 };
 

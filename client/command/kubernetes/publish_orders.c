@@ -32,11 +32,20 @@ static bool has_expired(const struct kube_release *k, const struct kube_order *o
     return (uint64_t)time(NULL) > tied_s + RESTORE_LIFETIME_S;
 }
 
+static bool must_start_over(const struct publisher *p)
+{
+    return p->cluster.leads && p->cluster.is_due &&
+           kube_release_is_open(&p->release, &p->release.start);
+}
+
 void publish_review(struct publisher *p)
 {
     struct kube_release *k = &p->release;
 
     kube_release_review(k);
+    if (must_start_over(p)) {
+        kube_release_note(k, &k->restore, "ended", KUBE_RELEASE_EMPTIED);
+    }
     if (!p->cluster.serves) {
         return;
     }
@@ -226,7 +235,7 @@ bool publish_carry_out(struct publisher *p)
     if (!remove_surplus(p, c->connected)) {
         return false;
     }
-    if (c->leads && c->is_due && kube_release_is_open(&p->release, &p->release.start)) {
+    if (must_start_over(p)) {
         return start_over(p->r);
     }
     return true;
