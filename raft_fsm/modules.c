@@ -120,10 +120,10 @@ void modules_verify(const struct modules *m, struct findings *f)
     for (unsigned i = 0; i < m->count; i++) {
         const struct module *item = &m->at[i];
 
-        findings_expect(f, modules_find(m, modules_id(item->hash)) == item,
-                        "modules: each module is found by its hash");
         bytes += item->size;
         digest += mix(item);
+        findings_expect(f, modules_find(m, modules_id(item->hash)) == item,
+                        "modules: each module is found by its hash");
     }
     findings_expect(f, bytes == m->bytes, "modules: the used quota matches the modules");
     findings_expect(f, digest == m->digest, "modules: the digest matches the modules");
