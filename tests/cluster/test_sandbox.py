@@ -251,7 +251,8 @@ def test_nothing_is_left_behind(folder, number):
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as first:
         path = clusters.eventually("the command runs", lambda: (folder / "dir").exists()
                                    and (folder / "dir").read_text().strip(), clusters.LONG_WAIT_S)
-        assert len(processes_in(folder)) >= 7
+        # A process shows no environment while it is in exec().
+        clusters.eventually("all have started", lambda: len(processes_in(folder)) >= 7)
         os.killpg(first.pid, number)
     clusters.eventually("all have ended", lambda: not processes_in(folder))
     assert not os.path.exists(path)
