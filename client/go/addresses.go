@@ -101,11 +101,16 @@ func (b *addressBook) expect(ctx context.Context, address string, d time.Duratio
 	if b.isLiteral {
 		return func(error) {}
 	}
-	silence := time.AfterFunc(d, func() { b.demote(address) })
+	demoted := make(chan struct{})
+	silence := time.AfterFunc(d, func() {
+		b.demote(address)
+		close(demoted)
+	})
 	return func(err error) {
 		wasInTime := silence.Stop()
 		switch {
 		case err == nil && !wasInTime:
+			<-demoted // Stop does not wait for it
 			b.promote(address)
 		case err != nil && wasInTime && ctx.Err() != context.Canceled:
 			b.demote(address)

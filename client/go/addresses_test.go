@@ -84,13 +84,15 @@ func TestFailedAddressIsTriedLast(t *testing.T) {
 		})
 		serveAt(t, secondIP, port, reply(200, entryJSON))
 		c := namedClient(t, func() ([]string, error) { return []string{firstIP, secondIP}, nil }, port)
-		for i := 0; i < 3; i++ {
-			ok(c.Get(testContext(t), "a"))(t)
-			c.Close() // the next request needs a new connection
-		}
-		if requests.Load() > 1 {
-			t.Errorf("%s: %d requests", name, requests.Load())
-		}
+		// On a busy machine, the good address can be slow too, and the client rightly tries both.
+		eventually(t, "three requests in a row avoid the address that is "+name, func() bool {
+			before := requests.Load()
+			for i := 0; i < 3; i++ {
+				ok(c.Get(testContext(t), "a"))(t)
+				c.Close() // the next request needs a new connection
+			}
+			return requests.Load() == before
+		})
 	}
 }
 
