@@ -243,6 +243,7 @@ static void begin(struct raw *w, struct rig *r, int fd)
     assert_true(fd >= 0);
     w->rig = r;
     w->fd = fd;
+    w->pinged_ms = 0;
     w->taken = 0;
     buf_init(&w->in, SIZE_MAX / 4);
 }
@@ -318,6 +319,14 @@ void raw_send_frame(struct raw *w, enum frame_type type, uint64_t id, const void
     frame_encode(&b, &f);
     raw_send(w, b.data, b.len);
     buf_fini(&b);
+}
+
+void raw_stay_alive(struct raw *w)
+{
+    if (rig_now_ms() - w->pinged_ms > PEER_PING_MS / 2) {
+        w->pinged_ms = rig_now_ms();
+        raw_send_frame(w, FRAME_PING, 0, NULL, 0);
+    }
 }
 
 bool raw_read(struct raw *w, size_t n)

@@ -89,6 +89,7 @@ struct raw {
     int fd;
     struct buf in;
     size_t taken;
+    uint64_t pinged_ms;
 };
 
 void raw_dial(struct raw *w, struct rig *r, const char *address);
@@ -100,6 +101,8 @@ void raw_close(struct raw *w);
 void raw_send(struct raw *w, const void *bytes, size_t n);
 void raw_send_frame(struct raw *w, enum frame_type type, uint64_t id, const void *payload,
                     size_t n);
+/* Sends a ping if one is due. A peer that only reads counts as dead after PEER_DEAD_MS. */
+void raw_stay_alive(struct raw *w);
 /* Reads at most n bytes more, without waiting. False: the connection has ended. */
 bool raw_read(struct raw *w, size_t n);
 /* The next whole frame among what was read; valid until more is read. */

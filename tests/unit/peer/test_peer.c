@@ -199,7 +199,6 @@ static void test_one_write_per_turn(void **state)
 struct slow {
     struct raw raw;
     uint64_t next_id;
-    uint64_t pinged_ms;
 };
 
 /* Takes at most `n` bytes and says that it lives. */
@@ -207,10 +206,7 @@ static void read_slowly(struct slow *s, size_t n)
 {
     struct frame f;
 
-    if (rig_now_ms() - s->pinged_ms > 500) {
-        s->pinged_ms = rig_now_ms();
-        raw_send_frame(&s->raw, FRAME_PING, 0, NULL, 0);
-    }
+    raw_stay_alive(&s->raw);
     assert_true(raw_read(&s->raw, n));
     while (raw_take(&s->raw, &f)) {
         if (f.type != FRAME_PING) {

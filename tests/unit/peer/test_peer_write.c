@@ -77,12 +77,21 @@ static void test_large_batch_leaves_early(void **state)
     rig_fini(&r);
 }
 
+static void read_and_discard(struct raw *w, size_t n)
+{
+    raw_stay_alive(w);
+    assert_true(raw_read(w, n));
+    buf_reset(&w->in);
+    w->taken = 0;
+}
+
 /* What has left counts no longer, however much was handed over at once; the
  * drain is told while the last of it still waits. */
 static void test_queue_shrinks_steadily(void **state)
 {
     enum { FRAMES = 24, STEP_BYTES = 256 << 10, FALL_MAX = 8 << 20 };
     size_t queued, read = 0;
+    uint64_t deadline_ns;
     struct rig_end *e;
     struct raw w;
     int listener;
@@ -92,6 +101,8 @@ static void test_queue_shrinks_steadily(void **state)
     e = connect_raw(&r, &w, &listener);
     for (uint64_t id = 1; id <= FRAMES; id++) {
         assert_int_equal(send_to(e, 2, id, sizeof payload), ERR_OK);
+        /* This loop can take seconds, and the kernel ends a connection whose window stays shut. */
+        read_and_discard(&w, STEP_BYTES);
     }
     queued = peers_queued(e->peers, 2);
     assert_true(queued > PEER_DRAIN_BYTES);
@@ -99,7 +110,7 @@ static void test_queue_shrinks_steadily(void **state)
         size_t now;
 
         rig_turn(&r, rig_deadline_ns());
-        assert_true(raw_read(&w, STEP_BYTES));
+        read_and_discard(&w, STEP_BYTES);
         read += STEP_BYTES;
         now = peers_queued(e->peers, 2);
         /* The kernel's buffers grow by more than was read, but not by all. */
@@ -108,7 +119,11 @@ static void test_queue_shrinks_steadily(void **state)
     }
     assert_true(read < FRAMES * sizeof payload);
     assert_int_equal(e->drains[2], 1);
-    RIG_WAIT(&r, peers_queued(e->peers, 2) == 0 || !raw_read(&w, STEP_BYTES));
+    deadline_ns = rig_deadline_ns();
+    while (peers_queued(e->peers, 2) > 0) {
+        rig_turn(&r, deadline_ns);
+        read_and_discard(&w, STEP_BYTES);
+    }
     assert_int_equal(e->drains[2], 1);
     assert_true(e->link[2]);
     close(listener);
