@@ -121,10 +121,17 @@ class Namespace:
         else:
             marker.touch()
 
+    def enable_mesh(self) -> None:
+        (self.plane / "meshed").mkdir(exist_ok=True)
+        (self.plane / "meshed" / self.name).touch()
+
     def pin_address(self, host: str, address: str) -> None:
-        """Makes DNS return this address forever."""
+        """Makes DNS return this address until `unpin_address`."""
         (self.plane / "pinned").mkdir(exist_ok=True)
         (self.plane / "pinned" / f"{host}.{self.name}.{DOMAIN}").write_text(address)
+
+    def unpin_address(self, host: str) -> None:
+        (self.plane / "pinned" / f"{host}.{self.name}.{DOMAIN}").unlink()
 
     def log(self, pod: str) -> str:
         """Returns the output of all pods whose names match the pattern, also of deleted ones."""

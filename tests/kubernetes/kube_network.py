@@ -1,6 +1,7 @@
 """The network of the pods: addresses, DNS and Services. It has no route to the outside."""
 
 import contextlib
+import functools
 import ipaddress
 import itertools
 import random
@@ -9,7 +10,7 @@ import struct
 import subprocess
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import kube_api
@@ -17,11 +18,14 @@ from kube_api import Missing, Object, Objects
 
 GATEWAY = "10.244.0.1"
 SERVICE_RANGE = "10.96.0.0/16"
+MESH_RANGE = "10.97.0.0/16"
 API_SERVICE = "10.96.0.1"
 DOMAIN = "svc.cluster.local"
 DNS_CACHE_S = 30  # as in the configuration of CoreDNS that kubeadm writes
 DNS_HEADER_BYTES = 12
 DNS_TYPE_A = b"\0\1"
+
+Address = tuple[str, int]
 
 
 def run_ip(*lines: str, enter: tuple[str, ...] = ()) -> None:
@@ -32,7 +36,7 @@ def create() -> None:
     # Without a fixed address, a bridge changes its address when ports come and go.
     run_ip("link set lo up", "link add pods address 02:00:00:00:00:01 type bridge",
            f"address add {GATEWAY}/16 dev pods", "link set pods up",
-           f"route add local {SERVICE_RANGE} dev lo")
+           f"route add local {SERVICE_RANGE} dev lo", f"route add local {MESH_RANGE} dev lo")
 
 
 def resolv_conf(namespace: str) -> str:
@@ -77,7 +81,8 @@ class NameServer:
     """Keeps each response for DNS_CACHE_S, also a negative one.
 
     The file pinned/NAME has an address that replaces the current ones of that name. The file
-    uncached/NAMESPACE turns the cache off for the names in that namespace.
+    uncached/NAMESPACE turns the cache off for the names in that namespace. With the file
+    meshed/NAMESPACE, the name of a pod leads to its proxy.
     """
 
     def __init__(self, objects: Objects) -> None:
@@ -89,8 +94,8 @@ class NameServer:
         labels = name.removesuffix(f".{DOMAIN}").split(".")
         if not name.endswith(f".{DOMAIN}") or len(labels) < 2:
             return []
-        if (pinned := Path("pinned", name)).exists():
-            return pinned.read_text().split()
+        with contextlib.suppress(FileNotFoundError):
+            return Path("pinned", name).read_text().split()
         *host, service_name, namespace = labels
         try:
             service = self.objects.get("services", namespace, service_name)
@@ -98,8 +103,12 @@ class NameServer:
             return []
         if not host and service["spec"]["clusterIP"] != "None":
             return [service["spec"]["clusterIP"]]
-        return [endpoint["addresses"][0] for endpoint, _ in ready_endpoints(self.objects, service)
+        pods = [endpoint["addresses"][0] for endpoint, _ in ready_endpoints(self.objects, service)
                 if host in ([], [endpoint.get("hostname")])]
+        if Path("meshed", namespace).is_file():
+            ports = tuple(port["port"] for port in service["spec"]["ports"])
+            return [mesh_address(pod, ports) for pod in pods]
+        return pods
 
     def respond(self, query: bytes) -> bytes:
         labels = []
@@ -140,21 +149,12 @@ def copy_stream(source: socket.socket, target: socket.socket) -> None:
 
 
 class Proxy:
-    """Forwards each connection to a port of a Service to a random ready endpoint."""
+    """Accepts each connection, and forwards it to a random target. Closes it if that fails."""
 
-    def __init__(self, objects: Objects, service: Object, port: Object) -> None:
-        self.objects = objects
-        self.service = service
-        self.port_name = port.get("name", "")
-        self.listener = socket.create_server((service["spec"]["clusterIP"], port["port"]))
+    def __init__(self, address: Address, targets: Callable[[], list[Address]]) -> None:
+        self.targets = targets
+        self.listener = socket.create_server(address)
         threading.Thread(target=self.serve, daemon=True).start()
-
-    def targets(self) -> list[tuple[str, int]]:
-        if self.service["spec"]["clusterIP"] == API_SERVICE:
-            return [kube_api.ADDRESS]
-        return [(endpoint["addresses"][0], port["port"])
-                for endpoint, ports in ready_endpoints(self.objects, self.service)
-                for port in ports if port["name"] == self.port_name]
 
     def forward(self, client: socket.socket) -> None:
         with client, contextlib.suppress(OSError):
@@ -171,3 +171,27 @@ class Proxy:
         while True:
             client, _ = self.listener.accept()
             threading.Thread(target=self.forward, args=(client,), daemon=True).start()
+
+
+def forward_service(objects: Objects, service: Object, port: Object) -> None:
+    cluster_ip = service["spec"]["clusterIP"]
+
+    def list_targets() -> list[Address]:
+        if cluster_ip == API_SERVICE:
+            return [kube_api.ADDRESS]
+        return [(endpoint["addresses"][0], target["port"])
+                for endpoint, targets in ready_endpoints(objects, service)
+                for target in targets if target["name"] == port.get("name", "")]
+
+    Proxy((cluster_ip, port["port"]), list_targets)
+
+
+@functools.cache
+def mesh_address(pod_address: str, ports: tuple[int, ...]) -> str:
+    """Starts a proxy in front of a pod, as a service mesh does, and returns its address."""
+    number = int(ipaddress.ip_address(pod_address)) - int(ipaddress.ip_address(GATEWAY))
+    address = str(ipaddress.ip_network(MESH_RANGE)[number])
+    for port in ports:
+        targets = [(pod_address, port)]
+        Proxy((address, port), targets.copy)
+    return address

@@ -106,7 +106,7 @@ def run_nodes() -> None:
         for service in objects.all("services"):
             if service["spec"]["clusterIP"] != "None" and is_new(service):
                 for port in service["spec"]["ports"]:
-                    kube_network.Proxy(objects, service, port)
+                    kube_network.forward_service(objects, service, port)
         for pod in objects.all("pods"):
             if "nodeName" in pod["spec"] and is_new(pod):
                 threading.Thread(target=kube_pods.Pod(objects, pod).run, daemon=True).start()

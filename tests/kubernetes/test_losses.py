@@ -4,6 +4,7 @@ from kube_chart import each_helm, pod_name
 from kube_namespace import wait_for
 
 OTHER_CLUSTER = "0123456789abcdef" * 2
+LAST_HOST = "callsign-2.callsign-peers"
 
 
 def lose_all_volumes(chart):
@@ -84,6 +85,29 @@ def test_starting_over_after_a_failed_restore_takes_effect_once(chart):
     lose_all_volumes(chart)
     chart.helm("upgrade")
     chart.assert_unavailable()
+
+
+@each_helm
+def test_a_new_start_behind_proxies_waits_for_a_silent_pod(chart, namespace):
+    namespace.enable_mesh()
+    chart.install()
+    cluster_id = chart.cluster_id()
+    former_address = namespace.exec("application", "getent", "hosts", LAST_HOST).stdout.split()[0]
+    assert former_address != chart.pod_status(pod_name(2))["podIP"]
+
+    # The proxy of the lost pod still accepts connections.
+    namespace.pin_address(LAST_HOST, former_address)
+    chart.lose_volumes(0, 1, 2)
+    chart.helm("upgrade", f"startOver.clusterId={cluster_id}")
+    permission = namespace.volume(f"data-{pod_name(0)}") / "bootstrap"
+    wait_for("pod 0 has the permission", permission.exists)
+    chart.assert_unavailable()
+    assert permission.exists()
+
+    namespace.unpin_address(LAST_HOST)
+    chart.wait_healthy()
+    chart.assert_not_found("printer")
+    chart.assert_fencing_token_rises()
 
 
 def test_a_request_affects_only_the_cluster_that_it_names(chart):
