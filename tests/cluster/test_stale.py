@@ -82,6 +82,8 @@ def test_a_replica_that_is_cut_off(linked, later):
 def test_a_replica_that_is_cut_off_closes_failed_connections(linked):
     deaf = linked.followers()[0]
     put(deaf, "a")
+    eventually("the follower has applied the write",
+               lambda: deaf.ask("GET", "/api/registry/a?consistency=stale").status == 200)
     linked.links[deaf.id].cut()
     eventually("the replica is stale", lambda: deaf.metric("callsign_is_stale") == 1)
 
