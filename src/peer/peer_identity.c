@@ -9,7 +9,9 @@
  * configured replica has answered.
  *
  * The adopted identity is dropped when the last link to a replica with this identity ends. It
- * becomes permanent when it is written to the data directory (replica_identity.c).
+ * becomes permanent when it is written to the data directory (replica_identity.c). Until then it is
+ * not passed on: empty replicas would keep it alive among themselves after all data is lost, and
+ * wait forever to be admitted by one that has dropped it.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -19,7 +21,7 @@
 #include "peer/peer_hello.h"
 #include "peer/peer_internal.h"
 
-void peer_identity_own(const struct peers *p, struct greeting *ret_own)
+static void get_with_adopted(const struct peers *p, struct greeting *ret_own)
 {
     *ret_own = p->own;
     if (!p->own.founded && p->adopted.founded) {
@@ -32,7 +34,7 @@ const char *peer_identity_judge(const struct peers *p, const struct greeting *th
 {
     struct greeting own;
 
-    peer_identity_own(p, &own);
+    get_with_adopted(p, &own);
     return greeting_judge(&own, p->cluster_level, theirs);
 }
 
@@ -41,16 +43,40 @@ bool peer_identity_unknown(const struct peers *p)
     return !p->own.has_data && !p->own.founded && !p->adopted.founded;
 }
 
-void peer_identity_send(struct peers *p, struct peer_link *l)
+static void send_greeting(const struct peers *p, struct peer_link *l, const struct greeting *g)
 {
-    struct greeting own;
     struct buf b;
 
-    peer_identity_own(p, &own);
     buf_init(&b, HELLO_BYTES_MAX);
-    hello_put_identity(&b, &own);
+    hello_put_identity(&b, g);
     /* If the queue is full, the handshake of the next link carries the identity. */
     (void)peer_send_handshake(l, FRAME_IDENTITY, &b);
+    l->greeting_version = p->own_version;
+}
+
+void peer_identity_send(struct peers *p, struct peer_link *l)
+{
+    send_greeting(p, l, &p->own);
+}
+
+void peer_identity_respond(struct peers *p, struct peer_link *l, const struct greeting *theirs)
+{
+    struct greeting own = p->own;
+
+    if (theirs->founded) {
+        get_with_adopted(p, &own); /* so that another cluster refuses this replica */
+    }
+    send_greeting(p, l, &own);
+}
+
+void peer_identity_update(struct peers *p, struct peer_link *l)
+{
+    if (l == NULL || l->phase != PEER_UP || l->closing) {
+        return;
+    }
+    if (l->greeting_version != 0 && l->greeting_version != p->own_version) {
+        peer_identity_send(p, l);
+    }
 }
 
 static bool same_identity(const struct greeting *a, const struct greeting *b)
@@ -159,23 +185,19 @@ void peers_introduce(struct peers *p, const struct greeting *own, unsigned clust
     if (!changed && p->cluster_level == cluster_level) {
         return;
     }
-    p->own = *own;
+    if (changed) {
+        p->own = *own;
+        p->own_version++;
+    }
     p->cluster_level = cluster_level;
     judge_identities(p);
-    for (struct list *l = p->peers.next; l != &p->peers && changed; l = l->next) {
+    for (struct list *l = p->peers.next; l != &p->peers; l = l->next) {
         struct peer *q = LIST_ENTRY(l, struct peer, list);
 
-        if (q->greeting.level <= greeting_released.level) {
-            continue;
-        }
-        if (q->out != NULL && q->out->phase == PEER_UP && !q->out->closing) {
-            peer_identity_send(p, q->out);
-        }
+        peer_identity_update(p, q->out);
         /* Send the identity on incoming links too. A peer without an identity adopts one only from
          * replicas that it dialled, and it may have dialled them before they had one. */
-        if (q->in != NULL && !q->in->closing) {
-            peer_identity_send(p, q->in);
-        }
+        peer_identity_update(p, q->in);
     }
 }
 

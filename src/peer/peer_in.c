@@ -180,6 +180,7 @@ static void accept_peer(struct peer_link *l, const struct introduction *i)
     l->data = q;
     q->users++;
     q->in = l;
+    peer_identity_update(p, l);
     if (q->in_life != h->life) {
         q->hint_is_due = true; /* a new process may have a new address */
     }

@@ -73,6 +73,7 @@ struct peers {
     bool fixed_addresses, keeps_links;
     struct peers_events events;
     struct greeting own, adopted; /* see peer_identity.c */
+    uint64_t own_version;         /* counts the changes of `own` */
     unsigned cluster_level;
     struct peertls *tls; /* holds a reference; NULL: no TLS */
     uint64_t judged_ms;  /* last check of the certificates of open links */
@@ -124,9 +125,12 @@ void peer_out_set_told(struct peer *q, const char *address);
 /* The address that is dialled or connected. */
 const char *peer_out_address(const struct peer *q);
 
-/* What this replica currently says about itself. */
-void peer_identity_own(const struct peers *p, struct greeting *ret_own);
+/* Sends this replica's greeting, without an identity that is only adopted. */
 void peer_identity_send(struct peers *p, struct peer_link *l);
+/* Responds to the greeting of a replica that this one has dialled. */
+void peer_identity_respond(struct peers *p, struct peer_link *l, const struct greeting *theirs);
+/* Sends the greeting again if the link is up and has carried an older one. NULL-safe. */
+void peer_identity_update(struct peers *p, struct peer_link *l);
 /* Calls greeting_judge() with this replica's greeting and the feature level of its cluster. */
 const char *peer_identity_judge(const struct peers *p, const struct greeting *theirs);
 /* Whether this replica does not know its cluster yet. */

@@ -60,6 +60,8 @@ struct peer_link {
     void *kept;        /* data of the owner, from malloc(); freed with the link */
     unsigned phase;    /* for use by the owner */
     uint64_t since_ms; /* for use by the owner */
+    /* For use by the owner: the version of the last greeting sent, or 0. */
+    uint64_t greeting_version;
     bool begun, closing, writing, was_full;
     const char *why;       /* why the link was closed; a static string */
     enum link_fault fault; /* the kind of `why` */

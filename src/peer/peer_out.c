@@ -204,7 +204,7 @@ static void on_identity(struct peer_link *l, struct peer *q, const struct frame 
         return;
     }
     peer_identity_dialled(q, &theirs);
-    peer_identity_send(q->peers, l);
+    peer_identity_respond(q->peers, l, &theirs);
 }
 
 static void on_welcome(struct peer_link *l, struct peer *q, const struct frame *f)
@@ -230,6 +230,7 @@ static void on_welcome(struct peer_link *l, struct peer *q, const struct frame *
     memcpy(q->http_address, http_address, sizeof q->http_address);
     q->greeting = *theirs;
     l->phase = PEER_UP;
+    peer_identity_update(p, l);
     l->since_ms = now(p);
     q->reached = q->to;
     if (q->at_hint) {

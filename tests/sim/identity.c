@@ -144,10 +144,10 @@ bool identity_meet(struct node *from, struct node *to)
         return true;
     }
     open = greet(from, &own);
-    if (greet(to, &theirs) && own.founded) {
+    if (greet(to, &theirs) && from->greeting.founded) {
         return false; /* `to` has to learn the identity first, when it dials itself */
     }
-    if (open && theirs.founded) {
+    if (open && to->greeting.founded) {
         from->adopted = theirs;
         (void)greet(from, &own);
     }
@@ -163,7 +163,8 @@ bool identity_meet(struct node *from, struct node *to)
         from->world->seen[SEEN_APART]++;
         return false;
     }
-    core_on_greeting(to->core, from->id, &own);
-    core_on_greeting(from->core, to->id, &theirs);
+    /* An adopted identity is sent only in response to a stored one. */
+    core_on_greeting(to->core, from->id, to->greeting.founded ? &own : &from->greeting);
+    core_on_greeting(from->core, to->id, &to->greeting);
     return true;
 }

@@ -121,6 +121,95 @@ static void test_a_new_replica_believes_its_configuration(void **state)
     rig_fini(&r);
 }
 
+/* Ends 2 and 3 have lost their disks, and then end 1 is lost too. */
+static void test_an_identity_does_not_outlive_its_data(void **state)
+{
+    struct rig r;
+
+    (void)state;
+    rig_init(&r);
+    rig_start(&r, 0);
+    introduce(&r, 0, "a", true);
+    for (unsigned i = 1; i <= 2; i++) {
+        rig_start(&r, i);
+        introduce(&r, i, NULL, false);
+        name(&r, 0, i);
+        name(&r, i, 0);
+        RIG_WAIT(&r, adopted(&r.ends[i], "a"));
+    }
+    name(&r, 1, 2);
+    name(&r, 2, 1);
+    RIG_WAIT(&r, peers_connected(r.ends[1].peers, 3) && peers_connected(r.ends[2].peers, 2));
+    rig_stop(&r, 0);
+    RIG_WAIT(&r, !adopted(&r.ends[1], "a") && !adopted(&r.ends[2], "a"));
+    rig_fini(&r);
+}
+
+/* End 3 does not reach end 1, from which end 2 has adopted the identity. */
+static void test_empty_replicas_connect_whatever_they_have_adopted(void **state)
+{
+    struct rig r;
+
+    (void)state;
+    rig_init(&r);
+    for (unsigned i = 0; i <= 2; i++) {
+        rig_start(&r, i);
+        introduce(&r, i, NULL, false);
+    }
+    introduce(&r, 0, "a", true);
+    name(&r, 0, 1);
+    name(&r, 1, 0);
+    RIG_WAIT(&r, adopted(&r.ends[1], "a"));
+    name(&r, 1, 2);
+    name(&r, 2, 1);
+    RIG_WAIT(&r, peers_connected(r.ends[1].peers, 3) && peers_connected(r.ends[2].peers, 2));
+    assert_false(adopted(&r.ends[2], "a"));
+    introduce(&r, 1, "a", true);
+    RIG_WAIT(&r, adopted(&r.ends[2], "a"));
+    rig_fini(&r);
+}
+
+static struct greeting receive_identity(struct raw *w)
+{
+    struct greeting g;
+    struct frame f;
+
+    assert_true(raw_receive(w, &f));
+    assert_int_equal(f.type, FRAME_IDENTITY);
+    assert_int_equal(hello_get_identity(&f, &g), ERR_OK);
+    return g;
+}
+
+static void test_a_change_during_the_handshake_is_announced(void **state)
+{
+    const struct greeting empty = greeting(NULL, false);
+    struct hello h = raw_hello(2, 1);
+    struct frame f;
+    struct raw w;
+    struct rig r;
+    struct buf b;
+
+    (void)state;
+    rig_init(&r);
+    rig_start(&r, 0);
+    introduce(&r, 0, NULL, false);
+    name(&r, 0, 1);
+    h.version_max = FEATURE_LEVEL_MAX;
+    raw_dial(&w, &r, rig_address(1));
+    raw_send_hello(&w, &h);
+    assert_false(receive_identity(&w).founded);
+    introduce(&r, 0, "a", true);
+    buf_init(&b, HELLO_BYTES_MAX);
+    hello_put_identity(&b, &empty);
+    raw_send_frame(&w, FRAME_IDENTITY, 0, b.data, b.len);
+    assert_true(raw_receive(&w, &f));
+    assert_int_equal(f.type, FRAME_WELCOME);
+    assert_true(receive_identity(&w).founded);
+    buf_fini(&b);
+    raw_close(&w);
+    rig_fini(&r);
+}
+
 /* What a program of release 0.1.0 does is what a plain socket does here. */
 static void test_an_older_program(void **state)
 {
@@ -226,6 +315,9 @@ int main(void)
         cmocka_unit_test(test_clusters_refuse_each_other),
         cmocka_unit_test(test_links_end_when_identities_differ),
         cmocka_unit_test(test_a_new_replica_believes_its_configuration),
+        cmocka_unit_test(test_an_identity_does_not_outlive_its_data),
+        cmocka_unit_test(test_empty_replicas_connect_whatever_they_have_adopted),
+        cmocka_unit_test(test_a_change_during_the_handshake_is_announced),
         cmocka_unit_test(test_an_older_program),
         cmocka_unit_test(test_a_refusal_by_another_cluster_is_none),
         cmocka_unit_test(test_malformed),
