@@ -82,6 +82,14 @@ def check_greenlets(client: Any) -> None:
     assert counter == [10]
 
 
+def check_sockets(client: Any) -> None:
+    """The client's thread must not need a hub."""
+    client.list()
+    patched = importlib.import_module("socket")
+    families = {one.family for one in gc.get_objects() if type(one) is patched.socket}
+    assert families <= {patched.AF_UNIX}
+
+
 def check_busy_greenlet(client: Any) -> None:
     """Heartbeats continue while the hub does not run."""
     with client.session(ttl=1) as session:
@@ -112,6 +120,7 @@ def check_descriptors() -> None:
 with start() as own:
     check_elections(own)
     check_greenlets(own)
+    check_sockets(own)
     check_busy_greenlet(own)
     check_signal(own)
     check_descriptors()

@@ -7,7 +7,9 @@ connector of its own, a line, and this module chooses the line for a request.
 
 import asyncio
 import contextlib
+import inspect
 import math
+import socket
 import ssl
 import weakref
 from collections.abc import Awaitable, Callable, Sequence
@@ -18,6 +20,7 @@ import aiohttp
 from aiohttp.client_proto import ResponseHandler
 from aiohttp.connector import Connection
 
+from . import _green
 from ._resolver import Host, Resolver, find_host, format_address
 from ._system import now
 
@@ -28,12 +31,24 @@ _IDLE_MAX = 3.0
 _SWEEP_EVERY = 2.0
 
 
+def _new_socket(address_info: tuple[Any, ...]) -> socket.socket:
+    """A patched socket needs a hub, and gevent can deadlock if two threads make its first ones."""
+    family, kind, protocol, *_ = address_info
+    unpatched: type[socket.socket] = _green.original("socket", "socket")
+    return unpatched(family, kind, protocol)
+
+
+_LINE_OPTIONS: dict[str, Any] = {}
+if "socket_factory" in inspect.signature(aiohttp.TCPConnector).parameters:  # from aiohttp 3.12
+    _LINE_OPTIONS["socket_factory"] = _new_socket
+
+
 class _Line(aiohttp.TCPConnector):
     """Has at most one connection."""
 
     def __init__(self, host: Host | None) -> None:
         self.resolver = Resolver(host)
-        super().__init__(limit=0, resolver=self.resolver, use_dns_cache=False)
+        super().__init__(limit=0, resolver=self.resolver, use_dns_cache=False, **_LINE_OPTIONS)
         self.dialed = 0.0
         self.used = 0.0  # infinite during a request
         self._own_protocol: ResponseHandler | None = None
