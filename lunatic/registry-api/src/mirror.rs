@@ -28,6 +28,7 @@ use reqwest::{header::HeaderMap, Method, StatusCode};
 use serde_json::Value;
 use tokio::{
     sync::{watch, Notify},
+    task::yield_now,
     time::{sleep, timeout},
 };
 
@@ -59,6 +60,8 @@ const NAMES_MAX: usize = 450_000;
 /// Before it is tried again to copy more names than that.
 const FULL_PAUSE: Duration = Duration::from_secs(600);
 const COPIES_MAX: usize = 8;
+/// Then other tasks run. A stream that always has events would delay requests and heartbeats.
+const EVENTS_PER_TURN: u64 = 32;
 
 /// By environment.
 pub(crate) type Mirrors = Mutex<HashMap<u64, Arc<Mirror>>>;
@@ -159,7 +162,12 @@ impl Callsign {
     /// Changes the copy until its stream ends.
     async fn follow(&self, mirror: &Mirror) -> Result<()> {
         let mut events = self.name_events(mirror.env, mirror.begin()).await?;
+        let mut count = 0;
         loop {
+            count += 1;
+            if count % EVENTS_PER_TURN == 0 {
+                yield_now().await;
+            }
             let event = events.next().await?;
             if event.kind == "reset" {
                 // What follows may be older than what was found here. A new stream is not.
