@@ -13,6 +13,7 @@ import api
 import cluster as clusters
 from cluster import eventually
 from command import DONE, REFUSED, UNAVAILABLE, callsign, url
+from links import Link
 
 WORK = ["--", "sh", "-c", "echo $$; exec sleep 600"]
 
@@ -118,11 +119,15 @@ def test_waiters_are_served_in_order_and_a_dead_one_is_skipped(shared, name):
         node = shared[1].ask("GET", f"/api/nodes/{tickets(shared[1], name)[0]['node_id']}").json()
         assert node["attributes"] == {"callsign.lead": "1", "callsign.host": os.uname().nodename,
                                       "callsign.pid": str(leader.pid)}
+        link = Link((api.HOST, 0), (api.HOST, shared[1].http_port))
+        stack.callback(link.close)
+        others = [url(shared[i]) for i in (2, 3, 1, 2)]
         waiters = []
-        for replica in [*shared, *shared][:5]:
+        for endpoint in f"http://{api.HOST}:{link.port}", *others:
             waiters.append(stack.enter_context(candidate(
-                url(replica), name, "--ttl", "600", "--", "printenv", "CALLSIGN_REVISION")))
+                endpoint, name, "--ttl", "600", "--", "printenv", "CALLSIGN_REVISION")))
             await_waiters(shared[1], name, len(waiters))
+        link.await_lock_poll()
         waiters.pop(0).kill()
         eventually("it is passed over",
                    lambda: tickets(shared[1], name)[1].get("connected") is False)

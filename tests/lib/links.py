@@ -1,12 +1,20 @@
 """TCP links on loopback that can be cut."""
 
 import contextlib
+import queue
 import socket
 import threading
 
 import api
+from cluster import WAIT_S, eventually
 
 BEHIND = "127.0.0.2"
+
+
+def is_lock_poll(data):
+    line = data.partition(b"\r\n")[0]
+    is_poll = all(part in line for part in (b"/locks?", b"wait=", b"after="))
+    return is_poll and b"after=0" not in line
 
 
 class Link:
@@ -18,6 +26,7 @@ class Link:
         self._target = target
         self._whole = threading.Event()
         self._whole.set()
+        self._tap = None
         self._listener = socket.create_server(address)
         self.port = self._listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -27,6 +36,13 @@ class Link:
 
     def mend(self):
         self._whole.set()
+
+    def await_lock_poll(self):
+        """Returns when a new long poll for locks has passed. Replicas notice the death of a waiter
+        only during such a poll. One that begins at 0 does not count, because it ends early."""
+        self._tap = queue.SimpleQueue()
+        eventually("a long poll begins", lambda: is_lock_poll(self._tap.get(timeout=WAIT_S)))
+        self._tap = None
 
     def close(self):
         """Accepts no new connections. Open ones continue until one side closes them."""
@@ -59,6 +75,8 @@ class Link:
             while data := source.recv(1 << 16):
                 self._whole.wait()
                 target.sendall(data)
+                if tap := self._tap:
+                    tap.put(data)
         self._whole.wait()
         for end in (source, target):
             with contextlib.suppress(OSError):

@@ -1,13 +1,17 @@
 """Real guests that lead with the locks of the replicas, and on clusters that have none."""
 
+import contextlib
 import shutil
 import subprocess
 import time
+import urllib.parse
 
 import pytest
 
+import api
 import cluster as clusters
 import command
+from links import Link
 
 LEASE = {"CALLSIGN_LEASE_MS": "6000"}
 ENV_OF_LEADERS = 2**64 - 2
@@ -110,13 +114,22 @@ def test_a_killed_node_costs_one_lease(alone, new_leader):
     assert {ticket["node_id"] for ticket in tickets(alone)} == {second.id}
 
 
-def test_a_killed_waiter_is_passed_over(cluster, proxy, new_node, new_leader):
+@pytest.fixture
+def link_to_proxy(proxy):
+    port = urllib.parse.urlsplit(proxy).port
+    with contextlib.closing(Link((api.HOST, 0), (api.HOST, port))) as link:
+        yield link
+
+
+def test_a_killed_waiter_is_passed_over(cluster, link_to_proxy, new_node, new_leader):
     first = new_leader(cluster[1])
     leads(first)
-    killed = new_node("lead", proxy, {"CALLSIGN_LEASE_MS": "600000"})
+    control = f"http://{api.HOST}:{link_to_proxy.port}/"
+    killed = new_node("lead", control, {"CALLSIGN_LEASE_MS": "600000"})
     wait_tickets(cluster[1], 4)
     last = new_leader(cluster[3])
     wait_tickets(cluster[1], 6)
+    link_to_proxy.await_lock_poll()
     killed.kill()
     clusters.eventually("it is disconnected",
                         lambda: tickets(cluster[1])[2].get("connected") is False)
