@@ -35,6 +35,7 @@ from kube_volumes import Sources, expand
 TICK_S = 0.1
 VOLUME_UPDATE_S = 1
 RESTART_DELAY_MAX_S = 10
+SETUP_MAX_S = 5  # from the start of a container until its program runs
 # As in deploy/container/Dockerfile.
 IMAGE_USER = 65532
 IMAGE_GROUP = 999
@@ -88,6 +89,7 @@ class Container:
         self.state: Object = {"waiting": {"reason": "ContainerCreating"}}
         self.starts = 0
         self.start_at = 0.0
+        self.setup_deadline = 0.0
         self.ready = False
         self.result: int | None = None  # the exit status, once no restart follows
 
@@ -163,6 +165,7 @@ class Container:
         self.probes = [Probe(self, f"{kind}Probe") for kind in ("startup", "liveness", "readiness")]
         self.state = {"running": {"startedAt": timestamp()}}
         self.starts += 1
+        self.setup_deadline = time.monotonic() + SETUP_MAX_S
 
     def address_of(self, action: Object) -> tuple[str, int]:
         ports = {port.get("name"): port["containerPort"] for port in self.spec.get("ports", [])}
@@ -214,9 +217,22 @@ class Container:
                     grace = probe.spec.get("terminationGracePeriodSeconds", grace)
         return grace
 
+    def handles_sigterm(self) -> bool:
+        status = Path(f"/proc/{self.pid}/status").read_text()
+        caught = status.partition("SigCgt:")[2].split()[0]
+        return bool(int(caught, 16) & (1 << (signal.SIGTERM - 1)))
+
+    def wait_for_setup(self) -> None:
+        """The first process is a shell until the volumes are mounted, and the kernel discards a
+        SIGTERM to it. A container runtime has mounted them before it reports the start."""
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            while time.monotonic() < self.setup_deadline and not self.handles_sigterm():
+                time.sleep(TICK_S)
+
     def stop(self, began: float) -> None:
         hook = self.spec.get("lifecycle", {}).get("preStop")
         if self.is_running() and self.grace_s() > 0:
+            self.wait_for_setup()
             if hook:
                 self.run_handler(hook, self.grace_s())
             self.send_signal(signal.SIGTERM)
