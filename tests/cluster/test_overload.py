@@ -260,20 +260,32 @@ def ask_together(replica, requests):
         close_all(socks)
 
 
-@pytest.mark.parametrize("target", ["/api/registry?node_id=999", "/api/registry?limit=1000",
-                                    "/api/nodes?limit=1000", "/api/cluster"])
-def test_requests_do_not_add_up_to_a_long_turn(full, target):
-    """The work of the core thread in one turn does not depend on how many requests wait, and the
-    leader does not change."""
-    leader = full.leader()
+def longest_turn_ms_after_burst(cluster, target):
+    """Sends many requests to each replica, and checks that the leader does not change. Returns
+    the longest turn of the leader since its start."""
+    leader = cluster.leader()
     term = leader.state()["term"]
-    for replica in full:
+    for replica in cluster:
         answers = list(ask_together(replica, [make_request("GET", target)] * 1000))
         assert {a.status for a in answers} == {200}
         assert len({a.body for a in answers}) == 1 or target == "/api/cluster"
+    assert leader.state()["term"] == term and cluster.leader() is leader
     with leader.api() as a:
-        assert a.metric("callsign_loop_cpu_max_seconds") * 1000 < TURN_MS
-    assert leader.state()["term"] == term and full.leader() is leader
+        return a.metric("callsign_loop_cpu_max_seconds") * 1000
+
+
+@pytest.mark.parametrize("target", ["/api/registry?node_id=999", "/api/registry?limit=1000",
+                                    "/api/nodes?limit=1000", "/api/cluster"])
+def test_requests_do_not_add_up_to_a_long_turn(full, target):
+    """The work of the core thread in one turn does not depend on how many requests wait.
+
+    A pause of a virtual machine can count as processor time, and the maximum never falls. A long
+    turn that the requests cause also occurs under another leader."""
+    turns_ms = [longest_turn_ms_after_burst(full, target)]
+    if turns_ms[0] >= TURN_MS:
+        full.lead(full.followers()[0])
+        turns_ms.append(longest_turn_ms_after_burst(full, target))
+    assert min(turns_ms) < TURN_MS
 
 
 def test_no_mixture_of_requests_causes_an_election(full):
