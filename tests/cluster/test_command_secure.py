@@ -50,7 +50,7 @@ def guarded(tmp_path_factory):
         one = Guarded(folder, cluster)
         for words in (["admin"], ["read"], ["write"], ["metrics"], ["write", "env=7"]):
             one.token(*words)
-        cluster.start().wait_ready()
+        cluster.start().wait_healthy()
         yield one
 
 

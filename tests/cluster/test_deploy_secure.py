@@ -131,7 +131,7 @@ def test_compose(three, folder):
         assert service["entrypoint"] == [HOLD.name, "callsignd"]
         replica.words = [str(clusters.DAEMON)]
     trust(three, folder / "secrets", "admin.token")
-    three.start().wait_ready()
+    three.start().wait_healthy()
     for replica in three:
         command, *words = compose["services"][f"callsign-{replica.id}"]["healthcheck"]["test"]
         assert command == "CMD" and words[0] == "callsign"

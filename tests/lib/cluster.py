@@ -269,6 +269,13 @@ class Cluster:
         self.leader(timeout)
         return self
 
+    def wait_healthy(self):
+        """Also waits for the links between followers, which readiness does not need."""
+        self.wait_ready()
+        eventually("all replicas report the health ok",
+                   lambda: all(r.state().get("health") == "ok" for r in self.running()))
+        return self
+
     def leader(self, timeout=WAIT_S, among=None):
         """Waits until `among` (default: the running replicas) agree on a leader, and returns it."""
         return eventually("one leader is agreed on", lambda: self._agreed(among), timeout)

@@ -220,7 +220,7 @@ def shared(request):
     path = _new_folder()
     failed_before = request.session.testsfailed
     with clusters.Cluster(path) as one:
-        yield one.start().wait_ready()
+        yield one.start().wait_healthy()
     failed = request.session.testsfailed > failed_before
     if failed:
         print(f"data and logs are in {path}")
