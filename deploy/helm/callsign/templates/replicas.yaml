@@ -133,6 +133,11 @@ spec:
             - {{ include "callsign.endpoints" . }}
             - --endpoint=https://localhost:8101
             - --with-config-map
+          # The kernel discards a SIGTERM that arrives while the program is still being loaded.
+          # The pod would then stay, without its replica, for the whole grace period.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "3"]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/callsignd}
             - {name: shared, mountPath: /etc/callsignd/shared, readOnly: true}
