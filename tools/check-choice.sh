@@ -51,6 +51,7 @@ declare -A own_files=(
     [upgrade-0.2.0]=$level_files
     [upgrade-0.3.0]=$level_files
     [upgrade-0.4.0]=$level_files
+    [upgrade-0.5.0]=$level_files
     [clients-more]="tests/conformance/test_faults.py"
     [layouts-more]="tests/conformance/*layouts.py"
     [erlang-more]="tests/erlang/test_rounds.py"

@@ -65,7 +65,8 @@ RAISED_LIMITS = ("test_restore.py::test_a_backup_that_is_too_large_is_refused_be
 SINCE_0_2_0 = (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0, *RAISED_LIMITS)
 LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG, *RAISED_LIMITS),
             "0.2.0": SINCE_0_2_0, "0.3.0": SINCE_0_2_0, "0.4.0": SINCE_0_2_0,
-            "0.5.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
+            "0.5.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0),
+            "0.6.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
 
 
 def judge(released, folder, daemon, command, modules):
