@@ -57,8 +57,14 @@ import os
 import pathlib
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import pytest
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+pytest.register_assert_rewrite("member_scene")
+
+import layout_network as networks  # noqa: E402
+
+import cluster as clusters  # noqa: E402
 import fixtures  # noqa: E402
 
 # Otherwise OpenSSL parses the CAs of the system at each start of a driver.
@@ -68,3 +74,22 @@ pytest_configure = fixtures.pytest_configure
 pytest_runtest_makereport = fixtures.pytest_runtest_makereport
 folder = fixtures.folder
 new_managed = fixtures.new_managed
+released = fixtures.released
+
+
+@pytest.fixture
+def run_isolated(monkeypatch):
+    """Runs a Python program, which must succeed, in a network of its own."""
+    monkeypatch.setenv("PATH", f"{os.environ['PATH']}:/usr/sbin:/sbin")
+    monkeypatch.setenv("PYTHONPATH", str(clusters.TOP / "tests/lib"), prepend=":")
+    why = networks.why_unavailable()
+    if why is not None:
+        pytest.skip(f"needs user namespaces with networks of their own: {why}")
+
+    def run(*words):
+        done = clusters.run(*networks.UNSHARE, sys.executable, *words,
+                            timeout=5 * clusters.LONG_WAIT_S)
+        if done.returncode != 0:
+            pytest.fail(done.stdout + done.stderr)
+
+    return run

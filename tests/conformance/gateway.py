@@ -26,6 +26,7 @@ DELAY_RESPONSE = "delay response"
 DUPLICATE = "duplicate"  # pass the request, and delay a copy of it
 
 POLL_S = 0.05
+MEMBERS = "Callsign-Members"
 
 
 @dataclasses.dataclass
@@ -34,6 +35,7 @@ class Exchange:
     arrived: float  # by time.monotonic()
     fault: str
     connection: int  # the client's port
+    version: str | None  # of the client's list of members
     status: int = 0  # until the replica has responded
     body: bytes = b""
 
@@ -49,11 +51,14 @@ class Gateway(http.server.ThreadingHTTPServer):
     def __init__(self, endpoint):
         super().__init__((api.HOST, 0), Handler)
         self.target = endpoint.removeprefix("http://")
-        self.endpoint = f"http://{api.HOST}:{self.server_port}"
+        self.address = f"{api.HOST}:{self.server_port}"
+        self.endpoint = f"http://{self.address}"
         self.lock, self.released = threading.Lock(), threading.Event()
         self.faults = {}  # by pattern
         self.latency_s = 0  # of each response
         self.evicts_keys = False  # a late request arrives without its idempotency key
+        self.members = None  # a list for all responses, instead of the replica's
+        self.hidden_headers = set()  # of responses
         self.exchanges = []
         self.connections = set()  # the open ones
         self.connection_faults = {}  # by connection; they override the others
@@ -77,8 +82,8 @@ class Gateway(http.server.ThreadingHTTPServer):
         with self.lock:
             self.faults[pattern] = fault
 
-    def begin_exchange(self, request, connection):
-        exchange = Exchange(request, time.monotonic(), PASS, connection)
+    def begin_exchange(self, request, connection, version):
+        exchange = Exchange(request, time.monotonic(), PASS, connection, version)
         with self.lock:
             pattern = next((one for one in self.faults if re.search(one, request)), None)
             exchange.fault = self.faults.get(pattern, PASS)
@@ -153,8 +158,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def forward(self):
         gateway = self.server
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        version = self.headers[MEMBERS]
+        if gateway.members is not None:
+            del self.headers[MEMBERS]
         request = (self.command, self.path, body, dict(self.headers))
-        exchange = gateway.begin_exchange(self.requestline + body.decode(), self.client_address[1])
+        exchange = gateway.begin_exchange(self.requestline + body.decode(), self.client_address[1],
+                                          version)
         self.close_connection = True  # unless the client gets a response
         if exchange.fault == NO_LEADER:
             self.respond_no_leader(exchange)
@@ -221,7 +230,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def pass_head(self, response):
         self.send_response_only(response.status)
         for name, value in response.headers.items():
-            self.send_header(name, value)
+            if name not in self.server.hidden_headers:
+                self.send_header(name, value)
+        if self.server.members is not None:
+            self.send_header(MEMBERS, self.server.members)
         self.end_headers()
 
     protocol_version = "HTTP/1.1"
