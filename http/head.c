@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "base/decimal.h"
+#include "base/hex.h"
 #include "http/condition.h"
 #include "http/position.h"
 
@@ -137,6 +138,27 @@ static void add_sequence(struct head *h, const char *value)
     }
 }
 
+#define OWN_PREFIX "Callsign-"
+
+static void add_own(struct head *h, const char *name, const char *value)
+{
+    if (strcasecmp(name, "Callsign-Mark") == 0) {
+        if (h->mark != 0 || !position_parse_mark(value, head_value_len(value), &h->mark)) {
+            refuse(h, ERR_BAD_HEADER,
+                   "Callsign-Mark must be one history mark, from an event or a response");
+        }
+    } else if (strcasecmp(name, "Callsign-Sequence") == 0) {
+        add_sequence(h, value);
+    } else if (strcasecmp(name, "Callsign-Members") == 0) {
+        h->asks_members = true;
+        (void)hex_parse_u64(value, head_value_len(value), &h->members_version);
+    } else if (strcasecmp(name, "Callsign-Ping") == 0) {
+        h->wants_pings = true;
+    } else if (strcasecmp(name, "Callsign-Names-Only") == 0) {
+        h->names_only = true;
+    }
+}
+
 void head_add(struct head *h, const char *name, const char *value)
 {
     if (!is_token(name)) {
@@ -187,21 +209,12 @@ void head_add(struct head *h, const char *name, const char *value)
         h->accepts_events = h->accepts_events || strcasestr(value, "text/event-stream") != NULL;
     } else if (strcasecmp(name, "Last-Event-ID") == 0) {
         add_once(h, &h->last_event_id, value, "Last-Event-ID appears twice");
-    } else if (strcasecmp(name, "Callsign-Mark") == 0) {
-        if (h->mark != 0 || !position_parse_mark(value, head_value_len(value), &h->mark)) {
-            refuse(h, ERR_BAD_HEADER,
-                   "Callsign-Mark must be one history mark, from an event or a response");
-        }
-    } else if (strcasecmp(name, "Callsign-Sequence") == 0) {
-        add_sequence(h, value);
-    } else if (strcasecmp(name, "Callsign-Ping") == 0) {
-        h->wants_pings = true;
-    } else if (strcasecmp(name, "Callsign-Names-Only") == 0) {
-        h->names_only = true;
     } else if (strcasecmp(name, "Idempotency-Key") == 0) {
         add_once(h, &h->idempotency_key, value, "Idempotency-Key appears twice");
     } else if (condition_is_header(name)) {
         add_condition(h, name);
+    } else if (strncasecmp(name, OWN_PREFIX, strlen(OWN_PREFIX)) == 0) {
+        add_own(h, name, value);
     }
 }
 

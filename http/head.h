@@ -38,6 +38,7 @@ struct head {
     bool accepts_events; /* Accept has text/event-stream, as browsers send it for an EventSource */
     bool wants_pings;    /* the client asked for pings with Callsign-Ping */
     bool names_only;     /* the request has Callsign-Names-Only */
+    bool asks_members;   /* the request has Callsign-Members */
     uint64_t content_length;
     const char *host;   /* NULL if absent */
     const char *origin; /* the origin of the page that sent the request; NULL if absent */
@@ -57,6 +58,7 @@ struct head {
     const char *last_event_id;   /* NULL if absent */
     uint64_t mark;               /* Callsign-Mark (position.h); 0 if absent */
     uint64_t sequence;           /* Callsign-Sequence; 0 if absent */
+    uint64_t members_version;    /* Callsign-Members; 0 if it is no version */
     /* Names of the other headers that look like conditions; NULL if absent. */
     const char *if_modified_since;
     const char *if_unmodified_since;

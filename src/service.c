@@ -14,6 +14,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/address.h"
@@ -54,9 +55,11 @@ struct service {
     struct list inbox; /* protected by mutex */
     struct list ports; /* protected by mutex */
     pthread_mutex_t roster_mutex;
-    struct roster *roster;              /* owned; protected by roster_mutex */
-    struct vault vault;                 /* protected by roster_mutex */
-    atomic_uint_fast64_t vault_changes; /* changed under roster_mutex */
+    struct roster *roster;                  /* owned; protected by roster_mutex */
+    struct vault vault;                     /* protected by roster_mutex */
+    atomic_uint_fast64_t vault_changes;     /* changed under roster_mutex */
+    struct service_addresses addresses;     /* changed by the core, under roster_mutex */
+    atomic_uint_fast64_t addresses_changes; /* changed under roster_mutex */
 };
 
 static void init_mutex(pthread_mutex_t *m)
@@ -290,6 +293,22 @@ struct roster *service_roster(const struct service_port *p)
     return held;
 }
 
+uint64_t service_addresses_changes(const struct service *s)
+{
+    return atomic_load_explicit(&s->addresses_changes, memory_order_acquire);
+}
+
+uint64_t service_get_addresses(struct service *s, struct service_addresses *ret_addresses)
+{
+    uint64_t changes;
+
+    lock(&s->roster_mutex);
+    *ret_addresses = s->addresses;
+    changes = service_addresses_changes(s);
+    unlock(&s->roster_mutex);
+    return changes;
+}
+
 uint64_t service_vault_changes(const struct service *s)
 {
     return atomic_load_explicit(&s->vault_changes, memory_order_acquire);
@@ -396,6 +415,18 @@ void service_set_roster(struct service *s, struct roster *roster)
     unlock(&s->roster_mutex);
     roster_release(old);
     wake_ports(s, false);
+}
+
+void service_set_addresses(struct service *s, const struct service_addresses *addresses)
+{
+    if (addresses->version == s->addresses.version &&
+        strcmp(addresses->identity, s->addresses.identity) == 0) {
+        return;
+    }
+    lock(&s->roster_mutex);
+    s->addresses = *addresses;
+    atomic_fetch_add_explicit(&s->addresses_changes, 1, memory_order_release);
+    unlock(&s->roster_mutex);
 }
 
 void service_set_vault(struct service *s, const struct vault *vault)

@@ -326,6 +326,15 @@ struct service_details {
     char http_address[SERVICE_ADDRESS_MAX];
 };
 
+/* Where clients reach the members. Unused bytes are zero. */
+struct service_addresses {
+    uint64_t version;  /* a hash of `identity` and `at`; 0: there is no list yet */
+    char identity[33]; /* as in struct service_cluster */
+    unsigned count;
+    char at[SERVICE_MEMBERS_MAX][SERVICE_ADDRESS_MAX];
+    char own[SERVICE_ADDRESS_MAX]; /* "" if this replica is not among them */
+};
+
 struct service_cluster {
     char cluster_id[33]; /* 32 hex digits */
     char identity[33];   /* 32 random hex digits, chosen at bootstrap; "": none */
@@ -443,6 +452,9 @@ struct service_request {
     struct tenant tenant; /* limits summaries of tickets; a WRITE may get ERR_FORBIDDEN */
     void *owner;          /* the caller's own pointer */
     atomic_bool gone;     /* claims, reads: the client has gone; may be set after submit */
+    /* LOCKS_WAIT: a poll ends early if the addresses of the members have another version. */
+    bool learns_members;
+    uint64_t members_version;
 
     /* The response. */
     enum err err;
@@ -546,6 +558,11 @@ struct modstore *service_modules(const struct service *s);
 /* What is known of lunatic nodes (roster.h); never NULL. The caller releases it. */
 struct roster *service_roster(const struct service_port *p);
 
+/* Counts the changes of the members' addresses. */
+uint64_t service_addresses_changes(const struct service *s);
+/* Copies the addresses, and returns their service_addresses_changes(). */
+uint64_t service_get_addresses(struct service *s, struct service_addresses *ret_addresses);
+
 /* Counts the calls of service_set_vault(). */
 uint64_t service_vault_changes(const struct service *s);
 /* Copies this replica's newest vault. Returns the value of service_vault_changes() for that
@@ -586,6 +603,8 @@ void service_changed(struct service *s);
 void service_set_draining(struct service *s);
 /* Takes over the caller's reference and wakes all ports. */
 void service_set_roster(struct service *s, struct roster *roster);
+/* Copies the addresses, unless their version and identity are unchanged. */
+void service_set_addresses(struct service *s, const struct service_addresses *addresses);
 /* Copies the vault and wakes all ports. */
 void service_set_vault(struct service *s, const struct vault *vault);
 

@@ -32,6 +32,8 @@ void api_locks_follow(struct exchange *x)
 
     x->request.command.node_id = x->path_id;
     r->locks_after = x->query.after_revision;
+    r->learns_members = x->learns_members;
+    r->members_version = x->head.members_version;
     r->wait_ms = (uint32_t)x->query.wait * 1000;
     exchange_ask(x, r->wait_ms > 0 ? SERVICE_LOCKS_WAIT : SERVICE_LOCKS);
 }

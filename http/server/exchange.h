@@ -82,7 +82,9 @@ struct exchange_host {
     struct exchange_rate refusals; /* log lines about refused admin requests */
     struct exchange_rate failures; /* log lines about 503 and 504 responses */
     struct exchange_rate nodes_refused;
-    struct exchange_rate dismissals; /* connections that were closed for lack of a cluster */
+    struct exchange_rate dismissals;    /* connections that were closed for lack of a cluster */
+    struct service_addresses addresses; /* see member_list_refresh() */
+    uint64_t addresses_changes;         /* service_addresses_changes() of that copy */
 
     size_t held_bytes;    /* reserved for bodies and responses (exchange_budget.h) */
     bool draining;        /* requests that need the core are refused */
@@ -173,6 +175,8 @@ struct exchange {
     struct tokens *tokens;     /* a counted reference that keeps `token` valid */
     uint64_t caller_id;        /* the lunatic node that the token belongs to, or 0 */
     bool caller_unsure;        /* the node's token has to be checked later (auth.h) */
+    bool learns_members;       /* the client asks for the list of members, and may have it */
+    bool names_cluster;        /* its parameter `cluster` is the identity of this cluster */
     struct head head;
     struct query query;
     const char *name; /* from the path or the query, or NULL */

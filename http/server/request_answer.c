@@ -7,6 +7,7 @@
 #include "http/auth.h"
 #include "http/backup.h"
 #include "http/control/step_call.h"
+#include "http/member_list.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
 #include "http/server/exchange_pool.h"
@@ -130,6 +131,28 @@ static void add_mark(const struct exchange *x, struct MHD_Response *r)
     if (mark != 0 && service_op_reads(x->request.op)) {
         hex_format_u64(mark, text);
         add(r, "Callsign-Mark", text);
+    }
+}
+
+static void add_cluster_headers(struct exchange *x, struct MHD_Response *r)
+{
+    const struct service_addresses *addresses = &x->host->addresses;
+    struct buf list;
+
+    if (x->names_cluster && addresses->identity[0] != '\0') {
+        add(r, "Callsign-Cluster", addresses->identity);
+    }
+    if (!x->learns_members || !member_list_is_due(x->host, x->head.members_version)) {
+        return;
+    }
+    buf_init(&list, MEMBER_LIST_BYTES_MAX);
+    member_list_put(&list, addresses, x->conn->fd);
+    buf_put_char(&list, '\0');
+    CHECK(!list.overflow);
+    add(r, "Callsign-Members", (const char *)list.data);
+    buf_fini(&list);
+    if (x->stream != NULL) {
+        x->stream->members_version = addresses->version;
     }
 }
 
@@ -296,6 +319,7 @@ enum MHD_Result request_answer_queue(struct exchange *x)
     x->closes = x->closes || writes_directly;
     dismiss_if_cut_off(x);
     add_headers(x, r);
+    add_cluster_headers(x, r);
     if (writes_directly) {
         queued = disconnect_answer(x, r);
     } else {

@@ -5,6 +5,7 @@
 #include "base/decimal.h"
 #include "command.h"
 #include "http/auth.h"
+#include "http/member_list.h"
 #include "http/server/exchange.h"
 #include "http/server/request_admit.h"
 #include "http/site.h"
@@ -101,12 +102,55 @@ static bool check_site(struct exchange *x, bool changes)
     return err == ERR_OK;
 }
 
+static bool text_equals(const char *text, size_t len, const char *wanted)
+{
+    return strlen(wanted) == len && memcmp(text, wanted, len) == 0;
+}
+
+/* Takes the parameter `cluster` out of the query. Returns false if it names another cluster. */
+static bool take_cluster(struct exchange *x, const struct uri *uri)
+{
+    struct uri rest = *uri;
+    struct uri_pair pair;
+
+    while (uri_query_next(&rest, &pair)) {
+        const char *identity;
+
+        if (!text_equals(pair.key, pair.key_len, "cluster")) {
+            continue;
+        }
+        identity = member_list_refresh(x->host)->identity;
+        if (identity[0] == '\0' || !text_equals(pair.value, pair.value_len, identity)) {
+            return false;
+        }
+        x->names_cluster = true;
+        memset(pair.key, '&', pair.key_len + 1 + pair.value_len); /* empty pairs are skipped */
+        break;
+    }
+    return true;
+}
+
+/* On these routes, a client may use `cluster` as a parameter of its own. */
+static bool takes_any_parameter(enum route_id id)
+{
+    const unsigned params = route_get(id)->params;
+
+    return params == QUERY_IGNORED || params == QUERY_ATTRIBUTES;
+}
+
+/* Open routes admit a client without looking at its token. */
+static bool is_authenticated(const struct exchange *x)
+{
+    return x->host->tokens == NULL || (x->token != NULL && !x->caller_unsure);
+}
+
 void request_target_read(struct exchange *x, const char *method)
 {
     struct uri uri;
     struct route_match m;
     const char *why = NULL;
     bool is_write;
+    bool is_own_cluster;
     enum err err;
 
     x->uri_len = uri_normalize(x->uri, x->uri_len);
@@ -114,6 +158,7 @@ void request_target_read(struct exchange *x, const char *method)
         exchange_refuse(x, ERR_BAD_REQUEST, "the request target is malformed");
         return;
     }
+    is_own_cluster = take_cluster(x, &uri);
     err = route_find(&uri, method, &m);
     x->route = m.id;
     if (err == ERR_METHOD_NOT_ALLOWED || m.options) {
@@ -131,9 +176,14 @@ void request_target_read(struct exchange *x, const char *method)
         exchange_reply(x, MHD_HTTP_NO_CONTENT, NULL);
         return;
     }
+    if (!is_own_cluster && !takes_any_parameter(x->route)) {
+        exchange_refuse(x, ERR_WRONG_CLUSTER, NULL);
+        return;
+    }
     if (!auth_admit(x)) {
         return;
     }
+    x->learns_members = x->head.asks_members && is_authenticated(x);
     if (!request_admit_head(x)) {
         return;
     }

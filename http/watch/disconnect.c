@@ -13,6 +13,7 @@
 
 #include "base/buf.h"
 #include "base/check.h"
+#include "http/member_list.h"
 #include "http/server/exchange.h"
 #include "http/watch/direct.h"
 
@@ -20,7 +21,7 @@ enum {
     EVENTS_MAX = 64,
     PROBE_EVERY_S = 1,
     /* Limit for the head of the response to a claim. Its longest header is the request id. */
-    HEAD_BYTES_MAX = 4096,
+    HEAD_BYTES_MAX = 4096 + MEMBER_LIST_BYTES_MAX,
 };
 
 /* The prefix of every response. */

@@ -12,6 +12,7 @@
 #include "http/change.h"
 #include "http/entry.h"
 #include "http/json.h"
+#include "http/member_list.h"
 #include "http/position.h"
 #include "http/problem.h"
 #include "http/value.h"
@@ -155,6 +156,15 @@ struct event *event_of_problem(struct buf *scratch, enum err err, const char *de
     buf_reset(scratch);
     buf_put_string(scratch, "event: unavailable\ndata: ");
     problem_put(scratch, &problem);
+    return make(scratch, 0, 0);
+}
+
+struct event *event_of_members(struct buf *scratch, const struct service_addresses *a, int fd)
+{
+    buf_reset(scratch);
+    buf_put_string(scratch, "event: members\ndata: ");
+    member_list_put(scratch, a, fd);
+    buf_put_char(scratch, '\n');
     return make(scratch, 0, 0);
 }
 

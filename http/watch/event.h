@@ -26,6 +26,7 @@ struct history;
 struct history_change;
 struct position;
 struct registry_view;
+struct service_addresses;
 struct value;
 
 struct event {
@@ -61,6 +62,8 @@ struct event *event_of_place(struct buf *scratch, const char *type, const struct
 struct event *event_of_retry(struct buf *scratch, unsigned retry_ms);
 /* The event `unavailable`. */
 struct event *event_of_problem(struct buf *scratch, enum err err, const char *detail);
+/* The event `members`, for the client on the socket `fd`. */
+struct event *event_of_members(struct buf *scratch, const struct service_addresses *a, int fd);
 /* A comment, which clients ignore. */
 struct event *event_of_comment(struct buf *scratch);
 

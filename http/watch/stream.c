@@ -19,6 +19,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "http/auth.h"
+#include "http/member_list.h"
 #include "http/position.h"
 #include "http/server/conn.h"
 #include "http/server/exchange.h"
@@ -254,6 +255,20 @@ void stream_keep_alive(struct stream *s)
         stream_queue_push(&s->queue, event_of_comment(&h->scratch), false);
         wake(s);
     }
+}
+
+void stream_tell_members(struct stream *s)
+{
+    struct hub *h = hub_of(s);
+    const struct service_addresses *addresses = &h->host->addresses;
+    const bool is_open = s->conn != NULL && s->watcher.state != WATCHER_ENDED;
+
+    if (!s->learns_members || !is_open || !member_list_is_due(h->host, s->members_version)) {
+        return;
+    }
+    s->members_version = addresses->version;
+    stream_queue_push(&s->queue, event_of_members(&h->scratch, addresses, s->conn->fd), false);
+    wake(s);
 }
 
 /* --- Entries -------------------------------------------------------------------- */
@@ -575,6 +590,8 @@ struct stream *stream_new(struct hub *h, const struct stream_start *start)
     s->with_values = start->with_values;
     s->pings = start->pings;
     s->names_only = start->names_only;
+    s->learns_members = start->learns_members;
+    s->members_version = start->members_version;
     s->queue.ids_are_positions = start->ids_are_positions;
     s->ids_are_strings = start->ids_are_strings;
     list_push_back(&h->streams, &s->link);
@@ -622,6 +639,7 @@ static void finish(struct stream *s)
 
 void stream_finish(struct stream *s)
 {
+    stream_tell_members(s);
     if (s->watcher.state != WATCHER_ENDED) {
         finish(s);
     }
@@ -629,6 +647,7 @@ void stream_finish(struct stream *s)
 
 void stream_refuse(struct stream *s, enum err err, const char *detail)
 {
+    stream_tell_members(s);
     if (s->watcher.state != WATCHER_ENDED) {
         finish(s);
         push(s, event_of_problem(&hub_of(s)->scratch, err, detail), false);

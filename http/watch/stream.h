@@ -63,6 +63,8 @@ struct stream {
     bool cut;         /* its connection is closing */
     bool ids_are_strings;
     bool with_nodes, with_values, accepts_stale, pings, names_only; /* see stream_start */
+    bool learns_members;
+    uint64_t members_version; /* of the list that the client has */
 
     /* The source of entries in state ENTRIES. NULL if it was released and a newer view is
      * needed. */
@@ -96,6 +98,8 @@ struct stream_start {
     bool accepts_stale;        /* the stream continues while the replica is not up to date */
     bool pings;                /* the client wants at least a comment every second */
     bool names_only;           /* it wants no events about leases that change no entry */
+    bool learns_members;       /* it wants the event `members` */
+    uint64_t members_version;
 };
 
 struct stream *stream_new(struct hub *h, const struct stream_start *start);
@@ -128,6 +132,8 @@ void stream_flush(struct stream *s);
 /* Sends a bookmark if one is due and confirmed (watches.h, invariant 3). Otherwise sends a comment
  * after some silence: a connection on which nothing arrives may be taken for dead. */
 void stream_keep_alive(struct stream *s);
+/* Sends the list of members if the client lacks it (member_list.h). */
+void stream_tell_members(struct stream *s);
 /* Sends what is queued and a hint to reconnect, and ends. */
 void stream_finish(struct stream *s);
 /* Like stream_finish(), but sends the event `unavailable` last. */

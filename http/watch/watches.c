@@ -193,6 +193,7 @@ static void sweep_stream(struct hub *h, struct stream *s, bool is_stale)
     if (s->caller_id != 0 && auth_node_is_removed(h->host, s->caller_id)) {
         stream_revoke(s);
     }
+    stream_tell_members(s);
     if (s->suspended) {
         stream_keep_alive(s);
     } else if (!s->cut && h->host->conns.now_ms - s->active_ms > h->host->config->idle_timeout_ms) {

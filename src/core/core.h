@@ -166,8 +166,9 @@ struct core {
     struct core_locks locks;
     struct core_runtimes runtimes;
     bool draining;
-    bool short_of_space;   /* the disk is almost full, so this replica must not lead */
-    uint64_t hand_over_ms; /* time of the next offer to hand leadership over */
+    uint64_t addresses_version; /* set by the owner: that of struct service_addresses */
+    bool short_of_space;        /* the disk is almost full, so this replica must not lead */
+    uint64_t hand_over_ms;      /* time of the next offer to hand leadership over */
     uint64_t hand_over_wait_ms;
     uint64_t stall_stored; /* the last index on the disk */
     uint64_t stall_ms;     /* when stall_stored last changed, or the disk was last idle */
@@ -230,6 +231,9 @@ void core_fini(struct core *c);
 /* Returns when the last confirmation expires, or 0 if there was none. After that time, this
  * replica cannot know whether its state is up to date. */
 uint64_t core_confirmed_until_ms(const struct core *c);
+
+/* Writes the identity of the cluster as 32 hexadecimal digits and a NUL, if it is known. */
+void core_format_identity(const struct core *c, char *ret_text);
 
 /* Whether this replica knows a leader, is up to date, and has the features of its cluster. */
 bool core_ready(struct core *c);

@@ -30,7 +30,7 @@ static enum service_role role_of(int role)
 
 /* A replica that has just started knows its cluster from its disk, before it has applied that part
  * of the log. */
-static void fill_identity(const struct core *c, struct service_cluster *ret_cluster)
+void core_format_identity(const struct core *c, char *ret_text)
 {
     const struct origin *origin = registry_origin(c->consensus.fsm.registry);
     const struct greeting *own = preamble_find(&c->preamble, c->id);
@@ -42,9 +42,8 @@ static void fill_identity(const struct core *c, struct service_cluster *ret_clus
         identity = own->identity;
     }
     if (identity != NULL) {
-        hex_format(identity, COMMAND_IDENTITY_BYTES, ret_cluster->identity);
+        hex_format(identity, COMMAND_IDENTITY_BYTES, ret_text);
     }
-    ret_cluster->level = origin->level;
 }
 
 static unsigned level_of(const struct core *c, uint64_t id)
@@ -97,7 +96,8 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
     bool leads = consensus_leads_for_sure(k);
     int role;
 
-    fill_identity(c, ret_cluster);
+    core_format_identity(c, ret_cluster->identity);
+    ret_cluster->level = registry_origin(registry)->level;
     ret_cluster->replica_id = c->id;
     ret_cluster->leader_id = consensus_leader(&c->consensus);
     if (probation_over(&c->probation)) {

@@ -205,12 +205,18 @@ static void lose_client(struct core *c, struct service_request *r)
     }
 }
 
-/* Completes a poll if its page would not be empty. This is how a client learns of a ticket that a
- * late copy of an acquire has made. */
-static void look_for_tickets(struct core *c, struct service_request *r)
+static bool lacks_members(const struct core *c, const struct service_request *r)
+{
+    return r->learns_members && c->addresses_version != 0 &&
+           c->addresses_version != r->members_version;
+}
+
+/* Completes a poll if its response would have news. This is how a client learns of a ticket that a
+ * late copy of an acquire has made, and of changed members. */
+static void look_for_news(struct core *c, struct service_request *r)
 {
     r->locks_look_ms = now(c) + LOOK_MS;
-    if (has_changes(c, r)) {
+    if (has_changes(c, r) || lacks_members(c, r)) {
         finish(c, r, judge_lease(c, &r->command));
     }
 }
@@ -226,7 +232,7 @@ void core_locks_check_wait(struct core *c, struct service_request *r)
     } else if (now(c) >= r->wait_end_ms) {
         finish(c, r, judge_lease(c, &r->command));
     } else if (r->command.name_len == 0 && now(c) >= r->locks_look_ms) {
-        look_for_tickets(c, r);
+        look_for_news(c, r);
     }
 }
 

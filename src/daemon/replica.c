@@ -78,6 +78,7 @@ static void on_link(void *data, uint64_t id, bool up)
         replica_on_accepted(r, id);
         replica_note_host(r, id);
         replica_share_hosts(r, id);
+        replica_sync_addresses(r);
     }
     if (!up && r->state != CLOSING) {
         core_on_link_down(&r->core, id, true);
@@ -199,6 +200,7 @@ static void log_changes(struct replica *r)
     }
     if (ready != r->was_ready) {
         r->was_ready = ready;
+        replica_sync_addresses(r); /* the first client need not wait for a beat */
         log_event(LOG_INFO, ready ? "ready" : "not_ready", "applied=%" PRIu64,
                   consensus_applied_index(&r->core.consensus));
     }
@@ -333,6 +335,7 @@ static void on_beat(uv_timer_t *handle)
     replica_reload_beat(r);
     replica_confirm_beat(r);
     replica_duties_beat(r);
+    replica_sync_addresses(r);
     notify_beat(&r->notify, uv_now(&r->loop));
     if (r->state == RUNNING && replica_stop_beat(r)) {
         begin_drain(r);

@@ -282,6 +282,10 @@ enum err replica_on_stop(struct replica *r, uint64_t from, const struct frame *f
 void replica_forget_report(struct replica *r, uint64_t id);
 /* replica_members.c: adds and removes links when the members change. */
 void replica_sync_members(struct replica *r);
+/* replica_addresses.c: sets both addresses of the member m->id, or "" where unknown. */
+void replica_fill_addresses(const struct replica *r, struct service_member *m);
+/* Passes the HTTP addresses of the members to the HTTP threads, which tell them to clients. */
+void replica_sync_addresses(struct replica *r);
 /* replica_hosts.c: gives the links the saved IP address of peer `id`, whose host name is in
  * `address`. They use it while no name server responds. */
 void replica_remember_host(struct replica *r, uint64_t id, const char *address);

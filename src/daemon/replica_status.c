@@ -1,11 +1,9 @@
 /* Completes the responses about the cluster's status and the metrics. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/param.h>
 #include <time.h>
 
-#include "base/address.h"
 #include "base/hex.h"
 #include "base/log.h"
 #include "daemon/replica_internal.h"
@@ -14,10 +12,9 @@
 
 static void fill_member(struct replica *r, struct service_member *m)
 {
-    const char *http_address;
     uint64_t heard_ms;
 
-    replica_peer_address(r, m->id, m->peer_address, m->http_address);
+    replica_fill_addresses(r, m);
     if (m->id == r->config->id) {
         m->connected = true;
         m->last_contact_ms = 0;
@@ -29,38 +26,12 @@ static void fill_member(struct replica *r, struct service_member *m)
         return;
     }
     heard_ms = peers_last_heard_ms(r->peers, m->id);
-    http_address = peers_http_address(r->peers, m->id);
-    if (http_address[0] != '\0') { /* the address that the peer announced is more recent */
-        snprintf(m->http_address, sizeof m->http_address, "%s", http_address);
-    }
     m->connected = peers_connected(r->peers, m->id);
-    if (m->connected) { /* this address works, even if the configuration has another */
-        snprintf(m->peer_address, sizeof m->peer_address, "%s", peers_address(r->peers, m->id));
-    }
     if (heard_ms != 0) {
         m->last_contact_ms = uv_now(&r->loop) - heard_ms;
     }
     (void)snprintf(m->why, sizeof m->why, "%s", peers_trouble(r->peers, m->id));
     m->fault = peers_fault(r->peers, m->id);
-}
-
-/* A member that listens on all interfaces is reached at the host of its peer address. */
-static void replace_wildcard(struct service_member *m)
-{
-    char text[sizeof m->http_address];
-    struct address http, peer;
-    int len;
-
-    if (!address_parse(m->http_address, &http) || !address_is_wildcard(&http)) {
-        return;
-    }
-    if (!address_parse(m->peer_address, &peer) || address_is_wildcard(&peer)) {
-        return;
-    }
-    len = snprintf(text, sizeof text, peer.v6 ? "[%s]:%u" : "%s:%u", peer.host, http.port);
-    if ((size_t)len < sizeof text) {
-        memcpy(m->http_address, text, (size_t)len + 1);
-    }
 }
 
 /* Explains why there is no leader. A replica that lost its data waits for all others, so the number
@@ -120,7 +91,6 @@ static void fill_cluster(struct replica *r, struct service_cluster *k)
     k->health = k->trouble == SERVICE_NO_TROUBLE ? SERVICE_OK : SERVICE_DEGRADED;
     for (unsigned i = 0; i < k->members_count; i++) {
         fill_member(r, &k->members[i]);
-        replace_wildcard(&k->members[i]);
     }
     judge_health(r, k);
     replica_explain_held(r, k);
