@@ -1,4 +1,4 @@
-"""Replicas are downgraded to the last release. This works while at least one replica still runs it.
+"""Replicas are downgraded to the last release. This works until the feature level is raised.
 Later the old program ends or is refused, logs the reason, and does not disturb the others."""
 
 import shutil
@@ -12,6 +12,10 @@ from contents import Contents
 from test_upgrade import upgrade, wait_switched
 
 TOO_OLD = "a program that is too old for this cluster: start a newer one"
+
+# The first release with the feature level of this version.
+SAME_LEVEL = "0.6.0"
+with_a_lower_level = pytest.mark.before_release(SAME_LEVEL)
 
 
 def go_back(replica, released):
@@ -60,6 +64,7 @@ def test_before_all_are_upgraded(released, released_cluster, who):
         check_all(cluster)
 
 
+@with_a_lower_level
 def test_after_all_are_upgraded(released, upgraded):
     leader, (replica, other) = upgraded.leader(), upgraded.followers()
     term = leader.state()["term"]
@@ -83,6 +88,7 @@ def test_after_all_are_upgraded(released, upgraded):
     check_all(upgraded)
 
 
+@with_a_lower_level
 def test_all_go_back_and_return(released, upgraded):
     for replica in upgraded:
         assert replica.terminate() == 0
@@ -125,6 +131,7 @@ def test_while_the_last_one_is_upgraded(released, released_cluster, rng):
     check_all(cluster)
 
 
+@with_a_lower_level
 def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
     """The command of the last release can save and read the backups. Replicas of the last release
     refuse to restore them, and keep their names."""
@@ -139,3 +146,17 @@ def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
     assert (done.status, done.code) == (400, "bad_backup")
     for replica in old:
         contents.check(replica)
+
+
+@pytest.mark.since_release(SAME_LEVEL)
+def test_replicas_and_backups_go_back_within_a_level(released, upgraded):
+    assert upgraded.leader().state()["level"] == released.LEVEL
+    backup = upgraded.leader().ask("GET", "/api/snapshot").body
+    for replica in upgraded:
+        go_back(replica, released)
+        check_all(upgraded)
+    done = upgraded.leader().ask("PUT", "/api/snapshot?replace=true", backup)
+    assert done.status == 200, done
+    upgraded.wait_same()
+    for replica in upgraded:
+        upgraded.contents.check_names(replica, done.json()["revision"])

@@ -74,6 +74,7 @@ def test_a_former_holder_blocks_a_lock_for_ten_minutes_at_most(replica):
     assert (former["state"], former["ttl_ms"]) == ("expiring", 600_000)
 
 
+@pytest.mark.before_release("0.6.0")
 def test_long_leases_wait_for_the_upgrade(replica, released_cluster):
     backup = replica.ask("GET", "/api/snapshot").body
     cluster = released_cluster(name="old").start().wait_ready()
@@ -103,4 +104,6 @@ def test_the_released_library_reads_a_long_lease(replica, released, tmp_path):
                          input=READER)
     assert built.returncode == 0, built.stderr
     done = clusters.run(tmp_path / "reader", url(replica))
-    assert (done.returncode, done.stdout) == (0, "600000\n")
+    knows_long_leases = released.LEVEL >= 13
+    ttl_ms = SHOWN["long_ttl_ms" if knows_long_leases else "ttl_ms"]
+    assert (done.returncode, done.stdout) == (0, f"{ttl_ms}\n")

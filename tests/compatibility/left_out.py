@@ -1,18 +1,14 @@
-"""The tests of release 0.5.0 that depend on internals or expect a corrected bug, with reasons."""
+"""The tests of release 0.6.0 that depend on internals or expect a corrected bug, with reasons."""
 
 # Files of client/go, and tests in the other files.
 GO = {
+    "address_order_test.go": "is part of the package, and calls private functions",
     "transport_test.go": "is part of the package, and calls private functions",
 }
 GO_TESTS = {}
 
 # In client/python/tests.
-PYTHON = {
-    "test_election.py::test_waits_for_a_released_command_whose_name_was_removed":
-        "fails if the command ends its job promptly; this version has the corrected test",
-    "test_guest.py::test_last_addresses_serve_while_dns_hangs":
-        "expects that a new client fails, because it has forgotten the addresses",
-}
+PYTHON = {}
 
 # Modules of client/erlang/test, and functions of the other modules.
 ERLANG_MODULES = {}
@@ -28,7 +24,7 @@ C = {
 # In tests/conformance.
 CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
-    "test_released_clients.py": "tests the clients of 0.4.0",
+    "test_released_clients.py": "tests the clients of 0.5.0",
 }
 
 # Programs of the release that call private functions. Those of this version replace them.

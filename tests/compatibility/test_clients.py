@@ -66,6 +66,8 @@ class Tree:
             target = self.top / path.relative_to(clusters.TOP)
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(path, target)
+        # It has no tests, and gives the others access to private fields.
+        shutil.copy(clusters.TOP / "client/go/export_test.go", self.top / "client/go")
 
     def compile_c(self, name: str, output: str) -> None:
         """With the header of the release, so a change of the ABI shows."""

@@ -1,17 +1,17 @@
-"""Installations of the chart of 0.5.0, whose hooks made the credentials and removed members."""
+"""Installations of released charts. The hooks of 0.5.0 made the credentials and removed members."""
 
 import pytest
 import release
 from kube_chart import CHART, Holders, each_helm
 
 
-@pytest.fixture
-def released():
+@pytest.fixture(params=["0.5.0", release.VERSION])
+def released(request):
     try:
-        release.require("0.5.0")
+        release.require(request.param)
     except release.Missing as why:
         pytest.skip(str(why))
-    return release.Release("0.5.0")
+    return release.Release(request.param)
 
 
 @each_helm
@@ -41,6 +41,7 @@ def test_an_upgrade_keeps_the_lock_and_does_not_repeat_a_restore(released, chart
     chart.assert_unavailable()
 
 
+@pytest.mark.parametrize("released", ["0.5.0"], indirect=True)
 def test_the_released_chart_works_with_the_new_image(released, chart):
     chart.source = str(released.SOURCES / CHART)
     chart.install("backup.enabled=true", "replicas=5")

@@ -63,12 +63,10 @@ def _fits_release(item):
     only = item.get_closest_marker("only_release")
     if only is not None:
         return only.args[0] == release.VERSION
-    versions = list(release.COMMITS)
     before = item.get_closest_marker("before_release")
     if before is not None:
-        return versions.index(release.VERSION) < versions.index(before.args[0])
-    return all(versions.index(since.args[0]) <= versions.index(release.VERSION)
-               for since in item.iter_markers("since_release"))
+        return release.is_before(before.args[0])
+    return not any(release.is_before(since.args[0]) for since in item.iter_markers("since_release"))
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the marks

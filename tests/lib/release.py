@@ -28,6 +28,11 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "callsign")
 
 
+def is_before(version):
+    """Whether the selected release is older than `version`, which may be a coming one."""
+    return list(map(int, VERSION.split("."))) < list(map(int, version.split(".")))
+
+
 def sources(version):
     # The programs need the libraries of the system on which they were built.
     return CACHE / f"release-{version}-{platform.freedesktop_os_release().get('VERSION_ID')}"
