@@ -27,8 +27,8 @@ enum { FILES_BESIDE_HTTP = 256, HTTP_CONNECTIONS_MIN = 16 };
 /* Limit for request bodies and answers, over all threads. It is far above normal use and protects
  * against clients that use up the memory. */
 enum { HTTP_HELD_BYTES_MAX = 128 << 20 };
-/* How long open requests may take after SIGTERM. With the transfer of leadership and the closing of
- * files, the process exits within 10 s. */
+/* How long open requests may take once the clients have moved. With the transfer of leadership and
+ * the closing of files, the process then exits within 10 s. */
 enum { DRAIN_GRACE_MS = 6000, HEADER_TIMEOUT_MS = 10000, IDLE_TIMEOUT_MS = 120000 };
 /* This interval plus one sweep gives the documented 5 s between bookmarks on an idle stream. */
 enum { BOOKMARK_MS = 4500 };
@@ -78,6 +78,20 @@ static enum err front_start(void *data, struct service *service, char *errmsg, u
     struct http_config config = front_config(f);
 
     return http_server_start(service, &config, errmsg, errmsg_len, &f->server);
+}
+
+static bool front_dismiss(void *data)
+{
+    struct front *f = data;
+
+    return http_server_dismiss(f->server);
+}
+
+static bool front_has_dismissed(void *data)
+{
+    const struct front *f = data;
+
+    return http_server_has_dismissed(f->server);
 }
 
 static void front_stop(void *data, void (*stopped)(void *data), void *stopped_data)
@@ -240,7 +254,8 @@ int main(int argc, char **argv)
     struct config config;
     char why[CONFIG_WHY_MAX] = "";
     struct front front = {.config = &config};
-    struct replica_front port = {front_start, front_stop, front_free, front_reload, &front};
+    struct replica_front port = {front_start,   front_stop,          front_free, front_reload,
+                                 front_dismiss, front_has_dismissed, &front};
     bool recover = argc >= 2 && strcmp(argv[1], "recover") == 0;
     enum config_action action;
     int rc;

@@ -24,7 +24,7 @@ x-replica: &replica
   restart: unless-stopped
   # Prevents a restart after the exit statuses 2, 4 and 5, like the unit for systemd.
   entrypoint: [hold-on-failure, callsignd]
-  stop_grace_period: 20s
+  stop_grace_period: 45s
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -71,6 +71,7 @@ struct conn {
     uint64_t since_ms;  /* when the phase began */
     uint64_t large_ms;  /* REQUEST, SENDING: additional time for a large body or response */
     bool surplus;       /* accepted beyond the connection limit */
+    bool must_leave;    /* it was open when the replica began to stop (dismissal.h) */
     bool has_keepalive; /* TCP probes the client's machine (disconnect.h) */
     bool trimmed;       /* `memory` was trimmed in this phase */
     struct conn_memory memory;
@@ -138,6 +139,9 @@ void conn_note_renewal(struct conn_table *t, struct conn *c);
 
 /* Enters IDLE or SESSION. Call it when libmicrohttpd has sent the response or given up. */
 void conn_end_request(struct conn_table *t, struct conn *c);
+
+/* Enters IDLE, or closes a connection that must leave. Call it when a stream has ended. */
+void conn_end_stream(struct conn_table *t, struct conn *c);
 
 /* Begins to look for connections that have timed out. */
 void conn_sweep_begin(struct conn_table *t);

@@ -58,6 +58,13 @@ struct exchange_rate {
     unsigned count;
 };
 
+/* The pace at which a stopping replica sends its clients away (dismissal.h); all zero before. */
+struct exchange_dismissal {
+    unsigned per_tick;
+    unsigned allowance; /* connections that may still be dismissed in this tick */
+    uint64_t end_ms;
+};
+
 /* The state that all exchanges of one HTTP thread share. */
 struct exchange_host {
     struct service *service;
@@ -82,7 +89,8 @@ struct exchange_host {
     struct exchange_rate refusals; /* log lines about refused admin requests */
     struct exchange_rate failures; /* log lines about 503 and 504 responses */
     struct exchange_rate nodes_refused;
-    struct exchange_rate dismissals;    /* connections that were closed for lack of a cluster */
+    struct exchange_rate cut_off; /* connections that were closed for lack of a cluster */
+    struct exchange_dismissal dismissal;
     struct service_addresses addresses; /* see member_list_refresh() */
     uint64_t addresses_changes;         /* service_addresses_changes() of that copy */
 

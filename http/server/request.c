@@ -11,6 +11,7 @@
 #include "http/access.h"
 #include "http/auth.h"
 #include "http/backup.h"
+#include "http/server/dismissal.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_call.h"
 #include "http/server/exchange_core.h"
@@ -456,7 +457,7 @@ static enum MHD_Result dispatch(struct exchange *x)
     }
     if (x->status == 0 && auth_permit(x)) {
         CHECK(x->asked || x->call != NULL);
-        if (h->draining) {
+        if (h->draining || dismissal_take_request(x)) {
             exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
         } else if (is_outdated(x)) {
             exchange_refuse(

@@ -8,6 +8,7 @@
 #include "http/backup.h"
 #include "http/control/step_call.h"
 #include "http/member_list.h"
+#include "http/server/dismissal.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
 #include "http/server/exchange_pool.h"
@@ -301,7 +302,7 @@ static void dismiss_if_cut_off(struct exchange *x)
     if (x->status < MHD_HTTP_SERVICE_UNAVAILABLE || x->closes || !exchange_host_is_stale(h)) {
         return;
     }
-    x->closes = exchange_rate_allows(h, &h->dismissals, DISMISSALS_MAX);
+    x->closes = exchange_rate_allows(h, &h->cut_off, DISMISSALS_MAX);
 }
 
 enum MHD_Result request_answer_queue(struct exchange *x)
@@ -318,6 +319,7 @@ enum MHD_Result request_answer_queue(struct exchange *x)
     writes_directly = x->disconnect.ahead > 0 || x->state == EXCHANGE_NEW;
     x->closes = x->closes || writes_directly;
     dismiss_if_cut_off(x);
+    dismissal_take_response(x);
     add_headers(x, r);
     add_cluster_headers(x, r);
     if (writes_directly) {

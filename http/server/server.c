@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "http/auditlog.h"
+#include "http/server/dismissal.h"
 #include "http/server/server_thread.h"
 
 /* The length of the listen queue. If it is full, a client retries its connection a second later. */
@@ -233,6 +235,34 @@ void http_server_reload(struct http_server *s)
         server_thread_reload(&s->threads[i]);
     }
     auditlog_reopen(s->audit);
+}
+
+bool http_server_dismiss(struct http_server *s)
+{
+    uint64_t connections = 0;
+
+    for (unsigned i = 0; i < s->threads_count; i++) {
+        connections += atomic_load(&s->metrics[i]->connections);
+    }
+    if (connections <= DISMISSAL_FEW) {
+        return false;
+    }
+    log_event(LOG_INFO, "draining", "connections=%" PRIu64 " why=%s", connections,
+              LOG_Q("the clients move a few at a time; a second signal ends the wait"));
+    for (unsigned i = 0; i < s->threads_count; i++) {
+        server_thread_dismiss(&s->threads[i]);
+    }
+    return true;
+}
+
+bool http_server_has_dismissed(const struct http_server *s)
+{
+    for (unsigned i = 0; i < s->threads_count; i++) {
+        if (!atomic_load(&s->threads[i].has_dismissed)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void http_server_stop(struct http_server *s, uint32_t grace_ms, void (*stopped)(void *data),

@@ -41,6 +41,12 @@ uint16_t http_server_port(const struct http_server *s);
  * thread logs the result. If a file cannot be used, the thread keeps what it had. */
 void http_server_reload(struct http_server *s);
 
+/* Begins to send the clients to other replicas, while the server keeps serving (dismissal.h).
+ * Returns false, and does nothing, if they are few. Call it at most once. */
+bool http_server_dismiss(struct http_server *s);
+/* Whether that has finished. It takes at most 23 s. */
+bool http_server_has_dismissed(const struct http_server *s);
+
 /*
  * Shuts down gracefully: accepts no new connections, responds to new requests with 503
  * shutting_down, and waits up to grace_ms for open requests. The core must keep running until

@@ -17,6 +17,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "http/server/dismissal.h"
 #include "http/server/request.h"
 #include "http/server/server.h"
 #include "http/server/server_daemon.h"
@@ -96,6 +97,7 @@ static void close_handles(struct server_thread *t)
     uv_close((uv_handle_t *)&t->control, NULL);
     uv_close((uv_handle_t *)&t->sweep, NULL);
     uv_close((uv_handle_t *)&t->again, NULL);
+    uv_close((uv_handle_t *)&t->dismissal, NULL);
 }
 
 static void end_daemon(struct server_thread *t)
@@ -115,6 +117,12 @@ static void end_daemon(struct server_thread *t)
     watches_turn(&t->hub); /* no watcher is left: closes the history */
 }
 
+/* Whether many watches had no time to move, as after a second signal or a removal. */
+static bool leaves_crowd(const struct server_thread *t)
+{
+    return !atomic_load(&t->has_dismissed) && t->hub.streams_count > DISMISSAL_FEW;
+}
+
 static void begin_drain(struct server_thread *t)
 {
     int listen_fd = MHD_quiesce_daemon(t->daemon);
@@ -125,7 +133,9 @@ static void begin_drain(struct server_thread *t)
     server_listeners_close(&t->listeners);
     t->state = SERVER_THREAD_DRAINING;
     t->host.draining = true;
-    watches_drain(&t->hub);
+    uv_timer_stop(&t->dismissal);
+    /* After an outage, the clients themselves let their sessions move before their watches. */
+    watches_drain(&t->hub, leaves_crowd(t));
     t->drain_until_ms = t->host.conns.now_ms + grace_ms;
     t->linger_until_ms = t->host.conns.now_ms + LINGER_MS;
     uv_timer_set_repeat(&t->sweep, SWEEP_DRAIN_MS);
@@ -312,6 +322,16 @@ static void on_handshakes(uv_poll_t *handshakes, int status, int events)
     tls_links_on_event(&t->links);
 }
 
+static void on_dismissal(uv_timer_t *dismissal)
+{
+    struct server_thread *t = dismissal->data;
+
+    update_clock(t);
+    if (!dismissal_tick(&t->host)) {
+        atomic_store(&t->has_dismissed, true);
+    }
+}
+
 static void on_control(uv_async_t *control)
 {
     struct server_thread *t = control->data;
@@ -319,6 +339,11 @@ static void on_control(uv_async_t *control)
 
     if (wanted & SERVER_THREAD_WANTS_RELOAD) {
         server_thread_load_again(t);
+    }
+    if ((wanted & SERVER_THREAD_WANTS_DISMISSAL) && t->state == SERVER_THREAD_RUNNING) {
+        update_clock(t);
+        dismissal_begin(&t->host);
+        uv_timer_start(&t->dismissal, on_dismissal, DISMISSAL_TICK_MS, DISMISSAL_TICK_MS);
     }
     if ((wanted & SERVER_THREAD_WANTS_DRAIN) && t->state == SERVER_THREAD_RUNNING) {
         update_clock(t);
@@ -390,6 +415,8 @@ static bool open_loop(struct server_thread *t)
     CHECK(rv == 0);
     rv = uv_timer_init(&t->loop, &t->again);
     CHECK(rv == 0);
+    rv = uv_timer_init(&t->loop, &t->dismissal);
+    CHECK(rv == 0);
     rv = uv_poll_init(&t->loop, &t->wake, t->answered.fd);
     CHECK(rv == 0);
     rv = uv_poll_start(&t->wake, UV_READABLE, on_wake);
@@ -399,6 +426,7 @@ static bool open_loop(struct server_thread *t)
     t->prepare.data = t;
     t->sweep.data = t;
     t->again.data = t;
+    t->dismissal.data = t;
     t->wake.data = t;
     t->control.data = t;
     return true;
@@ -525,6 +553,12 @@ enum err server_thread_start(struct server_thread *t, void (*ended)(void *data),
     CHECK(rv == 0);
     t->started = result == 0;
     return t->started ? ERR_OK : ERR_SYSTEM;
+}
+
+void server_thread_dismiss(struct server_thread *t)
+{
+    atomic_fetch_or_explicit(&t->wanted, SERVER_THREAD_WANTS_DISMISSAL, memory_order_release);
+    uv_async_send(&t->control);
 }
 
 void server_thread_drain(struct server_thread *t, uint32_t grace_ms)

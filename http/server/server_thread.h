@@ -39,7 +39,11 @@ enum server_thread_state {
     SERVER_THREAD_CLOSING,       /* the handles are closing */
 };
 
-enum { SERVER_THREAD_WANTS_DRAIN = 1 << 0, SERVER_THREAD_WANTS_RELOAD = 1 << 1 };
+enum {
+    SERVER_THREAD_WANTS_DRAIN = 1 << 0,
+    SERVER_THREAD_WANTS_RELOAD = 1 << 1,
+    SERVER_THREAD_WANTS_DISMISSAL = 1 << 2,
+};
 
 /* The files that are replaced independently. */
 enum server_file { SERVER_FILE_CERTIFICATE, SERVER_FILE_TOKENS, SERVER_FILE_NODE_CA };
@@ -76,15 +80,17 @@ struct server_thread {
     uv_poll_t handshakes;   /* clients have continued their handshakes */
     struct wakeup answered; /* signalled when the core answered or the history grew */
     uv_poll_t wake;         /* readable when `answered` is signalled */
-    uv_async_t control;     /* server_thread_drain() or _reload() was called */
+    uv_async_t control;     /* `wanted` was set */
     uv_timer_t sweep;       /* checks the time limits */
     uv_timer_t again;       /* schedules another iteration */
+    uv_timer_t dismissal;   /* calls dismissal_tick() */
 
     /* SERVER_THREAD_WANTS_*, for `control`. Set with release before `control` is sent, and taken
      * with acquire when it fires: the loop may fire before the sending thread has written the byte
      * that wakes it. */
     atomic_uint wanted;
     _Atomic uint32_t grace_ms; /* written before WANTS_DRAIN is set */
+    atomic_bool has_dismissed; /* any thread may read it */
     void (*ended)(void *data);
     void *ended_data;
 };
@@ -118,6 +124,9 @@ enum err server_thread_start(struct server_thread *t, void (*ended)(void *data),
 
 /* Makes the thread reload its files and log the result. Any thread may call this. */
 void server_thread_reload(struct server_thread *t);
+
+/* Begins to send the clients away (dismissal.h). Call it at most once, from any thread. */
+void server_thread_dismiss(struct server_thread *t);
 
 /* Begins the shutdown (see http_server_stop()). Call it once, from any thread. */
 void server_thread_drain(struct server_thread *t, uint32_t grace_ms);

@@ -282,14 +282,44 @@ unsigned watches_renew(struct hub *h)
 
 /* --- Shutdown --------------------------------------------------------------------- */
 
-void watches_drain(struct hub *h)
+void watches_dismiss(struct hub *h, unsigned count)
+{
+    struct list *link, *next;
+
+    for (link = h->streams.next; link != &h->streams && count > 0; link = link->next) {
+        struct stream *s = LIST_ENTRY(link, struct stream, link);
+
+        if (s->conn != NULL && s->conn->must_leave && s->watcher.state != WATCHER_ENDED) {
+            stream_finish(s);
+            count--;
+        }
+    }
+    for (link = h->polls.next; link != &h->polls && count > 0; link = next) {
+        struct longpoll *p = LIST_ENTRY(link, struct longpoll, link);
+
+        next = link->next;
+        if (p->exchange->conn->must_leave) {
+            p->exchange->closes = true;
+            longpoll_refuse(p);
+            count--;
+        }
+    }
+}
+
+void watches_drain(struct hub *h, bool as_outage)
 {
     struct list *link, *next;
 
     h->draining = true;
     for (link = h->streams.next; link != &h->streams; link = next) {
+        struct stream *s = LIST_ENTRY(link, struct stream, link);
+
         next = link->next;
-        stream_finish(LIST_ENTRY(link, struct stream, link));
+        if (as_outage) {
+            stream_refuse(s, ERR_SHUTTING_DOWN, NULL);
+        } else {
+            stream_finish(s);
+        }
     }
     for (link = h->polls.next; link != &h->polls; link = next) {
         next = link->next;

@@ -601,6 +601,12 @@ enum err core_start(struct core *c, const struct core_config *config, char *errm
     return probation_resume(&c->probation, config->doubt.in_doubt);
 }
 
+void core_leave(struct core *c)
+{
+    c->is_leaving = true;
+    c->hand_over_ms = now(c);
+}
+
 void core_drain(struct core *c)
 {
     c->draining = true;

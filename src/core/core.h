@@ -165,6 +165,7 @@ struct core {
     struct core_claims claims;
     struct core_locks locks;
     struct core_runtimes runtimes;
+    bool is_leaving; /* core_leave() was called */
     bool draining;
     uint64_t addresses_version; /* set by the owner: that of struct service_addresses */
     bool short_of_space;        /* the disk is almost full, so this replica must not lead */
@@ -216,6 +217,8 @@ void core_on_drain(struct core *c, uint64_t id);
  */
 void core_turn(struct core *c);
 
+/* Keeps serving, but is not ready any more, and hands leadership over whenever it has it. */
+void core_leave(struct core *c);
 /* Refuses new requests and hands leadership over. */
 void core_drain(struct core *c);
 bool core_idle(const struct core *c);
@@ -231,6 +234,8 @@ void core_fini(struct core *c);
 /* Returns when the last confirmation expires, or 0 if there was none. After that time, this
  * replica cannot know whether its state is up to date. */
 uint64_t core_confirmed_until_ms(const struct core *c);
+/* Whether the last confirmation is too old. False if there was none yet. */
+bool core_confirm_expired(const struct core *c);
 
 /* Writes the identity of the cluster as 32 hexadecimal digits and a NUL, if it is known. */
 void core_format_identity(const struct core *c, char *ret_text);

@@ -101,5 +101,6 @@ uint64_t core_confirm_late_ms(const struct core *c)
 bool core_ready(struct core *c)
 {
     return probation_over(&c->probation) && c->seen_leader != 0 && c->is_caught_up &&
-           c->confirm.has_level && !core_confirm_expired(c) && !c->draining && !c->short_of_space;
+           c->confirm.has_level && !core_confirm_expired(c) && !c->is_leaving && !c->draining &&
+           !c->short_of_space;
 }

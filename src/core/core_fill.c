@@ -121,6 +121,10 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
         ret_cluster->trouble = SERVICE_SHORT_OF_SPACE;
         snprintf(ret_cluster->why, sizeof ret_cluster->why, "this replica is short of disk space");
     }
+    if (c->is_leaving) {
+        ret_cluster->trouble = SERVICE_STOPPING;
+        snprintf(ret_cluster->why, sizeof ret_cluster->why, "this replica is stopping");
+    }
     fill_unconfirmed(c, ret_cluster);
     fill_restore_due(registry, ret_cluster);
     for (unsigned i = 0; i < consensus_members(k) && i < SERVICE_MEMBERS_MAX; i++) {

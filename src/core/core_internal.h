@@ -61,8 +61,6 @@ bool core_commits_turn(struct core *c);
 void core_confirm_turn(struct core *c);
 /* Records a confirmation. Call it when c->confirm.waiter has passed the read gate. */
 void core_confirm_passed(struct core *c);
-/* Whether the last confirmation is too old. False if there was none yet. */
-bool core_confirm_expired(const struct core *c);
 /* Like core_confirm_expired(), but false while the process is recovering from a pause. */
 bool core_confirm_has_failed(const struct core *c);
 /* The age of the last confirmation if the next one is overdue, otherwise 0. */

@@ -111,10 +111,11 @@ void core_space_turn(struct core *c)
 {
     const uint64_t now_ms = c->env.now_ms(c->env.data);
     const bool stalled = is_stalled(c), slow = is_slow(c, now_ms);
+    const bool may_lead = !stalled && !slow && !c->short_of_space && !c->is_leaving;
     uint64_t successor = 0; /* 0: libraft chooses */
 
-    if ((!stalled && !slow && !c->short_of_space) || !consensus_leads_for_sure(&c->consensus) ||
-        now_ms < c->hand_over_ms || consensus_voters(&c->consensus) < 2) {
+    if (may_lead || !consensus_leads_for_sure(&c->consensus) || now_ms < c->hand_over_ms ||
+        consensus_voters(&c->consensus) < 2) {
         return;
     }
     if (!c->short_of_space && now_ms - c->hand_over_ms > HAND_OVER_MAX_MS) {
@@ -126,6 +127,8 @@ void core_space_turn(struct core *c)
     }
     if (stalled || slow) {
         c->stats.offers_for_disk++;
+    }
+    if (stalled || slow || c->is_leaving) {
         successor = most_advanced(c);
     }
     /* A failed transfer is retried later. */

@@ -1,7 +1,7 @@
 /*
  * States
  *   STARTING  run, until the loop runs
- *   RUNNING   on_signal -> replica_delay_stop -> begin_drain
+ *   RUNNING   on_signal -> replica_delay_stop, during which the clients move -> begin_drain
  *   DRAINING  the front answers open requests, and leadership is transferred;
  *             maybe_close -> close_core
  *   CLOSING   on_core_closed -> peers_stop -> on_peers_stopped -> handles closed
@@ -90,7 +90,6 @@ static void on_inbound(void *data, uint64_t id, bool up)
     struct replica *r = data;
 
     if (!up && r->state != CLOSING) {
-        r->link_lost_ms = uv_now(&r->loop);
         replica_forget_report(r, id);
         core_on_link_down(&r->core, id, false);
     }
@@ -428,7 +427,7 @@ static void front_stopped(void *data)
 
 static void begin_drain(struct replica *r)
 {
-    r->begins_again = r->begins_again && r->stop.earliest_ms == 0;
+    r->begins_again = r->begins_again && !r->stop.has_signal;
     if (!r->begins_again) {
         notify_state(&r->notify, "STOPPING=1");
     }

@@ -40,6 +40,9 @@ struct replica_front {
     void (*free)(void *front);
     /* Reloads the certificate and the tokens; returns immediately. */
     void (*reload)(void *front);
+    /* Begins to send the clients to other replicas. Returns false if there are too few for that. */
+    bool (*dismiss)(void *front);
+    bool (*has_dismissed)(void *front);
     void *front;
 };
 

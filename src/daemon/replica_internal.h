@@ -95,9 +95,10 @@ struct replica_report {
 };
 
 struct replica_stop {
-    uint64_t earliest_ms; /* 0 until a signal arrives */
-    uint64_t latest_ms;   /* end of the wait for other voters */
-    uint64_t needed_ms;   /* when the cluster last needed this replica, or 0 */
+    bool has_signal;
+    bool waits_for_voters; /* --stop-wait-s is set, and has not expired */
+    uint64_t latest_ms;    /* end of the wait for other voters */
+    uint64_t needed_ms;    /* when the cluster last needed this replica, or 0 */
     uint64_t logged_ms;
     struct replica_report reports[CONSENSUS_MEMBERS_MAX];
 };
@@ -126,7 +127,6 @@ struct replica {
     struct storage *storage;
     enum storage_space space;
     uint64_t space_checked_ms;
-    uint64_t link_lost_ms; /* when a link from another replica last ended, or 0 */
     struct replica_stop stop;
     struct net net;
     struct peers *peers;

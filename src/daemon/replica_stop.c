@@ -1,16 +1,14 @@
 /*
  * Decides how long a replica keeps serving after SIGTERM. A second signal ends the delay.
  *
- * In a rolling restart, the clients of the previous replica may still be moving: first their leases
- * and then their watches. The replica waits until they are done.
+ * A replica with many clients is first "leaving": it passes on its leadership, is not ready, and
+ * serves until the front has sent its clients to the others.
  *
- * With --stop-wait-s, a voter also waits while another voter is missing, unless there is no quorum
- * anyway or all voters are being stopped. It sends STOP to the others on each beat, and needs a
+ * With --stop-wait-s, a voter also waits, before and after that, while another voter is missing, unless there is no quorum anyway or all voters are being stopped. It sends STOP to the others on each beat, and needs a
  * response from each. So of two voters that get the signal together, either both know of the
  * other's signal and the higher id goes first, or one is already draining when it responds.
  */
 #include <inttypes.h>
-#include <sys/param.h>
 
 #include "base/log.h"
 #include "daemon/replica_internal.h"
@@ -35,8 +33,9 @@ struct stop_tally {
 
 static uint8_t own_flags(struct replica *r)
 {
-    const bool has_signal = r->stop.earliest_ms != 0;
-    const bool is_leaving = r->state != RUNNING || (has_signal && r->config->stop_wait_s == 0);
+    const bool has_signal = r->stop.has_signal;
+    const bool is_leaving =
+        r->state != RUNNING || r->core.is_leaving || (has_signal && r->config->stop_wait_s == 0);
     uint8_t flags = 0;
 
     if (probation_over(&r->core.probation)) {
@@ -126,6 +125,9 @@ static void count_voter(struct replica *r, uint64_t id, struct stop_tally *tally
     if ((flags & VOTES) != 0) {
         tally->voting++;
     }
+    if (r->core.is_leaving && (flags & STOPS) != 0) {
+        return; /* two that are leaving would wait for each other */
+    }
     if ((flags & SERVES) == 0) {
         tally->awaited = id;
     }
@@ -169,54 +171,88 @@ static uint64_t poll_voters(struct replica *r)
     return tally.awaited;
 }
 
-bool replica_delay_stop(struct replica *r)
+/* Whether --stop-wait-s lets this replica wait for the voter `awaited`. */
+static bool may_wait(struct replica *r, uint64_t awaited)
 {
     const uint64_t now_ms = uv_now(&r->loop);
-    const uint64_t moved_ms = r->link_lost_ms + 2 * (uint64_t)core_spread_ms(&r->core);
 
-    if (r->stop.earliest_ms != 0) {
-        return false;
-    }
-    r->stop.earliest_ms = MAX(now_ms, 1);
-    r->stop.latest_ms = now_ms + (uint64_t)r->config->stop_wait_s * 1000;
-    if (r->link_lost_ms != 0 && moved_ms > now_ms) {
-        r->stop.earliest_ms = moved_ms;
-        log_event(LOG_INFO, "stop_delayed", "delay_ms=%" PRIu64 " why=%s", moved_ms - now_ms,
-                  LOG_Q("the clients of another replica are still moving"));
-        return true;
-    }
-    if (r->config->stop_wait_s == 0) {
-        return false;
-    }
-    return poll_voters(r) != 0;
-}
-
-bool replica_stop_beat(struct replica *r)
-{
-    const uint64_t now_ms = uv_now(&r->loop);
-    uint64_t awaited = 0;
-
-    if (r->stop.earliest_ms == 0) {
-        return false;
-    }
-    if (r->config->stop_wait_s != 0) {
-        awaited = poll_voters(r);
-    }
-    if (now_ms < r->stop.earliest_ms) {
-        return false;
-    }
-    if (awaited == 0) {
-        return true;
-    }
     if (now_ms >= r->stop.latest_ms) {
         log_event(LOG_WARN, "stop_wait_expired", "peer=%" PRIu64 " action=%s", awaited,
                   LOG_Q("start both replicas; the cluster may have no quorum until then"));
-        return true;
+        return false;
     }
     if (log_due(&r->stop.logged_ms, now_ms, COMPLAIN_MS)) {
         log_event(LOG_INFO, "stop_waits", "peer=%" PRIu64 " left_ms=%" PRIu64 " why=%s", awaited,
                   r->stop.latest_ms - now_ms,
                   LOG_Q("that voter is not ready, or stops first; a second signal ends the wait"));
     }
-    return false;
+    return true;
+}
+
+/* --- Leaving ------------------------------------------------------------------------- */
+
+/* Whether this replica can still serve, and the others can do so without it. */
+static bool can_clients_move(struct replica *r)
+{
+    const struct consensus *c = &r->core.consensus;
+    unsigned others = 0;
+
+    for (unsigned i = 0; i < consensus_members(c); i++) {
+        int role;
+        const uint64_t id = consensus_member(c, i, &role);
+
+        if (role == RAFT_VOTER && id != r->config->id && peers_connected(r->peers, id)) {
+            others++;
+        }
+    }
+    return others > consensus_voters(c) / 2 && !core_confirm_expired(&r->core);
+}
+
+/* Sends the clients away. Returns true while that lasts. */
+static bool move_clients(struct replica *r)
+{
+    const struct replica_front *f = r->front;
+
+    if (!can_clients_move(r)) {
+        return false;
+    }
+    if (r->core.is_leaving) {
+        return !f->has_dismissed(f->front);
+    }
+    if (!f->dismiss(f->front)) {
+        return false;
+    }
+    core_leave(&r->core);
+    return true;
+}
+
+bool replica_delay_stop(struct replica *r)
+{
+    if (r->stop.has_signal) {
+        return false;
+    }
+    r->stop.has_signal = true;
+    r->stop.latest_ms = uv_now(&r->loop) + (uint64_t)r->config->stop_wait_s * 1000;
+    r->stop.waits_for_voters = r->config->stop_wait_s != 0;
+    if (r->stop.waits_for_voters && poll_voters(r) != 0) {
+        return true;
+    }
+    return move_clients(r);
+}
+
+bool replica_stop_beat(struct replica *r)
+{
+    uint64_t awaited = 0;
+
+    if (!r->stop.has_signal) {
+        return false;
+    }
+    if (r->stop.waits_for_voters) {
+        awaited = poll_voters(r);
+    }
+    if (awaited != 0) {
+        r->stop.waits_for_voters = may_wait(r, awaited);
+        return false;
+    }
+    return !move_clients(r);
 }

@@ -1,11 +1,14 @@
-"""With many leases, the replicas give clients time to move."""
+"""With many clients, the replicas give them time to move."""
 
+import contextlib
+import select
 import signal
 
 import pytest
 
 import cluster as clusters
 import faults
+import watch
 
 
 def take_leases(replica, node_ids):
@@ -23,19 +26,103 @@ def test_heartbeats_have_a_spread_from_200_leases_on(new_cluster):
     assert replica.ask("POST", "/api/nodes/1/heartbeat").json()["spread_ms"] == 400
 
 
-@pytest.mark.parametrize("is_impatient", [False, True])
-def test_the_second_stop_waits_for_the_clients_of_the_first(new_cluster, is_impatient):
-    cluster = new_cluster().start().wait_ready()
-    leader = cluster.leader()
-    take_leases(leader, range(1, 1001))
-    first = cluster.followers()[0]
-    assert first.terminate() == 0
-    assert not faults.events(first.log, "stop_delayed")
-    assert leader.ask("GET", "/api/nodes/1").status == 200
-    leader.signal(signal.SIGTERM)
-    clusters.eventually("the stop is delayed", lambda: faults.events(leader.log, "stop_delayed"))
-    assert leader.ask("POST", "/api/nodes/1/heartbeat").status == 200
-    if is_impatient:
-        leader.signal(signal.SIGTERM)
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as opened:
+        yield opened
+
+
+def open_watches(stack, replica, count):
+    streams = [stack.enter_context(watch.Stream(replica.http_port)) for _ in range(count)]
+    for stream in streams:
+        stream.until("synced")
+    return streams
+
+
+def open_sessions(stack, replica, count):
+    take_leases(replica, [1])
+    connections = [stack.enter_context(replica.api()) for _ in range(count)]
+    assert {heartbeat(c).status for c in connections} == {200}
+    return connections
+
+
+def heartbeat(connection):
+    return connection.request("POST", "/api/nodes/1/heartbeat")
+
+
+def begin_drain(replica):
+    replica.signal(signal.SIGTERM)
+    clusters.eventually("the replica drains", lambda: faults.events(replica.log, "draining"))
+
+
+def is_closed(stream):
+    poll = select.poll()
+    poll.register(stream.response.fileno(), select.POLLRDHUP)
+    return bool(poll.poll(0))
+
+
+def test_a_draining_leader_steps_down_and_serves_the_remaining_watches(cluster, stack):
+    leader = cluster.wait_healthy().leader()
+    streams = open_watches(stack, leader, 900)
+    begin_drain(leader)
+    response = leader.ask("GET", "/readyz")
+    assert (response.status, response.json()["code"]) == (503, "stopping")
+    clusters.eventually("another replica leads",
+                        lambda: leader.state()["leader"] not in (None, leader.id))
+    clusters.eventually("the first watch ends", lambda: is_closed(streams[0]))
+    with leader.api() as connection:
+        assert connection.put("meanwhile", 1, 1).status == 201
     assert leader.wait_exit() == 0
-    assert len(faults.events(leader.log, "stop_delayed")) == 1
+    kinds = [[event.kind for event in stream] for stream in streams]
+    assert (kinds[0], kinds[-1]) == ([], ["put"])
+    assert all(one in ([], ["put"]) for one in kinds)
+
+
+def test_a_dismissed_client_that_returns_is_served(cluster, stack):
+    replica = cluster.wait_healthy().followers()[0]
+    session = open_sessions(stack, replica, 300)[0]
+    plain = stack.enter_context(replica.api())
+    assert plain.get("absent").status == 404
+    begin_drain(replica)
+
+    def is_told_to_close():
+        response = plain.get("absent")
+        assert response.status == 404
+        return response.headers.get("connection") == "close"
+
+    clusters.eventually("a plain client is dismissed", is_told_to_close)
+    clusters.eventually("a session is dismissed",
+                        lambda: heartbeat(session).code == "shutting_down")
+    with replica.api() as returned:
+        assert [heartbeat(returned).status for _ in range(10)] == [200] * 10
+    assert replica.wait_exit() == 0, "silent sessions must not keep the replica"
+
+
+def test_a_second_signal_ends_the_watches_as_an_outage(cluster, stack):
+    replica = cluster.wait_healthy().followers()[0]
+    streams = open_watches(stack, replica, 900)
+    begin_drain(replica)
+    assert replica.terminate() == 0
+    assert [event.data["code"] for event in streams[-1]] == ["shutting_down"]
+
+
+@pytest.mark.parametrize("replicas, watches", [(3, 100), (1, 200), (2, 200)])
+def test_no_drain_with_few_clients_or_without_another_majority(new_cluster, stack, replicas,
+                                                               watches):
+    replica = new_cluster(replicas).start().wait_healthy()[1]
+    open_watches(stack, replica, watches)
+    assert replica.terminate() == 0
+    assert not faults.events(replica.log, "draining")
+
+
+def test_a_draining_voter_waits_for_one_that_fails_meanwhile(new_cluster, stack):
+    cluster = new_cluster(flags=["--stop-wait-s", "600"]).start().wait_healthy()
+    stopped, failing = cluster.followers()
+    open_sessions(stack, stopped, 200)
+    begin_drain(stopped)
+    failing.kill()
+    clusters.eventually("the voter waits", lambda: faults.events(stopped.log, "stop_waits"))
+    with cluster.leader().api() as connection:
+        assert connection.put("meanwhile", 1, 1).status == 201
+    failing.start()
+    assert stopped.wait_exit() == 0

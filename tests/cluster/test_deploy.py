@@ -415,7 +415,7 @@ def longest_pre_stop(pod):
 
 
 def test_an_end_in_time_of_every_grace_period():
-    """A replica ends at most 10 s after SIGTERM. Each service manager waits longer than that before
+    """A replica ends at most 35 s after SIGTERM. Each service manager waits longer than that before
     it kills the process."""
     unit = (DEPLOY / "systemd/callsignd.service").read_text()
     compose = yaml.safe_load((DEPLOY / "container/compose.yaml").read_text())
@@ -423,5 +423,5 @@ def test_an_end_in_time_of_every_grace_period():
     waits = [int(re.search(r"^TimeoutStopSec=(\d+)$", unit, re.M)[1]),
              pod["terminationGracePeriodSeconds"] - longest_pre_stop(pod)]
     waits += [int(s["stop_grace_period"].rstrip("s")) for s in compose["services"].values()]
-    assert min(waits) > 10
+    assert min(waits) > 35
     assert "STOPSIGNAL SIGTERM" in (DEPLOY / "container/Dockerfile").read_text()

@@ -57,7 +57,7 @@ spec:
       serviceAccountName: {{ $name }}-secrets
       # Only the container "secrets" gets the token of the account.
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: {{ add (include "callsign.stopWait" .) 30 }}
+      terminationGracePeriodSeconds: {{ add (include "callsign.stopWait" .) 55 }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}
